@@ -15,16 +15,12 @@
 #include "base/address.h"
 #include "base/go_text.h"
 #include "base/log.h"
-#include "cluster/joiner.h"
-#include "cluster/key_formation.h"
-#include "discovery/fixed_names.h"
 #include "extensions/folder.h"
 #include "import/placement.h"
 #include "ops/status.h"
 #include "store/recover.h"
 #include "store/temp_folder.h"
 #include "store/transactions.h"
-#include "upgrade/member_answers.h"
 
 namespace rq::app {
 namespace {
@@ -36,10 +32,6 @@ constexpr std::string_view kBanner =
     " | | | (_| | | | ||  __/_   _|_   _|\n"
     " |_|  \\__, |_|_|\\__\\___| |_|   |_|\n"
     "         |_|      SQLite, replicated\n\n";
-
-constexpr auto kTellAgain = std::chrono::seconds(10);
-constexpr auto kJoinByKey = std::chrono::seconds(5);  // until the node that the key names answers
-constexpr std::string_view kStoreFailed = "failed to open store: ";
 
 tl::unexpected<Error> failed(std::string_view what, const Error& error) {
   return fail(error.code, std::string(what) + error.text());
@@ -305,123 +297,6 @@ Result<> Server::open_store() {
   RQ_TRY(store_, store::Store::open(options, disk_, clock_, rng_, metrics_, *node_));
   if (const Result<> done = extensions::forget_earlier(disk_, options_.data_dir, sql::extensions_in_use()->id); !done)
     log::warn("extensions", "those of earlier starts: " + done.error().text());
-  return {};
-}
-
-// Where a node looks for others; null: nowhere.
-std::shared_ptr<discovery::Names> Server::other_nodes() const {
-  if (discovery_) return discovery_->names();
-  return options_.join.empty() ? nullptr : std::make_shared<discovery::FixedNames>(options_.join);
-}
-
-Result<> Server::form_cluster() {
-  const bool has_data = store_->replica().has_state();
-  const std::shared_ptr<discovery::Names> names = other_nodes();
-  const bool by_key = discovery_ && discovery_->key() != nullptr;
-  RQ_TRY(const std::optional<cluster::Founding> promise, cluster::read_founding(disk_, options_.data_dir));
-  if (promise && has_data) RQ_CHECK(cluster::remove_founding(disk_, options_.data_dir));  // it was fulfilled
-  const bool promised = promise && promise->founder != identity_.raft_id;
-  // Without data, and yet not free to found a cluster: the one that it belongs to feeds it.
-  const bool bound = !has_data && (promised || identity_.cluster_id != 0);
-  const bool alone = !has_data && !bound && !names && !by_key;
-  if (alone && options_.raft_non_voter)
-    return fail(Errc::BadRequest, "cannot create a new non-voting node without joining it to an existing cluster");
-  if (alone) RQ_CHECK(found_alone(rng_.next() | 1));
-  const raft::ConfState stored = store_->replica().stored_conf();
-  if (const Result<> started = store_->start(); !started) die(std::string(kStoreFailed) + started.error().text());
-  open_node();
-  phase_ = Phase::Cluster;
-  if (bound && !identity_.members.empty()) return wait_for_data();
-  if (by_key) return follow_key(has_data, bound);
-  if (alone || (has_data && (!names || legacy_))) return {};  // legacy: this process took the place of a member's
-  if (!options_.join.empty()) RQ_CHECK(cluster::probe_addresses(options_.join, node_->view()));
-  if (bound || options_.bootstrap_expect > 0 || discovery_) {
-    RQ_TRY(const cluster::Formation::End end, find_cluster(names.get()));
-    return end == cluster::Formation::End::Free ? found_alone(rng_.next() | 1) : Result<>();
-  }
-  if (has_data && stored.voters.size() == 1 && stored.is_voter(identity_.raft_id) && stored.learners.empty())
-    return fail(Errc::BadRequest,
-                "node is the only node in a single-node cluster, joining other clusters not supported");
-  node_->founding_calls().only_joins();
-  return cluster::Joiner(node_->view(), *transport_, clock_, join_credentials())
-      .join({.addresses = options_.join,
-             .attempts = static_cast<int>(options_.join_attempts),
-             .interval = options_.join_interval});
-}
-
-Result<> Server::found_alone(std::uint64_t cluster_id) {
-  log::info("rqlited", "bootstrapping single new node");
-  replica::MembershipRecord record{.cluster_id = cluster_id};
-  record.members.put(node_->view().self());
-  return store_->replica().bootstrap(std::move(record), {.voters = {identity_.raft_id}});
-}
-
-Result<cluster::Formation::End> Server::find_cluster(discovery::Names* names) {
-  const cluster::FoundingStore store{
-      .found = [this](replica::MembershipRecord record,
-                      raft::ConfState conf) { return store_->replica().bootstrap(std::move(record), std::move(conf)); },
-      .durable = [this] { return store_->replica().applied() > Index{1}; }};
-  cluster::Formation formation(node_->view(), *transport_, node_->founding_calls(), disk_, clock_, rng_,
-                               {.expect = static_cast<std::size_t>(options_.bootstrap_expect),
-                                .timeout = options_.bootstrap_expect_timeout,
-                                .credentials = join_credentials(),
-                                .data_dir = options_.data_dir,
-                                .cluster_id = identity_.cluster_id},
-                               store);
-  return formation.run(names);
-}
-
-// -disco-mode consul-kv, etcd-kv.
-Result<> Server::follow_key(bool has_data, bool bound) {
-  if (has_data) {
-    log::info("rqlited", "preexisting node configuration detected, not registering with discovery service");
-    return {};
-  }
-  if (bound) {
-    RQ_TRY(const cluster::Formation::End end, find_cluster(nullptr));
-    if (end != cluster::Formation::End::Free) return {};
-  }
-  node_->founding_calls().only_joins();
-  cluster::Joiner joiner(node_->view(), *transport_, clock_, join_credentials());
-  return cluster::KeyFormation(node_->view(), *discovery_->key(), disk_, options_.data_dir, clock_, rng_,
-                               {.found = [this](std::uint64_t cluster_id) { return found_alone(cluster_id); },
-                                .join = [&](const std::string& addr) { return joiner.join_through(addr, kJoinByKey); }})
-      .run();
-}
-
-// So that new nodes find it in the key.
-void Server::report_leader() {
-  if (!discovery_ || discovery_->key() == nullptr) return;
-  reporter_ = std::make_unique<cluster::LeaderReporter>(node_->view(), *discovery_->key(), clock_);
-  reporter_->start();
-}
-
-void Server::open_node() {
-  node_->open(
-      *store_,
-      {.reap = {.voter = options_.raft_reap_node_timeout, .read_replica = options_.raft_reap_read_only_node_timeout},
-       .contact = options_.raft_heartbeat_timeout,
-       .shut_down_when_removed = options_.raft_remove_shutdown,
-       .foreign_keys = options_.fk,
-       .wants_changes = wants_changes(),
-       .images = {.zstd = options_.compress_snap_transport, .bytes_per_second_max = options_.snap_transport_rate},
-       .proof = {.scrub_interval = options_.scrub_int},
-       .credentials = [this] { return join_credentials(); }});
-  upgrade::answer_as_member(*node_, identity_.cluster_id, rng_);
-}
-
-// The members feed this node when it has a connection to them, and need its vote before.
-Result<> Server::wait_for_data() {
-  std::string names;
-  for (const auto& [id, addr] : identity_.members) names += (names.empty() ? "" : ", ") + addr;
-  transport_->set_cluster_id(identity_.cluster_id);
-  transport_->set_peers({identity_.members.begin(), identity_.members.end()});
-  cluster::View& view = node_->view();
-  const auto member = [&] { return view.has_leader() && view.conf().contains(identity_.raft_id); };
-  while (!view.wait_until(clock_.now() + kTellAgain, member)) {
-    if (view.stopping()) return fail(Errc::Canceled, "stopped while waiting for the data of the cluster");
-    log::info("upgrade", "waiting for the data of the cluster: no leader among its members at " + names);
-  }
   return {};
 }
 

@@ -2,7 +2,8 @@
 // they need each other, runs until a signal, and stops them in the opposite order. When a disk fails it lets a new
 // process take its place (docs/design/0012-failed-disk.md).
 //
-// server.cc has the start and the stop, server_watch.cc what the main thread does meanwhile.
+// server.cc has the start and the stop, server_cluster.cc the way into a cluster, server_watch.cc what the main thread
+// does meanwhile.
 #pragma once
 
 #include <atomic>
@@ -34,6 +35,8 @@
 #include "upgrade/upgrade.h"
 
 namespace rq::app {
+
+inline constexpr std::string_view kStoreFailed = "failed to open store: ";
 
 class Server {
  public:
