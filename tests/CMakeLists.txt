@@ -9,11 +9,10 @@ set(player ${CMAKE_CURRENT_SOURCE_DIR}/conformance/play.py)
 add_test(NAME conformance_vectors COMMAND ${Python3_EXECUTABLE} ${player} --rqlited $<TARGET_FILE:rqlited>
          ${CMAKE_CURRENT_SOURCE_DIR}/conformance/vectors)
 add_test(NAME conformance_beyond COMMAND ${Python3_EXECUTABLE} ${player} --rqlited $<TARGET_FILE:rqlited>
-         --ports 11000-11400
          ${CMAKE_CURRENT_SOURCE_DIR}/conformance/beyond)
 # What the shell prints.
 add_test(NAME conformance_shell COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/conformance/play_shell.py
-         --rqlited $<TARGET_FILE:rqlited> --rqlite $<TARGET_FILE:rqlite> --port-base 11500 --jobs 2)
+         --rqlited $<TARGET_FILE:rqlited> --rqlite $<TARGET_FILE:rqlite> --jobs 2)
 set_tests_properties(conformance_vectors conformance_beyond conformance_shell PROPERTIES LABELS conformance TIMEOUT 1200
                      ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 add_subdirectory(cluster)

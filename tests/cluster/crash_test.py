@@ -15,6 +15,7 @@ import sqlite3
 import subprocess
 import sys
 import time
+import traceback
 
 from formation_test import all_in_one_cluster
 from harness import BINARY, Cluster, assert_equal_databases, wait_for
@@ -350,9 +351,9 @@ def main():
         try:
             kills = ACTIONS[name](a.stride)
             print("ok   %-10s %4d kills, %.1f s" % (name, kills, time.monotonic() - begun), flush=True)
-        except Exception as error:
+        except Exception:
             failed += 1
-            print("FAIL %-10s %s: %s" % (name, type(error).__name__, str(error)[:1500]), flush=True)
+            print("FAIL %s\n%s" % (name, traceback.format_exc()), flush=True)
     print("crash: %d passed, %d failed" % (len(names) - failed, failed))
     sys.exit(1 if failed else 0)
 

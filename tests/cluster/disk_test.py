@@ -9,11 +9,10 @@ import contextlib
 import os
 import shutil
 import subprocess
-import sys
 import tempfile
 import time
 
-from harness import BINARY, Cluster, wait_for
+from harness import BINARY, Cluster, Skip, run_tests, wait_for
 
 
 def run(*command):
@@ -35,7 +34,7 @@ class Mounts:
         os.makedirs(path, exist_ok=True)
         done = run("mount", *options, what, path)
         if done.returncode != 0:
-            raise PermissionError("mount: " + done.stderr.strip())
+            raise Skip("mount: " + done.stderr.strip())
         self.mounted.append(path)
         return path
 
@@ -132,7 +131,7 @@ def test_no_folder_for_temporary_files_but_the_nodes_own():
     with Mounts() as m:
         base = m.mount("tmpfs", "data", "-t", "tmpfs", "-o", "size=200m")
         if run(*NO_TEMP, "true").returncode != 0:
-            raise PermissionError("no mount namespaces")
+            raise Skip("no mount namespaces")
         assert run(*NO_TEMP, "sh", "-c", "touch /tmp/x || touch /var/tmp/x || touch x").returncode != 0
         with Cluster(1, base=base + "/c") as c:
             n = with_rows(c, m, "no-temp")
@@ -186,7 +185,7 @@ class FailingDisk:
             f.truncate(400 << 20)
         made = run("mkfs.ext4", "-q", "-E", "lazy_itable_init=0,nodiscard", self.image)
         if made.returncode != 0:
-            raise PermissionError("mkfs.ext4: " + made.stderr.strip())
+            raise Skip("mkfs.ext4: " + made.stderr.strip())
         self.path = mounts.mount(self.image, "disk", "-o", "loop,errors=remount-ro")
 
     def heal(self):
@@ -291,24 +290,5 @@ def test_device_that_fails_under_one_of_three():
             n.stop()
 
 
-def main():
-    tests = {name: f for name, f in globals().items() if name.startswith("test_") and callable(f)}
-    chosen = sys.argv[1:] or list(tests)
-    failed = skipped = 0
-    for name in chosen:
-        begun = time.monotonic()
-        try:
-            tests[name]()
-            print("ok   %-60s %.1f s" % (name, time.monotonic() - begun), flush=True)
-        except PermissionError as error:
-            skipped += 1
-            print("skip %-60s %s" % (name, error), flush=True)
-        except Exception as error:
-            failed += 1
-            print("FAIL %-60s %s: %s" % (name, type(error).__name__, str(error)[:1500]), flush=True)
-    print("disk: %d passed, %d failed, %d skipped" % (len(chosen) - failed - skipped, failed, skipped))
-    sys.exit(1 if failed else 0)
-
-
 if __name__ == "__main__":
-    main()
+    run_tests("disk", globals())

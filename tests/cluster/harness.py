@@ -9,32 +9,19 @@ import json
 import os
 import shutil
 import signal
-import socket
 import sqlite3
 import subprocess
 import sys
 import tempfile
 import threading
 import time
+import traceback
+
+from ports import free_port
 
 BINARY = os.path.abspath(
     os.environ.get("RQLITED", os.path.join(os.path.dirname(__file__), "../../build/dev/bin/rqlited"))
 )
-_first = int(os.environ.get("RQ_TEST_PORT_LOW", "12000"))
-_ports = iter(range(_first, max(20000, _first + 100)))
-_port_lock = threading.Lock()
-
-
-def free_port():
-    with _port_lock:
-        for port in _ports:
-            with contextlib.closing(socket.socket()) as s:
-                try:
-                    s.bind(("127.0.0.1", port))
-                    return port
-                except OSError:
-                    continue
-    raise RuntimeError("no free port")
 
 
 def wait_for(condition, what, seconds=30.0, pause=0.005):
@@ -369,19 +356,32 @@ class Writers:
         assert not foreign, "values that nobody wrote: %s" % sorted(foreign)[:10]
 
 
+class Skip(Exception):
+    """This machine cannot run the test. The text says why."""
+
+
 def run_tests(suite, names):
     """Runs the test_* functions among `names` (globals()), or those that the command line names in part; exits 1 when
-    one failed."""
-    wanted = sys.argv[1:]
-    tests = [(n, f) for n, f in names.items() if n.startswith("test_") and (not wanted or any(w in n for w in wanted))]
-    failed = 0
-    for name, test in tests:
+    one failed, or when a filter matches no test."""
+    tests = {n: f for n, f in names.items() if n.startswith("test_") and callable(f)}
+    wanted = sys.argv[1:] or [""]
+    for word in wanted:
+        if not any(word in name for name in tests):
+            sys.exit("%s: no test matches %r. The tests are:\n  %s" % (suite, word, "\n  ".join(tests)))
+    passed = failed = skipped = 0
+    for name, test in tests.items():
+        if not any(word in name for word in wanted):
+            continue
         begun = time.monotonic()
         try:
             test()
+            passed += 1
             print("ok   %-60s %6.2f s" % (name, time.monotonic() - begun), flush=True)
-        except Exception as error:  # noqa: BLE001: every failure is reported, the others still run
+        except Skip as reason:
+            skipped += 1
+            print("skip %-60s %s" % (name, reason), flush=True)
+        except Exception:  # noqa: BLE001: every failure is reported, the others still run
             failed += 1
-            print("FAIL %-60s %s: %s" % (name, type(error).__name__, error), flush=True)
-    print("%s: %d passed, %d failed" % (suite, len(tests) - failed, failed))
+            print("FAIL %s\n%s" % (name, traceback.format_exc()), flush=True)
+    print("%s: %d passed, %d failed%s" % (suite, passed, failed, ", %d skipped" % skipped if skipped else ""))
     sys.exit(1 if failed else 0)

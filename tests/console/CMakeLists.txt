@@ -1,7 +1,7 @@
 # The console in a headless browser, against real nodes. Debian's python3: it has selenium.
 add_test(NAME console_checks COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/checks_test.py)
 set_tests_properties(console_checks PROPERTIES LABELS console TIMEOUT 300
-  ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;RQ_TEST_PORT_LOW=9200;PYTHONDONTWRITEBYTECODE=1")
+  ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONDONTWRITEBYTECODE=1")
 add_test(NAME console_lint COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/lint_test.py)
 set_tests_properties(console_lint PROPERTIES LABELS console TIMEOUT 300 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 add_test(NAME console_unit COMMAND node --test ${CMAKE_CURRENT_SOURCE_DIR}/unit)

@@ -2,4 +2,4 @@
 set(programs RQLITED=$<TARGET_FILE:rqlited> RQLITE=$<TARGET_FILE:rqlite> PYTHONDONTWRITEBYTECODE=1)
 add_test(NAME deploy COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/deploy_test.py)
 set_tests_properties(deploy PROPERTIES LABELS deploy TIMEOUT 300
-  ENVIRONMENT "${programs};RQ_TEST_PORT_LOW=10500")
+  ENVIRONMENT "${programs}")

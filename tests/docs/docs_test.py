@@ -212,6 +212,7 @@ def main():
     for page, table in TABLES.values():
         assert table() in read(os.path.join(TOP, page)), "%s is not up to date: docs_test.py --write-tables" % page
     chosen = [page for page in pages() if not sys.argv[1:] or os.path.basename(page) in sys.argv[1:]]
+    assert len(chosen) >= len(sys.argv[1:]), "not all of these are pages of the manual: %s" % sys.argv[1:]
     for path in chosen:
         print("ok %s: %d commands" % (os.path.relpath(path, TOP), run_page(path)), flush=True)
     print("docs: %d passed, 0 failed" % len(chosen))

@@ -10,4 +10,4 @@ set(programs RQLITED=$<TARGET_FILE:rqlited> RQLITE=$<TARGET_FILE:rqlite> RQBENCH
   PYTHONDONTWRITEBYTECODE=1)
 add_test(NAME tools_process COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/tools_test.py)
 set_tests_properties(tools_process PROPERTIES LABELS shell TIMEOUT 300
-  ENVIRONMENT "${programs};RQ_TEST_PORT_LOW=10300")
+  ENVIRONMENT "${programs}")

@@ -6,15 +6,18 @@ import os
 import re
 import shutil
 import signal
-import socket
 import ssl
 import subprocess
+import sys
 import tempfile
 import threading
 import time
 import unittest
 
 from fake_server import FakeServer
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../cluster"))
+from ports import free_port  # noqa: E402
 
 BINARY = os.path.abspath(
     os.environ.get("RQLITE", os.path.join(os.path.dirname(__file__), "../../build/dev/bin/rqlite"))
@@ -23,12 +26,6 @@ ONE = {"results": [{"columns": ["1"], "types": ["integer"], "values": [[1]]}]}
 TABLE_OF_ONE = "+---+\n| 1 |\n+---+\n| 1 |\n+---+\n"
 MEGABYTE = 1 << 20
 MEMORY_MAX_KB = 60_000  # of the shell, whatever it transfers
-
-
-def dead_port():
-    with socket.socket() as s:
-        s.bind(("127.0.0.1", 0))
-        return s.getsockname()[1]
 
 
 class ShellTest(unittest.TestCase):
@@ -69,7 +66,7 @@ class Scripts(ShellTest):
         self.assertEqual(self.shell(server.port, "-e", ".ready")[0], 1)
         self.assertEqual(self.shell(server.port, "-e", ".mode bogus")[0], 1)
         self.assertEqual(self.shell(server.port, "--bogus")[0], 2)
-        self.assertEqual(self.shell(dead_port(), "-e", "SELECT 1")[0], 2)
+        self.assertEqual(self.shell(free_port(), "-e", "SELECT 1")[0], 2)
         server.routes["/db/request"] = {"results": [{"error": "no such table: t"}]}
         self.assertEqual(self.shell(server.port, "-e", "SELECT 1"), (1, "", "Error: no such table: t\n"))
         server.routes["/db/request"] = lambda h, r: h.give(503, b"leader not found")
@@ -387,7 +384,7 @@ class Token(ShellTest):
 class Failover(ShellTest):
     def test_a_refused_write_goes_to_the_next_host(self):
         server = self.server({"/db/request": {"results": [{"rows_affected": 1}]}})
-        code, out, error = self.shell(dead_port(), "-a", server.address, "-e", "INSERT INTO t VALUES(1)")
+        code, out, error = self.shell(free_port(), "-a", server.address, "-e", "INSERT INTO t VALUES(1)")
         self.assertEqual((code, out), (0, "1 row affected\n"))
         self.assertIn("continuing with host '%s'" % server.address, error)
         self.assertEqual(server.requests[0].body, '["INSERT INTO t VALUES(1)"]')
@@ -413,7 +410,7 @@ class Failover(ShellTest):
 
     def test_starts_on_the_next_host(self):
         server = self.server({"/status": {}, "/db/request": ONE})
-        code, out, _ = self.shell(dead_port(), "-a", server.address, stdin="SELECT 1\n")
+        code, out, _ = self.shell(free_port(), "-a", server.address, stdin="SELECT 1\n")
         self.assertEqual(code, 0)
         self.assertIn(
             "Connected to http://%s running version unknown\n%s> +---+" % (server.address, server.address), out
@@ -442,7 +439,7 @@ class Failover(ShellTest):
         self.assertIn("the answer has a header that is too long", error)
 
     def test_tells_why(self):
-        self.assertIn("connection refused", self.shell(dead_port(), "-e", "SELECT 1")[2])
+        self.assertIn("connection refused", self.shell(free_port(), "-e", "SELECT 1")[2])
         server = self.server({"/db/request": lambda h, r: time.sleep(2)})
         self.assertIn("no answer within 300ms", self.shell(server.port, "-t", "300ms", "-e", "SELECT 1")[2])
         self.assertIn(
