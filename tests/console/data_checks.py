@@ -1,5 +1,6 @@
 """Checks of the pages on the data: query, data, schema, backup, queries."""
 import os
+import sqlite3
 import threading
 import urllib.request
 from urllib.parse import quote, urlencode
@@ -248,6 +249,46 @@ def test_a_transaction_stays_open(console):
     wait_for(lambda: not browser.find(".held").is_displayed(), "its end")
     assert node.rows("SELECT n FROM t") == [[4]]
     assert not browser.complaints()
+
+
+def test_a_script_stops_at_an_error_in_its_transaction(console):
+    """The judge is plain SQLite, whose executescript() stops at the first error."""
+    node, browser = console.node, console.browser
+    setup = [
+        "CREATE TABLE people(id INTEGER PRIMARY KEY, email TEXT CHECK(email != ''))",
+        "INSERT INTO people VALUES(1, 'a'), (2, NULL), (3, 'c')",
+    ]
+    rebuild = (
+        "CREATE TABLE new(id INTEGER PRIMARY KEY, email TEXT %s); INSERT INTO new SELECT * FROM people; "
+        "DROP TABLE people; ALTER TABLE new RENAME TO people;"
+    )
+    fails, change = "UPDATE people SET email = '' WHERE id = 1;", "UPDATE people SET email = email || 'x';"
+    for script, results in (
+        ("BEGIN; %s COMMIT;" % (rebuild % "NOT NULL"), 1),
+        ("BEGIN; %s COMMIT; SELECT * FROM people" % (rebuild % "UNIQUE"), 2),
+        ("PRAGMA foreign_keys=OFF; begin immediate; %s end; PRAGMA foreign_keys=ON" % (rebuild % "NOT NULL"), 2),
+        ("SAVEPOINT s; %s %s RELEASE s" % (fails, change), 1),
+        ("%s BEGIN; %s COMMIT; BEGIN; %s %s COMMIT; DELETE FROM people" % (change, change, change, fails), 2),
+        ("BEGIN; SAVEPOINT s; DELETE FROM people; ROLLBACK TO s; %s COMMIT" % change, 1),
+        ("BEGIN; INSERT OR ROLLBACK INTO people VALUES(1, 'z'); DELETE FROM people; COMMIT", 1),
+    ):
+        console.drop_all()
+        node.execute(*setup)
+        plain = sqlite3.connect(":memory:", isolation_level=None)
+        plain.executescript(";".join(setup))
+        error = None
+        try:
+            plain.executescript(script)
+        except sqlite3.Error as failure:
+            error = str(failure)
+            plain.rollback()
+        run_sql(browser, node, script, results)
+        if error:
+            browser.wait(".result.failed", error)
+            browser.wait(".took", "rolled back")
+        for query in ("SELECT name FROM sqlite_schema WHERE name NOT LIKE 'sqlite%'", "SELECT * FROM people"):
+            got, wanted = node.rows(query, "strong"), [list(row) for row in plain.execute(query)]
+            assert got == wanted, (script, got, wanted)
 
 
 def test_a_restore_is_checked_first(console):

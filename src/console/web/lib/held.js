@@ -2,7 +2,6 @@
 // while the user looks at another page; a node ends those that take too long.
 import { ApiError } from "./api.js";
 import { run } from "./db.js";
-import { firstWord } from "./sql.js";
 
 /** @typedef {{ticket: string, begun: number}} Held  `begun`: milliseconds since 1970 */
 
@@ -42,17 +41,6 @@ export function giveUp(tab) {
   const own = held.get(tab);
   held.delete(tab);
   if (own) run(["ROLLBACK"], { tx: own.ticket }).catch(() => {}); // else it ends by its time
-}
-
-/**
- * Whether these statements open a transaction and leave it open; what BEGIN asks for, as `tx` takes it.
- * @param {string[]} statements
- * @returns {"begin" | "immediate" | null}
- */
-export function leavesOpen(statements) {
-  const words = statements.map((one) => firstWord(one));
-  if (words[0] !== "BEGIN" || words.some((word) => ["COMMIT", "END", "ROLLBACK"].includes(word))) return null;
-  return /\b(immediate|exclusive)\b/i.test(statements[0] ?? "") ? "immediate" : "begin";
 }
 
 window.addEventListener("beforeunload", (event) => {

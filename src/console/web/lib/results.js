@@ -15,6 +15,8 @@ import { showValue, typeOf } from "./value.js";
  * @typedef {object} Asked
  * @property {string} text
  * @property {Statement} statement  with its parameters
+ * @property {number} first  number of its first statement in the script, from 1
+ * @property {number} last  of its last one: a transaction is sent as one SQL string
  * @property {() => void} [reveal]  shows it in the editor
  */
 
@@ -29,8 +31,9 @@ export class ResultView {
   /** @type {SqlResult | null} */
   #result = null;
 
-  /** @param {Asked} asked @param {number} number  from 1 @param {import("./db.js").RunOptions} options  with which it ran */
-  constructor(asked, number, options) {
+  /** @param {Asked} asked @param {import("./db.js").RunOptions} options  with which it ran */
+  constructor(asked, options) {
+    const number = asked.last > asked.first ? `${asked.first} to ${asked.last}` : String(asked.first);
     this.asked = asked;
     this.number = number;
     this.options = options;
@@ -45,7 +48,7 @@ export class ResultView {
     this.element = el(
       "section",
       { class: "result", "aria-label": `Result ${number}` },
-      el("header", {}, el("span", { class: "badge", text: String(number) }), title, this.count, this.buttons),
+      el("header", {}, el("span", { class: "badge", text: number }), title, this.count, this.buttons),
       this.body,
     );
   }
@@ -78,12 +81,12 @@ export class ResultView {
   #error(error) {
     this.element.classList.add("failed");
     this.count.textContent = "";
-    const { reveal } = this.asked;
+    const { reveal, first, last } = this.asked;
     this.body.replaceChildren(
       el(
         "p",
         { class: "error", role: "alert" },
-        el("strong", { text: `Statement ${this.number} failed: ` }),
+        el("strong", { text: `${last > first ? "One of statements" : "Statement"} ${this.number} failed: ` }),
         error,
         reveal && el("button", { type: "button", class: "plain", text: "Show it", onclick: reveal }),
       ),

@@ -89,24 +89,47 @@ export function reads(sql) {
   return ["SELECT", "VALUES", "EXPLAIN"].includes(word) || (word === "WITH" && ![...tokens(sql)].some(changes));
 }
 
-/** The names of :a, @a and $a, and how many `?` there are. @param {string} sql */
-export function parametersOf(sql) {
+/** Each use of a parameter, as written: `?`, `?2`, `:a`, `@a`, `$a`. @param {string} sql @returns {string[]} */
+function parameterUses(sql) {
   /** @type {string[]} */
-  const names = [];
-  let positional = 0;
+  const uses = [];
   let before = /** @type {Token | undefined} */ (undefined);
   for (const token of tokens(sql)) {
-    const joined = before && before.at + before.text.length === token.at;
-    if (token.text === "?") ++positional;
-    else if (token.kind === "word" && /^\$./.test(token.text)) add(token.text.slice(1));
-    else if (token.kind === "word" && joined && (before?.text === ":" || before?.text === "@")) add(token.text);
+    const prefix = before && before.at + before.text.length === token.at ? before.text : "";
+    if (token.text === "?" || (token.kind === "word" && /^\$./.test(token.text))) uses.push(token.text);
+    else if (token.kind === "number" && prefix === "?") uses.splice(-1, 1, prefix + token.text);
+    else if (token.kind === "word" && (prefix === ":" || prefix === "@")) uses.push(prefix + token.text);
     before = token;
   }
-  return { names, positional };
-  /** @param {string} name */
-  function add(name) {
-    if (!names.includes(name)) names.push(name);
+  return uses;
+}
+
+/** The names of :a, @a and $a, and how many `?` there are. @param {string} sql */
+export function parametersOf(sql) {
+  const uses = parameterUses(sql);
+  const named = uses.filter((use) => !use.startsWith("?"));
+  return { names: [...new Set(named.map((use) => use.slice(1)))], positional: uses.length - named.length };
+}
+
+/**
+ * The parameters of one statement in the order of SQLite's parameter indexes: a name, or null for a positional one.
+ * The API takes exactly so many values for each statement of an SQL string.
+ * @param {string} sql @returns {(string | null)[]}
+ */
+export function parameterSlots(sql) {
+  const uses = parameterUses(sql);
+  /** @type {(string | null)[]} */
+  const slots = [];
+  for (const use of uses) {
+    if (use === "?") slots.push(null);
+    else if (use.startsWith("?")) {
+      const index = Number(use.slice(1));
+      if (index > uses.length)
+        throw new Error(`There is no value for ${use}: number the parameters from ?1, without gaps.`);
+      while (slots.length < index) slots.push(null);
+    } else if (!slots.includes(use)) slots.push(use);
   }
+  return slots.map((use) => use?.slice(1) ?? null);
 }
 
 /** A name of a table or column: "a""b". @param {string} text */

@@ -4,14 +4,15 @@ import { run, stopReading } from "../lib/db.js";
 import { ask, notify } from "../lib/dialog.js";
 import { Editor } from "../lib/editor.js";
 import { el } from "../lib/el.js";
-import { giveUp, heldBy, isOver, keepHeld, leavesOpen, whyOver } from "../lib/held.js";
+import { giveUp, heldBy, isOver, keepHeld, whyOver } from "../lib/held.js";
 import { pickQuery, remember, saveQuery } from "../lib/history.js";
 import { keep, recall } from "../lib/keep.js";
 import { kParameterTypes, parameterValue } from "../lib/parameter.js";
 import { planTree } from "../lib/plan.js";
 import { inTime, ResultView } from "../lib/results.js";
 import { loadSchema } from "../lib/schema.js";
-import { parametersOf, reads, split, statementAt } from "../lib/sql.js";
+import { joinTransactions, leavesOpen } from "../lib/script.js";
+import { parameterSlots, parametersOf, reads, split, statementAt } from "../lib/sql.js";
 
 /** @typedef {import("../lib/sql.js").Statement} Place */
 /**
@@ -267,33 +268,39 @@ class QueryPage {
     if (places.length > kStatements)
       return notify(`${places.length} statements are too many here: load the file on the page Backup.`, "bad");
     try {
-      const asked = this.#bind(places, tab);
-      await (what === "plan" ? this.#plan(tab, asked) : this.#run(tab, asked));
+      if (what === "plan") return await this.#plan(tab, this.#bind(places, tab));
+      const interactive = heldBy(tab.id) || leavesOpen(places.map((one) => one.text));
+      await this.#run(tab, this.#bind(interactive ? places : joinTransactions(tab.text, places), tab));
     } catch (error) {
       notify(inWords(error), "bad");
     }
   }
 
-  /** Gives each statement its parameters. @param {Place[]} places @param {Tab} tab */
+  /** Gives each statement its parameters. @param {(Place & {count?: number})[]} places @param {Tab} tab */
   #bind(places, tab) {
     // Question marks count through the whole text.
     let before = parametersOf(tab.text.slice(0, places[0]?.begin)).positional;
+    let number = 0;
     return places.map((place) => {
-      const { names, positional } = parametersOf(place.text);
       const value = (/** @type {string} */ name) =>
         parameterValue(
           tab.parameters[name] ?? { type: "null", text: "" },
           /^\d/.test(name) ? `? number ${name}` : `:${name}`,
         );
-      const list = Array.from({ length: positional }, () => value(String(++before)));
-      const named = names.length > 0 ? [Object.fromEntries(names.map((name) => [name, value(name)]))] : [];
+      const values = split(place.text).flatMap(({ text }) => {
+        let next = before;
+        before += parametersOf(text).positional;
+        return parameterSlots(text).map((name) => (name === null ? value(String(++next)) : { [name]: value(name) }));
+      });
       /** @type {import("../lib/db.js").Statement} */
-      const statement = list.length + named.length > 0 ? [place.text, ...list, ...named] : place.text;
+      const statement = values.length > 0 ? [place.text, ...values] : place.text;
       const reveal = () => {
         if (this.current !== tab) this.#open(tab);
         this.editor.select(place.begin, place.end);
       };
-      return { text: place.text, statement, reveal };
+      const first = number + 1;
+      number += place.count ?? 1;
+      return { text: place.text, statement, reveal, first, last: number };
     });
   }
 
@@ -301,7 +308,9 @@ class QueryPage {
   async #run(tab, asked) {
     const options = this.options.read();
     const open = heldBy(tab.id);
-    const opens = open ? null : leavesOpen(asked.map((one) => one.text));
+    const joined = asked.find((one) => one.last > one.first);
+    const opens = open || joined ? null : leavesOpen(asked.map((one) => one.text));
+    if (joined && asked.length === 1) options.transaction = false; // it has its own
     const whole = options.transaction && !open && !opens;
     if (open || opens) {
       // An error ends the run, not the transaction: no COMMIT of a half comes behind it.
@@ -309,7 +318,7 @@ class QueryPage {
     }
     const stop = new AbortController();
     const sent = opens ? asked.slice(1) : asked;
-    const views = sent.map((one, i) => new ResultView(one, i + 1 + asked.length - sent.length, options));
+    const views = sent.map((one) => new ResultView(one, options));
     const begun = Date.now();
     const summary = el("p", { class: "took muted", role: "status", text: "Running…" });
     const ticking = setInterval(() => {
@@ -345,8 +354,10 @@ class QueryPage {
       summary.textContent = sayTimes(done);
       if (failed >= 0) failure = "failed";
       if (whole && failed >= 0) summary.append(" Nothing was changed: the transaction was undone.");
-      if (done.results.length < sent.length)
-        summary.append(` The statements from ${done.results.length + 1 + asked.length - sent.length} on were not run.`);
+      else if (joined && done.results[sent.indexOf(joined)]?.error !== undefined)
+        summary.append(" The script stopped at the error, and its open transaction, if any, was rolled back.");
+      const skipped = sent[done.results.length];
+      if (skipped) summary.append(` The statements from ${skipped.first} on were not run.`);
       if (options.tx) {
         keepHeld(tab.id, done.ticket);
         if (done.ticket === null) summary.append(" The transaction has ended.");
@@ -376,7 +387,7 @@ class QueryPage {
 
   /** One statement of a button. @param {string} text */
   #send(text) {
-    this.#run(this.current, [{ text, statement: text, reveal: () => {} }]);
+    this.#run(this.current, [{ text, statement: text, reveal: () => {}, first: 1, last: 1 }]);
   }
 
   /** Whether a transaction is open, for how long, and how to end it. */
