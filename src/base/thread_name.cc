@@ -4,7 +4,12 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-void rq::name_this_thread(const char* name) { pthread_setname_np(pthread_self(), name); }
+#include "base/signal_stack.h"
+
+void rq::name_this_thread(const char* name) {
+  pthread_setname_np(pthread_self(), name);
+  use_signal_stack();
+}
 
 void rq::yield_to_requests() {
   constexpr int kNice = 10;

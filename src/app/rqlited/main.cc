@@ -17,6 +17,7 @@
 #include "base/log.h"
 #include "base/thread_name.h"
 #include "config/flags.h"
+#include "ops/fatal_signals.h"
 
 namespace rq::app {
 
@@ -53,6 +54,7 @@ int main(int argc, char** argv) {
   ::sqlite3_config(SQLITE_CONFIG_MMAP_SIZE, sqlite3_int64{0}, sqlite3_int64{0});
   ::setenv("TZ", "UTC", 1);  // stored times are UTC whatever the machine says (SQL's localtime too)
   ::mallopt(M_ARENA_MAX, 2);
+  ops::report_fatal_signals();
   if (const std::optional<int> code = app::run_command(argc, argv)) return *code;
   ::rq_keep_read_locks();  // nobody else writes the database of a node that runs
   // as others look for it: exec() calls it "exe"
