@@ -19,6 +19,8 @@ BANNED = {
         "src/import/test_",
         "bench/",
     ),
+    # It is null until the database is open, and again after it is closed: keep the pointer and check it.
+    r"store_if_open\(\)->|\*[\w.>-]*store_if_open\(\)": (),
     r"sleep_for": (
         "src/base/contain.cc",
         "src/replica/replica.cc",

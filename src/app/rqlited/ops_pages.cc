@@ -35,7 +35,7 @@ class OpsPages final : public Part {
     ops::add_debug_vars(around.api, around.metrics, around.node, around.command_line);
     profiles_.emplace(around.command_line).add_to(around.api);
   }
-  void status(JsonTree& tree) const override { ops::put_process(tree, facts_, clock_->wall()); }
+  void process_status(JsonTree& tree) const override { ops::put_process(tree, facts_, clock_->wall()); }
   void stop() override { profiles_->stop(); }
 
  private:

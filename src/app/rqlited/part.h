@@ -3,7 +3,7 @@
 // (ARCHITECTURE.md#adding-a-part).
 //
 // The functions are called in the order in which they stand, the parts in the order of the list; stop() and finish()
-// the other way round. All but status() are called at most once, and one after the other.
+// the other way round. All but the two for /status are called at most once, and one after the other.
 #pragma once
 
 #include <memory>
@@ -54,8 +54,12 @@ class Part {
   // its time, a signal to stop ends the process meanwhile. An error ends it, too; its detail is the last line of the
   // log.
   virtual Result<> before_cluster(store::Store& store) { return (void)store, Result<>(); }
-  // Writes what there is to say into the tree of /status, at any time from start() to finish(). May wait for the disk.
+  // Writes the module's block of /status. Called only while the node is open: before_cluster() of all modules has
+  // returned, what they wrote is visible, and the database is there. May run during and after stop(). May wait for the
+  // disk.
   virtual void status(JsonTree& tree) const { (void)tree; }
+  // The same for facts that exist without a database, at any time after start(). It may use only what start() set up.
+  virtual void process_status(JsonTree& tree) const { (void)tree; }
   // Ends what runs, within a second. The core still works: requests are answered, the database is open.
   virtual void stop() {}
   // The core has stopped.

@@ -199,11 +199,16 @@ void Server::start_parts() {
     ops::put_node(tree, options_, *node_);
     api_->status(tree);
     put_http_tls(tree["http"]["tls"], options_);
-    for (const auto& part : parts_) part->status(tree);
+    const bool open = node_->store_if_open() != nullptr;  // it closes only after the workers have stopped
+    for (const auto& part : parts_) {
+      part->process_status(tree);
+      if (open) part->status(tree);
+    }
     if (discovery_) discovery_->status(tree["disco"]);
   });
   const Surroundings around{options_, shown_arguments_, started_, clock_, metrics_, *node_, *api_, *http_, workers_};
   for (const auto& part : parts_) part->start(around);
+  for (const auto& route : api_->stats()) log::debug("http", "route registered, path=" + route->endpoint);
 }
 
 Result<> Server::start() {

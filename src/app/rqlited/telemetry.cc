@@ -106,7 +106,7 @@ class Telemetry final : public Part {
     });
   }
 
-  void status(JsonTree& tree) const override {
+  void process_status(JsonTree& tree) const override {
     if (!around_) return;
     JsonTree& own = tree["otlp_metrics"];
     own["endpoint"] = around_->options.otlp_endpoint;
