@@ -51,6 +51,7 @@ endfunction()
 #
 # Makes LIBRARY of the protobuf messages in FILE of the calling folder; whoever includes its header names the folder.
 # The other libraries, made so as well, are those of the files that it imports.
+add_custom_target(generated_sources)  # what clang-tidy needs of a build
 function(messages name file)
   get_filename_component(folder ${CMAKE_CURRENT_SOURCE_DIR} NAME)
   get_filename_component(stem ${file} NAME_WE)
@@ -67,6 +68,7 @@ function(messages name file)
     DEPENDS ${files})
   file(MAKE_DIRECTORY ${generated}/${folder})
   add_library(${name} STATIC ${out}.cc ${out}.h)
+  add_dependencies(generated_sources ${name})
   set_target_properties(${name} PROPERTIES RQ_MESSAGES "${files}")
   target_include_directories(${name} SYSTEM PUBLIC ${generated})
   target_link_libraries(${name} PUBLIC dep_protobuf ${ARGN})

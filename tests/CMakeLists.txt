@@ -3,6 +3,13 @@ add_test(NAME lint_layers COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tool
 add_test(NAME lint_tidy COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tools/tidy.py)
 add_test(NAME lint_references COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tools/check_references.py)
 set_tests_properties(lint_layers lint_tidy lint_references PROPERTIES LABELS unit)
+add_test(NAME lint_new_files
+         COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint.py --build ${CMAKE_BINARY_DIR})
+add_test(NAME lint_finds_faults COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint_test.py)
+set_tests_properties(lint_new_files lint_finds_faults PROPERTIES LABELS lint TIMEOUT 1800)
+set_tests_properties(lint_new_files PROPERTIES PROCESSORS 2)
+
+set(isolated ${CMAKE_SOURCE_DIR}/tools/isolated)  # runs a test with loopback as its only network
 
 # Recorded exchanges against the real server.
 set(player ${CMAKE_CURRENT_SOURCE_DIR}/conformance/play.py)

@@ -17,7 +17,8 @@ else()
 endif()
 foreach(suite ${suites})
   string(REGEX REPLACE "_test.py$" "" name ${suite})
-  add_test(NAME cluster_${name} COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${suite} ${arguments_${name}})
+  add_test(NAME cluster_${name}
+           COMMAND ${isolated} ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${suite} ${arguments_${name}})
   set_tests_properties(cluster_${name} PROPERTIES LABELS cluster TIMEOUT 900 ENVIRONMENT "${programs}")
 endforeach()
 

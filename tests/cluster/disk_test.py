@@ -10,7 +10,6 @@ import os
 import shutil
 import subprocess
 import tempfile
-import time
 
 from harness import BINARY, Cluster, Skip, run_tests, wait_for
 

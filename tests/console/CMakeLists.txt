@@ -1,5 +1,5 @@
 # The console in a headless browser, against real nodes. Debian's python3: it has selenium.
-add_test(NAME console_checks COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/checks_test.py)
+add_test(NAME console_checks COMMAND ${isolated} /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/checks_test.py)
 set_tests_properties(console_checks PROPERTIES LABELS console TIMEOUT 300
   ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONDONTWRITEBYTECODE=1")
 add_test(NAME console_lint COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/lint_test.py)

@@ -1,0 +1,147 @@
+#!/usr/bin/env python3
+"""Runs the usual linters on every source file that exempt.txt does not list.
+
+C++: clang-format and clang-tidy. Rust: rustfmt and clippy. Python: ruff, and mypy unless it is a test. Shell:
+shellcheck. A linter that is missing is a failure. The tree is walked, because a bare machine has no git.
+"""
+
+import argparse
+import fcntl
+import json
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import clang_tidy
+
+HERE = Path(__file__).resolve().parent
+TOP = HERE.parent.parent
+SKIPPED_DIRECTORIES = {".git", ".cache", "__pycache__", "node_modules"}
+SKIPPED_AT_TOP = {"build", "target"}
+LANGUAGES = {".cc": "c++", ".h": "c++", ".c": "c++", ".rs": "rust", ".py": "python", ".sh": "shell", ".bash": "shell"}
+
+Check = Callable[[list[str]], list[str]]  # files -> problems
+
+
+def language_of(name: str) -> str | None:
+    path = TOP / name
+    if path.suffix or not path.is_file():
+        return LANGUAGES.get(path.suffix)
+    with path.open("rb") as file:
+        return "shell" if re.match(rb"#!.*\b(ba|da)?sh\b", file.readline(80)) else None
+
+
+def all_files() -> Iterator[str]:
+    for root, directories, names in os.walk(TOP):
+        skipped = SKIPPED_DIRECTORIES | (SKIPPED_AT_TOP if Path(root) == TOP else set())
+        directories[:] = sorted(set(directories) - skipped)
+        yield from (os.path.relpath(os.path.join(root, name), TOP) for name in sorted(names))
+
+
+def run(*command: str | Path) -> list[str]:
+    done = subprocess.run(command, cwd=TOP, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+    return [done.stdout.strip() or f"{command[0]} exited with {done.returncode}"] if done.returncode else []
+
+
+def ruff() -> Path:
+    """Debian 12 has no ruff: the pinned version is installed into build/."""
+    environment, wanted = TOP / "build/lint-tools", (HERE / "requirements.txt").read_text()
+    environment.mkdir(parents=True, exist_ok=True)
+    installed = environment / "installed.txt"
+    with (environment / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not installed.exists() or installed.read_text() != wanted:
+            subprocess.run([sys.executable, "-m", "venv", environment], check=True)
+            pip = [str(environment / "bin/pip"), "install", "--quiet", "--disable-pip-version-check"]
+            subprocess.run([*pip, "--only-binary=:all:", "-r", str(HERE / "requirements.txt")], check=True)
+            installed.write_text(wanted)
+    return environment / "bin/ruff"
+
+
+def rustfmt(files: list[str], fix: bool) -> list[str]:
+    """Through standard input: given a path, rustfmt also visits the file's modules, which may be exempt."""
+    problems = []
+    for name in files:
+        source = (TOP / name).read_text()
+        command = ["rustfmt", "--edition=2021"]
+        done = subprocess.run(command, cwd=TOP, input=source, capture_output=True, text=True, check=False)
+        if done.returncode == 0 and done.stdout != source and fix:
+            (TOP / name).write_text(done.stdout)
+        elif done.returncode != 0 or done.stdout != source:
+            problems.append(f"{name}: not formatted by rustfmt\n{done.stderr}".strip())
+    return problems
+
+
+def clippy(files: list[str]) -> list[str]:
+    """Clippy checks whole crates, so its findings are filtered by file."""
+    command = ["cargo", "clippy", "--quiet", "--locked", "--offline", "--workspace", "--all-targets", "--release"]
+    command += ["--target-dir=build/rust", "--message-format=json"]
+    command += ["--config", 'source.crates-io.replace-with="rq-vendored"']
+    command += ["--config", f"source.rq-vendored.directory={json.dumps(str(TOP / 'build/crates/vendor'))}"]
+    done = subprocess.run([*command, "--", "--cap-lints=warn"], cwd=TOP, capture_output=True, text=True, check=False)
+    problems = {done.stderr.strip()} if done.returncode else set()
+    for line in done.stdout.splitlines():
+        message = json.loads(line).get("message", {})
+        if any(span["is_primary"] and span["file_name"] in files for span in message.get("spans", [])):
+            problems.add(message["rendered"])
+    return sorted(problems)
+
+
+def mypy(files: list[str]) -> list[str]:
+    """One directory at a time: scripts import their neighbors by bare names, which may repeat elsewhere."""
+    sources = [name for name in files if not name.startswith("tests/") and not name.endswith("_test.py")]
+    options = ["--strict", "--follow-imports=silent", "--allow-untyped-calls", "--cache-dir=build/mypy"]
+    problems = []
+    for directory in sorted({os.path.dirname(name) for name in sources}):
+        problems += run("mypy", *options, *(name for name in sources if os.path.dirname(name) == directory))
+    return problems
+
+
+def linters(build: Path, fix: bool) -> dict[str, tuple[str, Check]]:
+    """By name: the language and the check."""
+    clang_format = ["-i"] if fix else ["--dry-run", "--Werror"]
+    return {
+        "clang-format": ("c++", lambda files: run("clang-format-16", *clang_format, *files)),
+        "clang-tidy": ("c++", lambda files: clang_tidy.check(TOP, build, files)),
+        "rustfmt": ("rust", lambda files: rustfmt(files, fix)),
+        "clippy": ("rust", clippy),
+        "ruff": ("python", lambda files: run(ruff(), "check", "--no-cache", "--fix" if fix else "--no-fix", *files)),
+        "ruff-format": ("python", lambda files: run(ruff(), "format", "--no-cache", *["--diff"][fix:], *files)),
+        "mypy": ("python", mypy),
+        "shellcheck": ("shell", lambda files: run("shellcheck", *files)),
+    }
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("files", nargs="*", type=Path, help="check only these")
+    parser.add_argument("--build", type=Path, default=TOP / "build/dev", help="has compile_commands.json")
+    parser.add_argument("--fix", action="store_true", help="format the files, and apply ruff's safe fixes")
+    parser.add_argument("--only", action="append", choices=linters(TOP, False), help="run this linter; repeatable")
+    options = parser.parse_args()
+
+    exempt = {line for line in (HERE / "exempt.txt").read_text().splitlines() if not line.startswith("#")}
+    present = list(all_files())
+    chosen = [os.path.relpath(path.resolve(), TOP) for path in options.files] or present
+    if missing := set(chosen) - set(present):
+        parser.error("no such file in the repository: " + ", ".join(sorted(missing)))
+    results = {"exempt.txt": [f"{name} is gone: move or delete its line" for name in sorted(exempt - set(present))]}
+    for linter, (language, check) in linters(options.build.resolve(), options.fix).items():
+        files = [name for name in chosen if name not in exempt and language_of(name) == language]
+        if files and (not options.only or linter in options.only):
+            try:
+                results[linter] = check(files)
+            except (OSError, subprocess.CalledProcessError) as error:
+                results[linter] = [f"cannot run: {error}; ./dev lint installs the linters"]
+    for linter, problems in results.items():
+        print("FAIL" if problems else "ok  ", linter, *("\n" + problem for problem in problems))
+    failed = sum(1 for problems in results.values() if problems)
+    print(f"lint: {len(results) - failed} passed, {failed} failed")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

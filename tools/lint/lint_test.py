@@ -1,0 +1,93 @@
+#!/usr/bin/env python3
+"""Each linter fails on a planted fault in a new file, and none looks at the same fault in an exempt file."""
+
+import json
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+import lint
+
+CLEAN = {
+    "src/a.h": "#pragma once\n\ninline constexpr int kName = 1;\n",
+    "src/a.cc": '#include "a.h"\n\nint twice() { return 2 * kName; }\n',
+    "src/lib.rs": "pub fn one() -> i32 {\n    1\n}\n",
+    "tools/a.py": "def one() -> int:\n    return 1\n",
+    "tests/untyped.py": "def one():\n    return 1\n",
+    "tools/a": '#!/bin/sh\necho "$1"\n',
+}
+FAULTS = [
+    ("clang-format", "src/a.cc", "int  one();\n"),
+    ("clang-tidy", "src/a.cc", "int BadName();\n"),
+    ("clang-tidy", "src/a.h", CLEAN["src/a.h"] + "int BadName();\n"),
+    ("clang-tidy", "src/unused.h", "constexpr int limit = 1;\n"),
+    ("rustfmt", "src/lib.rs", "pub fn one()->i32 { 1 }\n"),
+    ("clippy", "src/lib.rs", "pub fn one() -> i32 {\n    return 1;\n}\n"),
+    ("ruff", "tests/untyped.py", "import os\n"),
+    ("ruff-format", "tools/a.py", "A = 'a'\n"),
+    ("mypy", "tools/a.py", "def one():\n    return 1\n"),
+    ("shellcheck", "tools/a", "#!/bin/sh\necho $1\n"),
+]
+
+
+class LintTest(unittest.TestCase):
+    def setUp(self):
+        self.top = Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
+        for name in (".clang-format", ".clang-tidy", "rustfmt.toml", "ruff.toml"):
+            shutil.copy(lint.TOP / name, self.top)
+        shutil.copytree(lint.HERE, self.top / "tools/lint")
+        source = str(self.top / "src/a.cc")
+        self.write(CLEAN)
+        self.write(
+            {
+                "Cargo.toml": '[package]\nname = "a"\nversion = "0.1.0"\nedition = "2021"\n',
+                "Cargo.lock": 'version = 3\n\n[[package]]\nname = "a"\nversion = "0.1.0"\n',
+                "build/crates/vendor/.keep": "",
+                "build/dev/compile_commands.json": json.dumps([{"file": source, "command": "c++ -std=c++20"}]),
+            }
+        )
+        (self.top / "build/lint-tools").symlink_to(lint.ruff().parent.parent)
+        self.exempt()
+
+    def write(self, files):
+        for name, text in files.items():
+            (self.top / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.top / name).write_text(text)
+
+    def exempt(self, *names):
+        own = [f"tools/lint/{path.name}" for path in lint.HERE.glob("*.py")]
+        self.write({"tools/lint/exempt.txt": "\n".join([*own, *names])})
+
+    def lint(self, *arguments):
+        command = [sys.executable, "-B", self.top / "tools/lint/lint.py", *arguments]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        return done.returncode, done.stdout + done.stderr
+
+    def test_faults(self):
+        code, output = self.lint()
+        self.assertEqual((code, output.splitlines()[-1]), (0, "lint: 9 passed, 0 failed"), output)
+        for linter, name, text in FAULTS:
+            with self.subTest(linter=linter, name=name):
+                self.write({**CLEAN, name: text})
+                self.exempt()
+                code, output = self.lint("--only", linter)
+                self.assertEqual(code, 1, output)
+                self.assertIn(f"FAIL {linter} ", output)
+                self.assertIn(name, output)
+                self.exempt(name)
+                code, output = self.lint("--only", linter)
+                self.assertEqual(code, 0, output)
+                (self.top / name).unlink()
+
+    def test_an_exempt_file_that_is_gone(self):
+        self.exempt("src/moved.cc")
+        code, output = self.lint("--only", "shellcheck")
+        self.assertEqual(code, 1)
+        self.assertIn("src/moved.cc is gone", output)
+
+
+if __name__ == "__main__":
+    unittest.main()
