@@ -197,8 +197,10 @@ Result<> SqlExecutor::apply(const raft::Group& group) {
                                                                                  : pb::JournalMark();
     RQ_CHECK(apply_mark(group, about_journal, next));
     if (mark.begin_chain()) {
-      if (next.chain == ledger::kUnknownChain) next.gap.until = group.index;
-      next.chain = ledger::chain_anew(group.index);
+      const bool known = next.chain != ledger::kUnknownChain, begins = listener_.may_begin_chain(mark, known);
+      if (begins && !known) next.gap.until = group.index;
+      if (!begins && known) next.gap = {.after = position_.index, .until = {}};
+      next.chain = begins ? ledger::chain_anew(group.index) : ledger::kUnknownChain;
     }
     if (!passed_over && proposals_.size() == 1 && proposals_[0]->apply_rules() > apply_rules(next.registers)) {
       set_apply_rules(next.registers, proposals_[0]->apply_rules());

@@ -46,6 +46,9 @@ class Listener {
   virtual void settings_changed(const ledger::Registers& registers) { (void)registers; }
   // An entry of maintenance was applied; `sealed`: when its leader made it.
   virtual void maintained(Maintenance kind, WallTime sealed) { (void)kind, (void)sealed; }
+  // An entry restarts the effect chains; `known`: this member knows its own so far. False: the database may differ from
+  // that of the others, so the chain is unknown after the entry.
+  virtual bool may_begin_chain(const pb::ProofMark& mark, bool known) { return (void)mark, (void)known, true; }
   // An entry had all effect chains begin anew: those of earlier entries are not to be compared any more.
   virtual void chain_begun_anew(Index index) { (void)index; }
   // An entry asked for a scrub: hold the state of this index fast and hash it.
