@@ -15,6 +15,7 @@ namespace {
 
 constexpr std::size_t kPieceBytes = 64 * 1024;  // of a body that is sent; a shorter one goes out with its head
 constexpr std::size_t kIdleMax = 16;            // servers whose connection is kept
+constexpr auto kUnneededBodyWait = std::chrono::milliseconds(250);  // Request::status_suffices
 
 bool is_control(char c) { return static_cast<unsigned char>(c) < ' ' || c == 0x7f; }
 
@@ -88,6 +89,7 @@ class Client::Impl {
 
  private:
   using ConnectionPtr = std::unique_ptr<Connection>;
+  enum class Body : std::uint8_t { Needed, Optional, None };  // of a response
 
   Result<ConnectionPtr> connect(const Endpoint& to, const std::optional<Proxy>& proxy);
   Result<> open_tunnel(Connection& connection, const Endpoint& to, const Proxy& proxy);
@@ -95,8 +97,7 @@ class Client::Impl {
   Result<> send(Connection& connection, std::string head, const Request& request);
   Result<> send_source(Connection& connection, BodySource& source);
   // `keep`: the connection may be used again.
-  static Result<Response> receive(Connection& connection, const Limits& limits, const BodySink& sink, bool no_body,
-                                  bool& keep);
+  Result<Response> receive(Connection& connection, const Limits& limits, const BodySink& sink, Body body, bool& keep);
 
   const Settings settings_;
   Waiter waiter_;
@@ -128,7 +129,7 @@ Result<> Client::Impl::open_tunnel(Connection& connection, const Endpoint& to, c
   const std::string what = "proxy " + to_string(proxy.at);
   if (const Result<> sent = connection.write(head + "\r\n"); !sent) return unreached(what, sent.error());
   bool keep = false;
-  const Result<Response> answer = receive(connection, {}, {}, true, keep);
+  const Result<Response> answer = receive(connection, {}, {}, Body::None, keep);
   if (!answer) return unreached(what, answer.error());
   if (answer->status != 200) return fail(Errc::Unreachable, what + ": " + answer->status_text());
   return {};
@@ -177,18 +178,24 @@ Result<> Client::Impl::send_source(Connection& connection, BodySource& source) {
   return {};
 }
 
-Result<Response> Client::Impl::receive(Connection& connection, const Limits& limits, const BodySink& sink, bool no_body,
+Result<Response> Client::Impl::receive(Connection& connection, const Limits& limits, const BodySink& sink, Body body,
                                        bool& keep) {
   for (;;) {
     Response response;
-    ResponseParser parser(response, limits, sink, no_body);
-    for (;;) {
-      RQ_CHECK(parser.take(connection.received()));
-      if (parser.is_done()) break;
-      RQ_TRY(const bool more, connection.read());
-      if (!more) RQ_CHECK(parser.end());
-      if (parser.is_done()) break;
-    }
+    ResponseParser parser(response, limits, sink, body == Body::None);
+    bool suffices = false;
+    const auto read_all = [&]() -> Result<> {
+      for (;;) {
+        const Result<> taken = parser.take(connection.received());
+        if (body == Body::Optional && parser.is_header_done() && !std::exchange(suffices, true) && !parser.is_done())
+          waiter_.begin(kUnneededBodyWait, std::nullopt);
+        if (!taken || parser.is_done()) return taken;
+        RQ_TRY(const bool more, connection.read());
+        if (!more) RQ_CHECK(parser.end());
+        if (parser.is_done()) return {};
+      }
+    };
+    if (const Result<> read = read_all(); !read) return suffices ? Result<Response>(response) : fail(read.error());
     if (response.status < 200 && response.status != 101) continue;  // "100 Continue": the answer is still to come
     keep = parser.keep_alive() && connection.received().empty();
     return response;
@@ -215,7 +222,10 @@ Result<Response> Client::Impl::exchange(const Endpoint& to, const Request& reque
   const Result<> sent = send(*connection, std::move(head), request);
   if (!sent && sent.error().code != Errc::Closed) return fail(named(to.name(), sent.error()));
   bool keep = false;
-  Result<Response> response = receive(*connection, limits, sink, request.method == "HEAD" || request.only_head, keep);
+  const Body body = request.method == "HEAD" || request.only_head ? Body::None
+                    : request.status_suffices                     ? Body::Optional
+                                                                  : Body::Needed;
+  Result<Response> response = receive(*connection, limits, sink, body, keep);
   if (!response) {
     const bool says_less = !sent && response.error().code == Errc::Closed;
     return fail(named(to.name(), says_less ? sent.error() : response.error()));

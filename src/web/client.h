@@ -45,6 +45,9 @@ struct Request {
   BodySource* source = nullptr;  // instead of body
   bool repeatable = false;       // done twice is as good as once; a GET always is. For who tries again
   bool only_head = false;        // the answer's body isn't waited for
+  // The exchange succeeds once the response headers are there, whatever becomes of the body. The body is awaited only
+  // briefly, so that the connection can be reused.
+  bool status_suffices = false;
 };
 
 struct Response {

@@ -24,5 +24,7 @@ struct Url {
 // "https://consul:8501/v1/kv/x?raw". Without a port it is 80 or 443. Errc::BadRequest. A user's name in a URL is
 // refused, since URLs come into logs: see basic_authorization() in web/client.h.
 Result<Url> parse_url(std::string_view url);
+// A reference such as the value of a Location header, which can be relative to `base` (RFC 3986 section 5.2).
+Result<Url> resolve_url(const Url& base, std::string_view reference);
 
 }  // namespace rq::web
