@@ -224,6 +224,11 @@ const char* const* rq_virtual_table(sqlite3* db, const char* name, int* count) {
 
 int rq_is_module(sqlite3* db, const char* name) { return sqlite3HashFind(&db->aModule, name) != 0; }
 
+int rq_is_shadow_table_of(sqlite3* db, const char* owner, const char* name) {
+  Table* table = sqlite3FindTable(db, owner, "main");
+  return table && sqlite3IsShadowTableOf(db, table, name);
+}
+
 rq_changed rq_changed_table(sqlite3* db) {
   const Table* table = db->pPreUpdate->pTab;
   const rq_changed out = {table, table->nCol, HasRowid(table)};

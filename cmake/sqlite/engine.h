@@ -114,6 +114,7 @@ void* sqlite3_preupdate_hook(sqlite3* db,
                              void* context);
 int sqlite3_preupdate_old(sqlite3* db, int column, sqlite3_value** value);
 int sqlite3_preupdate_new(sqlite3* db, int column, sqlite3_value** value);
+int sqlite3_preupdate_blobwrite(sqlite3* db);
 
 /* Within a preupdate hook: the table whose row is about to change. */
 typedef struct rq_changed {
@@ -147,6 +148,8 @@ sqlite3_uint64 rq_statistics_stamp(sqlite3* db);
 const char* const* rq_virtual_table(sqlite3* db, const char* name, int* count);
 /* Whether a module has this name: it may be a table without having been created. */
 int rq_is_module(sqlite3* db, const char* name);
+/* Whether the module of the virtual table `owner` declares `name` as one of its shadow tables (xShadowName). */
+int rq_is_shadow_table_of(sqlite3* db, const char* owner, const char* name);
 
 /* From now on this process keeps the shared locks that its readers have had in the index of a WAL, until the file is
 ** closed: who reads next needs no call of the kernel. Other programs can read as before, by the marks that are there;

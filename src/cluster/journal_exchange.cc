@@ -11,7 +11,10 @@ constexpr auto kTellAgain = std::chrono::minutes(10);
 
 journal::Held JournalExchange::held() const {
   journal::Held held = own_.held();
-  if (held.delivered_history != view_.history()) held.delivered = {};
+  if (held.delivered_history != view_.history()) {
+    held.delivered = {};
+    held.split = false;
+  }
   return held;
 }
 

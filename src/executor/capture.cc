@@ -2,13 +2,19 @@
 
 #include <array>
 #include <string_view>
+#include <utility>
 
+#include "base/letters.h"
+#include "executor/settings.h"
+#include "sql/captured_tables.h"
 #include "sql/statement_facts.h"
 
 namespace rq::executor {
 namespace {
 
 using journal::Op;
+using sql::quoted_name;
+using Cause = journal::Invalidation::Cause;
 
 constexpr std::string_view kOwnTables = "sqlite_";
 
@@ -44,10 +50,36 @@ std::string row_id_name(const std::vector<std::string_view>& columns) {
   return {};
 }
 
-std::string quoted(std::string_view name) {
-  std::string out = "\"";
-  for (const char c : name) out.append(c == '"' ? 2 : 1, c);
-  return out + '"';
+// The first column of the first row. `parameter` is bound if the statement has one.
+Result<std::optional<std::string>> first_value(sql::Connection& connection, const std::string& text,
+                                               const std::string& parameter = {}) {
+  RQ_TRY(sql::Statement statement, connection.prepare(text, sql::Connection::Reuse::Fresh));
+  if (sqlite3_bind_parameter_count(statement.handle()) > 0)
+    sqlite3_bind_text(statement.handle(), 1, parameter.data(), static_cast<int>(parameter.size()), SQLITE_STATIC);
+  const int code = statement.step();
+  if (code == SQLITE_DONE) return std::optional<std::string>();
+  if (code != SQLITE_ROW) return fail(connection.error(code));
+  const unsigned char* value = sqlite3_column_text(statement.handle(), 0);
+  if (value == nullptr) return fail(Errc::Internal, "out of memory");
+  return std::optional<std::string>(reinterpret_cast<const char*>(value));
+}
+
+// A query can fail on a table that is still droppable, for example for a missing collation. That is the same on all
+// members and must not fail the client's statement.
+template <class T>
+Result<T> or_else(Result<T> result, T assumed) {
+  if (!result && result.error().code == Errc::Sql) return assumed;
+  return result;
+}
+
+// Whether every row has the values that it had. A column that was added as NULL is no change: it is absent in a copy.
+Result<bool> keeps_its_values(sql::Connection& connection, const Capture::Before& before) {
+  RQ_TRY(const std::vector<std::string> columns, sql::stored_columns(connection, before.name));
+  if (columns == before.columns) return true;
+  if (columns.size() != before.columns.size() + 1 || before.columns.empty()) return false;
+  RQ_TRY(const auto type, first_value(connection, "SELECT typeof(" + quoted_name(columns.back()) + ") FROM main." +
+                                                      quoted_name(before.name)));
+  return type == "null";
 }
 
 }  // namespace
@@ -57,6 +89,11 @@ bool Capture::switch_to(bool on) {
   on_ = on;
   sqlite3_preupdate_hook(db_, on ? changing : nullptr, this);
   return true;
+}
+
+void Capture::set_rules(std::uint32_t rules) {
+  const bool exact = rules >= kExactCapture;
+  if (std::exchange(exact_, exact) != exact) forget_tables();
 }
 
 void Capture::begin_entry() {
@@ -104,7 +141,7 @@ const Capture::Known& Capture::known(const char* table) {
   Known& known = entry->second;
   last_id_ = changed.id;
   last_ = &known;
-  if (!fresh || is_sqlites_own(table)) return known;
+  if (!fresh || is_sqlites_own(table) || (exact_ && !sql::is_captured_name(db_, table))) return known;
   std::vector<std::string_view> names;
   for (int i = 0; i < changed.columns; ++i) {
     const char* name = rq_changed_column(db_, i);
@@ -124,6 +161,8 @@ void Capture::row(int op, const char* table, std::int64_t old_id, std::int64_t n
     noted_ = true;
     statement_ = journal_->mark();
   }
+  // The hook calls this a DELETE.
+  if (exact_ && sqlite3_preupdate_blobwrite(db_) >= 0) return journal_->invalidate({table, Cause::BlobWritten});
   const auto id = [&known](std::int64_t value) { return known.row_ids ? std::optional(value) : std::nullopt; };
   const auto values = [&](int (*value_at)(sqlite3*, int, sqlite3_value**)) {
     for (const int column : known.columns) {
@@ -145,13 +184,16 @@ void Capture::row(int op, const char* table, std::int64_t old_id, std::int64_t n
 }
 
 Result<> Capture::table_created(sql::Connection& connection, const std::string& name) {
-  if (!listening_ || is_sqlites_own(name)) return {};
+  if (!listening_ || is_sqlites_own(name) || (exact_ && !sql::is_captured_name(db_, name))) return {};
   std::vector<std::string_view> columns;
-  const std::string table = "main." + quoted(name);
+  const std::string table = "main." + quoted_name(name);
   RQ_TRY(sql::Statement all, connection.prepare("SELECT * FROM " + table, sql::Connection::Reuse::Fresh));
   if (all.step() != SQLITE_ROW) return {};  // only CREATE TABLE AS brings rows, and never to one WITHOUT ROWID
   for (int i = 0; i < sqlite3_column_count(all.handle()); ++i)
     columns.emplace_back(sqlite3_column_name(all.handle(), i));
+  // PRAGMA full_column_names changes the names of a result, but not those of the table.
+  RQ_TRY(const std::vector<std::string> names, or_else(sql::stored_columns(connection, name), {}));
+  if (exact_ && names.size() == columns.size()) columns.assign(names.begin(), names.end());
   outdated_ = true;
   const std::string id = row_id_name(columns);
   const std::string text = id.empty() ? "SELECT 0,* FROM " + table
@@ -167,6 +209,51 @@ Result<> Capture::table_created(sql::Connection& connection, const std::string& 
       journal_->add_value(value_of(sqlite3_column_value(rows.handle(), i)));
   }
   return code == SQLITE_DONE ? Result<>() : fail(connection.error(code));
+}
+
+Result<Capture::Before> Capture::before_ddl(sql::Connection& connection, const std::string& name) {
+  Before before{.name = name};
+  RQ_TRY(const auto row,
+         first_value(connection,
+                     "SELECT rowid FROM main.sqlite_schema WHERE type = 'table' AND name = ?1 COLLATE NOCASE", name));
+  if (!row) return before;
+  before.schema_row = std::stoll(*row);
+  if (sql::is_virtual_table(db_, name)) return before;
+  before.captured = sql::is_captured_name(db_, name);
+  RQ_TRY(const auto any, or_else(first_value(connection, "SELECT 1 FROM main." + quoted_name(name)), {"1"}));
+  before.has_rows = any.has_value();
+  RQ_TRY(before.columns, or_else(sql::stored_columns(connection, name), {}));
+  return before;
+}
+
+Result<> Capture::after_ddl(sql::Connection& connection, const Before& before) {
+  if (!before.schema_row) {
+    journal_->invalidate({before.name, Cause::NotCaptured});
+    return {};
+  }
+  const bool copied = before.captured && before.has_rows;  // a consumer has rows under this name
+  RQ_TRY(const auto name, first_value(connection, "SELECT name FROM main.sqlite_schema WHERE rowid = " +
+                                                      std::to_string(*before.schema_row)));
+  if (name && equal_but_case(*name, before.name)) {
+    RQ_TRY(const bool same, copied ? or_else(keeps_its_values(connection, before), false) : true);
+    if (!same) table_altered(before.name);
+    return {};
+  }
+  if (copied) journal_->invalidate({before.name, name ? Cause::Renamed : Cause::Dropped});
+  if (!name) return {};
+  if (sql::is_virtual_table(db_, *name) || !sql::is_captured_name(db_, *name))
+    journal_->invalidate({*name, Cause::NotCaptured});
+  else if (before.has_rows)
+    journal_->invalidate({*name, Cause::Renamed});
+  return {};
+}
+
+void Capture::table_altered(const std::string& name) {
+  if (exact()) journal_->invalidate({name, Cause::Altered});
+}
+
+void Capture::schema_edited() {
+  if (exact()) journal_->note_reset("a SQL dump that edits the schema directly was loaded");
 }
 
 }  // namespace rq::executor

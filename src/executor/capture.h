@@ -2,6 +2,8 @@
 //
 // SQLite tells of each row before it changes it, and never that it undid a change. So the place in the record is noted
 // where a savepoint or a statement begins, and gone back to when it is rolled back.
+// It does not report the rows that DDL removes or changes, nor the value that an incremental BLOB write leaves. Under
+// apply rules 5 such a table is invalidated in the record instead, and shadow tables are not captured.
 // While the hook is set, SQLite deletes all rows of a table one by one: it is set on all members or on none.
 // Thread: apply. Errors are the journal's, told by its write().
 #pragma once
@@ -10,6 +12,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <optional>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -37,6 +40,9 @@ class Capture {
   // True: statements compiled before are not to be run any more.
   bool switch_to(bool on);
   bool on() const { return on_; }
+  void set_rules(std::uint32_t rules);  // settings.h
+  // Whether the entry in progress is recorded under apply rules 5 or later.
+  bool exact() const { return listening_ && exact_; }
 
   void savepoint(std::size_t depth);     // was opened
   void rolled_back_to(std::size_t depth);
@@ -44,6 +50,21 @@ class Capture {
   void statement_failed(sqlite3_stmt* statement);  // right behind its last step
   // CREATE TABLE ... AS tells of no row.
   Result<> table_created(sql::Connection& connection, const std::string& name);
+
+  // A table before a statement with Guard::kAlters runs. What could not be determined is assumed to change.
+  struct Before {
+    std::string name;
+    std::optional<std::int64_t> schema_row;  // in sqlite_schema; a rename keeps it. None: there is no such table yet
+    bool captured = false;
+    bool has_rows = true;
+    std::vector<std::string> columns;
+  };
+  // Only while exact(). Errors are those of the device.
+  Result<Before> before_ddl(sql::Connection& connection, const std::string& name);
+  Result<> after_ddl(sql::Connection& connection, const Before& before);  // the statement succeeded
+  // These do nothing unless exact().
+  void table_altered(const std::string& name);
+  void schema_edited();  // through PRAGMA writable_schema: any table can have changed
 
  private:
   struct Known {  // a table of the present schema
@@ -61,7 +82,7 @@ class Capture {
 
   sqlite3* db_ = nullptr;
   journal::Files* journal_ = nullptr;
-  bool on_ = false, listening_ = false;
+  bool on_ = false, listening_ = false, exact_ = false;
   std::vector<journal::Files::Mark> savepoints_;
   bool noted_ = false;  // SQLite can undo what the statement under way does from here on
   journal::Files::Mark statement_;

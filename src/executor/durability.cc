@@ -27,7 +27,7 @@ std::string encode_position(const Position& position) {
 // that is nowhere: members of older versions take the position alone.
 std::string encode_delivered(const journal::Held& held) {
   if (!held.delivered) return {};
-  const auto bytes = journal::encode(journal::Delivered{held.delivered, held.delivered_history});
+  const auto bytes = journal::encode(journal::Delivered{held.delivered, held.delivered_history, held.split});
   return {bytes.data(), bytes.size()};
 }
 

@@ -222,7 +222,10 @@ Result<RequestRun::End> SqlExecutor::run_load_text(EntryRun& run, std::uint32_t 
     shim_->take_error();
     return fail(Errc::Sql, "the text leaves a schema that can't be read: " + read.error().text());
   }
-  if (apply_rules(before) >= 2 && edits_schema(request)) RQ_CHECK(check_schema(*writer_));
+  if (apply_rules(before) >= 2 && edits_schema(request)) {
+    RQ_CHECK(check_schema(*writer_));
+    writer_->capture().schema_edited();
+  }
   return end;
 }
 

@@ -257,7 +257,8 @@ Result<> SqlExecutor::apply(const raft::Group& group) {
 Result<> SqlExecutor::apply_mark(const raft::Group& group, const pb::JournalMark& mark, Position& next) {
   if (journal_.on()) {
     journal_.open_record(group.index, group.wall_ms);
-    journal_.note_delivered({Index{mark.delivered()}, mark.history()});
+    const bool split = mark.split() && apply_rules(next.registers) >= kExactCapture;
+    journal_.note_delivered({Index{mark.delivered()}, mark.history(), split});
     RQ_CHECK(write_record());
   }
   if (mark.capture() == kCaptureOff) set_captured(next.registers, false);

@@ -1,6 +1,7 @@
 #include "executor/guard.h"
 
 #include "executor/settings.h"
+#include "sql/captured_tables.h"
 #include "sql/statement_facts.h"
 #include "sql/tuning.h"
 
@@ -96,6 +97,9 @@ int Guard::authorize(sql::Connection& connection, int action, const char* first,
     connection.mark(kCreates);
     created_ = text(first);
   }
+  if (action == SQLITE_ALTER_TABLE) note_altered(connection, second);
+  if (action == SQLITE_DROP_TABLE || (!inside_ && (action == SQLITE_CREATE_VTABLE || action == SQLITE_CREATE_VIEW)))
+    note_altered(connection, first);
   if (writes(action)) {
     if (sql::same_name(text(first), kPages)) return SQLITE_DENY;
     if (sql::same_name(text(first), kOnceTable) && rules_ >= kDoneOnce && !vacuuming_) {
@@ -108,6 +112,15 @@ int Guard::authorize(sql::Connection& connection, int action, const char* first,
     }
   }
   return SQLITE_OK;
+}
+
+void Guard::note_altered(sql::Connection& connection, const char* table) {
+  if (!inside_) {
+    connection.mark(kAlters);
+    altered_ = text(table);
+  } else if (sql::is_captured_name(connection.handle(), std::string(text(table)))) {
+    altered_inside_.emplace_back(text(table));
+  }
 }
 
 int Guard::pragma(sql::Connection& connection, const char* name, const char* value, const char* schema) {

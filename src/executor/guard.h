@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "sql/connection.h"
 
@@ -21,6 +22,7 @@ class Guard final : public sql::Authorizer {
     // writes tables of ANALYZE: what the planner has in memory is no longer what a restart would load
     kStatistics = 8,
     kCreates = 16,  // a table: see created()
+    kAlters = 32,   // drops or alters a table, or creates a virtual table or a view: see altered()
   };
   struct Control {
     enum class Verb : std::uint8_t { Begin, Commit, Rollback, Savepoint, Release, RollbackTo } verb = Verb::Begin;
@@ -40,6 +42,10 @@ class Guard final : public sql::Authorizer {
   const Control& control() const { return control_; }
   const Pragma& pragma() const { return pragma_; }
   const std::string& created() const { return created_; }
+  const std::string& altered() const { return altered_; }
+
+  // Tables that an extension dropped or altered from inside a statement since the last call, except shadow tables.
+  std::vector<std::string> take_altered_inside() { return std::exchange(altered_inside_, {}); }
 
   // Whether a statement with kStatistics was compiled since the last call, be it by SQLite itself in the midst of a
   // step.
@@ -98,6 +104,7 @@ class Guard final : public sql::Authorizer {
   };
 
  private:
+  void note_altered(sql::Connection& connection, const char* table);
   int pragma(sql::Connection& connection, const char* name, const char* value, const char* schema);
   int transaction(sql::Connection& connection, std::string_view operation);
   int savepoint(sql::Connection& connection, std::string_view operation, const char* name);
@@ -112,7 +119,8 @@ class Guard final : public sql::Authorizer {
   std::uint32_t rules_ = 1;
   Control control_;
   Pragma pragma_;
-  std::string created_;
+  std::string created_, altered_;
+  std::vector<std::string> altered_inside_;
 };
 
 }  // namespace rq::executor

@@ -244,7 +244,8 @@ Result<RequestRun::Piece> RequestRun::prepare(std::string_view rest) {
   sql::Connection& connection = writer_.connection();
   auto statement = writer_.prepare(rest);
   const std::uint32_t acting = Guard::kControl | Guard::kSetting | Guard::kPragma |
-                               (writer_.capture().on() ? Guard::kCreates : 0u);
+                               (writer_.capture().on() ? Guard::kCreates : 0u) |
+                               (writer_.capture().exact() ? Guard::kAlters : 0u);
   if (statement && (statement->marks() & acting) != 0) {
     // Compiled now: the guard tells what it is, and SQLite doesn't compile it again in the midst of a step.
     statement = writer_.prepare(rest, sql::Connection::Reuse::Fresh);
@@ -386,7 +387,24 @@ Result<> RequestRun::execute_in_savepoint(Piece& piece) {
   return released;
 }
 
+// Runs the statement, and records in the journal what it did to tables without changing their rows one by one.
 Result<> RequestRun::step(Piece& piece) {
+  Capture& capture = writer_.capture();
+  sql::Connection& connection = writer_.connection();
+  std::optional<Capture::Before> before;
+  if (capture.exact() && (piece.marks & Guard::kAlters) != 0 && !piece.reads) {
+    const Guard::Trusted trusted(writer_.guard());
+    RQ_TRY(before, capture.before_ddl(connection, writer_.guard().altered()));
+  }
+  Result<> done = step_statement(piece);
+  for (const std::string& table : writer_.guard().take_altered_inside())
+    if (writer_.in_transaction()) capture.table_altered(table);
+  if (!done || !before) return done;
+  const Guard::Trusted trusted(writer_.guard());
+  return capture.after_ddl(connection, *before);
+}
+
+Result<> RequestRun::step_statement(Piece& piece) {
   sql::Connection& connection = writer_.connection();
   connection.arm({entry_.deadline, entry_.steps_max, entry_.cancellation});
   const Guard::Inside inside(writer_.guard());

@@ -108,6 +108,7 @@ class RequestRun {
   void remember(const Piece& piece, std::string_view rest, const sql::ParameterFeed& feed, int first_place,
                 bool failed);
   Result<> step(Piece& piece);
+  Result<> step_statement(Piece& piece);
   Result<> step_rows(Piece& piece);
   Result<> control(const Guard::Control& control);
   Result<> to_savepoint(const std::string& name, bool roll_back);

@@ -52,8 +52,7 @@ inline Tables read_tables(sqlite3* db) {
     sqlite3_finalize(statement);
   };
   std::vector<std::pair<std::string, bool>> names;
-  each("SELECT name, wr FROM pragma_table_list WHERE schema='main' AND type IN ('table','shadow') AND name NOT LIKE "
-       "'sqlite_%'",
+  each("SELECT name, wr FROM pragma_table_list WHERE schema='main' AND type='table' AND name NOT LIKE 'sqlite_%'",
        [&](sqlite3_stmt* row) { names.emplace_back(text_of(row, 0).substr(1), sqlite3_column_int(row, 1) == 0); });
   for (const auto& [name, row_ids] : names) {
     std::vector<std::string> columns;

@@ -221,6 +221,7 @@ void Writer::apply_settings(const ledger::Registers& to) {
   });
   settings_ = to;
   guard_.set_rules(apply_rules(to));
+  capture_.set_rules(apply_rules(to));
   if (capture_.switch_to(is_captured(to))) connection_->clear_cache();
 }
 

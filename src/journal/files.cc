@@ -55,6 +55,7 @@ Held Files::held() const {
           .newest = newest_,
           .delivered = delivered_.index,
           .delivered_history = delivered_.history,
+          .split = delivered_.split,
           .bytes = bytes_,
           .dropped = dropped_};
 }
@@ -327,6 +328,7 @@ void Files::open_record(Index index, std::int64_t wall_ms) {
   next_at_ = end_;
   next_chain_ = chain_;
   reset_.clear();
+  invalidated_.clear();
   new_delivered_ = {};
   error_.reset();
 }
@@ -336,6 +338,13 @@ void Files::add_row(Op op, const TableShape& table, std::optional<std::int64_t> 
   // A full piece stays open until a row follows: so where it ends doesn't depend on rows that were undone.
   if (rows_.weight() >= options_.piece_weight) spill();
   if (!not_kept_) rows_.begin(op, table, old_row_id, new_row_id);
+}
+
+void Files::invalidate(Invalidation table) {
+  // One statement can write to a BLOB any number of times.
+  const bool repeated = table.cause == Invalidation::Cause::BlobWritten &&
+                        std::ranges::find(invalidated_, table) != invalidated_.end();
+  if (!repeated) invalidated_.push_back(std::move(table));
 }
 
 void Files::spill() {
@@ -353,6 +362,8 @@ void Files::spill() {
 }
 
 void Files::cut_back(const Mark& to) {
+  RQ_ASSERT(to.invalidated <= invalidated_.size());
+  invalidated_.resize(to.invalidated);
   if (not_kept_) return;
   if (to.pieces == pieces_.size()) return rows_.cut_back(to.rows);
   RQ_ASSERT(to.pieces < pieces_.size());
@@ -372,6 +383,9 @@ void Files::cut_back(const Mark& to) {
 Result<> Files::write() {
   if (!on_ || written_) return {};
   RQ_ASSERT(open_);
+  // A consumer that reads a table again must not apply older rows afterwards, so these get a piece of their own.
+  const std::string invalidated = encode(invalidated_);
+  if ((!invalidated.empty() || !reset_.empty()) && !rows_.empty()) spill();
   if (error_) return fail(*error_);
   RQ_CHECK(make_ready());
   std::uint32_t flags = flag::kLast | (schema_changed_ ? flag::kSchemaChanged : 0);
@@ -383,6 +397,8 @@ Result<> Files::write() {
   } else if (!reset_.empty()) {
     flags |= flag::kReset;
     payload = reset_;
+  } else if (!invalidated.empty()) {
+    payload = invalidated;
   } else if (new_delivered_.index) {
     flags |= flag::kDelivered;
     delivered = encode(new_delivered_);

@@ -68,6 +68,7 @@ class Files final : public Journal {
   struct Mark {
     std::size_t pieces = 0;
     RowWriter::Mark rows;
+    std::size_t invalidated = 0;
   };
   bool on() const { return on_; }
   void open_record(Index index, std::int64_t wall_ms);
@@ -76,11 +77,12 @@ class Files final : public Journal {
   void add_value(const Value& value) {
     if (!not_kept_) rows_.add(value);
   }
-  Mark mark() const { return {pieces_.size(), rows_.mark()}; }
+  void invalidate(Invalidation table);
+  Mark mark() const { return {pieces_.size(), rows_.mark(), invalidated_.size()}; }
   void cut_back(const Mark& to);  // rows behind the mark were undone
   void note_schema_change() { schema_changed_ = true; }
   void note_error(Error error) { error_ = std::move(error); }  // of a row: the entry can't be recorded
-  // Instead of rows: why the tables are to be read anew; or the position that the entry carries.
+  // After the rows, if there are any: why all tables must be read again. Or the position that the entry carries.
   void note_reset(std::string why) { reset_ = std::move(why); }
   void note_delivered(const Delivered& delivered) { new_delivered_ = delivered; }
   // The record is complete and in the file. A second call does nothing. Errors that add_row() met are told here.
@@ -162,6 +164,7 @@ class Files final : public Journal {
   std::int64_t wall_ms_ = 0;
   bool open_ = false, written_ = false, schema_changed_ = false, not_kept_ = false;
   std::string reset_;
+  std::vector<Invalidation> invalidated_;
   Delivered new_delivered_, inherited_delivered_;
   std::optional<Error> error_;
 };

@@ -10,6 +10,8 @@
 //   - Rows are those of all tables of the database but `sqlite_...`, in the order in which they were changed: what a
 //     trigger or a foreign key did stands behind the row that brought it about. Generated columns that are not stored
 //     are left out. An UPDATE that set the values that were there has a row, too.
+//   - From apply rules 5 on, the shadow tables of virtual tables are left out, and tables whose rows changed without a
+//     row in the record are listed in `invalidated`. That list, like `reset`, is the last piece and has no rows.
 //   - `reset`: here rows are missing, or all of the database was replaced. Who keeps a copy reads the tables anew, at
 //     this index or a later one, and goes on behind it.
 //   - The oldest records go when the journal has reached its limit; readers are never waited for. Those that this
@@ -56,6 +58,20 @@ struct Row {
   std::vector<Value> before, after;                    // one for each column; empty: the op has no such row
 };
 
+// A table that a consumer has to read again, at the index of the record or later. The values are stored.
+struct Invalidation {
+  enum class Cause : std::uint8_t {
+    Dropped = 1,
+    Renamed = 2,  // from or to this name
+    Altered = 3,
+    BlobWritten = 4,  // sqlite3_blob_write(), which reports no new value
+    NotCaptured = 5,  // the name now belongs to a virtual table or a view
+  };
+  std::string table;
+  Cause cause = Cause::Dropped;
+  bool operator==(const Invalidation&) const = default;
+};
+
 // A record or, of a large one, a part of it. Everything in it points into `bytes`: it can be moved, not copied.
 struct Piece {
   Index index;               // of the entry
@@ -70,6 +86,7 @@ struct Piece {
   std::vector<Table> tables;
   std::vector<Row> rows;
   std::unique_ptr<const std::string> bytes;
+  std::vector<Invalidation> invalidated;
 };
 
 class Reader {
@@ -94,6 +111,7 @@ struct Held {
   // What Proposal.journal said last (command.proto), and of which history of the log. 0: this journal knows of nothing.
   Index delivered;
   std::uint32_t delivered_history = 0;
+  bool split = false;  // the entry after `delivered` is being sent in parts (changes/delivery_rules.h)
   std::uint64_t bytes = 0;
   std::uint64_t dropped = 0;  // records that went since the start because of the limit
 };

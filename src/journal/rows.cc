@@ -13,6 +13,7 @@ static_assert(std::endian::native == std::endian::little, "REAL values are store
 
 // What an item of a piece begins with. Rows carry their Op and whether they have row ids.
 constexpr std::uint8_t kTable = 4;
+constexpr std::uint8_t kInvalidation = 5;
 constexpr std::uint8_t kWithRowIds = 8;
 enum class Kind : std::uint8_t { Null, Integer, Real, Text, Blob };
 
@@ -172,6 +173,16 @@ void RowWriter::resume(std::string bytes, std::vector<const TableShape*> tables,
   cut_back(to);
 }
 
+std::string encode(const std::vector<Invalidation>& tables) {
+  std::string out;
+  for (const Invalidation& invalidation : tables) {
+    out += static_cast<char>(kInvalidation);
+    put_text(out, invalidation.table);
+    out += static_cast<char>(invalidation.cause);
+  }
+  return out;
+}
+
 Result<> read_rows(std::string_view bytes, Piece& piece) {
   const auto damaged = [&piece] {
     return fail(Errc::Corrupt, "the journal's record of index " + std::to_string(piece.index.value) + " is damaged");
@@ -185,6 +196,14 @@ Result<> read_rows(std::string_view bytes, Piece& piece) {
       table.name = source.text();
       table.columns.resize(source.count());
       for (std::string_view& column : table.columns) column = source.text();
+      continue;
+    }
+    if (tag == kInvalidation) {
+      using Cause = Invalidation::Cause;
+      const std::string_view name = source.text();
+      const auto cause = static_cast<Cause>(source.byte());
+      if (cause < Cause::Dropped || cause > Cause::NotCaptured) return damaged();
+      piece.invalidated.push_back({std::string(name), cause});
       continue;
     }
     const bool ids = (tag & kWithRowIds) != 0;

@@ -64,7 +64,10 @@ class RowWriter {
   std::uint64_t weight_ = 0;
 };
 
-// Fills in `tables` and `rows` of the piece from `bytes`, which they point into.
+// The payload of a piece that lists these tables.
+std::string encode(const std::vector<Invalidation>& tables);
+
+// Fills in `tables`, `rows` and `invalidated` of the piece from `bytes`, which they point into.
 Result<> read_rows(std::string_view bytes, Piece& piece);
 
 }  // namespace rq::journal

@@ -27,6 +27,15 @@ std::string_view text(const std::array<char, size>& bytes) {
   return {bytes.data(), bytes.size()};
 }
 
+// Delivered::split is stored as the highest bit of the index.
+constexpr std::uint64_t kSplitBit = std::uint64_t{1} << 63;
+std::uint64_t stored_index(const Delivered& delivered) {
+  return delivered.index.value | (delivered.split ? kSplitBit : 0);
+}
+Delivered delivered_of(std::uint64_t index, std::uint32_t history) {
+  return {Index{index & ~kSplitBit}, history, (index & kSplitBit) != 0};
+}
+
 }  // namespace
 
 std::array<char, kSegmentHeaderBytes> encode(const SegmentHeader& header) {
@@ -35,7 +44,7 @@ std::array<char, kSegmentHeaderBytes> encode(const SegmentHeader& header) {
   std::memcpy(out.data() + 8, kMagic, sizeof kMagic);
   put(out, 16, header.after.value);
   put(out, 24, header.previous.value);
-  put(out, 32, header.delivered.index.value);
+  put(out, 32, stored_index(header.delivered));
   put(out, 40, header.missing.value);
   put(out, 48, header.chain);
   put(out, 52, header.delivered.history);
@@ -53,20 +62,20 @@ Result<SegmentHeader> decode_segment_header(std::string_view bytes, std::uint32_
   return SegmentHeader{.after = Index{get<std::uint64_t>(bytes, 16)},
                        .previous = Index{get<std::uint64_t>(bytes, 24)},
                        .chain = get<std::uint32_t>(bytes, 48),
-                       .delivered = {Index{get<std::uint64_t>(bytes, 32)}, get<std::uint32_t>(bytes, 52)},
+                       .delivered = delivered_of(get<std::uint64_t>(bytes, 32), get<std::uint32_t>(bytes, 52)),
                        .missing = Index{get<std::uint64_t>(bytes, 40)}};
 }
 
 std::array<char, kDeliveredBytes> encode(const Delivered& delivered) {
   std::array<char, kDeliveredBytes> out;
-  put(out, 0, delivered.index.value);
+  put(out, 0, stored_index(delivered));
   put(out, 8, delivered.history);
   return out;
 }
 
 Delivered decode_delivered(std::string_view bytes) {
   if (bytes.size() != kDeliveredBytes) return {};
-  return {Index{get<std::uint64_t>(bytes, 0)}, get<std::uint32_t>(bytes, 8)};
+  return delivered_of(get<std::uint64_t>(bytes, 0), get<std::uint32_t>(bytes, 8));
 }
 
 std::array<char, kPieceHeaderBytes> encode(PieceHeader& header, std::string_view payload, std::uint32_t chain) {

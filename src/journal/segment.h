@@ -22,6 +22,7 @@ inline constexpr std::size_t kPieceHeaderBytes = 32;
 struct Delivered {
   Index index;                // 0: nothing is known
   std::uint32_t history = 0;  // of the log, in which it is that index (replica/membership.h)
+  bool split = false;         // the next entry is being sent in parts; only under apply rules 5 or later
   bool operator==(const Delivered&) const = default;
 };
 inline constexpr std::size_t kDeliveredBytes = 12;
