@@ -29,8 +29,8 @@ class BatchTest : public ::testing::Test {
 
 TEST_F(BatchTest, IsAnEnvelopeAsOfRqlite) {
   const BatchForm form{.service_id = "svc \"1\"", .node_id = "n1"};
-  EXPECT_EQ(batch(form).text(), R"({"service_id":"svc \"1\"","node_id":"n1","payload":[)" + element(7, "t", 1) + "," +
-                                    element(8, "u", 2) + "]}");
+  EXPECT_EQ(batch(form).request({}).text, R"({"service_id":"svc \"1\"","node_id":"n1","payload":[)" +
+                                              element(7, "t", 1) + "," + element(8, "u", 2) + "]}");
   EXPECT_EQ(form.content_type(), "application/json");
 }
 
@@ -38,7 +38,7 @@ TEST_F(BatchTest, LeavesOutWhatHasNothingToTell) {
   const BatchForm form{.render = {.tables = [](std::string_view table) { return table == "u"; }}, .node_id = "n"};
   const Batch some = batch(form);
   EXPECT_EQ(some.elements(), 1u);
-  EXPECT_EQ(some.text(), R"({"node_id":"n","payload":[)" + element(8, "u", 2) + "]}");
+  EXPECT_EQ(some.request({}).text, R"({"node_id":"n","payload":[)" + element(8, "u", 2) + "]}");
 }
 
 TEST_F(BatchTest, IsAListOfCloudEventsOrOneAlone) {
@@ -48,15 +48,15 @@ TEST_F(BatchTest, IsAListOfCloudEventsOrOneAlone) {
            R"("time":"2023-11-14T22:13:20Z","datacontenttype":"application/json","data":)" + data + "}";
   };
   const std::string first = event("7.0", element(7, "t", 1)), second = event("8.0", element(8, "u", 2));
-  EXPECT_EQ(batch(form).text(), "[" + first + "," + second + "]");
+  EXPECT_EQ(batch(form).request({}).text, "[" + first + "," + second + "]");
   EXPECT_EQ(form.content_type(), "application/cloudevents-batch+json; charset=UTF-8");
   form.alone = true;
   form.render.tables = [](std::string_view table) { return table == "t"; };
-  EXPECT_EQ(batch(form).text(), first);
+  EXPECT_EQ(batch(form).request({}).text, first);
   EXPECT_EQ(form.content_type(), "application/cloudevents+json; charset=UTF-8");
   // Behind a recovery index 7 may be another entry.
-  EXPECT_NE(batch(form, 99).text().find(R"("id":"7-99.0")"), std::string::npos);
-  EXPECT_NE(batch(form, 99).text().find(R"("data":{"index":7,"seq":0,"history":99,)"), std::string::npos);
+  EXPECT_NE(batch(form, 99).request({}).text.find(R"("id":"7-99.0")"), std::string::npos);
+  EXPECT_NE(batch(form, 99).request({}).text.find(R"("data":{"index":7,"seq":0,"history":99,)"), std::string::npos);
 }
 
 }  // namespace

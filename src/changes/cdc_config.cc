@@ -19,6 +19,7 @@ using text::ConfigObject;
 
 constexpr std::size_t kFileBytesMax = 1u << 20;
 constexpr std::int64_t kBatchMax = 100'000;
+constexpr std::uint64_t kBatchBytesMin = 1024;
 constexpr std::size_t kGoodKeyBytes = 16;
 constexpr std::int64_t kLikelyMilliseconds = 100'000;  // a smaller number of nanoseconds is hardly meant
 
@@ -154,6 +155,11 @@ Result<> take_form(ConfigObject& keys, CdcConfig& out) {
                 "service_id is missing: CloudEvents have it as their source, which tells databases apart");
   // Who speaks CloudEvents gets several in one request only if they ask for it (its HTTP binding).
   RQ_TRY(out.batch_max, whole_number(keys, "max_batch_size", out.cloud_events ? 1 : out.batch_max, 1));
+  if (const Value* const bytes = keys.find("max_batch_bytes")) {
+    if (!bytes->IsUint64() || bytes->GetUint64() < kBatchBytesMin)
+      return keys.wrong("max_batch_bytes", "a number of bytes, at least " + std::to_string(kBatchBytesMin));
+    out.batch_bytes_max = bytes->GetUint64();
+  }
   const Value* const key = keys.find("signature");
   if (key == nullptr) return {};
   if (!key->IsString() || key->GetStringLength() == 0) return keys.wrong("signature", "the key, a text");

@@ -45,6 +45,7 @@ struct CdcConfig {
   TableFilter tables;
   tls::ClientOptions tls;
   std::size_t batch_max = 10;  // elements of a payload
+  std::size_t batch_bytes_max = SIZE_MAX;  // of a request, unless it holds a single event
   std::chrono::nanoseconds batch_delay = std::chrono::milliseconds(200);
   std::chrono::nanoseconds position_interval = std::chrono::seconds(1);
   std::optional<std::chrono::nanoseconds> timeout = std::chrono::seconds(5);  // of a request; none: no limit

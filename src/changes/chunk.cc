@@ -41,7 +41,7 @@ void ChunkWriter::begin(Position at, const std::string& id, bool reset) {
 bool ChunkWriter::add(const journal::Piece& piece, const RenderOptions& options, bool even_empty) {
   const std::size_t before = chunk_->bytes.size();
   const std::string id = piece.last ? id_of(piece.index) : std::string();
-  begin(position_of(piece), id, !piece.reset.empty());
+  begin(position_of(piece), id, !reset_of(piece, options).empty());
   if (append_element(chunk_->bytes, piece, options, lines_ ? id : std::string_view()) || even_empty) {
     chunk_->bytes += lines_ ? "\n" : "\n\n";
     return true;

@@ -27,7 +27,7 @@ void Delivery::run() {
     pause(kLook);
   }
   if (!term_.load() || leadership_.leads() != term_.load()) return;
-  if (const auto note = rules_.last_note()) (void)leadership_.note_delivered(note->upto);
+  if (const auto note = rules_.last_note()) (void)leadership_.note_delivered(*note);
 }
 
 void Delivery::stop() {
@@ -52,6 +52,7 @@ Delivery::Status Delivery::status() const {
   const std::lock_guard lock(mutex_);
   out.failed = failed_;
   out.error = error_;
+  out.uncaptured = uncaptured_;
   return out;
 }
 
@@ -74,7 +75,29 @@ Delivery::Step Delivery::act(const DeliveryRules::ReadJournal& read) {
     set_reader(leadership_.journal().read(*read.behind));
     told_.clear();
   }
-  return rules_.read(reader_->next(read.patience));
+  Result<journal::Piece> piece = reader_->next(read.patience);
+  if (read.behind || (piece && (piece->schema_changed || !piece->reset.empty()))) check_filter();
+  return rules_.read(std::move(piece));
+}
+
+// Warns once about each table that the consumer expects to hear of and never will. Without a filter, nobody expects
+// views or internal tables; and a pattern that matches a virtual table usually matches its shadow tables too.
+void Delivery::check_filter() {
+  using Kind = sql::UncapturedTable::Kind;
+  Result<std::vector<sql::UncapturedTable>> tables = leadership_.uncaptured_tables();
+  if (!tables) return log::warn(kModule, "cannot check table_filter against the schema: " + tables.error().text());
+  std::erase_if(*tables, [this](const sql::UncapturedTable& table) {
+    return config_.tables ? !config_.tables(table.name) : table.kind != Kind::Virtual;
+  });
+  if (std::ranges::count(*tables, Kind::Virtual, &sql::UncapturedTable::kind) > 0)
+    std::erase_if(*tables, [](const sql::UncapturedTable& table) { return table.kind == Kind::Internal; });
+  std::vector<std::string> names;
+  const std::lock_guard lock(mutex_);
+  for (const sql::UncapturedTable& table : *tables) {
+    if (!std::ranges::binary_search(uncaptured_, table.name)) log::warn(kModule, table.explanation());
+    names.push_back(table.name);
+  }
+  uncaptured_ = std::move(names);
 }
 
 Delivery::Step Delivery::act(const DeliveryRules::ReadRows& read) {
@@ -88,26 +111,38 @@ Delivery::Step Delivery::act(const DeliveryRules::ReadRows& read) {
 
 Delivery::Step Delivery::act(const DeliveryRules::Send& send) {
   const auto bytes = static_cast<std::int64_t>(rules_.text().size());
+  if (send.failed > 0) counters_.retries.add();
   const Result<> sent = sink_.send(rules_.text());
   if (sent) {
     counters_.ok.add(static_cast<std::int64_t>(send.elements));
     counters_.bytes.add(bytes);
     note_success();
-  } else if (goes_on()) {
-    note_failure(send.failed + 1, sent.error());
-  } else {
+  } else if (!goes_on()) {
     return DeliveryRules::End{};  // nobody knows whether the receiver has it
+  } else if (sent.error().code != Errc::TooLarge) {
+    note_failure(send.failed + 1, sent.error());
+  } else if (send.divisible) {
+    counters_.retries.add();
+    log::info(kModule, sent.error().text() +
+                           ", splitting the request (max_batch_bytes avoids this), bytes=" + std::to_string(bytes));
+  } else {
+    note_failure(send.failed + 1,
+                 {Errc::TooLarge, sent.error().text() + ": a request of " + std::to_string(bytes) +
+                                      " bytes with a single row cannot be split; raise the receiver's size limit"});
   }
-  return rules_.sent(sent);
+  return rules_.sent(sent, sink_.retry_after());
 }
 
 Delivery::Step Delivery::act(const DeliveryRules::Note& note) {
-  return rules_.noted(leadership_.note_delivered(note.upto));
+  const Result<Index> entry = leadership_.note_delivered(note);
+  if (!entry && entry.error().code == Errc::Unsupported) note_failure(1, entry.error());
+  return rules_.noted(entry);
 }
 
 Delivery::Step Delivery::act(const DeliveryRules::Pause& step) {
-  counters_.retries.add();
-  pause(step.time);
+  // In slices: Retry-After can ask for an hour, and a snapshot in progress is released when leadership ends.
+  for (auto left = step.time; left.count() > 0 && goes_on(); left -= kLook)
+    pause(std::min<std::chrono::nanoseconds>(left, kLook));
   return rules_.paused();
 }
 

@@ -18,6 +18,7 @@
 #include <memory>
 #include <mutex>
 #include <string>
+#include <vector>
 
 #include "base/clock.h"
 #include "base/metrics.h"
@@ -28,6 +29,7 @@
 #include "changes/present_rows.h"
 #include "changes/sink.h"
 #include "journal/journal.h"
+#include "sql/captured_tables.h"
 
 namespace rq::changes {
 
@@ -39,10 +41,11 @@ class Leadership {
   // it doesn't. Cheap; any thread.
   virtual Term leads() const = 0;
   virtual journal::Journal& journal() = 0;
-  virtual std::uint32_t history() const = 0;  // of the log; 0: the cluster was never recovered
+  virtual std::uint32_t history() const = 0;  // as consumers see it; 0: none
   // Makes an entry that says so (0: that says nothing), and waits until it is applied here, for some seconds at most.
-  // The value: its index.
-  virtual Result<Index> note_delivered(Index upto) = 0;
+  // The value: its index. Errc::Unsupported: `split`, and a member is too old for it.
+  virtual Result<Index> note_delivered(const DeliveryRules::Note& note) = 0;
+  virtual Result<std::vector<sql::UncapturedTable>> uncaptured_tables() = 0;
   virtual Result<std::unique_ptr<PresentRows>> present_rows(const TableFilter& tables) = 0;
 };
 
@@ -65,6 +68,7 @@ class Delivery {
     std::uint64_t behind = 0;  // of the leader: entries that it has not looked at yet
     std::uint64_t failed = 0;  // tries of the batch under way
     std::string error;         // of the newest try; empty: it went well
+    std::vector<std::string> uncaptured;  // tables that the filter selects and that cannot be captured
   };
   Status status() const;
 
@@ -79,6 +83,7 @@ class Delivery {
   Step act(const DeliveryRules::Pause& pause);
   Step act(const DeliveryRules::End& end) { return end; }
   void set_reader(std::unique_ptr<journal::Reader> reader);
+  void check_filter();
   void pause(std::chrono::nanoseconds time);
   void note_success();
   void note_failure(std::uint64_t failed, const Error& error);
@@ -102,6 +107,7 @@ class Delivery {
   std::condition_variable stopped_;
   std::uint64_t failed_ = 0;
   std::string error_;
+  std::vector<std::string> uncaptured_;
 };
 
 }  // namespace rq::changes

@@ -18,9 +18,10 @@ constexpr auto kLook = milliseconds(100);
 constexpr std::uint64_t kNoteAnyway = 100'000;  // entries without changes; the journal drops them some day
 // Rows are held fast while they are sent, and SQLite's WAL grows meanwhile: not for a sink that takes nothing.
 constexpr auto kRowsWait = std::chrono::minutes(1);
+constexpr auto kRefusalKept = std::chrono::minutes(1);  // then larger requests are tried again
 
 bool tells_something(const journal::Piece& piece) {
-  return !piece.rows.empty() || !piece.reset.empty() || piece.schema_changed;
+  return !piece.rows.empty() || !piece.reset.empty() || !piece.invalidated.empty() || piece.schema_changed;
 }
 
 // What the reader can't give now, it never will.
@@ -35,6 +36,9 @@ DeliveryRules::Step DeliveryRules::begin(const journal::Held& held, std::uint32_
   if (held.delivered != noted_ || noted_ == kUnfinished) delivered_ = held.delivered.value;
   noted_ = held.delivered;
   history_ = history;
+  split_ = held.split ? held.delivered.next() : Index{};
+  noting_split_ = false;
+  gap_.reset();
   const Index from = delivered();
   log::info(kModule, "changes behind index " + std::to_string(from.value) + " go to " + config_.to.shown);
   if (from == kUnfinished) return begin_anew("not all rows had been sent");
@@ -62,10 +66,13 @@ DeliveryRules::Step DeliveryRules::next_batch() {
 
 // Until the batch is full, or its first element has waited long enough.
 DeliveryRules::Step DeliveryRules::read_on() {
-  if (++looked_at_ > kPiecesLookedAt || batch_->elements() >= config_.batch_max || batch_->bytes() >= kBatchBytes)
-    return send();
+  if (++looked_at_ > kPiecesLookedAt || batch_is_full()) return send();
   const auto left = std::chrono::ceil<milliseconds>(until_ - clock_.now());
   return ReadJournal{std::exchange(behind_, std::nullopt), std::max(left, milliseconds(0))};
+}
+
+bool DeliveryRules::batch_is_full() const {
+  return batch_->elements() >= config_.batch_max || batch_->bytes() >= std::min(kBatchBytes, request_bytes_max());
 }
 
 DeliveryRules::Step DeliveryRules::read(Result<journal::Piece> piece) {
@@ -76,10 +83,8 @@ DeliveryRules::Step DeliveryRules::read(Result<journal::Piece> piece) {
 }
 
 DeliveryRules::Step DeliveryRules::change_read(journal::Piece&& piece) {
-  if (!piece.reset.empty() && (config_.snapshot || piece.missing)) {
-    reset_ = std::move(piece.reset);
-    return send();
-  }
+  if (config_.snapshot || piece.missing) reset_ = reset_of(piece, form_.render);
+  if (!reset_.empty()) return send();
   const std::uint64_t before = batch_->elements();
   batch_->add(piece, sent_part_ && piece.last);
   if (batch_->elements() > before) {
@@ -96,7 +101,7 @@ DeliveryRules::Step DeliveryRules::change_read(journal::Piece&& piece) {
 
 // The receiver has all that was read.
 DeliveryRules::Step DeliveryRules::batch_done() {
-  delivered_ = std::max(delivered(), read_).value;
+  if (!gap_) delivered_ = std::max(delivered(), read_).value;
   if (lost_ && is_lost(lost_->code))
     return begin_anew("changes behind index " + std::to_string(read_.value) + " are missing" +
                       (lost_->detail.empty() ? "" : ": " + lost_->detail));
@@ -109,32 +114,93 @@ DeliveryRules::Step DeliveryRules::batch_done() {
 // ---- sending
 
 DeliveryRules::Step DeliveryRules::send() {
-  elements_ = batch_->elements();
-  if (elements_ == 0) return taken();
-  text_ = batch_->text();
-  batch_.reset();
-  failed_ = 0;
-  first_try_ = clock_.now();
-  return Send{elements_, 0};
+  if (gap_ && batch_->elements() == 0) batch_->add_first(*gap_);
+  return next_request();
 }
 
-// A batch is sent until the receiver has it, or it is dropped.
-DeliveryRules::Step DeliveryRules::sent(const Result<>& result) {
-  if (result) return taken();
-  ++failed_;
-  if (config_.retry.tries_max > 0 && failed_ >= config_.retry.tries_max) {
-    dropped_.add();
-    log::error(kModule, "dropped " + std::to_string(elements_) + " changes up to index " + std::to_string(read_.value) +
-                            ", which " + config_.to.shown + " didn't take in " + std::to_string(failed_) + " tries");
-    return taken();
+std::size_t DeliveryRules::request_bytes_max() const {
+  const bool known = refused_request_.bytes != SIZE_MAX && clock_.now() - refused_request_.at < kRefusalKept;
+  return std::min(config_.batch_bytes_max, known ? refused_request_.bytes / 2 : SIZE_MAX);
+}
+
+// The leading elements of the batch. The first one is split if it is known to be too large by itself.
+DeliveryRules::Step DeliveryRules::next_request() {
+  if (batch_->elements() == 0) return taken();
+  failed_ = 0;
+  first_try_ = clock_.now();
+  for (;; batch_->split_first()) {
+    request_ = batch_->request({.elements_max = config_.batch_max,
+                                .bytes_max = request_bytes_max(),
+                                .split = split_,
+                                .reset = gap_ ? std::string_view(gap_->reset) : std::string_view()});
+    const Index index = request_.last.index;
+    const std::size_t bytes = request_.text.size();
+    const bool too_large = bytes > config_.batch_bytes_max ||
+                           (index == refused_element_.index && bytes >= refused_element_.bytes);
+    if (request_.elements > 1 || !too_large || !batch_->can_split_first()) return paused();
+    if (part_ == Part::Rows) split_ = index;  // a later leader starts the snapshot again, under another index
+    if (split_ == index) continue;
+    if (gap_) {  // the position must not pass it
+      batch_->add_first(*gap_);
+      request_ = batch_->request({.elements_max = 1});
+      return paused();
+    }
+    noting_split_ = true;
+    noting_ = Index{index.value - 1};
+    return Note{noting_, true};
   }
+}
+
+DeliveryRules::Step DeliveryRules::paused() const {
+  if (const SteadyTime now = clock_.now(); now < not_before_) return Pause{not_before_ - now};
+  return Send{request_.elements, failed_, request_.elements > 1 || batch_->can_split_first()};
+}
+
+// A request is sent until the receiver has it, or it is dropped.
+DeliveryRules::Step DeliveryRules::sent(const Result<>& result, std::chrono::nanoseconds retry_after) {
+  if (result) {
+    gap_.reset();
+    batch_->remove(request_.elements);
+    return next_request();
+  }
+  not_before_ = clock_.now() + retry_after;
+  if (result.error().code != Errc::TooLarge || (request_.elements == 1 && !batch_->can_split_first())) return failed();
+  refused_request_ = {request_.text.size(), request_.last.index, clock_.now()};
+  if (request_.elements == 1) refused_element_ = refused_request_;
+  return next_request();
+}
+
+DeliveryRules::Step DeliveryRules::failed() {
+  ++failed_;
+  // A snapshot with a part missing would be of no use.
+  const bool may_drop = config_.retry.tries_max > 0 && (part_ == Part::Changes || !config_.snapshot);
+  if (may_drop && failed_ >= config_.retry.tries_max) return drop();
   if (part_ == Part::Rows && clock_.now() - first_try_ > kRowsWait)
     return End{{{Errc::Timeout, "the rows were held fast for too long, they are sent anew once something is taken"}}};
   return Pause{config_.retry.pause(failed_)};
 }
 
+// The reset is attached to the next element. If there is none it is sent alone, with the position of the last one that
+// was dropped: a receiver that ignores it as a duplicate did get that element.
+DeliveryRules::Step DeliveryRules::drop() {
+  if (gap_ && gap_->index == request_.last.index && gap_->seq == request_.last.seq) {
+    not_before_ = std::max(not_before_, clock_.now() + config_.retry.pause(failed_));
+  } else {
+    dropped_.add();
+    const std::string upto = std::to_string(request_.last.index.value);
+    log::error(kModule, "dropped " + std::to_string(request_.elements) + " changes up to index " + upto + ", which " +
+                            config_.to.shown + " didn't take in " + std::to_string(failed_) + " tries");
+    const std::string why = "changes up to index " + upto + " were dropped after transmit_max_retries attempts";
+    if (config_.snapshot) return begin_anew(why);
+    gap_ = request_.last;
+    gap_->reset = why;
+  }
+  batch_->remove(request_.elements);
+  return next_request();
+}
+
 DeliveryRules::Step DeliveryRules::taken() {
-  text_.clear();
+  request_ = {};
   if (part_ == Part::Changes) return batch_done();
   if (part_ == Part::Reset) {
     if (!config_.snapshot) return all_sent_anew(rows_index_);
@@ -161,8 +227,7 @@ DeliveryRules::Step DeliveryRules::begin_anew(const std::string& why) {
   if (config_.snapshot) delivered_ = kUnfinished.value;
   part_ = Part::Reset;
   why_anew_ = why;
-  noting_ = delivered();
-  return Note{noting_};
+  return note_of(delivered());
 }
 
 DeliveryRules::Step DeliveryRules::row_read(journal::Piece&& piece) {
@@ -170,12 +235,12 @@ DeliveryRules::Step DeliveryRules::row_read(journal::Piece&& piece) {
   rows_index_ = piece.index;
   last_row_ = piece.last;
   batch_->add(piece, last_row_);
-  if (last_row_ || batch_->elements() >= config_.batch_max || batch_->bytes() >= kBatchBytes) return send();
+  if (last_row_ || batch_is_full()) return send();
   return ReadRows{};
 }
 
 DeliveryRules::Step DeliveryRules::all_sent_anew(Index behind) {
-  delivered_ = behind.value;
+  if (!gap_) delivered_ = behind.value;
   worth_noting_ = true;
   read_behind(behind);
   if (const std::optional<Note> note = position_due(true)) return *note;
@@ -189,11 +254,22 @@ std::optional<DeliveryRules::Note> DeliveryRules::position_due(bool now) {
   if (position <= noted_ || (!worth_noting_ && position.value - noted_.value < kNoteAnyway)) return std::nullopt;
   if (!now && clock_.now() < note_again_) return std::nullopt;
   note_again_ = clock_.now() + config_.position_interval;
-  noting_ = position;
-  return Note{position};
+  return note_of(position);
+}
+
+DeliveryRules::Note DeliveryRules::note_of(Index upto) {
+  noting_ = upto;
+  return {upto, upto.next() == split_};
 }
 
 DeliveryRules::Step DeliveryRules::noted(const Result<Index>& entry) {
+  if (std::exchange(noting_split_, false)) {
+    if (!entry) return failed();
+    noted_ = noting_;
+    delivered_ = noting_.value;
+    split_ = noting_.next();
+    return next_request();
+  }
   if (part_ != Part::Reset) {
     if (entry) {  // else next time
       noted_ = noting_;

@@ -6,10 +6,12 @@
 // As soon as the node doesn't lead any more the step under way is dropped; begin() is for when it leads again.
 //
 // Invariants
-//   1. What is behind delivered() was never left out: it moves only behind what the receiver has taken, or what was
-//      dropped as the configuration says.
+//   1. delivered() moves only past what the receiver has accepted. It moves past a batch that was dropped, as the
+//      configuration allows, only after the receiver has accepted a reset.
 //   2. A position in the log is never ahead of delivered(), but for entries that told nothing.
 //   3. Between the entry that says kUnfinished and the one behind the last row, nobody reads the journal.
+//   4. An entry is sent in parts (batch.h) only after the log says so. Parts have higher `seq` than the whole element:
+//      a later leader that sent the rest of the entry as a whole would have it ignored as a duplicate.
 //
 // One thread at a time, but delivered() from any. Memory: a batch (4 MiB, or one piece of the journal if that is
 // larger).
@@ -46,9 +48,11 @@ class DeliveryRules {
   struct Send {  // text(); then sent()
     std::uint64_t elements = 0;
     std::uint64_t failed = 0;  // tries so far
+    bool divisible = false;    // Errc::TooLarge leads to smaller requests
   };
   struct Note {  // by an entry of the log; then noted()
     Index upto;  // 0: it says nothing, its index is wanted
+    bool split = false;  // the entry after `upto` is sent in parts
   };
   struct Pause {  // then paused()
     std::chrono::nanoseconds time;
@@ -66,13 +70,14 @@ class DeliveryRules {
   // This node leads, and has applied all that was committed before; `held` and `history` are as of then.
   Step begin(const journal::Held& held, std::uint32_t history);
   Step read(Result<journal::Piece> piece);
-  Step sent(const Result<>& taken);  // an error: the receiver may have it or not
+  // An error: the receiver may have it or not. Nothing is sent for `retry_after`.
+  Step sent(const Result<>& taken, std::chrono::nanoseconds retry_after = {});
   Step noted(const Result<Index>& entry);
-  Step paused() const { return Send{elements_, failed_}; }
+  Step paused() const;
   // The node stops while it leads.
   std::optional<Note> last_note() { return position_due(true); }
 
-  const std::string& text() const { return text_; }
+  const std::string& text() const { return request_.text; }
   Index delivered() const { return Index{delivered_}; }  // all up to it, as far as this node knows
 
  private:
@@ -84,6 +89,12 @@ class DeliveryRules {
   Step change_read(journal::Piece&& piece);
   Step row_read(journal::Piece&& piece);
   Step send();
+  Step next_request();
+  Step failed();
+  Step drop();
+  std::size_t request_bytes_max() const;
+  bool batch_is_full() const;
+  Note note_of(Index upto);
   Step taken();
   Step batch_done();
   Step begin_anew(const std::string& why);
@@ -112,9 +123,21 @@ class DeliveryRules {
   std::string reset_;            // was read and not yet acted on
   std::optional<Error> lost_;    // reading ended
 
-  std::string text_;  // is being sent
-  std::uint64_t elements_ = 0, failed_ = 0;
+  Batch::Request request_;  // is being sent
+  std::uint64_t failed_ = 0;
   SteadyTime first_try_;
+  SteadyTime not_before_;  // no request is sent earlier
+  // The last element that was dropped, as a reset that the receiver has yet to accept.
+  std::optional<ElementHead> gap_;
+
+  Index split_;                // the entry that is sent in parts
+  bool noting_split_ = false;  // the entry under way announces the next one
+  struct Refusal {             // by Errc::TooLarge
+    std::size_t bytes = SIZE_MAX;
+    Index index;
+    SteadyTime at;
+  };
+  Refusal refused_request_, refused_element_;
 
   std::string why_anew_;
   Index rows_index_;

@@ -75,5 +75,27 @@ TEST_F(DeliveryRulesTest, RowsOfWhichNoEntrySaysThatTheyWereSentComeAgain) {
   EXPECT_EQ(as<Rules::Note>(rules.begin(held(Rules::kUnfinished.value), 0)).upto, Rules::kUnfinished);
 }
 
+TEST_F(DeliveryRulesTest, ASingleRowThatIsTooLargeWaits) {
+  config.batch_max = 1;
+  Rules rules(config, form, clock, metrics);
+  as<Rules::ReadJournal>(rules.begin(held(7), 0));
+  EXPECT_FALSE(as<Rules::Send>(rules.read(piece(8))).divisible);
+  as<Rules::Pause>(rules.sent(fail(Errc::TooLarge)));
+  EXPECT_EQ(rules.delivered(), Index{7});
+}
+
+TEST_F(DeliveryRulesTest, ASnapshotFollowsADroppedBatchAndIsNeverDropped) {
+  config = {.batch_max = 1, .retry = {.tries_max = 1}, .snapshot = true};
+  Rules rules(config, form, clock, metrics);
+  as<Rules::ReadJournal>(rules.begin(held(7), 0));
+  as<Rules::Send>(rules.read(piece(8)));
+  EXPECT_EQ(as<Rules::Note>(rules.sent(fail(Errc::Timeout))).upto, Rules::kUnfinished);
+  as<Rules::Send>(rules.noted(Index{9}));
+  as<Rules::Pause>(rules.sent(fail(Errc::Timeout)));
+  as<Rules::ReadRows>(rules.sent({}));
+  as<Rules::Send>(rules.read(piece(10)));
+  as<Rules::Pause>(rules.sent(fail(Errc::Timeout)));
+}
+
 }  // namespace
 }  // namespace rq::changes

@@ -113,7 +113,8 @@ class Node final : public Leadership {
   Term leads() const override { return term_; }
   journal::Journal& journal() override { return cluster_.journal(); }
   std::uint32_t history() const override { return 0; }
-  Result<Index> note_delivered(Index upto) override { return cluster_.note(upto); }
+  Result<Index> note_delivered(const DeliveryRules::Note& note) override { return cluster_.note(note.upto); }
+  Result<std::vector<sql::UncapturedTable>> uncaptured_tables() override { return {}; }
   Result<std::unique_ptr<PresentRows>> present_rows(const TableFilter& tables) override {
     return PresentRows::open(database_, clock_, cluster_.newest(), tables);
   }
@@ -227,7 +228,7 @@ TEST(DeliveryTest, DropsOnlyWhatTheConfigurationAllows) {
   cluster.insert(1);
   cluster.insert(2);
   Node node(cluster, consumer, config);
-  ASSERT_TRUE(becomes([&] { return consumer.got() == "3.0:2"; })) << consumer.got();
+  ASSERT_TRUE(becomes([&] { return consumer.got() == "3.0!:2"; })) << consumer.got();
   EXPECT_EQ(node.count("dropped_failed_to_send"), 1);
   EXPECT_EQ(node.count("num_events_tx_failed"), 2);
   EXPECT_EQ(node.count("retries"), 1);

@@ -271,6 +271,7 @@ void Feed::Room::admit(Door::Newcomer&& newcomer) {
   group.lines = listener.wish.lines;
   group.render.schema = true;
   if (!listener.wish.tables.empty()) {
+    group.render.named_tables = true;
     group.render.tables = [tables = listener.wish.tables](std::string_view name) {
       return std::ranges::binary_search(tables, lower_case(name));
     };

@@ -2,6 +2,7 @@
 
 #include <string_view>
 
+#include "sql/captured_tables.h"
 #include "sql/statement_facts.h"
 
 namespace rq::changes {
@@ -32,12 +33,6 @@ journal::Value value_of(sqlite3_stmt* statement, int column) {
   }
 }
 
-std::string quoted(std::string_view name) {
-  std::string out = "\"";
-  for (const char c : name) out.append(c == '"' ? 2 : 1, c);
-  return out + '"';
-}
-
 // A name of the row id that no column has taken; none: all three are.
 std::string_view row_id_name(const std::vector<std::string>& columns) {
   for (const std::string_view name : {"rowid", "_rowid_", "oid"}) {
@@ -60,7 +55,7 @@ Result<std::unique_ptr<PresentRows>> PresentRows::open(const std::string& path, 
   return rows;
 }
 
-// Virtual tables have their rows in others; generated columns that aren't stored are left out, as in the journal.
+// The same tables and columns as in the journal.
 Result<> PresentRows::find_tables(const TableFilter& wanted) {
   RQ_TRY(sql::Statement tables, connection_->prepare("SELECT name, wr FROM pragma_table_list WHERE schema = 'main' AND "
                                                      "type IN ('table', 'shadow') ORDER BY name COLLATE BINARY",
@@ -68,20 +63,14 @@ Result<> PresentRows::find_tables(const TableFilter& wanted) {
   int code = SQLITE_OK;
   while ((code = tables.step()) == SQLITE_ROW) {
     const std::string name(text_of(tables.handle(), 0));
-    if (sqlite3_strnicmp(name.c_str(), "sqlite_", 7) == 0 || (wanted && !wanted(name))) continue;
+    if (!sql::is_captured_name(connection_->handle(), name) || (wanted && !wanted(name))) continue;
     Source source{.has_row_id = sqlite3_column_int(tables.handle(), 1) == 0};
-    RQ_TRY(sql::Statement list, connection_->prepare("SELECT name FROM pragma_table_xinfo(?1, 'main') WHERE hidden IN "
-                                                     "(0, 3) ORDER BY cid",
-                                                     sql::Connection::Reuse::Fresh));
-    sqlite3_bind_text(list.handle(), 1, name.data(), static_cast<int>(name.size()), SQLITE_STATIC);
-    std::vector<std::string> columns;
-    while ((code = list.step()) == SQLITE_ROW) columns.emplace_back(text_of(list.handle(), 0));
-    if (code != SQLITE_DONE) return fail(connection_->error(code));
+    RQ_TRY(const std::vector<std::string> columns, sql::stored_columns(*connection_, name));
     const std::string_view id = source.has_row_id ? row_id_name(columns) : std::string_view();
     source.has_row_id = !id.empty();
     source.select = "SELECT " + std::string(id.empty() ? "NULL" : id);
-    for (const std::string& column : columns) source.select += "," + quoted(column);
-    source.select += " FROM main." + quoted(name);
+    for (const std::string& column : columns) source.select += "," + sql::quoted_name(column);
+    source.select += " FROM main." + sql::quoted_name(name);
     source.shape = std::make_unique<journal::TableShape>(name,
                                                          std::vector<std::string_view>(columns.begin(), columns.end()));
     tables_.push_back(std::move(source));

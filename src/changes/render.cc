@@ -101,37 +101,83 @@ void append_event(std::string& out, const Row& row, const Shape& shape, const Re
   out += '}';
 }
 
+std::string reason_for(const journal::Invalidation& invalidation) {
+  using Cause = journal::Invalidation::Cause;
+  const std::string& table = invalidation.table;
+  switch (invalidation.cause) {
+    case Cause::Dropped:
+      return "table " + table + " was dropped";
+    case Cause::Renamed:
+      return "a table was renamed from or to " + table;
+    case Cause::Altered:
+      return "table " + table + " was altered";
+    case Cause::BlobWritten:
+      return "an extension wrote to a BLOB of table " + table;
+    case Cause::NotCaptured:
+      break;
+  }
+  return table + " is now a virtual table or a view, and its changes are not captured";
+}
+
 }  // namespace
 
-bool append_element(std::string& out, const Piece& piece, const RenderOptions& options, std::string_view id) {
-  const auto committed = unix_ms(piece.committed);
+std::string reset_of(const Piece& piece, const RenderOptions& options) {
+  if (!piece.reset.empty()) return piece.reset;
+  for (const journal::Invalidation& invalidation : piece.invalidated) {
+    if (invalidation.cause == journal::Invalidation::Cause::NotCaptured && !options.named_tables) continue;
+    if (!options.tables || options.tables(invalidation.table)) return reason_for(invalidation);
+  }
+  return {};
+}
+
+ElementHead head_of(const Piece& piece, const RenderOptions& options) {
+  return {.index = piece.index,
+          .seq = piece.number,
+          .more = !piece.last,
+          .schema = options.schema && piece.schema_changed,
+          .committed = piece.committed,
+          .reset = reset_of(piece, options)};
+}
+
+void append_head(std::string& out, const ElementHead& head, const RenderOptions& options, std::string_view id) {
   out += '{';
   if (!id.empty()) out.append(R"("id":")").append(id).append("\",");
-  out.append(R"("index":)").append(std::to_string(piece.index.value));
-  out.append(R"(,"seq":)").append(std::to_string(piece.number));
+  out.append(R"("index":)").append(std::to_string(head.index.value));
+  out.append(R"(,"seq":)").append(std::to_string(head.seq));
   if (options.history != 0) out.append(R"(,"history":)").append(std::to_string(options.history));
-  if (!piece.last) out += R"(,"more":true)";
-  if (!piece.reset.empty()) {
+  if (head.more) out += R"(,"more":true)";
+  if (!head.reset.empty()) {
     out += R"(,"reset":)";
-    append_json_string(out, piece.reset);
+    append_json_string(out, head.reset);
   }
   if (options.snapshot) out += R"(,"snapshot":true)";
-  const bool schema = options.schema && piece.schema_changed;
-  if (schema) out += R"(,"schema":true)";
-  out.append(R"(,"commit_timestamp":)").append(std::to_string(committed)).append(R"(,"events":[)");
+  if (head.schema) out += R"(,"schema":true)";
+  out.append(R"(,"commit_timestamp":)").append(std::to_string(unix_ms(head.committed))).append(R"(,"events":[)");
+}
 
+bool append_events(std::string& out, const Piece& piece, const RenderOptions& options, std::vector<EventEnd>* ends) {
   std::vector<Shape> shapes;
   for (const Table& table : piece.tables) shapes.push_back(shape_of(table, options));
   bool any = false;
+  std::uint32_t rows = 0;
   for (const Row& row : piece.rows) {
+    ++rows;
     const Shape& shape = shapes[row.table];
     if (!shape.wanted) continue;
     if (any) out += ',';
     any = true;
     append_event(out, row, shape, options);
+    if (ends != nullptr) ends->push_back({rows, out.size()});
   }
+  return any;
+}
+
+bool append_element(std::string& out, const Piece& piece, const RenderOptions& options, std::string_view id) {
+  const ElementHead head = head_of(piece, options);
+  append_head(out, head, options, id);
+  const bool any = append_events(out, piece, options);
   out += "]}";
-  return any || schema || !piece.reset.empty();
+  return any || head.schema || !head.reset.empty();
 }
 
 }  // namespace rq::changes

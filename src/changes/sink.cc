@@ -5,6 +5,7 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <cerrno>
@@ -14,11 +15,13 @@
 
 #include "base/hex.h"
 #include "web/client.h"
+#include "web/retry_after.h"
 
 namespace rq::changes {
 namespace {
 
 constexpr int kRedirectsMax = 5;
+constexpr std::chrono::seconds kRetryAfterMax = std::chrono::hours(1);
 constexpr int kLookMs = 50;  // so often standard output is asked whether it takes something, and we whether we go on
 
 class WebHook final : public Sink {
@@ -37,7 +40,9 @@ class WebHook final : public Sink {
                          .target = config_.to.url.target,
                          .headers = headers(batch),
                          .body = batch,
-                         .repeatable = true};
+                         .repeatable = true,
+                         .status_suffices = true};
+    retry_after_ = {};
     web::Endpoint to = config_.to.url.to;
     if (!config_.to.authorization.empty()) request.headers.emplace_back("Authorization", config_.to.authorization);
     for (int redirects = 0;; ++redirects) {
@@ -45,11 +50,15 @@ class WebHook final : public Sink {
       RQ_TRY(const web::Response response, client_.exchange(to, request, {.whole = config_.timeout}, drop));
       if (response.status / 100 == 2) return {};
       const bool goes_on = (response.status == 307 || response.status == 308) && redirects < kRedirectsMax;
-      if (!goes_on) return refused(to, response);
+      if (!goes_on) {
+        retry_after_ = std::min(web::retry_after(response, world_.clock.wall()), kRetryAfterMax);
+        return refused(to, response);
+      }
       RQ_CHECK(follow(std::string(response.header("Location")), to, request));
     }
   }
   void cancel() noexcept override { client_.cancel(); }
+  std::chrono::nanoseconds retry_after() const override { return retry_after_; }
 
  private:
   web::Headers headers(const std::string& batch) const {
@@ -62,15 +71,13 @@ class WebHook final : public Sink {
     std::string why = to.name() + ": HTTP status " + response.status_text();
     if (response.status == 301 || response.status == 302 || response.status == 303)
       why += ": the endpoint has moved, and such a redirect doesn't take the changes along (307 and 308 do)";
-    return fail(Errc::BadRequest, why);
+    if (response.status == 307 || response.status == 308) why += ": too many redirects";
+    return fail(response.status == 413 ? Errc::TooLarge : Errc::BadRequest, why);
   }
   // The user's name and password are for the server that they were given for.
   static Result<> follow(const std::string& location, web::Endpoint& to, web::Request& request) {
-    if (location.starts_with('/') && !location.starts_with("//")) {
-      request.target = location;
-      return {};
-    }
-    const Result<web::Url> url = web::parse_url(location);
+    if (location.empty()) return fail(Errc::BadRequest, to.name() + ": redirects without a Location header");
+    const Result<web::Url> url = web::resolve_url({to, request.target}, location);
     if (!url) return fail(Errc::BadRequest, to.name() + ": redirects to somewhere that is no http or https URL");
     if (to.tls && !url->to.tls) return fail(Errc::BadRequest, to.name() + ": redirects from https to http");
     if (url->to != to)
@@ -83,6 +90,7 @@ class WebHook final : public Sink {
   const CdcConfig& config_;
   const SinkWorld world_;
   web::Client client_;
+  std::chrono::seconds retry_after_{0};
 };
 
 class StandardOutput final : public Sink {

@@ -5,14 +5,16 @@
 // and holds no secret. One thread sends; cancel() comes from any, also while send() runs, and ends all that follow,
 // too.
 //
-// Web hook: POST; each answer 2xx is a success. 307 and 308 are followed; 301 and 302 aren't, since they would turn the
-// request into a GET without its body. Signed, if there is a key:
+// Web hook: POST; the status code alone decides, and each 2xx is a success. 413 is Errc::TooLarge. 307 and 308 are
+// followed; 301 and 302 aren't, since they would turn the request into a GET without its body. Signed, if there is a
+// key:
 //   X-Rqlite-Signature: t=SECONDS,v1=HEX    HEX: HMAC-SHA256 of "SECONDS.BODY" with the key
 // Standard output: a line each; waits as long as the reader takes nothing.
 // File: a line each, synced. It is opened anew for each batch, so that it may be moved, cut or removed at any time. A
 // line that couldn't be written as a whole is taken back; behind one that a crash cut off a new line begins.
 #pragma once
 
+#include <chrono>
 #include <functional>
 #include <memory>
 #include <string>
@@ -30,6 +32,8 @@ class Sink {
   virtual ~Sink() = default;
   virtual Result<> send(const std::string& batch) = 0;
   virtual void cancel() noexcept = 0;
+  // How long the receiver asked to be left alone when the last send() failed; at most an hour.
+  virtual std::chrono::nanoseconds retry_after() const { return {}; }
 };
 
 // What a sink needs beside its configuration; all of it outlives the sink.

@@ -95,6 +95,39 @@ TEST_F(SinkTest, FollowsRedirectsThatKeepTheBody) {
   EXPECT_EQ(hook.requests().size(), 3u);
 }
 
+TEST_F(SinkTest, FollowsRelativeRedirects) {
+  Hook hook({"307 Moved\r\nLocation: ok", "200 OK", "307 Moved", "307 Moved\r\nLocation: again"});
+  const auto sink = open(hook.url("/hooks/old?token=1"));
+  EXPECT_TRUE(sink->send("[1]"));
+  EXPECT_TRUE(hook.requests()[1].starts_with("POST /hooks/ok "));
+  EXPECT_TRUE(sink->send("[2]").error().text().ends_with("without a Location header"));
+  EXPECT_TRUE(sink->send("[2]").error().text().ends_with("too many redirects"));
+}
+
+TEST_F(SinkTest, TheStatusDecidesWhateverBecomesOfTheBody) {
+  for (const std::string rest :
+       {"Content-Length: 9\r\n\r\ncut", "Transfer-Encoding: chunked\r\n\r\nno chunk\r\n", "\r\n"}) {
+    for (const bool hangs_up : {true, false}) {
+      const web::TestServer server([&](web::Peer& peer) {
+        peer.send((peer.request().ends_with("[1]") ? "HTTP/1.1 200 OK\r\n" : "HTTP/1.1 413 Large\r\n") + rest);
+        if (!hangs_up) peer.wait_until_gone();
+      });
+      const auto sink = open(CdcConfig{.to = *parse_destination(server.endpoint().url()), .timeout = std::nullopt});
+      EXPECT_TRUE(sink->send("[1]")) << rest;
+      EXPECT_EQ(sink->send("[2]").error().code, Errc::TooLarge) << rest;
+    }
+  }
+}
+
+TEST_F(SinkTest, ReportsRetryAfterOfTheLastFailure) {
+  Hook hook({"429 Slow\r\nRetry-After: 7", "503 Down\r\nRetry-After: 999999", "500 Failed"});
+  const auto sink = open(hook.url("/"));
+  for (const std::chrono::seconds wanted : {7s, 3600s, 0s}) {
+    EXPECT_FALSE(sink->send("{}"));
+    EXPECT_EQ(sink->retry_after(), wanted);
+  }
+}
+
 // The password is for the server that it was given for.
 TEST_F(SinkTest, ARedirectElsewhereGetsNoPassword) {
   Hook other({"200 OK"});

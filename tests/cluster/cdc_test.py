@@ -98,8 +98,10 @@ class Hook:
             self.copy.strict = place[0] > self.strict_behind
             for event in element["events"]:
                 self.copy.apply(event)
+            if "more" not in element and not ("reset" in element and isinstance(self, SnapshotHook)):
+                self.complete = element["index"]
 
-    strict_behind = 0
+    strict_behind = complete = 0
 
     def begin_anew(self, index):
         """Without `snapshot` the tables are read. What is read may be newer: until there, changes are repeated."""
@@ -177,7 +179,6 @@ class Writer:
         )
 
     def schema_change(self):
-        """Columns and tables are called as rebuilt.py wants it."""
         r = self.random
         new, table = self.name("made"), r.choice(["plain", "w"])
         column = self.name("add")
@@ -259,6 +260,9 @@ def compare(cluster, hook, number):
         60,
     )
     wait_for(lambda: hook.broken or number in hook.copy.tables.get("mark", {}), "the last event", 60)
+    # A reset may have brought that row early; this one follows all that is still to come.
+    index = cluster.leader().json("POST", "/db/execute?raft_index", ["UPDATE mark SET id = id"])["raft_index"]
+    wait_for(lambda: hook.broken or hook.complete >= index, "the last element", 60)
     if hook.broken:
         raise hook.broken
     cluster.wait_equal_index()
@@ -273,7 +277,7 @@ def rebuild(snapshot, rounds):
     with Cluster(3, args=["-fk"]) as c:
         hook = (SnapshotHook if snapshot else Hook)(SEED, lambda: c.nodes)
         for node in c.nodes:
-            node.args += ["-cdc-config", config(c.base, hook, snapshot=snapshot)]
+            node.args += ["-cdc-config", config(c.base, hook, snapshot=snapshot, max_batch_bytes=1 << 20)]
         c.start()
         c.nodes[0].execute(*SCHEMA)
         backup = None
@@ -306,7 +310,7 @@ def rebuild(snapshot, rounds):
             flush=True,
         )
         assert hook.pieces > 0 or not any(number % 4 == 0 for number in rounds)
-        assert hook.largest < 16 << 20, hook.largest
+        assert hook.largest <= 1 << 20, hook.largest
         hook.close()
 
 
@@ -387,6 +391,20 @@ def test_who_has_no_config_says_that_it_sends_nothing():
         hook.close()
 
 
+def test_a_filter_that_cannot_be_served_is_reported():
+    with Cluster(1) as c:
+        hook = Hook(SEED)
+        c.nodes[0].args += ["-cdc-config", config(c.base, hook, table_filter="^docs")]
+        node = c.start().nodes[0]
+        node.execute(*["CREATE VIRTUAL TABLE %s USING fts5(a)" % name for name in ("docs", "other")])
+        wait_for(lambda: node.status()["cdc"]["uncaptured_tables"] == ["docs"], "the table in /status")
+        node.execute("DROP TABLE docs")
+        wait_for(lambda: node.status()["cdc"]["uncaptured_tables"] == [], "an empty list")
+        assert node.log().count("is a virtual table, and its changes are not captured") == 1
+        assert "rqlite_vars_cdc_service_num_events_tx_ok" in node.request("GET", "/metrics")[1]
+        hook.close()
+
+
 def test_starts_that_are_refused():
     with Cluster(1) as c:
         node = c.nodes[0]
@@ -395,6 +413,7 @@ def test_starts_that_are_refused():
             ({"endpoint": "ftp://x"}, 'CDC Service: failed to create sink: cdc: unsupported scheme "ftp"'),
             ({"endpoint": "stdout", "table_filter": "("}, 'failed to create CDC config: invalid regexp "(": '),
             ({"endpoint": "https://localhost", "tls": {"ca_cert_file": "/none"}}, "failed to build TLS config: "),
+            ({"endpoint": "stdout", "max_batch_bytes": "1MB"}, "max_batch_bytes"),
             ({"endpoint": "file:/none/changes"}, "failed to create sink: "),
         ):
             if isinstance(value, dict):

@@ -194,7 +194,51 @@ def test_refusals():
         assert json.loads(text)["first_index"] <= json.loads(text)["last_index"] <= other.applied() + 1, text
         # Browsers can't read a refusal.
         event = next(EventSource("/db/changes", str(ahead)).events(other.http_addr))
-        assert event.type == "reset" and begun <= int(event.id) <= other.applied(), event.data
+        assert event.type == "reset" and begun <= int(event.id.split("-")[0]) <= other.applied(), event.data
+
+
+def test_ddl_resets_only_the_subscribers_of_the_table():
+    with Cluster(1, ["-watch"]) as cluster:
+        node = cluster.start().nodes[0]
+        node.execute("CREATE TABLE a(v)", "CREATE TABLE b(v)")
+        a, b = (EventSource("/db/changes?tables=" + name).events(node.http_addr) for name in "ab")
+        assert next(a).type == next(b).type == "reset"
+        node.execute("INSERT INTO a VALUES(1)", "DROP TABLE a")
+        assert next_element(a)["events"][0]["after"] == {"v": 1}
+        reset = next(a)
+        assert (reset.type, json.loads(reset.data)["reset"]) == ("reset", "table a was dropped")
+        assert next(b).type == "message"
+
+
+def test_a_table_that_cannot_be_captured_is_reported():
+    with Cluster(1, ["-watch"]) as cluster:
+        node = cluster.start().nodes[0]
+        early = EventSource("/db/changes?tables=f").events(node.http_addr)
+        next(early)
+        node.execute("CREATE VIRTUAL TABLE f USING fts5(a)", "CREATE VIEW v AS SELECT 1", "CREATE TABLE t(a)")
+        assert "f is now a virtual table" in next_element(early)["reset"]
+        for names, words in (("t,F", "f is a virtual table"), ("v", "v is a view"), ("f_data", "f_data is internal")):
+            status, text = node.request("GET", "/db/changes?tables=" + names)
+            assert status == 400 and text.startswith(words), (status, text)
+
+
+def test_an_id_of_another_cluster_is_not_resumed():
+    with Cluster(1, ["-watch"]) as cluster:
+        node = cluster.start().nodes[0]
+        node.execute("CREATE TABLE t(v)")
+        index, history = next(EventSource("/db/changes").events(node.http_addr)).id.split("-")
+        node.execute("INSERT INTO t VALUES(1)")
+        other = "%s-%d" % (index, int(history) ^ 1)
+        for last_id, kind in ((index + "-" + history, "message"), ("0", "message"), (other, "reset"), (index, "reset")):
+            assert next(EventSource("/db/changes", last_id).events(node.http_addr)).type == kind, last_id
+        assert node.request("GET", "/db/changes?since=" + other)[0] == 410
+
+
+def test_a_reconnecting_client_of_json_lines_gets_no_event_stream():
+    with Cluster(1) as cluster:
+        node = cluster.start().nodes[0]
+        assert node.request("GET", "/db/changes", headers={"Last-Event-ID": "3"}) == (200, "retry: 1000\n\n")
+        assert node.request("GET", "/db/changes?fmt=json", headers={"Last-Event-ID": "3"})[0] == 503
 
 
 def test_who_takes_nothing_is_cut_off():

@@ -7,12 +7,14 @@
 #include <optional>
 #include <thread>
 
+#include "app/rqlited/change_source.h"
 #include "app/rqlited/part.h"
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
 #include "base/thread_name.h"
 #include "changes/delivery.h"
+#include "executor/settings.h"
 
 namespace rq::app {
 namespace {
@@ -35,13 +37,22 @@ class ThisNode final : public changes::Leadership {
   // As all members together hold it, once the node is open.
   journal::Journal& journal() override { return node_.journal() != nullptr ? *node_.journal() : store_.journal(); }
 
-  std::uint32_t history() const override { return node_.view().history(); }
+  std::uint32_t history() const override { return public_history(store_).value_or(0); }
 
-  Result<Index> note_delivered(Index upto) override {
+  Result<Index> note_delivered(const changes::DeliveryRules::Note& note) override {
+    if (note.split && store_.executor().status().apply_rules < executor::kExactCapture)
+      return fail(Errc::Unsupported, "a large transaction cannot be split until all nodes run this version");
     pb::JournalMark mark;
-    mark.set_delivered(upto.value);
+    mark.set_delivered(note.upto.value);
+    mark.set_split(note.split);
     const auto answer = std::make_shared<std::promise<Result<Index>>>();
     store_.propose_journal(mark, [answer](Result<Index> index) { answer->set_value(std::move(index)); });
+    return wait(answer->get_future());
+  }
+
+  UncapturedTables uncaptured_tables() override {
+    const auto answer = std::make_shared<std::promise<UncapturedTables>>();
+    find_uncaptured_tables(store_, [answer](UncapturedTables tables) { answer->set_value(std::move(tables)); });
     return wait(answer->get_future());
   }
 
@@ -83,6 +94,7 @@ class Cdc final : public Part {
   bool wants_changes() const override { return !value_.empty(); }
 
   Result<> before_cluster(store::Store& store) override {
+    dir_ = store.data_dir() + "/journal";
     leadership_.emplace(*node_, store, *clock_, stopping_);
     if (value_.empty()) {
       begin([this] { watch(); });
@@ -108,19 +120,17 @@ class Cdc final : public Part {
     sink_ = *std::move(sink);
     delivery_.emplace(config_, form_, *sink_, *leadership_, *clock_, *metrics_);
     begin([this] { delivery_->run(); });
-    running_ = &*delivery_;
     return {};
   }
 
   void status(JsonTree& tree) const override {
-    const changes::Delivery* const delivery = running_;
-    if (delivery == nullptr) return;
-    const changes::Delivery::Status status = delivery->status();
+    if (!delivery_) return;
+    const changes::Delivery::Status status = delivery_->status();
     metrics_->counter("cdc.service", "fifo_size").set(static_cast<std::int64_t>(status.behind));
     JsonTree& out = tree["cdc"];
     out["node_id"] = form_.node_id;
     if (!config_.service_id.empty()) out["service_id"] = config_.service_id;
-    out["dir"] = node_->store_if_open()->data_dir() + "/journal";
+    out["dir"] = dir_;
     out["highwater_mark"] = status.delivered.value;
     out["is_leader"] = status.leads;
     out["sink"] = config_.to.shown;
@@ -128,6 +138,12 @@ class Cdc final : public Part {
     out["fifo"]["length"] = status.behind;
     out["failed_tries"] = status.failed;
     out["error"] = status.error;
+    std::string uncaptured;
+    for (const std::string& table : status.uncaptured) {
+      if (!uncaptured.empty()) uncaptured += ',';
+      append_json_string(uncaptured, table);
+    }
+    out["uncaptured_tables"].set_raw("[" + uncaptured + "]");
   }
 
   void stop() override {
@@ -161,7 +177,7 @@ class Cdc final : public Part {
     }
   }
 
-  std::string value_;
+  std::string value_, dir_;
   cluster::Node* node_ = nullptr;  // these from start() on
   Clock* clock_ = nullptr;
   Metrics* metrics_ = nullptr;
@@ -173,7 +189,6 @@ class Cdc final : public Part {
   std::optional<ThisNode> leadership_;
   std::unique_ptr<changes::Sink> sink_;
   std::optional<changes::Delivery> delivery_;
-  std::atomic<const changes::Delivery*> running_{nullptr};  // delivery_, for status()
   std::thread thread_;
 };
 

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "app/rqlited/change_source.h"
 #include "app/rqlited/part.h"
 #include "base/go_text.h"
 #include "base/letters.h"
@@ -122,9 +123,13 @@ class Changes final : public Part {
     return feed_;
   }
   std::shared_ptr<changes::Feed> feed_of(journal::Journal& journal);
+  std::optional<std::uint32_t> history() const {
+    const store::Store* const store = around_->node.store_if_open();
+    return store == nullptr ? std::nullopt : public_history(*store);
+  }
   std::string id_end() const {
-    const std::uint32_t history = around_->node.view().history();
-    return history == 0 ? std::string() : "-" + std::to_string(history);
+    const std::uint32_t number = history().value_or(0);
+    return number == 0 ? std::string() : "-" + std::to_string(number);
   }
 
   void refuse(const http::Call& call, int status, std::string_view text) const {
@@ -132,10 +137,13 @@ class Changes final : public Part {
   }
   // Something that passes: a browser that comes back gets an end that makes it try again; it wouldn't after an error.
   void put_off(const http::Call& call, const Place& place, std::string_view why) const {
-    if (!place.returns) return refuse(call, 503, why);
+    if (!place.returns || wants_lines(call.exchange->request.accept, call.target.parameters.fmt))
+      return refuse(call, 503, why);
     around_->api.respond(*call.exchange, 200, kEvents, "retry: 1000\n\n", kUnbuffered);
   }
   void listen(http::Call& call);
+  void check_tables(const http::Call& call, const Place& place, const journal::Held& held);
+  void find_start(const http::Call& call, const Place& place, const journal::Held& held);
   void begin(const http::Call& call, const Place& place);
   void look_elsewhere(const http::Call& call, const Place& place);
   void missing(const http::Call& call, const Place& place, Index after, const std::string& why);
@@ -189,10 +197,34 @@ void Changes::listen(http::Call& call) {
     return put_off(call, place,
                    watch_ ? "changes are not kept yet: the leader is about to switch that on, try again"
                           : "changes are not kept: start a voting node with -watch");
+  if (!history()) return put_off(call, place, "this node has not joined a cluster yet");
+  check_tables(call, place, held);
+}
+
+// `held` is older than the schema that is checked, so the stream reports a table that becomes uncaptured later.
+void Changes::check_tables(const http::Call& call, const Place& place, const journal::Held& held) {
+  const std::vector<std::string> names = names_in(call.target.parameters.tables);
+  store::Store* const store = around_->node.store_if_open();
+  if (names.empty() || store == nullptr) return find_start(call, place, held);
+  find_uncaptured_tables(*store, [this, call, place, held, names](const UncapturedTables& tables) {
+    if (!tables) return put_off(call, place, tables.error().text());
+    for (const sql::UncapturedTable& table : *tables)
+      if (std::ranges::binary_search(names, lower_case(table.name))) return refuse(call, 400, table.explanation());
+    find_start(call, place, held);
+  });
+}
+
+void Changes::find_start(const http::Call& call, const Place& place, const journal::Held& held) {
   if (place.text.empty()) return answer(call, held.newest, "the stream begins here");
-  if (place.text != std::to_string(place.index.value) + id_end())
-    return missing(call, place, held.after, "index " + place.text + " is of before the cluster was recovered");
-  begin(call, place);
+  const std::string index = std::to_string(place.index.value);
+  const bool recovered = around_->node.view().history() != 0;
+  // `since` can be the raft_index of a write, which names no history. Index 0 is the same in all of them.
+  const bool bare_index = place.text == index && !recovered && (!place.returns || !place.index);
+  if (bare_index || place.text == index + id_end()) return begin(call, place);
+  missing(call, place, held.after,
+          "id " + place.text +
+              (recovered ? " is from before the cluster was recovered, or from another cluster"
+                         : " is from another history: this cluster did not issue it"));
 }
 
 void Changes::begin(const http::Call& call, const Place& place) {
