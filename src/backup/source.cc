@@ -6,6 +6,7 @@
 #include "backup/gzip.h"
 #include "base/log.h"
 #include "sql/image_reader.h"
+#include "sql/soundness.h"
 
 namespace rq::backup {
 namespace {
@@ -77,6 +78,44 @@ class Vacuumed final : public Source {
   std::uint64_t at_ = 0, size_ = 0;
 };
 
+// The check needs a connection that is used for nothing else.
+class Checked final : public Source, private sql::Cancellation {
+ public:
+  Checked(std::unique_ptr<Source> source, std::unique_ptr<sql::Connection> connection)
+      : source_(std::move(source)), connection_(std::move(connection)) {}
+  Result<Piece> next() override {
+    if (connection_) {
+      RQ_TRY(const sql::Soundness seen, sql::check_soundness(*connection_, {.cancellation = this}));
+      if (!seen.damage.empty())
+        return fail(Errc::Corrupt, "this node's database is corrupt, so a backup of it could not be restored: " +
+                                       seen.damage + "; transfer leadership to another node, or restore a backup");
+      connection_.reset();
+    }
+    return source_->next();
+  }
+  Result<> rewind() override { return source_->rewind(); }
+  void cancel() override {
+    canceled_ = true;
+    source_->cancel();
+  }
+
+ private:
+  bool canceled() const override { return canceled_; }
+  const std::unique_ptr<Source> source_;
+  std::unique_ptr<sql::Connection> connection_;
+  std::atomic<bool> canceled_{false};
+};
+
+Result<std::unique_ptr<Source>> checked(std::unique_ptr<Source> source, const Database& database) {
+  const sql::OpenOptions options{
+      .path = database.path, .vfs = database.vfs, .clock = database.clock, .statements_cached = 0};
+  RQ_TRY(auto connection, sql::Connection::open(sql::Purpose::Image, options));
+  // The snapshot is taken now: a load may replace the file before the first next().
+  RQ_CHECK(connection->run("BEGIN"));
+  RQ_CHECK(connection->number("SELECT count(*) FROM sqlite_schema"));
+  return std::unique_ptr<Source>(std::make_unique<Checked>(std::move(source), std::move(connection)));
+}
+
 Result<std::unique_ptr<Source>> open_plain(const Database& database, const Query& query) {
   if (query.vacuum && query.format != Format::Image) return fail(Errc::BadRequest, "invalid backup format");
   if (query.format == Format::Sql) {
@@ -100,6 +139,9 @@ Result<std::unique_ptr<Source>> open_plain(const Database& database, const Query
 
 Result<std::unique_ptr<Source>> open_source(const Database& database, const Query& query) {
   RQ_TRY(auto source, open_plain(database, query));
+  if (query.check) {
+    RQ_TRY(source, checked(std::move(source), database));
+  }
   if (!query.compress) return source;
   return compressed(std::move(source));
 }

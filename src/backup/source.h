@@ -30,6 +30,9 @@ struct Query {
   bool vacuum = false;              // of Format::Image: compacted, in DELETE mode
   bool compress = false;            // gzip around it
   std::vector<std::string> tables;  // of Format::Sql: only these; empty: all
+  // The first next() fails with Errc::Corrupt if a restore would reject the database. Reads it once more. Not needed
+  // with `vacuum`, which rebuilds every page.
+  bool check = false;
 };
 
 struct Database {
