@@ -3,7 +3,7 @@
 use crate::fail::Fail;
 use async_trait::async_trait;
 use base64::prelude::{Engine, BASE64_URL_SAFE_NO_PAD};
-use object_store::gcp::{GcpCredential, GoogleCloudStorageBuilder};
+use object_store::gcp::{GcpCredential, GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::CredentialProvider;
 use reqwest::header::CONTENT_TYPE;
 use ring::rand::SystemRandom;
@@ -24,6 +24,8 @@ const TRIES: u32 = 3;
 
 #[derive(Deserialize)]
 struct File {
+    #[serde(default, rename = "type")]
+    kind: String,
     #[serde(default)]
     client_email: String,
     #[serde(default)]
@@ -40,6 +42,7 @@ pub fn with_credentials(builder: GoogleCloudStorageBuilder, path: &str) -> Resul
     let bad = |cause: String| Fail::BadOptions(format!("credentials {path}: {cause}"));
     let text = std::fs::read_to_string(path).map_err(|error| bad(error.to_string()))?;
     let file: File = serde_json::from_str(&text).map_err(|error| bad(error.to_string()))?;
+    check_kind(&file).map_err(bad)?;
     if file.disable_oauth {
         return Ok(builder.with_service_account_path(path));
     }
@@ -59,6 +62,33 @@ pub fn with_credentials(builder: GoogleCloudStorageBuilder, path: &str) -> Resul
         .map_err(|error| bad(error.to_string()))?;
     let account = Account { email: file.client_email, key, key_id: file.private_key_id, token_uri };
     Ok(builder.with_credentials(Arc::new(Exchange { account, http, held: Mutex::default() })))
+}
+
+/// The application default credentials.
+pub fn with_default_credentials() -> Result<GoogleCloudStorageBuilder, Fail> {
+    let builder = GoogleCloudStorageBuilder::from_env();
+    let has = |key| builder.get_config_value(&key).is_some();
+    if has(GoogleConfigKey::ServiceAccount) || has(GoogleConfigKey::ServiceAccountKey) {
+        return Ok(builder);
+    }
+    let path = builder.get_config_value(&GoogleConfigKey::ApplicationCredentials).unwrap_or_else(|| {
+        std::env::var("HOME").unwrap_or_default() + "/.config/gcloud/application_default_credentials.json"
+    });
+    // The library reports a file that cannot be read.
+    if let Some(file) = std::fs::read_to_string(&path).ok().and_then(|text| serde_json::from_str(&text).ok()) {
+        check_kind(&file).map_err(|cause| Fail::BadOptions(format!("credentials {path}: {cause}")))?;
+    }
+    Ok(builder)
+}
+
+fn check_kind(file: &File) -> Result<(), String> {
+    match file.kind.as_str() {
+        "" | "service_account" | "authorized_user" => Ok(()),
+        kind => Err(format!(
+            "credentials of type {kind} are not supported; use the key file of a service account, or no file where the \
+             machine or pod has a service account attached"
+        )),
+    }
 }
 
 struct Account {

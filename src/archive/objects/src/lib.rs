@@ -8,6 +8,7 @@ mod handle;
 mod options;
 mod patience;
 mod profile;
+mod request_timeout;
 
 use abi::*;
 use fail::Fail;

@@ -2,12 +2,14 @@
 //! - `type`: `s3`, `gcs` or `azure`; `bucket` (Azure: the container)
 //! - `endpoint`: another address than the provider's own, with `http://` or `https://`
 //! - s3: `region`, `access_key_id`, `secret_access_key`, `force_path_style` (`true`). Without keys: the environment, a
-//!   role by web identity, the profile of the AWS tools, the machine's role.
+//!   role by web identity, the profile of the AWS tools, the machine's role. Without `endpoint`: `AWS_ENDPOINT_URL_S3`,
+//!   `AWS_ENDPOINT_URL`, the profile's `endpoint_url`.
 //! - gcs: `credentials_path`, a JSON file. Without: the application default credentials.
 //! - azure: `account`, `access_key`. Without a key: the environment, the machine's identity.
 use crate::fail::Fail;
 use crate::google;
 use crate::profile;
+use crate::request_timeout;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
@@ -17,6 +19,9 @@ use std::collections::HashMap;
 use std::env;
 use std::sync::Arc;
 use std::time::Duration;
+
+const SUPPORTED_CREDENTIALS: &str = "use access_key_id and secret_access_key, a profile with static keys, \
+    AWS_WEB_IDENTITY_TOKEN_FILE with AWS_ROLE_ARN, or the role of the container or machine";
 
 pub trait Store: ObjectStore + PaginatedListStore {}
 impl<T: ObjectStore + PaginatedListStore> Store for T {}
@@ -45,8 +50,8 @@ pub fn open(options: &Options) -> Result<Arc<dyn Store>, Fail> {
 }
 
 /// Not a limit for the whole of a request: a part on a slow line takes its time. What is dead the kernel notices.
-fn client(options: &Options) -> ClientOptions {
-    let plain = options.get("endpoint").is_some_and(|endpoint| endpoint.starts_with("http://"));
+fn client(endpoint: Option<&str>) -> ClientOptions {
+    let plain = endpoint.is_some_and(|endpoint| endpoint.starts_with("http://"));
     ClientOptions::new()
         .with_allow_http(plain)
         .with_timeout_disabled()
@@ -76,7 +81,7 @@ fn s3(options: &Options) -> Result<Arc<dyn Store>, Fail> {
     let bucket = options.needed("bucket")?;
     let own_keys = options.get("access_key_id").is_some() || options.get("secret_access_key").is_some();
     // With keys of its own nothing else of the environment counts: a session's token there belongs to other keys.
-    let mut builder = if own_keys { AmazonS3Builder::new() } else { AmazonS3Builder::from_env() };
+    let mut builder = if own_keys { AmazonS3Builder::new() } else { s3_from_environment() };
     if own_keys {
         builder = builder
             .with_access_key_id(options.needed("access_key_id")?)
@@ -84,11 +89,17 @@ fn s3(options: &Options) -> Result<Arc<dyn Store>, Fail> {
     } else {
         builder = with_found_keys(builder)?;
     }
-    if let Some(region) = options.get("region").map(str::to_string).or_else(profile::region) {
+    let region = options.get("region").map(str::to_string).or_else(profile::region);
+    let mut endpoint = options.get("endpoint").map(str::to_string).or_else(|| configured_endpoint(own_keys));
+    if let Some(region) = region {
+        endpoint = endpoint.or_else(|| china_endpoint("s3", &region));
+        if let (None, Some(sts)) = (builder.get_config_value(&Key::StsEndpoint), china_endpoint("sts", &region)) {
+            builder = builder.with_config(Key::StsEndpoint, sts);
+        }
         builder = builder.with_region(region);
     }
     let by_path = options.get("force_path_style") == Some("true");
-    let style = style(options.get("endpoint"), bucket, by_path)?;
+    let style = style(endpoint.as_deref(), bucket, by_path)?;
     if let Some(endpoint) = style.endpoint {
         builder = builder.with_endpoint(endpoint);
     }
@@ -96,10 +107,42 @@ fn s3(options: &Options) -> Result<Arc<dyn Store>, Fail> {
         .with_bucket_name(bucket)
         .with_virtual_hosted_style_request(style.by_host)
         .with_config(Key::DisableBulkDelete, "true") // not all that speak like S3 have it
-        .with_client_options(with_own_authorities(client(options))?)
+        .with_client_options(with_own_authorities(client(endpoint.as_deref()))?)
+        .with_http_connector(request_timeout::Connector)
         .with_retry(retry())
         .build()?;
     Ok(Arc::new(store))
+}
+
+/// Like `AmazonS3Builder::from_env()`, but without the endpoint, which would override the configured one and lack the
+/// bucket, and without empty variables.
+fn s3_from_environment() -> AmazonS3Builder {
+    let mut builder = AmazonS3Builder::new();
+    for (name, value) in env::vars_os() {
+        let (Some(name), Some(value)) = (name.to_str(), value.to_str()) else { continue };
+        match name.to_ascii_lowercase().parse() {
+            Ok(Key::Endpoint | Key::S3Endpoint) | Err(_) => {}
+            Ok(key) if name.starts_with("AWS_") && !value.is_empty() => builder = builder.with_config(key, value),
+            Ok(_) => {}
+        }
+    }
+    builder
+}
+
+fn configured_endpoint(own_keys: bool) -> Option<String> {
+    let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
+    if variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+        return None;
+    }
+    variable("AWS_ENDPOINT_URL_S3")
+        .or_else(|| variable("AWS_ENDPOINT_URL"))
+        // These two belong with the keys that are found in the same places.
+        .or_else(|| variable("AWS_ENDPOINT").or_else(|| profile::setting("endpoint_url")).filter(|_| !own_keys))
+}
+
+/// object_store knows only amazonaws.com.
+fn china_endpoint(service: &str, region: &str) -> Option<String> {
+    region.starts_with("cn-").then(|| format!("https://{service}.{region}.amazonaws.com.cn"))
 }
 
 /// What the environment doesn't say the profile may; then the machine is asked for its role, unless that is forbidden.
@@ -114,6 +157,19 @@ fn with_found_keys(builder: AmazonS3Builder) -> Result<AmazonS3Builder, Fail> {
             Some(token) => builder.with_token(token),
             None => builder,
         });
+    }
+    // object_store would skip these sources silently and use the machine's role, which is another identity.
+    if let Some(problem) = profile::unusable() {
+        return Err(Fail::BadOptions(format!("{problem}; {SUPPORTED_CREDENTIALS}")));
+    }
+    if has(Key::ContainerCredentialsFullUri)
+        && !has(Key::ContainerCredentialsRelativeUri)
+        && !has(Key::ContainerAuthorizationTokenFile)
+    {
+        return Err(Fail::BadOptions(format!(
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI is supported only with AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE; set \
+             that variable, or {SUPPORTED_CREDENTIALS}"
+        )));
     }
     let container = has(Key::ContainerCredentialsRelativeUri) || has(Key::ContainerCredentialsFullUri);
     if !container && env::var("AWS_EC2_METADATA_DISABLED").is_ok_and(|value| value.eq_ignore_ascii_case("true")) {
@@ -151,14 +207,14 @@ fn style(endpoint: Option<&str>, bucket: &str, by_path: bool) -> Result<Style, F
 fn gcs(options: &Options) -> Result<Arc<dyn Store>, Fail> {
     let mut builder = match options.get("credentials_path") {
         Some(path) => google::with_credentials(GoogleCloudStorageBuilder::new(), path)?,
-        None => GoogleCloudStorageBuilder::from_env(),
+        None => google::with_default_credentials()?,
     };
     if let Some(endpoint) = options.get("endpoint") {
         builder = builder.with_base_url(endpoint.trim_end_matches('/'));
     }
     let store = builder
         .with_bucket_name(options.needed("bucket")?)
-        .with_client_options(client(options))
+        .with_client_options(client(options.get("endpoint")))
         .with_retry(retry())
         .build()?;
     Ok(Arc::new(store))
@@ -174,7 +230,7 @@ fn azure(options: &Options) -> Result<Arc<dyn Store>, Fail> {
     }
     let store = builder
         .with_container_name(options.needed("bucket")?)
-        .with_client_options(client(options))
+        .with_client_options(client(options.get("endpoint")))
         .with_retry(retry())
         .build()?;
     Ok(Arc::new(store))
@@ -196,5 +252,12 @@ mod tests {
         assert_eq!(of(Some("https://s3.example.org"), "b", true), ("https://s3.example.org".to_string(), false));
         assert_eq!(of(Some("http://127.0.0.1:9000"), "b", false), ("http://127.0.0.1:9000".to_string(), false));
         assert!(style(Some("nonsense"), "b", false).is_err());
+    }
+
+    #[test]
+    fn regions_in_china_have_their_own_domain() {
+        let endpoint = style(china_endpoint("s3", "cn-north-1").as_deref(), "b", false).unwrap().endpoint;
+        assert_eq!(endpoint.as_deref(), Some("https://b.s3.cn-north-1.amazonaws.com.cn"));
+        assert_eq!(china_endpoint("s3", "ca-central-1"), None);
     }
 }

@@ -13,7 +13,7 @@ pub struct Patience;
 impl RetryPolicy for Patience {
     async fn retry(&self, failed: RetryContext) -> bool {
         let may_pass = match failed.failure {
-            RetryFailure::Status(status) => status.is_server_error(),
+            RetryFailure::Status(status) => status.is_server_error() || matches!(status.as_u16(), 408 | 429),
             _ => true, // of the network
         };
         if !may_pass || failed.elapsed > LIMIT {

@@ -17,10 +17,29 @@ pub fn keys() -> Option<Keys> {
 
 pub fn region() -> Option<String> {
     let named = ["AWS_REGION", "AWS_DEFAULT_REGION"].into_iter().find_map(|key| env::var(key).ok());
+    named.filter(|region| !region.is_empty()).or_else(|| setting("region"))
+}
+
+/// A value of the selected profile in the config file.
+pub fn setting(key: &str) -> Option<String> {
+    value(&read("AWS_CONFIG_FILE", "config"), &config_section(&name()), key)
+}
+
+/// For a profile without static keys: why it must not be skipped in favor of the machine's role.
+pub fn unusable() -> Option<String> {
     let profile = name();
-    named
-        .filter(|region| !region.is_empty())
-        .or_else(|| value(&read("AWS_CONFIG_FILE", "config"), &config_section(&profile), "region"))
+    let credentials = read("AWS_SHARED_CREDENTIALS_FILE", "credentials");
+    let sources = ["role_arn", "credential_process", "sso_session", "sso_start_url", "login_session"];
+    if let Some(key) = sources.into_iter().find(|key| value(&credentials, &profile, key).or(setting(key)).is_some()) {
+        return Some(format!("the AWS profile {profile} gets its credentials by {key}, which is not supported"));
+    }
+    let has = |text: &str, section: &str| text.lines().any(|line| section_of(line.trim()) == Some(section));
+    let exists = has(&credentials, &profile) || has(&read("AWS_CONFIG_FILE", "config"), &config_section(&profile));
+    (profile != "default" && !exists).then(|| format!("the AWS profile {profile} (AWS_PROFILE) was not found"))
+}
+
+fn section_of(line: &str) -> Option<&str> {
+    Some(line.strip_prefix('[')?.split_once(']')?.0.trim())
 }
 
 fn name() -> String {
@@ -37,7 +56,8 @@ fn config_section(profile: &str) -> String {
 
 fn read(variable: &str, file: &str) -> String {
     let path = env::var(variable).or_else(|_| env::var("HOME").map(|home| format!("{home}/.aws/{file}")));
-    path.ok().and_then(|path| fs::read_to_string(path).ok()).unwrap_or_default()
+    let text = path.ok().and_then(|path| fs::read_to_string(path).ok()).unwrap_or_default();
+    text.trim_start_matches('\u{feff}').to_string()
 }
 
 fn keys_in(text: &str, section: &str) -> Option<Keys> {
@@ -51,8 +71,8 @@ fn keys_in(text: &str, section: &str) -> Option<Keys> {
 fn value(text: &str, section: &str, key: &str) -> Option<String> {
     let mut inside = false;
     for line in text.lines().map(str::trim) {
-        if let Some(name) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
-            inside = name.trim() == section;
+        if let Some(name) = section_of(line) {
+            inside = name == section;
         } else if let (true, Some((name, value))) = (inside, line.split_once('=')) {
             if name.trim() == key && !value.trim().is_empty() {
                 return Some(value.trim().to_string());
