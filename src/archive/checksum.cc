@@ -4,6 +4,7 @@
 
 #include <array>
 
+#include "backup/image_check.h"
 #include "base/assert.h"
 #include "base/hex.h"
 
@@ -38,6 +39,22 @@ Result<Checksum> checksum(backup::Source& source) {
   out.sha256 = sum.value();
   RQ_CHECK(source.rewind());
   return out;
+}
+
+text::Sink UnpackedSum::sink() {
+  return [this](std::string_view bytes) {
+    header_ += bytes.substr(0, backup::kImageHeaderBytes - header_.size());
+    sum_.add(bytes);
+    bytes_ += bytes.size();
+    return Result<>();
+  };
+}
+
+void UnpackedSum::add(std::string_view stored) { damaged_ = damaged_ || !unpacker_.add(stored, sink()); }
+
+std::optional<Checksum> UnpackedSum::end() {
+  if (damaged_ || !unpacker_.end(sink())) return std::nullopt;
+  return Checksum{.bytes = bytes_, .sha256 = sum_.value()};
 }
 
 }  // namespace rq::archive

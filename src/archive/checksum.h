@@ -3,11 +3,13 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "backup/source.h"
 #include "base/result.h"
+#include "text/unpack.h"
 
 namespace rq::archive {
 
@@ -30,5 +32,21 @@ struct Checksum {
 };
 // Reads `source` to its end, and rewinds it.
 Result<Checksum> checksum(backup::Source& source);
+
+// The checksum of a stored file, which may be compressed.
+class UnpackedSum {
+ public:
+  void add(std::string_view stored);
+  std::optional<Checksum> end();                         // nullopt: its gzip format is damaged
+  const std::string& header() const { return header_; }  // the first 100 bytes, unpacked
+
+ private:
+  text::Sink sink();
+  text::Unpacker unpacker_;
+  Sha256 sum_;
+  std::string header_;
+  std::uint64_t bytes_ = 0;
+  bool damaged_ = false;
+};
 
 }  // namespace rq::archive

@@ -26,8 +26,9 @@ Result<> parse(std::string_view file, const Environment& environment, rapidjson:
 }
 
 // One file may serve both flags: the keys of the other one are known.
-constexpr std::string_view kAllKeys[] = {"interval", "no_compress", "vacuum",  "timestamp",
-                                         "keep",     "restore",     "timeout", "continue_on_failure"};
+constexpr std::string_view kAllKeys[] = {
+    "interval",           "no_compress", "vacuum", "timestamp", "keep", "restore", "timeout", "continue_on_failure",
+    "continue_if_missing"};
 
 Result<> check_version(ConfigObject& keys) {
   for (const std::string_view key : kAllKeys) (void)keys.find(key);
@@ -83,13 +84,33 @@ Result<> take_object_store(ConfigObject& sub, Target& target) {
   return {};
 }
 
-constexpr std::string_view kNoNames[] = {"", ".", "..", "METADATA.json"};  // the last one is ours
+// One spelling for uploads, listings and downloads: without empty and "." elements. A final "/" stays, since it
+// decides where a timestamp goes.
+Result<std::string> normal_name(const std::string& name) {
+  const auto invalid = [&name](const char* why) { return fail(Errc::BadRequest, "invalid path " + name + ": " + why); };
+  if (name.find("://") != std::string::npos) return invalid("write the name within the bucket, not a URL");
+  std::string out;
+  for (std::size_t begin = 0; begin < name.size();) {
+    const std::size_t end = std::min(name.find('/', begin), name.size());
+    const std::string element = name.substr(begin, end - begin);
+    if (element == "..") return invalid("object stores do not resolve \"..\"; write the name without it");
+    if (!element.empty() && element != ".") out += element + (end < name.size() ? "/" : "");
+    begin = end + 1;
+  }
+  if (out.empty()) return invalid("add a file name, such as db.sqlite.gz");
+  return out;
+}
+
+// The last four, and names that begin with ".upload-", are ours.
+constexpr std::string_view kNoNames[] = {"",      ".", "..", "METADATA.json", "METADATA.json.tmp", "METADATA.json.lock",
+                                         ".touch"};
 
 Result<> take_directory(ConfigObject& sub, Target& target) {
   RQ_TRY(const std::string dir, sub.text("dir"));
   if (!dir.starts_with('/')) return fail(Errc::BadRequest, "directory path must be absolute: " + dir);
   RQ_TRY(target.name, sub.text("name"));
-  if (target.name.find('/') != std::string::npos || std::ranges::find(kNoNames, target.name) != std::end(kNoNames))
+  if (target.name.find('/') != std::string::npos || target.name.starts_with(".upload-") ||
+      std::ranges::find(kNoNames, target.name) != std::end(kNoNames))
     return fail(Errc::BadRequest,
                 "invalid file parameter: " + target.name + " (must be a simple filename without path separators)");
   target.options.emplace("dir", dir);
@@ -106,6 +127,11 @@ Result<Target> take_target(ConfigObject& keys, std::vector<std::string>& remarks
   if (!object->IsObject()) return keys.wrong("sub", "an object");
   ConfigObject sub(*object, "sub.");
   RQ_CHECK(target.type == "file" ? take_directory(sub, target) : take_object_store(sub, target));
+  if (target.type != "file") {
+    RQ_TRY(const std::string normal, normal_name(target.name));
+    if (normal != target.name) remarks.push_back("the path " + target.name + " is used as " + normal);
+    target.name = normal;
+  }
   sub.name_unknown(remarks);
   const auto endpoint = target.options.find("endpoint");
   if (endpoint != target.options.end() && is_plain(endpoint->second))
@@ -156,7 +182,6 @@ Result<BackupConfig> parse_backup_config(std::string_view file, const Environmen
   rapidjson::Document document;
   RQ_CHECK(parse(file, environment, document, out.remarks));
   ConfigObject keys(document, "");
-#include "text/decoder.h"
   RQ_CHECK(check_version(keys));
   RQ_TRY(const std::optional<nanoseconds> interval, keys.duration("interval"));
   if (!interval) return fail(Errc::BadRequest, "interval is missing");
@@ -177,13 +202,13 @@ Result<RestoreConfig> parse_restore_config(std::string_view file, const Environm
   rapidjson::Document document;
   RQ_CHECK(parse(file, environment, document, out.remarks));
   ConfigObject keys(document, "");
-#include "text/decoder.h"
   RQ_CHECK(check_version(keys));
   RQ_TRY(out.target, take_target(keys, out.remarks));
   RQ_TRY(const std::optional<nanoseconds> timeout, keys.duration("timeout"));
   if (timeout && timeout->count() <= 0) return fail(Errc::BadRequest, "invalid timeout");
   if (timeout) out.timeout = *timeout;
   RQ_TRY(out.continue_on_failure, keys.flag("continue_on_failure"));
+  RQ_TRY(out.continue_if_missing, keys.flag("continue_if_missing"));
   RQ_TRY(const std::string which, keys.text("restore"));
   if (!which.empty() && which != "latest") return keys.wrong("restore", "\"latest\", or left out");
   out.latest = which == "latest";

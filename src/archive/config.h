@@ -51,7 +51,8 @@ struct RestoreConfig {
   Target target;
   std::chrono::nanoseconds timeout = std::chrono::seconds(30);  // of the whole download
   bool continue_on_failure = false;
-  bool latest = false;  // the newest of those that a backup with `timestamp` made under this name
+  bool continue_if_missing = false;  // only if the place can be read and has no backup under this name
+  bool latest = false;               // the newest backup under this name, with or without a timestamp
   std::vector<std::string> remarks;
 };
 

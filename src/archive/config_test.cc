@@ -88,6 +88,16 @@ TEST(ArchiveConfig, NamesWhatIsWrong) {
             "invalid file parameter: a/b (must be a simple filename without path separators)");
 }
 
+TEST(ArchiveConfig, GivesAPathOneSpelling) {
+  const auto name = [](const std::string& path) {
+    const auto config = parse_backup_config(s3("", R"("bucket":"b","path":")" + path + "\""), nothing);
+    return config ? config->target.name : config.error().text();
+  };
+  for (const char* path : {"a/db", "/a/db", "//a//db", "./a/./db"}) EXPECT_EQ(name(path), "a/db");
+  EXPECT_EQ(name("/a//"), "a/");
+  for (const char* path : {"/", "a/../db", "s3://b/db"}) EXPECT_TRUE(name(path).starts_with("invalid path ")) << path;
+}
+
 TEST(ArchiveConfig, RestoresByNameOrTheLatest) {
   const auto config = parse_restore_config(
       R"({"type":"gcs","timeout":"1h","continue_on_failure":true,"restore":"latest","sub":{"bucket":"b","name":"n"}})",

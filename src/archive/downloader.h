@@ -9,6 +9,7 @@
 
 #include <atomic>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "archive/config.h"
@@ -21,23 +22,36 @@
 
 namespace rq::archive {
 
+struct Download {
+  backup::Received image;
+  std::string settings;  // its label kLabelSettings
+};
+
 class Downloader {
  public:
   Downloader(const RestoreConfig& config, Place& place, io::Disk& disk, Clock& clock, Metrics& metrics)
       : config_(config), place_(place), disk_(disk), clock_(clock), metrics_(metrics) {}
-  // The image becomes the file `name` in `dir`, which exists.
-  Result<backup::Received> run(const std::string& dir, const std::string& name);
+  // The image becomes the file `name` in `dir`, which exists. nullopt only with `continue_if_missing`: the place was
+  // read and has no backup under the configured name, with or without a timestamp.
+  Result<std::optional<Download>> run(const std::string& dir, const std::string& name);
 
  private:
   class Progress;
-  Result<std::string> chosen_file();
-  Result<backup::Received> fetch(const std::string& dir, const std::string& name);
+  Result<std::optional<Download>> choose_and_fetch(const std::string& dir, const std::string& name);
+  Result<std::optional<std::string>> latest_file();
+  Result<std::optional<Download>> missing(const std::string& why);
+  std::string alternative_to(const std::string& damaged);
+  Result<Download> fetch(const std::string& file, const std::string& dir, const std::string& name);
+  std::chrono::nanoseconds time_left() const;
 
   const RestoreConfig& config_;
   Place& place_;
   io::Disk& disk_;
   Clock& clock_;
   Metrics& metrics_;
+  SteadyTime begun_;         // these three of the current run()
+  bool found_ = false;       // the place has opened the file
+  std::uint64_t bytes_ = 0;  // downloaded
 };
 
 }  // namespace rq::archive

@@ -11,6 +11,10 @@ namespace {
 rq_text text_of(std::string_view text) { return {reinterpret_cast<const std::uint8_t*>(text.data()), text.size()}; }
 std::string_view view(rq_text text) { return {reinterpret_cast<const char*>(text.data), text.size}; }
 
+std::uint64_t ms_of(std::chrono::nanoseconds timeout) {
+  return static_cast<std::uint64_t>(std::chrono::ceil<std::chrono::milliseconds>(timeout).count());
+}
+
 std::vector<rq_pair> pairs_of(const std::map<std::string, std::string>& map) {
   std::vector<rq_pair> out;
   for (const auto& [key, value] : map) out.push_back({text_of(key), text_of(value)});
@@ -42,6 +46,8 @@ Errc errc_of(std::int32_t code) {
       return Errc::Timeout;
     case RQ_OBJECTS_BAD_OPTIONS:
       return Errc::BadRequest;
+    case RQ_OBJECTS_DENIED:
+      return Errc::Unauthorized;
     default:
       return Errc::Io;
   }
@@ -49,14 +55,15 @@ Errc errc_of(std::int32_t code) {
 
 // What a callback is called with, and why it gave up.
 struct Giving {
-  backup::Source& source;
+  backup::Source* source;  // null for a copy
+  const Place::Check& check;
   Piece piece = {};
   std::optional<Error> failure = {};
 
   static std::int32_t next(void* context, rq_text* out) {
     auto& self = *static_cast<Giving*>(context);
     while (!self.piece.last) {
-      Result<Piece> piece = self.source.next();
+      Result<Piece> piece = self.source->next();
       if (!piece) {
         self.failure = piece.error();
         return 1;
@@ -67,6 +74,12 @@ struct Giving {
     }
     *out = {nullptr, 0};
     return 0;
+  }
+  static std::int32_t before_commit(void* context) {
+    auto& self = *static_cast<Giving*>(context);
+    const Result<> allowed = self.check();
+    if (!allowed) self.failure = allowed.error();
+    return allowed ? 0 : 1;
   }
 };
 
@@ -97,40 +110,42 @@ class ObjectStore final : public Place {
       : objects_(objects), prefix_(std::move(prefix)), hint_(std::move(hint)) {}
   ~ObjectStore() override { rq_objects_close(objects_); }
 
-  Result<> put(const std::string& name, const Metadata& metadata, std::uint64_t bytes_max,
-               backup::Source& source) override {
-    Giving giving{source};
+  Result<> put(const std::string& name, const Metadata& metadata, std::uint64_t bytes_max, backup::Source& source,
+               const Check& before_commit) override {
+    Giving giving{&source, before_commit};
     std::map<std::string, std::string> labels;
     for (const auto& [key, value] : metadata) labels.emplace(prefix_ + key, value);
     const std::vector<rq_pair> pairs = pairs_of(labels);
-    return result(rq_objects_put(objects_, text_of(name), pairs.data(), pairs.size(), bytes_max, Giving::next, &giving),
+    return result(rq_objects_put(objects_, text_of(name), pairs.data(), pairs.size(), bytes_max, Giving::next,
+                                 Giving::before_commit, &giving),
                   giving.failure);
   }
-  Result<Stored> head(const std::string& name) override {
+  Result<Stored> head(const std::string& name, std::chrono::nanoseconds timeout) override {
     Stored out;
     const Found found = [&out](const Stored& file) { return out = file, Result<>(); };
     Taking taking{prefix_, found, kNoSink};
-    RQ_CHECK(
-        result(rq_objects_get(objects_, text_of(name), kHeadTimeMs, Taking::object, nullptr, &taking), taking.failure));
+    RQ_CHECK(result(rq_objects_get(objects_, text_of(name), ms_of(timeout), Taking::object, nullptr, &taking),
+                    taking.failure));
     return out;
   }
   Result<> get(const std::string& name, std::chrono::nanoseconds timeout, const Found& found,
                const Sink& sink) override {
     Taking taking{prefix_, found, sink};
-    const auto ms = std::chrono::ceil<std::chrono::milliseconds>(timeout).count();
-    return result(
-        rq_objects_get(objects_, text_of(name), static_cast<std::uint64_t>(ms), Taking::object, Taking::piece, &taking),
-        taking.failure);
+    return result(rq_objects_get(objects_, text_of(name), ms_of(timeout), Taking::object, Taking::piece, &taking),
+                  taking.failure);
   }
-  Result<std::vector<Stored>> list(const std::string& prefix) override {
+  Result<std::vector<Stored>> list(const std::string& prefix, std::chrono::nanoseconds timeout) override {
     std::vector<Stored> out;
     const Found found = [&out](const Stored& file) { return out.push_back(file), Result<>(); };
     Taking taking{prefix_, found, kNoSink};
-    RQ_CHECK(result(rq_objects_list(objects_, text_of(prefix), Taking::object, &taking), taking.failure));
+    RQ_CHECK(
+        result(rq_objects_list(objects_, text_of(prefix), ms_of(timeout), Taking::object, &taking), taking.failure));
     return out;
   }
-  Result<> copy(const std::string& from, const std::string& to) override {
-    return result(rq_objects_copy(objects_, text_of(from), text_of(to)), std::nullopt);
+  Result<> copy(const std::string& from, const std::string& to, const Check& before_commit) override {
+    Giving giving{nullptr, before_commit};
+    return result(rq_objects_copy(objects_, text_of(from), text_of(to), Giving::before_commit, &giving),
+                  giving.failure);
   }
   Result<> remove(const std::string& name) override {
     return result(rq_objects_delete(objects_, text_of(name)), std::nullopt);
@@ -140,12 +155,11 @@ class ObjectStore final : public Place {
   Result<> result(std::int32_t code, const std::optional<Error>& of_callback) const {
     if (code == RQ_OBJECTS_OK) return {};
     if (of_callback) return fail(*of_callback);
-    return fail(errc_of(code),
-                std::string(view(rq_objects_error(objects_))) + (code == RQ_OBJECTS_FAILED ? hint_ : ""));
+    const bool of_store = code == RQ_OBJECTS_FAILED || code == RQ_OBJECTS_DENIED;
+    return fail(errc_of(code), std::string(view(rq_objects_error(objects_))) + (of_store ? hint_ : ""));
   }
 
  private:
-  static constexpr std::uint64_t kHeadTimeMs = 60'000;
   static inline const Sink kNoSink;
   rq_objects* const objects_;
   const std::string prefix_;  // of metadata

@@ -27,12 +27,13 @@ typedef struct {
 
 enum {
   RQ_OBJECTS_OK = 0,
-  RQ_OBJECTS_NOT_FOUND = 1,  /* the object, or its bucket */
-  RQ_OBJECTS_CANCELED = 2,   /* by cancel() */
-  RQ_OBJECTS_TIMEOUT = 3,    /* the call's own limit */
-  RQ_OBJECTS_CALLBACK = 4,   /* a callback refused to go on */
-  RQ_OBJECTS_FAILED = 5,     /* the store refused or can't be reached; rq_objects_error() says why */
-  RQ_OBJECTS_BAD_OPTIONS = 6 /* of open(); so does an object's name that no store takes */
+  RQ_OBJECTS_NOT_FOUND = 1,   /* the object; of a head also its bucket, which the response does not tell apart */
+  RQ_OBJECTS_CANCELED = 2,    /* by cancel() */
+  RQ_OBJECTS_TIMEOUT = 3,     /* the call's own limit */
+  RQ_OBJECTS_CALLBACK = 4,    /* a callback refused to go on */
+  RQ_OBJECTS_FAILED = 5,      /* the store refused or can't be reached; rq_objects_error() says why */
+  RQ_OBJECTS_BAD_OPTIONS = 6, /* of open(); so does an object's name that no store takes */
+  RQ_OBJECTS_DENIED = 7       /* HTTP 403 */
 };
 
 typedef struct {
@@ -46,6 +47,9 @@ typedef struct {
 /* A piece of what is to be stored, valid until the next call. Size 0: the end. Returns 0, or anything else to give up.
  */
 typedef int32_t (*rq_source)(void* context, rq_text* piece);
+/* Called immediately before a request that makes the object visible. May make other calls on the handle.
+ * Returns 0, or anything else to abort the upload. */
+typedef int32_t (*rq_check)(void* context);
 /* An object, and then its content in pieces. Returns 0, or anything else to give up. */
 typedef int32_t (*rq_found)(void* context, const rq_object* object);
 typedef int32_t (*rq_sink)(void* context, rq_text piece);
@@ -60,12 +64,13 @@ rq_text rq_objects_error(const rq_objects*); /* of the last call, until the next
 /* The object appears whole or not at all. Memory: three parts; a part is 8 MiB, or 1/9000 of size_max. What was sent
  * of an object that failed is removed if the store can be reached. */
 int32_t rq_objects_put(rq_objects*, rq_text name, const rq_pair* metadata, size_t metadata_size, uint64_t size_max,
-                       rq_source source, void* context);
+                       rq_source source, rq_check before_commit, void* context);
 /* timeout_ms 0: none. sink null: only the head. */
 int32_t rq_objects_get(rq_objects*, rq_text name, uint64_t timeout_ms, rq_found found, rq_sink sink, void* context);
 /* Those whose names begin with `prefix` and have no '/' behind it, in no order. */
-int32_t rq_objects_list(rq_objects*, rq_text prefix, rq_found found, void* context);
-int32_t rq_objects_copy(rq_objects*, rq_text from, rq_text to); /* with its metadata, by the store itself */
+int32_t rq_objects_list(rq_objects*, rq_text prefix, uint64_t timeout_ms, rq_found found, void* context);
+/* With its metadata. If the store refuses to copy, the object is downloaded and uploaded. */
+int32_t rq_objects_copy(rq_objects*, rq_text from, rq_text to, rq_check before_commit, void* context);
 int32_t rq_objects_delete(rq_objects*, rq_text name); /* fine if there is none */
 
 #ifdef __cplusplus

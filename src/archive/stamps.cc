@@ -27,6 +27,7 @@ std::optional<WallTime> parse(std::string_view digits) {
   const year_month_day date(year(two(0) * 100 + two(2)), month(static_cast<unsigned>(two(4))),
                             day(static_cast<unsigned>(two(6))));
   if (!date.ok() || two(8) > 23 || two(10) > 59 || two(12) > 60) return std::nullopt;
+  if (sys_days(date) >= floor<days>(WallTime::max()) || date.year() < year(1970)) return std::nullopt;
   return WallTime(sys_days(date)) + hours(two(8)) + minutes(two(10)) + seconds(two(12));
 }
 
@@ -51,25 +52,14 @@ std::optional<WallTime> stamp_of(std::string_view file, std::string_view name) {
   return parse(file.substr(base, kDigits));
 }
 
-Result<std::vector<std::string>> stamped_files(Place& place, std::string_view name) {
+Result<std::vector<Stored>> stamped_files(Place& place, std::string_view name, nanoseconds timeout) {
   // Years begin with a 2: that leaves out most of what else is there.
-  RQ_TRY(const std::vector<Stored> all, place.list(std::string(name.substr(0, base_of(name))) + "2"));
-  std::vector<std::string> out;
-  for (const Stored& file : all)
-    if (stamp_of(file.name, name)) out.push_back(file.name);
-  std::ranges::sort(out, std::greater());
-  return out;
-}
-
-std::vector<std::string> superfluous(const std::vector<std::string>& files, std::string_view name, const Keep& keep,
-                                     WallTime now) {
-  std::vector<std::string> out;
-  for (std::size_t i = 1; i < files.size(); ++i) {
-    const bool too_many = keep.files && i >= *keep.files;
-    const bool too_old = keep.age && *stamp_of(files[i], name) < now - *keep.age;
-    if (too_many || too_old) out.push_back(files[i]);
-  }
-  return out;
+  RQ_TRY(std::vector<Stored> files, place.list(std::string(name.substr(0, base_of(name))) + "2", timeout));
+  std::erase_if(files, [name](const Stored& file) { return !stamp_of(file.name, name); });
+  std::ranges::sort(files, std::greater(), &Stored::name);
+  // A file that is listed twice must not pass for its own successor.
+  files.erase(std::ranges::unique(files, {}, &Stored::name).begin(), files.end());
+  return files;
 }
 
 }  // namespace rq::archive

@@ -1,4 +1,4 @@
-// Names with a time in front, which backups with `timestamp` get, and which of them stay. Pure.
+// Names with a time in front, which backups with `timestamp` get.
 #pragma once
 
 #include <optional>
@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "archive/config.h"
+#include "archive/place.h"
 #include "base/clock.h"
 
 namespace rq::archive {
@@ -17,10 +17,7 @@ std::string stamped(std::string_view name, WallTime time);
 std::optional<WallTime> stamp_of(std::string_view file, std::string_view name);
 
 // Of a place's files those that belong to `name`, the newest first.
-Result<std::vector<std::string>> stamped_files(Place& place, std::string_view name);
-
-// Of such files, the newest first, those that `keep` doesn't hold; never the newest.
-std::vector<std::string> superfluous(const std::vector<std::string>& files, std::string_view name, const Keep& keep,
-                                     WallTime now);
+Result<std::vector<Stored>> stamped_files(Place& place, std::string_view name,
+                                          std::chrono::nanoseconds timeout = std::chrono::minutes(5));
 
 }  // namespace rq::archive

@@ -15,7 +15,11 @@ namespace {
 
 constexpr const char* kLog = "uploader";
 constexpr std::chrono::nanoseconds kSoon = std::chrono::minutes(1);
+// While nothing can be backed up. Short, so that a node that restarts often still makes its first backup.
+constexpr std::chrono::nanoseconds kPoll = std::chrono::milliseconds(500);
 constexpr int kDoublingsMax = 16;
+constexpr std::size_t kSurveyedMax = 16;  // newest files among which this cluster's last backup is searched
+constexpr int kCopyNamesMax = 60;
 constexpr std::uint64_t kUntouched = 1;
 
 // The image on its way: it stays the caller's, and what passes is sent.
@@ -33,6 +37,32 @@ class Passing final : public backup::Source {
   backup::Source& source_;
   std::atomic<std::uint64_t>& bytes_;
 };
+
+// Fails at the end if the bytes are not those that the checksum label was computed from.
+class Verified final : public backup::Source {
+ public:
+  Verified(std::unique_ptr<backup::Source> source, std::string sha256)
+      : source_(std::move(source)), sha256_(std::move(sha256)) {}
+  Result<Piece> next() override {
+    RQ_TRY(Piece piece, source_->next());
+    sum_.add(piece.bytes);
+    if (piece.last && sum_.value() != sha256_)
+      return fail(Errc::Corrupt, "two reads of the database returned different bytes; check this node's disk");
+    return piece;
+  }
+  void cancel() override { source_->cancel(); }
+
+ private:
+  const std::unique_ptr<backup::Source> source_;
+  const std::string sha256_;
+  Sha256 sum_;
+};
+
+// A key that may only write is a common precaution, and must still produce backups.
+template <class T>
+bool denied(const Result<T>& result) {
+  return !result && result.error().code == Errc::Unauthorized;
+}
 
 }  // namespace
 
@@ -61,7 +91,8 @@ Uploader::Uploader(BackupConfig config, std::unique_ptr<Place> place, Clock& clo
           metrics.counter("uploader", "num_sum_get_fail"),       metrics.counter("uploader", "total_upload_bytes"),
           metrics.counter("uploader", "last_upload_bytes"),      metrics.counter("uploader", "last_success_time"),
           metrics.counter("store", "num_provider_checks"),       metrics.counter("store", "num_provider_provides"),
-          metrics.counter("store", "num_provider_provides_fail")} {}
+          metrics.counter("store", "num_provider_provides_fail")},
+      retention_(config_, *place_) {}
 
 void Uploader::start(Database& database) {
   thread_ = std::thread([this, &database] { keep_running("uploader", [this, &database] { run(database); }); });
@@ -88,7 +119,7 @@ Uploader::Status Uploader::status() const {
 void Uploader::run(Database& database) {
   name_this_thread("uploader");
   yield_to_requests();
-  for (std::chrono::nanoseconds pause = std::min(config_.interval, kSoon);;) {
+  for (std::chrono::nanoseconds pause = std::min(config_.interval, kPoll);;) {
     const SteadyTime next = clock_.now() + pause;
     {
       std::unique_lock lock(mutex_);
@@ -100,56 +131,176 @@ void Uploader::run(Database& database) {
 
 std::chrono::nanoseconds Uploader::look(Database& database) {
   if (!database.leads()) {
-    uploaded_.reset();  // others write to the place from now on
+    saved_.reset();  // others write to the place from now on
     failures_ = 0;
     const std::lock_guard lock(mutex_);
     status_.error.clear();
-    return std::min(config_.interval, kSoon);
+    return std::min(config_.interval, kPoll);
   }
   counters_.checks.add();
-  const SteadyTime begun = clock_.now();
   // Asked first: the image may be newer, never older, than what it is said to be.
   const Database::State state = database.state();
   if (state.chain == kUntouched) {
     counters_.skipped.add();
-    return std::min(config_.interval, kSoon);
+    return std::min(config_.interval, kPoll);
   }
-  if (!uploaded_) {
-    if (const auto rest = look_at_place(state)) return *rest;
-  } else if (state.chain != 0 && *uploaded_ == hex_text(state.chain)) {
-    counters_.skipped.add();
-    succeeded(clock_.wall());
-    return config_.interval;
+  const Result<std::chrono::nanoseconds> pause = back_up(database, state);
+  if (pause) return *pause;
+  const std::string why = pause.error().text();
+  return failed(why, "failed to upload to " + config_.target.shown(config_.target.name) + ": " + why);
+}
+
+// The value: how long there is nothing to do.
+Result<std::chrono::nanoseconds> Uploader::back_up(Database& database, const Database::State& state) {
+  const SteadyTime begun = clock_.now();
+  if (saved_ && holds(saved_->labels, state)) {
+    RQ_TRY(const bool stored, is_still_stored(*saved_));
+    if (stored) {
+      counters_.skipped.add();
+      succeeded(clock_.wall());
+      return config_.interval;
+    }
+    log::warn(kLog, config_.target.shown(saved_->file.name) + " was removed or changed, uploading again");
   }
-  if (const Result<> result = upload(database, state); !result) return failed(result);
+  const Result<Survey> found = survey(state);
+  if (!found) counters_.sum_failed.add();
+  if (!found && !denied(found)) return fail(found.error());
+  if (!database.leads()) return std::min(config_.interval, kPoll);  // what was found may be the new leader's
+  // After a start, and when another node has led, the interval counts from the cluster's last backup.
+  if (found && found->own && !saved_) {
+    const Stored& own = *found->own;
+    const bool current = holds(own.metadata, state);
+    const std::chrono::nanoseconds rest = rest_of_interval(own, config_.interval, clock_.wall());
+    if (current || rest.count() > 0) {
+      if (current) counters_.skipped_id.add();
+      saved_ = {.file = own, .labels = own.metadata};
+      succeeded(current ? clock_.wall() : *time_of(own));
+      return current ? config_.interval : rest;
+    }
+  }
+  if (config_.timestamp) {
+    RQ_CHECK(add_stamped(database, state, found ? found->newest : std::nullopt));
+  } else {
+    RQ_CHECK(found ? replace(database, state, *found) : divert(database, state, found.error()));
+  }
+  // An eventually consistent store shows the file later. The next look finds it, or uploads again.
+  if (saved_->seen == Saved::Seen::No) {
+    const std::string why = "the store accepted " + config_.target.shown(saved_->file.name) +
+                            " but does not return it yet; it will be checked again";
+    return failed(why, why);
+  }
+  succeeded(clock_.wall());
+  if (const Result<> removed = retention_.run(state, saved_->file.name, clock_.wall()); !removed)
+    log::warn(kLog, "old backups were not removed from " + config_.target.shown(config_.target.name) + ": " +
+                        removed.error().text());
   return std::max(config_.interval - (clock_.now() - begun), std::chrono::nanoseconds(0));
 }
 
-// After a start, and when another node has led, the place says what was uploaded last, and when: the interval counts
-// from there. The value: how long there is nothing to do.
-std::optional<std::chrono::nanoseconds> Uploader::look_at_place(const Database::State& state) {
-  const Result<std::optional<Stored>> newest = newest_file();
-  if (!newest) counters_.sum_failed.add();  // a backup too many does no harm
-  if (!newest || !*newest) return std::nullopt;
-  const Metadata& labels = (*newest)->metadata;
-  const auto chain = labels.find(kLabelChain), time = labels.find(kLabelTime), cluster = labels.find(kLabelCluster);
-  const WallTime made = time == labels.end()
-                            ? clock_.wall()
-                            : WallTime() + std::chrono::milliseconds(std::strtoll(time->second.c_str(), nullptr, 10));
-  if (!config_.timestamp && (cluster == labels.end() || cluster->second != hex_text(state.cluster)))
-    of_another_ = stamped(config_.target.name, made);
-  if (of_another_ || chain == labels.end() || time == labels.end()) return std::nullopt;
-  if (state.chain != 0 && chain->second == hex_text(state.chain)) {
-    counters_.skipped_id.add();
-    uploaded_ = chain->second;
-    succeeded(clock_.wall());
-    return config_.interval;
+// A lifecycle rule or an operator may have removed it, and another cluster may have moved it to a timestamped name.
+Result<bool> Uploader::is_still_stored(const Saved& saved) {
+  std::vector<std::string> names{saved.file.name};
+  if (const auto made = time_of(saved.file); made && saved.file.name == config_.target.name)
+    names.push_back(stamped(saved.file.name, *made));
+  for (const std::string& name : names) {
+    const Result<std::optional<Stored>> file = find_file(*place_, name);
+    if (denied(file) && saved.seen == Saved::Seen::Denied) return true;
+    if (denied(file)) return false;  // without s3:ListBucket this is the response for a missing object
+    if (!file) return fail(file.error());
+    if (*file && same_content(**file, saved.file)) return true;
   }
-  const std::chrono::nanoseconds age = clock_.wall() - made;
-  if (age.count() < 0 || age >= config_.interval) return std::nullopt;
-  uploaded_ = chain->second;
-  succeeded(made);
-  return config_.interval - age;
+  return false;
+}
+
+Result<Uploader::Survey> Uploader::survey(const Database::State& state) {
+  std::vector<Stored> candidates{{.name = config_.target.name}};
+  if (config_.timestamp) {
+    RQ_TRY(candidates, stamped_files(*place_, config_.target.name));
+    candidates.resize(std::min(candidates.size(), saved_ ? 1 : kSurveyedMax));
+  }
+  Survey found;
+  for (const Stored& candidate : candidates) {
+    RQ_TRY(const std::optional<Stored> file, find_file(*place_, candidate.name));
+    if (!found.newest) found.newest = file;
+    if (file && (is_own(*file, state) || (saved_ && same_content(*file, saved_->file)))) {
+      found.own = file;
+      break;
+    }
+  }
+  return found;
+}
+
+Result<> Uploader::replace(Database& database, const Database::State& state, const Survey& found) {
+  const WallTime now = clock_.wall();
+  if (found.newest && !found.own) {
+    if (const Result<> kept = keep_copy(*found.newest, now); !kept) {
+      if (kept.error().code == Errc::Busy) return kept;
+      return divert(
+          database, state,
+          {kept.error().code, "it was made by another cluster and could not be copied: " + kept.error().text()});
+    }
+  }
+  const std::string& name = config_.target.name;
+  return upload(database, state, name, now, [&] { return check_unchanged(name, found.newest); });
+}
+
+// Under the time when the file was made, or an earlier one if that name is taken.
+Result<> Uploader::keep_copy(const Stored& file, WallTime now) {
+  const bool again = copy_ && same_content(copy_->original, file);
+  WallTime stamp = again ? copy_->stamp : time_of(file).value_or(now);
+  for (int tries = 0; tries < kCopyNamesMax; ++tries, stamp -= std::chrono::seconds(1)) {
+    const std::string name = stamped(file.name, stamp);
+    RQ_TRY(const std::optional<Stored> there, find_file(*place_, name));
+    const bool identified = again || !label(file, kLabelSha256).empty();
+    if (there && identified && same_content(*there, file)) return {};
+    if (there) continue;
+    copy_ = {.original = file, .stamp = stamp};
+    RQ_CHECK(place_->copy(file.name, name, [&]() -> Result<> {
+      RQ_CHECK(check_unchanged(file.name, file));
+      return check_unchanged(name, std::nullopt);
+    }));
+    // S3 can report a failed copy in a response with status 200.
+    RQ_TRY(const std::optional<Stored> copied, find_file(*place_, name));
+    if (!copied || copied->bytes != file.bytes)
+      return fail(Errc::Io, "the copy " + config_.target.shown(name) + " is missing or incomplete");
+    log::info(kLog, "kept the backup of another cluster as " + config_.target.shown(name));
+    return {};
+  }
+  return fail(Errc::AlreadyExists, "no timestamped name is free for it");
+}
+
+// The data is saved, but the result is always an error: a restore by the configured name would not find it.
+Result<> Uploader::divert(Database& database, const Database::State& state, const Error& obstacle) {
+  bool stored = false;
+  if (diverted_ && holds(diverted_->labels, state)) {
+    RQ_TRY(stored, is_still_stored(*diverted_));
+  }
+  if (!stored) {
+    RQ_CHECK(add_stamped(database, state, std::nullopt));
+    diverted_ = std::exchange(saved_, std::nullopt);
+  }
+  return fail(obstacle.code,
+              "the existing file, if there is one, was not replaced: " + obstacle.text() +
+                  ". The backup was saved as " + config_.target.shown(diverted_->file.name) +
+                  R"( instead. Allow the key to read and list, move the file away, or set "timestamp": true)");
+}
+
+Result<> Uploader::add_stamped(Database& database, const Database::State& state, const std::optional<Stored>& newest) {
+  const WallTime now = clock_.wall();
+  const std::string name = next_name(config_.target.name, newest, state, now);
+  return upload(database, state, name, now, [&]() -> Result<> {
+    const Result<std::optional<Stored>> there = find_file(*place_, name);
+    if (!there && !denied(there)) return fail(there.error());
+    if (!there || !*there || is_own(**there, state)) return {};
+    return check_unchanged(name, std::nullopt);
+  });
+}
+
+// Errc::Busy if the name has another file than `expected`.
+Result<> Uploader::check_unchanged(const std::string& name, const std::optional<Stored>& expected) {
+  RQ_TRY(const std::optional<Stored> there, find_file(*place_, name));
+  if (!there || (expected && same_content(*there, *expected))) return {};
+  return fail(Errc::Busy, "another node or cluster has written " + config_.target.shown(name) +
+                              " meanwhile, so it was not replaced; give each cluster its own name");
 }
 
 void Uploader::succeeded(WallTime time) {
@@ -160,29 +311,17 @@ void Uploader::succeeded(WallTime time) {
   status_.error.clear();
 }
 
-std::chrono::nanoseconds Uploader::failed(const Result<>& result) {
+std::chrono::nanoseconds Uploader::failed(const std::string& why, const std::string& log_line) {
   const std::lock_guard lock(mutex_);
   if (stopping_) return kSoon;  // the stop is to blame
   counters_.failed.add();
-  log::error(kLog, "failed to upload to " + config_.target.shown(config_.target.name) + ": " + result.error().text());
-  status_.error = result.error().text();
+  log::error(kLog, log_line);
+  status_.error = why;
   return std::min(config_.interval, kSoon * (1 << std::min(failures_++, kDoublingsMax)));
 }
 
-Result<std::optional<Stored>> Uploader::newest_file() {
-  std::string name = config_.target.name;
-  if (config_.timestamp) {
-    RQ_TRY(const std::vector<std::string> files, stamped_files(*place_, name));
-    if (files.empty()) return std::optional<Stored>();
-    name = files.front();
-  }
-  Result<Stored> head = place_->head(name);
-  if (head) return std::optional(*std::move(head));
-  if (head.error().code == Errc::NotFound) return std::optional<Stored>();
-  return fail(head.error());
-}
-
-Result<> Uploader::upload(Database& database, const Database::State& state) {
+Result<> Uploader::upload(Database& database, const Database::State& state, const std::string& name, WallTime now,
+                          const Place::Check& before_commit) {
   const SteadyTime begun = clock_.now();
   Result<std::unique_ptr<backup::Source>> image = database.open(config_.vacuum);
   (image ? counters_.provides : counters_.provides_failed).add();
@@ -190,26 +329,19 @@ Result<> Uploader::upload(Database& database, const Database::State& state) {
   all_ = passed_ = 0;
   const Reading reading(*this, **image);
   RQ_TRY(const Checksum content, checksum(**image));
-  const std::int64_t now = unix_ms(clock_.wall());
-  const Metadata metadata{{kLabelId, std::to_string(state.index)},
-                          {kLabelChain, hex_text(state.chain)},
-                          {kLabelSha256, content.sha256},
-                          {kLabelTime, std::to_string(now)},
-                          {kLabelCluster, hex_text(state.cluster)}};
+  const Metadata metadata = labels_of(state, content.sha256, now);
   all_ = content.bytes;
   std::unique_ptr<backup::Source> source = std::make_unique<Passing>(**image, passed_);
+  source = std::make_unique<Verified>(std::move(source), content.sha256);
   if (config_.compress) {
     RQ_TRY(source, backup::compressed(std::move(source)));
   }
   std::atomic<std::uint64_t> sent{0};
   Passing counted(*source, sent);
-  const std::string& plain = config_.target.name;
-  const std::string name = config_.timestamp ? stamped(plain, clock_.wall()) : plain;
-  RQ_CHECK(keep_of_another());
-  RQ_CHECK(place_->put(name, metadata, content.bytes, counted));
-  uploaded_ = hex_text(state.chain);
+  saved_.reset();  // a put that fails may have taken effect
+  RQ_CHECK(place_->put(name, metadata, content.bytes, counted, before_commit));
+  RQ_TRY(saved_, confirm({.name = name, .bytes = sent.load(), .metadata = metadata}));
   const WallTime done = clock_.wall();
-  succeeded(done);
   const std::chrono::nanoseconds took = clock_.now() - begun;
   const auto bytes = static_cast<std::int64_t>(sent.load());
   counters_.ok.add();
@@ -225,37 +357,17 @@ Result<> Uploader::upload(Database& database, const Database::State& state) {
     status_.last_bytes = sent.load();
     status_.last_name = name;
   }
-  if (const Result<> removed = remove_old(hex_text(state.cluster)); !removed)
-    log::warn(kLog, "old backups were not removed from " + config_.target.shown(plain) + ": " + removed.error().text());
   return {};
 }
 
-Result<> Uploader::keep_of_another() {
-  if (!of_another_) return {};
-  const Target& target = config_.target;
-  if (const Result<> copied = place_->copy(target.name, *of_another_); !copied)
-    return fail(copied.error().code, "the file there was made by another cluster, and can't be kept as " +
-                                         target.shown(*of_another_) + ": " + copied.error().text() +
-                                         ". Move it away, or back up to another name");
-  log::info(kLog, "kept the backup of another cluster as " + target.shown(*of_another_));
-  of_another_.reset();
-  return {};
-}
-
-// Of too many those of other clusters stay: one that began anew, empty, would push them out in no time.
-Result<> Uploader::remove_old(const std::string& cluster) {
-  if (config_.keep.all()) return {};
-  RQ_TRY(const std::vector<std::string> files, stamped_files(*place_, config_.target.name));
-  for (const std::string& file : superfluous(files, config_.target.name, config_.keep, clock_.wall())) {
-    if (config_.keep.files) {
-      RQ_TRY(const Stored stored, place_->head(file));
-      const auto label = stored.metadata.find(kLabelCluster);
-      if (label != stored.metadata.end() && label->second != cluster) continue;
-    }
-    RQ_CHECK(place_->remove(file));
-    log::info(kLog, "removed old backup " + config_.target.shown(file));
-  }
-  return {};
+Result<Uploader::Saved> Uploader::confirm(const Stored& sent) {
+  const Result<std::optional<Stored>> file = find_file(*place_, sent.name);
+  if (denied(file)) return Saved{.file = sent, .labels = sent.metadata, .seen = Saved::Seen::Denied};
+  if (!file) return fail(file.error());
+  const std::string sha256 = *file ? label(**file, kLabelSha256) : "";
+  if (!*file || (*file)->bytes != sent.bytes || (!sha256.empty() && sha256 != label(sent, kLabelSha256)))
+    return Saved{.file = sent, .labels = sent.metadata, .seen = Saved::Seen::No};
+  return Saved{.file = **file, .labels = sent.metadata};
 }
 
 }  // namespace rq::archive

@@ -1,11 +1,12 @@
 // Uploader: brings the database to a place (place.h) at each interval, if this node leads and the database has changed
-// since the last backup there, whoever made it.
+// since the cluster's last backup there, whichever node made it. The decisions are in rules.h.
 //
 // Whether it has changed says its state (Database::State): a chain that every write goes into and nothing else, equal
 // on all members. It lies with the file in the place, and so does the time: neither a restart nor another leader
 // uploads the same again, or anything too early.
 //
 // What another cluster made is not replaced: it may be all that is left of a cluster whose nodes began anew, empty.
+// It is copied to a timestamped name first. If it cannot be read or copied, the new backup gets such a name instead.
 //
 // One thread of its own with a low priority, `uploader`: it reads the database twice, first for its checksum, which
 // must be known before the file is begun. Memory: O(1). A file that a failure or a stop left incomplete is not there.
@@ -23,6 +24,8 @@
 
 #include "archive/config.h"
 #include "archive/place.h"
+#include "archive/retention.h"
+#include "archive/rules.h"
 #include "backup/source.h"
 #include "base/clock.h"
 #include "base/metrics.h"
@@ -34,15 +37,10 @@ namespace rq::archive {
 class Database {
  public:
   virtual ~Database() = default;
-  struct State {
-    std::uint64_t index = 0;  // of the newest entry in the database
-    // Changes with each write, is equal on all members; 0: not known at present, 1: nothing was ever written.
-    std::uint64_t chain = 0;
-    std::uint64_t cluster = 0;
-  };
+  using State = DatabaseState;
   virtual bool leads() const = 0;  // also: open, and sound
   virtual State state() const = 0;
-  // An image that can be read twice, of the present state or a later one.
+  // An image that can be read twice, of the present state or a later one. Reading fails if it is corrupt.
   virtual Result<std::unique_ptr<backup::Source>> open(bool vacuum) = 0;
 };
 
@@ -75,13 +73,28 @@ class Uploader {
  private:
   class Reading;
   void run(Database& database);
-  std::optional<std::chrono::nanoseconds> look_at_place(const Database::State& state);
+  struct Survey {
+    std::optional<Stored> newest;  // under the configured name, or with `timestamp` the newest of any cluster
+    std::optional<Stored> own;     // this cluster's newest
+  };
+  struct Saved {
+    Stored file;                                                           // as the place returned it
+    Metadata labels;                                                       // as they were sent; a store may drop them
+    enum class Seen : unsigned char { Yes, No, Denied } seen = Seen::Yes;  // when it was read back
+  };
+  Result<std::chrono::nanoseconds> back_up(Database& database, const Database::State& state);
+  Result<bool> is_still_stored(const Saved& saved);
+  Result<Survey> survey(const Database::State& state);
+  Result<> replace(Database& database, const Database::State& state, const Survey& found);
+  Result<> keep_copy(const Stored& file, WallTime now);
+  Result<> divert(Database& database, const Database::State& state, const Error& obstacle);
+  Result<> add_stamped(Database& database, const Database::State& state, const std::optional<Stored>& newest);
+  Result<> check_unchanged(const std::string& name, const std::optional<Stored>& expected);
+  Result<> upload(Database& database, const Database::State& state, const std::string& name, WallTime now,
+                  const Place::Check& before_commit);
+  Result<Saved> confirm(const Stored& sent);
   void succeeded(WallTime time);
-  std::chrono::nanoseconds failed(const Result<>& result);
-  Result<std::optional<Stored>> newest_file();
-  Result<> upload(Database& database, const Database::State& state);
-  Result<> keep_of_another();
-  Result<> remove_old(const std::string& cluster);
+  std::chrono::nanoseconds failed(const std::string& why, const std::string& log_line);
 
   const BackupConfig config_;
   const std::unique_ptr<Place> place_;
@@ -92,10 +105,15 @@ class Uploader {
   };
   const Counters counters_;
   std::atomic<std::uint64_t> passed_{0}, all_{0};  // bytes of the image under way
-  std::optional<std::string> of_another_;          // name for the file there, which another cluster made
   int failures_ = 0;                               // one after the other
-  // Label kLabelChain of the newest file there; nullopt: the place must be asked.
-  std::optional<std::string> uploaded_;
+  Retention retention_;
+  std::optional<Saved> saved_;     // this cluster's newest backup; nullopt: the place must be asked
+  std::optional<Saved> diverted_;  // the last one that could not get the configured name
+  struct Copy {
+    Stored original;
+    WallTime stamp;
+  };
+  std::optional<Copy> copy_;  // the last one of keep_copy(), so that a retry does not make another
 
   mutable std::mutex mutex_;  // guards all below
   std::condition_variable changed_;

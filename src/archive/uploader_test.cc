@@ -6,6 +6,7 @@
 #include <filesystem>
 
 #include "archive/stamps.h"
+#include "base/go_text.h"
 #include "io/posix_disk.h"
 
 namespace rq::archive {
@@ -185,14 +186,36 @@ TEST(Stamps, TellWhatBelongsToAName) {
     EXPECT_FALSE(stamp_of(other, "a/b/db.gz")) << other;
 }
 
-TEST(Stamps, TheNewestStaysWhateverItsAge) {
-  const WallTime now = std::chrono::sys_days(std::chrono::year(2026) / 3 / 10);
-  const std::vector<std::string> files{"20260201000000_d", "20260131000000_d", "20250101000000_d"};
-  const auto gone = [&](const Keep& keep) { return superfluous(files, "d", keep, now); };
-  EXPECT_EQ(gone({.age = 24h}), (std::vector<std::string>{files[1], files[2]}));
-  EXPECT_EQ(gone({.age = std::chrono::days(60)}), std::vector<std::string>{files[2]});
-  EXPECT_EQ(gone({.files = 1}), (std::vector<std::string>{files[1], files[2]}));
-  EXPECT_EQ(gone({}), std::vector<std::string>());
+TEST(Retention, EveryClusterKeepsItsNewestWhateverItsAge) {
+  const auto file = [](const std::string& day, std::uint64_t cluster) {
+    Stored stored{.name = "2026" + day + "000000_d"};
+    if (cluster != 0) stored.metadata[kLabelCluster] = hex_text(cluster);
+    return stored;
+  };
+  RetentionInput input{
+      .name = "d",
+      .files = {file("0207", 1), file("0206", 2), file("0205", 1), file("0204", 2), file("0103", 0), file("0102", 0)},
+      .state = {.cluster = 1},
+      .now = std::chrono::sys_days(std::chrono::year(2026) / 3 / 10)};
+  const auto gone = [&](const Keep& keep) {
+    input.keep = keep;
+    std::string days;
+    for (const Stored& removed : plan_retention(input).remove) days += removed.name.substr(4, 4) + " ";
+    return days;
+  };
+  EXPECT_EQ(gone({.age = 24h}), "0102 0204 0205 ");
+  EXPECT_EQ(gone({.age = std::chrono::days(60)}), "0102 ");
+  EXPECT_EQ(gone({.files = 1}), "0102 0205 ");
+  EXPECT_EQ(gone({.files = 2}), "0102 ");
+  EXPECT_EQ(gone({.files = 4}), "");
+  EXPECT_EQ(gone({}), "");
+  // A clock that was ahead keeps an older file. That is no reason to trust the newest.
+  input.files.push_back(file("0101", 2));
+  input.files.back().metadata[kLabelTime] = std::to_string(unix_ms(input.now));
+  EXPECT_EQ(gone({.age = 24h}), "0102 0204 0205 ");
+  EXPECT_TRUE(plan_retention(input).verify.contains(file("0206", 2).name));
+  input.damaged = {file("0206", 2).name};
+  EXPECT_EQ(gone({.age = 24h}), "0102 0205 ");
 }
 
 }  // namespace

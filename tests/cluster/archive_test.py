@@ -107,9 +107,12 @@ def test_unchanged_data_is_not_uploaded_again():
 def test_old_backups_go_and_another_leader_uploads_nothing_again():
     with running(S3()) as s3, Cluster(3) as c:
         foreign = ["dir/20200101000000_other.gz", "dir/2020_db.gz", "dir/db.gz", "dir/notes"]
-        for name in foreign:
-            s3.keep("backups/" + name, b"x", {})
-        s3.keep("backups/dir/20200101000000_db.gz", b"old", {})
+        foreign.append("dir/20200102000000_db.gz")  # the newest without a cluster label
+        with contextlib.closing(sqlite3.connect(":memory:")) as db:
+            db.execute(TABLE)
+            for name in foreign:
+                s3.keep("backups/" + name, gzip.compress(db.serialize()), {})
+            s3.keep("backups/dir/20200101000000_db.gz", gzip.compress(db.serialize()), {})
         for node in c.nodes:
             node.args = backup(c.base, s3, path="dir/db.gz", timestamp=True, keep=2)
         c.start()
@@ -122,7 +125,7 @@ def test_old_backups_go_and_another_leader_uploads_nothing_again():
         for count in (1, 2, 3):
             leader.execute("INSERT INTO t(v) VALUES(1)")
             wait_for(lambda wanted=count: saved(s3, ours()[-1]) == [(wanted, wanted)], "backup %d" % count)
-        wait_for(lambda: len(ours()) <= 2, "old backups to go")
+        wait_for(lambda: len(ours()) <= 2 and "dir/20200101000000_db.gz" not in ours(), "old backups to go")
         assert set(foreign) < set(s3.names()), s3.names()
         skipped = uploads(leader)["num_uploads_skipped"]
         wait_uploads(leader, skipped + 1, "num_uploads_skipped")

@@ -53,6 +53,9 @@ class Store:
         self.buckets, self.objects, self.uploads = set(buckets), {}, {}
         self.requests = []  # "PUT /backups/db.gz?partNumber=1&..."
         self.cut_parts = 0  # so many parts are cut off in their middle
+        self.cut_downloads = False  # every download ends in its middle
+        self.last_token = None  # a continuation token on the last page of a listing
+        self.fault = None  # called with each request; may raise Refused
         self.clock_ahead = 0  # seconds
         self.held = threading.Event()  # while it isn't set, nobody is answered
         self.held.set()
@@ -114,11 +117,15 @@ class Store:
         if "Content-Length" not in headers:
             request.send_header("Content-Length", str(len(content)))
         request.end_headers()
+        if request.command == "GET" and "ETag" in headers and self.cut_downloads:
+            content, request.close_connection = content[: len(content) // 2], True
         if request.command != "HEAD":
             request.wfile.write(content)
 
     def serve(self, request, path, arguments, body):
         self.check(request, path, arguments, body)
+        if self.fault:
+            self.fault(request)
         bucket, _, name = urllib.parse.unquote(path[1:]).partition("/")
         if bucket not in self.buckets:
             raise Refused(404, "NoSuchBucket", "The specified bucket does not exist")
@@ -177,6 +184,9 @@ class Store:
             content.append(piece)
         if any(len(piece) < PART_BYTES_MIN for piece in content[:-1]):
             raise Refused(400, "EntityTooSmall", "Your proposed upload is smaller than the minimum allowed size")
+        # The rules of Cloudflare R2 and of Azure.
+        if len({len(piece) for piece in content[:-1]}) > 1 or not 0 < len(content[-1]) <= len(content[0]):
+            raise Refused(400, "InvalidPart", "All non-trailing parts must have the same length, and none be empty.")
         _, answer, _ = self.keep(key, b"".join(content), headers)
         text = "<CompleteMultipartUploadResult><ETag>%s</ETag></CompleteMultipartUploadResult>" % answer["ETag"]
         return 200, {"Content-Type": "application/xml"}, text.encode()
@@ -191,6 +201,8 @@ class Store:
         out = "<ListBucketResult><IsTruncated>%s</IsTruncated>" % str(begin + 2 < len(names)).lower()
         if begin + 2 < len(names):
             out += "<NextContinuationToken>%d</NextContinuationToken>" % (begin + 2)
+        elif self.last_token is not None:
+            out += "<NextContinuationToken>%s</NextContinuationToken>" % self.last_token
         for name in names[begin : begin + 2]:
             found = self.objects[bucket + "/" + name]
             modified = time.strftime("%Y-%m-%dT%H:%M:%S.000Z", time.gmtime(found.time))

@@ -1,8 +1,8 @@
 // -auto-backup: the leader brings the database to another place now and then (archive/uploader.h).
-#include <atomic>
 #include <cstdlib>
 #include <optional>
 
+#include "app/rqlited/auto_settings.h"
 #include "app/rqlited/part.h"
 #include "archive/uploader.h"
 #include "base/go_text.h"
@@ -15,29 +15,32 @@ constexpr std::size_t kConfigBytesMax = 1u << 20;
 
 class ThisDatabase final : public archive::Database {
  public:
-  ThisDatabase(const cluster::Node& node, const Clock& clock) : node_(node), clock_(clock) {}
+  ThisDatabase(const cluster::Node& node, store::Store& store, const Clock& clock)
+      : node_(node), store_(store), clock_(clock) {}
 
   bool leads() const override {
-    store::Store* const store = node_.store_if_open();
-    return store != nullptr && store->replica().may_serve_weak() && store->ready();
+    return node_.store_if_open() != nullptr && store_.replica().may_serve_weak() && store_.ready();
   }
   State state() const override {
-    const executor::Status status = node_.store_if_open()->executor().status();
-    return {.index = status.applied.value, .chain = status.chain, .cluster = node_.view().cluster_id()};
+    const executor::Status status = store_.executor().status();
+    return {.index = status.applied.value,
+            .chain = status.chain,
+            .cluster = node_.view().cluster_id(),
+            .settings = settings_label(store_.settings())};
   }
   Result<std::unique_ptr<backup::Source>> open(bool vacuum) override {
-    store::Store& store = *node_.store_if_open();
-    const backup::Database database{.path = store.data_dir() + "/db.sqlite",
-                                    .staging_dir = store.staging_dir(),
-                                    .disk = &store.disk(),
+    const backup::Database database{.path = store_.data_dir() + "/db.sqlite",
+                                    .staging_dir = store_.staging_dir(),
+                                    .disk = &store_.disk(),
                                     .clock = &clock_};
     Result<std::unique_ptr<backup::Source>> source = fail(Errc::NotOpen);
-    store.with_database([&] { source = backup::open_source(database, {.vacuum = vacuum}); });
+    store_.with_database([&] { source = backup::open_source(database, {.vacuum = vacuum, .check = !vacuum}); });
     return source;
   }
 
  private:
   const cluster::Node& node_;
+  store::Store& store_;
   const Clock& clock_;
 };
 
@@ -47,7 +50,7 @@ class AutoBackup final : public Part {
     file_ = around.options.auto_backup;
     clock_ = &around.clock;
     metrics_ = &around.metrics;
-    database_.emplace(around.node, around.clock);
+    node_ = &around.node;
   }
 
   Result<> before_cluster(store::Store& store) override {
@@ -63,16 +66,14 @@ class AutoBackup final : public Part {
     auto place = archive::open(config->target, store.disk(), *clock_, archive::Use::Write);
     if (!place) return failed(place.error().text());
     uploader_ = std::make_unique<archive::Uploader>(*std::move(config), *std::move(place), *clock_, *metrics_);
-    uploader_->start(*database_);
-    running_ = uploader_.get();
+    uploader_->start(database_.emplace(*node_, store, *clock_));
     return {};
   }
 
   void status(JsonTree& tree) const override {
-    const archive::Uploader* const uploader = running_;
-    if (uploader == nullptr) return;
-    const archive::Uploader::Status status = uploader->status();
-    const archive::BackupConfig& config = uploader->config();
+    if (!uploader_) return;
+    const archive::Uploader::Status status = uploader_->status();
+    const archive::BackupConfig& config = uploader_->config();
     const auto time = [](const std::optional<WallTime>& at) { return at ? rfc3339_text(*at) : kNever; };
     JsonTree& out = tree["auto_backups"];
     out["upload_destination"] = config.target.shown(config.target.name);
@@ -99,9 +100,9 @@ class AutoBackup final : public Part {
   std::string file_;
   Clock* clock_ = nullptr;  // these from start() on
   Metrics* metrics_ = nullptr;
+  const cluster::Node* node_ = nullptr;
   std::optional<ThisDatabase> database_;
   std::unique_ptr<archive::Uploader> uploader_;
-  std::atomic<const archive::Uploader*> running_{nullptr};  // uploader_, for status()
 };
 
 }  // namespace

@@ -3,11 +3,15 @@
 // The file is brought here before this node founds or joins anything. Then `restore` waits until this node leads, and
 // loads it as /db/load does, unless the database has data by then: another node was first. Until one of the two has
 // happened no client's write is taken here (Store::hold()), since the backup would replace it.
+//
+// The saved settings go into the log before the load, which keeps them: after a crash in between, the database is still
+// untouched and the restore is repeated.
 #include <atomic>
 #include <cstdlib>
 #include <future>
 #include <thread>
 
+#include "app/rqlited/auto_settings.h"
 #include "app/rqlited/part.h"
 #include "archive/downloader.h"
 #include "base/contain.h"
@@ -21,6 +25,18 @@ namespace {
 constexpr std::size_t kConfigBytesMax = 1u << 20;
 constexpr const char* kImage = "image";
 constexpr auto kAgain = std::chrono::seconds(1);
+
+constexpr auto kAfterFailure = std::chrono::seconds(5);
+
+class SettingWaiter final : public executor::SqlWaiter {
+ public:
+  void applied(command::Outcome&& outcome) override { done_.set_value(Index{outcome.raft_index}); }
+  void failed(const Error& error) override { done_.set_value(fail(error)); }
+  std::future<Result<Index>> future() { return done_.get_future(); }
+
+ private:
+  std::promise<Result<Index>> done_;
+};
 
 class AutoRestore final : public Part {
  public:
@@ -46,19 +62,25 @@ class AutoRestore final : public Part {
     const Result<archive::RestoreConfig> config = archive::parse_restore_config(*text, std::getenv);
     if (!config) return fail(Errc::BadRequest, failed("failed to parse auto-restore file: " + config.error().text()));
     for (const std::string& remark : config->remarks) log::warn("downloader", file_ + ": " + remark);
-    RQ_TRY(const std::unique_ptr<archive::Place> place,
-           archive::open(config->target, store.disk(), *clock_, archive::Use::Read));
-    RQ_CHECK(store.disk().make_dirs(folder(store)));
-    archive::Downloader downloader(*config, *place, store.disk(), *clock_, *metrics_);
-    Result<backup::Received> received = downloader.run(folder(store), kImage);
-    if (!received) {
-      std::string why = failed(received.error().text());
-      if (!config->continue_on_failure) return fail(Errc::BadRequest, std::move(why));
+    continue_on_failure_ = config->continue_on_failure;
+    const Result<std::optional<archive::Download>> download = fetch(*config, store);
+    if (!download) {
+      std::string why = failed(download.error().text());
+      if (!continue_on_failure_) return fail(Errc::BadRequest, std::move(why));
       log::error("rqlited", why + ", continuing with node startup anyway");
       return clean(store);
     }
-    image_.set_size(received->bytes);
-    image_.set_digest(received->digest);
+    if (!*download) {
+      log::warn("rqlited", "auto-restore: there is no backup at " + config->target.shown(config->target.name) +
+                               " yet, starting without one");
+      metrics_->counter("store", "num_auto_restores_skipped").add();
+      return clean(store);
+    }
+    image_.set_size((*download)->image.bytes);
+    image_.set_digest((*download)->image.digest);
+    settings_ = parse_settings_label((*download)->settings);
+    for (const std::string& item : settings_.unknown)
+      log::warn("rqlited", "auto-restore: skipping a saved setting that this version does not know: " + item);
     store.hold(true);
     thread_ = std::thread([this, &store] {
       name_this_thread("restore");
@@ -76,6 +98,13 @@ class AutoRestore final : public Part {
 
  private:
   static std::string folder(const store::Store& store) { return store.data_dir() + "/restore"; }
+
+  Result<std::optional<archive::Download>> fetch(const archive::RestoreConfig& config, store::Store& store) {
+    RQ_TRY(const std::unique_ptr<archive::Place> place,
+           archive::open(config.target, store.disk(), *clock_, archive::Use::Read));
+    RQ_CHECK(store.disk().make_dirs(folder(store)));
+    return archive::Downloader(config, *place, store.disk(), *clock_, *metrics_).run(folder(store), kImage);
+  }
 
   // Also of what a process left that was killed.
   static Result<> clean(store::Store& store) {
@@ -99,12 +128,23 @@ class AutoRestore final : public Part {
         return;
       }
       if (!leads) continue;
-      if (const std::optional<Result<Index>> loaded = load(store)) return tell(*loaded);
+      const std::optional<Result<Index>> loaded = load(store);
+      if (!loaded) continue;
+      if (*loaded || continue_on_failure_) return tell(*loaded);
+      // Clients must not get an empty database in place of the backup.
+      metrics_->counter("store", "num_auto_restores_failed").add();
+      log::error("rqlited", "auto-restore failed, retrying; this node serves no requests until it succeeds: " +
+                                loaded->error().text());
+      (void)view.wait_until(clock_->now() + kAfterFailure, [this] { return stopping_.load(); });
     }
   }
 
   // nullopt: another node may have to do it.
   std::optional<Result<Index>> load(store::Store& store) {
+    for (const std::string& pragma : settings_.pragmas) {
+      std::optional<Result<Index>> set = outcome_of(propose_setting(store, pragma));
+      if (!set || !*set) return set;
+    }
     image_.set_name("load-restore-" + hex_text(SystemRng().next()));
     const std::string from = folder(store) + "/" + kImage, to = store.staging_dir() + "/" + image_.name();
     if (!store.disk().link(from, to)) {
@@ -115,6 +155,22 @@ class AutoRestore final : public Part {
     std::future<Result<Index>> future = done->get_future();
     node_->load_image(image_, {},
                       [done](Result<Index> result, const std::string&) { done->set_value(std::move(result)); });
+    return outcome_of(std::move(future));
+  }
+
+  // Store::run() refuses all requests while the store is held.
+  static std::future<Result<Index>> propose_setting(store::Store& store, const std::string& pragma) {
+    pb::Proposal proposal;
+    proposal.mutable_request()->set_kind(pb::Request::EXECUTE);
+    proposal.mutable_request()->add_statements()->set_sql(pragma);
+    auto waiter = std::make_shared<SettingWaiter>();
+    std::future<Result<Index>> future = waiter->future();
+    store.replica().propose({.bytes = proposal.SerializeAsString(), .alone = true, .waiter = std::move(waiter)});
+    return future;
+  }
+
+  // nullopt: this node is stopping, or no longer the leader.
+  std::optional<Result<Index>> outcome_of(std::future<Result<Index>> future) const {
     while (future.wait_for(std::chrono::milliseconds(20)) != std::future_status::ready)
       if (stopping_) return std::nullopt;
     Result<Index> result = future.get();
@@ -136,7 +192,9 @@ class AutoRestore final : public Part {
   cluster::Node* node_ = nullptr;  // these from start() on
   Clock* clock_ = nullptr;
   Metrics* metrics_ = nullptr;
-  pb::LoadImage image_;  // the thread's
+  pb::LoadImage image_;  // these three are the thread's
+  SavedSettings settings_;
+  bool continue_on_failure_ = false;
   std::atomic<bool> stopping_{false};
   std::thread thread_;
 };

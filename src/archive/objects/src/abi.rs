@@ -22,6 +22,7 @@ pub struct Object {
     pub metadata_size: usize,
 }
 pub type Source = extern "C" fn(context: *mut c_void, piece: *mut Text) -> i32;
+pub type Check = extern "C" fn(context: *mut c_void) -> i32;
 pub type Found = extern "C" fn(context: *mut c_void, object: *const Object) -> i32;
 pub type Sink = extern "C" fn(context: *mut c_void, piece: Text) -> i32;
 

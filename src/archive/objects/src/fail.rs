@@ -9,16 +9,22 @@ pub enum Fail {
     Timeout,
     Callback,
     Failed(String),
+    Denied(String),
     BadOptions(String),
 }
 
 impl From<Error> for Fail {
     fn from(error: Error) -> Self {
         match error {
-            Error::NotFound { ref path, ref source } => {
-                Fail::NotFound(said(&source.to_string()).unwrap_or_else(|| format!("there is no {path}")))
-            }
+            Error::NotFound { ref path, ref source } => match said(&source.to_string()) {
+                Some(text) if text.starts_with("NoSuchBucket") || text.starts_with("ContainerNotFound") => {
+                    Fail::Failed(text)
+                }
+                text => Fail::NotFound(text.unwrap_or_else(|| format!("there is no {path}"))),
+            },
             Error::InvalidPath { source } => Fail::BadOptions(source.to_string()),
+            // A rejected listing has no error variant of its own.
+            _ if error.to_string().contains("non-2xx status code: 403") => Fail::Denied(explain(&error)),
             _ => Fail::Failed(explain(&error)),
         }
     }
@@ -72,7 +78,8 @@ fn element<'a>(text: &'a str, name: &str) -> Option<&'a str> {
 
 /// Whether `fail` has no reason in it: an answer to HEAD has no body.
 pub fn is_bare(fail: &Fail) -> bool {
-    matches!(fail, Fail::Failed(text) if text.contains("non-2xx status code") && text.trim_end().ends_with(':'))
+    let (Fail::Failed(text) | Fail::Denied(text)) = fail else { return false };
+    text.contains("non-2xx status code") && text.trim_end().ends_with(':')
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //! what is under way goes on on the runtime's.
 use crate::fail::{is_bare, Fail};
 use crate::options::{self, Options, Store};
+use crate::parts::{part_bytes, Parts};
 use crate::patience::Patience;
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -11,6 +12,7 @@ use object_store::{
     Attribute, Attributes, GetOptions, GetResult, GetResultPayload, MultipartUpload, ObjectMeta, ObjectStore,
     ObjectStoreExt, PutMultipartOptions, PutOptions, PutPayload,
 };
+use std::collections::HashSet;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,9 +20,8 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-const PART_BYTES_MIN: u64 = 8 << 20;
-const PARTS_MAX: u64 = 9000; // S3 takes 10000
 const PARTS_UNDER_WAY: usize = 2;
+const DELETE_TIMEOUT_MS: u64 = 60_000;
 const CLEANING_UP: Duration = Duration::from_secs(5);
 
 pub struct Handle {
@@ -62,31 +63,62 @@ impl Handle {
         })
     }
 
+    /// The callbacks run outside the runtime, so they may make other calls on this handle.
     pub fn put(
         &self,
         name: &str,
         metadata: Vec<(String, String)>,
         size_max: u64,
-        mut next: impl FnMut() -> Result<Vec<u8>, Fail>,
+        next: impl FnMut() -> Result<Bytes, Fail>,
+        before_commit: impl FnOnce() -> Result<(), Fail>,
     ) -> Result<(), Fail> {
         let path = Path::parse(name).map_err(object_store::Error::from)?;
         let mut attributes: Attributes =
             metadata.into_iter().map(|(key, value)| (Attribute::Metadata(key.into()), value)).collect();
         attributes.insert(Attribute::ContentType, "application/octet-stream".into());
-        let part_bytes = part_bytes(size_max);
-        let (first, ended) = part(&mut next, part_bytes)?;
+        let mut parts = Parts::new(next, part_bytes(size_max));
+        let (first, ended) = parts.read()?;
         if ended {
+            before_commit()?;
             let options = PutOptions { attributes, ..Default::default() };
             return self.run(async { Ok(self.store.put_opts(&path, first, options).await.map(drop)?) });
         }
         let options = PutMultipartOptions { attributes, ..Default::default() }.with_retry_policy(Arc::new(Patience));
         let mut upload = self.run(async { Ok(self.store.put_multipart_opts(&path, options).await?) })?;
-        let result = self.run(send(&mut *upload, first, next, part_bytes));
+        let result = self
+            .send(&mut *upload, first, parts)
+            .and_then(|()| before_commit())
+            .and_then(|()| self.run(async { Ok(upload.complete().await.map(drop)?) }));
         if result.is_err() {
             // Parts that belong to nothing cost money until somebody removes them.
             let _ = self.runtime.block_on(async { tokio::time::timeout(CLEANING_UP, upload.abort()).await });
         }
         result
+    }
+
+    fn send(
+        &self,
+        upload: &mut dyn MultipartUpload,
+        first: PutPayload,
+        mut parts: Parts<impl FnMut() -> Result<Bytes, Fail>>,
+    ) -> Result<(), Fail> {
+        let mut under_way = JoinSet::new();
+        let (mut payload, mut ended) = (first, false);
+        loop {
+            self.run(async {
+                under_way.spawn(upload.put_part(payload));
+                while under_way.len() >= PARTS_UNDER_WAY || (ended && !under_way.is_empty()) {
+                    if let Some(sent) = under_way.join_next().await {
+                        sent.map_err(|error| Fail::Failed(error.to_string()))??;
+                    }
+                }
+                Ok(())
+            })?;
+            if ended {
+                return Ok(());
+            }
+            (payload, ended) = parts.read()?;
+        }
     }
 
     pub fn get(
@@ -132,77 +164,71 @@ impl Handle {
         }))
     }
 
-    pub fn list(&self, prefix: &str, mut found: impl FnMut(&Found) -> Result<(), Fail>) -> Result<(), Fail> {
-        self.run(async {
+    pub fn list(
+        &self,
+        prefix: &str,
+        timeout_ms: u64,
+        mut found: impl FnMut(&Found) -> Result<(), Fail>,
+    ) -> Result<(), Fail> {
+        self.run(within(timeout_ms, async {
             let mut page_token = None;
+            let mut seen = HashSet::new();
             loop {
                 let options = PaginatedListOptions { delimiter: Some("/".into()), page_token, ..Default::default() };
-                let page = self.store.list_paginated(Some(prefix), options).await?;
+                let page = match self.store.list_paginated(Some(prefix), options).await.map_err(Fail::from) {
+                    Err(Fail::NotFound(text)) => Err(Fail::Failed(text)), // the bucket, not an object
+                    other => other,
+                }?;
                 for object in &page.result.objects {
                     found(&plain(object))?;
                 }
-                page_token = page.page_token;
-                if page_token.is_none() {
-                    return Ok(());
+                // Some stores send an empty token on the last page.
+                let Some(token) = page.page_token.filter(|token| !token.is_empty()) else { return Ok(()) };
+                if !seen.insert(token.clone()) {
+                    return Err(Fail::Failed(
+                        "the listing does not end: the store repeats a continuation token".into(),
+                    ));
                 }
+                page_token = Some(token);
             }
-        })
+        }))
     }
 
-    pub fn copy(&self, from: &str, to: &str) -> Result<(), Fail> {
-        let from = Path::parse(from).map_err(object_store::Error::from)?;
-        let to = Path::parse(to).map_err(object_store::Error::from)?;
-        self.run(async { Ok(self.store.copy(&from, &to).await?) })
+    pub fn copy(&self, from: &str, to: &str, before_commit: impl Fn() -> Result<(), Fail>) -> Result<(), Fail> {
+        let source = Path::parse(from).map_err(object_store::Error::from)?;
+        let target = Path::parse(to).map_err(object_store::Error::from)?;
+        before_commit()?;
+        match self.run(async { Ok(self.store.copy(&source, &target).await?) }) {
+            // S3 rejects CopyObject above 5 GiB, and some compatible stores do not implement it.
+            Err(Fail::Failed(_) | Fail::Denied(_)) => self.download_and_upload(&source, to, before_commit),
+            result => result,
+        }
+    }
+
+    fn download_and_upload(
+        &self,
+        from: &Path,
+        to: &str,
+        before_commit: impl FnOnce() -> Result<(), Fail>,
+    ) -> Result<(), Fail> {
+        let result = self.run(async { Ok(self.store.get(from).await?) })?;
+        let object = with_metadata(&result);
+        let mut stream = result.into_stream();
+        let next = || loop {
+            match self.run(async { Ok(stream.next().await.transpose()?) })? {
+                Some(chunk) if chunk.is_empty() => {}
+                chunk => return Ok(chunk.unwrap_or_default()),
+            }
+        };
+        self.put(to, object.metadata, object.size, next, before_commit)
     }
 
     pub fn delete(&self, name: &str) -> Result<(), Fail> {
         let path = Path::parse(name).map_err(object_store::Error::from)?;
-        match self.run(async { Ok(self.store.delete(&path).await?) }) {
+        match self.run(within(DELETE_TIMEOUT_MS, async { Ok(self.store.delete(&path).await?) })) {
             Err(Fail::NotFound(_)) => Ok(()),
             result => result,
         }
-    }
-}
-
-fn part_bytes(size_max: u64) -> u64 {
-    (size_max / PARTS_MAX).next_multiple_of(1 << 20).max(PART_BYTES_MIN)
-}
-
-/// The next part, and whether it is the last.
-fn part(next: &mut impl FnMut() -> Result<Vec<u8>, Fail>, size: u64) -> Result<(PutPayload, bool), Fail> {
-    let mut pieces = Vec::<Bytes>::new();
-    let mut bytes = 0;
-    while bytes < size {
-        let piece = next()?;
-        if piece.is_empty() {
-            return Ok((pieces.into_iter().collect(), true));
-        }
-        bytes += piece.len() as u64;
-        pieces.push(piece.into());
-    }
-    Ok((pieces.into_iter().collect(), false))
-}
-
-async fn send(
-    upload: &mut dyn MultipartUpload,
-    first: PutPayload,
-    mut next: impl FnMut() -> Result<Vec<u8>, Fail>,
-    part_bytes: u64,
-) -> Result<(), Fail> {
-    let mut under_way = JoinSet::new();
-    let (mut payload, mut ended) = (first, false);
-    loop {
-        under_way.spawn(upload.put_part(payload));
-        while under_way.len() >= PARTS_UNDER_WAY || (ended && !under_way.is_empty()) {
-            if let Some(sent) = under_way.join_next().await {
-                sent.map_err(|error| Fail::Failed(error.to_string()))??;
-            }
-        }
-        if ended {
-            upload.complete().await?;
-            return Ok(());
-        }
-        (payload, ended) = part(&mut next, part_bytes)?;
     }
 }
 
@@ -230,18 +256,4 @@ fn with_metadata(result: &GetResult) -> Found {
         }
     }
     found
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parts_are_as_large_as_the_size_needs() {
-        assert_eq!(part_bytes(0), 8 << 20);
-        assert_eq!(part_bytes(9000 * (8 << 20)), 8 << 20);
-        let terabyte = 1u64 << 40;
-        assert!(terabyte.div_ceil(part_bytes(terabyte)) <= 10_000);
-        assert_eq!(part_bytes(terabyte) % (1 << 20), 0);
-    }
 }

@@ -6,11 +6,13 @@ mod fail;
 mod google;
 mod handle;
 mod options;
+mod parts;
 mod patience;
 mod profile;
 mod request_timeout;
 
 use abi::*;
+use bytes::Bytes;
 use fail::Fail;
 use handle::Handle;
 use std::ffi::c_void;
@@ -48,6 +50,7 @@ fn told(result: Result<(), Fail>) -> (i32, String) {
         Err(Fail::Callback) => (4, String::new()),
         Err(Fail::Failed(text)) => (5, text),
         Err(Fail::BadOptions(text)) => (6, text),
+        Err(Fail::Denied(text)) => (7, text),
     }
 }
 
@@ -89,16 +92,18 @@ pub unsafe extern "C" fn rq_objects_put(
     metadata_size: usize,
     size_max: u64,
     source: Source,
+    before_commit: Check,
     context: *mut c_void,
 ) -> i32 {
     let next = move || {
         let mut piece = Text::of(&[]);
         match source(context, &mut piece) {
-            0 => Ok(piece.bytes().to_vec()),
+            0 => Ok(Bytes::copy_from_slice(piece.bytes())),
             _ => Err(Fail::Callback),
         }
     };
-    (*objects).run(|handle| handle.put(&name.string(), pairs(metadata, metadata_size), size_max, next))
+    let check = move || accepted(before_commit(context));
+    (*objects).run(|handle| handle.put(&name.string(), pairs(metadata, metadata_size), size_max, next, check))
 }
 
 fn show(found: Found, context: *mut c_void, object: &handle::Found) -> Result<(), Fail> {
@@ -146,15 +151,22 @@ pub unsafe extern "C" fn rq_objects_get(
 pub unsafe extern "C" fn rq_objects_list(
     objects: *const RqObjects,
     prefix: Text,
+    timeout_ms: u64,
     found: Found,
     context: *mut c_void,
 ) -> i32 {
-    (*objects).run(|handle| handle.list(&prefix.string(), |object| show(found, context, object)))
+    (*objects).run(|handle| handle.list(&prefix.string(), timeout_ms, |object| show(found, context, object)))
 }
 
 #[no_mangle]
-pub unsafe extern "C" fn rq_objects_copy(objects: *const RqObjects, from: Text, to: Text) -> i32 {
-    (*objects).run(|handle| handle.copy(&from.string(), &to.string()))
+pub unsafe extern "C" fn rq_objects_copy(
+    objects: *const RqObjects,
+    from: Text,
+    to: Text,
+    before_commit: Check,
+    context: *mut c_void,
+) -> i32 {
+    (*objects).run(|handle| handle.copy(&from.string(), &to.string(), || accepted(before_commit(context))))
 }
 
 #[no_mangle]
