@@ -440,8 +440,8 @@ class DataPage {
       throw new Error("The connection has ended: switch “Live” on again.");
     } catch (error) {
       if (isAbort(error)) return;
-      // Changes are told only by nodes with -watch: without them the rows are read again and again.
-      if (error instanceof ApiError && error.status === 503) return this.#readOften(signal);
+      // There is no change stream without -watch (503), nor for a view or a virtual table (400): poll instead.
+      if (error instanceof ApiError && [400, 503].includes(error.status)) return this.#readOften(signal);
       box.checked = false;
       notify(inWords(error), "bad");
     }
