@@ -1,1 +1,1 @@
-component(auth DEPS base LIBS dep_openssl dep_crypt)
+component(auth DEPS base text LIBS dep_openssl dep_crypt)

@@ -32,6 +32,7 @@ constexpr std::size_t kFileBytesMax = 64u << 20;
 constexpr std::size_t kJobsMax = 64;       // different questions that wait
 constexpr std::size_t kWaitersMax = 4096;  // callers with the same question
 constexpr std::size_t kWrongRemembered = 4096;
+constexpr std::size_t kWarningsMax = 100;   // logged for one load of the file
 constexpr std::size_t kEndedMax = 100'000;  // each took a right password and a log-out
 
 constexpr auto kLookEvery = std::chrono::seconds(1);  // whether the file was changed
@@ -76,6 +77,11 @@ Result<Loaded> load(const std::string& path) {
   }
   if (file.bad()) return fail(Errc::Io, "read " + path + ": " + last_error());
   RQ_TRY(CredentialStore users, CredentialStore::parse(text));
+  const std::vector<std::string>& warnings = users.warnings();
+  for (std::size_t i = 0; i < std::min(warnings.size(), kWarningsMax); ++i)
+    log::warn("auth", path + ": " + warnings[i]);
+  if (warnings.size() > kWarningsMax)
+    log::warn("auth", path + ": " + std::to_string(warnings.size() - kWarningsMax) + " more warnings are not shown");
   return Loaded{std::move(text), std::move(users)};
 }
 
@@ -327,18 +333,21 @@ void FileAuthority::who(const std::string& username, const std::string& password
 void FileAuthority::run() {
   name_this_thread("auth");
   std::unique_lock lock(mutex_);
+  auto next_look = std::chrono::steady_clock::now() + kLookEvery;
   while (true) {
-    const bool asked = changed_.wait_for(lock, kLookEvery,
-                                         [this] { return stopping_ || !order_.empty() || !want_key_.empty(); });
+    const bool asked = changed_.wait_until(lock, next_look,
+                                           [this] { return stopping_ || !order_.empty() || !want_key_.empty(); });
     if (stopping_) return;
-    if (!want_key_.empty()) {
-      derive_key(lock);
-      continue;
-    }
-    if (!asked) {
+    // The file comes first: a steady flow of passwords to check must not delay a revocation.
+    if (!asked || std::chrono::steady_clock::now() >= next_look) {
       lock.unlock();
       reload_if_changed();
       lock.lock();
+      next_look = std::chrono::steady_clock::now() + kLookEvery;
+      continue;
+    }
+    if (!want_key_.empty()) {
+      derive_key(lock);
       continue;
     }
     const Digest question = order_.front();
@@ -353,7 +362,7 @@ void FileAuthority::run() {
     std::vector<Done> waiters = std::move(jobs_.at(question).waiters);
     jobs_.erase(question);
     if (wrong_.size() >= kWrongRemembered) wrong_.clear();
-    if (right && store == store_)
+    if (right)
       right_[user->name] = question;
     else if (!right && known)
       wrong_.insert(question);
@@ -376,9 +385,12 @@ bool FileAuthority::reload() {
     log::error("rqlited", "failed to reload credentials (" + fresh.error().text() + "), keeping those loaded before");
     return false;
   }
-  text_ = std::move(fresh->text);
-  store_ = std::make_shared<const CredentialStore>(std::move(fresh->users));
-  right_.clear();
+  // What is unchanged stays verified, or its open streams and transactions would be revoked (revocation.h).
+  if (fresh->text != text_) {
+    text_ = std::move(fresh->text);
+    store_ = std::make_shared<const CredentialStore>(std::move(fresh->users));
+  }
+  std::erase_if(right_, [this](const auto& known) { return store_->find(known.first) == nullptr; });
   wrong_.clear();
   log::info("rqlited", "reloaded credentials from " + path_);
   return true;

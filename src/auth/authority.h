@@ -2,7 +2,7 @@
 // (within a second) or when reload() is called.
 //
 // identify() answers at once where passwords are compared as they are, or where a hash was checked before with the same
-// password (a keyed digest is remembered, until the file is loaded again). A hash that has to be computed takes long:
+// password (a keyed digest is remembered, until the user's hash changes). A hash that has to be computed takes long:
 // that is done on the thread `auth`, one at a time, equal questions once. Wrong passwords are remembered too, up to a
 // bound. Threads: all functions from any. `done` is called once: at once, or on the thread `auth`; never with a lock
 // held. stop() answers what waits with Errc::Busy, and may be called twice.

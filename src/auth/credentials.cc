@@ -7,14 +7,23 @@
 #include <algorithm>
 #include <array>
 #include <memory>
+#include <optional>
 
 #include "base/go_json.h"
+#include "base/go_text.h"
+#include "base/letters.h"
+#include "text/decoder.h"
+#include "text/position.h"
 
 namespace rq::auth {
 namespace {
 
 constexpr unsigned kParseFlags = rapidjson::kParseStopWhenDoneFlag | rapidjson::kParseIterativeFlag;
 constexpr std::size_t kBcryptBytes = 60, kYescryptDigest = 43;
+constexpr std::array<std::string_view, 4> kKeys = {"username", "password", "password_hash", "perms"};
+constexpr std::array<std::string_view, 14> kPermissions = {
+    "all",      "query",      "execute", "status", "ready", "backup",         "load",
+    "snapshot", "leader-ops", "remove",  "ui",     "join",  "join-read-only", "join-read-replica"};
 
 tl::unexpected<Error> wrong_type(const rapidjson::Value& value, const std::string& into) {
   return fail(Errc::BadRequest, json_mismatch(value, into));
@@ -28,9 +37,16 @@ class Decoder {
   char peek() {  // NUL: the end
     while (at_ < text_.size() && (text_[at_] == ' ' || text_[at_] == '\t' || text_[at_] == '\n' || text_[at_] == '\r'))
       ++at_;
+    mark_ = at_;
     return at_ < text_.size() ? text_[at_] : '\0';
   }
   void skip() { ++at_; }
+  // Of the last syntax error, or else of the value or character that was reached last.
+  const text::Position& position() {
+    position_.add(text_.substr(counted_, mark_ - counted_));
+    counted_ = mark_;
+    return position_;
+  }
   Result<> value(rapidjson::Document& out) {
     if (peek() == '\0') return fail(Errc::BadRequest, "unexpected EOF");
     rapidjson::MemoryStream stream(text_.data() + at_, text_.size() - at_);
@@ -40,14 +56,15 @@ class Decoder {
       at_ += stream.Tell();
       return {};
     }
-    at_ = begin + out.GetErrorOffset();
+    mark_ = at_ = std::min(begin + out.GetErrorOffset(), text_.size());
     if (at_ >= text_.size()) return fail(Errc::BadRequest, "unexpected EOF");
     return fail(Errc::BadRequest, json_problem(text_, out.GetParseError(), at_));
   }
 
  private:
   const std::string_view text_;
-  std::size_t at_ = 0;
+  std::size_t at_ = 0, mark_ = 0, counted_ = 0;  // counted_ <= mark_ <= at_
+  text::Position position_;                      // of counted_
 };
 
 Result<> read_text(const rapidjson::Value& value, const std::string& field, std::string& out) {
@@ -77,21 +94,135 @@ bool is_hash(std::string_view text) {
   return text.starts_with("$y$") && std::ranges::count(text, '$') == 4 && text.size() - digest == kYescryptDigest;
 }
 
-Result<User> read_user(const rapidjson::Value& entry) {
+std::string in_quotes(std::string_view text) {
+  std::string out;
+  append_json_string(out, text);
+  return out;
+}
+
+template <std::size_t kSize>
+std::string listed(const std::array<std::string_view, kSize>& names) {
+  std::string out;
+  for (const std::string_view name : names) out.append(out.empty() ? "" : ", ").append(name);
+  return out;
+}
+
+// One element of the array, as it was written.
+struct Entry {
   User user;
-  if (entry.IsNull()) return user;
-  if (!entry.IsObject()) return wrong_type(entry, "value of type auth.Credential");
-  for (const auto& member : entry.GetObject()) {
-    const std::string_view name(member.name.GetString(), member.name.GetStringLength());
-    if (is_json_name(name, "username")) RQ_CHECK(read_text(member.value, "username", user.name));
-    if (is_json_name(name, "password")) RQ_CHECK(read_text(member.value, "password", user.password));
-    if (is_json_name(name, "password_hash")) RQ_CHECK(read_text(member.value, "password_hash", user.hash));
-    if (is_json_name(name, "perms")) RQ_CHECK(read_permissions(member.value, user.permissions));
+  bool has_password = false;  // a string, perhaps an empty one
+  bool two_names = false;
+  bool other_secret = false;  // some other key or value seems meant as the password
+  std::vector<std::string> warnings;
+};
+
+bool suggests_secret(std::string_view lower_key, const rapidjson::Value& value) {
+  if (value.IsString() && is_hash({value.GetString(), value.GetStringLength()})) return true;
+  const auto contains = [lower_key](std::string_view part) { return lower_key.find(part) != std::string_view::npos; };
+  return std::ranges::any_of(std::array{"pas", "pw", "word", "hash", "secret"}, contains);
+}
+
+Result<Entry> read_entry(const rapidjson::Value& object) {
+  Entry entry;
+  User& user = entry.user;
+  if (object.IsNull()) return entry;
+  if (!object.IsObject()) return wrong_type(object, "value of type auth.Credential");
+  std::set<std::string> seen;
+  for (const auto& member : object.GetObject()) {
+    const std::string_view written(member.name.GetString(), member.name.GetStringLength());
+    const std::string key = lower_case(written);
+    const bool repeated = !seen.insert(key).second;
+    if (repeated) entry.warnings.push_back("key " + in_quotes(written) + " occurs more than once");
+    if (key == "username") {
+      const std::string before = user.name;
+      RQ_CHECK(read_text(member.value, key, user.name));
+      entry.two_names |= repeated && user.name != before;
+    } else if (key == "password") {
+      entry.other_secret |= !user.password.empty();
+      entry.has_password |= member.value.IsString();
+      RQ_CHECK(read_text(member.value, key, user.password));
+    } else if (key == "password_hash") {
+      entry.other_secret = true;
+      RQ_CHECK(read_text(member.value, key, user.hash));
+      if (member.value.IsString() && user.hash.empty()) entry.warnings.emplace_back("\"password_hash\" is empty");
+    } else if (key == "perms") {
+      RQ_CHECK(read_permissions(member.value, user.permissions));
+    } else {
+      entry.other_secret |= suggests_secret(key, member.value);
+      entry.warnings.push_back("unknown key " + in_quotes(written) + " is ignored (keys: " + listed(kKeys) + ")");
+    }
   }
   if (!user.hash.empty() && !is_hash(user.hash))
     return fail(Errc::BadRequest,
                 "password_hash of user \"" + user.name + "\" is neither bcrypt ($2b$...) nor yescrypt ($y$...)");
-  return user;
+  return entry;
+}
+
+// Why the entry must admit nobody; empty if it is usable.
+std::string_view defect_of(const Entry& entry) {
+  const User& user = entry.user;
+  if (entry.two_names) return "it has two user names; give each user an object of its own";
+  if (user.name.empty()) return "it has no \"username\"";
+  if (user.name == "*" || !user.hash.empty() || !user.password.empty()) return {};
+  if (!entry.has_password) return "it has no password; set \"password\" or \"password_hash\"";
+  if (entry.other_secret) return "\"password\" is empty, but another key suggests that this is not intended";
+  return {};
+}
+
+void add_warnings(Entry& entry) {
+  const User& user = entry.user;
+  const auto warn = [&entry](std::string text) { entry.warnings.push_back(std::move(text)); };
+  for (const std::string& permission : user.permissions)
+    if (std::ranges::find(kPermissions, permission) == kPermissions.end())
+      warn("unknown permission " + in_quotes(permission) + " grants nothing (permissions: " + listed(kPermissions) +
+           ")");
+  if (const std::string_view defect = defect_of(entry); !defect.empty())
+    warn("the entry is skipped and admits nobody: " + std::string(defect));
+  else if (user.name == "*" && !(user.password.empty() && user.hash.empty()))
+    warn("the password has no effect: every client has the permissions of \"*\"");
+  else if (user.name != "*" && user.hash.empty() && user.password.empty())
+    warn("the password is empty: anyone who knows the name has this user's permissions");
+  else if (user.hash.empty() && is_hash(user.password))
+    warn("\"password\" looks like a hash but is compared as plain text; use \"password_hash\"");
+}
+
+using Users = std::map<std::string, User, std::less<>>;
+
+void add_entry(Entry entry, std::uint64_t line, Users& users, std::vector<std::string>& warnings) {
+  add_warnings(entry);
+  const std::string name = entry.user.name;
+  if (users.erase(name) != 0) entry.warnings.emplace_back("the entry replaces an earlier one with the same name");
+  const std::string where = "line " + std::to_string(line) + (name.empty() ? "" : ", user " + in_quotes(name)) + ": ";
+  for (const std::string& warning : entry.warnings) warnings.push_back(where + warning);
+  if (defect_of(entry).empty()) users.emplace(name, std::move(entry.user));
+}
+
+// Stops at the bracket that closes the list.
+Result<> read_users(Decoder& in, Users& users, std::vector<std::string>& warnings) {
+  const char first = in.peek();
+  if (first == '\0') return fail(Errc::BadRequest, "EOF");
+  if (first != '[' && first != '{') {
+    rapidjson::Document scalar;
+    RQ_CHECK(in.value(scalar));
+    return fail(Errc::BadRequest, "EOF");  // a lone value is taken, then there is nothing
+  }
+  in.skip();
+  if (first == '{') {
+    if (in.peek() == '\0') return fail(Errc::BadRequest, "EOF");
+    if (in.peek() == '}') return {};
+    return fail(Errc::BadRequest, "not at beginning of value: the file must be an array of users, [{...}]");
+  }
+  for (bool begun = false;; begun = true) {
+    const char next = in.peek();
+    if (next == '\0') return fail(Errc::BadRequest, "EOF");
+    if (next == ']') return {};
+    if (begun && next != ',') return fail(Errc::BadRequest, "expected comma after array element");
+    if (begun) in.skip();
+    rapidjson::Document object;
+    RQ_CHECK(in.value(object));
+    RQ_TRY(Entry entry, read_entry(object));
+    add_entry(std::move(entry), in.position().line(), users, warnings);
+  }
 }
 
 }  // namespace
@@ -114,34 +245,18 @@ bool matches_hash(const std::string& password, const std::string& hash) {
   return made != nullptr && equal_in_constant_time(made, hash);
 }
 
-Result<CredentialStore> CredentialStore::parse(std::string_view json) {
-  Decoder in(json);
+Result<CredentialStore> CredentialStore::parse(std::string_view file) {
   CredentialStore store;
-  const char first = in.peek();
-  if (first == '\0') return fail(Errc::BadRequest, "EOF");
-  if (first != '[' && first != '{') {
-    rapidjson::Document scalar;
-    RQ_CHECK(in.value(scalar));
-    return fail(Errc::BadRequest, "EOF");  // a lone value is taken, then there is nothing
-  }
+  // Passwords are compared as bytes, so a file in a legacy encoding works for clients that send the same bytes.
+  const Result<std::string> utf8 = text::decode(file);
+  if (!utf8) store.warnings_.push_back(utf8.error().text() + "; the bytes are used as they are");
+  Decoder in(utf8 ? std::string_view(*utf8) : file);
+  if (const Result<> read = read_users(in, store.users_, store.warnings_); !read)
+    return fail(Errc::BadRequest, read.error().detail + " (" + in.position().text() + ")");
   in.skip();
-  if (first == '{') {
-    if (in.peek() == '\0') return fail(Errc::BadRequest, "EOF");
-    if (in.peek() == '}') return store;
-    return fail(Errc::BadRequest, "not at beginning of value");
-  }
-  for (bool begun = false;; begun = true) {
-    const char next = in.peek();
-    if (next == '\0') return fail(Errc::BadRequest, "EOF");
-    if (next == ']') return store;
-    if (begun && next != ',') return fail(Errc::BadRequest, "expected comma after array element");
-    if (begun) in.skip();
-    rapidjson::Document entry;
-    RQ_CHECK(in.value(entry));
-    RQ_TRY(User user, read_user(entry));
-    std::string name = user.name;
-    store.users_[std::move(name)] = std::move(user);
-  }
+  if (in.peek() != '\0')
+    store.warnings_.push_back(in.position().text() + ": the text after the end of the array is ignored");
+  return store;
 }
 
 const User* CredentialStore::find(std::string_view name) const {

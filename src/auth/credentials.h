@@ -1,16 +1,20 @@
 // CredentialStore: the users of a credentials file (docs/reference/files.md#users). Immutable after parsing;
 // thread-safe.
 //
-// The file is a JSON array of {"username","password","perms"}, read as Go's decoder reads it (names of members in any
-// case, the last of equal ones counts). Unlike in rqlite v10 an absent member is empty, never inherited from the entry
-// before. "password_hash" (bcrypt or yescrypt, as crypt(3) writes it) takes the place of "password" when passwords are
-// compared; "password" beside it is only what -join-as sends.
+// The file is a JSON array of {"username","password","perms"}, read as Go's decoder reads it (keys in any case, the
+// last of equal ones counts). Unlike in rqlite v10 an absent key is never inherited from the entry before.
+// "password_hash" (bcrypt or yescrypt, as crypt(3) writes it) takes the place of "password" when passwords are
+// compared; "password" in addition to it is only what -join-as sends.
+//
+// A mistake in an entry can only take access away. An entry whose name or password is in doubt is skipped with a
+// warning. The rest of the file still applies, so that one bad entry neither stops a node nor delays a revocation.
 #pragma once
 
 #include <map>
 #include <set>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/result.h"
 
@@ -27,14 +31,17 @@ struct User {
 
 class CredentialStore {
  public:
-  // Errors: Errc::BadRequest with the text of Go's decoder.
-  static Result<CredentialStore> parse(std::string_view json);
+  // `file`: UTF-8 or UTF-16. Errors: Errc::BadRequest with the text of Go's decoder, then line and column.
+  static Result<CredentialStore> parse(std::string_view file);
 
   const User* find(std::string_view name) const;       // null: no such user
   const User* everybody() const { return find("*"); }  // whose permissions need no credentials
   const std::map<std::string, User, std::less<>>& users() const { return users_; }
+  // Probable mistakes, each as "line 3: ...". They contain no passwords.
+  const std::vector<std::string>& warnings() const { return warnings_; }
 
  private:
+  std::vector<std::string> warnings_;
   std::map<std::string, User, std::less<>> users_;
 };
 

@@ -25,9 +25,58 @@ TEST(Credentials, GrantWhatTheFileSays) {
 TEST(Credentials, AnEntryInheritsNothingFromTheOneBefore) {
   const auto store = parsed(
       R"([{"username":"u","password":"p","perms":["all"]},{"username":"v"},{"perms":["all"]},null])");
-  EXPECT_TRUE(store.find("v")->password.empty());
-  EXPECT_FALSE(store.find("v")->may("query"));
-  EXPECT_FALSE(store.find("")->may("query"));  // null came last
+  EXPECT_EQ(store.users().size(), 1u);
+  EXPECT_FALSE(parsed(R"([{"username":"u","password":"p","perms":["all"]},{"username":"v","password":"q"}])")
+                   .find("v")
+                   ->may("query"));
+}
+
+TEST(Credentials, NameEachMistakeAndKeepWhatIsHarmless) {
+  struct Case {
+    const char* fields;  // of user u
+    bool admitted;
+    const char* warning;
+  };
+  const Case cases[] = {
+      {R"("passwd":"p")", false, R"(line 2, user "u": unknown key "passwd")"},
+      {R"("password":null)", false, "it has no password"},
+      {R"("password_hash":"")", false, R"("password_hash" is empty)"},
+      {R"("password":"","password_hash":"")", false, "the entry is skipped"},
+      {R"("password":"p","username":"v")", false, "it has two user names"},
+      {R"("password":"p"},{"username":"u")", false, "replaces an earlier one"},
+      {R"("password":"")", true, "the password is empty"},
+      {R"("password":"","comment":"kiosk")", true, R"(unknown key "comment")"},
+      {R"("password":"p","password_hash":"")", true, R"("password_hash" is empty)"},
+      {R"("password":"p","perms":["Query"])", true, R"(unknown permission "Query")"},
+      {R"("password":"p","perms":[],"Perms":[])", true, R"(key "Perms" occurs more than once)"},
+      {R"("password":"$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW")", true, "looks like a hash"},
+      {R"("password":"p"},{"username":"*","password":"p")", true, "the password has no effect"},
+      {R"("password":"p"},{"user":"v")", true, R"(line 2: the entry is skipped and admits nobody: it has no "user)"},
+      {R"("password":"p"}] [{)", true, "line 2, column 34: the text after the end"},
+      {"\"password\":\"p\xe4\"", true, "the bytes are used as they are"},
+  };
+  for (const Case& c : cases) {
+    const auto store = parsed(std::string("[\r\n{\"username\":\"u\",") + c.fields + "}]");
+    EXPECT_EQ(store.find("u") != nullptr, c.admitted) << c.fields;
+    std::string warnings;
+    for (const std::string& warning : store.warnings()) warnings += warning + "\n";
+    EXPECT_NE(warnings.find(c.warning), std::string::npos) << warnings;
+  }
+  EXPECT_TRUE(parsed(R"([{"username":"u","password":"p","perms":["all"]},{"username":"*"}])").warnings().empty());
+}
+
+TEST(Credentials, AcceptWhatWindowsEditorsSave) {
+  const std::string file = R"([{"username":"u","password":"p"}])";
+  std::string utf16 = "\xff\xfe";
+  for (const char c : file) utf16.append({c, '\0'});
+  for (const std::string& saved : {"\xef\xbb\xbf" + file, utf16}) EXPECT_EQ(parsed(saved).find("u")->password, "p");
+}
+
+TEST(Credentials, ErrorsHaveALineAndAColumn) {
+  EXPECT_EQ(CredentialStore::parse("[\n{}\n{}\n]").error().detail,
+            "expected comma after array element (line 3, column 1)");
+  EXPECT_EQ(CredentialStore::parse("[{},\n{\"a\":1,\n }]").error().detail,
+            "invalid character '}' looking for beginning of object key string (line 3, column 2)");
 }
 
 TEST(Credentials, TakeOddShapesAsGoDoes) {
@@ -57,7 +106,7 @@ TEST(Credentials, SayWhatIsWrongInGosWords) {
       {"[{1}]", "invalid character '1' looking for beginning of object key string"},
       {"[{\"a\" 1}]", "invalid character '1' after object key"},
       {"[{\"a\":1 2}]", "invalid character '2' after object key:value pair"},
-      {"{\"username\":\"u\"}", "not at beginning of value"},
+      {"{\"username\":\"u\"}", "not at beginning of value: the file must be an array of users, [{...}]"},
       {"[5]", "json: cannot unmarshal number into Go value of type auth.Credential"},
       {"[\"a\"]", "json: cannot unmarshal string into Go value of type auth.Credential"},
       {"[{\"username\":5}]", "json: cannot unmarshal number into Go struct field Credential.username of type string"},
@@ -68,7 +117,7 @@ TEST(Credentials, SayWhatIsWrongInGosWords) {
   for (const auto& [text, wanted] : cases) {
     const auto store = CredentialStore::parse(text);
     ASSERT_FALSE(store) << text;
-    EXPECT_EQ(store.error().detail, wanted) << text;
+    EXPECT_EQ(store.error().detail.substr(0, store.error().detail.find(" (line ")), wanted) << text;
   }
 }
 
@@ -76,7 +125,8 @@ TEST(Credentials, RefuseHashesThatNobodyUnderstands) {
   for (const char* hash : {"secret", "$1$abc$def", "$2b$", "$9$x"}) {
     const auto store = CredentialStore::parse(std::string(R"([{"username":"u","password_hash":")") + hash + "\"}]");
     ASSERT_FALSE(store) << hash;
-    EXPECT_EQ(store.error().detail, "password_hash of user \"u\" is neither bcrypt ($2b$...) nor yescrypt ($y$...)");
+    EXPECT_EQ(store.error().detail,
+              "password_hash of user \"u\" is neither bcrypt ($2b$...) nor yescrypt ($y$...) (line 1, column 2)");
   }
 }
 

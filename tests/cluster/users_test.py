@@ -288,10 +288,9 @@ def test_password_hashes():
                     assert status == 200 and '"values":[[1]]' in text, (status, text)
                 assert node.request("GET", "/status", headers=basic(name, "pw-" + name))[0] == 401
         # A body that is streamed waits for the slow check.
-        os.utime(auth)
         node = follower
-        node.process.send_signal(signal.SIGHUP)
-        wait_for(lambda: "reloaded credentials" in node.log(), "reloaded")
+        node.stop()
+        node.start().wait_ready()  # it has forgotten which passwords it verified
         assert (
             node.request("POST", "/db/load", b"", headers=basic("bcrypt", "wrong"), timeout=10)[0] == 401
         )  # its end comes before the check's
@@ -317,7 +316,7 @@ def test_credentials_are_reloaded():
             f.write("[{")
         node.process.send_signal(signal.SIGHUP)
         wait_for(
-            lambda: "failed to reload credentials (unexpected EOF), keeping those loaded before" in node.log(),
+            lambda: "reload credentials (unexpected EOF (line 1, column 3)), keeping those loaded before" in node.log(),
             "it says so",
         )
         assert ask() == 401 and node.request("GET", "/status")[0] == 200
@@ -352,7 +351,7 @@ def test_what_is_wrong_with_the_file_is_said():
                 timeout=20,
                 text=True,
             )
-            assert done.returncode == 1 and "failed to get credential store: " + why + "\n" in done.stderr, (
+            assert done.returncode == 1 and "failed to get credential store: " + why + " (line 1, " in done.stderr, (
                 text,
                 done.stderr[-300:],
             )
