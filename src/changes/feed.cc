@@ -16,7 +16,6 @@
 #include <map>
 #include <mutex>
 #include <optional>
-#include <set>
 #include <utility>
 
 #include "base/assert.h"
@@ -35,7 +34,7 @@ constexpr auto kLongestRest = milliseconds(1000);
 constexpr int kRetryMs = 1000;                    // so soon a browser comes back
 constexpr auto kOff = milliseconds(5000);         // so long capture is off for a moment: the database is exchanged
 constexpr auto kTrouble = milliseconds(10'000);   // with a file that is damaged: one reset so often
-constexpr auto kUsersEvery = milliseconds(1000);  // whether they changed
+constexpr auto kCheckAccessEvery = milliseconds(1000);
 constexpr std::size_t kReadAtOnce = 8u << 20;     // of the journal, where little of it is told
 constexpr std::uint64_t kNear = 10'000;           // whoever is so many indexes ahead of a stream may wait for it
 
@@ -59,7 +58,6 @@ struct Feed::Door {
   std::atomic<std::uint64_t> seats{0}, sent_bytes{0}, cut_off{0}, resets{0};
   std::mutex mutex;  // guards all below
   std::vector<Newcomer> newcomers;
-  std::set<std::pair<std::string, std::string>> unwelcome;  // users who may not listen any more
   bool stopping = false;
 };
 
@@ -128,7 +126,7 @@ class Feed::Room {
   void forget_old(Stream& stream) const;
   bool next_chunk(Client& client);
   void send(Client& client);
-  void ask_for_users();
+  void drop_revoked();
   void part_with_those_gone();
   void end_all();
 
@@ -141,7 +139,7 @@ class Feed::Room {
   std::map<std::pair<bool, std::vector<std::string>>, Group> groups_;
   std::vector<std::unique_ptr<Client>> clients_;
   std::size_t streams_ = 0;
-  SteadyTime now_, next_round_, users_asked_, captured_;
+  SteadyTime now_, next_round_, access_checked_, captured_;
   SteadyTime woken_;                  // since when it works
   SteadyTime::duration worked_{0};    // before that, since the last rest
   std::chrono::nanoseconds used_{0};  // of the processors, by this thread
@@ -249,17 +247,12 @@ void Feed::Room::wait() {
 // False: the end.
 bool Feed::Room::take_what_came() {
   std::vector<Door::Newcomer> newcomers;
-  std::set<std::pair<std::string, std::string>> unwelcome;
   {
     const std::lock_guard lock(door_.mutex);
     if (door_.stopping) return false;
     newcomers.swap(door_.newcomers);
-    unwelcome.swap(door_.unwelcome);
   }
   for (Door::Newcomer& newcomer : newcomers) admit(std::move(newcomer));
-  if (unwelcome.empty()) return true;
-  for (const auto& client : clients_)
-    if (unwelcome.contains({client->who.listener.username, client->who.listener.password})) client->gone = true;
   return true;
 }
 
@@ -341,7 +334,7 @@ void Feed::Room::round() {
       ++door_.cut_off;
     }
   }
-  if (now_ - users_asked_ >= kUsersEvery) ask_for_users();
+  if (now_ - access_checked_ >= kCheckAccessEvery) drop_revoked();
 }
 
 void Feed::Room::count_clients() {
@@ -462,19 +455,10 @@ void Feed::Room::send(Client& client) {
   }
 }
 
-void Feed::Room::ask_for_users() {
-  users_asked_ = now_;
-  if (!options_.users_changed || !options_.users_changed()) return;
-  std::set<std::pair<std::string, std::string>> users;
-  for (const auto& client : clients_) users.emplace(client->who.listener.username, client->who.listener.password);
-  for (const auto& user : users) {
-    options_.may(user.first, user.second, [door = shared_door_, user](bool may) {
-      if (may) return;
-      const std::lock_guard lock(door->mutex);
-      door->unwelcome.insert(user);
-      door->ring();
-    });
-  }
+// For idle listeners: a write checks for itself.
+void Feed::Room::drop_revoked() {
+  access_checked_ = now_;
+  for (const auto& client : clients_) client->gone = client->gone || client->who.outlet->revoked();
 }
 
 void Feed::Room::part_with_those_gone() {

@@ -7,7 +7,7 @@
 //   - All listeners together take a twentieth of the processors at most. Where that isn't enough they get more at a
 //     time, and later: writes come first.
 //   - A listener that lags reads on from the journal: nobody waits for it. One that takes nothing for `stall` is cut
-//     off.
+//     off, and so is one that has lost its access (http::Outlet::revoked()).
 //   - stop(), and the end of capture, end all answers as they should end: clients come back, perhaps to another node.
 //
 // Threads: all functions from any. The journal is used by the thread `changes` alone, which must not wait in it.
@@ -39,7 +39,6 @@ struct Listener {
   Wish wish;
   Index after;        // tell what is behind it
   std::string reset;  // tell first why all before that isn't known; empty: it is
-  std::string username, password;
 };
 
 struct FeedOptions {
@@ -50,9 +49,6 @@ struct FeedOptions {
   std::size_t round_bytes = 32u << 20;  // sent in one go to all who ask the same, about
   std::size_t kept_bytes = 256u << 20;  // of what slow listeners haven't got yet; beyond it they read it once more
   std::size_t own_bytes = 512u << 20;   // that each of them holds for itself, together; beyond it some are cut off
-  // Whether who came as this user may still listen, asked when `users_changed` said so. May be unset.
-  std::function<bool()> users_changed;
-  std::function<void(const std::string& username, const std::string& password, std::function<void(bool)> done)> may;
 };
 
 class Feed {

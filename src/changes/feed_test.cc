@@ -21,11 +21,12 @@ class FeedTest : public ::testing::Test {
   // What a client reads; its body as it came, without chunks.
   class Client {
    public:
-    Client(Feed& feed, Listener listener) {
+    Client(Feed& feed, Listener listener, std::function<bool()> revoked = nullptr) {
       int ends[2];
       EXPECT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
       socket_ = ends[0];
-      feed.add(std::make_unique<http::Outlet>(ends[1], nullptr, false), std::move(listener), feed.take_seat());
+      feed.add(std::make_unique<http::Outlet>(ends[1], nullptr, false, std::move(revoked)), std::move(listener),
+               feed.take_seat());
     }
     ~Client() { ::close(socket_); }
     // Reads on until that is there, and gives all up to its end.
@@ -184,15 +185,8 @@ TEST_F(FeedTest, TellsWhereSomethingIsMissing) {
 
 TEST_F(FeedTest, EndsOrderly) {
   std::atomic<bool> changed = false;
-  Feed feed(scribe_.journal(), clock_,
-            {.listeners_max = 2,
-             .users_changed = [&] { return changed.exchange(false); },
-             .may = [](const std::string& name, const std::string&,
-                       const std::function<void(bool)>& done) { done(name != "bob"); }});
-  Listener bob = lines(1), ann = lines(1);
-  bob.username = "bob";
-  ann.username = "ann";
-  Client first(feed, bob), second(feed, ann);
+  Feed feed(scribe_.journal(), clock_, {.listeners_max = 2});
+  Client first(feed, lines(1), [&] { return changed.load(); }), second(feed, lines(1));
   first.until(hello(1));
   second.until(hello(1));
   EXPECT_EQ(feed.take_seat(), nullptr);

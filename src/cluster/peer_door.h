@@ -62,6 +62,8 @@ class PeerDoor {
     });
   }
 
+  auth::Authority* authority() const { return authority_; }  // null without a credentials file
+
   void receive(transport::CallType type, const std::string& payload, Responder responder);
   void open() { state_.store(State::Open, std::memory_order_release); }  // all parts have added what they answer
   void close() { state_.store(State::Closed, std::memory_order_release); }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "auth/revocation.h"
 #include "cluster/forwarding.h"
 #include "cluster/peer_call.h"
 #include "cluster/sql_permission.h"
@@ -59,7 +60,7 @@ class TransactionRequests::Served final : public TransactionCall {
 TransactionRequests::TransactionRequests(const View& view, store::Store& store, transport::Transport& transport,
                                          PeerDoor& door, const Clock& clock, Metrics& metrics,
                                          LeaderCall::TryLater try_later)
-    : view_(view), store_(store), transport_(transport), clock_(clock), metrics_(metrics),
+    : view_(view), authority_(door.authority()), store_(store), transport_(transport), clock_(clock), metrics_(metrics),
       try_later_(std::move(try_later)) {
   door.add<pb::TransactionRequest>(
       {.type = CallType::Transaction,
@@ -68,6 +69,13 @@ TransactionRequests::TransactionRequests(const View& view, store::Store& store, 
                  const pb::TransactionRequest& message) { return may_run(caller, message.request().kind()); },
        .serve = [this](pb::TransactionRequest& message,
                        PeerDoor::Responder responder) { serve(message, std::move(responder)); }});
+}
+
+std::function<bool()> TransactionRequests::revocation_check(const std::string& username, const std::string& password,
+                                                            pb::Request::Kind kind) const {
+  if (authority_ == nullptr) return nullptr;
+  return auth::revocation_check(*authority_, username, password,
+                                [kind](const auth::Caller& caller) { return may_run(caller, kind); });
 }
 
 void TransactionRequests::serve(pb::TransactionRequest& message, PeerDoor::Responder responder) {
@@ -80,6 +88,7 @@ void TransactionRequests::serve(pb::TransactionRequest& message, PeerDoor::Respo
   call->opens = static_cast<Opens>(message.opens());
   call->asks = message.asks();
   call->user = message.credentials().username();
+  call->revoked = revocation_check(call->user, message.credentials().password(), call->request.kind());
   call->begun = clock_.now();
   call->leadership_timeout = std::chrono::nanoseconds(message.linearizable_timeout_ns());
   call->counters = command::counters_in(message.counters());
@@ -128,6 +137,7 @@ class TransactionRequests::Attempt::Here final : public TransactionCall {
     opens = attempt_->opens_;
     asks = attempt_->asks_;
     user = client_->routing.credentials.username;
+    revoked = attempt_->all_.revocation_check(user, client_->routing.credentials.password, request.kind());
     begun = attempt_->begun_;
     leadership_timeout = client_->linearizable_timeout;
     counters = client_->transaction.counters;

@@ -33,8 +33,11 @@ class TransactionRequests {
   class Served;
 
   void serve(pb::TransactionRequest& message, PeerDoor::Responder responder);
+  std::function<bool()> revocation_check(const std::string& username, const std::string& password,
+                                         pb::Request::Kind kind) const;
 
   const View& view_;
+  auth::Authority* const authority_;  // null without users
   store::Store& store_;
   transport::Transport& transport_;
   const Clock& clock_;

@@ -9,11 +9,9 @@ std::string event_text(std::string_view name, std::string_view data) {
   return out.append(name).append("\ndata: ").append(data).append("\n\n");
 }
 
-void Audience::add(std::unique_ptr<http::Outlet> outlet, http::Credentials credentials) {
-  listeners_.push_back({std::move(outlet), std::move(credentials), {}});
-}
+void Audience::add(std::unique_ptr<http::Outlet> outlet) { listeners_.push_back({std::move(outlet), {}}); }
 
-// False: the client is gone, or too slow.
+// False: the client is gone, has lost its access, or is too slow.
 bool Audience::push(Listener& listener) {
   if (!listener.outlet->drain()) return false;
   const Result<std::size_t> taken = listener.outlet->write(listener.unsent);
@@ -39,14 +37,6 @@ void Audience::send(std::string_view events, std::size_t from) {
 void Audience::finish(Listener& listener) {
   if (listener.outlet->chunked()) listener.unsent += "0\r\n\r\n";
   if (push(listener) && listener.unsent.empty()) listener.outlet->finish();
-}
-
-void Audience::keep_if(const std::function<bool(const http::Credentials&)>& may) {
-  std::erase_if(listeners_, [&](Listener& listener) {
-    if (may(listener.credentials)) return false;
-    finish(listener);
-    return true;
-  });
 }
 
 void Audience::end() {

@@ -2,13 +2,11 @@
 #pragma once
 
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "http/backend.h"
 #include "http/outlet.h"
 
 namespace rq::console {
@@ -17,20 +15,17 @@ class Audience {
  public:
   static constexpr std::size_t kMost = 200, kUnsentMost = 4u << 20;  // who lags by more is cut off, and comes back
 
-  void add(std::unique_ptr<http::Outlet> outlet, http::Credentials credentials);
+  void add(std::unique_ptr<http::Outlet> outlet);
   bool empty() const { return listeners_.empty(); }
   std::size_t size() const { return listeners_.size(); }
   // To all, or to those added last.
   void send(std::string_view events) { send(events, 0); }
   void send_newest(std::string_view events, std::size_t count) { send(events, listeners_.size() - count); }
-  // Ends the answers to those who may listen no more.
-  void keep_if(const std::function<bool(const http::Credentials&)>& may);
   void end();
 
  private:
   struct Listener {
     std::unique_ptr<http::Outlet> outlet;
-    http::Credentials credentials;
     std::string unsent;
   };
   void send(std::string_view events, std::size_t from);

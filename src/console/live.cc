@@ -25,7 +25,6 @@ constexpr auto kAgain = milliseconds(300);     // who comes right after a look g
 constexpr auto kHistoryTime = seconds(3);
 constexpr auto kChoreEvery = seconds(30);
 constexpr auto kHangs = seconds(10);  // a member that is silent for longer is down, though nobody refuses connections
-constexpr auto kUsersEvery = seconds(10);  // whether those who look still may
 constexpr std::string_view kLook = "ui", kStatus = "status";
 constexpr std::string_view kStream =
     "Cache-Control: no-store\r\nX-Accel-Buffering: no\r\n";  // the second is for nginx, which would wait for more
@@ -148,7 +147,7 @@ void Live::take_sample() {
 }
 
 void Live::admit() {
-  std::vector<Newcomer> newcomers;
+  std::vector<std::unique_ptr<http::Outlet>> newcomers;
   {
     const std::lock_guard lock(mutex_);
     newcomers.swap(newcomers_);
@@ -160,7 +159,7 @@ void Live::admit() {
     told_ = events_.newest();
   }
   const std::size_t count = newcomers.size();
-  for (Newcomer& newcomer : newcomers) audience_.add(std::move(newcomer.outlet), std::move(newcomer.credentials));
+  for (auto& newcomer : newcomers) audience_.add(std::move(newcomer));
   if (count > 0 && node_.clock().now() - last_looked_ < kAgain) audience_.send_newest(last_state_, count);
 }
 
@@ -169,23 +168,10 @@ void Live::look() {
   if (audience_.empty()) return;
   const SteadyTime now = node_.clock().now();
   if (now - last_looked_ < kAgain) return;
-  if (now - users_looked_at_ > kUsersEvery) {
-    users_looked_at_ = now;
-    let_in_only_users();
-  }
   ask_members();
   last_state_ = event_text("state", newest_state());
   last_looked_ = node_.clock().now();
   audience_.send(last_state_ + new_events());
-}
-
-void Live::let_in_only_users() {
-  auth::Authority* const authority = api_.authority();
-  if (authority == nullptr) return;
-  audience_.keep_if([authority](const http::Credentials& who) {
-    const std::optional<auth::Caller> caller = authority->identify(who.username, who.password);
-    return !caller || (caller->may(kLook) && caller->may(kStatus));  // without an answer there is no reason to part
-  });
 }
 
 void Live::ask_members() {
@@ -394,10 +380,10 @@ void Live::listen(http::Call& call) {
     ++seats_;
   }
   api_.respond_head(*call.exchange, "Content-Type: text/event-stream; charset=utf-8\r\n", kStream,
-                    [this, credentials = call.credentials](std::unique_ptr<http::Outlet> outlet) {
+                    [this](std::unique_ptr<http::Outlet> outlet) {
                       const std::lock_guard lock(mutex_);
                       if (stopping_) return;
-                      newcomers_.push_back({std::move(outlet), credentials});
+                      newcomers_.push_back(std::move(outlet));
                       changed_.notify_all();
                     });
 }

@@ -64,10 +64,6 @@ class Live {
 
  private:
   struct Heard;  // what the members said last: late answers still find it
-  struct Newcomer {
-    std::unique_ptr<http::Outlet> outlet;
-    http::Credentials credentials;
-  };
 
   void run();
   void take_sample();
@@ -77,7 +73,6 @@ class Live {
   std::string newest_state();
   std::string new_events();
   void admit();
-  void let_in_only_users();
   pb::LookResponse answer(const pb::LookRequest& request) const;
   void answer_with_files(const pb::LookRequest& request, std::function<void(pb::LookResponse)> done) const;
   void listen(http::Call& call);
@@ -96,7 +91,7 @@ class Live {
   Observer observer_;
   Audience audience_;
   std::string last_state_;
-  SteadyTime last_looked_, users_looked_at_;
+  SteadyTime last_looked_;
   std::uint64_t told_ = 0;  // up to this one of the node's own events
   const std::shared_ptr<Heard> heard_;
 
@@ -104,7 +99,7 @@ class Live {
   std::condition_variable changed_;
   std::deque<pb::Sample> samples_;
   SteadyTime sampled_;
-  std::vector<Newcomer> newcomers_;
+  std::vector<std::unique_ptr<http::Outlet>> newcomers_;
   std::size_t seats_ = 0;  // of the audience, with the newcomers
   std::function<void()> chore_;
   SteadyTime chore_done_;

@@ -2,6 +2,7 @@
 
 #include <charconv>
 
+#include "base/assert.h"
 #include "base/log.h"
 #include "http/server_parts.h"
 
@@ -11,10 +12,17 @@ void AnswerWriter::add(const HttpExchange& exchange, Response&& answer) {
   compose(exchange, answer);
   if ((!answer.more && !answer.rest) || exchange.head) return;
   chunked_ = !exchange.http10;
+  revoked_ = std::move(answer.revoked);
   if (answer.rest) {
     rest_ = std::move(answer.rest);
     return;
   }
+  announced_ = chunked_ ? std::nullopt : answer.total_bytes;
+  if (announced_) {
+    RQ_ASSERT(answer.body.size() < *announced_);
+    *announced_ -= answer.body.size();
+  }
+  reset_on_close(stream_.socket().native_handle(), true);  // until Stream::close()
   append_chunk(answer.body);
   streaming_ = std::move(answer.more);
 }
@@ -32,9 +40,9 @@ void AnswerWriter::compose(const HttpExchange& exchange, const Response& answer)
   const bool open_end = answer.more || answer.rest;
   if (open_end && !exchange.http10) {
     out_ += "Transfer-Encoding: chunked\r\n";
-  } else if (answer.status != 204 && answer.status != 304 && !open_end) {
+  } else if (answer.status != 204 && answer.status != 304 && (!open_end || answer.total_bytes)) {
     out_ += "Content-Length: ";
-    append_number(answer.body.size());
+    append_number(open_end ? *answer.total_bytes : answer.body.size());
     out_ += "\r\n";
   }
   if (!exchange.keep_alive)
@@ -61,6 +69,13 @@ bool AnswerWriter::add_piece() {
   if (!piece) {
     log::error("http", "an answer was cut off: " + piece.error().text());
     return false;
+  }
+  if (announced_) {
+    if (piece->last ? piece->bytes.size() != *announced_ : piece->bytes.size() >= *announced_) {
+      log::error("http", "a response was aborted: its size differs from its Content-Length");
+      return false;
+    }
+    *announced_ -= piece->bytes.size();
   }
   append_chunk(piece->bytes);
   if (!piece->last) return true;

@@ -36,6 +36,9 @@ class AnswerWriter {
   // The answer that was added last is for somebody else to go on with: nothing may be added behind its head.
   bool leaving() const { return rest_ != nullptr; }
   std::function<void(std::unique_ptr<Outlet>)> take_rest() { return std::exchange(rest_, nullptr); }
+  std::function<bool()> take_revocation_check() { return std::exchange(revoked_, nullptr); }
+  // The client of the streamed response has lost its access.
+  bool revoked() const { return streaming() && revoked_ && revoked_(); }
   bool chunked() const { return chunked_; }
   bool piece_waits() const { return pulled_.has_value(); }
   bool unfinished() const { return streaming() || unsent(); }
@@ -68,6 +71,8 @@ class AnswerWriter {
   std::shared_ptr<ByteSource> streaming_;  // what is left of the answer that is being written
   std::optional<Result<Piece>> pulled_;    // the next piece of it
   std::function<void(std::unique_ptr<Outlet>)> rest_;
+  std::function<bool()> revoked_;            // of streaming_ or rest_
+  std::optional<std::uint64_t> announced_;  // the part of a stream's Content-Length that is still to be added
   bool writing_ = false, chunked_ = false, pulling_ = false;
   SteadyTime last_write_ = std::chrono::steady_clock::now();
 };

@@ -7,7 +7,9 @@
 #include <atomic>
 #include <span>
 
+#include "auth/revocation.h"
 #include "auth/sessions.h"
+#include "base/assert.h"
 #include "base/go_text.h"
 #include "base/letters.h"
 #include "base/log.h"
@@ -47,6 +49,13 @@ Credentials credentials_of(std::string_view authorization) {
   for (std::size_t i = 0; i < kBasic.size(); ++i)
     if ((authorization[i] | 0x20) != kBasic[i] && authorization[i] != ' ') return {};
   return credentials_in(decode_base64(authorization.substr(kBasic.size())));
+}
+
+// `session` is set if they come from the console's cookie.
+Credentials credentials_of(const Request& request, std::optional<SessionCookie>& session) {
+  if (!request.authorization.empty()) return credentials_of(request.authorization);
+  session = session_of(request.cookies);
+  return session ? Credentials{session->username, session->token} : Credentials();
 }
 
 }  // namespace
@@ -158,7 +167,10 @@ void Api::respond(Exchange& exchange, int status, std::string_view type, std::st
 void Api::respond_in_pieces(Exchange& exchange, std::string_view type, std::string first,
                             std::shared_ptr<ByteSource> more) const {
   if (exchange.stats != nullptr) exchange.stats->answered(200, clock_.now() - exchange.begun);
-  exchange.respond({.headers = headers_for(exchange, type), .body = std::move(first), .more = std::move(more)});
+  exchange.respond({.headers = headers_for(exchange, type),
+                    .body = std::move(first),
+                    .more = std::move(more),
+                    .revoked = revocation_check(exchange)});
 }
 
 void Api::respond_head(Exchange& exchange, std::string_view type, std::string_view extra,
@@ -166,6 +178,7 @@ void Api::respond_head(Exchange& exchange, std::string_view type, std::string_vi
   if (exchange.stats != nullptr) exchange.stats->answered(200, clock_.now() - exchange.begun);
   Response response{.headers = headers_for(exchange, type, extra)};
   response.rest = std::move(rest);
+  response.revoked = revocation_check(exchange);
   exchange.respond(std::move(response));
 }
 
@@ -317,13 +330,19 @@ const Route* Api::locate(const std::shared_ptr<Exchange>& exchange, Call& call) 
 }
 
 void Api::note_credentials(Call& call) const {
-  const Request& in = call.exchange->request;
-  if (options_.authority == nullptr) return;
-  if (!in.authorization.empty()) {
-    call.credentials = credentials_of(in.authorization);
-  } else if ((call.session = session_of(in.cookies))) {
-    call.credentials = {call.session->username, call.session->token};
-  }
+  if (options_.authority != nullptr) call.credentials = credentials_of(call.exchange->request, call.session);
+}
+
+// Derived from the request, so that no handler can forget it or name other permissions than its route does.
+std::function<bool()> Api::revocation_check(const Exchange& exchange) const {
+  if (options_.authority == nullptr) return nullptr;
+  const Result<Target> target = parse_target(exchange.request.target);
+  const Entry* const entry = target ? find(target->path) : nullptr;
+  RQ_ASSERT(entry != nullptr);
+  std::optional<SessionCookie> session;
+  Credentials credentials = credentials_of(exchange.request, session);
+  return auth::revocation_check(*options_.authority, std::move(credentials.username), std::move(credentials.password),
+                                [entry](const auth::Caller& caller) { return permitted(caller, entry->route); });
 }
 
 // False: refused, and answered.

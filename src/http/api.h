@@ -58,6 +58,7 @@ class Api final : public Service {
   void respond(Exchange& exchange, int status, std::string_view type, std::string body,
                std::string_view extra = {}) const;
   void respond_error(Exchange& exchange, int status, std::string_view text) const;  // a line of text
+  // This response and the next end when the caller loses the route's permissions (auth/revocation.h).
   void respond_in_pieces(Exchange& exchange, std::string_view type, std::string first,
                          std::shared_ptr<ByteSource> more) const;
   // The head of an answer whose body `rest` sends (Response::rest).
@@ -107,6 +108,7 @@ class Api final : public Service {
   using Identified = std::function<void(bool may)>;
   void permitted_later(const Call& call, const Route& route, Identified done);
   void note_credentials(Call& call) const;
+  std::function<bool()> revocation_check(const Exchange& exchange) const;  // null without users
   bool enter(const Call& call, const Route& route, bool may);
   bool is_foreign(const Call& call, const Route& route);
   bool has_session(const Call& call) const;

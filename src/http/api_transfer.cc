@@ -64,6 +64,33 @@ class FirstPiece : public std::enable_shared_from_this<FirstPiece> {
   bool over_ = false;
 };
 
+// wget resumes a broken download with "Range: bytes=N-". Given 200 it skips N bytes and appends the rest, which splices
+// two states of the database into one file; given 416 it reports that the file is complete.
+constexpr std::string_view kNoResume =
+    "a backup cannot be resumed, because each request copies the current state of the database; "
+    "delete the partial file and download it again";
+
+bool resumes(std::string_view range) {
+  constexpr std::string_view kUnit = "bytes=";
+  if (!range.starts_with(kUnit) || !range.ends_with('-')) return false;
+  return range.substr(kUnit.size()).find_first_not_of("0-") != std::string_view::npos;
+}
+
+// The size of a database file according to its header (https://sqlite.org/fileformat2.html#the_database_header).
+// nullopt for SQL text and gzip, and if the header's page count is not valid.
+std::optional<std::uint64_t> size_of_database(std::string_view start) {
+  constexpr std::size_t kPageSize = 16, kChangeCounter = 24, kPageCount = 28, kValidFor = 92, kHeaderBytes = 100;
+  if (start.size() < kHeaderBytes || !start.starts_with("SQLite format 3")) return std::nullopt;
+  const auto number = [start](std::size_t at, std::size_t size) {
+    std::uint64_t value = 0;
+    for (const char byte : start.substr(at, size)) value = value << 8 | static_cast<unsigned char>(byte);
+    return value;
+  };
+  if (number(kChangeCounter, 4) != number(kValidFor, 4)) return std::nullopt;
+  const std::uint64_t page = number(kPageSize, 2), size = (page == 1 ? 65536 : page) * number(kPageCount, 4);
+  return size > start.size() ? std::optional(size) : std::nullopt;
+}
+
 int status_of_backup(const Error& error, bool redirect) {
   switch (error.code) {
     case Errc::LeaderNotFound:
@@ -81,6 +108,7 @@ int status_of_backup(const Error& error, bool redirect) {
 
 void Api::backup(Call& call) {
   metrics_.counter("http", "backups").add();
+  if (resumes(call.exchange->request.range)) return respond_error(*call.exchange, 400, kNoResume);
   const BackupQuery query = query_of(call.target.parameters);
   const std::string_view type = query.format == BackupQuery::Format::Sql ? "Content-Type: application/sql\r\n"
                                                                          : "Content-Type: application/octet-stream\r\n";
@@ -105,9 +133,15 @@ void Api::backup(Call& call) {
                       if (!first) return failed(first.error());
                       // or a part would pass for the whole
                       if (!first->last && !source) return failed({Errc::Canceled, "the client went away"});
+                      std::function<bool()> revoked = revocation_check(*exchange);
+                      if (revoked && revoked()) return respond_empty(*exchange, 401, false);
                       Response response{
                           .status = 200, .headers = headers_for(*exchange, type), .body = std::move(first->bytes)};
-                      if (!first->last) response.more = std::move(source);
+                      if (!first->last) {
+                        response.more = std::move(source);
+                        response.total_bytes = size_of_database(response.body);
+                        response.revoked = std::move(revoked);
+                      }
                       exchange->respond(std::move(response));
                     });
                   });
@@ -117,9 +151,11 @@ void Api::backup(Call& call) {
 class Api::Replacement final : public BodySink, public std::enable_shared_from_this<Replacement> {
  public:
   Replacement(Api& api, Call call, bool boot, std::shared_ptr<UploadWriter> upload)
-      : api_(api), call_(std::move(call)), boot_(boot), upload_(std::move(upload)) {}
+      : api_(api), call_(std::move(call)), boot_(boot), upload_(std::move(upload)),
+        revoked_(api.revocation_check(*call_.exchange)) {}
 
   void write(std::string&& piece, std::function<void()> taken) override {
+    if (refused_as_revoked()) return taken();
     const bool decides = boot_ && bytes_ < kBootHeader && bytes_ + piece.size() >= kBootHeader;
     bytes_ += piece.size();
     upload_->write(std::move(piece), [self = shared_from_this(), decides, taken](const Result<>& result) {
@@ -132,6 +168,7 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
   }
 
   void end() override {
+    if (refused_as_revoked()) return;
     if (boot_ && bytes_ >= kBootHeader && !may_boot()) return;  // again: much time may have passed
     upload_->finish([self = shared_from_this()](Result<Upload> upload) {
       if (!upload) return self->refuse(upload.error());
@@ -143,6 +180,11 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
  private:
   Exchange& exchange() const { return *call_.exchange; }
   std::uint32_t render() const { return render_of(call_.target.parameters) & (command::kPretty | command::kTimings); }
+  bool refused_as_revoked() {
+    if (!revoked_ || !revoked_()) return false;
+    api_.respond_empty(exchange(), 401, false);
+    return true;
+  }
   bool may_boot() {
     const Result<> may = api_.backend_.may_boot();
     if (!may) api_.respond_error(exchange(), 503, may.error().text());
@@ -211,6 +253,7 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
   const Call call_;
   const bool boot_;
   const std::shared_ptr<UploadWriter> upload_;
+  const std::function<bool()> revoked_;
   std::size_t bytes_ = 0;
 };
 

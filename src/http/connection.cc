@@ -160,7 +160,7 @@ void Http1Connection::flush() {
   const auto self = shared_from_this();
   while (!closed_ && !writer_.writing()) {
     const bool held_back = reader_.must_wait();
-    if (writer_.piece_waits() && !writer_.add_piece()) return reset();
+    if (writer_.revoked() || (writer_.piece_waits() && !writer_.add_piece())) return reset();
     add_answers();
     if (!writer_.streaming() && !writer_.leaving() && reader_.continue_due()) writer_.add_continue();
     if (writer_.streaming()) writer_.pull();
@@ -198,7 +198,7 @@ void Http1Connection::on_piece(Result<Piece>&& piece) {
 // The head of an answer is out whose rest somebody else sends. What the client asked for behind it is never answered.
 void Http1Connection::leave() {
   const auto rest = writer_.take_rest();
-  std::unique_ptr<Outlet> outlet = stream_.leave(writer_.chunked());
+  std::unique_ptr<Outlet> outlet = stream_.leave(writer_.chunked(), writer_.take_revocation_check());
   close();
   if (outlet) rest(std::move(outlet));
 }
@@ -241,6 +241,7 @@ void Http1Connection::sweep(SteadyTime now, bool stopping) {
   if (!exchanges_.empty() && !exchanges_.front()->responded && exchanges_.front().use_count() == 1)
     exchanges_.front()->respond(
         {.status = 500, .headers = std::string(kPlainText), .body = "500 Internal Server Error\n"});
+  if (writer_.revoked()) return reset();
   if (stopping && !busy()) return close();
   if (parting_ && now - parting_since_ > kParting) return close();
   if (stream_.handshaking() && now - last_read() > limits_.handshake_time) return close();

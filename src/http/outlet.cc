@@ -22,16 +22,17 @@ Result<std::size_t> send_some(int socket, std::string_view bytes) {
 
 }  // namespace
 
-Outlet::Outlet(int socket, std::unique_ptr<tls::Session> session, bool chunked)
-    : socket_(socket), session_(std::move(session)), chunked_(chunked) {}
-
-Outlet::~Outlet() {
-  if (!finished_) {  // a reset: an orderly end could be taken for that of the body
-    const linger hard{.l_onoff = 1, .l_linger = 0};
-    ::setsockopt(socket_, SOL_SOCKET, SO_LINGER, &hard, sizeof hard);
-  }
-  ::close(socket_);
+void reset_on_close(int socket, bool on) {
+  const linger option{.l_onoff = on ? 1 : 0, .l_linger = 0};
+  ::setsockopt(socket, SOL_SOCKET, SO_LINGER, &option, sizeof option);
 }
+
+Outlet::Outlet(int socket, std::unique_ptr<tls::Session> session, bool chunked, std::function<bool()> revoked)
+    : socket_(socket), session_(std::move(session)), chunked_(chunked), revoked_(std::move(revoked)) {
+  reset_on_close(socket_, true);
+}
+
+Outlet::~Outlet() { ::close(socket_); }
 
 // True: nothing is left of what was encrypted.
 Result<bool> Outlet::send_wire() {
@@ -46,6 +47,7 @@ Result<bool> Outlet::send_wire() {
 }
 
 Result<std::size_t> Outlet::write(std::string_view bytes) {
+  if (revoked()) return fail(Errc::Closed);
   std::size_t taken = 0;
   while (taken < bytes.size()) {
     if (session_ == nullptr) {
@@ -81,7 +83,7 @@ bool Outlet::drain() {
 }
 
 void Outlet::finish() {
-  finished_ = true;
+  reset_on_close(socket_, false);
   if (session_ != nullptr) {
     session_->finish();
     wire_ += session_->out();

@@ -86,6 +86,8 @@ void RequestParser::on_field_impl(Field field, Text name, Text value, error_code
       return keep(request_.fetch_site);
     case Field::if_none_match:
       return keep(request_.if_none_match);
+    case Field::range:
+      return keep(request_.range);
     case Field::upgrade:
       request_.websocket = request_.websocket || beast::iequals(trimmed(value), "websocket");
       return;

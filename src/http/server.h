@@ -47,7 +47,7 @@ inline constexpr std::string_view kIdempotencyKeyToo = "X-Idempotency-Key";  // 
 
 struct Request {
   std::string method, target, body;
-  std::string host, content_type, content_encoding, authorization, accept, accept_encoding, if_none_match;
+  std::string host, content_type, content_encoding, authorization, accept, accept_encoding, if_none_match, range;
   std::optional<std::string> origin;  // a browser's: the site whose page sends this
   std::optional<std::string> min_index, idempotency_key, last_event_id;
   std::string fetch_site;  // a browser's: `same-origin`, `cross-site` ...
@@ -66,6 +66,10 @@ struct Response {
   // Instead of `more` and `body`: who sends all that follows. It is called on the net thread when the head is out; the
   // connection then no longer belongs to the server and doesn't count there. Not for HEAD.
   std::function<void(std::unique_ptr<Outlet>)> rest;
+  // The size of `body` and `more` together, if known. HTTP/1.0 has no chunks, so it is sent as Content-Length there.
+  std::optional<std::uint64_t> total_bytes;
+  // For `more` and `rest`: once it returns true, nothing more is sent and the connection is reset. May be null.
+  std::function<bool()> revoked;
 };
 
 // Where the body of one request goes. Used on the net thread, must not block. Whoever answers the exchange before the

@@ -82,14 +82,15 @@ void Stream::finish_sending() {
   socket_.shutdown(Tcp::socket::shutdown_send, ignored);
 }
 
-std::unique_ptr<Outlet> Stream::leave(bool chunked) {
+std::unique_ptr<Outlet> Stream::leave(bool chunked, std::function<bool()> revoked) {
   error_code error;
   const int socket = socket_.release(error);
-  return error ? nullptr : std::make_unique<Outlet>(socket, std::move(session_), chunked);
+  return error ? nullptr : std::make_unique<Outlet>(socket, std::move(session_), chunked, std::move(revoked));
 }
 
 void Stream::close() {
   error_code ignored;
+  if (socket_.is_open()) reset_on_close(socket_.native_handle(), false);
   finish_sending();
   socket_.shutdown(Tcp::socket::shutdown_both, ignored);
   socket_.close(ignored);

@@ -79,7 +79,7 @@ class Stream {
 
   void finish_sending();
   // Gives socket and session away; what is being read ends with an error. All was sent. Null: there is no connection.
-  std::unique_ptr<Outlet> leave(bool chunked);
+  std::unique_ptr<Outlet> leave(bool chunked, std::function<bool()> revoked);
   void close();
   // An end that no client takes for an orderly one.
   void reset();

@@ -99,6 +99,10 @@ class Echo final : public Service {
     if (exchange->request.target == "/lost") return;
     if (exchange->request.target == "/stream-lost")
       return exchange->respond({.status = 200, .body = "first", .more = std::make_shared<Silent>()});
+    if (exchange->request.target.starts_with("/sized/"))  // 25 bytes, whatever it announces
+      return exchange->respond({.body = "first",
+                                .more = std::make_shared<Pieces>(2, 10, false, given_up),
+                                .total_bytes = std::stoull(exchange->request.target.substr(7))});
     if (exchange->request.target == "/leave") {
       Response head{.status = 200};
       head.rest = [this](std::unique_ptr<Outlet> outlet) {
@@ -542,6 +546,17 @@ TEST_F(HttpServer, CutsOffAnAnswerWhoseSourceFails) {
     std::string got = client.read_until("<reset>");
     EXPECT_TRUE(got.ends_with("<reset>")) << got.size();
     EXPECT_EQ(got.find("0\r\n\r\n"), std::string::npos);
+  }
+}
+
+TEST_F(HttpServer, AStreamOverHttp10HasItsContentLengthOrIsReset) {
+  start({});
+  for (const std::string size : {"25", "15", "24", "26"}) {
+    Client client(port_);
+    client.send("GET /sized/" + size + " HTTP/1.0\r\n\r\n");
+    const std::string got = client.read_until("<reset>");
+    EXPECT_NE(got.find("Content-Length: " + size + "\r\n"), std::string::npos) << got;
+    EXPECT_TRUE(got.ends_with(size == "25" ? "firstbbbbbbbbbbaaaaaaaaaa<closed>" : "<reset>")) << got;
   }
 }
 

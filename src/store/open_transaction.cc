@@ -4,6 +4,7 @@
 //   3. turn_ is there exactly while it has the turn, waits for it, or has just lost it.
 #include "store/open_transaction.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/assert.h"
@@ -25,6 +26,8 @@ constexpr std::string_view kReadOnly = "attempt to write a readonly database";
 constexpr std::string_view kChanged =
     "database is locked: others have changed what this transaction has read; roll it back and run it again";
 constexpr std::string_view kClientGone = "the transaction was rolled back: its client has gone";
+constexpr std::string_view kRevoked =
+    "the transaction was rolled back: its user logged out, or the user's password or permissions changed";
 constexpr std::string_view kTooMuch = "the transaction has too many statements: commit it, or roll it back";
 
 bool is_final(Errc code) { return code == Errc::TransactionTimeout || code == Errc::TransactionLost; }
@@ -126,9 +129,12 @@ void OpenTransaction::go_on() {
 }
 
 void OpenTransaction::run(std::shared_ptr<TransactionCall> call) {
+  end_if_revoked();
   std::optional<Error> refusal;
   {
     const std::lock_guard lock(mutex_);
+    const auto kind = static_cast<std::size_t>(call->request.kind());
+    if (kind < revoked_.size() && !revoked_[kind]) revoked_[kind] = call->revoked;
     if (over_)
       refusal = over_;
     else if (call_ || committing_)
@@ -621,6 +627,16 @@ void OpenTransaction::end(Error why) {
   leave_turn();
   if (told_over_) std::exchange(told_over_, nullptr)(why);
   ground_.soon([self = shared_from_this()] { self->release(); });
+}
+
+void OpenTransaction::end_if_revoked() {
+  decltype(revoked_) checks;
+  {
+    const std::lock_guard lock(mutex_);
+    checks = revoked_;
+  }
+  if (std::ranges::any_of(checks, [](const auto& revoked) { return revoked && revoked(); }))
+    end({Errc::TransactionLost, std::string(kRevoked)});
 }
 
 void OpenTransaction::leave_turn() {

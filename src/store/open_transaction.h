@@ -9,6 +9,7 @@
 // whoever brought the news. Kept alive by what is under way; its owner is Transactions.
 #pragma once
 
+#include <array>
 #include <atomic>
 #include <functional>
 #include <memory>
@@ -53,6 +54,7 @@ class TransactionCall {
   bool asks = false;
   bool reads_here = false;  // short reads may run on the thread that calls run()
   std::string user;
+  std::function<bool()> revoked;  // true once the caller has lost the access that this request needs; may be null
   SteadyTime begun;
   std::chrono::nanoseconds leadership_timeout = std::chrono::seconds(10);  // to learn whether this node still leads
   command::Counters counters;  // in: with which it begins; out: behind the last statement
@@ -103,6 +105,8 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   void run(std::shared_ptr<TransactionCall> call);
   // Rolls it back, unless its COMMIT is on its way. Doesn't wait.
   void end(Error why);
+  // Ends it if its owner has lost the access that one of its requests needed. run() checks this, too.
+  void end_if_revoked();
 
   SteadyTime opened() const { return opened_; }
   SteadyTime until() const {  // then its time is over
@@ -176,11 +180,13 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   // Whether this node led at a moment since the transaction began.
   enum class Leadership : std::uint8_t { Open, Asked, Awaited, Known };
 
-  std::mutex mutex_;                       // guards these four
+  std::mutex mutex_;                       // guards these five
   std::shared_ptr<TransactionCall> call_;  // under way; null: it is idle
   std::optional<Error> over_;              // it was ended, and why
   bool committing_ = false;                // or it is past that
   Leadership leadership_ = Leadership::Open;
+  // Of the first request of each kind: the kind decides which permissions a request needs.
+  std::array<std::function<bool()>, pb::Request::Kind_ARRAYSIZE> revoked_;
 
   std::atomic<bool> over_now_{false};  // over_ is set: for those who hold no lock
   std::atomic<bool> reads_{false}, has_turn_{false};

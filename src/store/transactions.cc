@@ -266,7 +266,7 @@ SteadyTime Transactions::look() {
   around_.gate.tick();
   const SteadyTime now = around_.clock.now();
   SteadyTime next = around_.gate.next_deadline();
-  std::vector<std::shared_ptr<OpenTransaction>> late;
+  std::vector<std::shared_ptr<OpenTransaction>> late, in_time;
   bool any = false, handing_over = false;
   {
     const std::lock_guard lock(mutex_);
@@ -275,13 +275,12 @@ SteadyTime Transactions::look() {
     dozes_ = !any && !handing_over;
     for (const auto& [key, transaction] : open_) {
       const SteadyTime end = transaction->until();
-      if (end <= now)
-        late.push_back(transaction);
-      else
-        next = std::min(next, end);
+      (end <= now ? late : in_time).push_back(transaction);
+      if (end > now) next = std::min(next, end);
     }
   }
   for (const auto& transaction : late) transaction->end({Errc::TransactionTimeout, kTooLong});
+  for (const auto& transaction : in_time) transaction->end_if_revoked();
   look_at_wal(now);
   look_at_hand_over(now);
   views_.drop_unused(now - kViewsKept);

@@ -3,7 +3,8 @@
 //
 // A transaction is known by its ticket's key. It ends by COMMIT or ROLLBACK; when its time is over; when it holds
 // others up for too long (store/gate.h); when this node leads no more or stops; when SQLite's WAL has grown too large
-// for any state to be held fast. Why, is remembered for a while, so that the next request with its ticket can be told.
+// for any state to be held fast; when its user's access is revoked. Why, is remembered for a while, so that the next
+// request with its ticket can be told.
 //
 // What became of a COMMIT whose answer was lost stands in the log itself: ask() has it said there, for good.
 //

@@ -161,20 +161,6 @@ std::shared_ptr<changes::Feed> Changes::feed_of(journal::Journal& journal) {
   const std::lock_guard lock(mutex_);
   if (feed_ || stopping_) return stopping_ ? nullptr : feed_;
   changes::FeedOptions options{.id_end = id_end()};
-  if (auth::Authority* const authority = around_->api.authority()) {
-    options.users_changed = [authority, known = authority->anybody()]() mutable {
-      const auth::Caller now = authority->anybody();
-      const bool changed = !now.knows_the_same_users(known);
-      known = now;
-      return changed;
-    };
-    options.may = [authority](const std::string& name, const std::string& password,
-                              const std::function<void(bool)>& done) {
-      authority->identify(name, password, [done](const Result<auth::Caller>& caller) {
-        done(!caller || caller->may("query"));  // without an answer there is no reason to send anybody away
-      });
-    };
-  }
   return feed_ = std::make_shared<changes::Feed>(journal, around_->clock, std::move(options));
 }
 
@@ -279,9 +265,7 @@ void Changes::answer(const http::Call& call, Index after, std::string reset) {
   changes::Listener listener{.wish = {.lines = wants_lines(call.exchange->request.accept, call.target.parameters.fmt),
                                       .tables = names_in(call.target.parameters.tables)},
                              .after = after,
-                             .reset = std::move(reset),
-                             .username = call.credentials.username,
-                             .password = call.credentials.password};
+                             .reset = std::move(reset)};
   const std::string_view type = listener.wish.lines ? kLines : kEvents;
   around_->api.respond_head(*call.exchange, type, kUnbuffered,
                             [feed, listener = std::move(listener), seat](std::unique_ptr<http::Outlet> outlet) mutable {

@@ -79,7 +79,7 @@ class Hrana final : public Part {
              },
          .serve = [this](pb::HranaRequest& message, auto responder) { serve(message, std::move(responder)); }});
   }
-  void status(JsonTree& tree) const override { tree["hrana"]["streams"] = service_->streams().count(); }
+  void process_status(JsonTree& tree) const override { tree["hrana"]["streams"] = service_->streams().count(); }
 
  private:
   void respond(http::Exchange& exchange, hrana::Reply&& reply) const {
