@@ -1,1 +1,2 @@
-component(discovery DEPS base net tls web)
+component(discovery DEPS base net tls web LIBS rq_discovery_pb)
+messages(rq_discovery_pb etcd.proto)

@@ -13,6 +13,7 @@ namespace rq::discovery {
 namespace {
 
 constexpr std::uint16_t kHttpPort = 80, kHttpsPort = 443, kEtcdPort = 2379;
+constexpr std::string_view kUnix = "unix://";
 
 // The members of one JSON object. What can't be read is remembered, the first of it.
 class Fields {
@@ -218,7 +219,15 @@ Result<ConsulConfig> consul_config(std::string_view json, const std::function<co
   if (!username.empty() || !password.empty()) out.user = username + ":" + password;
   if (!scheme.empty()) out.scheme = scheme;
   if (!address.empty()) out.address = address;
-  RQ_TRY(out.server, endpoint_of(out.address, out.scheme == "https", std::nullopt));
+  if (begins(out.address, kUnix)) {
+    out.server = {.tls = out.scheme == "https",
+                  .address = {"localhost", kHttpPort},
+                  .unix_socket = out.address.substr(kUnix.size())};
+    if (out.server.unix_socket.empty())
+      return fail(Errc::BadRequest, "address " + out.address + " has no path; write unix:///path/to/socket");
+  } else {
+    RQ_TRY(out.server, endpoint_of(out.address, out.scheme == "https", std::nullopt));
+  }
   return static_cast<ConsulConfig&&>(out);
 }
 

@@ -76,7 +76,8 @@ TEST(DiscoveryConfig, ConsulTakesTheRestFromTheEnvironment) {
   EXPECT_EQ(url_of(R"({"address":"d:2"})"), "https://d:2");
   EXPECT_EQ(url_of(R"({"address":"d"})"), "https://d:443");
   variables = {{"CONSUL_HTTP_ADDR", "unix:///run/consul"}};
-  EXPECT_EQ(url_of(""), "address unix:///run/consul is not a host and a port");
+  EXPECT_EQ(consul_config("", variable)->server.unix_socket, "/run/consul");
+  EXPECT_EQ(url_of(R"({"address":"unix://"})"), "address unix:// has no path; write unix:///path/to/socket");
 }
 
 TEST(DiscoveryConfig, NamesWhatItDoesNotKnow) {

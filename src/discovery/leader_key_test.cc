@@ -163,7 +163,8 @@ TEST(EtcdKey, ReadsCreatesReplaces) {
   EXPECT_EQ((*found)->note, kNote);
   EXPECT_EQ(*key->replace(kNote, (*found)->version, patience()), true);
   EXPECT_TRUE(has(etcd.asked(4), R"("target":"MOD","mod_revision":"9"})")) << etcd.asked(4);
-  EXPECT_TRUE(has(key->read(patience()).error().detail, "etcd 3.4 or later is needed"));
+  const std::string neither = key->read(patience(2s)).error().detail;
+  EXPECT_TRUE(has(neither, "over gRPC, because") && has(neither, "404")) << neither;
 }
 
 TEST(EtcdKey, RenewsItsToken) {

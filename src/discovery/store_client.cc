@@ -71,6 +71,7 @@ Result<std::unique_ptr<StoreClient>> StoreClient::create(const TlsConfig& tls, b
   settings.canceled = [self = out.get()] {
     return self->patience_ != nullptr && self->patience_->canceled && self->patience_->canceled();
   };
+  out->grpc_ = std::make_unique<web::GrpcClient>(settings.tls, settings.canceled);
   out->http_ = std::make_unique<web::Client>(std::move(settings));
   if (!certificates) return out;
   if (const Result<> loaded = out->http_->load_certificates(); !loaded) {
@@ -93,6 +94,17 @@ Result<web::Response> StoreClient::exchange(const web::Endpoint& to, const web::
   patience_ = &patience;
   Result<web::Response> response = http_->exchange(
       to, request, {.whole = std::clamp<std::chrono::nanoseconds>(left, {}, most), .body_bytes = kAnswerBytesMax});
+  patience_ = nullptr;
+  return response;
+}
+
+Result<std::string> StoreClient::call(const web::Endpoint& to, const std::string& method, std::string_view message,
+                                      const web::Headers& metadata, const net::Patience& patience,
+                                      std::chrono::nanoseconds most) {
+  const auto left = patience.deadline - std::chrono::steady_clock::now();
+  patience_ = &patience;
+  Result<std::string> response = grpc_->call(to, method, message, metadata,
+                                             std::clamp<std::chrono::nanoseconds>(left, {}, most));
   patience_ = nullptr;
   return response;
 }

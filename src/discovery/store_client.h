@@ -1,4 +1,4 @@
-// StoreClient: HTTP to a key-value store, with the TLS settings of -disco-config. One thread.
+// StoreClient: HTTP and gRPC to a key-value store, with the TLS settings of -disco-config. One thread.
 #pragma once
 
 #include <memory>
@@ -10,6 +10,7 @@
 #include "discovery/config.h"
 #include "net/names.h"
 #include "web/client.h"
+#include "web/grpc.h"
 
 namespace rq::discovery {
 
@@ -23,6 +24,9 @@ class StoreClient {
   // Ends after `most` at the latest, too. Errors as web::Client's.
   Result<web::Response> exchange(const web::Endpoint& to, const web::Request& request, const net::Patience& patience,
                                  std::chrono::nanoseconds most = std::chrono::nanoseconds::max());
+  // The same for a unary gRPC call. Errors as web::GrpcClient's.
+  Result<std::string> call(const web::Endpoint& to, const std::string& method, std::string_view message,
+                           const web::Headers& metadata, const net::Patience& patience, std::chrono::nanoseconds most);
 
  private:
   StoreClient() = default;
@@ -35,6 +39,7 @@ class StoreClient {
   std::vector<MemoryFile> files_;  // TLS reads files only
   const net::Patience* patience_ = nullptr;
   std::unique_ptr<web::Client> http_;
+  std::unique_ptr<web::GrpcClient> grpc_;
 };
 
 // "consul:8500 answered 403 Forbidden: permission denied". Errc::Unauthorized for 401 and 403, else Internal: what was

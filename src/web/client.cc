@@ -114,8 +114,9 @@ Result<> Client::Impl::load_certificates() {
 Result<Client::Impl::ConnectionPtr> Client::Impl::connect(const Endpoint& to, const std::optional<Proxy>& proxy) {
   if (to.tls) RQ_CHECK(load_certificates());
   const Address& first = proxy ? proxy->at : to.address;
-  auto connection = Connection::open(first, waiter_);
-  if (!connection) return unreached(to_string(first), connection.error());
+  auto connection = to.unix_socket.empty() ? Connection::open(first, waiter_)
+                                           : Connection::open_unix(to.unix_socket, waiter_);
+  if (!connection) return unreached(proxy ? to_string(first) : to.name(), connection.error());
   if (!to.tls) return connection;
   if (proxy) RQ_CHECK(open_tunnel(**connection, to, *proxy));
   if (const Result<> secured = (*connection)->secure(*tls_, to.address.host); !secured)
@@ -148,7 +149,7 @@ Result<std::string> Client::Impl::head_of(const Endpoint& to, const Request& req
     const auto same = [&](const auto& header) { return equal_but_case(header.first, name); };
     if (!value.empty() && std::ranges::none_of(request.headers, same)) add(name, value);
   };
-  add_own("Host", to.name());
+  add_own("Host", to_string(to.address));
   add_own("User-Agent", "rqlite");
   if (absolute) add_own("Proxy-Authorization", proxy->authorization);
   add_own("Authorization", settings_.authorization);

@@ -6,6 +6,7 @@
 #include <openssl/ssl.h>
 #include <poll.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -52,6 +53,18 @@ Result<std::unique_ptr<Connection>> Connection::open(const Address& to, Waiter& 
   const int on = 1;
   ::setsockopt(connected.socket, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
   return std::unique_ptr<Connection>(new Connection(connected.socket, waiter));
+}
+
+// A Unix socket connects immediately or not at all.
+Result<std::unique_ptr<Connection>> Connection::open_unix(const std::string& path, Waiter& waiter) {
+  sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
+  if (path.size() >= sizeof address.sun_path) return fail(Errc::Unreachable, "the path is too long for a Unix socket");
+  path.copy(address.sun_path, path.size());
+  std::unique_ptr<Connection> out(
+      new Connection(::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0), waiter));
+  if (out->socket_ < 0 || ::connect(out->socket_, reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0)
+    return fail(Errc::Unreachable, broken(errno).value().detail);
+  return out;
 }
 
 Connection::~Connection() { ::close(socket_); }

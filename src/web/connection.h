@@ -18,6 +18,7 @@ class Connection {
  public:
   // Errc::Unreachable, also when the time is over; Canceled.
   static Result<std::unique_ptr<Connection>> open(const Address& to, Waiter& waiter);
+  static Result<std::unique_ptr<Connection>> open_unix(const std::string& path, Waiter& waiter);
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;

@@ -11,7 +11,9 @@ namespace rq::web {
 struct Endpoint {
   bool tls = false;
   Address address;
-  std::string name() const { return to_string(address); }    // host:port, an IPv6 address in brackets
+  std::string unix_socket = {};  // for Client: the path to connect to; `address` is then only the Host header
+  // host:port, an IPv6 address in brackets; or unix://path
+  std::string name() const { return unix_socket.empty() ? to_string(address) : "unix://" + unix_socket; }
   std::string url() const { return http_url(tls, name()); }  // scheme://host:port
   bool operator==(const Endpoint&) const = default;
 };

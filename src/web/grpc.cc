@@ -157,7 +157,10 @@ int Call::on_close(nghttp2_session*, int32_t, uint32_t error, void* self) {
 
 class GrpcClient::Impl {
  public:
-  explicit Impl(tls::ClientOptions tls) : options_(std::move(tls)), waiter_({}) { options_.protocol = "h2"; }
+  Impl(tls::ClientOptions tls, std::function<bool()> canceled)
+      : options_(std::move(tls)), waiter_(std::move(canceled)) {
+    options_.protocol = "h2";
+  }
 
   Result<std::string> call(const Endpoint& to, const std::string& method, std::string_view message,
                            const Headers& headers, std::chrono::nanoseconds time) {
@@ -180,7 +183,8 @@ class GrpcClient::Impl {
   std::shared_ptr<tls::Config> tls_;
 };
 
-GrpcClient::GrpcClient(tls::ClientOptions tls) : impl_(std::make_unique<Impl>(std::move(tls))) {}
+GrpcClient::GrpcClient(tls::ClientOptions tls, std::function<bool()> canceled)
+    : impl_(std::make_unique<Impl>(std::move(tls), std::move(canceled))) {}
 GrpcClient::~GrpcClient() = default;
 
 Result<std::string> GrpcClient::call(const Endpoint& to, const std::string& method, std::string_view message,

@@ -19,7 +19,8 @@ namespace rq::web {
 
 class GrpcClient {
  public:
-  explicit GrpcClient(tls::ClientOptions tls);
+  // `canceled`: as in Client::Settings.
+  explicit GrpcClient(tls::ClientOptions tls, std::function<bool()> canceled = nullptr);
   ~GrpcClient();
 
   // `method`: "/package.Service/Method". The value: the answer's message.

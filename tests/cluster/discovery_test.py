@@ -195,6 +195,67 @@ def test_etcd_with_tls_and_users():
             says(stranger, "the server's certificate is not trusted")
 
 
+def test_consul_on_a_unix_socket():
+    with Cluster(2) as cluster:
+        path = os.path.join(cluster.base, "consul.sock")
+        for node in cluster.nodes:
+            node.start(extra=["-disco-mode", "consul-kv", "-disco-config", json.dumps({"address": "unix://" + path})])
+        says(cluster.nodes[0], "unix://%s: no such file or directory" % path)
+        with Consul(path) as consul:
+            all_in_one_cluster(cluster)
+            assert consul.note()["id"] == cluster.leader().id
+
+
+def forms_over_grpc(cluster, etcd, config):
+    """The key is created, read and replaced; afterwards etcd's gateway must show the new leader."""
+    for node in cluster.nodes:
+        node.start(extra=["-disco-mode", "etcd-kv", "-disco-config", config])
+    all_in_one_cluster(cluster)
+    first = cluster.leader()
+    assert first.request("POST", "/leader?wait")[0] == 200
+    second = wait_for(lambda: cluster.leader() is not first and cluster.leader(), "another leader")
+    says(second, "updated Leader")
+    for node in cluster.nodes:
+        node.kill()
+    etcd.restart()
+    return second
+
+
+def test_etcd_without_its_gateway():
+    """As etcd 3.4 runs with --config-file."""
+    with Cluster(2) as cluster, Etcd(cluster.base) as etcd:
+        etcd.ask_for_users("secret")
+        etcd.restart("--enable-grpc-gateway=false")
+        node = cluster.nodes[0]
+        node.start(extra=["-disco-mode", "etcd-kv", "-disco-config", etcd.config(username="root", password="wrong")])
+        says(node, "authentication failed")
+        node.kill()
+        leader = forms_over_grpc(cluster, etcd, etcd.config(username="root", password="secret"))
+        wait_for(lambda: etcd.log_in("secret"), "etcd is back")
+        assert etcd.note()["id"] == leader.id
+
+
+def test_etcd_whose_users_are_the_common_names_of_certificates():
+    with Cluster(2) as cluster:
+        authority = Authority(cluster.base, "ours")
+        cert, key = authority.issue("etcd")
+        context = ssl.create_default_context(cafile=authority.ca)
+        with Etcd(cluster.base, types.SimpleNamespace(cert=cert, key=key, context=context)) as etcd:
+            etcd.ask_for_users("secret")
+            etcd.restart("--client-cert-auth", "--trusted-ca-file", authority.ca)
+
+            def config(name):
+                cert_file, key_file = authority.issue(name, cn=name)
+                return etcd.config(tls_config={"ca_file": authority.ca, "cert_file": cert_file, "key_file": key_file})
+
+            node = cluster.nodes[0].start(extra=["-disco-mode", "etcd-kv", "-disco-config", config("stranger")])
+            says(node, "permission denied")
+            node.kill()
+            leader = forms_over_grpc(cluster, etcd, config("root"))
+            wait_for(lambda: etcd.log_in("secret"), "etcd is back")
+            assert etcd.note()["id"] == leader.id
+
+
 def test_one_cluster_whoever_dies_meanwhile():
     seed = int(os.environ.get("RQ_SEED", time.time_ns() % 1000000))
     print("RQ_SEED=%d" % seed)

@@ -8,6 +8,7 @@ import contextlib
 import http.server
 import json
 import os
+import socketserver
 import subprocess
 import threading
 import urllib.parse
@@ -21,7 +22,7 @@ class Consul:
 
     mode = "consul-kv"
 
-    def __init__(self, _=None):
+    def __init__(self, socket_path=None):
         self.values, self.index, self.token, self.lost, self.tokens = {}, 10, None, 0, set()
         self.lock = threading.Lock()
         consul = self
@@ -37,9 +38,13 @@ class Consul:
             def log_message(self, *_):
                 pass
 
-        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", free_port()), Handler)
+        if socket_path:
+            self.server = socketserver.ThreadingUnixStreamServer(socket_path, Handler)
+            self.addr = "unix://" + socket_path
+        else:
+            self.server = http.server.ThreadingHTTPServer(("127.0.0.1", free_port()), Handler)
+            self.addr = "127.0.0.1:%d" % self.server.server_port
         self.server.daemon_threads = True
-        self.addr = "127.0.0.1:%d" % self.server.server_port
 
     def __enter__(self):
         threading.Thread(target=self.server.serve_forever, args=(0.05,), daemon=True).start()
@@ -117,8 +122,19 @@ class Etcd:
         self.url = ("https://" if tls else "http://") + self.addr
 
     def __enter__(self):
-        peers = "http://127.0.0.1:%d" % free_port()
-        command = [self.program, "--data-dir", os.path.join(self.base, "etcd"), "--log-level", "error"]
+        self.peers = "http://127.0.0.1:%d" % free_port()
+        self.start()
+        wait_for(lambda: "header" in self.ask("/v3/kv/range", {"key": "AA=="}), "etcd answers")
+        return self
+
+    def restart(self, *flags):
+        """With the same data and these additional flags. ask() may no longer work."""
+        self.__exit__()
+        self.start(flags)
+
+    def start(self, flags=()):
+        peers = self.peers
+        command = [self.program, "--data-dir", os.path.join(self.base, "etcd"), "--log-level", "error", *flags]
         command += ["--listen-client-urls", self.url, "--advertise-client-urls", self.url]
         command += ["--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers]
         command += ["--initial-cluster", "default=" + peers]
@@ -126,8 +142,6 @@ class Etcd:
             command += ["--cert-file", self.tls.cert, "--key-file", self.tls.key]
         with open(os.path.join(self.base, "etcd.log"), "ab") as log:
             self.process = subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
-        wait_for(lambda: "header" in self.ask("/v3/kv/range", {"key": "AA=="}), "etcd answers")
-        return self
 
     def __exit__(self, *_):
         self.process.kill()
@@ -149,7 +163,12 @@ class Etcd:
         self.ask("/v3/auth/role/add", {"name": "root"})
         self.ask("/v3/auth/user/grant", {"user": "root", "role": "root"})
         self.ask("/v3/auth/enable", {})
+        self.log_in(password)
+
+    def log_in(self, password):
+        self.token = None
         self.token = self.ask("/v3/auth/authenticate", {"name": "root", "password": password})["token"]
+        return self.token
 
     @staticmethod
     def key(folder):
