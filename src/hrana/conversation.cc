@@ -316,12 +316,7 @@ Conversation::Turn Conversation::run_outside(const Text& text) {
     return failed(error_json("cannot " + std::string(word) + " - no transaction is active", "SQLITE_ERROR")),
            Turn::GoOn;
   }
-  if (over && facts.verb != Verb::Begin) {
-    stream().undone = true;
-    return failed(error_json("the transaction was rolled back by a statement that failed: this one was not run",
-                             "SQLITE_ABORT")),
-           Turn::GoOn;
-  }
+  if (over && facts.verb != Verb::Begin) return refuse_as_undone();
   switch (facts.verb) {
     case Verb::Begin:
       return begin(text);
@@ -332,6 +327,13 @@ Conversation::Turn Conversation::run_outside(const Text& text) {
     default:
       return run_alone(text);
   }
+}
+
+Conversation::Turn Conversation::refuse_as_undone() {
+  stream().undone = true;
+  failed(
+      error_json("the transaction was rolled back by a statement that failed: this one was not run", "SQLITE_ABORT"));
+  return Turn::GoOn;
 }
 
 Conversation::Turn Conversation::run_pragma(const Text& text) {
@@ -513,8 +515,16 @@ void Conversation::inside_done(http::SqlReply&& reply) {
 
 Conversation::Turn Conversation::run_script() {
   if (texts_.empty()) {
-    const std::string_view script = text_of(current().sql);
+    std::string_view script = text_of(current().sql);
     if (script.data() == nullptr) return failed(std::string(kNotStored)), Turn::GoOn;
+    // The first statement decides, as it would alone. A ROLLBACK has nothing left to do.
+    if (const Text first = examine(script); !sql::is_over(script) && std::exchange(stream().undone, false)) {
+      if (first.facts.explain || (!ends(first.facts) && first.facts.verb != Verb::Begin)) return refuse_as_undone();
+      if (first.facts.verb == Verb::Commit)
+        return failed(error_json("cannot commit - no transaction is active", "SQLITE_ERROR")), Turn::GoOn;
+      if (first.facts.verb == Verb::Rollback)
+        script.remove_prefix(static_cast<std::size_t>(first.facts.text.end() - script.begin()));
+    }
     texts_.push_back({.sql = script});
     parts_ = in_transaction() ? std::vector<ScriptPart>{{script, std::nullopt}} : parts_of(script);
   }
@@ -540,7 +550,10 @@ void Conversation::part_done(http::SqlReply&& reply) {
   const bool inside = opens_ || in_transaction();
   if (inside && !transaction_goes_on(reply)) return;
   if (reply.failure) return failed(json_of(*reply.failure));
-  if (inside) stream().transaction = std::move(reply.transaction);
+  if (inside) {
+    stream().transaction = std::move(reply.transaction);
+    stream().undone = !in_transaction() && !sql::ends_transaction(part.sql, {}) && caller_.version < 3;
+  }
   opens_ = false;
   Results results = results_of(std::move(reply));
   if (!results.error.empty()) return failed(error_json(results.error, "SQLITE_ERROR"));

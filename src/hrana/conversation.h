@@ -99,6 +99,7 @@ class Conversation : public std::enable_shared_from_this<Conversation> {
   Turn advance();
   Turn run_step();
   Turn run_outside(const Text& text);
+  Turn refuse_as_undone();
   Turn run_pragma(const Text& text);
   Turn run_alone(const Text& text);
   pb::Request alone(const Text& text);

@@ -156,8 +156,9 @@ TEST_F(HranaService, OneStatementATime) {
 TEST_F(HranaService, EachVariableNeedsAValue) {
   const auto values = [&](const std::string& sql, const std::string& arguments) {
     const std::string answer = ask(R"({"type":"execute","stmt":{"sql":")" + sql + R"(",)" + arguments + "}}");
-    if (const std::size_t at = answer.find("no value for "); at != std::string::npos)
-      return answer.substr(at, answer.find('"', at) - at);
+    for (const char* error : {"no value for ", "too many "})
+      if (const std::size_t at = answer.find(error); at != std::string::npos)
+        return answer.substr(at, answer.find('"', at) - at);
     std::string out;
     for (const pb::Parameter& one : node_.last.statements(0).parameters()) out += one.name() + one.value().text() + ",";
     return out;
@@ -166,7 +167,12 @@ TEST_F(HranaService, EachVariableNeedsAValue) {
   const auto named = [&](const std::string& name, const std::string& value) {
     return R"({"name":")" + name + R"(","value":)" + text(value) + "}";
   };
-  EXPECT_EQ(values("x ?, ?", "\"args\":[" + text("a") + "," + text("b") + "," + text("more") + "]"), "a,b,");
+  EXPECT_EQ(values("x ?, ?", "\"args\":[" + text("a") + "," + text("b") + "," + text("more") + "]"),
+            "too many positional arguments: the statement expects 2, but 3 were given");
+  EXPECT_EQ(values("x '?'", "\"args\":[" + text("a") + "]"),
+            "too many positional arguments: the statement expects 0, but 1 were given");
+  EXPECT_EQ(values("x ?2", "\"args\":[" + text("a") + "," + text("b") + "]"), "a,b,");
+  EXPECT_EQ(values("x :a", "\"named_args\":[" + named("a", "1") + "," + named("unused", "2") + "]"), "1,");
   EXPECT_EQ(values("x ?2, ?1", "\"args\":[" + text("a") + "," + text("b") + "]"), "a,b,");
   EXPECT_EQ(values("x :a, $b, @c, :a -- :d",
                    "\"named_args\":[" + named("c", "3") + "," + named(":a", "1") + "," + named("b", "2") + "]"),
@@ -282,6 +288,40 @@ TEST_F(HranaService, WhatAStatementRolledBackStaysSoForThoseWhoCantNotice) {
     EXPECT_EQ(rolled_back, version_ == 2);
     ask(execute("b"));
     EXPECT_EQ(node_.asked.back(), "R b");
+  }
+}
+
+TEST_F(HranaService, ScriptsDoNotRunOutsideOfATransactionThatWasRolledBack) {
+  const auto sequence = [](const std::string& sql) { return R"({"type":"sequence","sql":")" + sql + "\"}"; };
+  version_ = 2;
+  const auto roll_back_by = [&](const std::string& request) {
+    baton_.clear();
+    ask(execute("BEGIN"));
+    http::SqlReply gone;
+    gone.outcome.results = kFailed;
+    node_.next.push_back(std::move(gone));
+    ask(request);
+    node_.asked.clear();
+  };
+  for (const std::string& cause : {execute("INSERT OR ROLLBACK"), sequence("a; INSERT OR ROLLBACK")}) {
+    roll_back_by(cause);
+    for (const std::string& request : {sequence("a; b"), execute("c"), sequence("; d; COMMIT")})
+      EXPECT_NE(ask(request).find("SQLITE_ABORT"), std::string::npos) << request;
+    EXPECT_NE(ask(sequence("COMMIT; e")).find("cannot commit"), std::string::npos);
+    EXPECT_EQ(node_.asked, Asked{});
+
+    roll_back_by(cause);
+    EXPECT_EQ(ask(sequence("ROLLBACK;")).find("error"), std::string::npos);
+    ask(execute("f"));
+    EXPECT_EQ(node_.asked, Asked{"R f"});
+
+    roll_back_by(cause);
+    ask(sequence("ROLLBACK; g"));
+    EXPECT_EQ(node_.asked, Asked{"R ; g"});
+
+    roll_back_by(cause);
+    ask(sequence("BEGIN; h; COMMIT") + "," + execute("i"));
+    EXPECT_EQ(node_.asked, (Asked{"R BEGIN; h; COMMIT", "R i"}));
   }
 }
 

@@ -82,6 +82,9 @@ Result<google::protobuf::RepeatedPtrField<pb::Parameter>> arguments_of(const Tex
     pb::Parameter& added = *out.Add();
     if (value != nullptr) *added.mutable_value() = value->value();
   }
+  if (places > out.size())
+    return fail(Errc::BadRequest, "too many positional arguments: the statement expects " + std::to_string(out.size()) +
+                                      ", but " + std::to_string(places) + " were given");
   return out;
 }
 
