@@ -40,7 +40,9 @@ if ! given fk "$@" && [ -n "${ENABLE_FK:-}" ]; then set -- -fk "$@"; fi
 
 extensions=
 for name in $(echo "${SQLITE_EXTENSIONS:-}" | tr ',' ' '); do
-  [ -f "/opt/extensions/$name.zip" ] || fail "SQLite extension $name does not exist"
+  [ -f "/opt/extensions/$name.zip" ] || fail "SQLite extension $name does not exist
+This image has no /opt/extensions/$name.zip. It includes sqlite-vec, but not sqlean, icu, misc or sqliteai-vector.
+Mount a zip archive of the extension's glibc build at that path, or list its files in CUSTOM_SQLITE_EXTENSIONS_PATH."
   extensions=${extensions:+$extensions,}/opt/extensions/$name.zip
 done
 if given extensions-path "$@"; then

@@ -24,6 +24,11 @@ constexpr const char* kTrusted = ".trusted";  // a file in the folder of such a 
 std::string folder_in(const std::string& data_dir) { return data_dir + "/extensions"; }
 std::string earlier_in(const std::string& data_dir) { return data_dir + "/extensions-before"; }
 
+// "vec0.so" and "libvec.so.0.1", but not "vec0.so.sha256".
+bool is_named_like_library(std::string_view name) {
+  return name.substr(0, name.find_last_not_of(".0123456789") + 1).ends_with(".so");
+}
+
 // Writes files into a folder. What is no library and isn't named like one is left out: a README, a library of another
 // system.
 class Writer final : public FileSink {
@@ -55,7 +60,7 @@ class Writer final : public FileSink {
   Result<> end() {
     if (name_.empty()) return {};
     const std::string name = std::exchange(name_, {});
-    const bool library = std::exchange(head_, {}) == kElf || name.find(".so") != std::string::npos;
+    const bool library = std::exchange(head_, {}) == kElf || is_named_like_library(name);
     if (library && !file_) RQ_CHECK(add({}));  // empty: the linker will say so
     if (file_) RQ_CHECK(file_->sync());
     const bool written = std::exchange(file_, nullptr) != nullptr;

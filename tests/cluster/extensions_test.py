@@ -192,6 +192,8 @@ def test_archives_and_what_is_wrong_with_them():
         with zipfile.ZipFile(path("a.zip"), "w", zipfile.ZIP_DEFLATED) as archive:
             archive.write(FIRST, "sample.so")
             archive.writestr("README.md", "read me")
+            archive.writestr("sample.so.sha256", "a checksum")
+            archive.writestr("sample.sources.txt", "a list")
         with tarfile.open(path("b"), "w:gz") as archive:
             archive.add(FIRST, "./sample.so")
         os.mkdir(path("folder"))

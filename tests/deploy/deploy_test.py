@@ -27,7 +27,10 @@ TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))
 RQLITED = os.environ.get("RQLITED", os.path.join(TOP, "build/dev/bin/rqlited"))
 RQLITE = os.environ.get("RQLITE", os.path.join(TOP, "build/dev/bin/rqlite"))
 ENTRY = os.path.join(TOP, "packaging/docker/docker-entrypoint.sh")
-PORT = int(os.environ.get("RQ_TEST_PORT_LOW", "10500"))
+sys.path.insert(0, os.path.join(TOP, "tests/cluster"))
+from ports import free_ports  # noqa: E402
+
+PORT = free_ports(20)[0]
 
 
 def known_flags():
@@ -148,7 +151,8 @@ class Entrypoint(unittest.TestCase):
             self.DEFAULTS + " -extensions-path /x /rqlite/file/data\n",
         )
         done = self.entry(SQLITE_EXTENSIONS="nope, other")
-        self.assertEqual((done.returncode, done.stderr), (1, "SQLite extension nope does not exist\n"))
+        self.assertEqual((done.returncode, done.stderr.splitlines()[0]), (1, "SQLite extension nope does not exist"))
+        self.assertIn("no /opt/extensions/nope.zip", done.stderr)
         done = self.entry("-extensions-path", "/y", CUSTOM_SQLITE_EXTENSIONS_PATH="/x")
         self.assertEqual(
             (done.returncode, done.stderr),
