@@ -26,10 +26,17 @@ groups:
         expr: histogram_quantile(0.99, rate(rqlite_raft_fsync_seconds_bucket[5m])) > 0.05
         for: 10m
         annotations: {summary: "a sync to disk takes {{ $value }} s on {{ $labels.instance }}"}
-      - alert: RqliteBackupOld          # with -auto-backup; twice its interval
-        expr: time() - max by (job) (rqlite_vars_uploader_last_success_time) > 2 * 3600
+      # The time is 0 without -auto-backup, and until a node's first successful backup after its start.
+      - alert: RqliteBackupOld          # set the threshold to twice the backup interval
+        expr: time() - max by (job) (rqlite_vars_uploader_last_success_time > 0) > 2 * 3600
         for: 10m
         annotations: {summary: "the newest backup is {{ $value | humanizeDuration }} old: see /status?key=auto_backups"}
+      - alert: RqliteBackupNeverSucceeded
+        expr: >
+          sum by (job) (rqlite_vars_uploader_num_uploads_fail_total) > 0
+          unless max by (job) (rqlite_vars_uploader_last_success_time) > 0
+        for: 10m
+        annotations: {summary: "every backup since the nodes started has failed: see /status?key=auto_backups"}
       - alert: RqliteErrors
         expr: sum by (instance) (rate(rqlite_http_requests_total{code=~"5.."}[5m])) > 1
         for: 5m

@@ -1,0 +1,36 @@
+# promtool test rules examples/monitoring/alerts_test.yml
+rule_files: [alerts.yml]
+tests:
+  - name: no automatic backups
+    interval: 1m
+    input_series:
+      - {series: 'rqlite_vars_uploader_last_success_time{job="rqlite", instance="a"}', values: 0x240}
+      - {series: 'rqlite_vars_uploader_num_uploads_fail_total{job="rqlite", instance="a"}', values: 0x240}
+    alert_rule_test:
+      - {eval_time: 4h, alertname: RqliteBackupOld}
+      - {eval_time: 4h, alertname: RqliteBackupNeverSucceeded}
+  - name: the leader's backups stop after an hour
+    interval: 1m
+    input_series:
+      - {series: 'rqlite_vars_uploader_last_success_time{job="rqlite", instance="a"}', values: 0+60x60 3600x180}
+      - {series: 'rqlite_vars_uploader_num_uploads_fail_total{job="rqlite", instance="a"}', values: 0x60 1+1x180}
+      - {series: 'rqlite_vars_uploader_last_success_time{job="rqlite", instance="b"}', values: 0x240}
+    alert_rule_test:
+      - {eval_time: 2h, alertname: RqliteBackupOld}
+      - {eval_time: 4h, alertname: RqliteBackupNeverSucceeded}
+      - eval_time: 4h
+        alertname: RqliteBackupOld
+        exp_alerts:
+          - exp_labels: {job: rqlite}
+            exp_annotations: {summary: "the newest backup is 3h 0m 0s old: see /status?key=auto_backups"}
+  - name: backups fail from the start
+    interval: 1m
+    input_series:
+      - {series: 'rqlite_vars_uploader_last_success_time{job="rqlite", instance="a"}', values: 0x60}
+      - {series: 'rqlite_vars_uploader_num_uploads_fail_total{job="rqlite", instance="a"}', values: 1+1x60}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: RqliteBackupNeverSucceeded
+        exp_alerts:
+          - exp_labels: {job: rqlite}
+            exp_annotations: {summary: "every backup since the nodes started has failed: see /status?key=auto_backups"}
