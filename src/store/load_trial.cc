@@ -174,7 +174,8 @@ Result<> LoadTrial::put_in_place(const raft::MachineSnapshot& held) {
     RQ_CHECK(file->write_at(held.bytes - 1, std::string_view("\0", 1)));
     RQ_CHECK(file->write_at(0, std::string_view(page1).substr(0, page_bytes_of(page1))));
   }
-  RQ_TRY(const ledger::Line line, ledger::decode(held.data));
+  // The position of change capture can follow the line.
+  RQ_TRY(const ledger::Line line, ledger::decode(std::string_view(held.data).substr(0, ledger::kLineBytes)));
   return ledger::install(disk_, ledger::paths_in(dir_), image, line.position);
 }
 

@@ -93,15 +93,20 @@ class Hook:
             self.pieces += "more" in element
             if "reset" in element:
                 self.resets.append(element["reset"])
-                self.copy.tables = {}
+                self.copy.tables, self.misfit = {}, None
                 self.begin_anew(element["index"])
             self.copy.strict = place[0] > self.strict_behind
-            for event in element["events"]:
-                self.copy.apply(event)
+            try:
+                for event in element["events"]:
+                    self.copy.apply(event)
+            except AssertionError as error:  # rows that follow DDL: the entry must end in a reset
+                self.misfit = error
+            if self.misfit and "more" not in element:
+                raise self.misfit
             if "more" not in element and not ("reset" in element and isinstance(self, SnapshotHook)):
                 self.complete = element["index"]
 
-    strict_behind = complete = 0
+    strict_behind, complete, misfit = 0, 0, None
 
     def begin_anew(self, index):
         """Without `snapshot` the tables are read. What is read may be newer: until there, changes are repeated."""
@@ -402,6 +407,21 @@ def test_a_filter_that_cannot_be_served_is_reported():
         wait_for(lambda: node.status()["cdc"]["uncaptured_tables"] == [], "an empty list")
         assert node.log().count("is a virtual table, and its changes are not captured") == 1
         assert "rqlite_vars_cdc_service_num_events_tx_ok" in node.request("GET", "/metrics")[1]
+        hook.close()
+
+
+def test_a_dump_with_a_virtual_table_loads_after_changes_were_delivered():
+    with Cluster(1) as c:
+        hook = Hook(SEED, lambda: c.nodes)
+        c.nodes[0].args += ["-cdc-config", config(c.base, hook)]
+        node = c.start().nodes[0]
+        node.execute("CREATE VIRTUAL TABLE f USING fts5(a)", "INSERT INTO f VALUES('word')")
+        dump = get(node, "/db/backup?fmt=sql")
+        node.execute("DROP TABLE f", "CREATE TABLE mark(id INTEGER PRIMARY KEY)")
+        wait_for_position(node, hook)
+        assert "error" not in node.json("POST", "/db/load", dump)
+        assert node.rows("SELECT a FROM f('word')") == [["word"]]
+        compare(c, hook, 2)
         hook.close()
 
 
