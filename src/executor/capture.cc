@@ -218,7 +218,11 @@ Result<Capture::Before> Capture::before_ddl(sql::Connection& connection, const s
                      "SELECT rowid FROM main.sqlite_schema WHERE type = 'table' AND name = ?1 COLLATE NOCASE", name));
   if (!row) return before;
   before.schema_row = std::stoll(*row);
-  if (sql::is_virtual_table(db_, name)) return before;
+  if (sql::is_virtual_table(db_, name)) {
+    RQ_TRY(std::vector<sql::UncapturedTable> tables, sql::uncaptured_tables(connection));
+    for (sql::UncapturedTable& table : tables) before.uncaptured.push_back(std::move(table.name));
+    return before;
+  }
   before.captured = sql::is_captured_name(db_, name);
   RQ_TRY(const auto any, or_else(first_value(connection, "SELECT 1 FROM main." + quoted_name(name)), {"1"}));
   before.has_rows = any.has_value();

@@ -58,6 +58,9 @@ class Capture {
     bool captured = false;
     bool has_rows = true;
     std::vector<std::string> columns;
+    // Of a virtual table: all tables that are not captured. While it is renamed, its shadow tables look like ordinary
+    // ones.
+    std::vector<std::string> uncaptured;
   };
   // Only while exact(). Errors are those of the device.
   Result<Before> before_ddl(sql::Connection& connection, const std::string& name);

@@ -397,8 +397,10 @@ Result<> RequestRun::step(Piece& piece) {
     RQ_TRY(before, capture.before_ddl(connection, writer_.guard().altered()));
   }
   Result<> done = step_statement(piece);
-  for (const std::string& table : writer_.guard().take_altered_inside())
-    if (writer_.in_transaction()) capture.table_altered(table);
+  for (const std::string& table : writer_.guard().take_altered_inside()) {
+    const bool shadow = before && std::ranges::find(before->uncaptured, table) != before->uncaptured.end();
+    if (!shadow && writer_.in_transaction()) capture.table_altered(table);
+  }
   if (!done || !before) return done;
   const Guard::Trusted trusted(writer_.guard());
   return capture.after_ddl(connection, *before);

@@ -88,8 +88,9 @@ std::string UncapturedTable::explanation() const {
 Result<std::vector<UncapturedTable>> uncaptured_tables(Connection& connection) {
   using Kind = UncapturedTable::Kind;
   RQ_TRY(Statement list,
-         connection.prepare("SELECT name, type = 'view' FROM main.sqlite_schema WHERE type IN ('table', "
-                            "'view') ORDER BY name"));
+         connection.prepare(
+             "SELECT name, type = 'view' FROM main.sqlite_schema WHERE type IN ('table', 'view') ORDER BY name",
+             Connection::Reuse::Fresh));
   std::vector<UncapturedTable> tables;
   int code = SQLITE_OK;
   while ((code = list.step()) == SQLITE_ROW) {
