@@ -25,5 +25,36 @@ TEST(Url, SaysWhatIsWrong) {
   EXPECT_EQ(taken("http://me:secret@consul/"), "the URL has a user's name in it");
 }
 
+// The examples of RFC 3986 section 5.4.
+TEST(Url, ResolvesReferences) {
+  const Url base = *parse_url("http://a/b/c/d;p?q");
+  const auto resolved = [&base](std::string_view reference) {
+    const Result<Url> url = resolve_url(base, reference);
+    return url ? url->to.url() + url->target : url.error().detail;
+  };
+  for (const auto& [reference, target] :
+       std::initializer_list<std::pair<std::string_view, std::string>>{{"g", "/b/c/g"},
+                                                                       {"./g", "/b/c/g"},
+                                                                       {"g/", "/b/c/g/"},
+                                                                       {"/g", "/g"},
+                                                                       {"?y", "/b/c/d;p?y"},
+                                                                       {"g?y#s", "/b/c/g?y"},
+                                                                       {"#s", "/b/c/d;p?q"},
+                                                                       {";x", "/b/c/;x"},
+                                                                       {".", "/b/c/"},
+                                                                       {"..", "/b/"},
+                                                                       {"../g", "/b/g"},
+                                                                       {"../..", "/"},
+                                                                       {"../../../g", "/g"},
+                                                                       {"/./g", "/g"},
+                                                                       {"g..", "/b/c/g.."},
+                                                                       {"g/../h", "/b/c/h"},
+                                                                       {"g?y/../x", "/b/c/g?y/../x"}})
+    EXPECT_EQ(resolved(reference), "http://a:80" + target) << reference;
+  EXPECT_EQ(resolved("//g"), "http://g:80/");
+  EXPECT_EQ(resolved("HTTPS://g/a b"), "https://g:443/a%20b");
+  EXPECT_EQ(resolved("g:h"), "URLs begin with http:// or https://");
+}
+
 }  // namespace
 }  // namespace rq::web

@@ -198,5 +198,23 @@ def test_a_directory_of_the_first_release():
         )
 
 
+def test_a_journal_from_before_apply_rules_5():
+    """Its records, position and IDs keep their meaning. DDL is reported from the upgrade on."""
+    with Cluster(1) as c:
+        node = c.nodes[0]
+        with tarfile.open(os.path.join(os.path.dirname(harness.__file__), "data/74f27e6-journal.tar.gz")) as old:
+            old.extractall(c.base)
+        os.rename(os.path.join(c.base, "data"), node.dir)
+        node.start(extra=sends(node)).wait_ready()
+        wait_for(lambda: node.json("GET", "/db/proof")["apply_rules"] >= 5, "the new apply rules")
+        node.execute("INSERT INTO t VALUES('new')", "INSERT INTO f VALUES('new')", "DROP TABLE t")
+        wait_for(lambda: resets(node), "a reset")
+        rows, reset = sent(node).values()
+        assert [event["after"] for event in rows["events"]] == [{"v": "new"}] and "history" not in rows, rows
+        assert first_told(node, "0", "reset") == reset["reset"] == "table t was dropped"
+        assert first_told(node, "0&tables=t", "events")[0]["after"] == {"v": "old"}
+        assert first_told(node, "", "id").isdigit()
+
+
 if __name__ == "__main__":
     run_tests("journal", globals())
