@@ -43,6 +43,7 @@ BANNED = {
         "src/app/",
         "src/ops/",
         "src/store/store.cc",
+        "src/store/integrity_check",
         "src/store/keeper",
         "src/store/read_connections",
         "src/store/scrubber",

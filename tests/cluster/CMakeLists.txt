@@ -13,7 +13,7 @@ file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_test.p
 if(RQ_SECOND_ENGINE)
   list(APPEND programs RQLITED_NEXT=$<TARGET_FILE:rqlited_next>)
 else()
-  list(REMOVE_ITEM suites upgrade_test.py)
+  list(REMOVE_ITEM suites upgrade_test.py engine_upgrade_test.py)
 endif()
 foreach(suite ${suites})
   string(REGEX REPLACE "_test.py$" "" name ${suite})
