@@ -141,6 +141,10 @@ Result<Download> Downloader::fetch(const std::string& file, const std::string& d
                               " of " + std::to_string(stored.bytes) + " bytes");
   RQ_CHECK(unpacker.end(take));
   const std::string wanted = label(stored, kLabelSha256);
+  if (wanted.empty())
+    log::warn(kLog, config_.target.shown(file) +
+                        " has no labels (rqlite made it, or its metadata is missing or damaged): there is no checksum "
+                        "to verify, and cluster settings such as foreign_keys must be set again");
   if (const std::string found = sum.value(); !wanted.empty() && found != wanted)
     return fail(Errc::Corrupt, config_.target.shown(file) + " is damaged: its SHA-256 is " + found + ", and was " +
                                    wanted + " when it was saved");

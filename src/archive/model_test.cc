@@ -12,6 +12,7 @@
 // RQ_MODEL_SEEDS=N runs more seeds, RQ_MODEL_SEED=N one seed with a trace.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <array>
 #include <cstdlib>
 #include <filesystem>

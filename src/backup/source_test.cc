@@ -110,6 +110,19 @@ TEST_F(SourceTest, IsOneStateWhileWritesAndCheckpointsGoOn) {
   EXPECT_EQ(rows_in(image), before);
 }
 
+TEST_F(SourceTest, TheCheckRejectsCorruptionButNotAMissingModule) {
+  db_->run(
+      "CREATE VIRTUAL TABLE f USING fts5(v);INSERT INTO f VALUES('text');CREATE VIRTUAL TABLE g USING fts5(v);"
+      "PRAGMA writable_schema=ON;UPDATE sqlite_schema SET sql=replace(sql,'fts5','unknown') WHERE name='g';");
+  EXPECT_EQ(get({.check = true}), get({}));
+  db_->run("DELETE FROM sqlite_schema WHERE name='t';");  // its pages belong to nothing now
+  auto source = open_source(database_, {.check = true});
+  ASSERT_TRUE(source);
+  const auto piece = (*source)->next();
+  ASSERT_FALSE(piece);
+  EXPECT_EQ(piece.error().code, Errc::Corrupt);
+}
+
 TEST_F(SourceTest, AFullDiskEndsAVacuumAndLeavesNoFile) {
   database_.staging_dir = path("nosuch");
   auto source = open_source(database_, {.vacuum = true});

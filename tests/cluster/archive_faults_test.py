@@ -171,7 +171,9 @@ def test_a_damaged_newest_backup_names_the_previous_one():
         code, last = exits(second, restore(c.base, "file", sub, restore="latest", continue_if_missing=True))
         name = os.path.basename(previous)
         assert code == 1 and f'set "name" to "{name}"' in last, last
+        os.truncate(folder + "/METADATA.json", 10)
         second.start(extra=restore(c.base, "file", dict(sub, name=name), restore="latest")).wait_ready()
+        assert name + " has no labels" in second.log()
         assert second.rows("SELECT count(*) FROM t") == [[0]]
 
 
