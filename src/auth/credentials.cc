@@ -169,6 +169,8 @@ std::string_view defect_of(const Entry& entry) {
   return {};
 }
 
+bool is_blank(char c) { return static_cast<unsigned char>(c) <= ' '; }
+
 void add_warnings(Entry& entry) {
   const User& user = entry.user;
   const auto warn = [&entry](std::string text) { entry.warnings.push_back(std::move(text)); };
@@ -176,6 +178,9 @@ void add_warnings(Entry& entry) {
     if (std::ranges::find(kPermissions, permission) == kPermissions.end())
       warn("unknown permission " + in_quotes(permission) + " grants nothing (permissions: " + listed(kPermissions) +
            ")");
+  for (const auto& [key, value] : {std::pair("username", &user.name), std::pair("password", &user.password)})
+    if (!value->empty() && (is_blank(value->front()) || is_blank(value->back())))
+      warn(in_quotes(key) + " begins or ends with white space, which clients must send too");
   if (const std::string_view defect = defect_of(entry); !defect.empty())
     warn("the entry is skipped and admits nobody: " + std::string(defect));
   else if (user.name == "*" && !(user.password.empty() && user.hash.empty()))

@@ -47,6 +47,7 @@ TEST(Credentials, NameEachMistakeAndKeepWhatIsHarmless) {
       {R"("password":"")", true, "the password is empty"},
       {R"("password":"","comment":"kiosk")", true, R"(unknown key "comment")"},
       {R"("password":"p","password_hash":"")", true, R"("password_hash" is empty)"},
+      {R"("password":"p\n")", true, R"("password" begins or ends with white space)"},
       {R"("password":"p","perms":["Query"])", true, R"(unknown permission "Query")"},
       {R"("password":"p","perms":[],"Perms":[])", true, R"(key "Perms" occurs more than once)"},
       {R"("password":"$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW")", true, "looks like a hash"},
