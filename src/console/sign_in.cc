@@ -153,7 +153,8 @@ void SignIn::log_in(http::Call& call) {
           const std::lock_guard lock(mutex_);
           tries_.right(login.username);
         }
-        sessions.open(login.username, {}, kSessionTime, [this, login, exchange](Result<std::string> token) {
+        // A token given as the password continues its session: a new one would outlive the logout.
+        sessions.open(login.username, login.password, kSessionTime, [this, login, exchange](Result<std::string> token) {
           logged_in(*exchange, login.username, login.base, std::move(token));
         });
       });
@@ -181,7 +182,15 @@ void SignIn::log_out(http::Call& call) {
   const auto answer = [this, exchange = call.exchange, headers = kNoStore + (cookie ? *cookie : std::string())] {
     api_.respond(*exchange, 200, http::kJson, "{}\n", headers);
   };
-  logouts_ != nullptr && call.session ? logouts_->end(*call.session, kSessionTime, answer) : answer();
+  if (logouts_ == nullptr || !call.session) return answer();
+  // Only a verified token ends its session, and this node may first have to derive the key for that.
+  auth::Sessions::of(*api_.authority())
+      .who(call.session->username, call.session->token,
+           [this, exchange = call.exchange, session = *call.session,
+            answer](const Result<std::optional<auth::User>>& user) {
+             if (!user) return respond_error(api_, *exchange, 503, user.error().text());
+             logouts_->end(session, kSessionTime, answer);
+           });
 }
 
 }  // namespace rq::console

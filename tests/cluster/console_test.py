@@ -136,6 +136,19 @@ def test_a_session_is_good_everywhere_until_users_change():
         assert page.ask("POST", "/db/execute", insert)[0] == 401
 
 
+def test_a_logout_works_at_a_node_that_has_not_seen_the_session():
+    with folder() as (base, nodes):
+        auth = write_users(os.path.join(base, "auth.json"), [user("admin", "all")])
+        node = make(base, nodes, "n1", ["-auth", auth], ADMIN).start().wait_ready()
+        page = Page(node)
+        assert page.log_in(*ADMIN)[0] == 200
+        copy = Page(node, page.cookie)
+        node.stop()
+        node.start().wait_ready()
+        assert page.ask("POST", "/console/api/logout", {})[0] == 200
+        assert copy.ask("GET", "/console/api/me")[1]["user"] is None
+
+
 def test_a_logout_ends_copies_of_the_cookie_everywhere():
     with folder() as (base, nodes):
         auth = write_users(os.path.join(base, "auth.json"), [user("admin", "all")])
@@ -151,7 +164,10 @@ def test_a_logout_ends_copies_of_the_cookie_everywhere():
             assert page.log_in("admin", "pw-admin")[0] == 200
         copy = Page(n2, first.cookie, first.csrf)
         assert is_admin(n1, copy) and is_admin(n2, copy)
+        derived = Page(n1)  # a token is accepted as a password, but must not start a session of its own
+        assert derived.log_in("admin", first.cookie.split(".", 3)[3])[0] == 200
         assert first.ask("POST", "/console/api/logout", {})[0] == 200
+        assert not is_admin(n1, derived)
         assert not is_admin(n1, copy) and not is_admin(n2, copy)
         assert copy.ask("POST", "/db/execute", ["CREATE TABLE t(a)"])[0] == 401
         # Nodes that were away, or all started anew, know it soon. Other sessions go on.
