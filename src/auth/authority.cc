@@ -108,9 +108,9 @@ class FileAuthority final : public Authority, public Sessions {
   void stop() override;
 
   // Sessions
-  void allow(const Clock& clock, std::function<std::uint64_t()> cluster_id) override {
+  void allow(const Clock& clock, std::function<std::uint64_t()> cluster_key) override {
     clock_ = &clock;
-    cluster_id_ = std::move(cluster_id);
+    cluster_key_ = std::move(cluster_key);
   }
   void open(const std::string& username, std::string_view before, std::chrono::seconds time,
             std::function<void(Result<std::string>)> done) override;
@@ -137,7 +137,7 @@ class FileAuthority final : public Authority, public Sessions {
   };
   struct Signing {  // of one state of the file in one cluster
     std::shared_ptr<const CredentialStore> store;
-    std::uint64_t cluster_id = 0;
+    std::uint64_t cluster_key = 0;
     SessionKey key;
   };
   std::optional<Match> match(std::string_view username, std::string_view password);
@@ -149,7 +149,7 @@ class FileAuthority final : public Authority, public Sessions {
   std::int64_t unix_seconds() const {
     return std::chrono::duration_cast<std::chrono::seconds>(clock_->wall().time_since_epoch()).count();
   }
-  bool has_sessions() const { return clock_ != nullptr && cluster_id_() != 0; }
+  bool has_sessions() const { return clock_ != nullptr && cluster_key_() != 0; }
   std::shared_ptr<const Signing> signing() const;
   void wait_for_key(std::function<void()> then);
   void derive_key(std::unique_lock<std::mutex>& lock);
@@ -162,7 +162,7 @@ class FileAuthority final : public Authority, public Sessions {
 
   const std::string path_;
   const Clock* clock_ = nullptr;  // null: no sessions
-  std::function<std::uint64_t()> cluster_id_;
+  std::function<std::uint64_t()> cluster_key_;
   std::array<unsigned char, 32> key_{};  // of the digests: they mean nothing outside of this process
   mutable std::mutex mutex_;             // guards all below
   std::optional<FileState> seen_;
@@ -253,9 +253,9 @@ void FileAuthority::identify(const std::string& username, const std::string& pas
 }
 
 std::shared_ptr<const FileAuthority::Signing> FileAuthority::signing() const {
-  const std::uint64_t cluster_id = cluster_id_();
+  const std::uint64_t cluster_key = cluster_key_();
   const std::lock_guard lock(mutex_);
-  return signing_ && signing_->store == store_ && signing_->cluster_id == cluster_id ? signing_ : nullptr;
+  return signing_ && signing_->store == store_ && signing_->cluster_key == cluster_key ? signing_ : nullptr;
 }
 
 void FileAuthority::wait_for_key(std::function<void()> then) {
@@ -274,8 +274,8 @@ void FileAuthority::derive_key(std::unique_lock<std::mutex>& lock) {
   const auto store = store_;
   const std::string text = text_;
   lock.unlock();
-  const std::uint64_t cluster_id = cluster_id_();
-  const auto made = std::make_shared<const Signing>(Signing{store, cluster_id, SessionKey::derive(text, cluster_id)});
+  const std::uint64_t cluster_key = cluster_key_();
+  const auto made = std::make_shared<const Signing>(Signing{store, cluster_key, SessionKey::derive(text, cluster_key)});
   lock.lock();
   signing_ = made;
   const auto waiters = std::exchange(want_key_, {});

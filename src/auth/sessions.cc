@@ -59,9 +59,9 @@ WallTime end_of_session(std::string_view token) {
   return WallTime(std::chrono::seconds(std::min(seconds, kLast)));
 }
 
-SessionKey SessionKey::derive(std::string_view file, std::uint64_t cluster_id) {
+SessionKey SessionKey::derive(std::string_view file, std::uint64_t cluster_key) {
   const std::string whole = compact(file);
-  const std::string salt = "rqlite++ sessions " + std::to_string(cluster_id);
+  const std::string salt = "rqlite++ sessions " + std::to_string(cluster_key);
   SessionKey out;
   RQ_ASSERT(PKCS5_PBKDF2_HMAC(whole.data(), static_cast<int>(whole.size()),
                               reinterpret_cast<const unsigned char*>(salt.data()), static_cast<int>(salt.size()),

@@ -1,8 +1,8 @@
 // Sessions: who has logged in gets a token that stands for the password until it ends. No node keeps a list of them.
 //
-// A token is signed with a key that is made of the credentials file and of the cluster's id. So it is good on every
-// node of the cluster that has the same file, after restarts too, and no more when the file was changed. The id is
-// random and told to no client: who has a token can't try out what the file may say.
+// A token is signed with a key that is made of the credentials file and of a key from the cluster secret. So it is
+// good on every node of the cluster that has the same file, after restarts too, and no more when the file was changed.
+// The cluster's key is random and never disclosed, so a token cannot be used to test guesses at the file's contents.
 //
 // Who logs out ends the session itself: all tokens that were ever made for it, also those that somebody copied. What
 // has ended is remembered as long as one of them could be good; the owner of a Sessions tells the other nodes.
@@ -37,8 +37,8 @@ class Sessions {
   static Sessions& of(Authority& authority);
   virtual ~Sessions() = default;
 
-  // Before there are questions. `cluster_id` is called from any thread; 0: none yet, and no sessions.
-  virtual void allow(const Clock& clock, std::function<std::uint64_t()> cluster_id) = 0;
+  // Before there are questions. `cluster_key` is called from any thread; 0: none yet, and no sessions.
+  virtual void allow(const Clock& clock, std::function<std::uint64_t()> cluster_key) = 0;
   // For a user who gave the right password, or a token `before`, whose session goes on. Errc::Busy: not now.
   virtual void open(const std::string& username, std::string_view before, std::chrono::seconds time,
                     std::function<void(Result<std::string> token)> done) = 0;
@@ -56,7 +56,7 @@ class Sessions {
 class SessionKey {
  public:
   // Slow on purpose, as is a password's hash: a tenth of a second. White space of the file doesn't count.
-  static SessionKey derive(std::string_view file, std::uint64_t cluster_id);
+  static SessionKey derive(std::string_view file, std::uint64_t cluster_key);
 
   std::string token(std::string_view username, std::string_view id, WallTime until) const;
   bool is_good(std::string_view token, std::string_view username, WallTime now) const;

@@ -33,7 +33,7 @@ void Announcer::look() {
   busy_ = true;
   again_ = now + kEvery;
   if (leader && leader->self)
-    return replica_.join(self, now + kMembershipTimeout, [this](const Result<>&) { busy_ = false; });
+    return replica_.join(wanted, now + kMembershipTimeout, [this](const Result<>&) { busy_ = false; });
   tell(leader ? leader->member.raft_addr : others[turn_++ % others.size()].raft_addr, kRedirectsMax);
 }
 
@@ -41,6 +41,7 @@ void Announcer::tell(const std::string& addr, int redirects) {
   pb::JoinRequest message;
   message.mutable_member()->ParseFromString(replica::encode(view_.self()));
   message.set_cluster_id(view_.cluster_id());
+  message.set_supports_secret(true);
   if (credentials_) fill(*message.mutable_credentials(), credentials_());
   transport_.call(addr, transport::CallType::Announce, message.SerializeAsString(), clock_.now() + kCallTime,
                   [this, redirects](const Result<std::string>& answer) {

@@ -74,7 +74,7 @@ TEST_F(CaptureSwitchTest, IsOnWhileAnotherMemberWantsChangesAndTenMinutesMore) {
   CaptureSwitch it(false, membership_, *store_, network_, door_, still_);
   EXPECT_FALSE(switches(it, 5s));
   pb::WantChangesRequest request;
-  request.mutable_reader()->set_cluster_id(7);
+  request.mutable_reader()->set_peer_key(7);
   request.mutable_reader()->set_raft_id(kOther.value);
   const auto answer = std::make_shared<NotedAnswer>();
   door_.receive(transport::CallType::WantChanges, request.SerializeAsString(), answer);

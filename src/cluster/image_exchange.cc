@@ -81,8 +81,8 @@ void ImageExchange::stop() {
   server_.stop();
 }
 
-ImageFetchOptions ImageExchange::fetch_options(std::uint64_t cluster_id) const {
-  return {.cluster_id = cluster_id,
+ImageFetchOptions ImageExchange::fetch_options(std::uint64_t peer_key) const {
+  return {.peer_key = peer_key,
           .self = view_.self().raft_id,
           .zstd = options_.zstd,
           .bytes_per_second_max = options_.bytes_per_second_max};
@@ -110,11 +110,11 @@ void ImageExchange::receive(raft::Message&& snapshot) {
                  .image_id = data->machine.id,
                  .bytes = data->machine.bytes,
                  .identity = identity_of("snapshot", data->machine.index, data->machine, data->source)},
-                data->record.cluster_id);
+                replica::keys_of(data->record).peer_key);
 }
 
 // On the transport's thread only.
-void ImageExchange::start_install(raft::Message&& message, const ImageSource& source, std::uint64_t cluster_id) {
+void ImageExchange::start_install(raft::Message&& message, const ImageSource& source, std::uint64_t peer_key) {
   std::unique_ptr<ImageFetch> old;
   const Index index = message.snapshot->index;
   {
@@ -138,7 +138,7 @@ void ImageExchange::start_install(raft::Message&& message, const ImageSource& so
   const std::lock_guard lock(mutex_);
   if (stopped_) return;
   install_message_ = std::move(message);
-  install_ = std::make_unique<ImageFetch>(transport_, store_.disk(), clock_, fetch_options(cluster_id), source, path,
+  install_ = std::make_unique<ImageFetch>(transport_, store_.disk(), clock_, fetch_options(peer_key), source, path,
                                           [this](const Result<>& result) { installed(result); });
 }
 
@@ -211,16 +211,16 @@ void ImageExchange::state_wanted() {
     source = *others[state_turn_++ % others.size()];
     asking_state_ = true;
   }
-  fetch_state(source, view_.cluster_id());
+  fetch_state(source, view_.keys().peer_key);
 }
 
-void ImageExchange::fetch_state(const replica::Member& member, std::uint64_t cluster_id) {
+void ImageExchange::fetch_state(const replica::Member& member, std::uint64_t peer_key) {
   const std::string addr = member.raft_addr;
   pb::HoldStateRequest request;
   fill(*request.mutable_reader(), view_);
   transport_.call(
       addr, transport::CallType::HoldState, request.SerializeAsString(), clock_.now() + kHoldTime,
-      [weak = weak_from_this(), addr, cluster_id, id = member.raft_id](const Result<std::string>& response) {
+      [weak = weak_from_this(), addr, peer_key, id = member.raft_id](const Result<std::string>& response) {
         const auto self = weak.lock();
         if (!self) return;
         pb::HoldStateResponse held;
@@ -252,7 +252,7 @@ void ImageExchange::fetch_state(const replica::Member& member, std::uint64_t clu
                                " bytes=" + std::to_string(held.bytes()));
         if (self->state_) self->state_->stop();  // over
         self->state_ = std::make_unique<ImageFetch>(
-            self->transport_, self->store_.disk(), self->clock_, self->fetch_options(cluster_id), std::move(source),
+            self->transport_, self->store_.disk(), self->clock_, self->fetch_options(peer_key), std::move(source),
             path, [raw = self.get(), snapshot, path](const Result<>& result) {
               {
                 const std::lock_guard inner(raw->mutex_);
@@ -293,7 +293,7 @@ void ImageExchange::stage_here(const pb::LoadImage& image, const std::string& so
                      .identity = "load " + image.name() + " " + image.digest(),
                      .digest = image.digest()};
   loads_[image.name()] = std::make_unique<ImageFetch>(transport_, store_.disk(), clock_,
-                                                      fetch_options(view_.cluster_id()), std::move(source), path,
+                                                      fetch_options(view_.keys().peer_key), std::move(source), path,
                                                       [this, name = image.name()](const Result<>& result) {
                                                         std::vector<std::function<void(Result<>)>> waiters;
                                                         {

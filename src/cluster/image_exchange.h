@@ -61,16 +61,16 @@ class ImageExchange : public std::enable_shared_from_this<ImageExchange> {
 
  private:
   struct Spread;
-  void start_install(raft::Message&& message, const ImageSource& source, std::uint64_t cluster_id);
+  void start_install(raft::Message&& message, const ImageSource& source, std::uint64_t peer_key);
   void installed(const Result<>& result);
   Result<> make_room(const std::string& path, std::uint64_t bytes);
   Result<> room_for(const std::string& path, std::uint64_t bytes);
   void put_off_state();  // locked
-  void fetch_state(const replica::Member& source, std::uint64_t cluster_id);
+  void fetch_state(const replica::Member& source, std::uint64_t peer_key);
   void stage_here(const pb::LoadImage& image, const std::string& source_addr, std::function<void(Result<>)> done);
   void spread_to(const std::shared_ptr<Spread>& spread, RaftId member, const std::string& addr);
   void spread_one(const std::shared_ptr<Spread>& spread, RaftId member, const Result<>& result);
-  ImageFetchOptions fetch_options(std::uint64_t cluster_id) const;
+  ImageFetchOptions fetch_options(std::uint64_t peer_key) const;
   void collect_over();  // locked: forgets fetches that ended
 
   const View& view_;

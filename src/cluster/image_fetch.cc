@@ -80,7 +80,7 @@ Result<> ImageFetch::note(std::uint64_t durable) {
 std::string ImageFetch::request_for(std::uint64_t offset) const {
   if (source_.request) return source_.request(offset, kImagePieceBytes);
   pb::ReadImageRequest request;
-  request.mutable_reader()->set_cluster_id(options_.cluster_id);
+  request.mutable_reader()->set_peer_key(options_.peer_key);
   request.mutable_reader()->set_raft_id(options_.self.value);
   request.set_image_id(source_.image_id);
   request.set_staged(source_.staged);

@@ -42,7 +42,7 @@ struct ImageSource {
 };
 
 struct ImageFetchOptions {
-  std::uint64_t cluster_id = 0;
+  std::uint64_t peer_key = 0;
   RaftId self;
   bool zstd = false;
   std::uint64_t bytes_per_second_max = 0;  // 0: no limit

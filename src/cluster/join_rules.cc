@@ -1,6 +1,25 @@
 #include "cluster/join_rules.h"
 
+#include <algorithm>
+
 namespace rq::cluster {
+namespace {
+
+// A new node replaces the members that have its node ID or its address (replica::join_change).
+Result<> check_eviction(const JoinFacts& facts) {
+  for (const replica::Member& member : facts.members.all()) {
+    const bool same_id = member.node_id == facts.joiner.node_id;
+    const bool live = member.raft_id == facts.leader.raft_id || std::ranges::count(facts.live, member.raft_id) != 0;
+    if (!live || (!same_id && member.raft_addr != facts.joiner.raft_addr)) continue;
+    return fail(Errc::BadRequest, joiner_text(facts.joiner) + ", cannot join: the running member " + member.node_id +
+                                      " at " + member.raft_addr + " has the same " + (same_id ? "ID" : "address") +
+                                      "; choose another " + (same_id ? "-node-id" : "-raft-adv-addr") +
+                                      ", or stop that member to replace it");
+  }
+  return {};
+}
+
+}  // namespace
 
 std::string joiner_text(const replica::Member& joiner) {
   return "node with ID " + joiner.node_id + ", at " + joiner.raft_addr;
@@ -26,6 +45,10 @@ Result<Admission> judge_join(const JoinFacts& facts) {
   if (!elsewhere.empty() && elsewhere != facts.joiner.raft_addr)
     return fail(Errc::BadRequest, joiner_text(facts.joiner) + ", has the data of a node that is still connected from " +
                                       elsewhere + ": stop that one if it runs; if it has moved, this ends by itself");
+  if (facts.lacks_secret)
+    return fail(Errc::BadRequest, "node " + facts.joiner.node_id +
+                                      " runs an older version that does not support this cluster's secret: upgrade it");
+  if (facts.members.find(facts.joiner.raft_id) == nullptr) RQ_CHECK(check_eviction(facts));
   // A member has the cluster's from before (cluster/extension_change.h).
   if (facts.members.find(facts.joiner.raft_id) == nullptr && !facts.other_extensions.empty())
     return fail(Errc::BadRequest,

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "base/result.h"
 #include "replica/membership.h"
@@ -18,6 +19,8 @@ struct JoinFacts {
   std::string heard_at;
   // How the SQLite extensions of the joiner differ from those that the cluster uses; empty: not at all.
   std::string other_extensions;
+  std::vector<RaftId> live;     // members that the leader is in contact with
+  bool lacks_secret = false;  // the cluster has a secret, and the joiner's version does not support one
 };
 
 struct Admission {
@@ -27,7 +30,7 @@ struct Admission {
 };
 
 // Errc::BadRequest with the reason, for the joiner's log: it has the data of another cluster, or that of a node that
-// still runs elsewhere; it is new and lacks the cluster's extensions.
+// still runs elsewhere; it is new and would evict a live member, or lacks the cluster's extensions; it is too old.
 Result<Admission> judge_join(const JoinFacts& facts);
 
 // "node with ID n2, at host:4002": how logs and refusals name a joiner.

@@ -30,6 +30,28 @@ TEST(JudgeJoin, LetsANewNodeIn) {
   EXPECT_FALSE(admission->replaces);
 }
 
+TEST(JudgeJoin, ANewNodeEvictsNoLiveMember) {
+  for (const replica::Member& joiner : {member(4, "n2", "d:4"), member(4, "n4", "b:2")}) {
+    JoinFacts in = facts();
+    in.joiner = joiner;
+    in.live = {RaftId{3}};
+    EXPECT_TRUE(judge_join(in));
+    in.live = {RaftId{2}};
+    const Result<Admission> admission = judge_join(in);
+    ASSERT_FALSE(admission);
+    EXPECT_NE(admission.error().detail.find("the running member n2 at b:2"), std::string::npos);
+  }
+  JoinFacts in = facts();
+  in.joiner = member(4, "n1", "d:4");
+  EXPECT_FALSE(judge_join(in));
+}
+
+TEST(JudgeJoin, RefusesAVersionThatTheSecretWouldLockOut) {
+  JoinFacts in = facts();
+  in.lacks_secret = true;
+  EXPECT_FALSE(judge_join(in));
+}
+
 TEST(JudgeJoin, RefusesTheDataOfAnotherCluster) {
   JoinFacts in = facts();
   in.data_of = kCluster + 1;

@@ -13,6 +13,7 @@ using transport::CallType;
 
 constexpr int kRemoveRetries = 100;  // 10 ms apart while there is no leader
 constexpr int kStepDownRetries = 1;
+constexpr std::chrono::seconds kLiveFor{5};           // after its last message; well within the default join attempts
 constexpr std::chrono::seconds kTransactionsWait{5};  // of a hand-over, for one that writes
 
 bool may_join(const auth::Caller& caller, const pb::JoinRequest& message) {
@@ -130,7 +131,9 @@ void MemberOperations::serve_join(const pb::JoinRequest& message, PeerDoor::Resp
        .members = std::move(record.members),
        .heard_at = transport_.heard_at(joiner->raft_id),
        .other_extensions = in_use->id == 0 ? std::string()
-                                           : sql::extension_difference(*in_use, extension_set(message.extensions()))});
+                                           : sql::extension_difference(*in_use, extension_set(message.extensions())),
+       .live = live_members(),
+       .lacks_secret = record.secret && !message.supports_secret()});
   if (!admission) return responder->reply(fail(admission.error()));
   replica_.join(admission->member, clock_.now() + kMembershipTimeout,
                 [this, admission = *admission, response, responder](const Result<>& result) mutable {
@@ -139,6 +142,18 @@ void MemberOperations::serve_join(const pb::JoinRequest& message, PeerDoor::Resp
                   response.set_joined(true);
                   responder->reply(response.SerializeAsString());
                 });
+}
+
+// A killed process loses its connections immediately. Those of a frozen process or a dead machine can linger.
+std::vector<RaftId> MemberOperations::live_members() const {
+  const replica::View view = replica_.view();
+  std::vector<RaftId> live;
+  for (const replica::Member& member : view.record.members.all()) {
+    const auto contact = view.contacts.find(member.raft_id);
+    const SteadyTime heard = contact == view.contacts.end() ? view.led_since : contact->second;
+    if (clock_.now() - heard < kLiveFor && !transport_.heard_at(member.raft_id).empty()) live.push_back(member.raft_id);
+  }
+  return live;
 }
 
 void MemberOperations::joined(const replica::Member& member, bool known, bool replaces) {

@@ -32,6 +32,7 @@ class MemberOperations {
   void at_leader(LeaderCall::Operation operation, const http::Routing& routing, std::string_view counter,
                  std::string unauthorized, http::ReplyFn reply);
   void serve_join(const pb::JoinRequest& message, PeerDoor::Responder responder);
+  std::vector<RaftId> live_members() const;
   void joined(const replica::Member& member, bool known, bool replaces);
   void remove_here(const std::string& node_id, Done done);
   void step_down_here(const std::string& node_id, bool wait, Done done);

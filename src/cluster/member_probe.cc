@@ -128,6 +128,7 @@ std::string MemberProbe::about_this_node() const {
   meta.set_https(self.https);
   meta.set_version(version_);
   meta.set_commit_index(replica_.commit().value);
+  meta.set_supports_secret(true);
   meta.set_leader(replica_.is_leader());
   return meta.SerializeAsString();
 }

@@ -93,9 +93,14 @@ bool Membership::is_called(std::uint64_t cluster_id) const {
          (cluster_id == record_.cluster_id || std::ranges::find(record_.earlier, cluster_id) != record_.earlier.end());
 }
 
-bool Membership::is_member(std::uint64_t cluster_id, RaftId id) const {
+replica::ClusterSecret Membership::keys() const {
   const std::lock_guard lock(mutex_);
-  return cluster_id != 0 && cluster_id == record_.cluster_id && record_.members.find(id) != nullptr;
+  return replica::keys_of(record_);
+}
+
+bool Membership::is_member(std::uint64_t peer_key, RaftId id) const {
+  const std::lock_guard lock(mutex_);
+  return peer_key != 0 && peer_key == replica::keys_of(record_).peer_key && record_.members.find(id) != nullptr;
 }
 
 bool Membership::wait_until(SteadyTime deadline, const std::function<bool()>& condition) {

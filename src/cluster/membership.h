@@ -43,7 +43,8 @@ class Membership final : public View {
   std::uint64_t cluster_id() const override;
   std::uint32_t history() const override;
   bool is_called(std::uint64_t cluster_id) const override;
-  bool is_member(std::uint64_t cluster_id, RaftId id) const override;
+  replica::ClusterSecret keys() const override;
+  bool is_member(std::uint64_t peer_key, RaftId id) const override;
   bool wait_until(SteadyTime deadline, const std::function<bool()>& condition) override;
   bool stopping() const override;
 

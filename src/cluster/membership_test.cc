@@ -51,6 +51,17 @@ TEST_F(MembershipTest, ALeaderCountsAsOneBeforeItsAddressIsKnown) {
   EXPECT_TRUE(membership_.leads());
 }
 
+TEST_F(MembershipTest, TheClusterIdAuthenticatesOnlyUntilThereIsASecret) {
+  replica::MembershipRecord record = record_of({1, 2});
+  membership_.set(record, {});
+  EXPECT_TRUE(membership_.is_member(7, RaftId{2}));
+  record.secret = {.peer_key = 8, .session_key = 9, .baton_key = 10};
+  membership_.set(record, {});
+  EXPECT_FALSE(membership_.is_member(7, RaftId{2}));
+  EXPECT_FALSE(membership_.is_member(10, RaftId{2}));
+  EXPECT_TRUE(membership_.is_member(8, RaftId{2}));
+}
+
 TEST_F(MembershipTest, WaitsEndWithTheirDeadlineTheirConditionOrTheNode) {
   EXPECT_FALSE(membership_.wait_until(clock_.now(), [] { return false; }));
   EXPECT_TRUE(membership_.wait_until(clock_.now(), [] { return true; }));

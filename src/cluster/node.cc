@@ -362,6 +362,11 @@ void Node::run_cluster_thread() {
 // ---- events of the replica
 
 void Node::send(std::vector<raft::Message>&& messages) {
+  std::erase_if(messages, [this](const raft::Message& message) {
+    const bool campaigns = message.type == raft::MessageType::RequestPreVote ||
+                           message.type == raft::MessageType::RequestVote;
+    return campaigns && replica::LogPoint{message.log_term, message.index} < election_floor_;
+  });
   for (const raft::Message& message : messages) sent_.count(message);
   transport_.send(std::move(messages));
 }
@@ -370,6 +375,7 @@ void Node::membership_changed(const replica::MembershipRecord& record, const raf
   std::vector<std::pair<RaftId, std::string>> peers;
   for (const replica::Member& member : record.members.all())
     if (member.raft_id != identity_.raft_id) peers.emplace_back(member.raft_id, member.raft_addr);
+  transport_.set_peer_key(record.secret ? record.secret->peer_key : 0);
   transport_.set_cluster_id(record.cluster_id);
   transport_.set_peers(std::move(peers));
   if (!membership_.set(record, conf)) log::warn("store", "this node was removed from the cluster");
@@ -483,13 +489,20 @@ void Node::set_disk_failure(std::string why) {
   disk_failure_ = std::move(why);
 }
 
+void Node::set_recovery_obstacle(std::string why) {
+  const std::lock_guard lock(mutex_);
+  recovery_obstacle_ = std::move(why);
+}
+
 void Node::ready(const http::ReadyQuery& query, http::ReplyFn reply) {
   const std::string node_ok = "[+]node ok";
   if (query.no_leader) return reply(text_reply(200, node_ok));
-  const std::string disk_failure = [this] {
+  const auto [disk_failure, obstacle] = [this] {
     const std::lock_guard lock(mutex_);
-    return disk_failure_;
+    return std::pair(disk_failure_, recovery_obstacle_);
   }();
+  if (!obstacle.empty())
+    return reply(text_reply(503, node_ok + "\n[+]leader does not exist\n[+]recovery not complete: " + obstacle));
   if (!disk_failure.empty()) return reply(text_reply(503, node_ok + "\n[+]disk not ok: " + disk_failure));
   Parts* const parts = parts_if_open();
   const std::optional<View::Leader> leader = membership_.leader();

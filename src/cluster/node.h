@@ -93,6 +93,10 @@ class Node final : public http::Backend, public replica::Replica::Events {
   bool wants_new_start() const;
   // Why this node serves little or nothing until its process is replaced; /readyz says it.
   void set_disk_failure(std::string why);
+  // What a recovery with peers.json is waiting for, reported by /readyz; empty: nothing.
+  void set_recovery_obstacle(std::string why);
+  // This node requests no votes while its log ends before `floor` (recovery_rules.h). Call before the store starts.
+  void set_election_floor(replica::LogPoint floor) { election_floor_ = floor; }
 
   const Identity& identity() const { return identity_; }
   const transport::Transport& transport() const { return transport_; }
@@ -154,6 +158,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   Metrics& metrics_;
   NetPoster net_poster_;
   MessageCounts sent_;
+  replica::LogPoint election_floor_;
   Membership membership_;
   PeerDoor door_;
   FoundingCalls founding_calls_;
@@ -165,6 +170,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   std::vector<Parked> parked_;
   std::vector<std::function<void()>> waiting_for_leader_;  // tried again with the parked requests
   std::string disk_failure_;                               // empty: none
+  std::string recovery_obstacle_;
   bool stopping_ = false, wake_ = false, parking_ = true;
   std::thread thread_;
 };

@@ -24,7 +24,8 @@ Node::Parts::Parts(const PartsContext& c, const NodeOptions& options)
       announcer(c.membership, c.store.replica(), c.transport, c.clock, options.credentials),
       departure(c.membership, c.store.replica(), c.transport, c.clock, options.shut_down_when_removed),
       reaper(c.membership, c.store.replica(), c.clock, c.metrics, options.reap, options.contact),
-      recovery_numbers(c.membership, c.store, c.transport, c.door, c.clock),
+      recovery_numbers(c.membership, c.store, c.transport, c.clock),
+      secret_rollout(c.membership, c.store.replica(), c.transport, c.clock),
       entry_skip(c.membership, c.store, c.transport, c.door, c.clock),
       capture_switch(options.wants_changes, c.membership, c.store, c.transport, c.door, c.clock),
       journal(c.membership, c.store.journal(), c.transport, c.door, c.clock),
@@ -36,6 +37,7 @@ void Node::Parts::look() {
   extension_change.look();
   departure.look();
   recovery_numbers.look();
+  secret_rollout.look();
   transfers.tidy();
   reaper.look();
   capture_switch.look();

@@ -21,6 +21,7 @@
 #include "cluster/readiness.h"
 #include "cluster/reaper.h"
 #include "cluster/recovery_numbers.h"
+#include "cluster/secret_rollout.h"
 #include "cluster/transaction_requests.h"
 
 namespace rq::cluster {
@@ -56,6 +57,7 @@ struct Node::Parts {
   Departure departure;
   Reaper reaper;
   RecoveryNumbers recovery_numbers;
+  SecretRollout secret_rollout;
   EntrySkip entry_skip;
   CaptureSwitch capture_switch;
   JournalExchange journal;

@@ -25,7 +25,7 @@ inline void fill(pb::Member& out, const replica::Member& in) { out.ParseFromStri
 
 // By this the other node knows that a member asks.
 inline void fill(pb::Reader& out, const View& view) {
-  out.set_cluster_id(view.cluster_id());
+  out.set_peer_key(view.keys().peer_key);
   out.set_raft_id(view.self().raft_id.value);
 }
 

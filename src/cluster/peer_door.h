@@ -94,7 +94,7 @@ class PeerDoor {
       if (caller && !call.may(*caller, message)) return responder->reply(fail(Errc::Unauthorized));
     }
     if constexpr (kOfMember<Message>) {
-      if (!view_.is_member(message.reader().cluster_id(), RaftId{message.reader().raft_id()}))
+      if (!view_.is_member(message.reader().peer_key(), RaftId{message.reader().raft_id()}))
         return responder->reply(fail(Errc::Unauthorized));
     }
     call.serve(message, std::move(responder));

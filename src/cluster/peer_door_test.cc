@@ -141,7 +141,7 @@ TEST_F(PeerDoorTest, WhatIsForMembersIsForMembersOfThisCluster) {
   door.open();
   const auto skip_by = [&](std::uint64_t cluster, std::uint64_t raft_id) {
     pb::SkipRequest message;
-    message.mutable_reader()->set_cluster_id(cluster);
+    message.mutable_reader()->set_peer_key(cluster);
     message.mutable_reader()->set_raft_id(raft_id);
     return refusal(call(door, CallType::Skip, message.SerializeAsString())).code;
   };

@@ -157,6 +157,8 @@ void Proof::serve(const pb::ProofRequest& request, const PeerDoor::Responder& re
   responder->reply(encode(own_answer(indexes)).SerializeAsString());
   // What somebody else than our leader takes for agreed is no news.
   if (request.leader() == 0 || RaftId{request.leader()} != store_.replica().leader()) return;
+  if (!view_.is_member(request.peer_key() != 0 ? request.peer_key() : view_.cluster_id(), RaftId{request.leader()}))
+    return;
   ProofBook::Agreed agreed{.chains = {}, .scrub = value(request.agreed_scrub())};
   for (const pb::ValueAt& one : request.agreed()) agreed.chains.push_back(value(one));
   const std::lock_guard lock(mutex_);
@@ -243,6 +245,7 @@ void Proof::note_alarm() { store_.integrity().refuse_writes(book_.alarm()); }
 void Proof::ask_members(const std::vector<Index>& indexes) {
   pb::ProofRequest request;
   request.set_leader(view_.self().raft_id.value);
+  request.set_peer_key(view_.keys().peer_key);
   for (const Index index : indexes) request.add_indexes(index.value);
   {
     const std::lock_guard lock(mutex_);

@@ -1,6 +1,7 @@
 #include "cluster/recovery_numbers.h"
 
 #include "base/log.h"
+#include "cluster/cluster.pb.h"
 
 namespace rq::cluster {
 namespace {
@@ -10,21 +11,12 @@ constexpr auto kCallTime = std::chrono::seconds(1);
 
 }  // namespace
 
-RecoveryNumbers::RecoveryNumbers(const Membership& membership, store::Store& store, transport::Transport& transport,
-                                 PeerDoor& door, const Clock& clock)
-    : membership_(membership), store_(store), transport_(transport), clock_(clock) {
-  door.add<pb::RecoveryRequest>({.type = transport::CallType::Recovery,
-                                 .serve = [this](pb::RecoveryRequest& message, const PeerDoor::Responder& responder) {
-                                   serve(message, responder);
-                                 }});
-}
-
 void RecoveryNumbers::look() {
   if (settled_ || wants_new_start_ || clock_.now() < again_) return;
   again_ = clock_.now() + kAskEvery;
   const Result<std::optional<store::LastRecovery>> recovery = store::last_recovery(store_.disk(), store_.data_dir());
   if (!recovery) log::warn("store", recovery.error().text());
-  settled_ = !recovery || !*recovery || store_.replica().view().last_term > (*recovery)->term;
+  settled_ = !recovery || !*recovery || (*recovery)->settled(store_.replica().view().last_term);
   if (settled_) return;
   pb::RecoveryRequest request;
   request.set_peers(store::peers_text((*recovery)->peers));
@@ -40,21 +32,13 @@ void RecoveryNumbers::look() {
 }
 
 void RecoveryNumbers::take_over(const store::LastRecovery& mine, std::uint32_t number, const std::string& from) {
-  if (store_.replica().view().last_term > mine.term || wants_new_start_.exchange(true)) return;
-  if (const Result<> noted = store::settle_at(store_.disk(), store_.data_dir(), mine, number); !noted) {
+  if (mine.settled(store_.replica().view().last_term) || wants_new_start_.exchange(true)) return;
+  if (const Result<> noted = store::settle_at(store_.disk(), store_.data_dir(), mine.peers, number); !noted) {
     wants_new_start_ = false;
     return log::warn("store", "the recovery's number can't be noted: " + noted.error().text());
   }
   log::warn("store", "node " + from + " knows that this peers file was used before, recovery=" +
                          std::to_string(number) + ": the next start of this node takes that over");
-}
-
-void RecoveryNumbers::serve(const pb::RecoveryRequest& message, const PeerDoor::Responder& responder) const {
-  const Result<std::vector<store::Peer>> peers = store::parse_peers(message.peers());
-  if (!peers) return responder->reply(fail(peers.error()));
-  pb::RecoveryResponse answer;
-  answer.set_number(store::recovery_number(*peers, membership_.record()));
-  responder->reply(answer.SerializeAsString());
 }
 
 }  // namespace rq::cluster

@@ -2,6 +2,7 @@
 //
 // Until the cluster that this node was recovered into has gone on, the nodes in the file are asked which recovery of it
 // theirs is. A higher number is noted on the disk, and takes a new start of the process to be taken over.
+// This covers a running node; recovery.h does the same before Raft starts, and serves the requests of both.
 // Threads: look() on the cluster thread, the rest from any.
 #pragma once
 
@@ -9,7 +10,6 @@
 #include <string>
 
 #include "cluster/membership.h"
-#include "cluster/peer_door.h"
 #include "store/recover.h"
 #include "store/store.h"
 #include "transport/transport.h"
@@ -18,14 +18,14 @@ namespace rq::cluster {
 
 class RecoveryNumbers {
  public:
-  RecoveryNumbers(const Membership& membership, store::Store& store, transport::Transport& transport, PeerDoor& door,
-                  const Clock& clock);
+  RecoveryNumbers(const Membership& membership, store::Store& store, transport::Transport& transport,
+                  const Clock& clock)
+      : membership_(membership), store_(store), transport_(transport), clock_(clock) {}
   void look();
   bool wants_new_start() const { return wants_new_start_; }
 
  private:
   void take_over(const store::LastRecovery& mine, std::uint32_t number, const std::string& from);
-  void serve(const pb::RecoveryRequest& message, const PeerDoor::Responder& responder) const;
 
   const Membership& membership_;
   store::Store& store_;

@@ -26,6 +26,7 @@ class CallsOnly : public transport::Transport {
   void start(Handlers) override {}
   void stop() override {}
   void set_cluster_id(std::uint64_t) override {}
+  void set_peer_key(std::uint64_t) override {}
   void set_peers(std::vector<std::pair<RaftId, std::string>>) override {}
   void send(std::vector<raft::Message>&&) override {}
   void cancel_calls(const std::string&) override {}

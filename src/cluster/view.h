@@ -38,8 +38,10 @@ class View {
   virtual std::uint32_t history() const = 0;
   // Whether this cluster has that id, or had it before its operator recovered it.
   virtual bool is_called(std::uint64_t cluster_id) const = 0;
-  // Whether a node that says so is a member of this cluster.
-  virtual bool is_member(std::uint64_t cluster_id, RaftId id) const = 0;
+  // For authentication and signatures; the cluster ID is public. The default is a cluster without a secret.
+  virtual replica::ClusterSecret keys() const { return replica::keys_of({.cluster_id = cluster_id()}); }
+  // Whether a node that presents this key and Raft ID is a member of this cluster.
+  virtual bool is_member(std::uint64_t peer_key, RaftId id) const = 0;
 
   // Waits until the condition holds, which is asked again at each change of leader or members, and every 50 ms. False:
   // the deadline passed, or the node is to stop.

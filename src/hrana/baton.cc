@@ -15,10 +15,10 @@ namespace {
 
 constexpr std::size_t kSignatureBytes = 16;
 
-std::string signature(std::string_view bytes, std::uint64_t cluster_id) {
+std::string signature(std::string_view bytes, std::uint64_t cluster_key) {
   std::array<unsigned char, 32> out{};
   std::string key = "rqlite++ baton ";
-  key.append(reinterpret_cast<const char*>(&cluster_id), sizeof cluster_id);  // all nodes are little-endian
+  key.append(reinterpret_cast<const char*>(&cluster_key), sizeof cluster_key);  // all nodes are little-endian
   const unsigned char* const done = HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()),
                                          reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size(), out.data(),
                                          nullptr);
@@ -28,16 +28,16 @@ std::string signature(std::string_view bytes, std::uint64_t cluster_id) {
 
 }  // namespace
 
-std::string seal(const pb::Baton& baton, std::uint64_t cluster_id) {
+std::string seal(const pb::Baton& baton, std::uint64_t cluster_key) {
   const std::string bytes = baton.SerializeAsString();
-  return base64url(bytes + signature(bytes, cluster_id));
+  return base64url(bytes + signature(bytes, cluster_key));
 }
 
-std::optional<pb::Baton> open_baton(std::string_view text, std::uint64_t cluster_id) {
+std::optional<pb::Baton> open_baton(std::string_view text, std::uint64_t cluster_key) {
   const std::optional<std::string> bytes = decode_any_base64(text);
   if (!bytes || bytes->size() <= kSignatureBytes) return std::nullopt;
   const std::string_view content = std::string_view(*bytes).substr(0, bytes->size() - kSignatureBytes);
-  if (signature(content, cluster_id) != std::string_view(*bytes).substr(content.size())) return std::nullopt;
+  if (signature(content, cluster_key) != std::string_view(*bytes).substr(content.size())) return std::nullopt;
   pb::Baton baton;
   if (!baton.ParseFromArray(content.data(), static_cast<int>(content.size()))) return std::nullopt;
   return baton;

@@ -145,7 +145,11 @@ void Service::answer(Question question, Done done, Way way) {
   if (!body) return done(refusal(400, body.error().text(), kBadRequest));
   std::optional<pb::Baton> baton;
   if (!body->baton.empty()) {
-    baton = open_baton(body->baton, around_.cluster_id());
+    const BatonKeys keys = around_.keys();
+    baton = open_baton(body->baton, keys.current);
+    // Streams that were open when the cluster got its secret continue.
+    if (!baton && around_.clock.wall() < keys.changed + Streams::Limits().idle)
+      baton = open_baton(body->baton, keys.previous);
     if (!baton) return done(refusal(400, "the baton is none of this cluster's", kBadRequest));
   }
   const bool kept = baton && (baton->bound() || !baton->transaction().empty());
@@ -192,7 +196,7 @@ void Service::run(const Question& question, Body&& body, const std::optional<pb:
         } else if (ended.closed || ended.lost) {
           streams_.close(taken, user, commit);
         } else if (has_stream) {
-          next = seal(streams_.give_back(taken, std::move(ended.stream), user, commit), around_.cluster_id());
+          next = seal(streams_.give_back(taken, std::move(ended.stream), user, commit), around_.keys().current);
         }
         if (ended.rest)
           return done({.lines = true,

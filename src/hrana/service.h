@@ -13,6 +13,7 @@
 #include "base/byte_source.h"
 #include "base/clock.h"
 #include "base/types.h"
+#include "hrana/baton.h"
 #include "hrana/conversation.h"
 #include "hrana/protocol.h"
 #include "hrana/streams.h"
@@ -49,7 +50,7 @@ class Service {
     const Clock& clock;
     Rng& rng;
     RaftId self;
-    std::function<std::uint64_t()> cluster_id;
+    std::function<BatonKeys()> keys;
     // Has the node that keeps a stream answer.
     std::function<void(RaftId node, const Question& question, std::function<void(PassedOn&&)> done)> pass_on;
   };

@@ -71,13 +71,13 @@ class Node final : public http::Backend {
 
 class HranaService : public ::testing::Test {
  protected:
-  static Service::Around around(Node& node, Clock& clock, Rng& rng, std::uint64_t self,
-                                std::function<void(RaftId, const Question&, std::function<void(PassedOn&&)>)> pass_on) {
+  Service::Around around(Node& node, Clock& clock, Rng& rng, std::uint64_t self,
+                         std::function<void(RaftId, const Question&, std::function<void(PassedOn&&)>)> pass_on) {
     return {.backend = node,
             .clock = clock,
             .rng = rng,
             .self = RaftId{self},
-            .cluster_id = [] { return 5; },
+            .keys = [this] { return keys_; },
             .pass_on = std::move(pass_on)};
   }
   Reply ask(Service& service, Form form, std::string body, const std::string& user = "") {
@@ -122,6 +122,7 @@ class HranaService : public ::testing::Test {
   SystemClock clock_;
   SystemRng rng_;
   Node node_;
+  BatonKeys keys_{.current = 5};
   int version_ = 2;
   bool gone_ = false;
   bool open_ = false;  // whether what was passed on may have run
@@ -375,6 +376,16 @@ TEST_F(HranaService, BatonsOfOthersAreRefused) {
   EXPECT_EQ(ask(service_, Form::Pipeline, own, "somebody").status, 400);
   baton_[5] = baton_[5] == 'A' ? 'B' : 'A';
   EXPECT_NE(ask("", 400).find("none of this cluster's"), std::string::npos);
+}
+
+TEST_F(HranaService, BatonsOfThePreviousKeyAreAcceptedUntilTheirStreamsExpire) {
+  ask(execute("a"));
+  keys_ = {.current = 6, .previous = 5, .changed = clock_.wall() - std::chrono::hours(7)};
+  ask(execute("a"), 400);
+  keys_.changed = clock_.wall();
+  ask(execute("a"));
+  keys_.changed = {};
+  ask(execute("a"));
 }
 
 TEST_F(HranaService, ACursorHasALineForEachRow) {

@@ -351,6 +351,8 @@ Result<> Driver::apply_conf(const raft::Entry& entry) {
   RQ_TRY(raft::ConfState result, engine_->apply_conf_change(effective));
   MembershipRecord record = record_;
   if (!foreign) apply_to(record.members, change, result);
+  // Also from an earlier epoch: some members may have applied this entry before the recovery.
+  if (!record.secret) record.secret = secret_in(change);
   record.changed = true;
   // A new member's silence begins now, not when we were elected.
   for (const Member& member : record.members.all())
@@ -403,6 +405,16 @@ void Driver::remove(std::string node_id, SteadyTime deadline, ConfDone done) {
   transfer(RaftId{}, deadline, [done = std::move(done)](const Result<>& result) {
     done(result ? Result<>(fail(Errc::NotLeader)) : result);
   });
+}
+
+void Driver::set_secret(const ClusterSecret& secret, Index conf_index, SteadyTime deadline, ConfDone done) {
+  if (record_.secret) return done({});
+  const Member* self = record_.members.find(self_);
+  if (self == nullptr || conf_index != conf_index_ || !conf_waits_.empty() || conf_.joint())
+    return done(fail(Errc::Busy, "the membership is changing"));
+  change_membership({.steps = {{raft::ConfChangeType::AddVoter, self_}},
+                     .context = secret_context(*self, record_.cluster_id, secret)},
+                    deadline, std::move(done));
 }
 
 // The majority of today takes the decision, and must not leave a cluster that can take no other.

@@ -118,6 +118,9 @@ class Driver {
   void change_membership(raft::ConfChange change, SteadyTime deadline, ConfDone done);  // done when applied here
   void join(Member joiner, SteadyTime deadline, ConfDone done);  // learner first; promoted when caught up
   void remove(std::string node_id, SteadyTime deadline, ConfDone done);
+  // Gives the cluster a secret, unless it has one. Errc::Busy: the membership is no longer the one at `conf_index`,
+  // or is about to change.
+  void set_secret(const ClusterSecret& secret, Index conf_index, SteadyTime deadline, ConfDone done);
   // 0: to the best follower. Done when another one is known to lead.
   void transfer(RaftId to, SteadyTime deadline, ConfDone done);
 

@@ -382,6 +382,31 @@ TEST_F(DriverTest, AMembershipIsDurableBeforeItIsActedOn) {
   EXPECT_EQ(outputs.persisted_now.size(), 1u);
 }
 
+TEST_F(DriverTest, ASecretIsProposedOnlyToTheMembershipThatConfirmedSupport) {
+  lead();
+  driver.set_secret({.peer_key = 8}, Index{0}, clock.now() + 1h, note_conf());
+  driver.join(member(4), clock.now() + 1h, note_conf());
+  driver.set_secret({.peer_key = 8}, driver.conf_index(), clock.now() + 1h, note_conf());
+  ASSERT_EQ(confs.size(), 2u);
+  EXPECT_EQ(confs[0], Errc::Busy);
+  EXPECT_EQ(confs[1], Errc::Busy);
+}
+
+TEST_F(DriverTest, TheFirstSecretInTheLogCountsEvenFromBeforeARecovery) {
+  lead();
+  engine->conf_after = record.base_conf;
+  for (const std::uint64_t index : {2u, 3u}) {
+    const raft::ConfChange change{.steps = {{raft::ConfChangeType::AddVoter, RaftId{2}}},
+                                  .context = secret_context(member(2), index == 2 ? 99 : 7, {.peer_key = index})};
+    commit({.type = raft::EntryType::ConfChange,
+            .term = Term{2},
+            .index = Index{index},
+            .payload = std::make_shared<const std::string>(raft::encode(change))});
+    EXPECT_EQ(keys_of(driver.record()).peer_key, 2u);
+  }
+  EXPECT_EQ(decode_membership_record(outputs.persisted_now.back().membership->members), driver.record());
+}
+
 TEST_F(DriverTest, AChangeThatAnotherTermReplacedIsToldSo) {
   lead();
   driver.join(member(4), clock.now() + 1h, note_conf());

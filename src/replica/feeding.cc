@@ -70,7 +70,8 @@ void Feeding::offer_bootstrap(const Facts& facts, RaftId peer) {
                                .members = record.base_members,
                                .base_conf = record.base_conf,
                                .base_members = record.base_members,
-                               .base_machine = record.base_machine}};
+                               .base_machine = record.base_machine,
+                               .secret = record.secret}};
   if (const Member* member = record.members.find(peer)) base.record.members.put(*member);
   provide(facts.engine, peer,
           {.index = Index{1}, .term = Term{1}, .conf_state = std::move(conf), .data = encode(base)});

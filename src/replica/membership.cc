@@ -27,6 +27,18 @@ Member from(const pb::Member& in) {
                 .read_replica = in.read_replica()};
 }
 
+void fill(pb::ClusterSecret& out, const ClusterSecret& secret) {
+  out.set_peer_key(secret.peer_key);
+  out.set_session_key(secret.session_key);
+  out.set_baton_key(secret.baton_key);
+  out.set_created_ms(secret.created_ms);
+}
+
+std::optional<ClusterSecret> from(const pb::ClusterSecret& in) {
+  if (in.peer_key() == 0) return std::nullopt;
+  return ClusterSecret{in.peer_key(), in.session_key(), in.baton_key(), in.created_ms()};
+}
+
 template <class Repeated>
 std::vector<RaftId> ids(const Repeated& in) {
   std::vector<RaftId> out;
@@ -70,6 +82,25 @@ std::string conf_context(const Member& member, std::uint64_t epoch) {
   fill(out, member);
   out.set_epoch(epoch);
   return out.SerializeAsString();
+}
+
+ClusterSecret random_secret(Rng& rng) { return {rng.next() | 1, rng.next() | 1, rng.next() | 1}; }
+
+std::string secret_context(const Member& proposer, std::uint64_t epoch, const ClusterSecret& secret) {
+  pb::Member out;
+  fill(out, proposer);
+  out.set_epoch(epoch);
+  fill(*out.mutable_secret(), secret);
+  return out.SerializeAsString();
+}
+
+std::optional<ClusterSecret> secret_in(const ConfChange& change) {
+  pb::Member in;
+  return in.ParseFromString(change.context) ? from(in.secret()) : std::nullopt;
+}
+
+ClusterSecret keys_of(const MembershipRecord& record) {
+  return record.secret.value_or(ClusterSecret{record.cluster_id, record.cluster_id, record.cluster_id});
 }
 
 bool of_another_epoch(const raft::ConfChange& change, std::uint64_t epoch) {
@@ -124,6 +155,7 @@ void fill(pb::MembershipRecord& out, const MembershipRecord& record) {
   out.set_recoveries(record.recoveries);
   out.mutable_earlier()->Assign(record.earlier.begin(), record.earlier.end());
   out.set_changed(record.changed);
+  if (record.secret) fill(*out.mutable_secret(), *record.secret);
 }
 
 std::uint32_t history(const MembershipRecord& record) {
@@ -147,7 +179,8 @@ MembershipRecord from(const pb::MembershipRecord& in) {
                           .base_machine = in.base_machine(),
                           .recoveries = in.recoveries(),
                           .earlier = {in.earlier().begin(), in.earlier().end()},
-                          .changed = in.changed()};
+                          .changed = in.changed(),
+                          .secret = from(in.secret())};
 }
 
 Result<MembershipRecord> decode_membership_record(std::string_view bytes) {

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/address.h"
+#include "base/clock.h"
 #include "base/result.h"
 #include "command/command.pb.h"
 #include "raft/engine.h"
@@ -53,6 +54,20 @@ class MemberTable {
   std::map<RaftId, Member> members_;
 };
 
+// Random keys known only to the members of a cluster, one per purpose. The cluster ID, in contrast, is a public name.
+// A cluster gets its secret once and keeps it across recoveries (docs/design/0005-security.md).
+struct ClusterSecret {
+  std::uint64_t peer_key = 0;     // authenticates Raft connections and RPCs between members
+  std::uint64_t session_key = 0;  // salts the key that signs console sessions
+  std::uint64_t baton_key = 0;    // signs libSQL batons
+  std::int64_t created_ms = 0;    // Unix time at which it replaced the cluster ID; 0: the cluster always had it
+  bool operator==(const ClusterSecret&) const = default;
+};
+ClusterSecret random_secret(Rng& rng);
+// The context of a conf change that gives the cluster this secret. It changes nothing about `proposer`.
+std::string secret_context(const Member& proposer, std::uint64_t epoch, const ClusterSecret& secret);
+std::optional<ClusterSecret> secret_in(const raft::ConfChange& change);
+
 struct MembershipRecord {
   std::uint64_t cluster_id = 0;
   MemberTable members;
@@ -62,8 +77,11 @@ struct MembershipRecord {
   std::uint32_t recoveries = 0;        // store/recover.h
   std::vector<std::uint64_t> earlier;  // clusters that this one came out of by recovery
   bool changed = false;                // members came or went since this cluster came into being
+  std::optional<ClusterSecret> secret;  // none until all members support it
   bool operator==(const MembershipRecord&) const = default;
 };
+// The keys in force. Until a cluster has a secret its ID serves as every key, which is what older versions expect.
+ClusterSecret keys_of(const MembershipRecord& record);
 // Log indexes may be used again after the recovery of a lost majority: an index that outlives a connection says which
 // history of the log it belongs to. 0: that of a cluster that was never recovered.
 std::uint32_t history(const MembershipRecord& record);

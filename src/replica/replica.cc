@@ -423,6 +423,14 @@ void Replica::remove(std::string node_id, SteadyTime deadline, ConfDone done) {
   if (!posted) (*shared)(fail(Errc::NotOpen));
 }
 
+void Replica::set_secret(const ClusterSecret& secret, Index conf_index, SteadyTime deadline, ConfDone done) {
+  auto shared = std::make_shared<ConfDone>(std::move(done));
+  const bool posted = raft_inbox_.post(Work([secret, conf_index, deadline, shared](Driver& driver) {
+    driver.set_secret(secret, conf_index, deadline, std::move(*shared));
+  }));
+  if (!posted) (*shared)(fail(Errc::NotOpen));
+}
+
 void Replica::transfer(RaftId to, SteadyTime deadline, ConfDone done) {
   auto shared = std::make_shared<ConfDone>(std::move(done));
   const bool posted = raft_inbox_.post(

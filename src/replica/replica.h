@@ -34,6 +34,7 @@
 #include "raft/engine.h"
 #include "raft/state_machine.h"
 #include "replica/driver.h"
+#include "replica/log_outline.h"
 #include "wal/log.h"
 
 namespace rq::replica {
@@ -104,6 +105,7 @@ class Replica {
   void unreachable(RaftId peer);
   void join(Member joiner, SteadyTime deadline, ConfDone done);
   void remove(std::string node_id, SteadyTime deadline, ConfDone done);
+  void set_secret(const ClusterSecret& secret, Index conf_index, SteadyTime deadline, ConfDone done);
   void transfer(RaftId to, SteadyTime deadline, ConfDone done);
   void shut_down(Error why);  // takes no part in Raft from now on; local reads go on
   // The disk of the log failed: as shut_down(), until the process begins anew. Not set by shut_down().
@@ -162,6 +164,7 @@ class Replica {
   void fresh_view(std::function<void(const View&)> done);  // asks the raft thread
   std::uint64_t log_bytes() const { return log_->disk_bytes(); }
   Index log_first() const { return log_->first(); }
+  LogOutline log_outline() const { return outline_of(*log_, commit()); }
   const Stats& stats() const { return driver_->stats(); }
 
  private:

@@ -2,12 +2,14 @@
 
 #include <rapidjson/document.h>
 #include <rapidjson/error/en.h>
+#include <rapidjson/writer.h>
 #include <xxhash.h>
 
 #include <algorithm>
 #include <set>
 
 #include "base/address.h"
+#include "base/assert.h"
 #include "base/go_text.h"
 #include "base/log.h"
 #include "executor/executor.h"
@@ -61,11 +63,46 @@ replica::MembershipRecord record_of(std::vector<Peer> peers, std::uint32_t recov
 
 std::string recovery_path(const std::string& data_dir) { return data_dir + "/raft/recovery.json"; }
 
-// Members of a cluster that has never done anything need not be feared. An entry of it may be committed without our
-// knowing.
-bool went_on(const wal::Recovered& log, const replica::MembershipRecord& cluster,
-             const std::optional<LastRecovery>& before) {
-  return log.hard_state.commit > log.membership.index || cluster.changed || (before && log.last_term > before->term);
+// Members of a recovered cluster that has never done anything need not be feared. An entry of it may be committed
+// without our knowing.
+bool went_on(Term last_term, const std::optional<LastRecovery>& before) {
+  return !before || before->settled(last_term);
+}
+
+std::vector<std::string> voters_of(const replica::MembershipRecord& record, const raft::ConfState& conf) {
+  std::vector<std::string> voters;
+  for (const replica::Member& member : record.members.all())
+    if (conf.is_voter(member.raft_id)) voters.push_back(member.node_id);
+  return voters;
+}
+
+// Empty while the log holds an unapplied change of the voters: a quorum of the present ones would prove nothing.
+Result<std::vector<std::string>> certain_voters(const wal::Log::Opened& opened,
+                                                const replica::MembershipRecord& record) {
+  const wal::Membership& membership = opened.recovered.membership;
+  bool changing = membership.conf_state.joint();
+  for (const Index index : opened.recovered.conf_entries) {
+    if (index <= membership.index) continue;
+    RQ_TRY(const std::vector<raft::Entry> entries, opened.log->read(index, index, 1));
+    RQ_TRY(const raft::ConfChange change, raft::decode_conf_change(*entries.front().payload));
+    for (const raft::ConfChangeStep& step : change.steps)
+      changing |= (step.type == raft::ConfChangeType::AddVoter) != membership.conf_state.is_voter(step.id);
+  }
+  return changing ? std::vector<std::string>() : voters_of(record, membership.conf_state);
+}
+
+// Counts the members that will be voters once they have caught up.
+bool restates_voters(const std::vector<Peer>& peers, const LogPosition& position) {
+  std::vector<Peer> named = peers, present;
+  std::erase_if(named, [](const Peer& peer) { return peer.non_voter; });
+  for (const replica::Member& member : position.record.members.all())
+    if (!member.read_replica) present.push_back({member.node_id, member.raft_addr});
+  return present.size() > 1 && same_peers(named, present);
+}
+
+Result<> check_named(const std::vector<Peer>& peers, const std::string& node_id) {
+  if (std::ranges::find(peers, node_id, &Peer::id) != peers.end()) return {};
+  return fail(Errc::BadRequest, "failed to recover node: this node, " + node_id + ", is not in the configuration");
 }
 
 // The same file again, behind a cluster that came of it and has gone on since: members of that one may still be
@@ -95,7 +132,23 @@ std::string with_recovery(std::string text, std::uint32_t number) {
   return text.insert(text.find('{') + 1, "\"" + std::string(kRecovery) + "\":" + std::to_string(number) + ",");
 }
 
+// The voters are an object because older versions take the first list in the file for the peers.
+Result<> write_last_recovery(io::Disk& disk, const std::string& data_dir, const LastRecovery& recovery) {
+  std::string voters;
+  for (const std::string& id : recovery.voters) {
+    if (!voters.empty()) voters += ',';
+    append_json_string(voters, id);
+    voters += ":true";
+  }
+  return io::write_file_atomically(disk, recovery_path(data_dir),
+                                   "{\"term\":" + std::to_string(recovery.term.value) +
+                                       ",\"peers\":" + with_recovery(peers_text(recovery.peers), recovery.number) +
+                                       ",\"voters\":{" + voters + "}}\n");
+}
+
 }  // namespace
+
+bool same_peers(const std::vector<Peer>& a, const std::vector<Peer>& b) { return std::ranges::is_permutation(a, b); }
 
 std::string peers_text(const std::vector<Peer>& peers) {
   std::string out = "[";
@@ -156,9 +209,7 @@ Result<bool> recover_membership(io::Disk& disk, const std::string& data_dir, Nod
   log::info("store", "attempting node recovery using " + path);
   RQ_TRY(const std::string text, io::read_file(disk, path, kPeersBytesMax));
   RQ_TRY(const std::vector<Peer> peers, parse_peers(text));
-  if (std::ranges::find(peers, node.node_id, &Peer::id) == peers.end())
-    return fail(Errc::BadRequest,
-                "failed to recover node: this node, " + node.node_id + ", is not in the configuration");
+  RQ_CHECK(check_named(peers, node.node_id));
 
   RQ_TRY(wal::Log::Opened opened, wal::Log::open(disk, data_dir + "/raft", {}));
   const wal::Recovered& in = opened.recovered;
@@ -168,7 +219,7 @@ Result<bool> recover_membership(io::Disk& disk, const std::string& data_dir, Nod
     RQ_TRY(before, replica::decode_membership_record(in.membership.members));
   }
   RQ_TRY(const std::optional<LastRecovery> last, last_recovery(disk, data_dir));
-  const bool gone_on = went_on(in, before, last);
+  const bool gone_on = !empty && went_on(in.last_term, last);
   std::uint32_t recovery = begun_recovery(text);
   if (recovery == 0) {
     recovery = next_recovery(peers, before, gone_on);
@@ -177,7 +228,12 @@ Result<bool> recover_membership(io::Disk& disk, const std::string& data_dir, Nod
   raft::ConfState conf;
   replica::MembershipRecord record = record_of(peers, recovery, conf);
   record.earlier = before.earlier;
-  if (gone_on && before.cluster_id != record.cluster_id) record.earlier.push_back(before.cluster_id);
+  record.secret = before.secret;
+  std::vector<std::string> voters = last && !gone_on ? last->voters : std::vector<std::string>();
+  if (gone_on && before.cluster_id != record.cluster_id) {
+    record.earlier.push_back(before.cluster_id);
+    RQ_TRY(voters, certain_voters(opened, before));
+  }
   const replica::Member* self = record.members.find_node(node.node_id);
   const Index commit = empty ? Index{1} : std::max({in.hard_state.commit, in.snapshot.index, in.membership.index});
   // A vote of before must not count twice: no member has voted in the next term yet.
@@ -188,17 +244,96 @@ Result<bool> recover_membership(io::Disk& disk, const std::string& data_dir, Nod
                                .hard_state = hard_state,
                                .membership = wal::Membership{commit, conf, encode(record)}}));
   RQ_CHECK(opened.log->sync());
-  RQ_CHECK(io::write_file_atomically(disk, recovery_path(data_dir),
-                                     "{\"term\":" + std::to_string(hard_state.term.value) +
-                                         ",\"peers\":" + with_recovery(peers_text(peers), recovery) + "}\n"));
+  RQ_CHECK(write_last_recovery(disk, data_dir, {peers, recovery, hard_state.term, std::move(voters)}));
   node.raft_id = self->raft_id;
   node.cluster_id = record.cluster_id;
+  node.members.clear();
   RQ_CHECK(write_node_file(disk, data_dir, node));
   RQ_CHECK(io::write_file_atomically(disk, data_dir + "/raft/peers.info", peers_text(peers)));
   RQ_CHECK(disk.remove(path));
   RQ_CHECK(disk.sync_dir(data_dir + "/raft"));
   log::info("store", "node recovered successfully using " + path + ", recovery=" + std::to_string(recovery));
   return true;
+}
+
+Result<bool> recover_at_start(io::Disk& disk, const std::string& data_dir, NodeFile& node, bool forced) {
+  const std::string path = peers_path(data_dir);
+  RQ_TRY(const bool there, disk.exists(path));
+  if (!there) return false;
+  RQ_TRY(const std::string text, io::read_file(disk, path, kPeersBytesMax));
+  RQ_TRY(const std::vector<Peer> peers, parse_peers(text));
+  RQ_CHECK(check_named(peers, node.node_id));
+  RQ_TRY(const LogPosition position, look_at_log(disk, data_dir));
+  RQ_TRY(const std::optional<LastRecovery> last, last_recovery(disk, data_dir));
+  const std::uint32_t number = begun_recovery(text);
+  // After a crash in recover_membership() the log may be ahead of node.json.
+  const replica::MemberTable& members = position.record.members;
+  const bool torn = members.find(node.raft_id) == nullptr && members.find_node(node.node_id) != nullptr;
+  const bool unsettled = !went_on(position.last_term, last);
+  const bool applied = last && unsettled && !torn && same_peers(peers, last->peers) &&
+                       (position.empty || recovery_number(peers, position.record) == last->number);
+  if (applied && number == 0) {
+    log::info("store", "this node has already been recovered using " + path);
+    RQ_CHECK(retire_peers_file(disk, data_dir));
+    return false;
+  }
+  if (position.empty && peers.size() > 1) {
+    if (last) RQ_CHECK(disk.remove(recovery_path(data_dir)));  // the place that it had entered is void
+    RQ_CHECK(disk.sync_dir(data_dir + "/raft"));
+    return false;
+  }
+  const bool leftover = recovery_number(peers, position.record) != 0 || restates_voters(peers, position);
+  if (leftover && number == 0 && !forced && !torn && !unsettled) return false;
+  return recover_membership(disk, data_dir, node);
+}
+
+Result<> enter_recovery(io::Disk& disk, const std::string& data_dir, const std::vector<Peer>& peers,
+                        std::uint32_t number, const std::string& node_id) {
+  raft::ConfState conf;
+  const replica::MembershipRecord record = record_of(peers, number, conf);
+  NodeFile node{.cluster_id = record.cluster_id, .node_id = node_id};
+  for (const replica::Member& member : record.members.all()) {
+    if (member.node_id == node_id)
+      node.raft_id = member.raft_id;
+    else
+      node.members[member.raft_id] = member.raft_addr;
+  }
+  RQ_ASSERT(node.raft_id);
+  RQ_CHECK(write_node_file(disk, data_dir, node));
+  RQ_CHECK(write_last_recovery(disk, data_dir, {peers, number, Term{kTermStep}, {}}));
+  RQ_CHECK(retire_peers_file(disk, data_dir));
+  log::info("store",
+            "node recovered successfully using " + peers_path(data_dir) + ", recovery=" + std::to_string(number));
+  return {};
+}
+
+Result<> retire_peers_file(io::Disk& disk, const std::string& data_dir) {
+  RQ_CHECK(disk.rename(peers_path(data_dir), data_dir + "/raft/peers.info"));
+  return disk.sync_dir(data_dir + "/raft");
+}
+
+Result<std::optional<RecoveryState>> recovery_state(io::Disk& disk, const std::string& data_dir) {
+  RQ_TRY(const bool pending, disk.exists(peers_path(data_dir)));
+  RQ_TRY(const std::optional<LastRecovery> last, last_recovery(disk, data_dir));
+  if (!pending && !last) return std::optional<RecoveryState>();
+  RQ_TRY(const LogPosition position, look_at_log(disk, data_dir));
+  RecoveryState state{.record = position.record, .log = position.outline};
+  if (pending) {
+    RQ_TRY(const std::string text, io::read_file(disk, peers_path(data_dir), kPeersBytesMax));
+    RQ_TRY(state.peers, parse_peers(text));
+    state.voters = voters_of(position.record, position.conf);
+  } else if (last && !last->settled(position.last_term)) {
+    state.peers = last->peers;
+    state.voters = last->voters;
+    state.applied = last;
+    raft::ConfState conf;
+    if (position.empty) state.record = record_of(last->peers, last->number, conf);
+  } else {
+    RQ_CHECK(disk.remove(recovery_path(data_dir)));  // so that later starts need not read the log twice
+    return std::optional<RecoveryState>();
+  }
+  state.next_number = next_recovery(state.peers, state.record, /*gone_on=*/pending);
+  return std::optional(std::move(state));
 }
 
 Result<std::optional<LastRecovery>> last_recovery(io::Disk& disk, const std::string& data_dir) {
@@ -208,17 +343,22 @@ Result<std::optional<LastRecovery>> last_recovery(io::Disk& disk, const std::str
   if (!text) return fail(text.error());
   rapidjson::Document document;
   document.Parse(text->data(), text->size());
-  const std::size_t list = text->find('[');
-  if (!document.IsObject() || !document.HasMember("term") || !document["term"].IsUint64() || list == std::string::npos)
+  if (!document.IsObject() || !document.HasMember("term") || !document["term"].IsUint64() ||
+      !document.HasMember("peers"))
     return fail(Errc::Corrupt, path + " can't be read");
-  const std::string peers = text->substr(list, text->rfind(']') + 1 - list);
-  LastRecovery out{.peers = {}, .number = begun_recovery(peers), .term = Term{document["term"].GetUint64()}};
-  RQ_TRY(out.peers, parse_peers(peers));
+  rapidjson::StringBuffer peers;
+  rapidjson::Writer writer(peers);
+  document["peers"].Accept(writer);
+  LastRecovery out{.number = begun_recovery(peers.GetString()), .term = Term{document["term"].GetUint64()}};
+  RQ_TRY(out.peers, parse_peers(peers.GetString()));
+  if (document.HasMember("voters") && document["voters"].IsObject())
+    for (const auto& voter : document["voters"].GetObject())
+      out.voters.emplace_back(voter.name.GetString(), voter.name.GetStringLength());
   return std::optional(std::move(out));
 }
 
-Result<> settle_at(io::Disk& disk, const std::string& data_dir, const LastRecovery& recovery, std::uint32_t number) {
-  return io::write_file_atomically(disk, peers_path(data_dir), with_recovery(peers_text(recovery.peers), number));
+Result<> settle_at(io::Disk& disk, const std::string& data_dir, const std::vector<Peer>& peers, std::uint32_t number) {
+  return io::write_file_atomically(disk, peers_path(data_dir), with_recovery(peers_text(peers), number));
 }
 
 std::uint32_t recovery_number(const std::vector<Peer>& peers, const replica::MembershipRecord& record) {
@@ -261,6 +401,7 @@ Result<LogPosition> look_at_log(io::Disk& disk, const std::string& data_dir) {
     for (const ledger::Line& line : contents->lines)
       if (line.kind == ledger::Line::Kind::Commit) out.applied = std::max(out.applied, line.position.index);
   }
+  out.outline = replica::outline_of(*opened.log, std::max(out.commit, out.applied));
   return out;
 }
 

@@ -18,8 +18,12 @@
 // doing it again (settle_at()). This finds the right one: a cluster went on only with an entry on the disks of a
 // majority of the file's voters, any later majority has one of them, and that one counts it. And nobody is led astray:
 // members of an earlier recovery that went on never change theirs, and a lower number counts nothing.
+//
+// Applying the file does not yet let the node vote or lead. cluster/recovery_rules.h decides that, and what becomes of
+// a file that recover_at_start() left pending.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -27,6 +31,7 @@
 #include "base/result.h"
 #include "io/disk.h"
 #include "raft/engine.h"
+#include "replica/log_outline.h"
 #include "replica/membership.h"
 #include "store/node_file.h"
 
@@ -35,7 +40,9 @@ namespace rq::store {
 struct Peer {
   std::string id, address;
   bool non_voter = false;
+  bool operator==(const Peer&) const = default;
 };
+bool same_peers(const std::vector<Peer>& a, const std::vector<Peer>& b);  // in any order
 // Errc::BadRequest with the texts of docs/reference/files.md#peersjson, complete from "failed to read peers file: " or
 // "failed to recover node: " on.
 Result<std::vector<Peer>> parse_peers(std::string_view text);
@@ -50,18 +57,40 @@ inline std::string skip_path(const std::string& data_dir) { return data_dir + "/
 
 // Does what raft/peers.json says; `node` gets its new Raft id. False: there is no such file.
 Result<bool> recover_membership(io::Disk& disk, const std::string& data_dir, NodeFile& node);
+// The same, unless the other nodes must be consulted first. The file then stays pending, and the result is false: in an
+// empty directory, and where it may be a leftover because it restates the membership or created this cluster.
+// `forced`: the operator ran `rqlited recover`, so it is no leftover.
+Result<bool> recover_at_start(io::Disk& disk, const std::string& data_dir, NodeFile& node, bool forced = false);
+// For an empty directory: takes this node's place in recovery `number` without a log, so that the node can vote, cannot
+// be elected, and is sent a snapshot. Retires the file.
+Result<> enter_recovery(io::Disk& disk, const std::string& data_dir, const std::vector<Peer>& peers,
+                        std::uint32_t number, const std::string& node_id);
+Result<> retire_peers_file(io::Disk& disk, const std::string& data_dir);  // renames it to peers.info
 
 // The last recovery here, as raft/recovery.json has it. While no entry has come behind it, it is unsettled.
 struct LastRecovery {
   std::vector<Peer> peers;
   std::uint32_t number = 0;
-  Term term;  // entries of the new cluster have higher ones
+  Term term;                        // entries of the new cluster have at least this one, earlier entries a lower one
+  std::vector<std::string> voters;  // node IDs, before the recovery; empty: uncertain
+  bool settled(Term last_term) const { return last_term >= term; }
 };
 Result<std::optional<LastRecovery>> last_recovery(io::Disk& disk, const std::string& data_dir);
 // Puts the file back with this number: the next start takes it over.
-Result<> settle_at(io::Disk& disk, const std::string& data_dir, const LastRecovery& recovery, std::uint32_t number);
+Result<> settle_at(io::Disk& disk, const std::string& data_dir, const std::vector<Peer>& peers, std::uint32_t number);
 // Which number the cluster of `record` has among those that came of this file; 0: it didn't.
 std::uint32_t recovery_number(const std::vector<Peer>& peers, const replica::MembershipRecord& record);
+
+// A recovery that is in progress in a data directory. recovery_state() removes the record of one that has settled.
+struct RecoveryState {
+  std::vector<Peer> peers;
+  std::optional<LastRecovery> applied;  // none: the file is pending
+  replica::MembershipRecord record;
+  replica::LogOutline log;
+  std::vector<std::string> voters;  // pending: of the present membership; applied: as in LastRecovery
+  std::uint32_t next_number = 1;    // of a new recovery with this file
+};
+Result<std::optional<RecoveryState>> recovery_state(io::Disk& disk, const std::string& data_dir);
 
 // `rqlited recover -skip`: the index to pass over, in raft/skip.json until it is done. 0: none.
 Result<> ask_to_skip(io::Disk& disk, const std::string& data_dir, Index index);
@@ -73,6 +102,7 @@ struct LogPosition {
   Term term, last_term;
   replica::MembershipRecord record;
   raft::ConfState conf;
+  replica::LogOutline outline;
   bool empty = true;
 };
 Result<LogPosition> look_at_log(io::Disk& disk, const std::string& data_dir);

@@ -24,14 +24,26 @@ class RecoverTest : public ::testing::Test {
     EXPECT_TRUE(*done);
     EXPECT_EQ(file.cluster_id, position(node).record.cluster_id);
   }
+  // With the file in place: whether it was applied.
+  bool start(const std::string& node) {
+    EXPECT_TRUE(disk_.make_dirs("/" + node + "/raft"));
+    EXPECT_TRUE(io::write_file_atomically(disk_, peers_path("/" + node), peers_text(kPeers)));
+    NodeFile file = read_node_file(disk_, "/" + node)->value_or(NodeFile{.raft_id = RaftId{1}, .node_id = node});
+    const Result<bool> applied = recover_at_start(disk_, "/" + node, file);
+    EXPECT_TRUE(applied);
+    return applied.value_or(false);
+  }
+  bool pending(const std::string& node) { return disk_.exists(peers_path("/" + node)).value_or(false); }
   // An entry of its cluster is on its disk; whether it is committed it hasn't heard.
-  void go_on(const std::string& node) {
+  void go_on(const std::string& node, const std::optional<raft::ConfChange>& change = std::nullopt) {
     auto opened = wal::Log::open(disk_, "/" + node + "/raft", {});
     ASSERT_TRUE(opened);
     const Term term = opened->recovered.hard_state.term.next();
     const Index next{std::max(opened->recovered.last.value, opened->recovered.snapshot.index.value) + 1};
-    const raft::Entry entry{
-        .type = raft::EntryType::Normal, .term = term, .index = next, .payload = std::make_shared<const std::string>()};
+    const raft::Entry entry{.type = change ? raft::EntryType::ConfChange : raft::EntryType::Normal,
+                            .term = term,
+                            .index = next,
+                            .payload = std::make_shared<const std::string>(change ? raft::encode(*change) : "")};
     ASSERT_TRUE(opened->log->append(
         {.entries = {&entry, 1},
          .hard_state = raft::HardState{.term = term, .vote = {}, .commit = opened->recovered.hard_state.commit}}));
@@ -68,7 +80,7 @@ TEST_F(RecoverTest, WhoKnowsLessTakesTheNumberOver) {
   ASSERT_TRUE(*last);
   EXPECT_EQ((*last)->number, 1u);
   EXPECT_GT((*last)->term, position("c").last_term);
-  ASSERT_TRUE(settle_at(disk_, "/c", **last, number("a")));
+  ASSERT_TRUE(settle_at(disk_, "/c", (*last)->peers, number("a")));
   NodeFile file{.cluster_id = 0, .raft_id = RaftId{1}, .node_id = "c"};
   ASSERT_TRUE(recover_membership(disk_, "/c", file).value_or(false));
   EXPECT_EQ(number("c"), 2u);
@@ -84,6 +96,55 @@ TEST_F(RecoverTest, NoTailOfBeforeOutranksWhatIsWrittenBehind) {
   recover("a", peers_text({{"a", "h:1"}}));
   go_on("a");
   EXPECT_GT(position("a").last_term, tail);
+}
+
+TEST_F(RecoverTest, AnEmptyDirectoryLeavesTheFilePendingAndEntersWithoutALog) {
+  EXPECT_FALSE(start("a"));
+  EXPECT_TRUE(pending("a"));
+  ASSERT_TRUE(enter_recovery(disk_, "/a", kPeers, 1, "a"));
+  EXPECT_FALSE(start("a"));  // the same file again
+  EXPECT_FALSE(pending("a"));
+  EXPECT_TRUE(position("a").empty);
+  recover("b");
+  const auto state = recovery_state(disk_, "/a");
+  ASSERT_TRUE(state && *state && (*state)->applied);
+  EXPECT_EQ((*state)->record.cluster_id, position("b").record.cluster_id);
+}
+
+TEST_F(RecoverTest, TheSameFileAtASecondStartChangesNothing) {
+  recover("a");
+  const Term term = position("a").term;
+  EXPECT_FALSE(start("a"));
+  EXPECT_FALSE(pending("a"));
+  EXPECT_EQ(position("a").term, term);
+  go_on("a");
+  EXPECT_FALSE(start("a"));
+  EXPECT_TRUE(pending("a"));
+  EXPECT_EQ(number("a"), 1u);
+}
+
+TEST_F(RecoverTest, TheVotersOfBeforeAreRememberedUntilTheClusterHasRun) {
+  recover("a");
+  go_on("a");
+  recover("a", peers_text({{"a", "h:1"}, {"[::1]:2", "[::1]:2"}}));
+  recover("a", peers_text({{"a", "h:1"}}));
+  const auto state = recovery_state(disk_, "/a");
+  ASSERT_TRUE(state && *state);
+  EXPECT_EQ((*state)->voters, (std::vector<std::string>{"a", "b", "c"}));
+  go_on("a");
+  const auto later = recovery_state(disk_, "/a");
+  ASSERT_TRUE(later);
+  EXPECT_FALSE(*later);
+}
+
+TEST_F(RecoverTest, TheVotersAreUncertainOnlyWhileAnEntryWouldChangeThem) {
+  for (const auto type : {raft::ConfChangeType::AddVoter, raft::ConfChangeType::Remove}) {
+    const std::string node = type == raft::ConfChangeType::AddVoter ? "a" : "b";
+    recover(node);
+    go_on(node, raft::ConfChange{.steps = {{type, position(node).conf.voters.front()}}});
+    recover(node);
+    EXPECT_EQ(last_recovery(disk_, "/" + node).value()->voters.size(), node == "a" ? 3u : 0u);
+  }
 }
 
 }  // namespace

@@ -176,6 +176,7 @@ std::string encode(const Hello& hello) {
   out.set_from(hello.from.value);
   out.set_to(hello.to.value);
   out.set_from_addr(hello.from_addr);
+  out.set_peer_key(hello.peer_key);
   return out.SerializeAsString();
 }
 
@@ -185,7 +186,7 @@ Result<Hello> decode_hello(std::string_view bytes) {
   if (in.version() != kVersion) return fail(Errc::Unsupported, "peer speaks version " + std::to_string(in.version()));
   if (in.channel() != 1 && in.channel() != 2) return fail(Errc::Unsupported, "unknown channel");
   return Hello{static_cast<Channel>(in.channel()), in.cluster_id(), RaftId{in.from()}, RaftId{in.to()},
-               std::move(*in.mutable_from_addr())};
+               std::move(*in.mutable_from_addr()), in.peer_key()};
 }
 
 std::string encode(CallRequest&& request) {

@@ -19,6 +19,7 @@ struct Hello {
   std::uint64_t cluster_id = 0;
   RaftId from, to;
   std::string from_addr;
+  std::uint64_t peer_key = 0;
 };
 std::string encode(const Hello& hello);
 Result<Hello> decode_hello(std::string_view bytes);

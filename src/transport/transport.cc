@@ -69,6 +69,7 @@ class TransportImpl final : public Transport, public LinkOwner, public std::enab
   void start(Handlers handlers) override;
   void stop() override;
   void set_cluster_id(std::uint64_t id) override;
+  void set_peer_key(std::uint64_t key) override;
   void set_peers(std::vector<std::pair<RaftId, std::string>> peers) override;
   void send(std::vector<raft::Message>&& messages) override;
   void call(const std::string& addr, CallType type, std::string payload, Patience patience,
@@ -90,6 +91,8 @@ class TransportImpl final : public Transport, public LinkOwner, public std::enab
     std::unique_ptr<Timer> timer;
     SteadyTime unreachable_told;
     std::uint64_t generation = 0;
+    std::uint64_t presented_key = 0;  // in its last hello
+    std::uint64_t sent_key = 0;       // in our last hello on `link`
   };
   struct Pool {  // connections for calls to one address
     std::vector<std::shared_ptr<Link>> links;
@@ -120,7 +123,7 @@ class TransportImpl final : public Transport, public LinkOwner, public std::enab
   bool on_first_frame(const std::shared_ptr<Link>& link, MessageFrame&& frame);
   bool is_a_copy(const Hello& hello);
   void serve_raft(const std::shared_ptr<Link>& link, const Hello& hello);
-  void answer_at(RaftId from, const std::string& addr);
+  void answer_at(RaftId from, const std::string& addr, std::uint64_t key);
   void serve_calls(const std::shared_ptr<Link>& link);
   bool on_request(const std::shared_ptr<Link>& link, MessageFrame&& frame);
   void refuse(const std::shared_ptr<Link>& link, const std::string& why);
@@ -139,6 +142,13 @@ class TransportImpl final : public Transport, public LinkOwner, public std::enab
     const std::uint64_t own = cluster_id_.load();
     return own != 0 ? own : invited_to_;
   }
+  bool accepts(std::uint64_t key) const {
+    const std::uint64_t own = peer_key_.load();
+    return own == 0 || key == own;
+  }
+  std::uint64_t key_for(const Peer& peer) const;
+  void send_hello(Peer& peer);
+  void update_hello(Peer& peer);
   void raft_link_ended(RaftId id);
   void unreachable(RaftId id);
   bool send_on(Link& link, const raft::Message& message);
@@ -160,6 +170,7 @@ class TransportImpl final : public Transport, public LinkOwner, public std::enab
   Handlers handlers_;
   std::thread thread_;
   std::atomic<std::uint64_t> cluster_id_{0};
+  std::atomic<std::uint64_t> peer_key_{0};
   std::uint64_t invited_to_ = 0;  // while we belong to none: the cluster of who named our raft id last
   bool started_ = false;
   std::atomic<bool> stopped_{false};
@@ -331,6 +342,12 @@ bool TransportImpl::on_first_frame(const std::shared_ptr<Link>& link, MessageFra
     refuse(link, "another cluster or another member");
     return false;
   }
+  if (!accepts(hello->peer_key)) {
+    refuse(link, hello->peer_key != 0 ? "wrong cluster secret: the two nodes have data of different clusters"
+                                      : "no cluster secret was presented; this is normal while a node catches up, "
+                                        "but a node that runs an older version must be upgraded");
+    return false;
+  }
   if (is_a_copy(*hello)) {
     refuse(link, "this member is still connected from " + heard_at(hello->from) +
                      ": was its data directory copied? If it has moved, this ends by itself");
@@ -405,9 +422,18 @@ void TransportImpl::serve_raft(const std::shared_ptr<Link>& link, const Hello& h
   };
   const std::lock_guard lock(mutex_);
   const bool former = former_.contains(from);
-  link->next_on_frame = [this, from, remote = link->remote(), removed = former,
-                         addr = hello.from_addr](MessageFrame&& frame) mutable {
+  link->next_on_frame = [this, from, remote = link->remote(), removed = former, addr = hello.from_addr,
+                         key = hello.peer_key](MessageFrame&& frame) mutable {
+    if (frame.type == FrameType::Hello) {  // the peer has learned the key since it connected
+      const Result<Hello> again = decode_hello(frame.payload);
+      if (!again || !accepts(again->peer_key)) return false;
+      key = again->peer_key;
+      const std::lock_guard guard(mutex_);
+      answer_at(from, removed ? std::string() : addr, key);
+      return true;
+    }
     if (frame.type != FrameType::Raft) return false;
+    if (!accepts(key)) return true;  // dropped: a member sends its second hello shortly, and Raft retries
     Result<raft::Message> message = decode_message(frame.payload);
     if (!message || message->from != from) {
       complain(remote, message ? "message of another member" : message.error().text());
@@ -418,7 +444,7 @@ void TransportImpl::serve_raft(const std::shared_ptr<Link>& link, const Hello& h
       removed = false;
       const std::lock_guard guard(mutex_);
       former_.erase(from);
-      answer_at(from, addr);
+      answer_at(from, addr, key);
     }
     received_.push_back(*std::move(message));
     return true;
@@ -428,13 +454,13 @@ void TransportImpl::serve_raft(const std::shared_ptr<Link>& link, const Hello& h
     handlers_.on_messages(std::move(received_));
     received_ = {};
   };
-  answer_at(from, former ? std::string() : hello.from_addr);
+  answer_at(from, former ? std::string() : hello.from_addr, hello.peer_key);
 }
 
 // With mutex_ held. A node that is being let in knows no members yet, or the founders only, and must be able to answer.
 // So must one whose table is old: who says where it is has moved, or is new, and the entry that says so can't be had
 // without answering.
-void TransportImpl::answer_at(RaftId from, const std::string& addr) {
+void TransportImpl::answer_at(RaftId from, const std::string& addr, std::uint64_t key) {
   if (!addr.empty()) {
     Peer& peer = peers_[from];
     peer.id = from;
@@ -445,6 +471,8 @@ void TransportImpl::answer_at(RaftId from, const std::string& addr) {
   if (const auto peer = peers_.find(from); peer != peers_.end()) {
     peer->second.told_dead = false;
     peer->second.retry = kRetryFirst;
+    peer->second.presented_key = key;
+    update_hello(peer->second);
     if (!peer->second.link && !peer->second.dialing) dial_peer(peer->second);
   }
 }
@@ -544,6 +572,33 @@ void TransportImpl::set_cluster_id(std::uint64_t id) {
   });
 }
 
+void TransportImpl::set_peer_key(std::uint64_t key) {
+  if (peer_key_.exchange(key) == key) return;
+  net::post(context_, [this] {
+    const std::lock_guard lock(mutex_);
+    for (auto& [id, peer] : peers_) update_hello(peer);
+  });
+}
+
+// The key is disclosed only to addresses in the member table. Any other address gets back what it presented itself.
+std::uint64_t TransportImpl::key_for(const Peer& peer) const {
+  const std::uint64_t own = peer_key_.load();
+  return own != 0 && peer.addr == peer.table_addr ? own : peer.presented_key;
+}
+
+void TransportImpl::send_hello(Peer& peer) {
+  peer.sent_key = key_for(peer);
+  std::string bytes;
+  append_frames(
+      bytes, FrameType::Hello, 0,
+      encode(Hello{Channel::Raft, cluster_to_name(), options_.self, peer.id, options_.advertised_addr, peer.sent_key}));
+  peer.link->send(std::move(bytes), kMessageMax);
+}
+
+void TransportImpl::update_hello(Peer& peer) {
+  if (const std::uint64_t key = key_for(peer); peer.link && key != 0 && key != peer.sent_key) send_hello(peer);
+}
+
 void TransportImpl::set_peers(std::vector<std::pair<RaftId, std::string>> peers) {
   net::post(context_, [this, peers = std::move(peers)] {
     const std::lock_guard lock(mutex_);
@@ -557,6 +612,7 @@ void TransportImpl::set_peers(std::vector<std::pair<RaftId, std::string>> peers)
       if (std::exchange(peer.table_addr, addr) == addr) continue;
       peer.id = id;
       if (move_to(peer, addr)) dial_peer(peer);
+      update_hello(peer);
     }
     std::erase_if(peers_, [&](auto& item) {
       const bool guest = item.second.table_addr.empty();
@@ -609,9 +665,6 @@ void TransportImpl::peer_dialed(RaftId id, std::uint64_t generation, const DialE
       retry_later(peer);
     } else {
       peer.told_dead = false;
-      std::string bytes;
-      append_frames(bytes, FrameType::Hello, 0,
-                    encode(Hello{Channel::Raft, cluster_to_name(), options_.self, id, options_.advertised_addr}));
       link->on_frame = [this, addr = peer.addr](MessageFrame&& frame) {
         if (frame.type == FrameType::Refused) tell_refused(addr, frame.payload);
         return frame.type != FrameType::Refused;
@@ -633,8 +686,8 @@ void TransportImpl::peer_dialed(RaftId id, std::uint64_t generation, const DialE
       };
       if (!options_.tls_client) link->start();  // else it was for the handshake
       link->end_when_silent(kRaftSilence);
-      link->send(std::move(bytes), kMessageMax);
       peer.link = std::move(link);
+      send_hello(peer);
     }
   }
   if (dead) handlers_.on_peer_dead(id);

@@ -114,6 +114,9 @@ class Transport {
 
   // Both ends must know the same cluster id, or the hello is refused on raft channels. 0: not known yet (only calls).
   virtual void set_cluster_id(std::uint64_t id) = 0;
+  // From now on Raft messages are accepted only from peers that presented this key; open connections stay open. A node
+  // without a key (0) returns to each peer the key which that peer presented, so it can catch up and obtain its own.
+  virtual void set_peer_key(std::uint64_t key) = 0;
   // Whom to dial for a raft id. Replaces the whole table; connections to addresses that are gone are closed. Who is in
   // no table yet, of the same cluster, and has a connection to us, is answered too; who was in one and isn't any more
   // is not.

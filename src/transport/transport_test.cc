@@ -249,6 +249,35 @@ TEST_P(TransportTest, KeepsTheOrderOfMessages) {
     }
 }
 
+TEST_P(TransportTest, AMemberThatLacksThePeerKeyUsesTheOneItWasShown) {
+  connect();
+  ASSERT_TRUE(reaches(b, a, heartbeat(2, 1, 1)));
+  const std::int64_t connections = metrics.counter("mux", "num_connections_handled").value();
+  a.transport->set_peer_key(77);
+  EXPECT_TRUE(reaches(b, a, heartbeat(2, 1, 2)));
+  b.transport->set_peer_key(77);
+  EXPECT_TRUE(reaches(a, b, heartbeat(1, 2, 3)));
+  EXPECT_EQ(metrics.counter("mux", "num_connections_handled").value(), connections);
+}
+
+// As a node does between binding its port and opening its store.
+TEST_P(TransportTest, ANodeThatConnectedBeforeThePeerKeyWasSetIsNotHeardOrShownTheKey) {
+  Side early;
+  early.start(3, metrics, 15303, options());
+  early.transport->set_cluster_id(9);
+  early.transport->set_peers({{RaftId{1}, a.addr}});
+  ASSERT_TRUE(reaches(early, a, heartbeat(3, 1, 1)));
+  a.transport->set_peer_key(77);
+  ASSERT_TRUE(reaches(a, early, heartbeat(1, 3, 2)));
+  for (std::uint64_t term = 4; term < 10; ++term) {
+    early.transport->send({heartbeat(3, 1, 3)});
+    ASSERT_TRUE(reaches(b, a, heartbeat(2, 1, term)));
+  }
+  early.transport->stop();
+  const std::lock_guard lock(a.mutex);
+  EXPECT_EQ(std::ranges::count(a.messages, Term{3}, &raft::Message::term), 0);
+}
+
 TEST_P(TransportTest, CarriesLargeMessages) {
   connect();
   raft::Message large = heartbeat(1, 2, 3, 4);

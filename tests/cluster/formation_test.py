@@ -4,10 +4,11 @@ import contextlib
 import json
 import os
 import random
+import signal
 import socket
 import time
 
-from harness import Cluster, free_port, run_tests, wait_for
+from harness import Cluster, Node, free_port, run_tests, wait_for
 
 EXPECT = ["-bootstrap-expect", "3"]
 
@@ -217,6 +218,27 @@ def test_a_member_that_finds_no_leader_in_time_goes_on():
         assert alone.rows("SELECT count(*) FROM t", level="none") == [[0]]
         cluster.nodes[1].start()
         all_in_one_cluster(cluster)
+
+
+def test_bootstrap_expect_without_addresses_warns():
+    with Cluster(1, args=["-bootstrap-expect", "3"]) as c:
+        assert "-bootstrap-expect 3 has no effect without -join" in c.nodes[0].start().wait_ready().log()
+
+
+def test_a_node_replaces_a_member_with_its_id_only_when_that_has_stopped():
+    with Cluster(3) as c:
+        c.start()
+        leader, follower = c.leader(), c.followers()[0]
+        for member in (leader, follower):
+            twin = Node(c.base, member.id + "-twin")
+            twin.id = member.id
+            c.nodes.append(twin)
+            twin.start(join=[leader.raft_addr], extra=["-join-attempts", "1"])
+            assert twin.process.wait(30) == 1 and "the running member %s at" % member.id in twin.log(), twin.log()
+            assert member.ready()
+        follower.process.send_signal(signal.SIGSTOP)  # its connections stay open, as those of a dead machine do
+        twin.start(join=[leader.raft_addr], extra=["-join-attempts", "100", "-join-interval", "300ms"]).wait_ready()
+        assert leader.json("GET", "/nodes")[follower.id]["addr"] == twin.raft_addr
 
 
 def test_too_few_expected_is_told():

@@ -5,6 +5,7 @@ usage: recovery_test.py [name...]
 """
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -12,7 +13,9 @@ import threading
 import time
 import urllib.request
 
-from harness import BINARY, Cluster, Node, assert_equal_databases, free_port, wait_for
+from harness import BINARY, Cluster, Node, assert_equal_databases, free_port, run_tests, wait_for
+
+SHORT_GRACE = ["-join-attempts", "10", "-join-interval", "100ms"]  # a second for nodes in the file that are down
 
 
 def write_peers(nodes, members):
@@ -73,7 +76,7 @@ def test_one_survivor_goes_on_alone_and_grows_again():
 
 def test_the_same_file_again_gives_another_cluster():
     """Members that were lost in between must not come back and depose the survivor: it has writes that they lack."""
-    with Cluster(1) as c:
+    with Cluster(1, args=SHORT_GRACE) as c:
         one = c.nodes[0]
         one.start().wait_ready()
         one.execute("CREATE TABLE t(v)")
@@ -150,7 +153,7 @@ def test_the_same_file_again_with_a_node_that_missed_the_first_time():
     """It counts one use less than the others: they settle that among themselves, and who was lost since is not let
     in."""
     for order in (1, -1):
-        with Cluster(3) as c:
+        with Cluster(3, args=SHORT_GRACE) as c:
             c.start()
             c.leader().execute("CREATE TABLE t(v)", "INSERT INTO t VALUES(0)")
             c.wait_equal_index()
@@ -354,22 +357,125 @@ def test_entry_that_nobody_survives_is_passed_over():
         assert n.rows("SELECT v FROM t") == [[7]]
 
 
-def main():
-    tests = {name: f for name, f in globals().items() if name.startswith("test_") and callable(f)}
-    chosen = ["test_" + n if not n.startswith("test_") else n for n in sys.argv[1:]] or list(tests)
-    failed = 0
-    for name in chosen:
-        begun = time.monotonic()
-        try:
-            tests[name]()
-            print("ok   %-70s %.1f s" % (name, time.monotonic() - begun), flush=True)
-        except Exception as error:
-            failed += 1
-            print("FAIL %-70s %s: %s" % (name, type(error).__name__, str(error)[:1500]), flush=True)
-    print("%d passed, %d failed" % (len(chosen) - failed, failed))
-    sys.exit(1 if failed else 0)
+def wait_says(node, text):
+    wait_for(lambda: text in node.request("GET", "/readyz")[1], "%s to say: %s" % (node.id, text))
+    assert not node.ready()
+
+
+def wipe(node):
+    node.kill()
+    shutil.rmtree(node.dir)
+
+
+def start_with_file(nodes, members):
+    write_peers(nodes, members)
+    for n in nodes:
+        n.start()
+
+
+def test_empty_nodes_wait_for_the_node_that_has_the_data():
+    """As with rqlite's Helm chart: the file names every replica, and the highest restarts first."""
+    with Cluster(3, args=SHORT_GRACE) as c:
+        c.start()
+        c.leader().execute("CREATE TABLE t(v)", "INSERT INTO t VALUES(7)")
+        c.wait_equal_index()
+        survivor, *wiped = c.nodes
+        for n in wiped:
+            wipe(n)
+        wait_for(lambda: not survivor.ready(), "the quorum to be lost")
+        start_with_file(wiped, c.nodes)
+        wait_says(wiped[0], "n1 has the newest data but was not started with this peers file")
+        survivor.kill()
+        wait_says(wiped[1], "waiting for n1 (")
+        assert wiped[1].stop() == 0
+        start_with_file([survivor, wiped[1]], c.nodes)
+        for n in c.nodes:
+            assert n.wait_ready().rows("SELECT v FROM t") == [[7]]
+        assert_equal_databases(c)
+
+
+def test_a_file_that_restates_a_healthy_cluster_is_ignored():
+    with Cluster(3) as c:
+        c.start()
+        c.leader().execute("CREATE TABLE t(v)")
+        for n in c.nodes:
+            n.stop()
+            start_with_file([n], c.nodes)
+            n.wait_ready().execute("INSERT INTO t VALUES(1)")
+            assert "ignoring the peers file" in n.log() and not os.path.exists(n.dir + "/raft/peers.json")
+        wipe(c.nodes[0])
+        start_with_file(c.nodes[:1], c.nodes)
+        assert c.nodes[0].wait_ready().rows("SELECT count(*) FROM t", level="none") == [[3]]
+        wait_for(lambda: not os.path.exists(c.nodes[0].dir + "/raft/peers.json"), "the file to be retired")
+
+
+def test_a_leftover_file_does_not_split_a_cluster_that_has_grown():
+    with Cluster(3) as c:
+        first = c.nodes[0]
+        write_peers([first], [first])
+        c.start()
+        first.kill()
+        start_with_file([first], [first])
+        first.wait_ready().execute("CREATE TABLE t(v)")
+        assert c.nodes[2].rows("SELECT count(*) FROM t") == [[0]]
+
+
+def test_the_data_of_separate_clusters_is_not_merged():
+    with Cluster(2) as c:
+        for n in c.nodes:
+            n.start().wait_ready().execute("CREATE TABLE t(v)", "INSERT INTO t VALUES('%s')" % n.id)
+            n.kill()
+        start_with_file(c.nodes, c.nodes)
+        for n in c.nodes:
+            wait_says(n, "they ran in separate clusters")
+        wipe(c.nodes[0])
+        start_with_file(c.nodes[:1], c.nodes)
+        assert c.nodes[0].wait_ready().rows("SELECT v FROM t") == [["n2"]]
+
+
+def test_a_late_node_keeps_writes_that_restored_disks_lack():
+    with Cluster(3, args=SHORT_GRACE) as c:
+        c.start()
+        c.leader().execute("CREATE TABLE t(v)")
+        c.wait_equal_index()
+        late, *restored = c.nodes
+        for n in restored:
+            n.stop()
+            shutil.copytree(n.dir, n.dir + ".copy")
+            n.start().wait_ready()
+        late.wait_ready().execute("INSERT INTO t VALUES(7)")
+        c.wait_equal_index()
+        late.kill()
+        for n in restored:
+            wipe(n)
+            os.rename(n.dir + ".copy", n.dir)
+        start_with_file(restored, c.nodes)
+        restored[0].wait_ready()
+        start_with_file([late], c.nodes)
+        wait_says(late, "this node has committed writes that the recovered cluster")
+        for n in c.nodes:  # as the message advises
+            n.kill()
+        for n in restored:
+            wipe(n)
+        start_with_file(c.nodes, c.nodes)
+        assert restored[0].wait_ready().rows("SELECT v FROM t") == [[7]]
+
+
+def test_a_recovered_node_starts_with_its_old_flags():
+    with Cluster(2) as c:
+        lost, survivor = c.nodes
+        lost.start().wait_ready().execute("CREATE TABLE t(v)")
+        survivor.args = ["-join", lost.raft_addr, "-raft-non-voter"]
+        survivor.start().wait_ready()
+        for n in c.nodes:
+            n.kill()
+        recover_with_file(c, [survivor], [survivor])
+        for _ in range(2):
+            survivor.start().wait_ready().execute("INSERT INTO t VALUES(1)")
+            wait_for(lambda: "node HTTP API available" in survivor.log().rsplit("rqlited starting")[-1], "its start")
+            assert survivor.stop() == 0
 
 
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    main()
+    run_tests("recovery", globals())

@@ -39,7 +39,8 @@ class Console final : public Part {
     if (read_only_) around.api.keep_console_read_only();
     auth::Authority* const authority = around.api.authority();
     if (authority != nullptr)
-      auth::Sessions::of(*authority).allow(around.clock, [&view = around.node.view()] { return view.cluster_id(); });
+      auth::Sessions::of(*authority)
+          .allow(around.clock, [&view = around.node.view()] { return view.keys().session_key; });
     live_.emplace(around.node, around.api, around.server, around.workers, around.started);
     if (authority != nullptr)
       logouts_.emplace(auth::Sessions::of(*authority), *live_, *disk_, around.workers,

@@ -39,6 +39,13 @@ constexpr Path kPaths[] = {
     {"/v1/execute", Form::Execute, 1},   {"/v1/batch", Form::Batch, 1},
 };
 
+hrana::BatonKeys baton_keys(const cluster::View& view) {
+  const replica::ClusterSecret keys = view.keys();
+  return {.current = keys.baton_key,
+          .previous = view.cluster_id(),
+          .changed = WallTime(std::chrono::milliseconds(keys.created_ms))};
+}
+
 class Hrana final : public Part {
  public:
   void start(const Surroundings& around) override {
@@ -48,7 +55,7 @@ class Hrana final : public Part {
                                .clock = around.clock,
                                .rng = rng_,
                                .self = around.node.identity().raft_id,
-                               .cluster_id = [this] { return around_->node.view().cluster_id(); },
+                               .keys = [this] { return baton_keys(around_->node.view()); },
                                .pass_on = [this](RaftId node, const hrana::Question& question,
                                                  auto done) { pass_on(node, question, std::move(done)); }});
     const auto refuse = [this](http::Exchange& exchange, int status, std::string_view why) {

@@ -37,6 +37,8 @@ Result<> show(io::Disk& disk, const std::string& dir, const store::NodeFile& nod
   std::printf("node id       %s\n", node.node_id.c_str());
   if (position.empty) {
     std::printf("this node belongs to no cluster yet\n");
+    if (disk.exists(store::peers_path(dir)).value_or(false))
+      std::printf("at its next start it gets the data of the other nodes in raft/peers.json\n");
     return {};
   }
   std::printf("cluster       %s\n", hex_text(position.record.cluster_id).c_str());
@@ -74,7 +76,7 @@ Result<> run(const std::string& dir, const std::string& peers_file, const std::s
     RQ_TRY(const std::string text, io::read_file(disk, std::filesystem::absolute(peers_file).string(), 1u << 20));
     RQ_TRY(const std::vector<store::Peer> peers, store::parse_peers(text));
     RQ_CHECK(io::write_file_atomically(disk, store::peers_path(dir), store::peers_text(peers, text)));
-    const Result<bool> done = store::recover_membership(disk, dir, *node);
+    const Result<bool> done = store::recover_at_start(disk, dir, *node, /*forced=*/true);
     if (!done) {  // one that has begun is finished by the next start
       if (done.error().code == Errc::BadRequest) (void)disk.remove(store::peers_path(dir));
       return fail(done.error());

@@ -115,7 +115,7 @@ Result<> Server::prepare_directory() {
   RQ_TRY(identity_, identity_of(disk_, options_, to_import_, rng_));
   // A peers.json beside data of rqlite names the members of that cluster: the import reads it.
   RQ_TRY(const bool recovered,
-         to_import_ ? Result<bool>(false) : store::recover_membership(disk_, options_.data_dir, identity_));
+         to_import_ ? Result<bool>(false) : store::recover_at_start(disk_, options_.data_dir, identity_));
   if (recovered) metrics_.counter("store", "num_recoveries").add();
   return {};
 }
@@ -218,6 +218,8 @@ Result<> Server::start() {
   phase_ = Phase::Edges;
   if (stopping_) node_->cancel_waits();
   RQ_CHECK(import());
+  if (upgraded_) return {};
+  if (const Result<> awaited = await_recovery(); !awaited) return failed(kStoreFailed, awaited.error());
   if (upgraded_) return {};
   if (const Result<> opened = open_store(); !opened) return failed(kStoreFailed, opened.error());
   if (stopping_) return fail(Errc::Canceled);

@@ -24,6 +24,7 @@
 #include "cluster/formation.h"
 #include "cluster/leader_reporter.h"
 #include "cluster/node.h"
+#include "cluster/recovery.h"
 #include "config/options.h"
 #include "discovery/names.h"
 #include "http/api.h"
@@ -65,6 +66,8 @@ class Server {
   Result<> import();
   Result<> upgrade(const import::Survey& survey);
   Result<> open_store();
+  Result<> await_recovery();
+  Result<> join_recovered_cluster();
   Result<> form_cluster();
   void open_node();
   std::shared_ptr<discovery::Names> other_nodes() const;
@@ -116,6 +119,8 @@ class Server {
   std::unique_ptr<http::Server> http_;
   std::unique_ptr<store::Store> store_;
   std::unique_ptr<upgrade::Upgrade> upgrade_;
+  std::unique_ptr<cluster::Recovery> recovery_;
+  cluster::Recovery::End recovery_end_ = cluster::Recovery::End::Start;
   std::unique_ptr<Discovery> discovery_;  // null: no -disco-mode
   std::unique_ptr<cluster::LeaderReporter> reporter_;
   Workers workers_{"ops", 1, 1000};  // for pages that need the disk

@@ -1,4 +1,6 @@
 // How a Server comes to be a member: it bootstraps a cluster, joins one, or resumes its membership.
+#include <limits>
+
 #include "app/rqlited/server.h"
 #include "base/log.h"
 #include "cluster/joiner.h"
@@ -20,6 +22,28 @@ std::shared_ptr<discovery::Names> Server::other_nodes() const {
   return options_.join.empty() ? nullptr : std::make_shared<discovery::FixedNames>(options_.join);
 }
 
+// Before the store is opened. The grace period is as long as a joining node would keep trying.
+Result<> Server::await_recovery() {
+  RQ_TRY(recovery_, cluster::Recovery::open(*node_, disk_, options_.data_dir));
+  // An empty node applies the file in the process that this one replaced.
+  if (legacy_ && recovery_->started_empty()) metrics_.counter("store", "num_recoveries").add();
+  RQ_TRY(recovery_end_, recovery_->run(options_.join_interval * options_.join_attempts));
+  upgraded_ = recovery_end_ == cluster::Recovery::End::Restart;
+  return {};
+}
+
+// The file stays until the data is durable here. Without it, and without -join, a restart would bootstrap a cluster.
+Result<> Server::join_recovered_cluster() {
+  node_->founding_calls().only_joins();
+  RQ_CHECK(cluster::Joiner(node_->view(), *transport_, clock_, join_credentials())
+               .join({.addresses = recovery_->addresses(),
+                      .attempts = std::numeric_limits<int>::max(),
+                      .interval = options_.join_interval}));
+  if (!node_->view().wait_until(SteadyTime::max(), [this] { return store_->replica().applied() > Index{1}; }))
+    return fail(Errc::Canceled, "stopped while waiting for the data of the cluster");
+  return store::retire_peers_file(disk_, options_.data_dir);
+}
+
 Result<> Server::form_cluster() {
   const bool has_data = store_->replica().has_state();
   const std::shared_ptr<discovery::Names> names = other_nodes();
@@ -29,14 +53,22 @@ Result<> Server::form_cluster() {
   const bool promised = promise && promise->founder != identity_.raft_id;
   // Without data, and yet not free to found a cluster: the one that it belongs to feeds it.
   const bool bound = !has_data && (promised || identity_.cluster_id != 0);
-  const bool alone = !has_data && !bound && !names && !by_key;
+  const bool joins_recovered = recovery_end_ == cluster::Recovery::End::Join;
+  const bool alone = !has_data && !bound && !names && !by_key && !joins_recovered;
   if (alone && options_.raft_non_voter)
     return fail(Errc::BadRequest, "cannot create a new non-voting node without joining it to an existing cluster");
+  if (alone && options_.bootstrap_expect > 1)
+    log::warn("rqlited", "-bootstrap-expect " + std::to_string(options_.bootstrap_expect) +
+                             " has no effect without -join or -disco-mode: this node bootstraps a separate " +
+                             "single-node cluster. To form one cluster, stop it, empty its data directory and " +
+                             "restart it with -join listing the Raft addresses of all nodes");
   if (alone) RQ_CHECK(found_alone(rng_.next() | 1));
   const raft::ConfState stored = store_->replica().stored_conf();
+  const bool recovered = store_->replica().stored_record().recoveries != 0 && stored.is_voter(identity_.raft_id);
   if (const Result<> started = store_->start(); !started) die(std::string(kStoreFailed) + started.error().text());
   open_node();
   phase_ = Phase::Cluster;
+  if (joins_recovered) return join_recovered_cluster();
   if (bound && !identity_.members.empty()) return wait_for_data();
   if (by_key) return follow_key(has_data, bound);
   if (alone || (has_data && (!names || legacy_))) return {};  // legacy: this process took the place of a member's
@@ -45,19 +77,27 @@ Result<> Server::form_cluster() {
     RQ_TRY(const cluster::Formation::End end, find_cluster(names.get()));
     return end == cluster::Formation::End::Free ? found_alone(rng_.next() | 1) : Result<>();
   }
-  if (has_data && stored.voters.size() == 1 && stored.is_voter(identity_.raft_id) && stored.learners.empty())
+  const bool single = has_data && stored.voters.size() == 1 && stored.is_voter(identity_.raft_id) &&
+                      stored.learners.empty();
+  if (single && !recovered)
     return fail(Errc::BadRequest,
                 "node is the only node in a single-node cluster, joining other clusters not supported");
   node_->founding_calls().only_joins();
-  return cluster::Joiner(node_->view(), *transport_, clock_, join_credentials())
-      .join({.addresses = options_.join,
-             .attempts = static_cast<int>(options_.join_attempts),
-             .interval = options_.join_interval});
+  if (!single) {
+    Result<> joined = cluster::Joiner(node_->view(), *transport_, clock_, join_credentials())
+                          .join({.addresses = options_.join,
+                                 .attempts = static_cast<int>(options_.join_attempts),
+                                 .interval = options_.join_interval});
+    if (joined || !recovered || joined.error().code == Errc::Canceled) return joined;
+  }
+  // The flag dates from before the recovery, and usually names nodes that are lost.
+  log::info("rqlited", "ignoring -join: this node is a voter of a recovered cluster");
+  return {};
 }
 
 Result<> Server::found_alone(std::uint64_t cluster_id) {
   log::info("rqlited", "bootstrapping single new node");
-  replica::MembershipRecord record{.cluster_id = cluster_id};
+  replica::MembershipRecord record{.cluster_id = cluster_id, .secret = replica::random_secret(rng_)};
   record.members.put(node_->view().self());
   return store_->replica().bootstrap(std::move(record), {.voters = {identity_.raft_id}});
 }
