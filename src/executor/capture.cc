@@ -155,6 +155,7 @@ const Capture::Known& Capture::known(const char* table) {
 }
 
 void Capture::row(int op, const char* table, std::int64_t old_id, std::int64_t new_id) {
+  if (editing_) return;
   const Known& known = this->known(table);
   if (known.shape == nullptr) return;
   if (!noted_ && rq_takes_notes(db_) != 0) {
@@ -184,7 +185,7 @@ void Capture::row(int op, const char* table, std::int64_t old_id, std::int64_t n
 }
 
 Result<> Capture::table_created(sql::Connection& connection, const std::string& name) {
-  if (!listening_ || is_sqlites_own(name) || (exact_ && !sql::is_captured_name(db_, name))) return {};
+  if (!listening_ || editing_ || is_sqlites_own(name) || (exact_ && !sql::is_captured_name(db_, name))) return {};
   std::vector<std::string_view> columns;
   const std::string table = "main." + quoted_name(name);
   RQ_TRY(sql::Statement all, connection.prepare("SELECT * FROM " + table, sql::Connection::Reuse::Fresh));
@@ -256,8 +257,9 @@ void Capture::table_altered(const std::string& name) {
   if (exact()) journal_->invalidate({name, Cause::Altered});
 }
 
-void Capture::schema_edited() {
-  if (exact()) journal_->note_reset("a SQL dump that edits the schema directly was loaded");
+void Capture::begin_schema_edit() {
+  editing_ = exact();
+  if (editing_) journal_->note_reset("a SQL dump that edits the schema directly was loaded");
 }
 
 }  // namespace rq::executor

@@ -65,9 +65,11 @@ class Capture {
   // Only while exact(). Errors are those of the device.
   Result<Before> before_ddl(sql::Connection& connection, const std::string& name);
   Result<> after_ddl(sql::Connection& connection, const Before& before);  // the statement succeeded
-  // These do nothing unless exact().
-  void table_altered(const std::string& name);
-  void schema_edited();  // through PRAGMA writable_schema: any table can have changed
+  void table_altered(const std::string& name);                            // does nothing unless exact()
+  // Around a dump that uses PRAGMA writable_schema. It can change any table, and its shadow tables cannot be told from
+  // ordinary ones until it ends, so under exact() it is recorded like a loaded file: as a reset, without rows.
+  void begin_schema_edit();
+  void end_schema_edit() { editing_ = false; }
 
  private:
   struct Known {  // a table of the present schema
@@ -85,7 +87,7 @@ class Capture {
 
   sqlite3* db_ = nullptr;
   journal::Files* journal_ = nullptr;
-  bool on_ = false, listening_ = false, exact_ = false;
+  bool on_ = false, listening_ = false, exact_ = false, editing_ = false;
   std::vector<journal::Files::Mark> savepoints_;
   bool noted_ = false;  // SQLite can undo what the statement under way does from here on
   journal::Files::Mark statement_;

@@ -102,7 +102,7 @@ TEST(CaptureDdl, ResetsAfterADumpThatEditsTheSchema) {
       {"INSERT INTO empty VALUES(1); PRAGMA writable_schema=ON;"
        "UPDATE sqlite_schema SET sql = 'CREATE TABLE t(b, a)' WHERE name = 't'"});
   load.set_load(true);
-  EXPECT_EQ(record_of(load), "insert empty | reset ");
+  EXPECT_EQ(record_of(load), "reset ");
 }
 
 // Members of 74f27e6 write these records, and all members must have the same.

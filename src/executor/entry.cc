@@ -205,10 +205,13 @@ Result<RequestRun::End> SqlExecutor::run_load_text(EntryRun& run, std::uint32_t 
                                                    command::Outcome& outcome, RequestRun::Answer answer) {
   const ledger::Registers before = writer_->registers();
   writer_->connection().clear_cache();  // a PRAGMA writable_schema acts when it is compiled
+  const bool edits = edits_schema(request);
+  if (edits) writer_->capture().begin_schema_edit();
   Result<RequestRun::End> end = [&] {
     const Guard::Loading loading(writer_->guard());
     return RequestRun(run, number, request, outcome, answer).run();
   }();
+  writer_->capture().end_schema_edit();
   writer_->connection().clear_cache();
   ledger::Registers after = writer_->registers();
   after.settings = before.settings;
@@ -222,10 +225,7 @@ Result<RequestRun::End> SqlExecutor::run_load_text(EntryRun& run, std::uint32_t 
     shim_->take_error();
     return fail(Errc::Sql, "the text leaves a schema that can't be read: " + read.error().text());
   }
-  if (apply_rules(before) >= 2 && edits_schema(request)) {
-    RQ_CHECK(check_schema(*writer_));
-    writer_->capture().schema_edited();
-  }
+  if (apply_rules(before) >= 2 && edits) RQ_CHECK(check_schema(*writer_));
   return end;
 }
 
