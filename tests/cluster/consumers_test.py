@@ -24,6 +24,7 @@ import types
 import harness
 from cdc_test import SCHEMA, Writer, get, send
 from harness import Cluster, free_port, run_tests, wait_for
+from journal_test import lead
 from rebuilt import database, differences, key_of, row_of
 
 SEED, STEPS = int(os.environ.get("RQ_SEED", "1")), int(os.environ.get("RQ_STEPS", "70"))
@@ -270,11 +271,7 @@ class Scenario:
         leader.stop()
         leader.start().wait_ready()
         self.configure(retries=0)
-
-        def leads():
-            return leader.state() == "Leader" or not send(self.cluster.leader(), "/leader?wait", {"id": leader.id})
-
-        wait_for(leads, "the node with a retry limit to lead")
+        lead(self.cluster, leader)
         self.check("a restart")
         self.webhook.mode, requests = "outage", self.webhook.requests
         leader.execute("INSERT INTO log(what) VALUES('during the outage')")
@@ -355,7 +352,7 @@ def test_a_rolling_upgrade_needs_no_resynchronization():
                 node.binary = harness.BINARY
                 node.start().wait_ready()
                 for leader in cluster.nodes:
-                    wait_for(lambda n=leader: send(cluster.leader(), "/leader?wait", {"id": n.id}) == 200, "a transfer")
+                    lead(cluster, leader)
                     scenario.step("writes")
             assert (scenario.webhook.resets, scenario.webhook.histories) == (resets, {None})
             assert scenario.cache.variables["last_id"].isdigit()
