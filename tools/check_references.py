@@ -123,7 +123,7 @@ def main():
     problems, count = [], 0
     for name in files():
         kind = os.path.splitext(name)[1]
-        if kind != ".md" and kind not in COMMENT or name == "tools/check_references.py":
+        if kind != ".md" and kind not in COMMENT or name in ("tools/check_references.py", "tools/lint/lint_test.py"):
             continue
         try:
             read(name)
