@@ -151,11 +151,11 @@ void Recovery::poll(RecoveryFacts& facts, std::map<std::string, SteadyTime>& hea
     responses[id] = ask(node_.transport(), address, transport::CallType::Recovery, request, begun + kCallTime);
   for (auto& [id, future] : responses) {
     const Result<std::string> response = future.get();
-    Result<RecoveryReport> report = decode(response, id);
+    const Result<RecoveryReport> report = decode(response, id);
     SteadyTime& last = heard.try_emplace(id, begun).first->second;
     const bool starting = !response && response.error().code == Errc::NotOpen;  // it will report soon
     if (starting || (report && report->stage != Stage::OlderVersion)) last = begun;
-    facts.peers[id] = {.report = report ? std::optional(*std::move(report)) : std::nullopt,
+    facts.peers[id] = {.report = report ? std::optional(*report) : std::nullopt,
                        .error = report ? "" : report.error().detail,
                        .overdue = begun - last > grace};
   }

@@ -114,7 +114,6 @@ class Decision {
 
   // Rule 5.
   RecoveryStep ignore_or_apply() const {
-    const RecoveryStep ignore{.kind = Kind::Ignore};
     replica::LogPoint committed = own_.log.committed;
     std::size_t members = 0;
     std::string awaited;
@@ -122,7 +121,7 @@ class Decision {
       const RecoveryReport* report = report_of(id);
       if (report == nullptr && !facts_.peers.at(id).overdue) awaited = id;
       if (report == nullptr || !in_own_cluster(*report)) continue;
-      if (report->has_leader) return ignore;
+      if (report->has_leader) return {.kind = Kind::Ignore};
       committed = std::max(committed, report->log.committed);
       // If all nodes were stopped and given a file that they have not used before, the operator wants a recovery.
       if (id == facts_.self || own_.number != 0 || report->stage == Stage::Running) ++members;
