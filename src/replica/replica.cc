@@ -686,11 +686,15 @@ void Replica::apply_entry(const raft::Entry& entry, std::span<const std::shared_
 bool Replica::stall(bool already, Index index, const Error& error) {
   if (already) return true;
   log::error("store", "apply stopped, index=" + std::to_string(index.value) + ": " + error.text());
+  pause(error);
+  return true;
+}
+
+void Replica::pause(const Error& why) {
   raft_inbox_.post(Work([](Driver& driver) { driver.apply_stalled(true); }));
   const std::lock_guard lock(mutex_);
-  apply_error_ = error;
+  apply_error_ = why;
   apply_stopped_.store(true, std::memory_order_release);
-  return true;
 }
 
 void Replica::unstall(Index index) {
@@ -804,11 +808,14 @@ bool Replica::take_adoption() {
 }
 
 // Nothing is applied until the machine has a state from which the log goes on.
-void Replica::wait_for_state(Index at_least) {
+void Replica::wait_for_state(Index at_least, const std::function<bool()>& wanted) {
   wants_state_.store(true, std::memory_order_release);
   const Error why{Errc::NotFound, "the state must come from another member"};
-  const bool stalled = stall(false, at_least, why);
-  while (!stopping_.load(std::memory_order_relaxed)) {
+  if (wanted)
+    pause(why);  // planned, so not logged as an error
+  else
+    stall(false, at_least, why);
+  while (!stopping_.load(std::memory_order_relaxed) && (!wanted || wanted())) {
     if (take_adoption() && applied().next() >= at_least) break;
     // A snapshot of the leader has come meanwhile: its restoration waits behind us.
     if (restore_index_.load(std::memory_order_acquire) > applied().value) return;
@@ -817,7 +824,13 @@ void Replica::wait_for_state(Index at_least) {
     for (int i = 0; i < 10 && !stopping_.load(); ++i) std::this_thread::sleep_for(kRetryPause / 10);
   }
   wants_state_.store(false, std::memory_order_release);
-  if (stalled) unstall(applied());
+  unstall(applied());
+}
+
+void Replica::replace_state(std::function<bool()> wanted) {
+  on_apply_thread([this, wanted = std::move(wanted)] {
+    if (wanted()) wait_for_state(applied(), wanted);
+  });
 }
 
 void Replica::reinstall(std::string why, std::function<bool()> still) {
@@ -843,6 +856,15 @@ Result<Index> Replica::cut_log(Index durable, std::uint64_t trailing, std::uint6
   RQ_TRY(const Term term, log_->term_of(Index{first.value - 1}));
   raft_inbox_.post(Work([first, term](Driver& driver) { driver.compacted(first, term); }));
   return first;
+}
+
+Result<> Replica::withhold_log_before(Index first) {
+  first = std::min({first, Index{log_needed_.load(std::memory_order_acquire)},
+                    Index{handed_over_.load(std::memory_order_acquire)}});
+  if (first <= log_->first()) return {};
+  RQ_TRY(const Term term, log_->term_of(Index{first.value - 1}));
+  raft_inbox_.post(Work([first, term](Driver& driver) { driver.compacted(first, term); }));
+  return {};
 }
 
 Result<> Replica::try_apply(const raft::Entry& entry, std::span<const std::shared_ptr<raft::Waiter>> waiters) {

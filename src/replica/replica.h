@@ -135,12 +135,18 @@ class Replica {
   // Gives the state machine's state up for one of another member (damage was found): state_wanted() follows until then.
   // `still` is asked when its turn comes: the state may have been exchanged by then.
   void reinstall(std::string why, std::function<bool()> still);
+  // Pauses apply until another member's state has replaced this one, which is valid but different: state_wanted() is
+  // repeated meanwhile. When `wanted` returns false, apply resumes on the present state.
+  void replace_state(std::function<bool()> wanted);
   bool wants_state() const { return wants_state_.load(std::memory_order_acquire); }
 
   // Drops the beginning of the log: entries up to `durable` (of the state machine) less the `trailing` newest of them
   // stay only where a member that is being fed needs them; beyond `bytes_max` the trailing ones go too. Waits for the
   // disk; one thread at a time. The value: the first entry that is left.
   Result<Index> cut_log(Index durable, std::uint64_t trailing, std::uint64_t bytes_max);
+  // A member that needs an entry before `first` gets a snapshot, even if a segment still holds the entry. Lasts until
+  // the process ends. `first` is at most one after the machine's durable index. By the thread that calls cut_log().
+  Result<> withhold_log_before(Index first);
   bool spare_wanted() const { return log_->spare_wanted(); }
   Result<> prepare_spare() { return log_->prepare_spare(); }  // by the thread that calls cut_log()
 
@@ -233,9 +239,10 @@ class Replica {
   Result<> finish_staged_snapshot(io::Disk& disk);
   void restore_snapshot(const raft::SnapshotDescriptor& descriptor);
   bool take_adoption();
-  void wait_for_state(Index at_least);
+  void wait_for_state(Index at_least, const std::function<bool()>& wanted = nullptr);
   void disown_snapshots();
   bool stall(bool already, Index index, const Error& error);
+  void pause(const Error& why);
   void unstall(Index index);
   bool shown_ahead(Index stuck);
   // A snapshot that is on its way to the apply thread holds it.

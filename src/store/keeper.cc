@@ -29,6 +29,10 @@ Keeper::Keeper(KeeperOptions options, io::Disk& disk, Clock& clock, Rng& rng, Me
 
 void Keeper::start() {
   load_times();
+  // The database may have been rebuilt from the log since.
+  log_first_ = std::min(log_first_, executor_.durable_index());
+  if (const Result<> withheld = replica_.withhold_log_before(log_first_); !withheld)
+    log::warn("store", "entries before the last snapshot stay available to members: " + withheld.error().text());
   unknown_before_ = executor_.applied_index() > Index{1};
   check_at_ = clock_.now() + jittered();
   thread_ = std::thread([this] { keep_running("snapshot", [this] { run(); }); });
@@ -50,7 +54,7 @@ void Keeper::snapshot(std::uint64_t trailing, std::function<void(Result<bool>)> 
   {
     const std::lock_guard lock(mutex_);
     if (!stop_) {
-      requests_.push_back({trailing == 0 ? options_.trailing() : trailing, std::move(done)});
+      requests_.push_back({trailing, std::move(done)});
       changed_.notify_all();
       return;
     }
@@ -85,7 +89,10 @@ void Keeper::run() {
 
 void Keeper::work(std::vector<Request> requests) {
   for (Request& request : requests) {
-    Result<bool> taken = take(request.trailing);
+    Result<bool> taken = take(request.trailing == 0 ? options_.trailing() : request.trailing);
+    if (taken && request.trailing != 0) {
+      if (const Result<> withheld = withhold_log(request.trailing); !withheld) taken = fail(withheld.error());
+    }
     metrics_.counter("store", taken ? "num_user_snapshots" : "num_user_snapshots_failed").add(taken && !*taken ? 0 : 1);
     request.done(std::move(taken));
   }
@@ -146,6 +153,18 @@ Result<bool> Keeper::take(std::uint64_t trailing) {
   times_changed_ = true;
   changed_.notify_all();
   return true;
+}
+
+// Only whole segments leave the disk, so a short log would otherwise not be compacted at all.
+Result<> Keeper::withhold_log(std::uint64_t trailing) {
+  const Index end = executor_.durable_index().next();
+  if (end.value <= trailing) return {};
+  const Index first{end.value - trailing};
+  RQ_CHECK(replica_.withhold_log_before(first));
+  if (first <= log_first_) return {};
+  log_first_ = first;
+  store_times();
+  return {};
 }
 
 // ---- VACUUM and optimize
@@ -235,6 +254,7 @@ void Keeper::load_times() {
     return document.IsObject() && document.HasMember(name) && document[name].IsUint64() ? document[name].GetUint64()
                                                                                         : 0;
   };
+  log_first_ = Index{number("log_first")};
   const Index index{number("snapshot_index")};
   if (const auto taken = time("snapshot_ms"); taken && index <= executor_.applied_index())
     facts_ = {
@@ -257,6 +277,7 @@ void Keeper::store_times() {
     const std::lock_guard lock(mutex_);
     if (vacuum_at_) add("last_vacuum_ms", unix_ms(*vacuum_at_));
     if (optimize_at_) add("last_optimize_ms", unix_ms(*optimize_at_));
+    if (log_first_) add("log_first", static_cast<std::int64_t>(log_first_.value));
     if (facts_.index) {
       add("snapshot_index", static_cast<std::int64_t>(facts_.index.value));
       add("snapshot_term", static_cast<std::int64_t>(facts_.term.value));

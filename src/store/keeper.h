@@ -51,7 +51,8 @@ class Keeper {
   void start();
   void stop();
 
-  // POST /snapshot: `trailing` 0: the default. The value: whether there was anything new.
+  // POST /snapshot: `trailing` 0: the default. The value: whether there was anything new. Any other `trailing` is
+  // exact: a member that needs an older entry gets a snapshot, also after a restart, even if a segment still holds it.
   void snapshot(std::uint64_t trailing, std::function<void(Result<bool>)> done);
   // An entry that runs VACUUM or optimize was applied; on the apply thread.
   void maintained(executor::Maintenance kind, WallTime sealed);
@@ -73,6 +74,7 @@ class Keeper {
   void work(std::vector<Request> requests);
   bool due();
   Result<bool> take(std::uint64_t trailing);
+  Result<> withhold_log(std::uint64_t trailing);
   void propose_maintenance();
   void propose(executor::Maintenance kind);
   void load_times();
@@ -90,6 +92,7 @@ class Keeper {
   SteadyTime check_at_;  // snapshot thread
   std::uint64_t commits_taken_ = 0;
   Index applied_taken_;
+  Index log_first_;  // earlier entries are not sent to members
   bool unknown_before_ = false;  // no snapshot was taken by this process, and there is something from before
   SteadyTime vacuum_again_, optimize_again_;
   std::atomic<std::uint64_t> cut_applied_{0};

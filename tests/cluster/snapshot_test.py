@@ -12,7 +12,7 @@ import sys
 import threading
 import time
 
-from harness import Cluster, Node, Writers, assert_equal_databases, wait_for
+from harness import Cluster, Node, Writers, assert_equal_databases, run_tests, wait_for
 
 FILLER = "x" * 60000
 
@@ -69,6 +69,38 @@ def test_new_node_joins_a_cluster_whose_log_was_cut():
         fresh.start().wait_ready()
         assert fresh.rows("SELECT count(*) FROM t", level="none") == [[5001]]
         assert_equal_databases(c)
+
+
+def test_trailing_logs_is_exact_for_a_short_log():
+    with Cluster(1) as c:
+        leader = base(c)
+
+        def joins_by_snapshot():
+            fresh = Node(c.base, "n%d" % (len(c.nodes) + 1), ["-raft-non-voter"])
+            c.nodes.append(fresh)
+            fresh.start(join=[leader.raft_addr]).wait_ready()
+            assert_equal_databases(c)
+            return "receiving a snapshot" in fresh.log()
+
+        assert leader.request("POST", "/snapshot")[0] == 200
+        assert leader.request("POST", "/snapshot?trailing_logs=1000")[0] == 204
+        assert not joins_by_snapshot(), "the log holds fewer entries than were to stay"
+        leader.execute("INSERT INTO t(v) VALUES(1)")
+        assert leader.request("POST", "/snapshot?trailing_logs=1")[0] == 200
+        assert joins_by_snapshot()
+        leader.kill()
+        leader.start().wait_ready()
+        assert joins_by_snapshot(), "also after a restart"
+
+        # A member that lacks no more than the trailing entries gets those.
+        away = c.nodes[1]
+        assert away.stop() == 0
+        for _ in range(3):
+            leader.execute("INSERT INTO t(v) VALUES(2)")
+        assert leader.request("POST", "/snapshot?trailing_logs=3")[0] == 200
+        away.start().wait_ready()
+        assert_equal_databases(c)
+        assert "receiving a snapshot" not in away.log()
 
 
 def test_image_is_let_go_when_its_receiver_has_it():
@@ -438,22 +470,6 @@ def test_vacuum_and_optimize_run_when_due():
         assert all(os.path.exists(n.dir + "/maintenance.json") for n in c.nodes)
 
 
-def main():
-    tests = {name: f for name, f in globals().items() if name.startswith("test_") and callable(f)}
-    chosen = ["test_" + n if not n.startswith("test_") else n for n in sys.argv[1:]] or list(tests)
-    failed = 0
-    for name in chosen:
-        begun = time.monotonic()
-        try:
-            tests[name]()
-            print("ok   %-70s %.1f s" % (name, time.monotonic() - begun), flush=True)
-        except Exception as error:
-            failed += 1
-            print("FAIL %-70s %s: %s" % (name, type(error).__name__, str(error)[:1500]), flush=True)
-    print("%d passed, %d failed" % (len(chosen) - failed, failed))
-    sys.exit(1 if failed else 0)
-
-
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    main()
+    run_tests("snapshot", globals())
