@@ -10,7 +10,7 @@ import subprocess
 import threading
 import time
 
-from harness import BINARY, Cluster, Writers, assert_equal_databases, wait_for
+from harness import BINARY, Cluster, Writers, assert_equal_databases, run_tests, wait_for
 
 MARK = b"the text whose first letter is flipped"
 
@@ -148,7 +148,7 @@ def damaged_follower(mark, provoke, what):
         heal(c, node, lambda: provoke(c), what)
 
 
-def damage_that_a_read_finds():
+def test_damage_that_a_read_finds():
     """No entry touches the page and no scrub is due: the read that fails asks for one."""
     with Cluster(3, args=["-raft-snap-int", "100ms", "-scrub-int", "0s"]) as c:
         c.start()
@@ -172,7 +172,7 @@ def damage_that_a_read_finds():
         assert_equal_databases(c)
 
 
-def damaged_leader():
+def test_damaged_leader():
     """The leader is in the minority: it hands leadership over before it heals."""
     with Cluster(3, args=["-raft-snap-int", "100ms"]) as c:
         c.start()
@@ -202,7 +202,7 @@ def damaged_leader():
         assert_equal_databases(c)
 
 
-def nobody_can_tell():
+def test_nobody_can_tell():
     """Two nodes, one damaged: writes are refused until the operator says who is right."""
     with Cluster(2, args=["-raft-snap-int", "100ms"]) as c:
         c.start()
@@ -235,7 +235,7 @@ def nobody_can_tell():
         print("two nodes: writes refused, then healed by trust")
 
 
-def malformed_is_not_trusted():
+def test_malformed_is_not_trusted():
     """The operator errs: a node whose database SQLite can't read is not made the right one."""
     with Cluster(2, args=["-raft-snap-int", "100ms"]) as c:
         c.start()
@@ -269,7 +269,7 @@ def wiped(c, node):
     node.start(join=[n.raft_addr for n in c.live()]).wait_ready()
 
 
-def rot_that_was_copied():
+def test_rot_that_was_copied():
     """The leader's database rots and a wiped member is fed from it: two against one, and the one is right. Nobody gives
     anything up until the operator has looked; a copy is compared at once, without an entry that touches the page."""
     with Cluster(3, args=["-raft-snap-int", "100ms"]) as c:
@@ -312,7 +312,7 @@ def rot_that_was_copied():
         assert_equal_databases(c)
 
 
-def rot_that_was_written_over():
+def test_rot_that_was_written_over():
     """As before, in a page that an entry touches; then the rotten row is written anew. The databases are equal again,
     the chains are not: a scrub ends the alarm, no operator has to."""
     with Cluster(3, args=["-raft-snap-int", "100ms"]) as c:
@@ -345,7 +345,7 @@ def rot_that_was_written_over():
         print("rot that was written over: the alarm ended by itself")
 
 
-def trusted_while_stopped():
+def test_trusted_while_stopped():
     """The same, decided with both nodes stopped: `rqlited recover -trust`."""
     with Cluster(2, args=["-raft-snap-int", "100ms"]) as c:
         c.start()
@@ -370,7 +370,7 @@ def trusted_while_stopped():
         assert not any(name.startswith("quarantine-") for name in os.listdir(other.dir))
 
 
-def malformed_page():
+def test_malformed_page():
     """Damage that SQLite itself notices when it applies an entry: apply stops, another member's state takes over."""
     with Cluster(3, args=["-raft-snap-int", "100ms"]) as c:
         c.start()
@@ -394,21 +394,15 @@ def malformed_page():
         assert_equal_databases(c)
 
 
-def main():
+def test_touched_page():
     damaged_follower(
         b"touched: " + MARK, lambda c: c.leader().execute("INSERT INTO touched(v) VALUES('provoked')"), "touched page"
     )
+
+
+def test_untouched_page():
     damaged_follower(b"idle: " + MARK, lambda c: c.leader().json("POST", "/db/proof?scrub"), "untouched page")
-    malformed_page()
-    damage_that_a_read_finds()
-    damaged_leader()
-    nobody_can_tell()
-    malformed_is_not_trusted()
-    rot_that_was_copied()
-    rot_that_was_written_over()
-    trusted_while_stopped()
-    print("proof: 10 passed, 0 failed")
 
 
 if __name__ == "__main__":
-    main()
+    run_tests("proof", globals())
