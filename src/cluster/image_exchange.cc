@@ -14,6 +14,7 @@ constexpr auto kStatePause = std::chrono::seconds(1);
 // after failures; longer than others hold what nobody reads, or they would for ever
 constexpr auto kStatePauseMax = std::chrono::seconds(120);
 constexpr auto kHoldTime = std::chrono::seconds(30);
+constexpr auto kInstallTime = std::chrono::seconds(30);  // for this member's log to reach a state that was fetched
 constexpr auto kSpreadRetry = std::chrono::seconds(20);  // of one Stage call; made again until the load's deadline
 // at least so long a load waits for those without it, once a majority has it
 constexpr auto kStragglers = std::chrono::seconds(10);
@@ -187,6 +188,7 @@ void ImageExchange::installed(const Result<>& result) {
 // ---- states
 
 void ImageExchange::state_wanted() {
+  if (store_.integrity().copying()) return copy_baseline();
   const RaftId self = view_.self().raft_id;
   const std::optional<View::Leader> leader = view_.leader();
   const std::vector<replica::Member> all = view_.members();
@@ -214,13 +216,39 @@ void ImageExchange::state_wanted() {
   fetch_state(source, view_.keys().peer_key);
 }
 
-void ImageExchange::fetch_state(const replica::Member& member, std::uint64_t peer_key) {
+// Apply is paused and this member's own database is valid, so any failure ends the attempt.
+void ImageExchange::copy_baseline() {
+  store::Integrity& integrity = store_.integrity();
+  const std::vector<replica::Member> members = view_.members();
+  std::unique_lock lock(mutex_);
+  if (stopped_ || asking_state_ || (state_ && !state_->over())) return;
+  const std::optional<store::CopyOrder> order = integrity.take_copy_order();
+  if (!order) {
+    if (clock_.now() - state_fetched_ > kInstallTime) integrity.abandon_copy("the copy could not be installed");
+    return;
+  }
+  const auto source = std::ranges::find(members, order->source, &replica::Member::raft_id);
+  if (source == members.end()) return integrity.abandon_copy("its source is no longer a member");
+  asking_state_ = true;
+  lock.unlock();
+  fetch_state(*source, view_.keys().peer_key, order);
+}
+
+void ImageExchange::fetch_state(const replica::Member& member, std::uint64_t peer_key,
+                                const std::optional<store::CopyOrder>& order) {
   const std::string addr = member.raft_addr;
   pb::HoldStateRequest request;
   fill(*request.mutable_reader(), view_);
+  if (order) {
+    request.set_min_index(store_.replica().applied().value);
+    request.set_checked(!order->trusted);
+  }
+  const auto failed = [&store = store_, ordered = order.has_value(), id = member.node_id](const Error& error) {
+    if (ordered) store.integrity().abandon_copy("from node " + id + ": " + error.text());
+  };
   transport_.call(
       addr, transport::CallType::HoldState, request.SerializeAsString(), clock_.now() + kHoldTime,
-      [weak = weak_from_this(), addr, peer_key, id = member.raft_id](const Result<std::string>& response) {
+      [weak = weak_from_this(), addr, peer_key, failed, id = member.raft_id](const Result<std::string>& response) {
         const auto self = weak.lock();
         if (!self) return;
         pb::HoldStateResponse held;
@@ -229,6 +257,7 @@ void ImageExchange::fetch_state(const replica::Member& member, std::uint64_t pee
         if (self->stopped_) return;
         if (!response || !held.ParseFromString(*response)) {
           if (response || response.error().code != Errc::NotOpen) self->put_off_state();
+          failed(response ? Error{Errc::Corrupt, "unreadable response"} : response.error());
           return log::warn("store",
                            "no state from " + addr + ": " + (response ? "unreadable answer" : response.error().text()));
         }
@@ -246,6 +275,7 @@ void ImageExchange::fetch_state(const replica::Member& member, std::uint64_t pee
                            .identity = identity_of("state", snapshot.index, snapshot, id)};
         if (const Result<> room = self->make_room(path, held.bytes()); !room) {
           self->put_off_state();
+          failed(room.error());
           return log::error("store", "the state of " + addr + " can't be fetched: " + room.error().text());
         }
         log::info("store", "fetching the state of " + addr + ", index=" + std::to_string(held.index()) +
@@ -253,12 +283,13 @@ void ImageExchange::fetch_state(const replica::Member& member, std::uint64_t pee
         if (self->state_) self->state_->stop();  // over
         self->state_ = std::make_unique<ImageFetch>(
             self->transport_, self->store_.disk(), self->clock_, self->fetch_options(peer_key), std::move(source),
-            path, [raw = self.get(), snapshot, path](const Result<>& result) {
+            path, [raw = self.get(), snapshot, path, failed](const Result<>& result) {
               {
                 const std::lock_guard inner(raw->mutex_);
                 raw->put_off_state();  // asked again although it came: it can't be used
+                raw->state_fetched_ = raw->clock_.now();
               }
-              if (!result) return;
+              if (!result) return failed(result.error());
               const std::string unused = raw->store_.replica().adopt_state(snapshot, path);
               if (!unused.empty()) (void)raw->store_.disk().remove(unused);
             });

@@ -2,7 +2,8 @@
 //
 //   snapshots   a Snapshot message of the leader is held back until its image lies here, complete and durable; then
 //               Raft sees it
-//   states      a member whose machine can't go on from the log fetches the present state of another one
+//   states      a member whose machine can't go on from the log fetches the present state of another one; after an
+//               upgrade of SQLite, that of the baseline, in a single attempt (store/gap.h)
 //   loads       an image that a client gave to one member is spread to all, and the leader proposes it when a majority
 //               has it on disk. Members that come late fetch it, or (when it is in use by then) the state behind it
 //
@@ -66,7 +67,9 @@ class ImageExchange : public std::enable_shared_from_this<ImageExchange> {
   Result<> make_room(const std::string& path, std::uint64_t bytes);
   Result<> room_for(const std::string& path, std::uint64_t bytes);
   void put_off_state();  // locked
-  void fetch_state(const replica::Member& source, std::uint64_t peer_key);
+  void copy_baseline();
+  void fetch_state(const replica::Member& source, std::uint64_t peer_key,
+                   const std::optional<store::CopyOrder>& order = std::nullopt);
   void stage_here(const pb::LoadImage& image, const std::string& source_addr, std::function<void(Result<>)> done);
   void spread_to(const std::shared_ptr<Spread>& spread, RaftId member, const std::string& addr);
   void spread_one(const std::shared_ptr<Spread>& spread, RaftId member, const Result<>& result);
@@ -86,7 +89,7 @@ class ImageExchange : public std::enable_shared_from_this<ImageExchange> {
   std::optional<raft::Message> install_message_;
   std::unique_ptr<ImageFetch> state_;
   bool asking_state_ = false;
-  SteadyTime state_again_;
+  SteadyTime state_again_, state_fetched_;
   std::chrono::seconds state_pause_{1};  // grows while none helps
   std::size_t state_turn_ = 0;
   std::map<std::string, std::unique_ptr<ImageFetch>> loads_;  // by name

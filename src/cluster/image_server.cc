@@ -14,6 +14,7 @@ namespace {
 
 constexpr std::size_t kWaitingMax = 256;
 constexpr auto kHeldIdle = std::chrono::seconds(60);
+constexpr auto kApplyWait = std::chrono::seconds(10);
 constexpr auto kLook = std::chrono::seconds(5);
 constexpr int kCompression = 1;  // the network is seldom slower than that
 
@@ -50,9 +51,10 @@ ImageServer::ImageServer(store::Store& store, const Clock& clock, PeerDoor& door
                                   .serve = [this](pb::ReadImageRequest& message, PeerDoor::Responder responder) {
                                     read(std::move(message), std::move(responder));
                                   }});
-  door.add<pb::HoldStateRequest>(
-      {.type = transport::CallType::HoldState,
-       .serve = [this](pb::HoldStateRequest&, PeerDoor::Responder responder) { hold(std::move(responder)); }});
+  door.add<pb::HoldStateRequest>({.type = transport::CallType::HoldState,
+                                  .serve = [this](pb::HoldStateRequest& request, PeerDoor::Responder responder) {
+                                    hold_when_applied(request, std::move(responder));
+                                  }});
 }
 
 void ImageServer::stop() {
@@ -79,22 +81,37 @@ void ImageServer::read(pb::ReadImageRequest&& message, PeerDoor::Responder respo
   responder->reply(fail(Errc::Busy, "too many wait for images"));
 }
 
-void ImageServer::hold(PeerDoor::Responder responder) {
-  store_.replica().hold_state([this, responder = std::move(responder)](const Result<raft::MachineSnapshot>& made) {
-    if (!made) return responder->reply(fail(made.error()));
-    {
-      const std::lock_guard lock(mutex_);
-      held_[made->id] = clock_.now();
-    }
-    pb::HoldStateResponse out;
-    out.set_index(made->index.value);
-    out.set_term(made->term.value);
-    out.set_image_id(made->id);
-    out.set_bytes(made->bytes);
-    out.set_machine(made->data);
-    for (const RaftId id : made->copied_from) out.add_copied_from(id.value);
-    responder->reply(out.SerializeAsString());
-  });
+void ImageServer::hold_when_applied(const pb::HoldStateRequest& request, PeerDoor::Responder responder) {
+  store_.replica().wait_applied(
+      Index{request.min_index()}, clock_.now() + kApplyWait,
+      [this, checked = request.checked(), responder = std::move(responder)](const Result<Index>& applied) {
+        if (!applied) return responder->reply(fail(applied.error()));
+        hold(checked, responder);
+      });
+}
+
+void ImageServer::hold(bool checked, PeerDoor::Responder responder) {
+  store_.replica().hold_state(
+      [this, checked, responder = std::move(responder)](const Result<raft::MachineSnapshot>& made) {
+        if (!made) return responder->reply(fail(made.error()));
+        // This node may have restarted, or its database may have been replaced, since the leader saw the check pass.
+        if (checked && store_.integrity().check().report().state != store::CheckReport::State::Passed) {
+          store_.replica().machine().release(made->id);
+          return responder->reply(fail(Errc::Busy, "its database has not passed an integrity check"));
+        }
+        {
+          const std::lock_guard lock(mutex_);
+          held_[made->id] = clock_.now();
+        }
+        pb::HoldStateResponse out;
+        out.set_index(made->index.value);
+        out.set_term(made->term.value);
+        out.set_image_id(made->id);
+        out.set_bytes(made->bytes);
+        out.set_machine(made->data);
+        for (const RaftId id : made->copied_from) out.add_copied_from(id.value);
+        responder->reply(out.SerializeAsString());
+      });
 }
 
 void ImageServer::run() {

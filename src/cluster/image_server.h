@@ -46,7 +46,8 @@ class ImageServer {
   };
   void run();
   void read(pb::ReadImageRequest&& message, PeerDoor::Responder responder);
-  void hold(PeerDoor::Responder responder);
+  void hold_when_applied(const pb::HoldStateRequest& request, PeerDoor::Responder responder);
+  void hold(bool checked, PeerDoor::Responder responder);
   Result<std::string> piece(const pb::ReadImageRequest& message);
   Result<std::string> staged_piece(const std::string& name, std::uint64_t offset, std::size_t size);
   void let_go(SteadyTime now);

@@ -6,6 +6,7 @@
 #include "base/go_text.h"
 #include "base/log.h"
 #include "base/thread_name.h"
+#include "cluster/gap_messages.h"
 #include "cluster/peer_call.h"
 
 namespace rq::cluster {
@@ -33,7 +34,7 @@ pb::ProofResponse encode(const ProofAnswer& answer) {
   fill(*out.mutable_now(), answer.now);
   for (const ProofValue& known : answer.known) fill(*out.add_known(), known);
   out.set_quarantined(answer.quarantined);
-  fill(*out.mutable_scrub(), answer.scrub);
+  fill(*out.mutable_scrub(), answer.comparable_scrub());
   out.set_scrub_done(answer.scrub_done);
   out.set_scrub_total(answer.scrub_total);
   out.set_gap_after(answer.gap_after.value);
@@ -41,6 +42,7 @@ pb::ProofResponse encode(const ProofAnswer& answer) {
   out.set_suspects(answer.suspects);
   for (const RaftId id : answer.copy_of) out.add_copy_of(id.value);
   out.set_knows_apply_rules(answer.knows_apply_rules);
+  encode_gap(answer, *out.mutable_gap());
   return out;
 }
 
@@ -59,6 +61,7 @@ ProofAnswer decode(const pb::ProofResponse& in) {
   for (const pb::ValueAt& known : in.known()) out.known.push_back(value(known));
   for (const std::uint64_t id : in.copy_of())
     if (out.copy_of.size() < store::Integrity::kLineageMax) out.copy_of.emplace_back(id);
+  if (in.has_gap()) decode_gap(in.gap(), out);
   return out;
 }
 
@@ -107,7 +110,8 @@ void Proof::run() {
     lock.unlock();
     tick();
     lock.lock();
-    const auto pause = trust_ ? std::min<std::chrono::nanoseconds>(kTrustPause, options_.interval) : options_.interval;
+    auto pause = book_.gap_plan().progresses() ? options_.interval / 3 : options_.interval;  // a round for each step
+    if (trust_) pause = std::min<std::chrono::nanoseconds>(kTrustPause, pause);
     changed_.wait_for(lock, pause, [this] { return stop_ || wake_; });
     wake_ = false;
   }
@@ -131,6 +135,7 @@ ProofAnswer Proof::own_answer(const std::vector<Index>& indexes) const {
   const store::Integrity& integrity = store_.integrity();
   const executor::Status status = store_.executor().status();
   const std::uint64_t engine = status.engine;
+  const store::CopyReport copy = integrity.copy_report();  // first: a copy that ends now must not look like none
   const auto [newest, chain] = integrity.chains().newest();
   const store::Scrubber::State scrub = integrity.scrubber().newest();
   ProofAnswer out{.now = {newest, {engine, chain}},
@@ -143,7 +148,12 @@ ProofAnswer Proof::own_answer(const std::vector<Index>& indexes) const {
                   .copy_of = integrity.copy_of(),
                   .scrub_done = scrub.done,
                   .scrub_total = scrub.total,
-                  .knows_apply_rules = status.knows_apply_rules};
+                  .knows_apply_rules = status.knows_apply_rules,
+                  .scrub_exact = scrub.exact,
+                  .scrub_failed = !scrub.error.empty(),
+                  .takes_orders = true,
+                  .check = integrity.check().report(),
+                  .copy = copy};
   for (const Index index : indexes)
     if (const auto known = integrity.chains().at(index)) out.known.push_back({index, {engine, *known}});
   return out;
@@ -154,11 +164,14 @@ void Proof::serve(const pb::ProofRequest& request, const PeerDoor::Responder& re
     return responder->reply(fail(Errc::BadRequest, "unreadable request"));
   std::vector<Index> indexes;
   for (const std::uint64_t index : request.indexes()) indexes.emplace_back(index);
+  // What somebody else than our leader takes for agreed is no news, and its orders do not count.
+  const RaftId sender{request.leader()};
+  const bool from_leader = sender && sender == store_.replica().leader() &&
+                           view_.is_member(request.peer_key() != 0 ? request.peer_key() : view_.cluster_id(), sender);
+  if (from_leader && request.check() != 0) store_.integrity().check().begin(Index{request.check()});
+  if (from_leader && request.has_copy()) store_.integrity().begin_copy(decode_order(request.copy()));
   responder->reply(encode(own_answer(indexes)).SerializeAsString());
-  // What somebody else than our leader takes for agreed is no news.
-  if (request.leader() == 0 || RaftId{request.leader()} != store_.replica().leader()) return;
-  if (!view_.is_member(request.peer_key() != 0 ? request.peer_key() : view_.cluster_id(), RaftId{request.leader()}))
-    return;
+  if (!from_leader) return;
   ProofBook::Agreed agreed{.chains = {}, .scrub = value(request.agreed_scrub())};
   for (const pb::ValueAt& one : request.agreed()) agreed.chains.push_back(value(one));
   const std::lock_guard lock(mutex_);
@@ -172,13 +185,12 @@ void Proof::check_self() {
   store::Integrity& integrity = store_.integrity();
   if (integrity.quarantined()) return;
   const std::uint64_t state = integrity.state_number();
-  const std::uint64_t engine = store_.executor().status().engine;
-  const store::Scrubber::State scrub = integrity.scrubber().newest();
+  const ProofAnswer own = own_answer({});
   ProofBook::Finding found;
   {
     const std::lock_guard lock(mutex_);
-    found = book_.check(engine, [&](Index index) { return integrity.chains().at(index); },
-                        {scrub.index, {engine, scrub.value}});
+    found = book_.check(
+        own.now.report.engine, [&](Index index) { return integrity.chains().at(index); }, own.comparable_scrub());
   }
   if (found.proven) integrity.proven(state);
   if (!found.differs) return;
@@ -192,17 +204,27 @@ void Proof::check_self() {
 }
 
 void Proof::hand_over(std::string why) {
-  const SteadyTime now = clock_.now();
+  if (!may_hand_over()) return;
   const raft::ConfState conf = view_.conf();
   RaftId to;
   {
     const std::lock_guard lock(mutex_);
-    if (now < hand_over_again_) return;
-    hand_over_again_ = now + kHandOverPause;
     to = book_.successor(conf);
   }
   log::error("proof", "this node leads and is wrong, it hands leadership over: " + why);
-  store_.replica().transfer(to, now + kHandOverPause, [](const Result<>& result) {
+  transfer(to);
+}
+
+bool Proof::may_hand_over() {
+  const SteadyTime now = clock_.now();
+  const std::lock_guard lock(mutex_);
+  if (now < hand_over_again_) return false;
+  hand_over_again_ = now + kHandOverPause;
+  return true;
+}
+
+void Proof::transfer(RaftId to) {
+  store_.replica().transfer(to, clock_.now() + kHandOverPause, [](const Result<>& result) {
     if (!result) log::warn("proof", "leadership was not handed over: " + result.error().text());
   });
 }
@@ -225,8 +247,31 @@ void Proof::lead() {
     book_.heard(view_.self().raft_id, std::move(own), clock_.now());
   }
   judge();
+  close_gap();
   ask_members(indexes);
   propose_when_due();
+}
+
+// The steps that are neither an entry nor an order to another member.
+void Proof::close_gap() {
+  const raft::ConfState conf = view_.conf();
+  GapPlan plan;
+  {
+    const std::lock_guard lock(mutex_);
+    plan = book_.plan_gap(conf, clock_.now());
+  }
+  const std::string text = describe(plan, view_.members());
+  if (std::exchange(gap_logged_, text) != text && !text.empty()) {
+    if (plan.step == GapPlan::Step::Blocked) {
+      metrics_.counter("proof", "num_contradictions").add();
+      log::error("upgrade", text);
+    } else {
+      log::info("upgrade", text);
+    }
+  }
+  if (plan.step == GapPlan::Step::Check && plan.member == view_.self().raft_id)
+    store_.integrity().check().begin(plan.check_number);
+  if (plan.step == GapPlan::Step::Transfer && may_hand_over()) transfer(plan.member);
 }
 
 void Proof::judge() {
@@ -247,15 +292,21 @@ void Proof::ask_members(const std::vector<Index>& indexes) {
   request.set_leader(view_.self().raft_id.value);
   request.set_peer_key(view_.keys().peer_key);
   for (const Index index : indexes) request.add_indexes(index.value);
+  GapPlan plan;
+  pb::ProofRequest with_order;
   {
     const std::lock_guard lock(mutex_);
     const ProofBook::Agreed agreed = book_.newest_agreed(kAgreedTold);
     for (const ProofValue& one : agreed.chains) fill(*request.add_agreed(), one);
     fill(*request.mutable_agreed_scrub(), agreed.scrub);
+    plan = book_.gap_plan();
+    with_order = request;
+    if (const auto last = book_.last().find(plan.member); last != book_.last().end())
+      add_order(plan, last->second.said, with_order);
   }
-  const std::string payload = request.SerializeAsString();
   for (const replica::Member& member : view_.members()) {
     if (member.raft_id == view_.self().raft_id) continue;
+    const std::string payload = (member.raft_id == plan.member ? with_order : request).SerializeAsString();
     transport_.call(member.raft_addr, CallType::Proof, payload, clock_.now() + kCallTimeout,
                     [this, id = member.raft_id](const Result<std::string>& answer) {
                       pb::ProofResponse response;
@@ -277,17 +328,12 @@ void Proof::propose_when_due() {
   const SteadyTime now = clock_.now();
   const std::optional<WallTime> begun = store_.integrity().scrubber().newest().begun;
   const auto age = begun ? std::optional<std::chrono::nanoseconds>(clock_.wall() - *begun) : std::nullopt;
-  const raft::ConfState conf = view_.conf();
-  std::optional<std::string> why;
-  pb::ProofMark mark;
+  std::optional<pb::ProofMark> mark;
   {
     const std::lock_guard lock(mutex_);
-    why = book_.begin_anew_due(conf, now);
-    mark.set_begin_chain(why.has_value());
-    mark.set_scrub(why || book_.scrub_due(age, now));  // whatever the chains don't cover is compared at that index
+    mark = book_.mark_due(age, now);
   }
-  if (why) log::info("proof", *why + ": all begin them anew");
-  if (mark.scrub()) store_.propose_proof(mark, [](const Result<Index>&) {});
+  if (mark) store_.propose_proof(*mark, [](const Result<Index>&) {});
   go_over_to_new_rules();
 }
 
@@ -433,11 +479,12 @@ std::string Proof::json() const {
     const ProofAnswer& said = last.said;
     const bool compared = said.now.report.value != 0 &&
                           (agreed.empty() || agreed.rbegin()->second.engine == said.now.report.engine);
-    const char* state = !known             ? "unreachable"
-                        : said.quarantined ? "quarantined"
-                        : last.odd()       ? "divergent"
-                        : !compared        ? "unknown"
-                                           : "ok";
+    const char* state = !known              ? "unreachable"
+                        : said.quarantined  ? "quarantined"
+                        : said.copy.copying ? "upgrading"
+                        : last.odd()        ? "divergent"
+                        : !compared         ? "unknown"
+                                            : "ok";
     if (out.back() != '[') out += ',';
     out += "{\"id\":";
     append_json_string(out, member.node_id);
@@ -454,6 +501,10 @@ std::string Proof::json() const {
       out += ",\"gap\":{\"after\":" + std::to_string(said.gap_after.value) +
              ",\"until\":" + (said.gap_until.value == 0 ? "null" : std::to_string(said.gap_until.value)) + "}";
     }
+    if (said.in_gap() && said.check.state == store::CheckReport::State::Failed) {
+      out += ",\"integrity_check\":";
+      append_json_string(out, said.check.error);
+    }
     if (!said.copy_of.empty()) {
       const auto source = std::ranges::find(members, said.copy_of.front(), &replica::Member::raft_id);
       out += ",\"copy_of\":";
@@ -463,9 +514,11 @@ std::string Proof::json() const {
   }
   out += "],\"agreed_index\":" + std::to_string(agreed.empty() ? 0 : agreed.rbegin()->first) +
          ",\"agreed_scrub_index\":" + std::to_string(book_.agreed_scrub().index.value);
-  if (book_.alarm()) {
+  const GapPlan& plan = book_.gap_plan();
+  if (plan.step != GapPlan::Step::None) out += ",\"upgrade\":" + gap_json(plan, members);
+  if (book_.alarm() || plan.step == GapPlan::Step::Blocked) {
     out += ",\"alarm\":";
-    append_json_string(out, *book_.alarm());
+    append_json_string(out, book_.alarm().value_or(plan.reason));
   }
   return out + "}";
 }

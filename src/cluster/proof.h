@@ -11,8 +11,8 @@
 // operator trusts one node (trust(): that node takes the lead and its values count as agreed).
 // A scrub that finds them equal ends it: what differed has been written over, and all chains begin anew
 // (ProofMark.begin_chain). Members with different engines aren't compared: json() says where a member's chain has a
-// gap. When all have the same engine and one doesn't know its chain, they begin anew, too. Scrubs are proposed by the
-// leader every `scrub_interval`.
+// gap. When all voters have the same engine again, the leader closes the gap (gap_rules.h); its orders travel with its
+// questions. Scrubs are proposed by the leader every `scrub_interval`.
 //
 // Threads: own thread `proof`; calls of other nodes come on the transport's; answer() from any. stop() may be called
 // twice.
@@ -64,6 +64,9 @@ class Proof {
   void judge();
   void note_alarm();
   void hand_over(std::string why);
+  bool may_hand_over();
+  void transfer(RaftId to);
+  void close_gap();
   void propose_when_due();
   void go_over_to_new_rules();
   void operate_at(const std::string& addr, const pb::ProofOperation& operation,
@@ -92,6 +95,7 @@ class Proof {
   };
   std::optional<Trust> trust_;
   SteadyTime hand_over_again_;
+  std::string gap_logged_;  // thread `proof` only
   std::thread thread_;
 };
 

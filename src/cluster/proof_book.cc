@@ -55,6 +55,8 @@ void ProofBook::set_leading(bool leads) {
   last_.clear();
   scrub_question_ = {};
   scrubbed_copies_.clear();
+  gap_ = GapRules(timing_.propose_pause);
+  planning_since_.reset();
   chains_.contradiction.reset();
   databases_.contradiction.reset();
   if (!leads) trusted_until_ = {};
@@ -139,8 +141,8 @@ bool ProofBook::judge_scrub(const raft::ConfState& conf, SteadyTime now) {
   for (const auto& [member, last] : last_) {
     const ProofValue& scrub = last.said.scrub;
     if (scrub.index != newest || last.said.quarantined) continue;
-    if (scrub.report.value != 0) scrub_question_.reports[member] = scrub.report;
-    busy |= scrub.report.value == 0;
+    if (scrub.report.value != 0) scrub_question_.reports[member] = last.said.comparable_scrub().report;
+    busy |= scrub.report.value == 0 && !last.said.scrub_failed && !last.said.in_gap();
   }
   if (busy) scrub_question_.asked = now;
   const ProofVerdict verdict = cluster::judge(conf, scrub_question_.reports, copies());
@@ -192,33 +194,68 @@ RaftId ProofBook::successor(const raft::ConfState& conf) const {
 
 // ---- entries to propose
 
-std::optional<std::string> ProofBook::why_begin_anew(const raft::ConfState& conf, SteadyTime now) const {
+const GapPlan& ProofBook::plan_gap(const raft::ConfState& conf, SteadyTime now) {
+  // A new leader cannot know yet that a voter does not respond.
+  if (!planning_since_) planning_since_ = now;
+  const bool all_heard = std::ranges::all_of(conf.voters, [this](RaftId id) { return last_.contains(id); });
+  if (!all_heard && now - *planning_since_ < timing_.contradiction_after) return gap_.plan();
+  GapFacts facts{.leader = self_, .members = {}, .joint = conf.joint(), .contradiction = alarm().has_value()};
+  std::set<RaftId> ids(conf.voters.begin(), conf.voters.end());
+  ids.insert(conf.learners.begin(), conf.learners.end());
+  ids.insert(self_);
+  const std::uint64_t engine = last_[self_].said.now.report.engine;
+  const bool exact = std::ranges::all_of(last_, [engine](const auto& one) {
+    return one.second.said.takes_orders || one.second.said.now.report.engine != engine;
+  });
+  for (const RaftId id : ids) {
+    const auto last = last_.find(id);
+    const ProofAnswer said = last == last_.end() ? ProofAnswer{} : last->second.said;
+    facts.members.push_back({.id = id,
+                             .voter = conf.is_voter(id),
+                             .responds = said.now.index && now - last->second.heard <= timing_.silent_after,
+                             .quarantined = said.quarantined,
+                             .open = said.in_gap(),
+                             .engine = said.now.report.engine,
+                             .applied = said.now.index,
+                             .scrub = {said.scrub.index, exact ? said.scrub_exact : said.scrub.report.value},
+                             .scrub_failed = said.scrub_failed,
+                             .takes_orders = said.takes_orders,
+                             .check = said.check,
+                             .copy = said.copy});
+  }
+  gap_.update(facts);
+  return gap_.plan();
+}
+
+std::optional<pb::ProofMark> ProofBook::mark_due(std::optional<std::chrono::nanoseconds> age, SteadyTime now) {
+  if (std::optional<pb::ProofMark> mark = gap_.mark_due(now)) {
+    scrub_again_ = std::max(scrub_again_, now + timing_.propose_pause);
+    return mark;
+  }
+  if (std::optional<pb::ProofMark> mark = written_over_due(now)) return mark;
+  if (!scrub_due(age, now)) return std::nullopt;
+  pb::ProofMark mark;
+  mark.set_scrub(true);
+  return mark;
+}
+
+std::optional<pb::ProofMark> ProofBook::written_over_due(SteadyTime now) {
   const auto equal_again = [this](const Question& question) {
     return question.contradiction && question.index <= scrub_question_.index &&
            written_over(question.reports, scrub_question_.reports);
   };
-  if (std::ranges::any_of(questions_, equal_again))
-    return "the effect chains differ, but a scrub found the databases equal at index " +
-           std::to_string(scrub_question_.index.value);
-  const auto self = last_.find(self_);
-  if (self == last_.end()) return std::nullopt;
-  bool unknown = false;
-  for (const RaftId voter : conf.voters) {
-    const auto last = last_.find(voter);
-    if (last == last_.end() || now - last->second.heard > timing_.silent_after || last->second.said.quarantined)
-      return std::nullopt;
-    if (last->second.said.now.report.engine != self->second.said.now.report.engine) return std::nullopt;
-    unknown |= last->second.said.now.report.value == 0;
-  }
-  if (!unknown) return std::nullopt;
-  return "a node doesn't know its effect chain";
-}
-
-std::optional<std::string> ProofBook::begin_anew_due(const raft::ConfState& conf, SteadyTime now) {
-  if (now < begin_again_) return std::nullopt;
-  std::optional<std::string> why = why_begin_anew(conf, now);
-  if (why) begin_again_ = now + timing_.propose_pause;
-  return why;
+  if (now < begin_again_ || std::ranges::none_of(questions_, equal_again)) return std::nullopt;
+  const std::uint64_t hash = scrub_question_.reports.begin()->second.value;
+  if (hash == 0) return std::nullopt;  // they are in a gap by now
+  begin_again_ = now + timing_.propose_pause;
+  log::info("proof", "the effect chains differ, but a scrub found the databases equal at index " +
+                         std::to_string(scrub_question_.index.value) + ": all begin them anew");
+  pb::ProofMark mark;
+  mark.set_begin_chain(true);
+  mark.set_scrub(true);  // whatever the chains don't cover is compared at that index
+  mark.set_equal_index(scrub_question_.index.value);
+  mark.set_equal_hash(hash);
+  return mark;
 }
 
 bool ProofBook::scrub_due(std::optional<std::chrono::nanoseconds> age, SteadyTime now) {
@@ -227,8 +264,8 @@ bool ProofBook::scrub_due(std::optional<std::chrono::nanoseconds> age, SteadyTim
   // ever.
   if (std::ranges::any_of(last_, [&](const auto& one) { return now - one.second.scrub_moved < timing_.silent_after; }))
     return false;
-  // A new copy is compared soon: until then it doesn't count as a witness.
-  const ProofCopies present = copies();
+  // A new copy is compared soon: until then it doesn't count as a witness. Copies that close a gap share one scrub.
+  const ProofCopies present = gap_.plan().progresses() ? ProofCopies{} : copies();
   const bool copied = regular && !present.empty() && (present != scrubbed_copies_ || now >= copy_scrub_again_);
   if (copied) {
     copy_scrub_again_ = now + timing_.copy_scrub_pause;
@@ -261,6 +298,7 @@ std::optional<std::uint32_t> ProofBook::apply_rules_due(const std::vector<RaftId
 
 void ProofBook::trust(SteadyTime now) {
   trusted_until_ = now + timing_.trust_for;
+  gap_.trust_leader();
   forget_agreed();
   chains_.contradiction.reset();
   databases_.contradiction.reset();
@@ -271,7 +309,7 @@ void ProofBook::trust_self(SteadyTime now) {
   if (!trusted(now) || self == last_.end()) return;
   if (self->second.said.now.report.value != 0)
     agreed_[self->second.said.now.index.value] = self->second.said.now.report;
-  if (self->second.said.scrub.report.value != 0) agreed_scrub_ = self->second.said.scrub;
+  if (self->second.said.comparable_scrub().report.value != 0) agreed_scrub_ = self->second.said.scrub;
 }
 
 }  // namespace rq::cluster

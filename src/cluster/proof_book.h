@@ -4,7 +4,7 @@
 // Every node: told() what its leader takes for agreed, check() compares that with what is here.
 // The leader: begin_round() opens a question about its newest index; heard() takes the answers, its own one too;
 // judge() finds what is agreed and who is odd; alarm() says that nobody can tell; the *_due() functions say when an
-// entry is to be proposed.
+// entry is to be proposed; plan_gap() says what to do about a gap after an upgrade of SQLite (gap_rules.h).
 //
 // Threads: none of its own; one caller at a time. Time is passed in, in one clock that never goes back.
 // Crash behaviour: nothing is kept. What is forgotten is asked again.
@@ -20,6 +20,7 @@
 
 #include "base/clock.h"
 #include "base/metrics.h"
+#include "cluster/gap_rules.h"
 #include "cluster/proof_rules.h"
 
 namespace rq::cluster {
@@ -54,6 +55,18 @@ struct ProofAnswer {
   std::vector<RaftId> copy_of;
   std::uint64_t scrub_done = 0, scrub_total = 0;
   std::uint32_t knows_apply_rules = 1;  // the newest ones (executor/settings.h)
+  std::uint64_t scrub_exact = 0;        // executor/image_digest.h
+  bool scrub_failed = false;
+  bool takes_orders = false;  // of gap_rules.h; an older version does not
+  store::CheckReport check;
+  store::CopyReport copy;
+
+  bool in_gap() const { return now.index && now.report.value == 0; }
+  // In a gap the file may differ without being corrupt, so its hash neither contradicts nor is contradicted. That also
+  // holds once the gap is closed: a member that has not applied the closing entry yet would look corrupt.
+  ProofValue comparable_scrub() const {
+    return in_gap() || scrub.index < gap_until ? ProofValue{scrub.index, {scrub.report.engine, 0}} : scrub;
+  }
 };
 
 class ProofBook {
@@ -77,10 +90,12 @@ class ProofBook {
   using ChainAt = std::function<std::optional<std::uint64_t>(Index)>;
 
   ProofBook(RaftId self, ProofTiming timing, Metrics& metrics, SteadyTime now)
-      : self_(self), timing_(timing), metrics_(metrics), scrub_again_(now + timing.scrub_interval) {}
+      : self_(self), timing_(timing), metrics_(metrics), gap_(timing.propose_pause),
+        scrub_again_(now + timing.scrub_interval) {}
 
   // ---- every node
   void told(const Agreed& agreed);
+  // `scrub`: ProofAnswer::comparable_scrub() of this node.
   Finding check(std::uint64_t engine, const ChainAt& chain_at, const ProofValue& scrub) const;
   // another state takes the place of this one's: it is compared with what is agreed from then on
   void forget_agreed();
@@ -102,8 +117,11 @@ class ProofBook {
     return chains_.contradiction ? chains_.contradiction : databases_.contradiction;
   }
   RaftId successor(const raft::ConfState& conf) const;  // a voter that isn't odd, nobody: 0
-  // Why all chains should begin anew; none: they should not, or it was said a moment ago.
-  std::optional<std::string> begin_anew_due(const raft::ConfState& conf, SteadyTime now);
+  // Decides the next step from the newest reports. Once per round, after heard() of the leader itself.
+  const GapPlan& plan_gap(const raft::ConfState& conf, SteadyTime now);
+  const GapPlan& gap_plan() const { return gap_.plan(); }
+  // The entry to propose now, if any: a scrub, or a restart of the chains. `age`: as for scrub_due().
+  std::optional<pb::ProofMark> mark_due(std::optional<std::chrono::nanoseconds> age, SteadyTime now);
   // Whether a scrub is to be proposed. `age`: how long ago the newest one began here.
   bool scrub_due(std::optional<std::chrono::nanoseconds> age, SteadyTime now);
   // The newest apply rules that each of the members knows, if they are later than the `present` ones and no member is
@@ -137,7 +155,7 @@ class ProofBook {
   bool judge_questions(const raft::ConfState& conf, SteadyTime now);
   bool judge_scrub(const raft::ConfState& conf, SteadyTime now);
   bool settle(Subject& subject, Index index, const ProofVerdict& verdict, bool old, bool trusted);
-  std::optional<std::string> why_begin_anew(const raft::ConfState& conf, SteadyTime now) const;
+  std::optional<pb::ProofMark> written_over_due(SteadyTime now);
 
   const RaftId self_;
   const ProofTiming timing_;
@@ -146,6 +164,8 @@ class ProofBook {
   ProofValue agreed_scrub_;
 
   bool leads_ = false;
+  GapRules gap_;
+  std::optional<SteadyTime> planning_since_;
   std::map<RaftId, Last> last_;
   std::deque<Question> questions_;
   Question scrub_question_;

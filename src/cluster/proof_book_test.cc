@@ -144,23 +144,45 @@ TEST_F(ProofBookTest, TheSuccessorIsAVoterThatAgreesAndIsFurthest) {
 
 TEST_F(ProofBookTest, ChainsBeginAnewWhenWhatDifferedWasWrittenOver) {
   round(chain(10, 5), chain(10, 6), chain(10, 7));
-  EXPECT_FALSE(book.begin_anew_due(conf, now));
+  EXPECT_FALSE(book.mark_due(1h, now)->begin_chain());  // only a scrub
   for (const std::uint64_t member : {1u, 2u, 3u}) hear(member, {.now = at(12, 4 + member), .scrub = at(12, 9)});
   book.judge(conf, now);
-  EXPECT_TRUE(book.begin_anew_due(conf, now));
-  EXPECT_FALSE(book.begin_anew_due(conf, now));  // said already
-  EXPECT_TRUE(book.begin_anew_due(conf, now + 10s));
+  EXPECT_TRUE(book.mark_due(1h, now)->begin_chain());
+  EXPECT_FALSE(book.mark_due(1h, now));  // said already
+  EXPECT_TRUE(book.mark_due(1h, now + 10s)->begin_chain());
 }
 
-TEST_F(ProofBookTest, ChainsBeginAnewWhenOneOfEqualEnginesIsUnknown) {
+TEST_F(ProofBookTest, MembersInAGapContradictNobody) {
+  const auto in_gap = [](std::uint64_t hash) { return ProofAnswer{.now = at(10, 0), .scrub = at(10, hash)}; };
+  EXPECT_FALSE(round(scrub(10, 5), in_gap(6), in_gap(7)));
+  now += 6s;
+  EXPECT_FALSE(round(scrub(10, 5), in_gap(6), in_gap(6)));
+  EXPECT_FALSE(book.alarm());
+  EXPECT_EQ(book.agreed_scrub().index, Index{});
+  EXPECT_FALSE(round(scrub(10, 5), scrub(10, 5), in_gap(6)));
+  EXPECT_EQ(book.agreed_scrub().index, Index{10});
+  EXPECT_FALSE(check(10, 0, in_gap(6).comparable_scrub()).differs);
+}
+
+// The voters went to another engine and back. The read replica never did, and has yet to apply the closing entry.
+TEST_F(ProofBookTest, AScrubFromAGapIsNotComparedAfterIt) {
+  conf.learners = {RaftId{4}};
+  ProofAnswer closed{.now = at(12, 1), .scrub = at(10, 5), .gap_until = Index{12}};
+  ProofAnswer copy = closed;
+  copy.copy_of = {RaftId{1}};
+  hear(4, scrub(10, 6));
+  EXPECT_FALSE(round(closed, copy, copy));
+  EXPECT_FALSE(book.alarm());
+}
+
+TEST_F(ProofBookTest, AGapClosesOnlyAfterAScrubOfAllVoters) {
   round(chain(10, 5), chain(10, 5), chain(10, 0));
-  EXPECT_TRUE(book.begin_anew_due(conf, now));
-  now += 20s;  // nobody was heard for long
-  EXPECT_FALSE(book.begin_anew_due(conf, now));
-  ProofAnswer other = chain(11, 0);
-  other.now.report.engine = 8;
-  round(chain(11, 5), chain(11, 5), other);
-  EXPECT_FALSE(book.begin_anew_due(conf, now));
+  EXPECT_EQ(book.plan_gap(conf, now).step, GapPlan::Step::Scrub);
+  EXPECT_FALSE(book.mark_due(1h, now)->begin_chain());
+  round(scrub(11, 9), scrub(11, 9), {.now = at(11, 0), .scrub = at(11, 9)});
+  EXPECT_EQ(book.plan_gap(conf, now).step, GapPlan::Step::Close);
+  EXPECT_EQ(book.mark_due(1h, now)->equal_hash(), 9u);
+  EXPECT_EQ(book.plan_gap(conf, now + 20s).step, GapPlan::Step::Wait);  // nobody was heard for long
 }
 
 TEST_F(ProofBookTest, ScrubsComeByTheClockAndWhenThereIsReason) {

@@ -34,6 +34,7 @@ Result<> ImageDigest::read_free_list(std::uint32_t trunk) {
     RQ_TRY(const std::string content, machine_.read_image(id_, std::uint64_t{trunk - 1} * page_bytes_, page_bytes_));
     const ledger::Trunk list = ledger::parse_trunk(content);
     sum_ += ledger::trunk_hash(trunk, list);
+    trunks_ += ledger::page_hash(trunk, content);
     free_[trunk] = true;
     for (const std::uint32_t leaf : list.leaves)
       if (leaf > 1 && leaf < free_.size()) free_[leaf] = true;
@@ -66,5 +67,7 @@ Result<bool> ImageDigest::step(std::size_t bytes) {
 }
 
 std::uint64_t ImageDigest::value() const { return ledger::database_hash(sum_, total_ / page_bytes_); }
+
+std::uint64_t ImageDigest::exact_value() const { return ledger::database_hash(sum_ + trunks_, total_ / page_bytes_); }
 
 }  // namespace rq::executor

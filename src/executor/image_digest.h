@@ -22,6 +22,9 @@ class ImageDigest {
 
   Result<bool> step(std::size_t bytes);  // reads about that much; true: nothing is left
   std::uint64_t value() const;           // once step() said so
+  // Also covers the unused bytes of the free list's trunk pages. SQLite reuses such a page without clearing it, so
+  // files that different versions wrote stay equal from now on only if this value is equal.
+  std::uint64_t exact_value() const;
   std::uint64_t done() const { return done_; }
   std::uint64_t total() const { return total_; }
 
@@ -32,7 +35,7 @@ class ImageDigest {
 
   raft::StateMachine& machine_;
   const std::uint64_t id_, total_;
-  std::uint64_t done_ = 0, sum_ = 0;
+  std::uint64_t done_ = 0, sum_ = 0, trunks_ = 0;
   std::uint32_t page_bytes_ = 0;
   std::vector<bool> free_;  // by page number
 };

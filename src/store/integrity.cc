@@ -33,6 +33,48 @@ void Integrity::scrub(Index index) {
   scrubber_.begin(index);
 }
 
+OwnScrub Integrity::own_scrub() const {
+  const Scrubber::State scrub = scrubber_.newest();
+  return {scrub.index, scrub.value, scrub.exact};
+}
+
+void Integrity::begin_copy(const CopyOrder& order) {
+  replica::Replica* replica = replica_.load();
+  if (replica == nullptr || replica->apply_error()) return;
+  {
+    const std::lock_guard lock(mutex_);
+    if (quarantined() || !copy_.begin(order, own_scrub(), clock_.now())) return;
+    copy_order_taken_ = false;
+    copying_.store(true, std::memory_order_release);
+  }
+  log::info("upgrade", "copying the baseline database; the leader serves this node's requests meanwhile");
+  replica->replace_state([this, replica] {
+    if (replica->is_leader()) abandon_copy("the node became the leader");
+    if (quarantined()) abandon_copy("the node went into quarantine");
+    return copying();
+  });
+}
+
+std::optional<CopyOrder> Integrity::take_copy_order() {
+  const std::lock_guard lock(mutex_);
+  return std::exchange(copy_order_taken_, true) ? std::nullopt : copy_.active();
+}
+
+void Integrity::abandon_copy(const std::string& why) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (!copy_.active()) return;
+    copy_.abandon(why, clock_.now());
+    copying_.store(false, std::memory_order_release);
+  }
+  log::warn("upgrade", "the baseline database was not copied; this node continues with its own and retries: " + why);
+}
+
+CopyReport Integrity::copy_report() const {
+  const std::lock_guard lock(mutex_);
+  return copy_.report(clock_.now());
+}
+
 void Integrity::suspect() {
   if (suspected_.exchange(true)) return;
   log::error("proof", "a read found the database malformed: the nodes' databases will be compared");
@@ -80,6 +122,10 @@ void Integrity::damaged(const std::string& why) {
 }
 
 Result<> Integrity::will_copy(const raft::MachineSnapshot& snapshot) {
+  if (copying()) {  // the versions may have stored different values, so the old file must not be lost
+    RQ_TRY(const std::string folder, keep_file_before_upgrade(disk_, dir_, clock_.wall()));
+    log::info("upgrade", "the previous database is kept until you delete it, directory=" + folder);
+  }
   std::vector<RaftId> sources{snapshot.source};
   for (const RaftId id : snapshot.copied_from)
     if (sources.size() < kLineageMax && std::ranges::find(sources, id) == sources.end()) sources.push_back(id);
@@ -92,6 +138,7 @@ Result<> Integrity::will_copy(const raft::MachineSnapshot& snapshot) {
   // Nor may what is known of the old state speak for the new one while that is put in place.
   chains_.forget();
   scrubber_.forget();
+  check_.forget();
   return {};
 }
 
@@ -116,6 +163,12 @@ void Integrity::exchanged(Index index, std::uint64_t chain) {
   }
   chains_.restart(index, chain);
   scrubber_.forget();
+  check_.forget();
+  {
+    const std::lock_guard lock(mutex_);
+    copy_.replaced(copy_of_.empty() ? RaftId{} : copy_of_.front());
+    copying_.store(false, std::memory_order_release);
+  }
   const std::lock_guard marking(mark_mutex_);
   if (auto removed = remove_quarantine_mark(disk_, dir_); !removed)
     log::error("proof", "quarantine mark: " + removed.error().text());

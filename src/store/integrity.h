@@ -6,6 +6,9 @@
 // member's state; when that stands in the place of its own it serves again. It goes on storing the log and voting. A
 // restart doesn't end it. Threads: applied(), begun_anew() and exchanged() on the apply thread; start() and stop() by
 // the owner; the rest from any, quarantine() waits for the disk.
+//
+// After an upgrade of SQLite the node may be ordered to check its database, or to replace it by a copy of another
+// member's (gap.h). Its own database is valid, so unlike a quarantine the copy ends with a restart or a failure.
 #pragma once
 
 #include <atomic>
@@ -21,6 +24,8 @@
 #include "raft/state_machine.h"
 #include "replica/replica.h"
 #include "store/chain_ring.h"
+#include "store/gap.h"
+#include "store/integrity_check.h"
 #include "store/scrubber.h"
 
 namespace rq::store {
@@ -31,12 +36,16 @@ class Integrity {
   // a state that went on that long without being compared counts as one of the last ones'
   static constexpr std::size_t kLineageMax = 64;
 
-  Integrity(std::string dir, io::Disk& disk, const Clock& clock, Metrics& metrics, raft::StateMachine& machine)
+  Integrity(std::string dir, io::Disk& disk, const Clock& clock, Metrics& metrics, raft::StateMachine& machine,
+            OpenDatabase open)
       : dir_(std::move(dir)), disk_(disk), clock_(clock), metrics_(metrics),
-        scrubber_(machine, clock, kScrubBytesPerSecond) {}
+        scrubber_(machine, clock, kScrubBytesPerSecond), check_(std::move(open)) {}
 
   void start(replica::Replica& replica);  // a quarantine that outlived the process goes on
-  void stop() { scrubber_.stop(); }
+  void stop() {
+    scrubber_.stop();
+    check_.stop();
+  }
 
   void applied(Index index, std::uint64_t chain) { chains_.note(index, chain); }
   // All chains begin anew: what is said of earlier ones concerns nobody.
@@ -55,6 +64,17 @@ class Integrity {
   const ChainRing& chains() const { return chains_; }
   Scrubber& scrubber() { return scrubber_; }
   const Scrubber& scrubber() const { return scrubber_; }
+  OwnScrub own_scrub() const;
+  IntegrityCheck& check() { return check_; }
+  const IntegrityCheck& check() const { return check_; }
+
+  // Pauses apply until the source's database has replaced this one; cluster/image_exchange.h fetches it. None of these
+  // waits for the disk.
+  void begin_copy(const CopyOrder& order);
+  std::optional<CopyOrder> take_copy_order();  // of the copy in progress; returned once
+  void abandon_copy(const std::string& why);   // apply resumes on this node's own database
+  bool copying() const { return copying_.load(std::memory_order_acquire); }
+  CopyReport copy_report() const;
 
   // SQLite found the database malformed while it applied an entry (apply thread): the replica fetches another member's
   // state by itself, the evidence stays.
@@ -83,8 +103,9 @@ class Integrity {
   Metrics& metrics_;
   ChainRing chains_;
   Scrubber scrubber_;
+  IntegrityCheck check_;
   std::atomic<replica::Replica*> replica_{nullptr};
-  std::atomic<bool> quarantined_{false}, refuses_writes_{false};
+  std::atomic<bool> quarantined_{false}, refuses_writes_{false}, copying_{false};
   std::atomic<bool> suspected_{false};  // until the next scrub
   bool damaged_ = false;                // apply thread
   std::mutex mark_mutex_;               // held while the mark changes; before mutex_
@@ -92,6 +113,8 @@ class Integrity {
   mutable std::mutex mutex_;  // guards all below, and changes of the number
   std::atomic<std::uint64_t> state_number_{0};
   std::vector<RaftId> copy_of_;
+  BaselineCopy copy_{std::chrono::seconds(2), std::chrono::minutes(5)};
+  bool copy_order_taken_ = false;
   std::string reason_;
   std::optional<std::string> refusal_;
 };

@@ -12,7 +12,6 @@ namespace {
 
 constexpr std::size_t kMarkBytesMax = 64u << 10;
 constexpr std::size_t kEvidenceKept = 2;
-constexpr std::string_view kEvidencePrefix = "quarantine-";
 
 std::string copy_path(const std::string& dir) { return dir + "/copy-of"; }
 std::string mark_path(const std::string& dir) { return dir + "/quarantine"; }
@@ -21,6 +20,23 @@ Result<> remove_folder(io::Disk& disk, const std::string& folder) {
   RQ_TRY(const std::vector<std::string> names, disk.list(folder));
   for (const std::string& name : names) RQ_CHECK(disk.remove(folder + "/" + name));
   return disk.remove_dir(folder);
+}
+
+Result<std::string> keep_files(io::Disk& disk, const std::string& dir, std::string_view prefix, WallTime now) {
+  std::string time = rfc3339_text(now);
+  std::replace(time.begin(), time.end(), ':', '-');  // sorts by time, as a name without special characters
+  const std::string folder = dir + "/" + std::string(prefix) + time;
+  RQ_CHECK(disk.make_dirs(folder));
+  for (const char* name : {"db.sqlite", "db.sqlite-wal", "db.ledger"}) {
+    auto linked = disk.link(dir + "/" + name, folder + "/" + name);
+    if (!linked && linked.error().code != Errc::NotFound) return fail(linked.error());
+  }
+  RQ_CHECK(disk.sync_dir(folder));
+  RQ_TRY(std::vector<std::string> names, disk.list(dir));
+  std::erase_if(names, [prefix](const std::string& name) { return !name.starts_with(prefix); });
+  std::sort(names.begin(), names.end());
+  for (std::size_t i = 0; i + kEvidenceKept < names.size(); ++i) RQ_CHECK(remove_folder(disk, dir + "/" + names[i]));
+  return folder;
 }
 
 }  // namespace
@@ -68,20 +84,11 @@ Result<std::vector<RaftId>> read_copy_mark(io::Disk& disk, const std::string& di
 }
 
 Result<std::string> keep_evidence(io::Disk& disk, const std::string& dir, WallTime now) {
-  std::string time = rfc3339_text(now);
-  std::replace(time.begin(), time.end(), ':', '-');  // sorts by time, as a name without special characters
-  const std::string folder = dir + "/" + std::string(kEvidencePrefix) + time;
-  RQ_CHECK(disk.make_dirs(folder));
-  for (const char* name : {"db.sqlite", "db.sqlite-wal", "db.ledger"}) {
-    auto linked = disk.link(dir + "/" + name, folder + "/" + name);
-    if (!linked && linked.error().code != Errc::NotFound) return fail(linked.error());
-  }
-  RQ_CHECK(disk.sync_dir(folder));
-  RQ_TRY(std::vector<std::string> names, disk.list(dir));
-  std::erase_if(names, [](const std::string& name) { return !name.starts_with(kEvidencePrefix); });
-  std::sort(names.begin(), names.end());
-  for (std::size_t i = 0; i + kEvidenceKept < names.size(); ++i) RQ_CHECK(remove_folder(disk, dir + "/" + names[i]));
-  return folder;
+  return keep_files(disk, dir, "quarantine-", now);
+}
+
+Result<std::string> keep_file_before_upgrade(io::Disk& disk, const std::string& dir, WallTime now) {
+  return keep_files(disk, dir, "before-upgrade-", now);
 }
 
 Result<> trust_node(io::Disk& disk, const std::string& dir, const std::string& node_id) {

@@ -28,6 +28,8 @@ Result<std::vector<RaftId>> read_copy_mark(io::Disk& disk, const std::string& di
 
 // The value: the folder.
 Result<std::string> keep_evidence(io::Disk& disk, const std::string& dir, WallTime now);
+// The same for a valid database that a copy replaces after an upgrade of SQLite: DIR/before-upgrade-<time>/.
+Result<std::string> keep_file_before_upgrade(io::Disk& disk, const std::string& dir, WallTime now);
 
 // `rqlited recover --trust NODE` on a stopped node: the state of NODE is the right one. A node of another name gives
 // its own up at its next start; NODE itself forgets that it was quarantined. Errors: those of the disk; Errc::NotFound:

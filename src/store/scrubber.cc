@@ -29,8 +29,12 @@ void Scrubber::begin(Index index) {
     if (busy_ || stop_ || !thread_.joinable()) return;
   }
   Result<raft::MachineSnapshot> held = machine_.snapshot();
-  if (!held) return log::warn("scrub", "could not hold the database: " + held.error().text());
+  if (!held) log::warn("scrub", "could not hold the database: " + held.error().text());
   const std::lock_guard lock(mutex_);
+  if (!held) {
+    state_ = {.index = index, .error = held.error().text(), .begun = clock_.wall()};
+    return;
+  }
   state_ = {.index = index, .total = held->bytes, .begun = clock_.wall()};
   waiting_ = *std::move(held);
   busy_ = true;
@@ -84,7 +88,7 @@ void Scrubber::scrub(const raft::MachineSnapshot& snapshot) {
       if (state_.index != snapshot.index) return;  // forgotten
       state_.done = digest.done();
       if (!done) state_.error = done.error().text();
-      if (done && *done) state_.value = digest.value();
+      if (done && *done) state_.value = digest.value(), state_.exact = digest.exact_value();
     }
     if (!done)
       return log::warn("scrub",

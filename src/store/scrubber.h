@@ -23,6 +23,7 @@ class Scrubber {
   struct State {
     Index index;                        // 0: none was begun
     std::uint64_t value = 0;            // of the database; 0: not finished
+    std::uint64_t exact = 0;            // ImageDigest::exact_value()
     std::uint64_t done = 0, total = 0;  // bytes
     std::string error;
     std::optional<WallTime> begun;

@@ -1,5 +1,6 @@
 #include "store/store.h"
 
+#include <engine.h>
 #include <google/protobuf/io/coded_stream.h>
 
 #include <algorithm>
@@ -126,6 +127,9 @@ class Store::Listener final : public executor::Listener {
   void maintained(executor::Maintenance kind, WallTime sealed) override {
     if (store_.keeper_) store_.keeper_->maintained(kind, sealed);
   }
+  bool may_begin_chain(const pb::ProofMark& mark, bool known) override {
+    return knows_chain_after(mark, known, store_.integrity_->own_scrub());
+  }
   void chain_begun_anew(Index index) override {
     store_.integrity_->begun_anew(index, store_.executor_->status().chain);
   }
@@ -200,7 +204,9 @@ Result<std::unique_ptr<Store>> Store::open(const Options& options, io::Disk& dis
   std::unique_ptr<Store> store(new Store(options, disk, clock, metrics));
   RQ_CHECK(disk.make_dirs(store->staging_dir()));
   RQ_CHECK(store->open_executor());
-  store->integrity_ = std::make_unique<Integrity>(options.data_dir, disk, clock, metrics, *store->executor_);
+  store->integrity_ = std::make_unique<Integrity>(
+      options.data_dir, disk, clock, metrics, *store->executor_,
+      [raw = store.get()](sql::Purpose purpose) { return raw->open_for_check(purpose); });
   store->machine_ = std::make_unique<ObservedExecutor>(*store, *store->executor_);
   RQ_CHECK(store->connections_->connect());
   const replica::Options replica_options{.log_dir = options.data_dir + "/raft",
@@ -383,12 +389,20 @@ Result<> Store::propose_skip(Index index) {
   return {};
 }
 
-Result<std::string> Store::find_damage(SteadyTime deadline) const {
+Result<std::unique_ptr<sql::Connection>> Store::open_for_check(sql::Purpose purpose) const {
   Result<std::unique_ptr<sql::Connection>> connection = fail(Errc::NotOpen);
   with_database([&] {
     connection = sql::Connection::open(
-        sql::Purpose::Image, {.path = options_.data_dir + "/db.sqlite", .clock = &clock_, .statements_cached = 0});
+        purpose, {.path = options_.data_dir + "/db.sqlite", .clock = &clock_, .statements_cached = 0});
   });
+  // An index on an expression with LIKE was built under this setting.
+  if (connection && purpose == sql::Purpose::Reader)
+    rq_set_case_sensitive_like((*connection)->handle(), executor::connection_settings(settings()).case_sensitive_like);
+  return connection;
+}
+
+Result<std::string> Store::find_damage(SteadyTime deadline) const {
+  const Result<std::unique_ptr<sql::Connection>> connection = open_for_check(sql::Purpose::Image);
   if (!connection)
     return connection.error().code == Errc::Corrupt ? connection.error().detail
                                                     : Result<std::string>(fail(connection.error()));
@@ -551,6 +565,7 @@ bool Store::is_untouched() const { return executor_->status().chain == ledger::k
 
 std::optional<Error> Store::serves_nothing() {
   const bool stopped = database_failed();
+  if (integrity_->copying() && another_leads()) return Error{Errc::NotLeader, {}};  // its rows are getting old
   if (!stopped && !integrity_->quarantined() && !held_) return std::nullopt;
   if (another_leads()) return Error{Errc::NotLeader, {}};
   if (held_) return Error{Errc::NotReady, {}};

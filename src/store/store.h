@@ -201,6 +201,7 @@ class Store {
   Store(const Options& options, io::Disk& disk, Clock& clock, Metrics& metrics);
   executor::Options executor_options();
   Result<> open_executor();
+  Result<std::unique_ptr<sql::Connection>> open_for_check(sql::Purpose purpose) const;
   void open_transactions();
   Result<bool> state_can_be_had_again();
   void count(const pb::Request& request);

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """A cluster goes from one engine to another, node by node, under load: rqlited_next has another fingerprint than
-rqlited.
+rqlited, and writes other bytes.
 
-It stays equal, nobody is quarantined, nothing is refused, and GET /db/proof says which nodes aren't compared and which
+It ends equal, nobody is quarantined, nothing is refused, and GET /db/proof says which nodes aren't compared and which
 entries nobody has compared.
 """
 import contextlib
@@ -11,7 +11,6 @@ import json
 import os
 import random
 import shutil
-import sys
 import tarfile
 import threading
 import time
@@ -105,7 +104,7 @@ def test_upgrade_node_by_node_under_load():
             assert len(ends) == 1 and all(g["after"] < g["until"] for g in gaps), (
                 "the chain begins anew for all at one entry: %s" % gaps
             )
-            assert gaps[2]["after"] < gaps[1]["after"] < gaps[0]["after"], gaps
+            assert all(g["after"] >= gap["after"] for g in gaps), "a copy has the gap of its source: %s" % gaps
             wait_for(lambda: proof(c)["agreed_index"] > gaps[0]["until"], "agreement behind the gap", 60)
         assert not writers.unknown or len(writers.unknown) < len(writers.acknowledged)
         writers.check(c.leader().rows("SELECT v FROM t", "strong"))
@@ -222,6 +221,7 @@ def test_libsql_clients_go_on_while_nodes_are_exchanged():
             client.ending.set()
             client.join(60)
         assert c.leader().rows("SELECT n FROM counter", "strong") == [[counted()]]
+        states(c, n1="ok", n2="ok", n3="ok")
         assert_equal_databases(c)
         print("libSQL clients: %d transactions" % counted())
 
@@ -306,13 +306,5 @@ def test_a_directory_of_the_first_release():
             assert node.rows("SELECT group_concat(name) FROM parent") == [["a,b,c,d"]]
 
 
-def main():
-    tests = [f for name, f in globals().items() if name.startswith("test_") and all(w in name for w in sys.argv[1:])]
-    for test in tests:
-        test()
-        print("ok", test.__name__, flush=True)
-    print("upgrade: %d passed, 0 failed" % len(tests))
-
-
 if __name__ == "__main__":
-    main()
+    harness.run_tests("upgrade", globals())

@@ -2,11 +2,15 @@
 
 #include <algorithm>
 
+#include "cluster/gap_messages.h"
+
 namespace rq::sim {
 namespace {
 
 constexpr Instant kInterval = milliseconds(200), kHandOverPause = milliseconds(1000);
 constexpr std::size_t kAgreedTold = 8;
+
+using Step = cluster::GapPlan::Step;
 
 }  // namespace
 
@@ -49,8 +53,9 @@ void Auditor::lead(Node& leader) {
   for (const replica::Member& member : leader.driver().record().members.all()) ids.push_back(member.raft_id);
   book.set_members(ids);
   const std::vector<Index> indexes = book.begin_round(leader.chain_newest(), leader.clock().now());
-  book.heard(leader.raft_id(), leader.proof_answer(indexes), leader.clock().now());
+  book.heard(leader.raft_id(), answer_of(leader, indexes), leader.clock().now());
   judge(leader);
+  close_gap(leader);
   for (const auto& node : shared_.nodes)
     if (node.get() != &leader && std::ranges::find(ids, node->raft_id()) != ids.end()) ask(leader, *node, indexes);
   propose_when_due(leader);
@@ -58,16 +63,59 @@ void Auditor::lead(Node& leader) {
 
 void Auditor::judge(Node& leader) {
   if (leader.book().judge(leader.driver().conf(), leader.clock().now())) check(leader);
+  if (leader.book().alarm() && shared_.settings.upgrade.count() > 0 && !shared_.database_rotted)
+    world_.violated("an upgrade made " + leader.name() + " refuse writes: " + *leader.book().alarm());
+}
+
+void Auditor::close_gap(Node& leader) {
+  const cluster::GapPlan plan = leader.book().plan_gap(leader.driver().conf(), leader.clock().now());
+  const std::pair step(plan.step, plan.member);
+  if (plan.step != Step::None && std::exchange(step_noted_, step) != step)
+    world_.note(leader.name() + ": " + cluster::describe(plan, leader.driver().record().members.all()));
+  if (plan.step == Step::Blocked && !shared_.database_rotted && !shared_.check_unreadable)
+    world_.violated("no file is corrupt, and none is accepted as the baseline");
+  if (plan.member == leader.raft_id()) obey(leader, plan);
+  if (plan.step == Step::Transfer) hand_over(leader, plan.member, "its file is not the baseline");
+  if (shared_.is(Mutant::CloseGapAtOnce) || shared_.is(Mutant::IgnoreGap)) close_gap_unchecked(leader);
+}
+
+// For two mutants: as soon as all voters have the same engine.
+void Auditor::close_gap_unchecked(Node& leader) {
+  bool open = false;
+  for (const Node* node : members()) {
+    if (!leader.driver().conf().is_voter(node->raft_id())) continue;
+    if (!node->up() || node->engine() != leader.engine()) return;
+    open |= node->in_gap();
+  }
+  if (!open) return;
+  pb::Proposal proposal;
+  proposal.mutable_proof()->set_begin_chain(true);
+  proposal.mutable_proof()->set_scrub(true);
+  leader.propose(proposal);
+}
+
+void Auditor::obey(Node& member, const cluster::GapPlan& plan) {
+  if (plan.step == Step::Check) member.begin_check(plan.check_number);
+  if (plan.step != Step::Copy) return;
+  trusted_ |= plan.order.trusted;
+  member.begin_copy(plan.order);
+}
+
+cluster::ProofAnswer Auditor::answer_of(const Node& node, const std::vector<Index>& indexes) const {
+  cluster::ProofAnswer answer = node.proof_answer(indexes);
+  if (shared_.is(Mutant::IgnoreGap) && answer.in_gap()) answer.now.report.value = 1;
+  return answer;
 }
 
 void Auditor::ask(Node& leader, Node& member, const std::vector<Index>& indexes) {
   const auto life = leader.life();
   shared_.network.send(leader.slot(), member.slot(),
                        [=, this, &leader, &member, asks = leader.raft_id(), id = member.raft_id(),
-                        agreed = leader.book().newest_agreed(kAgreedTold)] {
+                        agreed = leader.book().newest_agreed(kAgreedTold), plan = leader.book().gap_plan()] {
                          if (!member.up() || member.raft_id() != id) return;
+                         if (member.driver().leader() == asks && plan.member == id) obey(member, plan);
                          shared_.network.send(member.slot(), leader.slot(),
-                                              [=, this, &leader, answer = member.proof_answer(indexes)] {
+                                              [=, this, &leader, answer = answer_of(member, indexes)] {
                                                 if (!leader.up() || leader.life() != life) return;
                                                 leader.book().heard(id, answer, leader.clock().now());
                                                 judge(leader);
@@ -80,13 +128,12 @@ void Auditor::ask(Node& leader, Node& member, const std::vector<Index>& indexes)
 }
 
 void Auditor::propose_when_due(Node& leader) {
-  const SteadyTime now = leader.clock().now();
-  const auto why = leader.book().begin_anew_due(leader.driver().conf(), now);
-  if (why) world_.note(*why + ": all begin them anew");
+  const std::optional<pb::ProofMark> mark = leader.book().mark_due(std::nullopt, leader.clock().now());
+  if (!mark) return;
+  if (mark->begin_chain()) world_.note(leader.name() + " proposes to restart the effect chains");
   pb::Proposal proposal;
-  proposal.mutable_proof()->set_begin_chain(why.has_value());
-  proposal.mutable_proof()->set_scrub(why || leader.book().scrub_due(std::nullopt, now));
-  if (proposal.proof().scrub()) leader.propose(proposal);
+  *proposal.mutable_proof() = *mark;
+  leader.propose(proposal);
 }
 
 // ---- every node
@@ -98,23 +145,26 @@ void Auditor::check(Node& node) {
     const auto found = node.chains().find(index);
     return found == node.chains().end() ? std::nullopt : std::optional(found->second);
   };
-  const auto [scrubbed, digest] = node.scrubbed();
-  const cluster::ProofBook::Finding found = node.book().check(engine, chain_at, {scrubbed, {engine, digest}});
+  const cluster::ProofBook::Finding found = node.book().check(engine, chain_at, answer_of(node, {}).comparable_scrub());
   if (found.proven) node.proven();
   if (found.differs) differs(node, *found.differs);
 }
 
 void Auditor::differs(Node& node, const std::string& why) {
-  if (!node.rotten_database() && !trusted_ && shared_.mutant == Mutant::None)
+  const bool judged = shared_.is(Mutant::None) || shared_.is(Mutant::IgnoreGap);
+  if (!node.rotten_database() && !trusted_ && judged)
     world_.violated(node.name() + " is taken for odd and is sound: " + why);
   if (!node.leads()) {
     node.book().forget_agreed();
     return node.quarantine(why);
   }
+  hand_over(node, node.book().successor(node.driver().conf()), why);
+}
+
+void Auditor::hand_over(Node& node, RaftId to, const std::string& why) {
   if (world_.now() < hand_over_again_[&node]) return;
   hand_over_again_[&node] = world_.now() + kHandOverPause;
   world_.note(node.name() + " hands over: " + why);
-  const RaftId to = node.book().successor(node.driver().conf());
   node.input([&node, to] { node.driver().transfer(to, node.clock().now() + kHandOverPause, [](const Result<>&) {}); });
 }
 
@@ -157,7 +207,7 @@ void Auditor::conclude(Node& leader) {
   const cluster::ProofReports& reports = leader.book().scrub_reports();
   const auto own = reports.find(leader.raft_id());
   const auto chain = leader.chains().find(scrubbed);
-  if (own == reports.end() || chain == leader.chains().end()) return;
+  if (own == reports.end() || chain == leader.chains().end() || chain->second == 0) return;
   const bool all = std::ranges::all_of(members(), [&](const Node* node) {
     const auto report = reports.find(node->raft_id());
     const auto theirs = node->chains().find(scrubbed);

@@ -27,6 +27,11 @@ class Auditor {
   void judge(Node& leader);
   void ask(Node& leader, Node& member, const std::vector<Index>& indexes);
   void propose_when_due(Node& leader);
+  void close_gap(Node& leader);
+  void close_gap_unchecked(Node& leader);
+  void obey(Node& member, const cluster::GapPlan& plan);
+  void hand_over(Node& node, RaftId to, const std::string& why);
+  cluster::ProofAnswer answer_of(const Node& node, const std::vector<Index>& indexes) const;
   void check(Node& node);
   void differs(Node& node, const std::string& why);
   void operate(Node& leader);
@@ -40,6 +45,7 @@ class Auditor {
   Index demanded_at_;
   bool trusted_ = false;      // an operator chose: who is sound may have to give its state up
   Node* to_trust_ = nullptr;  // as soon as it leads
+  std::pair<cluster::GapPlan::Step, RaftId> step_noted_;
   std::map<Node*, Instant> hand_over_again_;
 };
 

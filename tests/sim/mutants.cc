@@ -80,6 +80,10 @@ constexpr Row kRows[] = {
     {Mutant::StartAtNewest, "start-at-newest", "a new leader sends only what comes from then on"},
     {Mutant::ForgetPosition, "forget-position", "a new leader doesn't look how far the one before has delivered"},
     {Mutant::OwnJournalOnly, "own-journal-only", "a leader doesn't ask others for changes that it lacks"},
+    {Mutant::IgnoreGap, "ignore-gap", "files are compared in a gap, and are not made equal"},
+    {Mutant::CloseGapAtOnce, "close-gap-at-once", "the chains restart as soon as the engines are equal"},
+    {Mutant::CloseGapUnconfirmed, "close-unconfirmed", "a member closes its gap though its file was not compared"},
+    {Mutant::SkipIntegrityCheck, "skip-integrity-check", "every file passes as the baseline"},
 };
 
 // An engine with one bug around it; everything else passes through.
@@ -299,6 +303,7 @@ class LazyFile final : public WrappedFile {
 }  // namespace
 
 std::uint64_t first_seed(Mutant mutant) {
+  if (mutant >= Mutant::IgnoreGap) return kUpgradeSeeds;
   if (mutant >= Mutant::ConfirmEarly) return kEighthGeneration;
   if (mutant >= Mutant::IgnoreOneTable) return kSeventhGeneration;
   if (mutant >= Mutant::SkipJournalSync) return kSixthGeneration;

@@ -89,6 +89,11 @@ enum class Mutant : std::uint8_t {
   StartAtNewest,
   ForgetPosition,
   OwnJournalOnly,
+  // upgrades of SQLite
+  IgnoreGap,
+  CloseGapAtOnce,
+  CloseGapUnconfirmed,
+  SkipIntegrityCheck,
 };
 
 std::string_view name_of(Mutant mutant);

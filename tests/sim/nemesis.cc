@@ -147,6 +147,7 @@ void Nemesis::begin() {
   every(settings_.snapshot_cut, [this] {
     for (const auto& node : shared_.nodes) node->cut_install();
   });
+  every(settings_.upgrade, [this] { upgrade(); });
   if (settings_.drift_permille > 0)
     for (const auto& node : shared_.nodes)
       node->clock().run_at(static_cast<int>(world_.below(2 * settings_.drift_permille)) -
@@ -263,6 +264,32 @@ void Nemesis::look_after() {
   world_.after(milliseconds(400), [this] { look_after(); });  // also behind the last fault: what failed may show late
 }
 
+// ---- upgrades of SQLite
+
+// Node by node, without waiting for anything. Now and then the operator changes to another version, or back.
+void Nemesis::upgrade() {
+  const auto in_gap = [](const auto& node) { return node->member_wanted && (!node->up() || node->in_gap()); };
+  if (world_.one_in(std::ranges::any_of(shared_.nodes, in_gap) ? 25 : 2))
+    shared_.engine = static_cast<unsigned>(world_.below(3));
+  std::vector<Node*> old;
+  for (const auto& node : shared_.nodes)
+    if (node->member_wanted && node->engine() != shared_.engine) old.push_back(node.get());
+  if (!old.empty()) restart_with_engine(*old[world_.below(old.size())]);
+}
+
+void Nemesis::finish_upgrade() {
+  for (const auto& node : shared_.nodes)
+    if (node->member_wanted && node->engine() != shared_.engine) restart_with_engine(*node);
+}
+
+void Nemesis::restart_with_engine(Node& node) {
+  world_.note(node.name() + " gets SQLite version " + std::to_string(shared_.engine));
+  if (node.up() && !over_ && settings_.rot_database.count() > 0 && world_.one_in(2)) rot_database(node);
+  if (node.up()) kill(node, world_.one_in(4) ? some_loss() : Loss::None);
+  node.install(shared_.engine);
+  start_later(node, world_.between(milliseconds(5), milliseconds(300)));
+}
+
 // ---- members
 
 bool Nemesis::may_lose_a_disk() {
@@ -317,6 +344,7 @@ void Nemesis::damaged_at_rest(Node& node) {
 void Nemesis::rot_database(Node& node) {
   if (!may_lose_a_disk()) return;
   node.rot_database(world_.rng().next());
+  shared_.database_rotted |= node.rotten_database();
   if (!node.up()) start_later(node, world_.between(milliseconds(5), milliseconds(300)));
 }
 
@@ -415,6 +443,7 @@ void Nemesis::end() {
   world_.note("all faults end");
   shared_.calm = true;
   shared_.network.calm();
+  finish_upgrade();
   for (const auto& node : shared_.nodes) {
     node->mend_disk();
     node->disk().set_capacity(UINT64_MAX);

@@ -39,6 +39,9 @@ class Nemesis {
   void damaged_at_rest(Node& node);
   void died(Node& node);
   std::vector<std::string> segments(const Node& node) const;
+  void upgrade();
+  void finish_upgrade();
+  void restart_with_engine(Node& node);
   void change_members();
   void replace(Node& node);
   void add();

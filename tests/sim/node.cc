@@ -4,7 +4,9 @@
 #include <cmath>
 
 #include "executor/attempt.h"
+#include "ledger/effect.h"
 #include "replica/group.h"
+#include "sim/engine_version.h"
 #include "sql/image_reader.h"
 #include "store/quarantine.h"
 #include "transport/codec.h"
@@ -97,6 +99,9 @@ class Node::BesideExecutor final : public executor::Readers, public executor::Li
   void admit() override {}
 
   void settings_changed(const ledger::Registers& registers) override { node_.settings_ = registers; }
+  bool may_begin_chain(const pb::ProofMark& mark, bool known) override {
+    return node_.shared_.is(Mutant::CloseGapUnconfirmed) || store::knows_chain_after(mark, known, node_.scrubbed_);
+  }
   void chain_begun_anew(Index) override { node_.chains_.clear(); }
   void scrub_wanted(Index index) override { node_.scrub(index); }
   void strong_reads(Index, std::span<executor::StrongRead> reads) override { node_.strong_reads(reads); }
@@ -108,7 +113,7 @@ class Node::BesideExecutor final : public executor::Readers, public executor::Li
 Node::Node(Shared& shared, unsigned slot, std::string node_id, bool read_replica)
     : shared_(shared), world_(shared.world), slot_(slot), node_id_(std::move(node_id)), read_replica_(read_replica),
       own_(shared.settings.of_node(shared.world.seed, slot)), clock_(shared.world),
-      beside_executor_(std::make_unique<BesideExecutor>(*this)) {
+      beside_executor_(std::make_unique<BesideExecutor>(*this)), engine_(shared.engine) {
   wipe();
 }
 
@@ -155,6 +160,7 @@ void Node::wipe() {
 void Node::move() { ++moves_; }
 
 Node::Boot Node::boot() {
+  const EngineVersion version(engine_);
   ++life_;
   apply_error_.reset();
   log_broken_ = wal_busy_ = wal_full_ = apply_busy_ = false;
@@ -182,6 +188,7 @@ Node::Boot Node::boot() {
   options.dir = kDir;
   options.base_vfs = vfs_->name();
   options.cache_kib = 1024;
+  options.spill_pages += engine_;  // part of the fingerprint
   options.checkpoint_inline = true;
   options.blameless = blameless_;
   options.wal_bytes_soft = own_.wal_bytes_soft;
@@ -264,6 +271,7 @@ Node::Boot Node::boot() {
   log_cut_at_ = applied;
   restore_index_ = Index{};
   book_ = std::make_unique<cluster::ProofBook>(raft_id_, kProofTiming, shared_.metrics, clock_.now());
+  copy_.emplace(milliseconds(300), seconds(2));
   if (const auto mark = store::read_quarantine_mark(*seen_disk_, kDir); mark && *mark) {
     quarantined_ = true;
     wait_for_state(applied);
@@ -409,6 +417,8 @@ void Node::end_process(test::MemoryDisk::Loss loss, bool noticed) {
   held_states_.clear();
   chains_.clear();
   scrubbed_ = {};
+  check_ = {};
+  copy_.reset();
   passed_over_.clear();
   shown_to_ = {};
   images_held_ = 0;
@@ -445,7 +455,9 @@ void Node::end_process(test::MemoryDisk::Loss loss, bool noticed) {
 
 void Node::guard(Instant delay, std::function<void()> work) {
   world_.after(delay, [this, life = life_, work = std::move(work)] {
-    if (life == life_) work();
+    if (life != life_) return;
+    const EngineVersion version(engine_);
+    work();
   });
 }
 
@@ -761,7 +773,7 @@ void Node::run_apply() {
     if (here)
       wants_state_ = false;
     else if (restore_index_ <= applied()) {  // else a snapshot of the leader is in the queue
-      ask_state();
+      copying() ? ask_baseline() : ask_state();
       return begin_apply(kRetry);
     }
   }
@@ -934,7 +946,8 @@ void Node::applied_until(Index index) {
   note_chain(index, executor_->status().chain);
   follow_journal(index);
   if (judged(index)) {
-    shared_.found(shared_.checks.chain(index, executor_->status().chain));
+    // That mutant is to be found by what users would notice.
+    if (!shared_.is(Mutant::IgnoreGap)) shared_.found(shared_.checks.chain(index, executor_->status().chain, engine_));
     if (index.value % kCompareEvery == 0) shared_.found(shared_.checks.state(index, content_hash()));
   }
   auto waiting = std::exchange(reads_waiting_, {});
@@ -996,6 +1009,14 @@ std::string Node::image() {
     bytes.replace(24, 4, 4, '\0');
     bytes.replace(92, 4, 4, '\0');
   }
+  // Files that differ only in the leaves of the free list are not copied: SQLite clears those before it reuses them.
+  const auto page = [&](std::uint32_t number) { return (number - 1) * std::size_t{4096}; };
+  if (!read || shared_.settings.upgrade.count() == 0) return bytes;
+  for (std::uint32_t trunk = ledger::first_trunk(bytes); trunk != 0;) {
+    const ledger::Trunk list = ledger::parse_trunk(std::string_view(bytes).substr(page(trunk), 4096));
+    for (const std::uint32_t leaf : list.leaves) bytes.replace(page(leaf), 4096, 4096, '\0');
+    trunk = list.next;
+  }
   return bytes;
 }
 
@@ -1011,7 +1032,8 @@ void Node::check_bounds() {
     bound("bytes of SQLite's WAL", status.wal_bytes, own_.wal_bytes_hard + (1 << 20));
   bound("bytes of the ledger", status.ledger_bytes, 4 << 20);
   bound("queued bytes", driver_->queued_bytes(), own_.limits.queue_bytes + (1 << 20));
-  bound("files", files(kDir).size() + files(kDir + "/staging").size(), 16);
+  // Unlike the server, the simulator leaves the images of interrupted transfers behind: more in a longer storm.
+  bound("files", files(kDir).size() + files(kDir + "/staging").size(), shared_.settings.storm > seconds(8) ? 40 : 16);
   // While a member is fed by an image the log behind it is kept, for its time.
   if (own_.snapshot_entries > 0 && !held_an_image_)
     bound("bytes of the log", log_->disk_bytes(), own_.log_bytes_max + 4 * own_.segment_bytes_max + (1 << 20));

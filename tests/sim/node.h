@@ -28,6 +28,7 @@
 #include "sim/world.h"
 #include "sql/reader.h"
 #include "store/disk_watch.h"
+#include "store/gap.h"
 #include "store/gate.h"
 #include "support/disk_vfs.h"
 #include "support/memory_disk.h"
@@ -52,7 +53,9 @@ struct Shared {
   std::uint64_t raft_ids = 0;                // given out so far
   Metrics metrics{};                         // nobody reads them
   std::uint64_t cluster_id = 0;
-  bool founded = false, calm = false;
+  bool founded = false, calm = false, database_rotted = false;
+  bool check_unreadable = false;                              // a disk failed under an integrity check
+  unsigned engine = 0;                                        // the version of SQLite that the operator installs
   std::set<Index> lethal;                                     // entries that kill every process which begins them
   std::map<std::string, Index> keys_done;                     // which entry did what is done once, for mutants
   std::map<std::string, std::string> keys_asked, keys_known;  // DecideEarly: key as it is logged <-> the client's
@@ -185,7 +188,6 @@ class Node final : public replica::Outputs {
   // Comparing (cluster/proof) and what follows from it (store/integrity, Replica::adopt_state).
   const std::map<Index, std::uint64_t>& chains() const { return chains_; }
   Index chain_newest() const { return chains_.empty() ? Index{} : chains_.rbegin()->first; }
-  std::pair<Index, std::uint64_t> scrubbed() const { return scrubbed_; }
   std::uint64_t engine_fingerprint() const { return executor_->status().engine; }
   cluster::ProofBook& book() { return *book_; }
   cluster::ProofAnswer proof_answer(const std::vector<Index>& indexes) const;
@@ -195,6 +197,14 @@ class Node final : public replica::Outputs {
   std::vector<std::string> files(const std::string& dir) const {
     return disk_->list(dir).value_or(std::vector<std::string>{});
   }
+
+  // Upgrades of SQLite (store/gap.h).
+  unsigned engine() const { return engine_; }
+  void install(unsigned engine) { engine_ = engine; }  // while it is down
+  void begin_check(Index number);
+  void begin_copy(const store::CopyOrder& order);
+  bool copying() const { return copy_ && copy_->active(); }
+  bool in_gap() const { return executor_->status().chain == 0; }
 
   // What the nemesis sets and the operator asks.
   Instant extra_disk{0}, extra_apply{0};
@@ -305,6 +315,10 @@ class Node final : public replica::Outputs {
   void disown_snapshots();
   void begin_hold(const std::function<void(const raft::MachineSnapshot&)>& done);
   void let_states_go();
+  void ask_baseline();
+  void hold_for_copy(Index min_index, bool checked, const std::function<void(const raft::MachineSnapshot&)>& done);
+  void abandon_copy(const std::string& why);
+  std::string corruption();
   void wait_for_state(Index at_least);
   bool take_adoption();
   void will_copy(const raft::MachineSnapshot& image, const std::string& path);
@@ -407,7 +421,12 @@ class Node final : public replica::Outputs {
   Index image_index_;                             // of the newest image taken
   Index start_index_;                             // where the process began
   std::map<Index, std::uint64_t> chains_;
-  std::pair<Index, std::uint64_t> scrubbed_;
+  store::OwnScrub scrubbed_;
+  unsigned engine_;  // the version of SQLite that is installed
+  store::CheckReport check_;
+  std::optional<store::BaselineCopy> copy_;
+  bool copy_asked_ = false;
+  std::uint64_t copies_begun_ = 0;
   std::set<Index> passed_over_;  // lethal entries about which a later one said so
   Index shown_to_;
   std::optional<Index> rotten_since_;

@@ -29,11 +29,12 @@ void Node::note_chain(Index index, std::uint64_t chain) {
 // In the server a thread does it, slowly; here the entry waits.
 void Node::scrub(Index index) {
   const auto snapshot = executor_->snapshot();
+  scrubbed_ = {.index = index};
   if (!snapshot) return;
   executor::ImageDigest digest(*executor_, *snapshot);
   Result<bool> done = false;
   while (done && !*done) done = digest.step(1 << 20);
-  if (done) scrubbed_ = {index, digest.value()};
+  if (done) scrubbed_ = {index, digest.value(), digest.exact_value()};
   executor_->release(snapshot->id);
 }
 
@@ -41,8 +42,15 @@ cluster::ProofAnswer Node::proof_answer(const std::vector<Index>& indexes) const
   const std::uint64_t engine = engine_fingerprint();
   cluster::ProofAnswer out{.known = {},
                            .quarantined = quarantined_,
-                           .scrub = {scrubbed_.first, {engine, scrubbed_.second}},
-                           .copy_of = copy_of_};
+                           .scrub = {scrubbed_.index, {engine, scrubbed_.hash}},
+                           .gap_until = executor_->status().gap_until,
+                           .copy_of = copy_of_,
+                           .scrub_exact = scrubbed_.exact_hash,
+                           .scrub_failed = scrubbed_.index && scrubbed_.hash == 0,
+                           .takes_orders = true,
+                           .check = check_,
+                           .copy = copy_->report(clock_.now())};
+  out.now.report.engine = engine;
   if (!chains_.empty()) out.now = {chains_.rbegin()->first, {engine, chains_.rbegin()->second}};
   for (const Index index : indexes)
     if (const auto known = chains_.find(index); known != chains_.end())
@@ -53,6 +61,7 @@ cluster::ProofAnswer Node::proof_answer(const std::vector<Index>& indexes) const
 void Node::quarantine(const std::string& why) {
   if (quarantined_ || !up() || shared_.is(Mutant::NoQuarantine)) return;
   world_.note(node_id_ + " goes into quarantine: " + why);
+  abandon_copy("it goes into quarantine");
   quarantined_ = true;
   unmarked_ = why;
   if (!is_marked()) world_.note(node_id_ + " can't write the mark");
@@ -161,6 +170,7 @@ void Node::will_copy(const raft::MachineSnapshot& image, const std::string& path
   journal_anew_ = true;
   chains_.clear();
   scrubbed_ = {};
+  check_ = {};
 }
 
 void Node::state_exchanged(const std::string& image) {
@@ -169,6 +179,7 @@ void Node::state_exchanged(const std::string& image) {
   poisoned_ = false;
   chains_.clear();
   scrubbed_ = {};
+  if (copy_) copy_->replaced(copy_of_.empty() ? RaftId{} : copy_of_.front());
   (void)store::remove_quarantine_mark(*seen_disk_, kDir);
   unmarked_.reset();
   if (std::exchange(quarantined_, false)) world_.note(node_id_ + " is healed");
@@ -235,7 +246,9 @@ void Node::rot_database(std::uint64_t chance) {
   if (bytes.size() < begin + kPageBytes || bytes[begin] != 13) return;  // it is in the WAL as yet
   const auto is_text = [&](std::size_t at) { return std::isxdigit(static_cast<unsigned char>(bytes[at])) != 0; };
   std::size_t at = begin;
-  if (chance >> 32 & 3) {
+  if (shared_.settings.upgrade.count() > 0 && (chance >> 34 & 1)) {
+    at = begin + 7;  // the count of fragmented bytes: malformed, but writes rarely notice, so it lasts until a copy
+  } else if (chance >> 32 & 3) {
     at = begin + kPageBytes / 2 + (chance >> 8) % (kPageBytes / 2 - 16);
     if (!std::ranges::all_of(std::array<std::size_t, 5>{at - 8, at - 4, at, at + 4, at + 8}, is_text)) return;
   }

@@ -48,9 +48,9 @@ RaftChecks::Found RaftChecks::result(Index index, std::uint64_t hash) {
   return "the entry at index " + std::to_string(index.value) + " had another result on another node";
 }
 
-RaftChecks::Found RaftChecks::chain(Index index, std::uint64_t value) {
+RaftChecks::Found RaftChecks::chain(Index index, std::uint64_t value, unsigned engine) {
   if (value == 0) return std::nullopt;
-  const auto [place, fresh] = chains_.emplace(index.value, value);
+  const auto [place, fresh] = chains_.emplace(std::pair(index.value, engine), value);
   if (fresh || place->second == value) return std::nullopt;
   return "effect chains differ at index " + std::to_string(index.value);
 }

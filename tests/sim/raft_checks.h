@@ -25,8 +25,8 @@ class RaftChecks {
   Found committed(const raft::Entry& entry);
   // What applying the entry at `index` came to, as a hash.
   Found result(Index index, std::uint64_t hash);
-  // The effect chain behind `index`; 0: not known.
-  Found chain(Index index, std::uint64_t value);
+  // The effect chain behind `index`; 0: not known. Only those of one engine are compared.
+  Found chain(Index index, std::uint64_t value, unsigned engine = 0);
   // The state of the database at `index`.
   Found state(Index index, std::uint64_t hash);
   Index last_committed() const { return committed_.empty() ? Index{1} : Index{committed_.rbegin()->first}; }
@@ -43,7 +43,8 @@ class RaftChecks {
   // index, term -> hash, term before
   std::map<std::pair<std::uint64_t, std::uint64_t>, std::pair<std::uint64_t, std::uint64_t>> logged_;
   std::map<std::uint64_t, Name> committed_;
-  std::map<std::uint64_t, std::uint64_t> results_, states_, chains_;
+  std::map<std::uint64_t, std::uint64_t> results_, states_;
+  std::map<std::pair<std::uint64_t, unsigned>, std::uint64_t> chains_;
   std::size_t states_compared_ = 0;
 };
 

@@ -54,6 +54,11 @@ Settings settings_for(const RunOptions& options) {
     settings.capture_switch = settings.rot_journal = Instant{0};
     settings.crash = std::chrono::milliseconds(400);
   }
+  if (options.mutant == Mutant::SkipIntegrityCheck) {
+    settings.rot_database = std::chrono::milliseconds(1000);
+    settings.wal_bytes_soft = 16 << 10;  // only pages that have left SQLite's WAL rot
+    settings.per_node = false;
+  }
   if (options.mutant == Mutant::ReplyAfterFailedSync) {
     settings.outage = std::chrono::milliseconds(500);
     settings.voters = 1;  // else others have what it lost

@@ -1,5 +1,7 @@
 #include "sim/settings.h"
 
+#include <algorithm>
+
 namespace rq::sim {
 namespace {
 
@@ -107,6 +109,17 @@ Settings Settings::draw(std::uint64_t seed) {
   s.delivery_snapshot = rng.below(3) == 0;
   s.delivery_batch = pick<std::size_t>(rng, {1, 3, 10});
   s.delivery_interval = milliseconds(pick(rng, {100, 300, 1000}));
+  if (seed < kUpgradeSeeds || seed >= kUpgradeSeedsEnd) return s;
+  fault(s.upgrade, 1, {200, 600, 1500});
+  s.check_delay = milliseconds(pick(rng, {10, 300, 2000}));
+  // The procedure needs all voters for some seconds. With fewer faults and more time, they strike in the middle of it.
+  s.storm = seconds(20);
+  s.think = std::max<Instant>(s.think, milliseconds(20));
+  for (Instant* mean :
+       {&s.crash, &s.crash_in_call, &s.partition, &s.full_disk, &s.io_error, &s.pause, &s.poison, &s.outage})
+    *mean *= pick(rng, {0, 0, 2, 5});
+  s.disks_only = false;
+  s.transactions = rng.below(4) == 0;
   return s;
 }
 
@@ -142,7 +155,8 @@ std::string Settings::text() const {
                                                     {"poison", poison},
                                                     {"outage", outage},
                                                     {"capture-switch", capture_switch},
-                                                    {"rot-journal", rot_journal}};
+                                                    {"rot-journal", rot_journal},
+                                                    {"upgrade", upgrade}};
   for (const auto& [name, mean] : faults)
     if (mean.count() > 0) out += " " + std::string(name);
   if (drop_permille) out += " drop";

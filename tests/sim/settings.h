@@ -17,6 +17,8 @@ inline constexpr std::uint64_t kFifthGeneration = 1u << 25;    // and queues; su
 inline constexpr std::uint64_t kSixthGeneration = 1u << 26;    // and changes that are captured
 inline constexpr std::uint64_t kSeventhGeneration = 1u << 27;  // and transactions that clients hold open
 inline constexpr std::uint64_t kEighthGeneration = 1u << 28;   // and changes that are delivered
+// Only the seeds of this range upgrade SQLite, so that the higher ones in seeds.txt keep their runs.
+inline constexpr std::uint64_t kUpgradeSeeds = 1u << 29, kUpgradeSeedsEnd = 1u << 30;
 
 struct Settings {
   // the cluster
@@ -61,6 +63,8 @@ struct Settings {
   bool delivery_snapshot = false;                      // which gets the present rows first
   std::size_t delivery_batch = 10;
   Instant delivery_interval = seconds(1);  // between two positions in the log
+  Instant upgrade{0};                      // a node restarts with another version of SQLite
+  Instant check_delay{0};                  // of an integrity check
   // no other faults than outages and crashes: then it is timed how soon the cluster serves again
   bool disks_only = false;
   unsigned drop_permille = 0, duplicate_permille = 0, straggle_permille = 0;  // of messages

@@ -168,7 +168,8 @@ constexpr std::string_view kUsage =
     "sim --mutant NAME SEED         the story of one run with a planted bug\n"
     "Seeds from 1048576 on draw faults of the database file, too; from 8388608 on outages of disks,\n"
     "from 16777216 on writes that are done once, from 67108864 on the journal of changes, from 134217728 on\n"
-    "transactions that clients hold open, from 268435456 on changes that are delivered.\n";
+    "transactions that clients hold open, from 268435456 on changes that are delivered. Seeds from 536870912 to\n"
+    "1073741823 add rolling upgrades of SQLite.\n";
 
 int usage(std::FILE* where, int code) { return std::fputs(kUsage.data(), where), code; }
 

@@ -23,13 +23,15 @@ add_custom_target(build_info
   BYPRODUCTS ${CMAKE_BINARY_DIR}/generated/build_info.inc COMMENT "Looking up which commit this is" VERBATIM)
 add_dependencies(rqlited_parts build_info)
 
-# The same server, but its engine has another fingerprint: what a later version of SQLite would be to its peers. For
-# tests of upgrades; that one file of the executor takes the place of the library's.
+# The same server, but its engine has another fingerprint and writes other bytes: what a later version of SQLite would
+# be to its peers. For tests of upgrades; that one file of the executor takes the place of the library's.
 option(RQ_SECOND_ENGINE "build rqlited_next, whose engine has another fingerprint" OFF)
 if(RQ_SECOND_ENGINE)
-  add_executable(rqlited_next ${CMAKE_SOURCE_DIR}/src/executor/fingerprint.cc)
+  add_executable(rqlited_next ${CMAKE_SOURCE_DIR}/src/executor/fingerprint.cc
+    ${CMAKE_SOURCE_DIR}/tests/cluster/next_engine.cc)
   target_compile_options(rqlited_next PRIVATE ${RQ_WARNINGS})
   target_compile_definitions(rqlited_next PRIVATE RQ_ENGINE_TAG="next")
   target_link_libraries(rqlited_next PRIVATE rqlited_parts -static-libstdc++ -static-libgcc)
+  target_link_options(rqlited_next PRIVATE -Wl,--wrap=sqlite3_open_v2)
   set_target_properties(rqlited_next PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 endif()

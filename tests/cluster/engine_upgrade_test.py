@@ -1,0 +1,312 @@
+#!/usr/bin/env python3
+"""Rolling upgrades to a SQLite that writes other bytes and stores other values (rqlited_next, next_engine.cc).
+
+No write is refused, nothing is treated as corruption, and the files are equal afterwards. Python's own SQLite and a
+byte comparison judge the files. RQLITED_OLD may name the rqlited of an earlier release, for the mixed clusters.
+"""
+
+import contextlib
+import glob
+import http.client
+import os
+import sqlite3
+import threading
+
+import harness
+from harness import Cluster, Node, Writers, assert_equal_databases, wait_for
+
+NEXT = os.path.abspath(os.environ.get("RQLITED_NEXT", harness.BINARY + "_next"))
+NEEDLE = "a value that only these tests write"
+
+
+class Load(Writers):
+    """Inserts, and one more client whose updates leave unused bytes in pages. It keeps the errors that it gets."""
+
+    def __init__(self, cluster):
+        super().__init__(cluster.live, 1)
+        self.errors = set()
+        self.threads.append(threading.Thread(target=self.churn, daemon=True))
+
+    def churn(self):
+        while not self.stopping.wait(0.01):
+            with contextlib.suppress(OSError, http.client.HTTPException):
+                sql = "UPDATE churn SET v = hex(randomblob(abs(random()) % 200)) WHERE id = abs(random()) % 50"
+                status, body = self.nodes()[0].request("POST", "/db/execute", [sql])
+                if status != 200:
+                    self.errors.add(body)
+
+    def flows(self):
+        before = len(self.acknowledged)
+        wait_for(lambda: len(self.acknowledged) > before + 10, "acknowledged writes", 60)
+
+
+def start(cluster):
+    cluster.start()
+    cluster.leader().execute(
+        "CREATE TABLE t(id INTEGER PRIMARY KEY, v)",
+        "CREATE TABLE versions(v)",
+        "CREATE TABLE churn(id INTEGER PRIMARY KEY, v)",
+        "WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i+1 FROM n LIMIT 50) INSERT INTO churn SELECT i, '' FROM n",
+        "CREATE TABLE idle(v)",
+        "CREATE INDEX by_v ON idle(v)",
+        ["INSERT INTO idle VALUES(?)", NEEDLE],
+    )
+    cluster.wait_equal_index()
+    return cluster.nodes
+
+
+def proof(cluster):
+    seen = cluster.any().json("GET", "/db/proof")
+    seen["nodes"] = {n["id"]: n for n in seen["nodes"]}
+    return seen
+
+
+def restart(node, binary, while_stopped=None):
+    assert node.stop() == 0
+    if while_stopped:
+        while_stopped(node)
+    node.binary = binary
+    node.start().wait_ready()
+
+
+def store_version(cluster):
+    """Nodes of different versions store different values."""
+    wait_for(lambda: cluster.leader().execute("INSERT INTO versions VALUES(sqlite_version())"), "a write")
+    index = cluster.leader().applied()
+    wait_for(lambda: all(n.applied() >= index for n in cluster.live()), "all nodes to apply it")
+
+
+def lead(cluster, node):
+    def leads():
+        return node.state() == "Leader" or cluster.leader().request("POST", "/leader?wait", {"id": node.id}) is None
+
+    wait_for(leads, node.id + " to lead", 60, 0.05)
+
+
+def wait_state(cluster, state):
+    def reached():
+        seen = proof(cluster)
+        return seen if seen.get("upgrade", {}).get("state") == state else None
+
+    return wait_for(reached, "the upgrade to be " + state, 90, 0.02)
+
+
+def wait_closed(cluster):
+    def closed():
+        seen = proof(cluster)
+        nodes = seen["nodes"].values()
+        return (
+            "upgrade" not in seen and all(n["state"] == "ok" for n in nodes) and len({n["engine"] for n in nodes}) == 1
+        )
+
+    wait_for(closed, "the gap to close", 90, 0.05)
+    assert "alarm" not in proof(cluster)
+
+
+def kept(node):
+    return sorted(glob.glob(node.dir + "/before-upgrade-*"))
+
+
+def assert_no_corruption_reported(cluster):
+    for node in cluster.nodes:
+        assert not glob.glob(node.dir + "/quarantine*"), node.id
+        for word in (
+            "none has a majority",
+            "minority",
+            "giving up the state",
+            "must come from another member",
+            "damaged",
+        ):
+            assert word not in node.log(), (node.id, word)
+
+
+def corrupt_index(node):
+    """Every page stays well-formed, so only a full integrity check finds it."""
+    with contextlib.closing(sqlite3.connect("file:%s/db.sqlite?immutable=1" % node.dir, uri=True)) as db:
+        (root,) = db.execute("SELECT rootpage FROM sqlite_schema WHERE name = 'by_v'").fetchone()
+    with open(node.dir + "/db.sqlite", "r+b") as f:
+        f.seek(f.read().index(NEEDLE.encode(), (root - 1) * 4096))
+        f.write(b"A")
+
+
+def test_under_load_with_a_scrub_and_a_leader_change_at_each_stage():
+    with Cluster(3) as c:
+        n1, n2, n3 = start(c)
+        with Load(c) as load:
+            for node, next_leader in ((n3, n3), (n2, n1)):
+                restart(node, NEXT)
+                load.flows()
+                store_version(c)
+                lead(c, next_leader)
+                index = wait_for(lambda: c.any().json("POST", "/db/proof?scrub"), "a scrub")["scrub"]["index"]
+
+                def scrubbed(index=index):
+                    scrubs = [n.get("scrub", {}) for n in proof(c)["nodes"].values()]
+                    return all(s.get("index", 0) >= index and int(s["hash"], 16) for s in scrubs) and scrubs
+
+                hashes = {s["hash"] for s in wait_for(scrubbed, "the hashes of all nodes", 60, 0.05)}
+                assert "another version of SQLite" in wait_state(c, "waiting")["upgrade"]["message"]
+                load.flows()
+            assert len(hashes) == 3, "each node switched at another entry, so no two files are equal"
+            versions = {n.id: n.rows("SELECT v FROM versions", "none") for n in c.nodes}
+            assert len({str(v) for v in versions.values()}) == 3, versions
+
+            restart(n1, NEXT)
+            wait_for(lambda: any(kept(n) for n in c.nodes), "the first copy", 90)
+            c.leader().request("POST", "/leader?wait")
+            c.any().request("POST", "/db/proof?scrub")
+            wait_closed(c)
+            load.flows()
+        assert not [e for e in load.errors if "majority" in e], load.errors
+        load.check(c.leader().rows("SELECT v FROM t", "strong"))
+        assert_equal_databases(c)
+        assert_no_corruption_reported(c)
+        assert sorted(len(kept(n)) for n in c.nodes) == [0, 1, 1], "a new leader continues, it does not start over"
+        for node in filter(kept, c.nodes):
+            with contextlib.closing(sqlite3.connect("file:%s/db.sqlite?mode=ro" % kept(node)[0], uri=True)) as db:
+                assert [list(row) for row in db.execute("SELECT v FROM versions")] == versions[node.id]
+
+        # After the gap, a flipped byte is corruption again.
+        wait_for(lambda: not any("copy_of" in n for n in proof(c)["nodes"].values()), "the copies to be confirmed")
+        victim = next(filter(kept, c.followers()))  # the source still pins its WAL, which may hide the byte
+        restart(victim, NEXT, corrupt_index)
+        c.any().json("POST", "/db/proof?scrub")
+        wait_for(lambda: "healed" in victim.log(), "the quarantine to end", 60)
+        assert glob.glob(victim.dir + "/quarantine-*")
+        assert_equal_databases(c)
+
+
+def test_equal_files_are_not_copied_but_a_page_that_will_be_reused_counts():
+    with Cluster(2) as c:
+        n1, n2 = start(c)
+        n1.execute("CREATE TABLE dropped(v)", "INSERT INTO dropped VALUES(hex(randomblob(1000)))")
+        c.wait_equal_index()
+        for node in c.nodes:
+            restart(node, NEXT)
+        wait_closed(c)
+        assert not kept(n1) and not kept(n2)
+        assert "integrity check" not in n1.log() + n2.log()
+
+        # A downgrade. The page becomes the trunk of the free list, and only one version clears it.
+        restart(n1, harness.BINARY)
+        wait_for(lambda: c.leader().execute("DROP TABLE dropped"), "a write")
+        c.wait_equal_index()
+        restart(n2, harness.BINARY)
+        wait_closed(c)
+        c.leader().execute("CREATE TABLE reuses_it(v)")
+        assert_equal_databases(c)
+        assert_no_corruption_reported(c)
+
+
+def test_a_corrupt_file_is_never_the_baseline():
+    with Cluster(3) as c:
+        n1, n2, n3 = start(c)
+        restart(n3, NEXT, corrupt_index)
+        store_version(c)
+        restart(n2, NEXT)
+        store_version(c)
+        lead(c, n3)
+        restart(n1, NEXT)
+        wait_closed(c)
+        assert "missing from index by_v" in n3.log()
+        assert kept(n3) and "transferring leadership" in n3.log()
+        for node in c.nodes:
+            assert node.rows("PRAGMA integrity_check", "none") == [["ok"]]
+        assert_equal_databases(c)
+        assert_no_corruption_reported(c)
+
+
+def test_when_all_files_are_corrupt_writes_continue_until_the_operator_repairs_them():
+    with Cluster(2) as c:
+        n1, n2 = start(c)
+        restart(n2, NEXT, corrupt_index)
+        store_version(c)
+        restart(n1, NEXT, corrupt_index)
+        seen = wait_state(c, "blocked")
+        assert "no voter's database passed the integrity check" in seen["alarm"], seen
+        assert all("by_v" in n["integrity_check"] for n in seen["nodes"].values()), seen
+        assert not kept(n1) and not kept(n2)
+        n1.execute("REINDEX")
+        n2.json("POST", "/db/proof?scrub")
+        wait_closed(c)
+        assert n1.rows("PRAGMA integrity_check") == [["ok"]]
+        assert_equal_databases(c)
+
+
+def test_a_copy_survives_the_loss_of_its_source_and_a_read_replica_follows_last():
+    with Cluster(3, args=["-snap-transport-rate", "1000000"]) as c:
+        n1, n2, n3 = start(c)
+        replica = Node(c.base, "n4", ["-raft-non-voter"])
+        c.nodes = [n1, n2, n3, replica]
+        replica.start(join=[n1.raft_addr]).wait_ready()
+        n1.execute("INSERT INTO t(v) VALUES(zeroblob(3000000))")
+        restart(n3, NEXT)
+        store_version(c)
+        restart(n2, NEXT)
+        lead(c, n2)
+        restart(n1, NEXT)
+
+        # n1 and n2 are equal, so n3 copies the leader's file. Meanwhile it forwards even reads of level none.
+        wait_for(lambda: "fetching the state" in n3.log(), "the copy to begin", 90)
+        assert not n3.ready()
+        assert n3.rows("SELECT v FROM versions", "none") == n2.rows("SELECT v FROM versions")
+        n2.kill()
+        n2.start()
+        wait_for(lambda: "continues with its own" in n3.log(), "the copy to be abandoned", 60)
+        wait_for(lambda: all(proof(c)["nodes"][n.id]["state"] == "ok" for n in (n1, n2, n3)), "equal voters", 90, 0.05)
+        assert [len(kept(n)) for n in c.nodes] == [0, 0, 1, 0]
+
+        store_version(c)
+        restart(replica, NEXT)
+        wait_closed(c)
+        assert [len(kept(n)) for n in c.nodes] == [0, 0, 1, 1]
+        assert_equal_databases(c)
+        assert_no_corruption_reported(c)
+
+
+def release():
+    if "RQLITED_OLD" not in os.environ:
+        raise harness.Skip("RQLITED_OLD does not name an earlier release")
+    return os.environ["RQLITED_OLD"]
+
+
+def test_the_leader_of_an_earlier_release_does_not_compare_upgraded_nodes():
+    with Cluster(3) as c:
+        for node in c.nodes:
+            node.binary = release()
+        n1, n2, n3 = start(c)
+        with Load(c) as load:
+            for node in (n3, n2):
+                restart(node, NEXT)
+                store_version(c)
+            lead(c, n1)
+            index = n1.json("POST", "/db/proof?scrub")["scrub"]["index"]
+
+            def scrubbed():
+                scrubs = [n.get("scrub", {}) for n in proof(c)["nodes"].values()]
+                return all(s.get("index") == index and s["bytes"] == s["total"] for s in scrubs)
+
+            wait_for(scrubbed, "the scrub", 60, 0.05)
+            load.flows()
+            restart(n1, NEXT)
+            wait_closed(c)
+        load.check(c.leader().rows("SELECT v FROM t", "strong"))
+        assert_equal_databases(c)
+        assert_no_corruption_reported(c)
+
+
+def test_a_node_that_returns_to_an_earlier_release_gets_the_majority_file():
+    with Cluster(3) as c:
+        c.nodes[0].binary = c.nodes[2].binary = release()
+        n1, n2, n3 = start(c)
+        lead(c, n2)
+        restart(n3, NEXT)
+        store_version(c)
+        restart(n3, release())
+        wait_closed(c)
+        assert n3.rows("SELECT v FROM versions", "none") == n1.rows("SELECT v FROM versions", "none")
+        assert_equal_databases(c)
+
+
+if __name__ == "__main__":
+    harness.run_tests("engine_upgrade", globals())
