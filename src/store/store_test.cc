@@ -16,6 +16,7 @@ namespace {
 class Job final : public SqlJob {
  public:
   Job(pb::Request::Kind kind, pb::Request::Level level, const std::string& sql) {
+    begun = SystemClock().now();  // the time limits count from it
     request.set_kind(kind);
     request.set_level(level);
     request.add_statements()->set_sql(sql);
