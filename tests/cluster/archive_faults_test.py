@@ -6,6 +6,7 @@ import glob
 import http.client
 import json
 import os
+import shutil
 import tempfile
 
 from archive_test import TABLE, backup, config, exits, restore, rows_in, running, saved, uploads, wait_uploads
@@ -134,6 +135,24 @@ def test_the_first_backup_does_not_wait_for_the_interval():
         wait_uploads(node, 1, "num_uploads_skipped")
         node.execute(TABLE, ROW)
         wait_for(lambda: saved(s3) == [(1, 1)], "the first backup")
+
+
+def test_clusters_recovered_with_the_same_peers_file_keep_their_backups_apart():
+    with running(S3()) as s3, Cluster(1) as c:
+        node = c.nodes[0]
+        labels = []
+        for rows in (1, 2):
+            shutil.rmtree(node.dir, ignore_errors=True)
+            node.start().wait_ready().execute(TABLE, *[ROW] * rows)
+            node.stop()
+            with open(node.dir + "/raft/peers.json", "w", encoding="utf-8") as file:
+                json.dump([{"id": node.id, "address": node.raft_addr}], file)
+            node.start(extra=backup(c.base, s3)).wait_ready()
+            wait_for(lambda rows=rows: saved(s3) == [(rows, rows)], "a backup")
+            labels.append(s3.metadata("db.gz")["x-rqlite-auto-backup-cluster"])
+            node.stop()
+        assert labels[0] != labels[1]
+        assert [(1, 1)] in [saved(s3, name.removeprefix("backups/")) for name in list(s3.objects)]
 
 
 def test_continue_if_missing_covers_only_a_store_without_backups():

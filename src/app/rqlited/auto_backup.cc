@@ -4,6 +4,7 @@
 
 #include "app/rqlited/auto_settings.h"
 #include "app/rqlited/part.h"
+#include "archive/checksum.h"
 #include "archive/uploader.h"
 #include "base/go_text.h"
 #include "base/log.h"
@@ -12,6 +13,17 @@ namespace rq::app {
 namespace {
 
 constexpr std::size_t kConfigBytesMax = 1u << 20;
+
+// What backups are labelled with. The ID of a recovered cluster follows from its peers file, so a later, unrelated
+// cluster could get the same one and take these backups for its own. A hash of the secret tells the two apart.
+std::uint64_t cluster_label(const replica::MembershipRecord& record) {
+  if (record.recoveries == 0 || !record.secret) return record.cluster_id;
+  const replica::ClusterSecret& secret = *record.secret;
+  archive::Sha256 sum;
+  for (const std::uint64_t part : {record.cluster_id, secret.peer_key, secret.session_key, secret.baton_key})
+    sum.add(hex_text(part) + ' ');
+  return std::stoull(sum.value().substr(0, 16), nullptr, 16);
+}
 
 class ThisDatabase final : public archive::Database {
  public:
@@ -25,7 +37,7 @@ class ThisDatabase final : public archive::Database {
     const executor::Status status = store_.executor().status();
     return {.index = status.applied.value,
             .chain = status.chain,
-            .cluster = node_.view().cluster_id(),
+            .cluster = cluster_label(store_.replica().view().record),
             .settings = settings_label(store_.settings())};
   }
   Result<std::unique_ptr<backup::Source>> open(bool vacuum) override {
