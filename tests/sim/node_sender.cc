@@ -178,7 +178,8 @@ class Node::Sender final : public cluster::View, public cluster::CallsOnly {
       if (!other->up() || other->journal_damaged_ || other->disk_may_fail()) continue;
       if (node_.driver_->record().members.find(other->raft_id_) == nullptr) continue;
       const journal::Held held = other->executor_->journal().held();
-      if (held.on && held.after <= read_to_ && held.newest > read_to_)
+      // Entry 1 is the bootstrap snapshot, which every new member has and which holds no changes.
+      if (held.on && held.after <= read_to_ && held.newest > std::max(read_to_, Index{1}))
         node_.world_.violated(node_.node_id_ + " says that changes behind " + std::to_string(read_to_.value) +
                               " are missing, and " + other->node_id_ + " has them");
     }
