@@ -178,6 +178,19 @@ def test_shutdown_during_startup():
             assert node.stop() in (0, 1), "it ended by a signal"
 
 
+def test_waiting_in_a_recovery():
+    with cluster_with_all_features(1) as cluster:
+        node = cluster.start().nodes[0]
+        node.stop()
+        peers = [{"id": node.id, "address": node.raft_addr}, {"id": "absent", "address": f"127.0.0.1:{free_port()}"}]
+        with open(node.dir + "/raft/peers.json", "w", encoding="utf-8") as file:
+            json.dump(peers, file)
+        with Visitors(node.start()) as visitors:
+            wait_for(lambda: "recovery not complete" in node.request("GET", "/readyz")[1], "the recovery to wait")
+            visitors.wait_for_each_route()
+            assert node.stop() == 0
+
+
 def test_snapshot_install_and_load():
     with cluster_with_all_features(1) as cluster:
         leader = cluster.start().nodes[0]
