@@ -77,18 +77,18 @@ bool resumes(std::string_view range) {
 }
 
 // The size of a database file according to its header (https://sqlite.org/fileformat2.html#the_database_header).
-// nullopt for SQL text and gzip, and if the header's page count is not valid.
-std::optional<std::uint64_t> size_of_database(std::string_view start) {
+// 0 for SQL text and gzip, and if the header's page count is not valid.
+std::uint64_t size_of_database(std::string_view start) {
   constexpr std::size_t kPageSize = 16, kChangeCounter = 24, kPageCount = 28, kValidFor = 92, kHeaderBytes = 100;
-  if (start.size() < kHeaderBytes || !start.starts_with("SQLite format 3")) return std::nullopt;
+  if (start.size() < kHeaderBytes || !start.starts_with("SQLite format 3")) return 0;
   const auto number = [start](std::size_t at, std::size_t size) {
     std::uint64_t value = 0;
     for (const char byte : start.substr(at, size)) value = value << 8 | static_cast<unsigned char>(byte);
     return value;
   };
-  if (number(kChangeCounter, 4) != number(kValidFor, 4)) return std::nullopt;
-  const std::uint64_t page = number(kPageSize, 2), size = (page == 1 ? 65536 : page) * number(kPageCount, 4);
-  return size > start.size() ? std::optional(size) : std::nullopt;
+  if (number(kChangeCounter, 4) != number(kValidFor, 4)) return 0;
+  const std::uint64_t page = number(kPageSize, 2);
+  return (page == 1 ? 65536 : page) * number(kPageCount, 4);
 }
 
 int status_of_backup(const Error& error, bool redirect) {
@@ -139,7 +139,8 @@ void Api::backup(Call& call) {
                           .status = 200, .headers = headers_for(*exchange, type), .body = std::move(first->bytes)};
                       if (!first->last) {
                         response.more = std::move(source);
-                        response.total_bytes = size_of_database(response.body);
+                        if (const std::uint64_t size = size_of_database(response.body); size > response.body.size())
+                          response.total_bytes = size;
                         response.revoked = std::move(revoked);
                       }
                       exchange->respond(std::move(response));

@@ -48,7 +48,7 @@ Result<> Server::form_cluster() {
   const bool has_data = store_->replica().has_state();
   const std::shared_ptr<discovery::Names> names = other_nodes();
   const bool by_key = discovery_ && discovery_->key() != nullptr;
-  RQ_TRY(const std::optional<cluster::Founding> promise, cluster::read_founding(disk_, options_.data_dir));
+  RQ_TRY(const std::optional<cluster::Founding>& promise, cluster::read_founding(disk_, options_.data_dir));
   if (promise && has_data) RQ_CHECK(cluster::remove_founding(disk_, options_.data_dir));  // it was fulfilled
   const bool promised = promise && promise->founder != identity_.raft_id;
   // Without data, and yet not free to found a cluster: the one that it belongs to feeds it.
