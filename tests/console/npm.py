@@ -26,3 +26,7 @@ def installed():
             with open(mark, "w", encoding="utf-8") as file:
                 file.write(wanted)
     return os.path.join(FOLDER, "node_modules")
+
+
+if __name__ == "__main__":
+    print(installed())
