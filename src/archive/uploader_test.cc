@@ -6,6 +6,7 @@
 #include <filesystem>
 
 #include "archive/stamps.h"
+#include "archive/test_places.h"
 #include "base/go_text.h"
 #include "io/posix_disk.h"
 
@@ -21,30 +22,19 @@ struct TestClock final : Clock {
   WallTime time = std::chrono::sys_days(std::chrono::year(2026) / 2 / 28) + 23h + 59min + 59s;
 };
 
-class Text final : public backup::Source {
- public:
-  explicit Text(std::string text) : text_(std::move(text)) {}
-  Result<Piece> next() override { return Piece{text_, true}; }
-  Result<> rewind() override { return {}; }
-  void cancel() override {}
-
- private:
-  const std::string text_;
-};
-
 struct TestDatabase final : Database {
   bool leads() const override { return leader; }
   State state() const override { return {index, chain, cluster}; }
   Result<std::unique_ptr<backup::Source>> open(bool) override {
     if (!failure.empty()) return fail(Errc::Io, failure);
-    return std::unique_ptr<backup::Source>(std::make_unique<Text>("state " + std::to_string(chain)));
+    return std::unique_ptr<backup::Source>(std::make_unique<testing::TextSource>("state " + std::to_string(chain)));
   }
   bool leader = true;
   std::uint64_t index = 5, chain = 7, cluster = 1;
   std::string failure;
 };
 
-class UploaderTest : public testing::Test {
+class UploaderTest : public ::testing::Test {
  protected:
   void SetUp() override {
     char pattern[] = "/tmp/rq-uploader-XXXXXX";
