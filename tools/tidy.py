@@ -48,7 +48,7 @@ BANNED = {
         "src/store/read_connections",
         "src/store/scrubber",
         "src/store/load_trial",
-        "src/store/transactions",
+        "src/transaction/transactions",
         "src/executor/checkpointer",
         "src/base/workers",
         "examples/",

@@ -10,7 +10,7 @@
 #include <string>
 
 #include "cluster/view.h"
-#include "http/backend.h"
+#include "session/backend.h"
 #include "replica/replica.h"
 #include "transport/transport.h"
 
@@ -20,7 +20,7 @@ class Announcer {
  public:
   // `credentials`: as whom this node calls where users must say who they are (-join-as); may be null.
   Announcer(const View& view, replica::Replica& replica, transport::Transport& transport, const Clock& clock,
-            std::function<http::Credentials()> credentials)
+            std::function<session::Credentials()> credentials)
       : view_(view), replica_(replica), transport_(transport), clock_(clock), credentials_(std::move(credentials)) {}
   void look();
 
@@ -31,7 +31,7 @@ class Announcer {
   replica::Replica& replica_;
   transport::Transport& transport_;
   const Clock& clock_;
-  const std::function<http::Credentials()> credentials_;
+  const std::function<session::Credentials()> credentials_;
   SteadyTime again_;      // cluster thread
   std::size_t turn_ = 0;  // cluster thread: which member is asked next while no leader is known
   std::atomic<bool> busy_{false}, refused_{false};

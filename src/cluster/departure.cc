@@ -27,7 +27,7 @@ void Departure::look() {
   replica_.shut_down({Errc::NotOpen, "removed from the cluster"});
 }
 
-Result<> Departure::leave(const http::Credentials& credentials) {
+Result<> Departure::leave(const session::Credentials& credentials) {
   log::info("cluster-remove", "initiating removal of this node from cluster before shutdown");
   const SteadyTime deadline = clock_.now() + kLeaveMax;
   pb::RemoveNodeRequest message;

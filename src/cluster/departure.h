@@ -3,7 +3,7 @@
 #pragma once
 
 #include "cluster/membership.h"
-#include "http/backend.h"
+#include "session/backend.h"
 #include "replica/replica.h"
 #include "transport/transport.h"
 
@@ -20,7 +20,7 @@ class Departure {
   void look();
   // Has this node removed, within 2.2 s, by the leader; a leader hands over first. Blocks its caller. Errors: those of
   // the last try, LeaderNotFound, BadRequest (the only voter).
-  Result<> leave(const http::Credentials& credentials);
+  Result<> leave(const session::Credentials& credentials);
 
  private:
   Result<> hand_over(SteadyTime deadline);

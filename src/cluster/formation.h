@@ -21,7 +21,7 @@
 #include "cluster/joiner.h"
 #include "cluster/view.h"
 #include "discovery/names.h"
-#include "http/backend.h"
+#include "session/backend.h"
 #include "io/disk.h"
 #include "transport/transport.h"
 
@@ -30,7 +30,7 @@ namespace rq::cluster {
 struct FormationOptions {
   std::size_t expect = 0;  // -bootstrap-expect. 0: founds none, and waits for a cluster to join
   std::chrono::nanoseconds timeout = std::chrono::minutes(2);
-  http::Credentials credentials;  // of -join-as
+  session::Credentials credentials;  // of -join-as
   std::string data_dir;
   std::uint64_t cluster_id = 0;  // of node.json: the node belongs to it even without data. 0: to none
 };

@@ -77,7 +77,7 @@ bool may_ask(const auth::Caller& caller, const pb::FoundingRequest& message) {
 
 }  // namespace
 
-std::string encode(const FoundingQuestion& question, const http::Credentials& credentials) {
+std::string encode(const FoundingQuestion& question, const session::Credentials& credentials) {
   pb::FoundingRequest message;
   fill(*message.mutable_credentials(), credentials);
   put(*message.mutable_from(), question.from);

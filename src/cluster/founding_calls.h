@@ -10,11 +10,11 @@
 #include "cluster/founding_rules.h"
 #include "cluster/peer_door.h"
 #include "cluster/view.h"
-#include "http/backend.h"
+#include "session/backend.h"
 
 namespace rq::cluster {
 
-std::string encode(const FoundingQuestion& question, const http::Credentials& credentials);  // a pb::FoundingRequest
+std::string encode(const FoundingQuestion& question, const session::Credentials& credentials);  // a pb::FoundingRequest
 Result<FoundingAnswer> decode_founding_answer(std::string_view bytes);
 
 // Threads: any.

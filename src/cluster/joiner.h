@@ -11,7 +11,7 @@
 
 #include "base/clock.h"
 #include "cluster/view.h"
-#include "http/backend.h"
+#include "session/backend.h"
 #include "transport/transport.h"
 
 namespace rq::cluster {
@@ -25,7 +25,7 @@ struct JoinOptions {
 class Joiner {
  public:
   // `credentials`: of -join-as.
-  Joiner(View& view, transport::Transport& transport, const Clock& clock, http::Credentials credentials)
+  Joiner(View& view, transport::Transport& transport, const Clock& clock, session::Credentials credentials)
       : view_(view), transport_(transport), clock_(clock), credentials_(std::move(credentials)) {}
 
   // These block until the node is a member and has heard of its leader, the time is over, or the node is to stop
@@ -45,7 +45,7 @@ class Joiner {
   View& view_;
   transport::Transport& transport_;
   const Clock& clock_;
-  const http::Credentials credentials_;
+  const session::Credentials credentials_;
 };
 
 // Errc::BadRequest: one of them serves HTTP, and is no Raft address.

@@ -45,7 +45,7 @@ Result<> LeaderTransfers::check_leads() const {
   return fail(view_.has_leader() ? Errc::NotLeader : Errc::LeaderNotFound);
 }
 
-void LeaderTransfers::backup(const http::BackupQuery& query, const http::Routing& routing,
+void LeaderTransfers::backup(const http::BackupQuery& query, const session::Routing& routing,
                              std::function<void(http::BackupReply&&)> done) {
   const std::optional<View::Leader> leader = view_.leader();
   if (query.here || (leader && leader->self)) {
@@ -70,7 +70,7 @@ void LeaderTransfers::backup(const http::BackupQuery& query, const http::Routing
                      });
 }
 
-void LeaderTransfers::load(const pb::LoadImage& image, const http::Routing& routing, Loaded loaded) {
+void LeaderTransfers::load(const pb::LoadImage& image, const session::Routing& routing, Loaded loaded) {
   const Loaded done = [this, name = image.name(), loaded = std::move(loaded)](const Result<Index>& result,
                                                                               std::string served_by) {
     if (result) metrics_.counter("store", "num_loads").add();

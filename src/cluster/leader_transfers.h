@@ -21,10 +21,10 @@ class LeaderTransfers {
                   transport::Transport& transport, PeerDoor& door, const Clock& clock, Metrics& metrics);
 
   // As http::Backend::backup() and load_image() say.
-  void backup(const http::BackupQuery& query, const http::Routing& routing,
+  void backup(const http::BackupQuery& query, const session::Routing& routing,
               std::function<void(http::BackupReply&&)> done);
   using Loaded = std::function<void(Result<Index> result, std::string served_by)>;
-  void load(const pb::LoadImage& image, const http::Routing& routing, Loaded loaded);
+  void load(const pb::LoadImage& image, const session::Routing& routing, Loaded loaded);
 
  private:
   void serve_load(const pb::LoadRequest& message, PeerDoor::Responder responder);

@@ -35,8 +35,8 @@ http::TextReply reply_of(const Result<>& result, std::string served_by, const st
 }  // namespace
 
 MemberOperations::MemberOperations(const Membership& membership, replica::Replica& replica,
-                                   store::Transactions& transactions, transport::Transport& transport, PeerDoor& door,
-                                   const Clock& clock, Metrics& metrics, LeaderCall::TryLater try_later)
+                                   transaction::Transactions& transactions, transport::Transport& transport,
+                                   PeerDoor& door, const Clock& clock, Metrics& metrics, LeaderCall::TryLater try_later)
     : membership_(membership), replica_(replica), transactions_(transactions), transport_(transport), clock_(clock),
       metrics_(metrics), try_later_(std::move(try_later)) {
   for (const CallType type : {CallType::Join, CallType::Announce})
@@ -64,7 +64,7 @@ MemberOperations::MemberOperations(const Membership& membership, replica::Replic
 
 // ---- for clients of this node
 
-void MemberOperations::remove(const std::string& node_id, const http::Routing& routing, http::ReplyFn reply) {
+void MemberOperations::remove(const std::string& node_id, const session::Routing& routing, http::ReplyFn reply) {
   pb::RemoveNodeRequest message;
   message.set_node_id(node_id);
   fill(*message.mutable_credentials(), routing.credentials);
@@ -76,7 +76,7 @@ void MemberOperations::remove(const std::string& node_id, const http::Routing& r
             routing, "remote_remove_node", "remote remove node not authorized", std::move(reply));
 }
 
-void MemberOperations::step_down(const std::string& node_id, bool wait, const http::Routing& routing,
+void MemberOperations::step_down(const std::string& node_id, bool wait, const session::Routing& routing,
                                  http::ReplyFn reply) {
   pb::StepDownRequest message;
   message.set_node_id(node_id);
@@ -90,7 +90,7 @@ void MemberOperations::step_down(const std::string& node_id, bool wait, const ht
             routing, "remote_stepdowns", "remote stepdown not authorized", std::move(reply));
 }
 
-void MemberOperations::at_leader(LeaderCall::Operation operation, const http::Routing& routing,
+void MemberOperations::at_leader(LeaderCall::Operation operation, const session::Routing& routing,
                                  std::string_view counter, std::string unauthorized, http::ReplyFn reply) {
   if (routing.redirect) {
     const std::optional<View::Leader> leader = membership_.leader();

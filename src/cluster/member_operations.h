@@ -13,23 +13,23 @@
 #include "cluster/peer_door.h"
 #include "http/backend.h"
 #include "replica/replica.h"
-#include "store/transactions.h"
+#include "transaction/transactions.h"
 
 namespace rq::cluster {
 
 class MemberOperations {
  public:
-  MemberOperations(const Membership& membership, replica::Replica& replica, store::Transactions& transactions,
+  MemberOperations(const Membership& membership, replica::Replica& replica, transaction::Transactions& transactions,
                    transport::Transport& transport, PeerDoor& door, const Clock& clock, Metrics& metrics,
                    LeaderCall::TryLater try_later);
 
   // As http::Backend says.
-  void remove(const std::string& node_id, const http::Routing& routing, http::ReplyFn reply);
-  void step_down(const std::string& node_id, bool wait, const http::Routing& routing, http::ReplyFn reply);
+  void remove(const std::string& node_id, const session::Routing& routing, http::ReplyFn reply);
+  void step_down(const std::string& node_id, bool wait, const session::Routing& routing, http::ReplyFn reply);
 
  private:
   using Done = std::function<void(Result<>)>;
-  void at_leader(LeaderCall::Operation operation, const http::Routing& routing, std::string_view counter,
+  void at_leader(LeaderCall::Operation operation, const session::Routing& routing, std::string_view counter,
                  std::string unauthorized, http::ReplyFn reply);
   void serve_join(const pb::JoinRequest& message, PeerDoor::Responder responder);
   std::vector<RaftId> live_members() const;
@@ -40,7 +40,7 @@ class MemberOperations {
 
   const Membership& membership_;
   replica::Replica& replica_;
-  store::Transactions& transactions_;
+  transaction::Transactions& transactions_;
   transport::Transport& transport_;
   const Clock& clock_;
   Metrics& metrics_;

@@ -10,7 +10,7 @@
 #include "cluster/peer_call.h"
 #include "cluster/replies.h"
 #include "cluster/sql_permission.h"
-#include "store/transactions.h"
+#include "transaction/transactions.h"
 
 namespace rq::cluster {
 namespace {
@@ -71,7 +71,7 @@ std::string_view refused_text(const pb::Request& request) {
   }
 }
 
-void fail_call(http::SqlCall& call, Error error) {
+void fail_call(session::SqlCall& call, Error error) {
   if (call.open) error = {Errc::LeadershipLost, {}};
   call.done({.failure = std::move(error)});
 }
@@ -81,7 +81,7 @@ void fail_call(http::SqlCall& call, Error error) {
 // A client's request while it runs in the store of this node.
 class Node::LocalJob final : public store::SqlJob {
  public:
-  LocalJob(Node& node, std::shared_ptr<http::SqlCall> call, SteadyTime parked_until)
+  LocalJob(Node& node, std::shared_ptr<session::SqlCall> call, SteadyTime parked_until)
       : node_(node), call_(std::move(call)), parked_until_(parked_until) {
     request.Swap(&call_->request);
     freshness = call_->freshness.bound;
@@ -97,7 +97,7 @@ class Node::LocalJob final : public store::SqlJob {
   void finished(Result<command::Outcome>&& result) override {
     call_->request.Swap(&request);
     if (result) {
-      http::SqlReply reply{.outcome = *std::move(result)};
+      session::SqlReply reply{.outcome = *std::move(result)};
       if (reply.outcome.error.empty()) reply.served_by = node_.identity_.api_addr;
       return call_->done(std::move(reply));
     }
@@ -120,7 +120,7 @@ class Node::LocalJob final : public store::SqlJob {
 
  private:
   Node& node_;
-  const std::shared_ptr<http::SqlCall> call_;
+  const std::shared_ptr<session::SqlCall> call_;
   const SteadyTime parked_until_;
 };
 
@@ -219,21 +219,26 @@ bool Node::wants_new_start() const {
   return parts != nullptr && parts->recovery_numbers.wants_new_start();
 }
 
-Result<> Node::leave(const http::Credentials& credentials) {
+Result<> Node::leave(const session::Credentials& credentials) {
   Parts* const parts = parts_if_open();
   return parts == nullptr ? fail(Errc::NotOpen) : parts->departure.leave(credentials);
 }
 
 // ---- SQL
 
-void Node::sql(std::shared_ptr<http::SqlCall> call) {
+void Node::sql(std::shared_ptr<session::SqlCall> call) {
   if (call->transaction.ticket.empty()) return dispatch(call, SteadyTime::max());
   Parts* const parts = parts_if_open();
   if (parts == nullptr) return fail_call(*call, {Errc::NotOpen, {}});
   parts->transactions.run(std::move(call));
 }
 
-void Node::dispatch(const std::shared_ptr<http::SqlCall>& call, SteadyTime parked_until) {
+bool Node::supports_sessions() const {
+  const store::Store* const store = store_if_open();
+  return store != nullptr && store->supports_sessions();
+}
+
+void Node::dispatch(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until) {
   store::Store* const store = store_if_open();
   if (store == nullptr) return fail_call(*call, {Errc::NotOpen, {}});
   if (call->request.has_once() && !store->does_once()) {
@@ -259,7 +264,7 @@ void Node::add_sql_calls(store::Store& store) {
                              }});
 }
 
-void Node::forward(const std::shared_ptr<http::SqlCall>& call, SteadyTime parked_until) {
+void Node::forward(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until) {
   const std::optional<View::Leader> leader = membership_.leader();
   if (!leader) {
     if (parked_until == SteadyTime::max()) return fail_call(*call, {Errc::LeaderNotFound, {}});
@@ -288,13 +293,13 @@ void Node::forward(const std::shared_ptr<http::SqlCall>& call, SteadyTime parked
                   });
 }
 
-void Node::forwarded(const std::shared_ptr<http::SqlCall>& call, const std::string& leader_addr,
+void Node::forwarded(const std::shared_ptr<session::SqlCall>& call, const std::string& leader_addr,
                      SteadyTime parked_until, Result<std::string>&& response) {
   if (response) {
     pb::SqlResponse message;
     if (!message.ParseFromString(*response))
       return fail_call(*call, {Errc::Internal, "unreadable answer of the leader"});
-    http::SqlReply reply{.rendered = std::move(*message.mutable_body())};
+    session::SqlReply reply{.rendered = std::move(*message.mutable_body())};
     if (!message.top_level_error()) reply.served_by = leader_addr;
     return call->done(std::move(reply));
   }
@@ -305,7 +310,7 @@ void Node::forwarded(const std::shared_ptr<http::SqlCall>& call, const std::stri
   fail_call(*call, std::move(next.error));
 }
 
-void Node::park(const std::shared_ptr<http::SqlCall>& call, SteadyTime until, Error last) {
+void Node::park(const std::shared_ptr<session::SqlCall>& call, SteadyTime until, Error last) {
   const SteadyTime now = clock_.now();
   call->open |= is_open(last.code) && call->request.kind() != pb::Request::QUERY;
   if (until == SteadyTime::max()) until = now + std::min<std::chrono::nanoseconds>(kParkMax, call->routing.timeout);
@@ -456,13 +461,13 @@ void Node::leader(bool pretty, std::chrono::nanoseconds timeout, http::ReplyFn r
   parts->probe.leader(pretty, timeout, std::move(reply));
 }
 
-void Node::step_down(std::string node_id, bool wait, const http::Routing& routing, http::ReplyFn reply) {
+void Node::step_down(std::string node_id, bool wait, const session::Routing& routing, http::ReplyFn reply) {
   Parts* const parts = parts_if_open();
   if (parts == nullptr) return reply(text_reply(503, "stepdown: store not open"));
   parts->operations.step_down(node_id, wait, routing, std::move(reply));
 }
 
-void Node::remove_node(std::string node_id, const http::Routing& routing, http::ReplyFn reply) {
+void Node::remove_node(std::string node_id, const session::Routing& routing, http::ReplyFn reply) {
   Parts* const parts = parts_if_open();
   if (parts == nullptr) return reply(text_reply(500, "store not open"));
   parts->operations.remove(node_id, routing, std::move(reply));
@@ -510,7 +515,7 @@ void Node::ready(const http::ReadyQuery& query, http::ReplyFn reply) {
   parts->readiness.answer(query, *leader, std::move(reply));
 }
 
-void Node::backup(const http::BackupQuery& query, const http::Routing& routing,
+void Node::backup(const http::BackupQuery& query, const session::Routing& routing,
                   std::function<void(http::BackupReply&&)> done) {
   Parts* const parts = parts_if_open();
   if (parts == nullptr) return done({.failure = Error{Errc::NotOpen, {}}});
@@ -537,14 +542,14 @@ Result<> Node::may_boot() const {
   return {};
 }
 
-void Node::load_image(const pb::LoadImage& image, const http::Routing& routing,
+void Node::load_image(const pb::LoadImage& image, const session::Routing& routing,
                       std::function<void(Result<Index> result, std::string served_by)> done) {
   Parts* const parts = parts_if_open();
   if (parts == nullptr) return done(fail(Errc::NotOpen), {});
   parts->leader_transfers.load(image, routing, std::move(done));
 }
 
-void Node::proof(const http::ProofQuery& query, const http::Routing& routing, http::ReplyFn reply) {
+void Node::proof(const http::ProofQuery& query, const session::Routing& routing, http::ReplyFn reply) {
   Parts* const parts = parts_if_open();
   if (parts == nullptr) return reply(text_reply(503, Error{Errc::NotOpen, {}}.text()));
   parts->proof.answer(query, routing, std::move(reply));

@@ -59,7 +59,7 @@ struct NodeOptions {
   ImageOptions images;
   ProofOptions proof;
   // As whom this node announces itself where users must say who they are (-join-as); may be null.
-  std::function<http::Credentials()> credentials;
+  std::function<session::Credentials()> credentials;
 };
 
 class Node final : public http::Backend, public replica::Replica::Events {
@@ -77,7 +77,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   void cancel_waits() { membership_.stop_waits(); }  // a stop signal: View::wait_until() ends
   void stop_parking();  // a stop has begun: who waits for a leader is told that there is none
   // Has this node removed from the cluster, within 2.2 s; before close().
-  Result<> leave(const http::Credentials& credentials);
+  Result<> leave(const session::Credentials& credentials);
   void close();  // before the store stops; parked requests fail. Twice is fine
 
   View& view() { return membership_; }
@@ -106,23 +106,24 @@ class Node final : public http::Backend, public replica::Replica::Events {
   Metrics& metrics() const { return metrics_; }
 
   // http::Backend
-  void sql(std::shared_ptr<http::SqlCall> call) override;
+  void sql(std::shared_ptr<session::SqlCall> call) override;
+  bool supports_sessions() const override;
   bool has_leader() const override;
   void nodes(const http::NodesQuery& query, http::ReplyFn reply) override;
   void leader(bool pretty, std::chrono::nanoseconds timeout, http::ReplyFn reply) override;
-  void step_down(std::string node_id, bool wait, const http::Routing& routing, http::ReplyFn reply) override;
-  void remove_node(std::string node_id, const http::Routing& routing, http::ReplyFn reply) override;
+  void step_down(std::string node_id, bool wait, const session::Routing& routing, http::ReplyFn reply) override;
+  void remove_node(std::string node_id, const session::Routing& routing, http::ReplyFn reply) override;
   void snapshot(std::uint64_t trailing, http::ReplyFn reply) override;
   void reap(http::ReplyFn reply) override;
   void ready(const http::ReadyQuery& query, http::ReplyFn reply) override;
-  void backup(const http::BackupQuery& query, const http::Routing& routing,
+  void backup(const http::BackupQuery& query, const session::Routing& routing,
               std::function<void(http::BackupReply&&)> done) override;
   Result<std::string> leader_url() const override;
   Result<std::shared_ptr<http::UploadWriter>> begin_upload(const http::UploadOptions& options) override;
   Result<> may_boot() const override;
-  void load_image(const pb::LoadImage& image, const http::Routing& routing,
+  void load_image(const pb::LoadImage& image, const session::Routing& routing,
                   std::function<void(Result<Index> result, std::string served_by)> done) override;
-  void proof(const http::ProofQuery& query, const http::Routing& routing, http::ReplyFn reply) override;
+  void proof(const http::ProofQuery& query, const session::Routing& routing, http::ReplyFn reply) override;
 
   // Replica::Events (raft thread; state_wanted(): apply thread)
   void send(std::vector<raft::Message>&& messages) override;
@@ -135,17 +136,17 @@ class Node final : public http::Backend, public replica::Replica::Events {
   class PeerJob;
   struct Parts;  // all that works on the store
   struct Parked {
-    std::shared_ptr<http::SqlCall> call;
+    std::shared_ptr<session::SqlCall> call;
     SteadyTime until;  // give up then
     Error last;
   };
 
   Parts* parts_if_open() const { return open_.load(std::memory_order_acquire); }
-  void dispatch(const std::shared_ptr<http::SqlCall>& call, SteadyTime parked_until);
-  void forward(const std::shared_ptr<http::SqlCall>& call, SteadyTime parked_until);
-  void forwarded(const std::shared_ptr<http::SqlCall>& call, const std::string& leader_addr, SteadyTime parked_until,
+  void dispatch(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until);
+  void forward(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until);
+  void forwarded(const std::shared_ptr<session::SqlCall>& call, const std::string& leader_addr, SteadyTime parked_until,
                  Result<std::string>&& response);
-  void park(const std::shared_ptr<http::SqlCall>& call, SteadyTime until, Error last);
+  void park(const std::shared_ptr<session::SqlCall>& call, SteadyTime until, Error last);
   void try_later(std::function<void()> work);
   void wake();
   void run_cluster_thread();

@@ -1,6 +1,6 @@
 #include "cluster/parts.h"
 
-#include "store/transactions.h"
+#include "transaction/transactions.h"
 
 namespace rq::cluster {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "cluster/cluster.pb.h"
 #include "cluster/view.h"
-#include "http/backend.h"
+#include "session/backend.h"
 #include "transport/transport.h"
 
 namespace rq::cluster {
@@ -16,7 +16,7 @@ namespace rq::cluster {
 inline constexpr auto kMembershipTimeout = std::chrono::seconds(10);  // of what changes the membership, or who leads
 
 // Whoever asked first: the other node checks it again.
-inline void fill(pb::Credentials& out, const http::Credentials& in) {
+inline void fill(pb::Credentials& out, const session::Credentials& in) {
   out.set_username(in.username);
   out.set_password(in.password);
 }

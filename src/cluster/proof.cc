@@ -445,7 +445,7 @@ void Proof::operate_at(const std::string& addr, const pb::ProofOperation& operat
                   });
 }
 
-void Proof::answer(const http::ProofQuery& query, const http::Routing& routing, http::ReplyFn reply) {
+void Proof::answer(const http::ProofQuery& query, const session::Routing& routing, http::ReplyFn reply) {
   pb::ProofOperation operation;
   operation.set_kind(query.trust   ? pb::ProofOperation::TRUST
                      : query.scrub ? pb::ProofOperation::SCRUB

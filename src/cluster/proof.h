@@ -49,7 +49,7 @@ class Proof {
   void stop();
 
   // GET and POST /db/proof.
-  void answer(const http::ProofQuery& query, const http::Routing& routing, http::ReplyFn reply);
+  void answer(const http::ProofQuery& query, const session::Routing& routing, http::ReplyFn reply);
 
  private:
   void run();

@@ -10,13 +10,13 @@
 #include "command/counters.h"
 #include "command/outcome.h"
 #include "sql/statement_facts.h"
-#include "store/transactions.h"
+#include "transaction/transactions.h"
 
 namespace rq::cluster {
 namespace {
 
 using command::Transaction;
-using store::TransactionCall;
+using transaction::TransactionCall;
 using transport::CallType;
 using Opens = TransactionCall::Opens;
 
@@ -100,7 +100,7 @@ void TransactionRequests::serve(pb::TransactionRequest& message, PeerDoor::Respo
 // One request of a client until it is answered: tried here or at the leader, as often as it takes.
 class TransactionRequests::Attempt : public std::enable_shared_from_this<Attempt> {
  public:
-  Attempt(TransactionRequests& all, std::shared_ptr<http::SqlCall> call, command::Ticket ticket, Opens opens)
+  Attempt(TransactionRequests& all, std::shared_ptr<session::SqlCall> call, command::Ticket ticket, Opens opens)
       : all_(all), call_(std::move(call)), ticket_(std::move(ticket)), opens_(opens), begun_(all.clock_.now()),
         until_(begun_ + std::min<std::chrono::nanoseconds>(kParkMax, call_->routing.timeout)) {}
   ~Attempt() {
@@ -114,13 +114,13 @@ class TransactionRequests::Attempt : public std::enable_shared_from_this<Attempt
 
   void forward();
   void answered(Result<std::string>&& response, const std::string& leader_addr);
-  void done(http::SqlReply&& reply, bool open, std::uint64_t raft_index);
+  void done(session::SqlReply&& reply, bool open, std::uint64_t raft_index);
   void failed(const Error& error);
-  void tell(http::SqlReply&& reply) { std::exchange(call_, nullptr)->done(std::move(reply)); }
+  void tell(session::SqlReply&& reply) { std::exchange(call_, nullptr)->done(std::move(reply)); }
   void abandon();
 
   TransactionRequests& all_;
-  std::shared_ptr<http::SqlCall> call_;  // null: answered
+  std::shared_ptr<session::SqlCall> call_;  // null: answered
   const command::Ticket ticket_;
   const Opens opens_;
   const SteadyTime begun_;
@@ -145,7 +145,7 @@ class TransactionRequests::Attempt::Here final : public TransactionCall {
   void finished(Result<command::Outcome>&& result) override {
     client_->request.Swap(&request);
     if (!result) return attempt_->failed(result.error());
-    http::SqlReply reply{.outcome = *std::move(result)};
+    session::SqlReply reply{.outcome = *std::move(result)};
     if (reply.outcome.error.empty()) reply.served_by = attempt_->all_.view_.self().api_addr;
     reply.transaction.counters = counters;
     const std::uint64_t index = reply.outcome.raft_index;
@@ -155,7 +155,7 @@ class TransactionRequests::Attempt::Here final : public TransactionCall {
 
  private:
   const std::shared_ptr<Attempt> attempt_;
-  const std::shared_ptr<http::SqlCall> client_;
+  const std::shared_ptr<session::SqlCall> client_;
 };
 
 void TransactionRequests::Attempt::run() {
@@ -192,7 +192,7 @@ void TransactionRequests::Attempt::answered(Result<std::string>&& response, cons
   if (!response) return failed(response.error());
   pb::TransactionResponse message;
   if (!message.ParseFromString(*response)) return failed({Errc::Internal, "unreadable answer of the leader"});
-  http::SqlReply reply{.rendered = std::move(*message.mutable_body())};
+  session::SqlReply reply{.rendered = std::move(*message.mutable_body())};
   if (!message.top_level_error()) reply.served_by = leader_addr;
   reply.transaction.counters = command::counters_in(message.counters());
   if (message.open() && call_->canceled()) abandon();
@@ -212,10 +212,10 @@ void TransactionRequests::Attempt::abandon() {
                        all_.clock_.now() + std::chrono::seconds(1), [](const Result<std::string>&) {});
 }
 
-void TransactionRequests::Attempt::done(http::SqlReply&& reply, bool open, std::uint64_t raft_index) {
+void TransactionRequests::Attempt::done(session::SqlReply&& reply, bool open, std::uint64_t raft_index) {
   if (open) reply.transaction.ticket = ticket_.text();
   // It was committed; what else the request answered is lost.
-  if (asks_ && !store::is_commit(call_->request)) {
+  if (asks_ && !transaction::is_commit(call_->request)) {
     reply.rendered.clear();
     reply.outcome = {.error = "done at index " + std::to_string(raft_index) + "; the answer was lost on its way"};
   }
@@ -237,7 +237,7 @@ void TransactionRequests::Attempt::failed(const Error& error) {
                                       : Error{Errc::TransactionLost, std::string(kNobodyKnows)}});
 }
 
-void TransactionRequests::run(std::shared_ptr<http::SqlCall> call) {
+void TransactionRequests::run(std::shared_ptr<session::SqlCall> call) {
   if (!store_.does_transactions()) return call->done({.failure = Error{Errc::Unsupported, std::string(kNotYet)}});
   const std::string& text = call->transaction.ticket;
   const std::optional<Opens> opens = opens_of(text);

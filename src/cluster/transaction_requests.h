@@ -1,5 +1,5 @@
 // TransactionRequests: requests of clients in transactions that stay open over several of them (http/backend.h has the
-// contract). The transactions are with the leader (store/transactions.h): another node passes the requests on.
+// contract). The transactions are with the leader (transaction/transactions.h): another node passes the requests on.
 //
 // The node that was asked first makes the ticket, so that it can ask what became of the transaction when an answer is
 // lost on its way: the log itself decides that, once and for good (command/unit.h). Until it is known, and while there
@@ -16,7 +16,7 @@
 #include "cluster/leader_call.h"
 #include "cluster/peer_door.h"
 #include "cluster/view.h"
-#include "http/backend.h"
+#include "session/backend.h"
 #include "store/store.h"
 #include "transport/transport.h"
 
@@ -26,7 +26,7 @@ class TransactionRequests {
  public:
   TransactionRequests(const View& view, store::Store& store, transport::Transport& transport, PeerDoor& door,
                       const Clock& clock, Metrics& metrics, LeaderCall::TryLater try_later);
-  void run(std::shared_ptr<http::SqlCall> call);
+  void run(std::shared_ptr<session::SqlCall> call);
 
  private:
   class Attempt;

@@ -2,9 +2,11 @@
 #pragma once
 
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/result.h"
 #include "command/command.pb.h"
@@ -27,6 +29,29 @@ struct Counters {
   bool operator==(const Counters&) const = default;
 };
 
+// Why a statement failed.
+struct StatementError {
+  int code = 0;            // SQLite's extended result code; 0 if the error is not SQLite's
+  bool compiling = false;  // false: while it was running
+  std::string message;
+};
+
+// A range of bytes in Outcome::results.
+struct Span {
+  std::size_t begin = 0, size = 0;
+};
+
+// What one element of Outcome::results says, for code that acts on it without parsing it.
+struct StatementResult {
+  Span encoded;  // the whole element, without the separating comma
+  std::optional<StatementError> error;
+  std::int64_t affected = 0;          // rows that the statement itself inserted, updated or deleted
+  std::optional<std::int64_t> rowid;  // last_insert_rowid() after an INSERT
+  bool more = false;                  // rows were left out (max_rows_of)
+  Span columns;                       // the encoded column list
+  std::vector<Span> rows;             // each encoded row, if the format can send rows one by one
+};
+
 struct Outcome {
   std::string results;           // the elements of "results", comma separated, compact JSON; made where the SQL ran
   std::string error;             // top-level error; then results are not shown
@@ -34,6 +59,10 @@ struct Outcome {
   std::chrono::nanoseconds elapsed{0};
   std::uint32_t failed = 0;  // statements whose result is an error; for counters only
   bool other_request = false;  // nothing was done: the key of pb::Request::once is that of another request
+  // The rest is filled in only for a request with pb::Request::session.
+  std::vector<StatementResult> statements;  // one for each element of `results`
+  int error_code = 0;                       // SQLite's extended result code for `error`, if it has one
+  std::optional<Counters> counters;         // after the request, if it ran in the log
 };
 
 // The whole answer body. `sequence_number` only for queued writes.

@@ -74,7 +74,7 @@ Activity::Activity(cluster::Node& node, http::Api& api, Live& live) : node_(node
 void Activity::tell(const pb::LookRequest& request, pb::LookResponse& out) const {
   store::Store* const store = node_.store_if_open();
   if (store == nullptr) return;
-  store::Statements& statements = store->statements();
+  sql::Statements& statements = store->statements();
   const std::string prefix = node_.identity().node_id + "/";
   if (request.cancel().starts_with(prefix)) {
     std::uint64_t number = 0;
@@ -84,7 +84,7 @@ void Activity::tell(const pb::LookRequest& request, pb::LookResponse& out) const
   }
   if (!request.statements()) return;
   out.set_statements_since_ms(unix_ms(statements.since()));
-  for (const store::Statements::Use& use : statements.uses()) {
+  for (const sql::Statements::Use& use : statements.uses()) {
     if (static_cast<std::size_t>(out.statements_size()) >= kStatements) break;
     pb::StatementTimes& told = *out.add_statements();
     told.set_text(use.text);
@@ -97,7 +97,7 @@ void Activity::tell(const pb::LookRequest& request, pb::LookResponse& out) const
     // A bucket's upper bound may lie beyond what was seen.
     told.set_p95_us(std::min(use.times.quantile(0.95) / 1000, told.max_us()));
   }
-  for (const store::Statements::Seen& seen : statements.running()) {
+  for (const sql::Statements::Seen& seen : statements.running()) {
     if (static_cast<std::size_t>(out.running_size()) >= kRunning) break;
     pb::Running& told = *out.add_running();
     told.set_id(prefix + std::to_string(seen.id));

@@ -37,6 +37,10 @@ Error unsteady(std::string_view function) {
                          "with -extensions-trust"};
 }
 
+void set_counters(Writer& writer, const command::Counters& counters) {
+  writer.set_counters(counters.last_insert_rowid, counters.changes, counters.total_changes);
+}
+
 bool gives_up(const Error& error) { return error.code == Errc::Canceled || Writer::of_device(error); }
 
 }  // namespace
@@ -59,6 +63,9 @@ Result<RequestRun::End> RequestRun::run() {
   const Guard::Storing storing(writer_.guard(), stored_);
   const bool whole = request_.transaction() && !is_query();
   const ledger::Registers settings = writer_.settings();
+  const bool session = request_.has_session() && open_ == nullptr && apply_rules(settings) >= kSessions;
+  const command::Counters of_cluster = counters_of(writer_);
+  if (session) set_counters(writer_, command::counters_in(request_.session().counters()));
   if (whole && open_ == nullptr) {
     RQ_CHECK(writer_.savepoint(0));
     transaction_ = Transaction::Whole;
@@ -84,7 +91,7 @@ Result<RequestRun::End> RequestRun::run() {
       unsettled_ = {outcome_.results.size(), 0};
     else
       ++unsettled_.texts;
-    if (timed_out_ != 0 || (whole && failed)) break;
+    if (timed_out_ != 0 || ((whole || session) && failed)) break;
   }
   if (open_ != nullptr) {
     names_.swap(open_->names);
@@ -92,6 +99,10 @@ Result<RequestRun::End> RequestRun::run() {
     return End::Done;
   }
   if (!entry_.dry) RQ_CHECK(finish(failed));
+  if (session) {
+    outcome_.counters = counters_of(writer_);
+    set_counters(writer_, of_cluster);
+  }
   if (apply_rules(settings) >= kScopedSettings && !settings_kept_) writer_.restore_settings(settings);
   return End::Done;
 }

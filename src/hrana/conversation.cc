@@ -18,7 +18,7 @@
 namespace rq::hrana {
 namespace {
 
-using http::SqlTransaction;
+using session::SqlTransaction;
 using sql::Verb;
 using Went = Outcome::Went;
 
@@ -129,23 +129,23 @@ void Stream::set(const sql::StatementFacts& pragma) {
   settings.push_back({name, std::string(pragma.text)});
 }
 
-class Conversation::Call final : public http::SqlCall {
+class Conversation::Call final : public session::SqlCall {
  public:
   explicit Call(std::shared_ptr<Conversation> conversation) : conversation_(std::move(conversation)) {}
-  void done(http::SqlReply&& reply) override { conversation_->answered(std::move(reply)); }
+  void done(session::SqlReply&& reply) override { conversation_->answered(std::move(reply)); }
   bool canceled() const override { return conversation_->caller_.gone && conversation_->caller_.gone(); }
 
  private:
   const std::shared_ptr<Conversation> conversation_;
 };
 
-Conversation::Conversation(http::Backend& backend, Caller caller, Stream&& stream, std::vector<Request>&& requests,
+Conversation::Conversation(session::Backend& backend, Caller caller, Stream&& stream, std::vector<Request>&& requests,
                            Done done)
     : backend_(backend), caller_(std::move(caller)), requests_(std::move(requests)), done_(std::move(done)) {
   ended_.stream = std::move(stream);
 }
 
-void Conversation::start(http::Backend& backend, Caller caller, Stream&& stream, std::vector<Request>&& requests,
+void Conversation::start(session::Backend& backend, Caller caller, Stream&& stream, std::vector<Request>&& requests,
                          Done done) {
   const std::shared_ptr<Conversation> conversation(
       new Conversation(backend, std::move(caller), std::move(stream), std::move(requests), std::move(done)));
@@ -174,7 +174,7 @@ Conversation::Turn Conversation::ask(pb::Request&& request, std::string ticket, 
   return Turn::GoOn;
 }
 
-void Conversation::answered(http::SqlReply&& reply) {
+void Conversation::answered(session::SqlReply&& reply) {
   reply_ = std::move(reply);
   if (!meeting_.is_second()) return;
   caller_.on_net_thread([self = shared_from_this()] {
@@ -376,7 +376,7 @@ Conversation::Turn Conversation::run_alone(const Text& text) {
              &Conversation::alone_done);
 }
 
-void Conversation::alone_done(http::SqlReply&& reply) {
+void Conversation::alone_done(session::SqlReply&& reply) {
   const bool counted = std::exchange(opens_, false);
   if (reply.failure) return failed(json_of(*reply.failure));
   const command::Counters counters = reply.transaction.counters;
@@ -434,7 +434,7 @@ Conversation::Turn Conversation::run_whole(std::size_t commit) {
   return ask(std::move(request), {}, &Conversation::whole_done);
 }
 
-void Conversation::whole_done(http::SqlReply&& reply) {
+void Conversation::whole_done(session::SqlReply&& reply) {
   const std::size_t end = commit_ + 2;
   if (reply.failure) {
     failed(json_of(*reply.failure));
@@ -481,7 +481,7 @@ Conversation::Turn Conversation::run_inside(std::string ticket) {
 }
 
 // False: the step has its error, or all is over.
-bool Conversation::transaction_goes_on(const http::SqlReply& reply) {
+bool Conversation::transaction_goes_on(const session::SqlReply& reply) {
   if (!reply.failure) return true;
   const Error& error = *reply.failure;
   const bool untouched = error.code == Errc::Busy || error.code == Errc::Unsupported ||
@@ -494,7 +494,7 @@ bool Conversation::transaction_goes_on(const http::SqlReply& reply) {
   return false;
 }
 
-void Conversation::inside_done(http::SqlReply&& reply) {
+void Conversation::inside_done(session::SqlReply&& reply) {
   if (!transaction_goes_on(reply)) return;
   const bool ended = !opens_ && ends(texts_[outcomes().size()].facts);
   SqlTransaction after = std::move(reply.transaction);
@@ -544,7 +544,7 @@ Conversation::Turn Conversation::run_part() {
              &Conversation::part_done);
 }
 
-void Conversation::part_done(http::SqlReply&& reply) {
+void Conversation::part_done(session::SqlReply&& reply) {
   const ScriptPart part = parts_.back();
   parts_.pop_back();
   const bool inside = opens_ || in_transaction();
@@ -581,7 +581,7 @@ Conversation::Turn Conversation::describe() {
   return ask(std::move(request), stream().transaction.ticket, &Conversation::described);
 }
 
-void Conversation::described(http::SqlReply&& reply) {
+void Conversation::described(session::SqlReply&& reply) {
   if (in_transaction() && !transaction_goes_on(reply)) return;
   if (reply.failure) return failed(json_of(*reply.failure));
   if (in_transaction()) stream().transaction = std::move(reply.transaction);
@@ -599,7 +599,7 @@ Conversation::Turn Conversation::close() {
 }
 
 // However it went: nobody will use the transaction again, and its time ends.
-void Conversation::closed(http::SqlReply&&) {
+void Conversation::closed(session::SqlReply&&) {
   stream().transaction.ticket.clear();
   well({});
 }

@@ -1,9 +1,9 @@
-// Conversation: the requests of one HTTP call on one stream, run one after the other by the node (http::Backend).
+// Conversation: the requests of one HTTP call on one stream, run one after the other by the node (session::Backend).
 //
 // A stream is what a client takes for a connection of its own: texts that it stored, PRAGMAs that it set, the counters
 // of last_insert_rowid() and its like, the transaction that is open. Outside of a transaction it holds nothing of the
 // server. A transaction that is whole in one batch becomes one request with pb::Request::transaction; any other one is
-// kept open by the backend (http::SqlTransaction).
+// kept open by the backend (session::SqlTransaction).
 //
 // Threads: start() on a net thread; `done` is called once, on any, also before start() returns. One conversation at a
 // time has a stream. Keeps itself alive.
@@ -22,7 +22,7 @@
 #include "hrana/protocol.h"
 #include "hrana/results.h"
 #include "hrana/steps.h"
-#include "http/backend.h"
+#include "session/backend.h"
 
 namespace rq::hrana {
 
@@ -34,7 +34,7 @@ struct Setting {
 struct Stream {
   std::map<std::int32_t, std::string> texts;
   std::vector<Setting> settings;
-  http::SqlTransaction transaction;  // its ticket is empty while none is open; counters: those of the stream
+  session::SqlTransaction transaction;  // its ticket is empty while none is open; counters: those of the stream
   // A statement has rolled the transaction back (ON CONFLICT ROLLBACK), and the client of version 2 can't notice: until
   // it ends the transaction too nothing runs.
   bool undone = false;
@@ -48,7 +48,7 @@ inline constexpr auto kPatience = std::chrono::minutes(5);
 
 // Who asks, and what he may do.
 struct Caller {
-  http::Credentials credentials;
+  session::Credentials credentials;
   pb::Request::Kind kind = pb::Request::REQUEST;  // QUERY: may only read; EXECUTE: gets no rows
   unsigned net_thread = 0;
   std::function<void(std::function<void()>)> on_net_thread;  // runs it there: that is where the backend is called
@@ -87,14 +87,15 @@ class Conversation : public std::enable_shared_from_this<Conversation> {
   };
   using Done = std::function<void(Ended&&)>;
 
-  static void start(http::Backend& backend, Caller caller, Stream&& stream, std::vector<Request>&& requests, Done done);
+  static void start(session::Backend& backend, Caller caller, Stream&& stream, std::vector<Request>&& requests,
+                    Done done);
 
  private:
   class Call;
-  using Next = void (Conversation::*)(http::SqlReply&&);
+  using Next = void (Conversation::*)(session::SqlReply&&);
   enum class Turn : std::uint8_t { GoOn, Wait };
 
-  Conversation(http::Backend& backend, Caller caller, Stream&& stream, std::vector<Request>&& requests, Done done);
+  Conversation(session::Backend& backend, Caller caller, Stream&& stream, std::vector<Request>&& requests, Done done);
   void go_on();
   Turn advance();
   Turn run_step();
@@ -114,16 +115,16 @@ class Conversation : public std::enable_shared_from_this<Conversation> {
   void begin_request();
 
   Turn ask(pb::Request&& request, std::string ticket, Next next);
-  void answered(http::SqlReply&& reply);
-  void take(http::SqlReply&& reply) { (this->*next_)(std::move(reply)); }
+  void answered(session::SqlReply&& reply);
+  void take(session::SqlReply&& reply) { (this->*next_)(std::move(reply)); }
 
-  void alone_done(http::SqlReply&& reply);
-  void whole_done(http::SqlReply&& reply);
-  void inside_done(http::SqlReply&& reply);
-  void part_done(http::SqlReply&& reply);
-  void described(http::SqlReply&& reply);
-  void closed(http::SqlReply&& reply);
-  bool transaction_goes_on(const http::SqlReply& reply);
+  void alone_done(session::SqlReply&& reply);
+  void whole_done(session::SqlReply&& reply);
+  void inside_done(session::SqlReply&& reply);
+  void part_done(session::SqlReply&& reply);
+  void described(session::SqlReply&& reply);
+  void closed(session::SqlReply&& reply);
+  bool transaction_goes_on(const session::SqlReply& reply);
 
   pb::Request new_request() const;
   int add_settings(pb::Request& request, bool writes) const;
@@ -139,7 +140,7 @@ class Conversation : public std::enable_shared_from_this<Conversation> {
   const Stream& stream() const { return ended_.stream; }
   bool in_transaction() const { return !stream().transaction.ticket.empty(); }
 
-  http::Backend& backend_;
+  session::Backend& backend_;
   const Caller caller_;
   std::vector<Request> requests_;
   Done done_;
@@ -154,7 +155,7 @@ class Conversation : public std::enable_shared_from_this<Conversation> {
   bool opens_ = false;        // a transaction
   Next next_ = nullptr;
   Meeting meeting_;
-  http::SqlReply reply_;
+  session::SqlReply reply_;
 };
 
 }  // namespace rq::hrana

@@ -7,7 +7,7 @@
 namespace rq::hrana {
 namespace {
 
-using http::SqlTransaction;
+using session::SqlTransaction;
 using Went = Outcome::Went;
 
 // Newer drivers take a body without a last line of its own for a broken one.
@@ -36,7 +36,7 @@ void append_error(std::string& out, std::size_t step, std::string_view error) {
 // The rows of one read, in a transaction that only reads.
 class Rows final : public ByteSource {
  public:
-  Rows(http::Backend& backend, const Caller& caller, pb::Request&& read)
+  Rows(session::Backend& backend, const Caller& caller, pb::Request&& read)
       : state_(std::make_shared<State>(backend, caller, std::move(read))) {}
   ~Rows() override {
     state_->left = true;
@@ -56,9 +56,9 @@ class Rows final : public ByteSource {
  private:
   // Between next() and its answer it belongs to the answer.
   struct State {
-    State(http::Backend& backend_of, const Caller& caller_of, pb::Request&& read_of)
+    State(session::Backend& backend_of, const Caller& caller_of, pb::Request&& read_of)
         : backend(backend_of), caller(caller_of), read(std::move(read_of)) {}
-    http::Backend& backend;
+    session::Backend& backend;
     const Caller caller;
     const pb::Request read;
     std::string ticket;              // of the transaction, while it is open
@@ -67,11 +67,11 @@ class Rows final : public ByteSource {
     std::atomic<bool> left = false;  // nobody wants the rest
   };
 
-  class Call final : public http::SqlCall {
+  class Call final : public session::SqlCall {
    public:
     Call(std::shared_ptr<State> state, std::function<void(Result<Piece>)> done)
         : state_(std::move(state)), done_(std::move(done)) {}
-    void done(http::SqlReply&& reply) override {
+    void done(session::SqlReply&& reply) override {
       if (!done_) return;
       // Too many have a transaction open: then all rows at once.
       const bool no_room = reply.failure && reply.failure->code == Errc::Busy && !transaction.ticket.empty();
@@ -116,7 +116,7 @@ class Rows final : public ByteSource {
     });
   }
 
-  static Piece piece_of(State& state, http::SqlReply&& reply) {
+  static Piece piece_of(State& state, session::SqlReply&& reply) {
     Piece piece{.last = true};
     const auto broken = [&piece](std::string_view error) {
       piece.bytes.append("{\"type\":\"error\",\"error\":").append(error).append("}\n");
@@ -157,7 +157,7 @@ std::string cursor_lines(const std::vector<Outcome>& steps) {
   return out.append(kLastLine);
 }
 
-std::shared_ptr<ByteSource> cursor_rows(http::Backend& backend, const Caller& caller, pb::Request read) {
+std::shared_ptr<ByteSource> cursor_rows(session::Backend& backend, const Caller& caller, pb::Request read) {
   return std::make_shared<Rows>(backend, caller, std::move(read));
 }
 

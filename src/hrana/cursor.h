@@ -16,6 +16,6 @@ namespace rq::hrana {
 std::string cursor_lines(const std::vector<Outcome>& steps);
 
 // `read`: Conversation::Ended::rest. The source is used and let go of on the caller's net thread.
-std::shared_ptr<ByteSource> cursor_rows(http::Backend& backend, const Caller& caller, pb::Request read);
+std::shared_ptr<ByteSource> cursor_rows(session::Backend& backend, const Caller& caller, pb::Request read);
 
 }  // namespace rq::hrana

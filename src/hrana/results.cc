@@ -57,7 +57,7 @@ std::vector<std::string_view> elements_of(std::string_view list) {
   return out;
 }
 
-Results results_of(http::SqlReply&& reply) {
+Results results_of(session::SqlReply&& reply) {
   Results out;
   if (reply.rendered.empty()) {
     if (!reply.outcome.error.empty()) return {.elements = {}, .error = std::move(reply.outcome.error)};

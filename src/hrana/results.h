@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "command/render.h"
-#include "http/backend.h"
+#include "session/backend.h"
 
 namespace rq::hrana {
 
@@ -20,7 +20,7 @@ struct Results {
   std::vector<std::string> elements;  // one for each statement
   std::string error;                  // of the request as a whole; then there are none
 };
-Results results_of(http::SqlReply&& reply);
+Results results_of(session::SqlReply&& reply);
 
 // Of an element that is an error: {"message":..,"code":..}.
 std::optional<std::string_view> error_in(std::string_view element);

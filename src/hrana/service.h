@@ -17,7 +17,7 @@
 #include "hrana/conversation.h"
 #include "hrana/protocol.h"
 #include "hrana/streams.h"
-#include "http/backend.h"
+#include "session/backend.h"
 
 namespace rq::hrana {
 
@@ -46,7 +46,7 @@ Reply refusal(int status, std::string_view message, std::string_view code);
 class Service {
  public:
   struct Around {
-    http::Backend& backend;
+    session::Backend& backend;
     const Clock& clock;
     Rng& rng;
     RaftId self;

@@ -18,15 +18,15 @@ constexpr std::string_view kFailed = R"({"error":{"message":"no","code":"SQLITE_
 class Node final : public http::Backend {
  public:
   std::vector<std::string> asked;   // [transaction:]KIND text;text
-  std::deque<http::SqlReply> next;  // instead
+  std::deque<session::SqlReply> next;  // instead
   pb::Request last;
 
-  void sql(std::shared_ptr<http::SqlCall> call) override {
+  void sql(std::shared_ptr<session::SqlCall> call) override {
     const pb::Request& request = last = call->request;
     std::string log = call->transaction.ticket.empty() ? "" : call->transaction.ticket + ":";
     log += request.kind() == pb::Request::QUERY ? "Q" : "R";
     if (request.transaction()) log += "T";
-    http::SqlReply reply;
+    session::SqlReply reply;
     std::string ticket = call->transaction.ticket.empty() ? "" : "tx";
     bool stopped = false;
     for (const pb::Statement& statement : request.statements()) {
@@ -50,23 +50,24 @@ class Node final : public http::Backend {
     }
     call->done(std::move(reply));
   }
+  bool supports_sessions() const override { return true; }
   bool has_leader() const override { return true; }
   void nodes(const http::NodesQuery&, http::ReplyFn) override {}
   void leader(bool, std::chrono::nanoseconds, http::ReplyFn) override {}
-  void step_down(std::string, bool, const http::Routing&, http::ReplyFn) override {}
-  void remove_node(std::string, const http::Routing&, http::ReplyFn) override {}
+  void step_down(std::string, bool, const session::Routing&, http::ReplyFn) override {}
+  void remove_node(std::string, const session::Routing&, http::ReplyFn) override {}
   void snapshot(std::uint64_t, http::ReplyFn) override {}
   void reap(http::ReplyFn) override {}
   void ready(const http::ReadyQuery&, http::ReplyFn) override {}
-  void backup(const http::BackupQuery&, const http::Routing&, std::function<void(http::BackupReply&&)>) override {}
+  void backup(const http::BackupQuery&, const session::Routing&, std::function<void(http::BackupReply&&)>) override {}
   Result<std::string> leader_url() const override { return std::string(); }
   Result<std::shared_ptr<http::UploadWriter>> begin_upload(const http::UploadOptions&) override {
     return fail(Errc::Busy);
   }
   Result<> may_boot() const override { return {}; }
-  void load_image(const pb::LoadImage&, const http::Routing&,
+  void load_image(const pb::LoadImage&, const session::Routing&,
                   std::function<void(Result<Index>, std::string)>) override {}
-  void proof(const http::ProofQuery&, const http::Routing&, http::ReplyFn) override {}
+  void proof(const http::ProofQuery&, const session::Routing&, http::ReplyFn) override {}
 };
 
 class HranaService : public ::testing::Test {
@@ -279,7 +280,7 @@ TEST_F(HranaService, WhatAStatementRolledBackStaysSoForThoseWhoCantNotice) {
     baton_.clear();
     ask(execute("BEGIN"));
     node_.asked.clear();
-    http::SqlReply gone;
+    session::SqlReply gone;
     gone.outcome.results = kFailed;
     node_.next.push_back(std::move(gone));
     ask(execute("INSERT OR ROLLBACK"));
@@ -298,7 +299,7 @@ TEST_F(HranaService, ScriptsDoNotRunOutsideOfATransactionThatWasRolledBack) {
   const auto roll_back_by = [&](const std::string& request) {
     baton_.clear();
     ask(execute("BEGIN"));
-    http::SqlReply gone;
+    session::SqlReply gone;
     gone.outcome.results = kFailed;
     node_.next.push_back(std::move(gone));
     ask(request);
@@ -413,8 +414,8 @@ TEST_F(HranaService, ACursorHasALineForEachRow) {
 }
 
 // What the node says of a read of more rows than one piece has.
-http::SqlReply piece(const std::string& value, bool more, const std::string& ticket) {
-  http::SqlReply reply;
+session::SqlReply piece(const std::string& value, bool more, const std::string& ticket) {
+  session::SqlReply reply;
   reply.outcome.results = R"({"cols":[{"name":"a","decltype":null}],"rows":[[")" + value +
                           R"("]],"affected_row_count":0,"last_insert_rowid":null,"replication_index":null)" +
                           (more ? R"(,"more":true})" : "}");

@@ -43,7 +43,7 @@ class FakeBackend final : public Backend {
   std::string body, staged;
   int loads = 0, writers = 0;
   pb::Request sql_request;
-  SqlTransaction sql_transaction;
+  session::SqlTransaction sql_transaction;
 
   class Writer final : public UploadWriter {
    public:
@@ -87,6 +87,7 @@ class FakeBackend final : public Backend {
     sql_transaction = call->transaction;
     call->done(on_sql ? on_sql(call->request) : SqlReply(sql_reply));
   }
+  bool supports_sessions() const override { return true; }
   bool has_leader() const override { return true; }
   void nodes(const NodesQuery&, ReplyFn) override {}
   void leader(bool, std::chrono::nanoseconds, ReplyFn) override {}

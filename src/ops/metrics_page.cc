@@ -15,7 +15,7 @@
 #include "ops/counters.h"
 #include "ops/exposition.h"
 #include "ops/status.h"
-#include "store/transactions.h"
+#include "transaction/transactions.h"
 
 namespace rq::ops {
 namespace {
@@ -187,7 +187,7 @@ void put_stages(Exposition& out, const store::Store& store) {
 }
 
 void put_transactions(Exposition& out, const store::Store& store) {
-  const store::Transactions::Stats stats = store.transactions().stats();
+  const transaction::Transactions::Stats stats = store.transactions().stats();
   out.gauge("rqlite_transactions_open", "Transactions over several requests that are open on this node.",
             static_cast<std::uint64_t>(stats.open));
   out.counter("rqlite_transactions_total", "Transactions over several requests, by how they ended.");

@@ -7,7 +7,7 @@
 #include "base/go_text.h"
 #include "cluster/client_transfers.h"
 #include "ops/status.h"
-#include "store/transactions.h"
+#include "transaction/transactions.h"
 
 namespace rq::ops {
 namespace {
@@ -216,8 +216,8 @@ void put_integrity(JsonTree& tree, const store::Store& store) {
 }
 
 // Beyond rqlite v10: those that clients hold open over several requests.
-void put_transactions(JsonTree& tree, const store::Transactions& transactions) {
-  const store::Transactions::Stats stats = transactions.stats();
+void put_transactions(JsonTree& tree, const transaction::Transactions& transactions) {
+  const transaction::Transactions::Stats stats = transactions.stats();
   tree["open"] = std::uint64_t{stats.open};
   tree["reading"] = std::uint64_t{stats.reading};
   tree["oldest"] = go_duration_text(stats.oldest);

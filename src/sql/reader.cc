@@ -218,6 +218,7 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
     ++outcome.failed;
     const Failure failure{.code = connection_->last_code(), .compiling = !compiled};
     writer.error(done.error(), as_read ? ResultWriter::Failed::Read : ResultWriter::Failed::Other, failure);
+    if (request.has_session()) break;
   }
   return ran;
 }

@@ -8,7 +8,7 @@
 //   - what doesn't compile: it may when its turn comes.
 //
 // Threads: the connection's. The answer holds for the schema that the connection sees (its transaction's, if it is in
-// one); whoever uses it later must know that no schema change came between (store/gate.h does).
+// one); whoever uses it later must know that no schema change came between (transaction/gate.h does).
 #pragma once
 
 #include <cstdint>

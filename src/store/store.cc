@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "command/counters.h"
 #include "executor/settings.h"
 #include "ledger/effect.h"
 #include "replica/group.h"
@@ -17,7 +18,7 @@
 #include "sql/statement_facts.h"
 #include "store/disk_watch.h"
 #include "store/quarantine.h"
-#include "store/transactions.h"
+#include "transaction/transactions.h"
 #include "wal/log.h"
 
 namespace rq::store {
@@ -122,6 +123,7 @@ class Store::Listener final : public executor::Listener {
     }
     const std::uint32_t rules = executor::apply_rules(registers);
     store_.does_once_.store(rules >= executor::kDoneOnce, std::memory_order_release);
+    store_.supports_sessions_.store(rules >= executor::kSessions, std::memory_order_release);
     store_.does_transactions_.store(rules >= executor::kTransactions, std::memory_order_release);
   }
   void maintained(executor::Maintenance kind, WallTime sealed) override {
@@ -140,7 +142,7 @@ class Store::Listener final : public executor::Listener {
   Store& store_;
 };
 
-class Store::GateLog final : public Gate::Log {
+class Store::GateLog final : public transaction::Gate::Log {
  public:
   explicit GateLog(Store& store) : store_(store) {}
   Index applied() const override { return store_.replica_->applied(); }
@@ -237,15 +239,15 @@ void Store::open_transactions() {
     const bool alone = (sql::examine(request) & kOnItsOwn) != 0;
     replica_->propose({.bytes = proposal_bytes(request), .alone = alone, .waiter = std::move(waiter), .begun = begun});
   };
-  const auto ran = [this](const TransactionCall& call, const command::Outcome& outcome) {
+  const auto ran = [this](const transaction::TransactionCall& call, const command::Outcome& outcome) {
     const std::chrono::nanoseconds took = clock_.now() - call.begun;
     count(call.request);
     statements_.ran(call.request, outcome, 0, took);
     slow_log_.took(call.request, took, "transaction");
   };
-  transactions_ = std::make_unique<Transactions>(
+  transactions_ = std::make_unique<transaction::Transactions>(
       options_.transactions,
-      Transactions::Surroundings{.replica = *replica_,
+      transaction::Transactions::Surroundings{.replica = *replica_,
                                  .pool = connections_->pool(),
                                  .gate = gate_,
                                  .statements = statements_,
@@ -351,7 +353,7 @@ namespace {
 // Keeps the pass of a write until it is over.
 class PassingWaiter final : public executor::SqlWaiter {
  public:
-  PassingWaiter(Gate::Pass pass, std::shared_ptr<executor::SqlWaiter> waiter)
+  PassingWaiter(transaction::Gate::Pass pass, std::shared_ptr<executor::SqlWaiter> waiter)
       : pass_(std::move(pass)), waiter_(std::move(waiter)) {}
   void applied(command::Outcome&& outcome) override {
     pass_.leave();
@@ -363,7 +365,7 @@ class PassingWaiter final : public executor::SqlWaiter {
   }
 
  private:
-  Gate::Pass pass_;
+  transaction::Gate::Pass pass_;
   const std::shared_ptr<executor::SqlWaiter> waiter_;
 };
 
@@ -488,7 +490,8 @@ void Store::propose_alone(const pb::Proposal& proposal) {
 
 // An entry of its own that may change more than rows.
 void Store::propose_anything(const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter) {
-  gate_.enter_all([this, bytes = proposal.SerializeAsString(), waiter = std::move(waiter)](Gate::Pass pass) {
+  gate_.enter_all([this, bytes = proposal.SerializeAsString(),
+                   waiter = std::move(waiter)](transaction::Gate::Pass pass) {
     replica_->propose(
         {.bytes = bytes, .alone = true, .waiter = std::make_shared<PassingWaiter>(std::move(pass), waiter)});
   });
@@ -583,6 +586,7 @@ void Store::run(const std::shared_ptr<SqlJob>& job) {
         command::Outcome{.error = "too many common table expressions: max " + std::to_string(sql::kQueriesMax)});
   }
   job->store = this;
+  job->counters = command::counters_in(job->request.session().counters());
   count(job->request);
   job->only_rows = (facts & sql::kMoreThanRows) == 0 && !job->request.load();
   job->alone = (facts & kOnItsOwn) != 0;
@@ -660,7 +664,7 @@ void Store::propose(const std::shared_ptr<SqlJob>& job) {
   if (job->request.read_only()) return hand_over(job, {});
   job->in_log.emplace(statements_, job->request, job->user, job->begun, false);
   if (!job->only_rows) return wait_at_gate(job, sql::TableUse::everything(), {});
-  std::optional<Gate::Pass> pass = gate_.enter();
+  std::optional<transaction::Gate::Pass> pass = gate_.enter();
   if (!pass) return find_tables(job);
   job->pass = *std::move(pass);
   hand_over(job, {});
@@ -668,7 +672,7 @@ void Store::propose(const std::shared_ptr<SqlJob>& job) {
 
 // Somebody has the turn to write.
 void Store::find_tables(const std::shared_ptr<SqlJob>& job) {
-  const Gate::Mark compiled = gate_.mark();
+  const transaction::Gate::Mark compiled = gate_.mark();
   if (job->request.ByteSizeLong() <= sql::kShortBytes)
     return wait_at_gate(job, connections_->tables_of(job->request), compiled);
   const Result<> queued = connections_->pool().submit([this, job, compiled](sql::Reader* reader, const Error*) {
@@ -681,8 +685,9 @@ void Store::find_tables(const std::shared_ptr<SqlJob>& job) {
   if (!queued) wait_at_gate(job, sql::TableUse::everything(), {});
 }
 
-void Store::wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses, const Gate::Mark& compiled) {
-  gate_.enter(uses, compiled, [this, job, asked = clock_.now()](Gate::Pass pass) {
+void Store::wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
+                         const transaction::Gate::Mark& compiled) {
+  gate_.enter(uses, compiled, [this, job, asked = clock_.now()](transaction::Gate::Pass pass) {
     job->pass = std::move(pass);
     hand_over(job, clock_.now() - asked);
   });
@@ -789,6 +794,7 @@ std::string Store::plan_of(const std::string& sql) const {
 void Store::classify_then_run(const std::shared_ptr<SqlJob>& job) {
   if (job->request.has_once()) return write(job, false);  // its answer is to be remembered
   if (job->alone) return write(job, false);               // not to be compiled here: a PRAGMA would stay in force
+  if (job->request.session().writes()) return write(job, false);
   std::optional<sql::Access> access;
   {
     const ReadConnections::Inline reader(*connections_, job->net_thread);
@@ -867,7 +873,8 @@ void Store::read_now(const std::shared_ptr<SqlJob>& job) {
     const ReadConnections::Inline borrowed(*connections_, job->net_thread);
     sql::Reader* reader = borrowed.get();
     if (reader == nullptr || reader->known_long(job->request) ||
-        reader->run(job->request, outcome, {.max_steps = sql::kShortSteps}) == sql::Reader::Ran::Exceeded) {
+        reader->run(job->request, outcome, {.max_steps = sql::kShortSteps, .counters = job->counters}) ==
+            sql::Reader::Ran::Exceeded) {
       return read_in_pool(job);
     }
   }
@@ -879,13 +886,13 @@ void Store::read_now(const std::shared_ptr<SqlJob>& job) {
 namespace {
 class JobCancellation final : public sql::Cancellation {
  public:
-  JobCancellation(const SqlJob& job, Statements& statements)
+  JobCancellation(const SqlJob& job, sql::Statements& statements)
       : job_(job), running_(statements, job.request, job.user, job.begun, true) {}
   bool canceled() const override { return running_.canceled() || job_.canceled(); }
 
  private:
   const SqlJob& job_;
-  const Statements::Running running_;
+  const sql::Statements::Running running_;
 };
 }  // namespace
 
@@ -910,7 +917,7 @@ void Store::strong_reads(Index index, std::span<executor::StrongRead> reads) {
   std::vector<std::shared_ptr<SqlJob>> jobs;
   for (executor::StrongRead& read : reads) {
     jobs.push_back(std::static_pointer_cast<SqlJob>(read.waiter));
-    jobs.back()->counters = read.counters;
+    if (!jobs.back()->request.has_session()) jobs.back()->counters = read.counters;
   }
   const auto fail_all = [&](const Error& error) {
     for (const auto& job : jobs) job->finished(fail(error));

@@ -25,19 +25,22 @@
 #include "io/disk.h"
 #include "ledger/ledger.h"
 #include "replica/replica.h"
-#include "store/gate.h"
+#include "transaction/gate.h"
 #include "store/integrity.h"
 #include "store/keeper.h"
 #include "store/load_trial.h"
 #include "store/read_connections.h"
 #include "store/slow_log.h"
-#include "store/statements.h"
-#include "store/transaction_options.h"
+#include "sql/statements.h"
+#include "transaction/transaction_options.h"
+
+namespace rq::transaction {
+class Transactions;
+}
 
 namespace rq::store {
 
 class Store;
-class Transactions;
 
 // One SQL request under way on this node. The owner derives from it; the store keeps it alive until finished().
 class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<SqlJob> {
@@ -57,13 +60,13 @@ class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<S
   std::chrono::nanoseconds min_index_timeout = std::chrono::seconds(30);
   bool alone = false;      // the store's note: must be an entry of its own
   bool only_rows = false;  // and it changes nothing but rows
-  Gate::Pass pass;         // of a write on its way
+  transaction::Gate::Pass pass;         // of a write on its way
   Index read_index;        // the store's notes of a strong read: the entry that it took its place with,
   sql::Counters counters;  // and what the counters were there
   int net_thread = -1;     // on whose inline reader short reads may run; -1: none
   SteadyTime begun;
   std::string user;                           // for whom it runs; empty: not known
-  std::optional<Statements::Running> in_log;  // the store's note: a write on its way
+  std::optional<sql::Statements::Running> in_log;  // the store's note: a write on its way
 
   Store* store = nullptr;  // where it runs: the store's note
 
@@ -99,7 +102,7 @@ struct Options {
   int read_connections_max = 256;  // <= 0: no limit
   unsigned net_threads = 1;
   std::chrono::nanoseconds slow_query_log{0};
-  TransactionOptions transactions;
+  transaction::TransactionOptions transactions;
   KeeperOptions keeper;  // its `dir` is data_dir
 };
 
@@ -117,6 +120,8 @@ class Store {
   bool does_once() const { return does_once_.load(std::memory_order_acquire); }
   // The same for pb::Request::unit, and so for transactions over several requests.
   bool does_transactions() const { return does_transactions_.load(std::memory_order_acquire); }
+  // The same for pb::Request::session.
+  bool supports_sessions() const { return supports_sessions_.load(std::memory_order_acquire); }
   // The cluster's settings, as applied here; the counters in it mean nothing.
   ledger::Registers settings() const {
     const std::lock_guard lock(settings_mutex_);
@@ -126,8 +131,8 @@ class Store {
   void run(const std::shared_ptr<SqlJob>& job);
 
   // Those that clients hold open over several requests, once does_transactions().
-  Transactions& transactions() { return *transactions_; }
-  const Transactions& transactions() const { return *transactions_; }
+  transaction::Transactions& transactions() { return *transactions_; }
+  const transaction::Transactions& transactions() const { return *transactions_; }
 
   replica::Replica& replica() { return *replica_; }
   const replica::Replica& replica() const { return *replica_; }
@@ -188,7 +193,7 @@ class Store {
   const std::string& data_dir() const { return options_.data_dir; }
   const ReadTimes& read_times() const { return read_times_; }
   std::int64_t slow_requests() const { return slow_log_.count(); }
-  Statements& statements() { return statements_; }
+  sql::Statements& statements() { return statements_; }
   // When the newest entry applied here was sealed by its leader; nullopt: none since start.
   std::optional<WallTime> last_appended() const;
   std::optional<WallTime> last_applied_at() const;
@@ -213,7 +218,8 @@ class Store {
   void write(const std::shared_ptr<SqlJob>& job, bool read_only);
   void propose(const std::shared_ptr<SqlJob>& job);
   void find_tables(const std::shared_ptr<SqlJob>& job);
-  void wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses, const Gate::Mark& compiled);
+  void wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
+                    const transaction::Gate::Mark& compiled);
   void hand_over(const std::shared_ptr<SqlJob>& job, std::chrono::nanoseconds held_back);
   void decide_timeout_then_write(const std::shared_ptr<SqlJob>& job);
   void try_load_then_write(const std::shared_ptr<SqlJob>& job);
@@ -250,25 +256,25 @@ class Store {
   const std::unique_ptr<ReadConnections> connections_;
   std::atomic<bool> database_failed_{false};  // and the replica was told
   std::atomic<bool> held_{false};
-  std::atomic<bool> does_once_{false}, does_transactions_{false};
+  std::atomic<bool> does_once_{false}, does_transactions_{false}, supports_sessions_{false};
   mutable std::mutex settings_mutex_;  // guards settings_
   ledger::Registers settings_;
   std::atomic<bool> read_failed_{false};
   std::optional<std::string> lost_;  // look_after_reads(): what can't be read any more
   bool lost_is_told_ = false;
   const std::unique_ptr<GateLog> gate_log_;
-  Gate gate_;  // between all that changes data and transactions that clients hold open
+  transaction::Gate gate_;  // between all that changes data and transactions that clients hold open
   std::unique_ptr<replica::Replica> replica_;
   ReadTimes read_times_;
   SlowLog slow_log_;
-  Statements statements_;
+  sql::Statements statements_;
   struct Counts {  // of the map `db`: statements asked of this node, by kind of request
     Counter &executions, &queries, &requests, &execution_errors, &query_errors, &execute_transactions,
         &query_transactions, &request_transactions;
   };
   Counts counts_;
   std::unique_ptr<Keeper> keeper_;
-  std::unique_ptr<Transactions> transactions_;
+  std::unique_ptr<transaction::Transactions> transactions_;
   std::unique_ptr<LoadTrial> load_trial_;
   std::atomic<std::int64_t> appended_ms_{0};
   std::atomic<std::int64_t> applied_at_ns_{0};

@@ -17,7 +17,7 @@ namespace rq::store::test {
 class OneStore : public ::testing::Test {
  protected:
   // Founds a cluster of this node alone, and waits until it leads.
-  void open(const TransactionOptions& transactions = {}) {
+  void open(const transaction::TransactionOptions& transactions = {}) {
     std::string pattern = (std::filesystem::temp_directory_path() / "rq-store-XXXXXX").string();
     dir_ = mkdtemp(pattern.data());
     auto opened = Store::open({.data_dir = dir_, .self = kSelf, .transactions = transactions}, disk_, clock_, rng_,

@@ -1,5 +1,5 @@
 // Transactions on one node's store, on real files: what can't be brought about from outside of a server.
-#include "store/transactions.h"
+#include "transaction/transactions.h"
 
 #include <gtest/gtest.h>
 
@@ -12,7 +12,7 @@
 namespace rq::store {
 namespace {
 
-using Opens = TransactionCall::Opens;
+using Opens = transaction::TransactionCall::Opens;
 using namespace std::chrono_literals;
 
 struct Answer {
@@ -21,7 +21,7 @@ struct Answer {
   bool open = false;
 };
 
-class Call final : public TransactionCall {
+class Call final : public transaction::TransactionCall {
  public:
   Call(const command::Ticket& of, Opens how, const std::vector<std::string>& texts) {
     request.set_kind(pb::Request::REQUEST);
@@ -109,7 +109,7 @@ TEST_F(TransactionsTest, TheyMayEndAtAnyMoment) {
   EXPECT_NE(sums.results.find(R"("values":[[1]])"), std::string::npos) << sums.results;
   EXPECT_GT(committed, 0);
   EXPECT_GT(over, 0);
-  const Transactions::Stats stats = store_->transactions().stats();
+  const transaction::Transactions::Stats stats = store_->transactions().stats();
   EXPECT_EQ(stats.open, 0u);
   EXPECT_EQ(stats.refused, 0);
   EXPECT_FALSE(stats.gate.taken);

@@ -33,7 +33,7 @@ struct Options {
   replica::Member self;  // as started
   bool foreign_keys = false;
   std::shared_ptr<discovery::Names> names;  // where the operator says that others are; may be null
-  http::Credentials credentials;            // as whom to ask (-join-as)
+  session::Credentials credentials;            // as whom to ask (-join-as)
   import::OnProgress on_progress;           // of the import
 };
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "store/no_effect.h"
+#include "transaction/no_effect.h"
 
 namespace rq::sim {
 namespace {
@@ -58,7 +58,7 @@ Fate Clients::fate_of(const Result<command::Outcome>& result, const std::string&
   world().trace(what);
   if (!result) {
     const Errc code = result.error().code;
-    const bool without = code == Errc::Busy || store::surely_without_effect(code);
+    const bool without = code == Errc::Busy || transaction::surely_without_effect(code);
     const bool retried = code == Errc::LeadershipLost && shared_.is(Mutant::RetryOpenWrite);
     world().trace(without ? "refused" : "open");
     return without || retried ? Fate::Refused : Fate::Open;

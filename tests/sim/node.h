@@ -29,7 +29,7 @@
 #include "sql/reader.h"
 #include "store/disk_watch.h"
 #include "store/gap.h"
-#include "store/gate.h"
+#include "transaction/gate.h"
 #include "support/disk_vfs.h"
 #include "support/memory_disk.h"
 #include "wal/log.h"
@@ -108,8 +108,8 @@ class Call final : public executor::SqlWaiter {
   Instant parked_until{Instant::max()};                // it waits for a leader, at most until then
   bool open = false;                                   // an earlier try may have taken effect
   std::function<void(Result<command::Outcome>)> done;  // at most once
-  std::shared_ptr<store::Gate> gate;                   // that it has passed, with this
-  store::Gate::Pass pass;
+  std::shared_ptr<transaction::Gate> gate;                   // that it has passed, with this
+  transaction::Gate::Pass pass;
   void finish(Result<command::Outcome> result) {
     if (auto told = std::exchange(done, nullptr)) told(std::move(result));
   }
@@ -173,7 +173,7 @@ class Node final : public replica::Outputs {
   void check_journal();
   void rot_database(std::uint64_t chance);                  // a page of the table that nobody reads
   std::vector<std::string> column(const std::string& sql);  // the first one, of the state as it is here
-  std::shared_ptr<store::Gate> gate() const;                // of this life
+  std::shared_ptr<transaction::Gate> gate() const;                // of this life
   void connect(std::weak_ptr<Connected> one) {
     std::erase_if(connected_, [](const auto& other) { return other.expired(); });
     connected_.push_back(std::move(one));

@@ -1,4 +1,5 @@
-// A node's gate (store/gate.h) between transactions that clients hold open and all other writes, as the store has it.
+// A node's gate (transaction/gate.h) between transactions that clients hold open and all other writes, as the store has
+// it.
 #include "sim/node.h"
 #include "sql/statement_facts.h"
 #include "sql/table_use.h"
@@ -6,7 +7,7 @@
 namespace rq::sim {
 
 struct Node::Gated {
-  struct Log final : store::Gate::Log {
+  struct Log final : transaction::Gate::Log {
     explicit Log(Node& of) : node(&of) {}
     Index applied() const override { return node != nullptr ? node->applied() : Index{UINT64_MAX}; }
     void newest(std::function<void(Index)> told) override {
@@ -16,21 +17,21 @@ struct Node::Gated {
     Node* node;  // null: the process has ended
   };
 
-  Gated(Node& node, store::Gate::Limits limits)
+  Gated(Node& node, transaction::Gate::Limits limits)
       : log(node), gate(node.clock_, log, limits, [this] {
           if (log.node != nullptr) log.node->tick_gate();
         }) {}
   Log log;
-  store::Gate gate;
+  transaction::Gate gate;
   std::uint64_t ticks = 0;
 };
 
 void Node::begin_gate() {
-  gated_ = std::make_shared<Gated>(*this,
-                                   store::Gate::Limits{.turn = shared_.settings.turn, .wait = shared_.settings.turn});
+  gated_ = std::make_shared<Gated>(
+      *this, transaction::Gate::Limits{.turn = shared_.settings.turn, .wait = shared_.settings.turn});
 }
 
-std::shared_ptr<store::Gate> Node::gate() const { return {gated_, &gated_->gate}; }
+std::shared_ptr<transaction::Gate> Node::gate() const { return {gated_, &gated_->gate}; }
 
 void Node::end_gate() {
   if (gated_ == nullptr) return;
@@ -70,14 +71,14 @@ sql::TableUse Node::seen_by_gate(const sql::TableUse& uses) const {
 void Node::pass_gate(const std::shared_ptr<Call>& call) {
   call->gate = gate();
   const bool only_rows = (sql::examine(call->request) & sql::kMoreThanRows) == 0;
-  if (std::optional<store::Gate::Pass> pass = only_rows ? call->gate->enter() : std::nullopt) {
+  if (std::optional<transaction::Gate::Pass> pass = only_rows ? call->gate->enter() : std::nullopt) {
     call->pass = *std::move(pass);
     return enter_log(call);
   }
-  const store::Gate::Mark compiled = call->gate->mark();
+  const transaction::Gate::Mark compiled = call->gate->mark();
   const sql::TableUse uses = only_rows && reader_ ? sql::TableUses(reader_->connection()).of(call->request)
                                                   : sql::TableUse::everything();
-  call->gate->enter(seen_by_gate(uses), compiled, [this, call, life = life_](store::Gate::Pass pass) {
+  call->gate->enter(seen_by_gate(uses), compiled, [this, call, life = life_](transaction::Gate::Pass pass) {
     if (life != life_) return;
     call->pass = std::move(pass);
     enter_log(call);

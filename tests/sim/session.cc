@@ -127,11 +127,11 @@ void Session::take_turn() {
 }
 
 void Session::hold() {
-  turn_->hold(uses_, mark_, [self = shared_from_this()](const Result<store::Gate::View>& held) {
+  turn_->hold(uses_, mark_, [self = shared_from_this()](const Result<transaction::Gate::View>& held) {
     self->soon([self, held] {
       if (self->over_) return;
       if (!held) return self->over(held.error());
-      const bool stays = *held == store::Gate::View::Good || self->shared_.is(Mutant::StayInOldView);
+      const bool stays = *held == transaction::Gate::View::Good || self->shared_.is(Mutant::StayInOldView);
       stays ? self->execute() : self->move();
     });
   });
@@ -166,7 +166,7 @@ void Session::commit(Answer answer) {
     roll_back();
     return answer(command::Outcome{});
   }
-  Result<store::Gate::Pass> pass = turn_->commit();
+  Result<transaction::Gate::Pass> pass = turn_->commit();
   if (!pass) {
     over(pass.error());
     return answer(fail(pass.error()));

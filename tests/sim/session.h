@@ -11,7 +11,7 @@
 
 #include "executor/private_view.h"
 #include "sim/node.h"
-#include "store/gate.h"
+#include "transaction/gate.h"
 
 namespace rq::sim {
 
@@ -49,14 +49,14 @@ class Session final : public Connected, public std::enable_shared_from_this<Sess
   const std::uint64_t life_;
   const bool immediate_;
   const std::string key_;
-  const std::shared_ptr<store::Gate> gate_;
-  std::shared_ptr<store::Gate::Turn> turn_;
+  const std::shared_ptr<transaction::Gate> gate_;
+  std::shared_ptr<transaction::Gate::Turn> turn_;
   bool has_turn_ = false;
   Term term_;
   Index since_;
   std::unique_ptr<sql::Reader> reader_;
   std::unique_ptr<executor::PrivateView> view_;
-  std::optional<store::Gate::Mark> mark_;
+  std::optional<transaction::Gate::Mark> mark_;
   sql::TableUse uses_;  // of all statements so far
   std::string sql_;
   Answer answer_;

@@ -53,7 +53,7 @@ bool wants_lines(std::string_view accept, std::string_view format) {
 }
 
 // Whether the leader has applied an index: a read that waits for it there.
-class Question final : public http::SqlCall {
+class Question final : public session::SqlCall {
  public:
   Question(Index index, const http::Call& call, std::function<void(const std::optional<Error>&)> done)
       : exchange_(call.exchange), done_(std::move(done)) {
@@ -64,7 +64,7 @@ class Question final : public http::SqlCall {
     min_index = index;
     net_thread = call.exchange->net_thread;
   }
-  void done(http::SqlReply&& reply) override { done_(reply.failure); }
+  void done(session::SqlReply&& reply) override { done_(reply.failure); }
   bool canceled() const override { return exchange_->client_gone(); }
 
  private:

@@ -20,7 +20,7 @@
 #include "ops/status.h"
 #include "store/recover.h"
 #include "store/temp_folder.h"
-#include "store/transactions.h"
+#include "transaction/transactions.h"
 
 namespace rq::app {
 namespace {

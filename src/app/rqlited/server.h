@@ -89,7 +89,7 @@ class Server {
     std::unique_lock lock(mutex_);
     return changed_.wait_for(lock, time, [this] { return stopping_.load(); });
   }
-  http::Credentials join_credentials() const {
+  session::Credentials join_credentials() const {
     if (options_.join_as.empty() || !authority_) return {};
     return {options_.join_as, authority_->password_of(options_.join_as)};
   }

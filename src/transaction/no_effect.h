@@ -3,7 +3,7 @@
 
 #include "base/error.h"
 
-namespace rq::store {
+namespace rq::transaction {
 
 // It has no place in the log, and never will have. Other errors leave that open.
 inline bool surely_without_effect(Errc code) {
@@ -11,4 +11,4 @@ inline bool surely_without_effect(Errc code) {
          code == Errc::TooLarge || code == Errc::NotOpen;
 }
 
-}  // namespace rq::store
+}  // namespace rq::transaction

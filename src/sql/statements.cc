@@ -1,4 +1,4 @@
-#include "store/statements.h"
+#include "sql/statements.h"
 
 #include <algorithm>
 #include <charconv>
@@ -6,7 +6,7 @@
 
 #include "sql/without_values.h"
 
-namespace rq::store {
+namespace rq::sql {
 namespace {
 
 // Programs that write values into their texts send ever new ones, and to find what such a text is without them takes
@@ -186,4 +186,4 @@ bool Statements::cancel(std::uint64_t id) {
   return true;
 }
 
-}  // namespace rq::store
+}  // namespace rq::sql

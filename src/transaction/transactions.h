@@ -2,9 +2,9 @@
 // (docs/design/0019-transactions.md). Another node passes such requests on.
 //
 // A transaction is known by its ticket's key. It ends by COMMIT or ROLLBACK; when its time is over; when it holds
-// others up for too long (store/gate.h); when this node leads no more or stops; when SQLite's WAL has grown too large
-// for any state to be held fast; when its user's access is revoked. Why, is remembered for a while, so that the next
-// request with its ticket can be told.
+// others up for too long (transaction/gate.h); when this node leads no more or stops; when SQLite's WAL has grown too
+// large for any state to be held fast; when its user's access is revoked. Why, is remembered for a while, so that the
+// next request with its ticket can be told.
 //
 // What became of a COMMIT whose answer was lost stands in the log itself: ask() has it said there, for good.
 //
@@ -21,10 +21,10 @@
 #include <unordered_map>
 #include <vector>
 
-#include "store/open_transaction.h"
-#include "store/transaction_options.h"
+#include "transaction/open_transaction.h"
+#include "transaction/transaction_options.h"
 
-namespace rq::store {
+namespace rq::transaction {
 
 class Transactions {
  public:
@@ -32,7 +32,7 @@ class Transactions {
     replica::Replica& replica;
     sql::ReadPool& pool;
     Gate& gate;
-    Statements& statements;
+    sql::Statements& statements;
     const Clock& clock;
     std::function<ledger::Registers()> settings;
     std::function<std::optional<Error>()> refuses;  // why nothing is served here
@@ -106,4 +106,4 @@ class Transactions {
   std::thread thread_;
 };
 
-}  // namespace rq::store
+}  // namespace rq::transaction

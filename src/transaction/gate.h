@@ -45,7 +45,7 @@
 #include "base/types.h"
 #include "sql/table_set.h"
 
-namespace rq::store {
+namespace rq::transaction {
 
 class Gate {
  public:
@@ -163,4 +163,4 @@ class Gate::Turn {
   const std::uint64_t id_;
 };
 
-}  // namespace rq::store
+}  // namespace rq::transaction

@@ -2,7 +2,7 @@
 //   1. kTaken is set exactly while `holder` is.
 //   2. What the holder holds meets no write under way that entered after hold() was called.
 //   3. Nobody is held back, and no transaction waits for the turn, while nobody has it.
-#include "store/gate.h"
+#include "transaction/gate.h"
 
 #include <algorithm>
 #include <deque>
@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "base/assert.h"
-#include "store/no_effect.h"
+#include "transaction/no_effect.h"
 
-namespace rq::store {
+namespace rq::transaction {
 namespace {
 
 constexpr std::uint64_t kUnderWay = (std::uint64_t{1} << 31) - 1;  // of Gate::counted_
@@ -430,4 +430,4 @@ void Gate::Turn::end() {
   });
 }
 
-}  // namespace rq::store
+}  // namespace rq::transaction

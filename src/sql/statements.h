@@ -23,7 +23,7 @@
 #include "command/command.pb.h"
 #include "command/outcome.h"
 
-namespace rq::store {
+namespace rq::sql {
 
 class Statements {
  public:
@@ -104,4 +104,4 @@ class Statements {
   mutable std::array<List, kPlaces> running_;
 };
 
-}  // namespace rq::store
+}  // namespace rq::sql

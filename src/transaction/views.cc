@@ -1,11 +1,11 @@
-#include "store/views.h"
+#include "transaction/views.h"
 
 #include <engine.h>
 
 #include <algorithm>
 #include <utility>
 
-namespace rq::store {
+namespace rq::transaction {
 
 Result<> Views::View::begin(sql::Reader& reader, const executor::PrivateView::Setting& setting) {
   RQ_CHECK(view_->begin(reader, setting));
@@ -49,4 +49,4 @@ void Views::drop_unused(SteadyTime since) {
   kept_.erase(kept_.begin(), first);
 }
 
-}  // namespace rq::store
+}  // namespace rq::transaction

@@ -1,9 +1,9 @@
 // OpenTransaction: one transaction of a client over several requests, from its opening to its end, on the leader.
 //
 // Its statements run in a private view (executor/private_view.h). What it may write, and when, the gate says
-// (store/gate.h). COMMIT puts what lasted into the log as one write. While it waits (for its turn, for writes under
-// way, for the log) it takes no thread. One that only reads does so on a reader, without a view, as long as it does
-// nothing but plain reads; short ones run on the thread of whoever asks, where that may be.
+// (transaction/gate.h). COMMIT puts what lasted into the log as one write. While it waits (for its turn, for writes
+// under way, for the log) it takes no thread. One that only reads does so on a reader, without a view, as long as it
+// does nothing but plain reads; short ones run on the thread of whoever asks, where that may be.
 //
 // Threads: run() and end() from any. One thread at a time is on it: one of the read pool where the view is used, else
 // whoever brought the news. Kept alive by what is under way; its owner is Transactions.
@@ -30,12 +30,12 @@
 #include "sql/read_pool.h"
 #include "sql/row_pieces.h"
 #include "sql/table_use.h"
-#include "store/gate.h"
-#include "store/statements.h"
-#include "store/transaction_options.h"
-#include "store/views.h"
+#include "transaction/gate.h"
+#include "sql/statements.h"
+#include "transaction/transaction_options.h"
+#include "transaction/views.h"
 
-namespace rq::store {
+namespace rq::transaction {
 
 // One request of a client in a transaction. The owner derives from it; kept alive until finished().
 class TransactionCall {
@@ -79,7 +79,7 @@ struct TransactionGround {
   Views& views;
   const Clock& clock;
   Rng& rng;  // thread-safe
-  Statements& statements;
+  sql::Statements& statements;
   TransactionCounts& counts;
   const TransactionLimits& limits;
   std::function<ledger::Registers()> settings;
@@ -219,4 +219,4 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   std::string commit_element_;
 };
 
-}  // namespace rq::store
+}  // namespace rq::transaction

@@ -1,8 +1,8 @@
-#include "store/statements.h"
+#include "sql/statements.h"
 
 #include <gtest/gtest.h>
 
-namespace rq::store {
+namespace rq::sql {
 namespace {
 
 using std::chrono::microseconds;
@@ -80,4 +80,4 @@ TEST_F(StatementsTest, WhatRunsIsSeenAndCanBeStopped) {
 }
 
 }  // namespace
-}  // namespace rq::store
+}  // namespace rq::sql

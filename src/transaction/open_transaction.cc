@@ -2,7 +2,7 @@
 //   1. While call_ is set exactly one thread is on the transaction, or something that it waits for holds it.
 //   2. Once over_ is set or committing_ is, no further request gets in; whoever ended it releases what it holds.
 //   3. turn_ is there exactly while it has the turn, waits for it, or has just lost it.
-#include "store/open_transaction.h"
+#include "transaction/open_transaction.h"
 
 #include <algorithm>
 #include <utility>
@@ -14,9 +14,9 @@
 #include "sql/result_writer.h"
 #include "sql/short_reads.h"
 #include "sql/statement_facts.h"
-#include "store/no_effect.h"
+#include "transaction/no_effect.h"
 
-namespace rq::store {
+namespace rq::transaction {
 namespace {
 
 constexpr std::string_view kEnded = "the transaction has ended: this statement was not run";
@@ -61,7 +61,7 @@ class OpenTransaction::Cancellation final : public sql::Cancellation {
  private:
   const OpenTransaction& transaction_;
   const TransactionCall& call_;
-  const Statements::Running running_;
+  const sql::Statements::Running running_;
 };
 
 // Its COMMIT on the way through the log.
@@ -677,4 +677,4 @@ bool OpenTransaction::fail_statement(std::string_view text, int code) {
   return then(&OpenTransaction::next_statement);
 }
 
-}  // namespace rq::store
+}  // namespace rq::transaction

@@ -10,7 +10,7 @@
 #include "executor/private_view.h"
 #include "sql/table_use.h"
 
-namespace rq::store {
+namespace rq::transaction {
 
 class Views {
  public:
@@ -50,4 +50,4 @@ class Views {
   std::vector<View> kept_;
 };
 
-}  // namespace rq::store
+}  // namespace rq::transaction

@@ -1,7 +1,7 @@
 // Invariants, under mutex_
 //   1. Who is in open_ is told of his end once, and leaves it then.
 //   2. held_ is empty while held_since_ is the epoch.
-#include "store/transactions.h"
+#include "transaction/transactions.h"
 
 #include <algorithm>
 #include <utility>
@@ -12,7 +12,7 @@
 #include "sql/result_writer.h"
 #include "sql/statement_facts.h"
 
-namespace rq::store {
+namespace rq::transaction {
 namespace {
 
 constexpr auto kEndedKept = std::chrono::minutes(5);
@@ -351,4 +351,4 @@ Transactions::Stats Transactions::stats() const {
   return stats;
 }
 
-}  // namespace rq::store
+}  // namespace rq::transaction

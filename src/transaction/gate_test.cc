@@ -1,4 +1,4 @@
-#include "store/gate.h"
+#include "transaction/gate.h"
 
 #include <gtest/gtest.h>
 
@@ -11,7 +11,7 @@
 #include <thread>
 #include <vector>
 
-namespace rq::store {
+namespace rq::transaction {
 namespace {
 
 using std::chrono::milliseconds;
@@ -417,4 +417,4 @@ TEST_F(GateThreads, NoWritePassesBetweenAViewAndItsCommit) {
 }
 
 }  // namespace
-}  // namespace rq::store
+}  // namespace rq::transaction

@@ -5,7 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 
-namespace rq::store {
+namespace rq::transaction {
 
 struct TransactionLimits {
   std::chrono::nanoseconds total = std::chrono::seconds(60);  // from its opening to COMMIT
@@ -21,4 +21,4 @@ struct TransactionOptions {
   std::uint64_t wal_bytes = 256u << 20;                     // beyond it no state is held fast any more, for a while
 };
 
-}  // namespace rq::store
+}  // namespace rq::transaction

@@ -1,0 +1,1 @@
+component(session DEPS base command sql LIBS dep_protobuf)

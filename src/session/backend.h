@@ -1,0 +1,103 @@
+// The SQL interface of a node: what a front end asks, and what it gets back. cluster::Node implements it.
+//
+// Threads: Backend::sql() is called on a net thread and does not block. SqlCall::done() is called exactly once, from
+// any thread, possibly before sql() returns.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "base/result.h"
+#include "base/types.h"
+#include "command/command.pb.h"
+#include "command/outcome.h"
+#include "command/transaction.h"
+
+namespace rq::session {
+
+struct Credentials {
+  std::string username, password;  // both empty: none given
+};
+
+// Where and how an operation may be carried out for its client.
+struct Routing {
+  std::chrono::nanoseconds timeout = std::chrono::seconds(30);  // total, of the exchange with the leader
+  std::int64_t retries = 0;
+  bool redirect = false;  // don't forward: answer Errc::NotLeader with `redirect_to`
+  Credentials credentials;
+};
+
+struct Freshness {
+  std::chrono::nanoseconds bound{0};  // 0: off
+  bool strict = false;
+};
+
+// A transaction that stays open over several requests. All of its statements see one state of the database and their
+// own changes; COMMIT makes them last on all nodes, or fails and nothing is done.
+//
+// In a request:
+//   - `ticket` is empty: no transaction. BEGIN ... COMMIT work within the request alone.
+//   - `ticket` is kBegin (or kDeferred, the same), kImmediate, kExclusive (the same) or kReadOnly: one is opened, with
+//     `counters` at its beginning, and the request's statements run in it. There may be none. BEGIN isn't among them.
+//     kImmediate waits until it may write, 5 s at most; kReadOnly never waits for anybody, and writes in it fail. The
+//     others wait at their first write.
+//   - else it is what a reply said; `counters` isn't looked at.
+// The statements run one after the other; an error doesn't stop those behind it (pb::Request::transaction: it does).
+// COMMIT, END and ROLLBACK end it; statements behind them in the same request are refused, not run outside of it. A
+// ticket holds for one request at a time; on any node, but for the user who opened it only. pb::Request::level and the
+// like don't count: it sees all that was acknowledged before it was opened.
+//
+// In a reply: `ticket` is what the next request sends, while the transaction is open; it stays the same. Empty: it has
+// ended, by COMMIT, ROLLBACK or an error that undoes all (ON CONFLICT ROLLBACK). `counters` are those behind the last
+// statement, also when it has ended: who goes on with the connection's own last_insert_rowid() needs them.
+//
+// SqlReply::failure:
+//   - TransactionTimeout (it was open for too long, and others waited or its time was over), TransactionLost (any other
+//     reason): it is over, nothing of it was done. `detail` says why, for people.
+//   - LeadershipLost, only behind COMMIT: whether it was done isn't known yet. COMMIT with the same ticket, and nothing
+//     else, asks again, on any node, and is answered as the first would have been.
+//   - BadRequest: the ticket is none; Busy: another request with it is under way, or too much is; Unsupported: not
+//     before all nodes run this version. Nothing was done; what was open is open.
+using SqlTransaction = command::Transaction;
+
+// How a SQL request ended. `failure` says why it did not run; without one, `outcome` or `rendered` counts.
+struct SqlReply {
+  command::Outcome outcome;      // ran here: to be rendered
+  std::string rendered;          // ran elsewhere: the body as the leader rendered it (outcome unused)
+  std::optional<Error> failure;  // did not run: LeaderNotFound -> 503, Unauthorized -> 401, NotLeader -> 301 ...
+  std::string served_by;         // X-RQLITE-SERVED-BY; empty: header absent
+  std::string redirect_to;       // with NotLeader: scheme://host:port of the leader's API
+  SqlTransaction transaction;    // of a request with one
+};
+
+// One SQL request under way. A front end derives from it; the backend keeps it alive until done() was called.
+class SqlCall {
+ public:
+  virtual ~SqlCall() = default;
+  virtual void done(SqlReply&& reply) = 0;
+  // The client is gone: running reads are interrupted and the answer is dropped. Set by the net thread.
+  virtual bool canceled() const = 0;
+
+  pb::Request request;
+  Routing routing;
+  Freshness freshness;
+  std::chrono::nanoseconds linearizable_timeout = std::chrono::seconds(10);
+  Index min_index;  // reads wait, up to routing.timeout, until the node that answers has applied it
+  SqlTransaction transaction;
+  unsigned net_thread = 0;  // number of the calling net thread, for inline reads
+  bool open = false;        // the backend's note: an earlier try of the request may have taken effect
+};
+
+class Backend {
+ public:
+  virtual ~Backend() = default;
+  // Calls call->done() once. When too many requests are waiting, the failure is Errc::Busy.
+  virtual void sql(std::shared_ptr<SqlCall> call) = 0;
+  // Whether all members honor pb::Request::session. False during a rolling upgrade from apply rules 5 or earlier.
+  virtual bool supports_sessions() const = 0;
+};
+
+}  // namespace rq::session

@@ -1,0 +1,1 @@
+component(transaction DEPS base command sql replica ledger executor LIBS dep_protobuf TEST_DEPS test_support)
