@@ -153,6 +153,10 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
   out.encoding = text("encoding");
   out.since = text("since");
   RQ_CHECK(read_transaction(find(pairs, "tx"), out.tx));
+  if (const std::string* token = find(pairs, "session")) out.session = *token;
+  if (const std::string* action = find(pairs, "on_error")) out.on_error = lower_case(*action);
+  out.close = flag("close");
+  out.brief = flag("brief");
   out.vacuum = flag("vacuum");
   out.compress = flag("compress");
   return {};

@@ -32,6 +32,8 @@ struct Parameters {
   std::string key, ver, fmt, tables, encoding, since;
   std::string tx;  // SqlTransaction::ticket; a word in lower case
   bool vacuum = false, compress = false;
+  std::optional<std::string> session, on_error;
+  bool close = false, brief = false;
 };
 
 // A log index as clients send it back: digits alone. Errc::BadRequest: "NAME is not a valid index".

@@ -230,6 +230,76 @@ std::optional<Begin> begin_of(std::string_view sql) {
   return token.kind == Token::Kind::End ? std::optional(begin) : std::nullopt;
 }
 
+std::optional<Control> control_of(std::string_view sql) {
+  std::size_t at = 0;
+  const Verb verb = verb_of(next_token(sql, at).text);
+  Token token = next_token(sql, at);
+  const auto is = [&token](std::string_view word) {
+    return token.kind == Token::Kind::Word && same_name(token.text, word);
+  };
+  const auto skip = [&](std::string_view word) { return is(word) && (token = next_token(sql, at), true); };
+  const auto is_identifier = [&] { return token.kind == Token::Kind::Word || token.kind == Token::Kind::Quoted; };
+  bool named = verb == Verb::Savepoint || verb == Verb::Release;
+  if (verb == Verb::Commit || verb == Verb::Rollback) {
+    if (skip("transaction") && is_identifier() && !is("to")) token = next_token(sql, at);
+    named = verb == Verb::Rollback && skip("to");
+  } else if (!named) {
+    return std::nullopt;
+  }
+  Control control;
+  if (named) {
+    if (verb != Verb::Savepoint) skip("savepoint");
+    if (!is_identifier()) return std::nullopt;
+    const char quote = token.kind == Token::Kind::Quoted ? *(token.text.data() - 1) : '[';
+    std::string& name = control.savepoint.emplace();
+    for (std::size_t i = 0; i < token.text.size(); i += quote != '[' && token.text[i] == quote ? 2u : 1u)
+      name += token.text[i];
+    token = next_token(sql, at);
+  }
+  return token.kind == Token::Kind::End ? std::optional(std::move(control)) : std::nullopt;
+}
+
+Verb verb_after_with(std::string_view sql) {
+  std::size_t at = 0;
+  int depth = 0;
+  bool closed = false;  // by the token before, at depth 0
+  for (Token token = next_token(sql, at); token.kind != Token::Kind::End; token = next_token(sql, at)) {
+    if (closed && token.kind == Token::Kind::Word && !same_name(token.text, "as")) return verb_of(token.text);
+    const bool symbol = token.kind == Token::Kind::Symbol;
+    if (symbol && token.text == "(") ++depth;
+    closed = symbol && token.text == ")" && --depth == 0;
+  }
+  return Verb::Other;
+}
+
+std::optional<std::string_view> pragma_argument(std::string_view sql) {
+  std::size_t at = 0;
+  const auto is = [](const Token& token, std::string_view symbol) {
+    return token.kind == Token::Kind::Symbol && token.text == symbol;
+  };
+  next_token(sql, at);  // PRAGMA
+  next_token(sql, at);
+  Token token = next_token(sql, at);
+  if (is(token, ".")) {
+    next_token(sql, at);
+    token = next_token(sql, at);
+  }
+  const bool brackets = is(token, "(");
+  if (!brackets && !is(token, "=")) return std::nullopt;
+  const std::size_t begin = skip_blank(sql, at);
+  token = next_token(sql, at);
+  const bool sign = is(token, "-") || is(token, "+");
+  if (sign) token = next_token(sql, at);
+  const bool digit = token.kind == Token::Kind::Word && token.text[0] >= '0' && token.text[0] <= '9';
+  const bool closed = token.kind == Token::Kind::Quoted && token.text.end() != sql.end();
+  if (digit ? token.text.find_first_not_of("0123456789") != std::string_view::npos && !token.text.starts_with("0x")
+            : sign || (token.kind != Token::Kind::Word && !closed))
+    return std::nullopt;
+  const std::string_view argument = sql.substr(begin, at - begin);
+  if (brackets && !is(next_token(sql, at), ")")) return std::nullopt;
+  return next_token(sql, at).kind == Token::Kind::End ? std::optional(argument) : std::nullopt;
+}
+
 std::vector<std::string> variables_of(std::string_view sql) {
   constexpr std::size_t kPlacesMax = 32766;  // SQLITE_MAX_VARIABLE_NUMBER
   std::vector<std::string> out;

@@ -1,0 +1,21 @@
+// Which SQL a user may run. The kind of a request says which permissions it needs, on whichever node it is checked.
+// `may` takes the name of a permission and says whether the user has it. Pure.
+#pragma once
+
+#include "command/command.pb.h"
+
+namespace rq::session {
+
+template <class May>
+bool may_run(const May& may, pb::Request::Kind kind) {
+  return (kind == pb::Request::EXECUTE || may("query")) && (kind == pb::Request::QUERY || may("execute"));
+}
+
+// The most that a user with `query`, `execute` or both may run. QUERY: writes fail. EXECUTE: no rows are returned.
+template <class May>
+pb::Request::Kind widest_kind(const May& may) {
+  if (!may("execute")) return pb::Request::QUERY;
+  return may("query") ? pb::Request::REQUEST : pb::Request::EXECUTE;
+}
+
+}  // namespace rq::session

@@ -1,0 +1,287 @@
+#include "session/plan.h"
+
+#include <sqlite3.h>
+
+#include <algorithm>
+#include <string_view>
+#include <utility>
+
+#include "base/letters.h"
+#include "command/transaction.h"
+#include "sql/tuning.h"
+
+namespace rq::session {
+namespace {
+
+using Mode = Step::Mode;
+using Statements = std::span<const Statement>;
+using command::Transaction;
+using sql::Verb;
+
+constexpr std::size_t kBytesPerRequest = std::size_t{1} << 20;
+constexpr std::string_view kNoOperation = ";";
+
+Step local_error(int code, std::string message) {
+  return {.error = command::StatementError{.code = code, .message = std::move(message)}};
+}
+
+bool is_pragma(const Statement& statement, std::string_view name) {
+  return statement.facts.verb == Verb::Pragma && !statement.facts.explain &&
+         sql::same_name(statement.facts.pragma_name, name);
+}
+
+bool mentions(const Statement& statement, std::string_view word) {
+  const auto same = [](char a, char b) { return lower_letter(a) == b; };
+  return !std::ranges::search(statement.facts.text, word, same).empty();
+}
+
+bool any_is(Kind kind, Statements statements) {
+  return std::ranges::find(statements, kind, &Statement::kind) != statements.end();
+}
+
+bool all_are(Kind kind, Statements statements) {
+  return std::ranges::all_of(statements, [kind](const Statement& one) { return one.kind == kind; });
+}
+
+// Before apply rules 6 only an interactive transaction has counters of its own.
+bool needs_interactive(const Situation& situation, const Statement& statement) {
+  if (situation.supports_sessions) return false;
+  std::string text = lower_case(statement.facts.text);
+  std::erase_if(text, [](char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n'; });
+  return text.find("last_insert_rowid()") != std::string::npos || text.find("changes()") != std::string::npos;
+}
+
+sql::Begin mode_of(const Statement& statement) {
+  return sql::begin_of(statement.facts.text).value_or(sql::Begin::Deferred);
+}
+
+bool violates_query_only(const State& state, const Statement& statement) {
+  if (!state.query_only) return false;
+  const sql::Begin mode = mode_of(statement);
+  return statement.kind == Kind::Write || mode == sql::Begin::Immediate || mode == sql::Begin::Exclusive;
+}
+
+// Whether it can follow other statements in a request. The node refuses a whole request for a disallowed PRAGMA.
+bool can_follow(const State& state, const Statement& statement) {
+  const bool disallowed = statement.kind == Kind::Write && statement.facts.verb == Verb::Pragma &&
+                          (sql::examine(statement.facts.text) & sql::kPragmaDisallowed) != 0;
+  return !disallowed && !is_pragma(statement, "query_only") && !violates_query_only(state, statement);
+}
+
+// What the node runs for a statement.
+std::string text_of(const State& state, const Statement& statement, bool in_transaction) {
+  const sql::StatementFacts& facts = statement.facts;
+  if (statement.kind == Kind::Tuning) {
+    const std::string answer = sql::tuning_answer(facts.pragma_name, facts.pragma_value).value_or("");
+    return answer.empty() ? std::string(kNoOperation) : answer;
+  }
+  if (statement.kind == Kind::Begin) return "BEGIN";  // SQLite does not know READONLY
+  if (is_pragma(statement, "query_only") && facts.pragma_form == sql::PragmaForm::Read)
+    return state.query_only ? "SELECT 1 AS query_only" : "SELECT 0 AS query_only";
+  if (in_transaction && statement.kind == Kind::Setting && is_pragma(statement, "foreign_keys"))
+    return std::string(kNoOperation);
+  return std::string(facts.text);
+}
+
+void add(Step& step, const State& state, Statements statements) {
+  for (const Statement& statement : statements) {
+    pb::Statement& added = *step.request.add_statements();
+    added.set_sql(text_of(state, statement, step.mode != Mode::Autocommit));
+    if (statement.parameters != nullptr) *added.mutable_parameters() = *statement.parameters;
+  }
+}
+
+// A request that runs `statements` under the session's settings, which end with the request.
+Step request_for(Mode mode, const Situation& situation, Statements statements) {
+  const bool queries = (mode == Mode::Autocommit || mode == Mode::Whole) && situation.retry != Retry::AsWrite &&
+                       !any_is(Kind::Write, statements);
+  const bool all_settings = !queries || std::ranges::any_of(
+                                            statements, [](const Statement& one) { return mentions(one, "pragma"); });
+  Step step{.mode = mode};
+  // A QUERY is retried when the leader is lost.
+  const bool narrowed = queries && situation.permission == pb::Request::REQUEST;
+  step.request.set_kind(narrowed ? pb::Request::QUERY : situation.permission);
+  step.request.mutable_session()->set_writes(situation.retry == Retry::AsWrite);
+  // VACUUM must be alone in its request.
+  if (statements.size() != 1 || statements.front().facts.verb != Verb::Vacuum || mode != Mode::Autocommit)
+    for (const Setting& setting : situation.state.settings)
+      if (all_settings || affects_queries(setting.name)) step.request.add_statements()->set_sql(setting.sql);
+  step.settings = static_cast<std::size_t>(step.request.statements_size());
+  add(step, situation.state, statements);
+  return step;
+}
+
+// The first statement and those after it that `accepts` takes, within the limits of a request.
+template <class Accepts>
+Statements leading(Statements statements, Accepts accepts) {
+  std::size_t count = 1;
+  std::size_t bytes = statements.front().facts.text.size();
+  while (count < std::min(statements.size(), kStatementsPerRequest) && bytes < kBytesPerRequest &&
+         accepts(statements[count]))
+    bytes += statements[count++].facts.text.size();
+  return statements.first(count);
+}
+
+// Up to the end of the transaction, which goes alone: if its response is lost, it can be sent again.
+Statements until_end(const State& state, Statements statements) {
+  if (!can_follow(state, statements.front())) return statements.first(1);
+  Nesting nesting = state.nesting;
+  nesting.apply(statements.front());
+  return leading(statements, [&](const Statement& statement) {
+    if (nesting.ends(statement) || !can_follow(state, statement)) return false;
+    nesting.apply(statement);
+    return true;
+  });
+}
+
+// BEGIN is expressed by the request; SAVEPOINT has to run.
+Statements without_begin(Statements statements) {
+  return statements.subspan(statements.front().kind == Kind::Begin ? 1 : 0);
+}
+
+std::optional<Step> plan_whole(const Situation& situation, Statements statements) {
+  if (situation.retry == Retry::Interactive) return std::nullopt;
+  Nesting nesting;
+  std::size_t end = 0;
+  for (; end < statements.size() && !nesting.ends(statements[end]); ++end) {
+    if (!can_follow(situation.state, statements[end]) || needs_interactive(situation, statements[end]))
+      return std::nullopt;
+    nesting.apply(statements[end]);
+  }
+  if (end == statements.size() || !nesting.commits(statements[end])) return std::nullopt;
+  // Either a write or a list of queries. In particular never a setting alone, which would become the cluster's.
+  const Statements body = without_begin(statements.first(end));
+  const bool may_write = situation.permission != pb::Request::QUERY &&
+                         mode_of(statements.front()) != sql::Begin::ReadOnly;
+  if (body.empty() || !(all_are(Kind::Read, body) || (may_write && any_is(Kind::Write, body)))) return std::nullopt;
+  Step step = request_for(Mode::Whole, situation, body);
+  step.request.set_transaction(true);
+  step.count = end + 1;
+  return step;
+}
+
+Step plan_begin(const Situation& situation, Statements statements) {
+  // An older node that took over the session would not commit at RELEASE.
+  if (statements.front().kind == Kind::Savepoint && !situation.supports_sessions)
+    return local_error(SQLITE_ERROR, "SAVEPOINT outside of a transaction: BEGIN one first");
+  if (std::optional<Step> whole = plan_whole(situation, statements)) return *std::move(whole);
+  const Statements first = until_end(situation.state, statements);
+  Step step = request_for(Mode::Begin, situation, without_begin(first));
+  step.request.set_transaction(true);
+  step.count = first.size();
+  const sql::Begin mode = situation.permission == pb::Request::QUERY ? sql::Begin::ReadOnly : mode_of(first.front());
+  step.ticket = mode == sql::Begin::ReadOnly   ? Transaction::kReadOnly
+                : mode == sql::Begin::Deferred ? Transaction::kDeferred
+                                               : Transaction::kImmediate;
+  return step;
+}
+
+Step plan_end(const Situation& situation, const char* sql) {
+  Step step{.mode = Mode::End, .ticket = situation.state.ticket};
+  step.request.set_kind(situation.permission);
+  step.request.add_statements()->set_sql(sql);
+  return step;
+}
+
+Step plan_inside(const Situation& situation, Statements statements) {
+  const State& state = situation.state;
+  if (state.nesting.ends(statements.front()))
+    return plan_end(situation, state.nesting.commits(statements.front()) ? "COMMIT" : "ROLLBACK");
+  const Statements next = until_end(state, statements);
+  Step step{.mode = Mode::Inside, .count = next.size(), .ticket = state.ticket};
+  step.request.set_kind(situation.permission);
+  step.request.set_transaction(true);  // stops at the first error
+  add(step, state, next);
+  return step;
+}
+
+Step plan_aborted(const Situation& situation, const Statement& statement) {
+  const State& state = situation.state;
+  if (statement.kind == Kind::Rollback) return {};
+  if (!state.nesting.commits(statement)) return local_error(SQLITE_ABORT, state.aborted + ": this one was not run");
+  if (!state.ticket.empty()) return plan_end(situation, "COMMIT");  // asks what became of the first one
+  return local_error(SQLITE_ERROR, "cannot commit - no transaction is active: " + state.aborted);
+}
+
+Step plan_wrapped(const Situation& situation, const Statement& statement) {
+  Step step = request_for(Mode::Wrapped, situation, {&statement, 1});
+  step.request.add_statements()->set_sql("COMMIT");
+  step.request.add_statements()->set_sql("ROLLBACK");  // runs only if COMMIT failed
+  step.ticket = statement.kind == Kind::Read ? Transaction::kReadOnly : Transaction::kDeferred;
+  return step;
+}
+
+Step plan_autocommit(const Situation& situation, Statements statements) {
+  if (needs_interactive(situation, statements.front())) return plan_wrapped(situation, statements.front());
+  const auto joins = [&](const Statement& statement) {
+    return situation.supports_sessions && statement.kind == Kind::Write && statement.facts.verb != Verb::Vacuum &&
+           can_follow(situation.state, statement);
+  };
+  const Statements next = joins(statements.front()) ? leading(statements, joins) : statements.first(1);
+  Step step = request_for(Mode::Autocommit, situation, next);
+  step.count = next.size();
+  return step;
+}
+
+// These return their new value, so the node has to run them.
+bool returns_a_row(const Statement& setting) {
+  return is_pragma(setting, "analysis_limit") || is_pragma(setting, "max_page_count") ||
+         is_pragma(setting, "secure_delete");
+}
+
+}  // namespace
+
+Step plan(const Situation& situation, Statements statements) {
+  const State& state = situation.state;
+  const Statement& first = statements.front();
+  if (!state.aborted.empty()) return plan_aborted(situation, first);
+  if (violates_query_only(state, first)) return local_error(SQLITE_READONLY, "attempt to write a readonly database");
+  if (first.kind == Kind::Setting && is_pragma(first, "query_only")) return {};
+  if (state.nesting.open()) return plan_inside(situation, statements);
+  switch (first.kind) {
+    case Kind::Begin:
+    case Kind::Savepoint:
+      return plan_begin(situation, statements);
+    case Kind::Commit:
+      return local_error(SQLITE_ERROR, "cannot commit - no transaction is active");
+    case Kind::Rollback:
+      return local_error(SQLITE_ERROR, "cannot rollback - no transaction is active");
+    case Kind::Release:
+    case Kind::RollbackTo:
+      return local_error(SQLITE_ERROR, "no such savepoint: " + first.savepoint);
+    case Kind::Setting:
+      if (!returns_a_row(first) || situation.permission == pb::Request::EXECUTE) return {};
+      break;
+    case Kind::Tuning:
+      if (text_of(state, first, false) == kNoOperation) return {};
+      break;
+    case Kind::Read:
+    case Kind::Write:
+      break;
+  }
+  return plan_autocommit(situation, statements);
+}
+
+Step plan_description(const Situation& situation, const Statement& statement) {
+  const bool inside = situation.state.nesting.open() && situation.state.aborted.empty();
+  Step step{.mode = inside ? Mode::Inside : Mode::Autocommit, .ticket = inside ? situation.state.ticket : ""};
+  step.request.set_kind(situation.permission == pb::Request::EXECUTE ? pb::Request::EXECUTE : pb::Request::QUERY);
+  pb::Statement& described = *step.request.add_statements();
+  described.set_sql(statement.kind == Kind::Begin ? "BEGIN" : std::string(statement.facts.text));
+  described.set_describe(true);
+  return step;
+}
+
+Step plan_check(const Situation& situation) {
+  Step step{.mode = Mode::Inside, .count = 0, .ticket = situation.state.ticket};
+  step.request.set_kind(situation.permission);
+  return step;
+}
+
+Step plan_rollback(const Situation& situation) {
+  Step step = plan_end(situation, "ROLLBACK");
+  step.count = 0;
+  return step;
+}
+
+}  // namespace rq::session

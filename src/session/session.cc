@@ -1,0 +1,361 @@
+// Invariants
+//   1. report_.outcomes has one entry for each statement that was attempted; the next statement follows them.
+//   2. From the start of a call to its end, either one thread runs the session or one request is in progress.
+//   3. A statement that was meant for a transaction never runs outside of it: whatever ends a transaction without the
+//      client's knowledge sets State::aborted.
+#include "session/session.h"
+
+#include <sqlite3.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/assert.h"
+#include "command/counters.h"
+
+namespace rq::session {
+namespace {
+
+using Mode = Step::Mode;
+using sql::Verb;
+
+Outcome error_outcome(int code, std::string message) {
+  return {.result = {.error = command::StatementError{.code = code, .message = std::move(message)}}};
+}
+
+// The outcomes of a step's own statements, up to the first error. An error in a setting, or of the request as a whole,
+// becomes the error of the statement that was due.
+std::vector<Outcome> outcomes_of(command::Outcome&& reply, std::size_t settings) {
+  const auto bytes = std::make_shared<const std::string>(std::move(reply.results));
+  std::vector<Outcome> outcomes;
+  for (std::size_t i = 0; i < reply.statements.size(); ++i) {
+    const bool failed = reply.statements[i].error.has_value();
+    if (i >= settings || failed) outcomes.push_back({.result = std::move(reply.statements[i]), .bytes = bytes});
+    if (failed) return outcomes;
+  }
+  if (!reply.error.empty()) outcomes.push_back(error_outcome(reply.error_code, std::move(reply.error)));
+  return outcomes;
+}
+
+bool ends_with_error(const std::vector<Outcome>& outcomes) { return !outcomes.empty() && outcomes.back().failed(); }
+
+// After these the transaction is as it was.
+bool leaves_transaction(Errc code) {
+  return code == Errc::Busy || code == Errc::Unsupported || code == Errc::LeaderNotFound || code == Errc::Unauthorized;
+}
+
+bool sets_changes(const Statement& statement) {
+  const Verb verb = statement.facts.verb;
+  return statement.kind == Kind::Write && (verb == Verb::Insert || verb == Verb::Replace || verb == Verb::Update ||
+                                           verb == Verb::Delete || verb == Verb::With);
+}
+
+}  // namespace
+
+std::string_view code_name(Errc code) {
+  switch (code) {
+    case Errc::Busy:
+    case Errc::LeaderNotFound:
+    case Errc::NotLeader:
+    case Errc::NotOpen:
+    case Errc::NotReady:
+    case Errc::TransferInProgress:
+    case Errc::Unreachable:
+    case Errc::TransactionLost:
+    case Errc::TransactionTimeout:
+    case Errc::StaleRead:
+      return "SQLITE_BUSY";
+    case Errc::LeadershipLost:
+    case Errc::Closed:
+      return "OUTCOME_UNKNOWN";
+    case Errc::Unauthorized:
+      return "SQLITE_AUTH";
+    case Errc::DisallowedPragma:
+      return "BLOCKED";
+    case Errc::TooLarge:
+      return "RESPONSE_TOO_LARGE";
+    case Errc::Timeout:
+    case Errc::DeadlineExceeded:
+    case Errc::Canceled:
+      return "SQLITE_INTERRUPT";
+    case Errc::NoSpace:
+      return "SQLITE_FULL";
+    default:
+      return "SQLITE_ERROR";
+  }
+}
+
+class Session::Call final : public SqlCall {
+ public:
+  explicit Call(Session& session) : session_(session), owner_(session.resume_) {}
+  void done(SqlReply&& reply) override { session_.received(std::move(reply)); }
+  [[nodiscard]] bool canceled() const override { return session_.client_.gone && session_.client_.gone(); }
+
+ private:
+  Session& session_;
+  const Resume owner_;  // keeps the session alive
+};
+
+Session::Session(Backend& backend, Client client, State state)
+    : backend_(backend), client_(std::move(client)), state_(std::move(state)) {}
+
+// ---- from step to step
+
+Session::Progress Session::run(std::span<const Statement> statements, std::uint32_t format, OnError on_error,
+                               Resume resume) {
+  return start(Task::Run, statements, format, on_error, std::move(resume));
+}
+
+Session::Progress Session::describe(const Statement& statement, std::uint32_t format, Resume resume) {
+  return start(Task::Describe, {&statement, 1}, format, OnError::Stop, std::move(resume));
+}
+
+Session::Progress Session::check(Resume resume) { return start(Task::Check, {}, 0, OnError::Stop, std::move(resume)); }
+
+Session::Progress Session::close(Resume resume) { return start(Task::Close, {}, 0, OnError::Stop, std::move(resume)); }
+
+Session::Progress Session::start(Task task, std::span<const Statement> statements, std::uint32_t format,
+                                 OnError on_error, Resume resume) {
+  RQ_ASSERT(!resume_);
+  task_ = task;
+  statements_ = statements;
+  format_ = format;
+  on_error_ = on_error;
+  resume_ = std::move(resume);
+  report_ = {};
+  stopped_ = began_ = false;
+  rolls_back_ = task == Task::Close;
+  const Progress progress = proceed();
+  if (progress == Progress::Finished) resume_ = nullptr;
+  return progress;
+}
+
+Session::Progress Session::proceed() {
+  while (std::optional<Step> step = next_step()) {
+    step_ = *std::move(step);
+    if (step_.mode == Mode::Local)
+      answer_locally();
+    else if (send() == Progress::Waiting)
+      return Progress::Waiting;
+  }
+  return Progress::Finished;
+}
+
+Situation Session::situation() const {
+  return {.state = state_,
+          .permission = client_.permission,
+          .supports_sessions = backend_.supports_sessions(),
+          .retry = retry_};
+}
+
+std::optional<Step> Session::next_step() {
+  if (!state_.nesting.open() && !state_.ticket.empty()) return plan_rollback(situation());  // its SAVEPOINT failed
+  if (task_ == Task::Check && !std::exchange(stopped_, true) && state_.nesting.open() && state_.aborted.empty())
+    return plan_check(situation());
+  if (!stopped_ && !rest().empty()) {
+    if (task_ == Task::Describe) return plan_description(situation(), rest().front());
+    if (rest().front().kind == Kind::Begin && !state_.aborted.empty()) state_.end_transaction();
+    return plan(situation(), rest());
+  }
+  if (!std::exchange(rolls_back_, false) || !state_.nesting.open()) return std::nullopt;
+  report_.rolled_back = report_.rolled_back || state_.aborted.empty();
+  if (state_.aborted.empty()) return plan_rollback(situation());
+  state_.end_transaction();
+  return std::nullopt;
+}
+
+pb::Request Session::request_of(Step& step, std::uint32_t format) const {
+  pb::Request request = std::move(step.request);
+  request.set_render(format);
+  request.set_level(client_.level);
+  request.set_db_timeout_ns(client_.db_timeout.count());
+  command::put(state_.counters, *request.mutable_session()->mutable_counters());
+  return request;
+}
+
+std::optional<pb::Request> Session::streamable(const Statement& statement, std::uint32_t format) const {
+  if (statement.kind != Kind::Read) return std::nullopt;
+  Step step = plan(situation(), {&statement, 1});
+  if (step.mode != Mode::Autocommit || step.settings != 0) return std::nullopt;
+  return request_of(step, format);
+}
+
+Session::Progress Session::send() {
+  const auto call = std::make_shared<Call>(*this);
+  call->request = request_of(step_, format_);
+  call->routing = client_.routing;
+  call->freshness = client_.freshness;
+  call->min_index = client_.min_index;
+  call->net_thread = client_.net_thread;
+  call->transaction = {.ticket = step_.ticket, .counters = state_.counters};
+  meeting_.arrange();
+  backend_.sql(call);
+  if (!meeting_.is_second()) return Progress::Waiting;
+  take_reply();
+  return Progress::Finished;
+}
+
+void Session::received(SqlReply&& reply) {
+  reply_ = std::move(reply);
+  if (!meeting_.is_second()) return;
+  client_.on_net_thread([this, resume = resume_] {
+    take_reply();
+    if (proceed() == Progress::Waiting) return;
+    resume_ = nullptr;
+    resume();
+  });
+}
+
+// ---- what a step did
+
+// Appends the outcome of the next statement, and follows its effect on the connection.
+void Session::record(Outcome&& outcome) {
+  const Statement& statement = rest().front();
+  const bool was_open = state_.nesting.open();
+  if (outcome.failed()) {
+    const bool unavailable = outcome.failure && outcome.failure->code != Errc::DisallowedPragma &&
+                             state_.aborted.empty();
+    stopped_ = on_error_ != OnError::Continue || unavailable;
+    rolls_back_ = on_error_ == OnError::Rollback && began_;
+  } else if (task_ == Task::Run) {
+    // In a transaction SQLite ignores foreign_keys, and the transaction itself keeps defer_foreign_keys.
+    const bool of_transaction = sql::same_name(statement.facts.pragma_name, "foreign_keys") ||
+                                sql::same_name(statement.facts.pragma_name, "defer_foreign_keys");
+    if (statement.kind == Kind::Setting && !(was_open && of_transaction)) state_.set(statement);
+    state_.nesting.apply(statement);
+    if (was_open != state_.nesting.open()) began_ = !was_open;
+    if (was_open && !state_.nesting.open()) state_.end_transaction();
+  }
+  report_.outcomes.push_back(std::move(outcome));
+}
+
+void Session::abort(std::string reason) {
+  state_.ticket.clear();
+  state_.aborted = std::move(reason);
+}
+
+void Session::answer_locally() {
+  const bool ends_aborted = !state_.aborted.empty() && state_.nesting.commits(rest().front());
+  record({.result = {.error = std::move(step_.error)}});
+  if (ends_aborted) state_.end_transaction();
+}
+
+void Session::take_reply() {
+  const Retry retry = std::exchange(retry_, Retry::None);
+  SqlReply reply = std::exchange(reply_, {});
+  if (task_ == Task::Check) {
+    if (reply.failure && !leaves_transaction(reply.failure->code)) lose(*reply.failure);
+    return;
+  }
+  if (step_.count == 0) return state_.end_transaction();  // nobody else has the ticket: at worst it times out
+  if (reply.failure) return take_failure(*reply.failure);
+  if (!reply.rendered.empty()) {
+    if (!client_.read_legacy) return take_failure({Errc::Internal, "the leader's response has no statement results"});
+    reply.outcome = client_.read_legacy(reply.rendered);
+  }
+  report_.raft_index = std::max(report_.raft_index, reply.outcome.raft_index);
+  const std::optional<command::Counters> counters = reply.outcome.counters;
+  std::vector<Outcome> outcomes = outcomes_of(std::move(reply.outcome), step_.settings);
+  if (step_.mode == Mode::Whole) return take_whole(std::move(outcomes), counters);
+  if (rest().front().kind == Kind::Begin && step_.mode == Mode::Begin) outcomes.insert(outcomes.begin(), Outcome());
+  if (outcomes.empty()) outcomes.push_back(error_outcome(0, "the node returned no result"));
+  if (step_.mode == Mode::Autocommit) return take_autocommit(std::move(outcomes), counters, retry);
+  state_.counters = reply.transaction.counters;
+  if (step_.mode != Mode::Wrapped) return take_interactive(std::move(outcomes), std::move(reply.transaction.ticket));
+  const bool commit_failed = outcomes.size() > 1 && outcomes[1].failed();
+  record(std::move(outcomes[commit_failed ? 1 : 0]));
+}
+
+void Session::take_failure(const Error& error) {
+  const bool inside = step_.mode == Mode::Inside || step_.mode == Mode::End;
+  if (step_.mode == Mode::End && rest().front().kind == Kind::Rollback) return record({});
+  if (!inside || leaves_transaction(error.code)) return record({.failure = error});
+  if (step_.mode == Mode::End && error.code == Errc::LeadershipLost) {
+    report_.lost = error;
+    record({.failure = error});
+    state_.aborted = "the outcome of COMMIT is unknown, send it again to find out";
+    stopped_ = true;
+    return;
+  }
+  lose(error);
+  record({.failure = report_.lost});
+}
+
+// Without COMMIT nothing of the transaction can have taken effect, whatever the error.
+void Session::lose(const Error& error) {
+  report_.lost = {error.code == Errc::TransactionTimeout ? error.code : Errc::TransactionLost, error.text()};
+  report_.rolled_back = true;
+  abort(error.text());
+}
+
+void Session::take_autocommit(std::vector<Outcome>&& outcomes, const std::optional<command::Counters>& counters,
+                              Retry retry) {
+  const Statement& first = rest().front();
+  const std::optional<command::StatementError>& error = outcomes.front().result.error;
+  if (error && (error->code & 0xff) == SQLITE_READONLY && first.kind == Kind::Read && retry == Retry::None &&
+      client_.permission == pb::Request::REQUEST && !state_.query_only && backend_.supports_sessions()) {
+    retry_ = Retry::AsWrite;
+    return;
+  }
+  if (first.kind == Kind::Write && task_ == Task::Run) state_.end_deferral();
+  const std::size_t from = report_.outcomes.size();
+  outcomes.resize(std::min(outcomes.size(), step_.count));
+  for (Outcome& outcome : outcomes) record(std::move(outcome));
+  if (task_ == Task::Run) count(counters, from);
+}
+
+// The node ran the body of the transaction; its first statement and its last have no result of their own.
+void Session::take_whole(std::vector<Outcome>&& outcomes, const std::optional<command::Counters>& counters) {
+  const bool failed = ends_with_error(outcomes);
+  const bool can_replay = step_.count <= kStatementsPerRequest;
+  if (failed && on_error_ != OnError::Rollback && can_replay) {
+    retry_ = Retry::Interactive;
+    return;
+  }
+  if (rest().front().kind == Kind::Begin) outcomes.insert(outcomes.begin(), Outcome());
+  if (failed && !outcomes.back().bytes) {  // the request as a whole, at its commit
+    Outcome commit = std::move(outcomes.back());
+    outcomes.pop_back();
+    outcomes.resize(step_.count - 1);
+    outcomes.push_back(std::move(commit));
+  } else if (!failed) {
+    outcomes.resize(step_.count);
+  }
+  const std::size_t from = report_.outcomes.size();
+  for (Outcome& outcome : outcomes) record(std::move(outcome));
+  count(counters, from);
+  if (!failed) return;
+  report_.rolled_back = true;
+  if (state_.nesting.open()) abort("the transaction was rolled back after a statement failed");
+}
+
+void Session::take_interactive(std::vector<Outcome>&& outcomes, std::string ticket) {
+  outcomes.resize(std::min(outcomes.size(), step_.count));
+  state_.ticket = std::move(ticket);
+  state_.aborted.clear();
+  for (Outcome& outcome : outcomes) record(std::move(outcome));
+  if (!state_.nesting.open() || !state_.ticket.empty()) return;
+  // ON CONFLICT ROLLBACK, or a COMMIT that was refused for good.
+  report_.rolled_back = true;
+  began_ = false;
+  const std::optional<command::StatementError>& error = report_.outcomes.back().result.error;
+  if (client_.sees_autocommit || step_.mode == Mode::End) return state_.end_transaction();
+  abort("the transaction was rolled back by a statement that failed" + (error ? " (" + error->message + ")" : ""));
+}
+
+// Before apply rules 6 the log does not report counters. The results then give all but the changes made by triggers.
+void Session::count(const std::optional<command::Counters>& counters, std::size_t first) {
+  if (counters) {
+    state_.counters = *counters;
+    return;
+  }
+  for (std::size_t i = first; i < report_.outcomes.size(); ++i) {
+    const command::StatementResult& result = report_.outcomes[i].result;
+    if (!sets_changes(statements_[i]) || (result.error && result.error->compiling)) continue;
+    state_.counters.last_insert_rowid = result.rowid.value_or(state_.counters.last_insert_rowid);
+    state_.counters.changes = result.affected;
+    state_.counters.total_changes += result.affected;
+  }
+}
+
+}  // namespace rq::session

@@ -1,0 +1,145 @@
+// Session: runs a client's statements as one SQLite connection would, whatever the protocol (docs/sessions.md).
+//
+// It turns statements into requests to the node (plan.h) and keeps the connection's State up to date with the replies.
+//
+// Threads: a session is used by one net thread at a time. Its calls either finish at once, or
+// return Progress::Waiting and call `resume` later, on that net thread. `resume` must keep the session, the statements
+// and their texts alive. Crashes: the session holds nothing durable; an open transaction ends by its timeout.
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/meeting.h"
+#include "session/backend.h"
+#include "session/plan.h"
+#include "session/script.h"
+#include "session/state.h"
+
+namespace rq::session {
+
+// Who runs the statements, and how.
+struct Client {
+  pb::Request::Kind permission = pb::Request::REQUEST;  // widest_kind()
+  Routing routing;
+  pb::Request::Level level = pb::Request::WEAK;  // of reads outside of a transaction, as are the next two
+  Freshness freshness;
+  Index min_index;
+  std::chrono::nanoseconds db_timeout{0};
+  // False: the client cannot learn that a statement rolled its transaction back, so that counts as an abort.
+  bool sees_autocommit = true;
+  unsigned net_thread = 0;
+  std::function<void(std::function<void()>)> on_net_thread;
+  std::function<bool()> gone;  // may be null
+  // Describes the body that a leader of an older version returns. May be null if Backend::supports_sessions().
+  std::function<command::Outcome(std::string_view body)> read_legacy;
+};
+
+// What became of one statement.
+struct Outcome {
+  std::optional<Error> failure;     // the node did not run it, or its fate is unknown (Errc::LeadershipLost)
+  command::StatementResult result;  // otherwise
+  // What the spans in `result` refer to. Null if the session answered by itself: no rows, or result.error.
+  std::shared_ptr<const std::string> bytes;
+
+  [[nodiscard]] bool failed() const { return failure || result.error; }
+};
+
+// The code that clients get for Outcome::failure. SQLITE_BUSY: nothing was done, and the client may retry.
+std::string_view code_name(Errc code);
+
+struct Report {
+  std::vector<Outcome> outcomes;  // of the statements that were attempted: the first ones, in order
+  bool rolled_back = false;       // a transaction was rolled back, and not by a ROLLBACK among the statements
+  // The node reported that the transaction is gone, or that the outcome of its COMMIT is unknown.
+  std::optional<Error> lost;
+  std::uint64_t raft_index = 0;  // of the last write
+};
+
+enum class OnError : std::uint8_t {
+  Stop,      // later statements are not run; the transaction stays as SQLite leaves it
+  Rollback,  // the same, and a transaction that these statements began is rolled back
+  Continue,  // unless the node is unavailable
+};
+
+class Session {
+ public:
+  enum class Progress : std::uint8_t { Finished, Waiting };
+  using Resume = std::function<void()>;
+
+  Session(Backend& backend, Client client, State state);
+
+  // `format`: pb::Request::render.
+  Progress run(std::span<const Statement> statements, std::uint32_t format, OnError on_error, Resume resume);
+  // Compiles the statement. Its outcome describes its parameters and columns.
+  Progress describe(const Statement& statement, std::uint32_t format, Resume resume);
+  // Asks the node whether the open transaction is still there; if not, the state says why.
+  Progress check(Resume resume);
+  // Rolls back the open transaction, if there is one.
+  Progress close(Resume resume);
+  // Of the call that finished last.
+  Report take_report() { return std::exchange(report_, {}); }
+
+  // The request for a query that needs nothing but a read-only transaction, so that its rows can be fetched in parts.
+  [[nodiscard]] std::optional<pb::Request> streamable(const Statement& statement, std::uint32_t format) const;
+
+  [[nodiscard]] State& state() { return state_; }
+
+ private:
+  class Call;
+  enum class Task : std::uint8_t { Run, Describe, Check, Close };
+
+  Progress start(Task task, std::span<const Statement> statements, std::uint32_t format, OnError on_error,
+                 Resume resume);
+  Progress proceed();
+  [[nodiscard]] std::optional<Step> next_step();
+  [[nodiscard]] Situation situation() const;
+  [[nodiscard]] pb::Request request_of(Step& step, std::uint32_t format) const;
+  Progress send();
+  void received(SqlReply&& reply);
+
+  void answer_locally();
+  void take_reply();
+  void take_failure(const Error& error);
+  void take_autocommit(std::vector<Outcome>&& outcomes, const std::optional<command::Counters>& counters, Retry retry);
+  void take_whole(std::vector<Outcome>&& outcomes, const std::optional<command::Counters>& counters);
+  void take_interactive(std::vector<Outcome>&& outcomes, std::string ticket);
+  void record(Outcome&& outcome);
+  void count(const std::optional<command::Counters>& counters, std::size_t first);
+  void lose(const Error& error);
+  void abort(std::string reason);
+
+  [[nodiscard]] std::span<const Statement> rest() const { return statements_.subspan(report_.outcomes.size()); }
+
+  Backend& backend_;
+  const Client client_;
+  State state_;
+
+  // The call in progress.
+  Task task_ = Task::Run;
+  std::span<const Statement> statements_;
+  std::uint32_t format_ = 0;
+  OnError on_error_ = OnError::Stop;
+  Resume resume_;
+  Report report_;
+  bool stopped_ = false;       // no more statements are run
+  bool began_ = false;         // one of the statements began the open transaction
+  bool rolls_back_ = false;    // the open transaction is to be rolled back at the end
+  Retry retry_ = Retry::None;  // of the next statement
+
+  // The request in progress.
+  Step step_;
+  Meeting meeting_;
+  SqlReply reply_;
+};
+
+}  // namespace rq::session

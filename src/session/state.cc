@@ -1,0 +1,66 @@
+#include "session/state.h"
+
+#include <xxhash.h>
+
+#include "base/base64url.h"
+#include "base/go_text.h"
+#include "base/letters.h"
+#include "session/token.pb.h"
+#include "sql/tuning.h"
+
+namespace rq::session {
+namespace {
+
+constexpr std::size_t kChecksumBytes = 4;
+
+// A truncated token would still parse, and might have lost its transaction.
+std::string checksum(std::string_view bytes) {
+  const XXH64_hash_t hash = XXH3_64bits(bytes.data(), bytes.size());
+  std::string out;
+  for (std::size_t i = 0; i < kChecksumBytes; ++i) out += static_cast<char>(hash >> (8 * i));
+  return out;
+}
+
+void remove(std::vector<Setting>& settings, std::string_view name) {
+  std::erase_if(settings, [name](const Setting& setting) { return setting.name == name; });
+}
+
+}  // namespace
+
+void State::set(const Statement& statement) {
+  const std::string name = lower_case(statement.facts.pragma_name);
+  if (name == "query_only") {
+    query_only = sql::pragma_truth(statement.facts.pragma_value);
+    return;
+  }
+  remove(settings, name);
+  const std::string_view argument = sql::pragma_argument(statement.facts.text).value_or("0");
+  settings.push_back({name, "PRAGMA " + name + "=" + std::string(argument)});
+}
+
+void State::end_deferral() { remove(settings, "defer_foreign_keys"); }
+
+void State::end_transaction() {
+  end_deferral();
+  nesting = {};
+  ticket.clear();
+  aborted.clear();
+}
+
+std::string token_of(const State& state) {
+  pb::SessionToken token;
+  save(state, token);
+  const std::string bytes = token.SerializeAsString();
+  return base64url(checksum(bytes) + bytes);
+}
+
+std::optional<State> state_of(std::string_view token) {
+  const std::optional<std::string> bytes = decode_any_base64(token);
+  if (!bytes || bytes->size() < kChecksumBytes) return std::nullopt;
+  const std::string content = bytes->substr(kChecksumBytes);
+  pb::SessionToken message;
+  if (!bytes->starts_with(checksum(content)) || !message.ParseFromString(content)) return std::nullopt;
+  return load(message);
+}
+
+}  // namespace rq::session

@@ -1,0 +1,68 @@
+// The state of one client connection between requests: what a SQLite connection would remember. Pure.
+//
+// It holds nothing on any node except the open transaction, so a front end can hand it to the client (in a baton or a
+// token) and continue on another node.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "command/counters.h"
+#include "command/outcome.h"
+#include "session/script.h"
+
+namespace rq::session {
+
+struct Setting {
+  std::string name;  // lower case
+  std::string sql;   // PRAGMA name=value
+};
+
+struct State {
+  std::vector<Setting> settings;  // without query_only
+  bool query_only = false;
+  command::Counters counters;
+  Nesting nesting;     // open also while the transaction is aborted
+  std::string ticket;  // of the transaction on the leader; kept after an abort only if the outcome of COMMIT is unknown
+  // Why the transaction ended although the client did not end it; empty otherwise. Until the client does, its
+  // statements are refused: they must not run outside of the transaction that they were meant for.
+  std::string aborted;
+
+  // `statement` is a Kind::Setting.
+  void set(const Statement& statement);
+  // PRAGMA defer_foreign_keys lasts until the next commit or rollback.
+  void end_deferral();
+  void end_transaction();
+};
+
+// Writes and reads the state in any message that has the fields of pb::SessionToken.
+template <class Message>
+void save(const State& state, Message& message) {
+  for (const Setting& setting : state.settings) message.add_settings(setting.sql);
+  if (state.query_only) message.add_settings("PRAGMA query_only=1");
+  command::put(state.counters, message);
+  message.set_transaction(state.ticket);
+  for (const std::string& name : state.nesting.savepoints()) message.add_savepoints(name);
+  message.set_aborted(state.aborted);
+}
+
+template <class Message>
+State load(const Message& message) {
+  State state{.counters = command::counters_in(message), .ticket = message.transaction(), .aborted = message.aborted()};
+  for (const std::string& sql : message.settings())
+    for (const Statement& statement : split(sql))
+      if (statement.kind == Kind::Setting) state.set(statement);
+  if (!state.ticket.empty() || !state.aborted.empty())
+    state.nesting = Nesting({message.savepoints().begin(), message.savepoints().end()});
+  return state;
+}
+
+// The state as URL-safe text, never empty. It is not signed: it grants nothing that its holder could not do with SQL,
+// and a ticket is valid only for the user who opened the transaction.
+std::string token_of(const State& state);
+// nullopt: the text is not a token, or was cut or changed.
+std::optional<State> state_of(std::string_view token);
+
+}  // namespace rq::session
