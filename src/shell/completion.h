@@ -12,6 +12,7 @@ namespace rq::shell {
 
 struct Schema {
   std::map<std::string, std::vector<std::string>> columns;  // by table or view
+  std::map<std::string, std::vector<std::string>> types;    // the declared types of those columns
 };
 
 struct Completion {

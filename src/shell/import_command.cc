@@ -12,6 +12,7 @@
 #include "shell/files.h"
 #include "shell/importer.h"
 #include "shell/statement.h"
+#include "shell/value_check.h"
 
 namespace rq::shell {
 namespace {
@@ -126,8 +127,9 @@ class Session::CsvImport {
   bool is_header() const;
   Result<> take_header(const std::string& place);
   Result<> next_row();
+  std::vector<TableColumn> columns_of_fields() const;
   void load();
-  Result<> send_rows(const InterruptsLater& interrupts, CsvRows& rows, Importer& importer);
+  Result<> send_rows(const InterruptsLater& interrupts, CsvRows& rows, ValueCheck& values, Importer& importer);
   Result<AnswerError> send(const InterruptsLater& interrupts, const Importer::Request& wanted);
 
   Session& session_;
@@ -135,6 +137,7 @@ class Session::CsvImport {
   TextInput& input_;
   Importer::Target target_;
   std::vector<std::string> existing_;  // columns of the table
+  std::vector<std::string> types_;     // their declared types
   CsvLayout layout_;
   std::optional<CsvReader> reader_;
   std::vector<std::string> row_;  // that was read last
@@ -158,7 +161,10 @@ void Session::CsvImport::look_at_tables() {
   target_ = {.table = options_.table, .null_text = options_.null_text};
   const std::string beside = Importer::table_beside(options_.table, "");
   for (const auto& [name, columns] : session_.schema_.columns) {
-    if (equal_but_case(name, options_.table)) existing_ = columns;
+    if (equal_but_case(name, options_.table)) {
+      existing_ = columns;
+      types_ = session_.schema_.types[name];
+    }
     if (equal_but_case(name.substr(0, beside.size()), beside))
       session_.note("the table " + quoted_name(name) +
                     " is of another import, which runs or was interrupted. Drop it if none runs");
@@ -222,13 +228,24 @@ Result<> Session::CsvImport::take_header(const std::string& place) {
   return next_row();
 }
 
+std::vector<TableColumn> Session::CsvImport::columns_of_fields() const {
+  std::vector<TableColumn> columns;
+  for (const std::string& name : target_.columns.empty() ? existing_ : target_.columns) {
+    const auto found = std::ranges::find_if(existing_, [&](const auto& other) { return equal_but_case(other, name); });
+    const auto index = static_cast<std::size_t>(found - existing_.begin());
+    columns.push_back({name, index < types_.size() ? types_[index] : "TEXT"});
+  }
+  return columns;
+}
+
 void Session::CsvImport::load() {
   const InterruptsLater interrupts(session_.settings_.style == Style::Interactive);
   Importer importer(target_, hex_text(static_cast<std::uint64_t>(SystemClock().wall().time_since_epoch().count())),
                     session_.settings_in_front(),
                     [&](const Importer::Request& wanted) { return send(interrupts, wanted); });
   CsvRows rows(target_.width, unnamed_, layout_.separator);
-  if (const Result<> sent = send_rows(interrupts, rows, importer); !sent) {
+  ValueCheck values(columns_of_fields(), options_.null_text);
+  if (const Result<> sent = send_rows(interrupts, rows, values, importer); !sent) {
     if (importer.fate_is_unknown())
       session_.error(Error{sent.error().code, options_.file + ": " + sent.error().text() +
                                                   "; look whether the rows are there before you import them again"});
@@ -238,14 +255,19 @@ void Session::CsvImport::load() {
     return;
   }
   for (const std::string& text : rows.notes()) note(text);
+  for (const std::string& text : values.notes()) note(text);
   session_.put(std::to_string(importer.rows()) + (importer.rows() == 1 ? " row imported\n" : " rows imported\n"));
 }
 
-Result<> Session::CsvImport::send_rows(const InterruptsLater& interrupts, CsvRows& rows, Importer& importer) {
+Result<> Session::CsvImport::send_rows(const InterruptsLater& interrupts, CsvRows& rows, ValueCheck& values,
+                                       Importer& importer) {
   Progress progress("import", session_.settings_.style != Style::Piped);
   while (!row_.empty()) {
     RQ_TRY(const bool has_fields, rows.take(row_, reader_->line()));
-    if (has_fields) RQ_CHECK(importer.add(row_, reader_->line()));
+    if (has_fields) {
+      values.add(row_, reader_->line());
+      RQ_CHECK(importer.add(row_, reader_->line()));
+    }
     progress.show(input_.bytes(), input_.file_size());
     if (interrupts.waiting()) return fail(Errc::Canceled, "interrupted");
     RQ_CHECK(next_row());

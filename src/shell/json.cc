@@ -85,6 +85,18 @@ std::string defect(rapidjson::ParseErrorCode code, std::string_view text, std::s
   return std::string(rapidjson::GetParseError_En(code)) + " at byte " + std::to_string(at);
 }
 
+// The server writes an exact infinity as 1e999, whose exponent RapidJSON refuses. 9e308 is infinite too.
+std::string with_readable_infinities(std::string_view text) {
+  std::string out(text);
+  bool in_string = false;
+  for (std::size_t i = 0; i < out.size(); ++i) {
+    if (out[i] == '"') in_string = !in_string;
+    if (in_string && out[i] == '\\') ++i;
+    if (!in_string && out.compare(i, 5, "1e999") == 0) out.replace(i, 5, "9e308");
+  }
+  return out;
+}
+
 }  // namespace
 
 Result<Json> Json::parse(std::string_view text) {
@@ -93,8 +105,10 @@ Result<Json> Json::parse(std::string_view text) {
   rapidjson::MemoryStream bytes(text.data(), text.size());
   rapidjson::EncodedInputStream<rapidjson::UTF8<>, rapidjson::MemoryStream> stream(bytes);
   constexpr unsigned kFlags = rapidjson::kParseNumbersAsStringsFlag | rapidjson::kParseIterativeFlag;
-  if (const auto done = reader.Parse<kFlags>(stream, builder); done.IsError())
-    return fail(Errc::BadRequest, defect(done.Code(), text, done.Offset()));
+  const rapidjson::ParseResult done = reader.Parse<kFlags>(stream, builder);
+  if (done.Code() == rapidjson::kParseErrorNumberTooBig)
+    if (const std::string readable = with_readable_infinities(text); readable != text) return parse(readable);
+  if (done.IsError()) return fail(Errc::BadRequest, defect(done.Code(), text, done.Offset()));
   return builder.take();
 }
 

@@ -300,14 +300,15 @@ std::string sql_literal(const Json& value) {
     case Json::Kind::Number:
       return value.text();
     case Json::Kind::String:
+      if (value.text().find('\0') != std::string::npos) return "CAST(" + hex_literal(value.text()) + " AS TEXT)";
       return doubled(value.text(), '\'');
     case Json::Kind::Array: {
       std::string bytes;
       for (const Json& element : value.elements()) bytes += static_cast<char>(std::stoi(element.text()));
       return hex_literal(bytes);
     }
-    case Json::Kind::Object:
-      return "NULL";
+    case Json::Kind::Object:  // an exact BLOB
+      return hex_literal(decode_base64(value["blob"].text()).value_or(""));
   }
   return "NULL";
 }

@@ -33,8 +33,8 @@ std::optional<Rows> rows_of(const Json& result) {
   return rows;
 }
 
-// Base64 can't be told from text, and an INSERT must write the one as a BLOB and the other as it is.
-bool needs_byte_arrays(Mode mode) { return mode == Mode::Insert; }
+// An INSERT must write each value as it is stored. rqlite v10 ignores `exact`; there, byte arrays tell BLOBs from text.
+bool needs_exact_values(Mode mode) { return mode == Mode::Insert; }
 
 // CREATE, DROP, ALTER; a transaction may hold one.
 bool changes_schema(std::string_view sql) {
@@ -336,7 +336,10 @@ void Session::sql(std::string_view text) {
   request.body += sets_only ? ",\"SELECT 1\"]" : "]";
   std::string parameters;
   const auto add = [&](const std::string& parameter) { parameters += (parameters.empty() ? "?" : "&") + parameter; };
-  if (needs_byte_arrays(settings_.render.mode) || (settings_.blob_array && !settings_.force_writes)) add("blob_array=");
+  if (needs_exact_values(settings_.render.mode))
+    add("blob_array=&exact=");
+  else if (settings_.blob_array && !settings_.force_writes)
+    add("blob_array=");
   if (!settings_.force_writes) {
     if (settings_.style != Style::Piped && !settings_.freshness.empty())
       add("freshness=" + query_escaped(settings_.freshness));
@@ -411,7 +414,7 @@ void Session::remember_write(const Json& answer) {
 void Session::fixed_query(std::string_view text) {
   web::Request request;
   request.target = "db/query?";
-  if (settings_.blob_array || needs_byte_arrays(settings_.render.mode)) request.target += "blob_array=&";
+  if (settings_.blob_array || needs_exact_values(settings_.render.mode)) request.target += "blob_array=&";
   request.target += "level=" + settings_.consistency + own_writes() + "&q=" + query_escaped(text);
   if (settings_.timer) request.target += "&timings=";
   if (!ticket_.empty()) request.target += "&tx=" + ticket_;
@@ -474,8 +477,8 @@ const Schema& Session::schema() {
 
 bool Session::read_schema(bool as_help) {
   constexpr std::string_view kQuery =
-      "SELECT m.name, p.name FROM sqlite_master m JOIN pragma_table_info(m.name) p WHERE m.type IN ('table', 'view') "
-      "AND m.name NOT LIKE 'sqlite_%'";
+      "SELECT m.name, p.name, p.type FROM sqlite_master m JOIN pragma_table_info(m.name) p "
+      "WHERE m.type IN ('table', 'view') AND m.name NOT LIKE 'sqlite_%'";
   const std::string target = std::string("db/query?level=") + (as_help ? "none" : "weak") +
                              "&q=" + query_escaped(kQuery);
   const auto response = as_help ? client_.look(target) : client_.send({.method = "GET", .target = target});
@@ -491,8 +494,12 @@ bool Session::read_schema(bool as_help) {
     if (!as_help) error(wrong ? wrong.text : "the tables could not be read");
     return false;
   }
-  schema_.columns.clear();
-  for (const auto& row : rows->values) schema_.columns[row[0].text()].push_back(row[1].text());
+  schema_ = {};
+  for (std::vector<Json> row : rows->values) {
+    row.resize(3);
+    schema_.columns[row[0].text()].push_back(row[1].text());
+    schema_.types[row[0].text()].push_back(row[2].text());
+  }
   return true;
 }
 

@@ -52,6 +52,10 @@ Result<Upload> upload_of(const std::string& path) {
 Result<> read_sql(Upload& upload, const std::string& path, const std::string& encoding) {
   constexpr std::size_t kTextMax = 512u << 20;  // no server takes more
   RQ_TRY(const std::unique_ptr<TextInput> input, TextInput::open(path, {.encoding = encoding}));
+  constexpr std::size_t kHeadBytes = 64 * 1024;
+  if (const std::string_view head = input->peek(kHeadBytes); head.size() < kHeadBytes && is_blank_sql(head))
+    return fail(Errc::BadRequest, path + (head.empty() ? " is empty" : " contains no SQL statement") +
+                                      "; nothing was restored. Check that the backup or export succeeded");
   if (input->is_plain()) return {};
   std::string& text = upload.text.emplace();
   while (true) {
@@ -66,6 +70,12 @@ Result<> read_sql(Upload& upload, const std::string& path, const std::string& en
   if (input->problem()) return fail(*input->problem());
   text::end_comments(text);
   return {};
+}
+
+std::string restore_problem(const Json& result, const std::string& path) {
+  if (!result.has("line")) return result["error"].text();
+  return result["error"].text() + "\n  " + path + ", line " + result["line"].text() +
+         ": the restore stopped here. Earlier statements remain in effect unless they are in the same transaction";
 }
 
 }  // namespace
@@ -125,7 +135,9 @@ void Session::run_restore(const std::string& argument) {
   const auto status = request_json({.method = "GET", .target = "status"}, StatusForm::Colon);
   if (!status) return;
   Progress progress("restore", settings_.style != Style::Piped);
-  web::Request load{.method = "POST", .target = "db/load"};
+  // With `exact` an error has its line. Piped output is that of rqlite v10, which names none.
+  const bool wants_line = !is_image && settings_.style != Style::Piped;
+  web::Request load{.method = "POST", .target = wants_line ? "db/load?exact" : "db/load"};
   load.headers.emplace_back("Content-Type", is_image ? "application/octet-stream" : "text/plain");
   if (upload->text) {
     load.body = std::move(*upload->text) + foreign_keys_suffix(*status);
@@ -143,7 +155,7 @@ void Session::run_restore(const std::string& argument) {
     if (!json) return error(json.error().text());
     if (const std::string& top = (*json)["error"].text(); !top.empty()) return error(top);
     for (const Json& result : (*json)["results"].elements())
-      if (const std::string& wrong = result["error"].text(); !wrong.empty()) return result_error(wrong);
+      if (result.has("error")) return result_error(restore_problem(result, path));
     if (!is_image && !(*json)["results"].elements().empty()) {
       const Json& first = (*json)["results"].elements()[0];
       const auto number = [&](std::string_view name) {

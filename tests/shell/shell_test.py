@@ -163,10 +163,10 @@ class Scripts(ShellTest):
         self.assertEqual(
             server.paths(),
             [
-                "/db/request?blob_array=",
+                "/db/request?blob_array=&exact=",
                 "/db/query?blob_array=&level=weak"
                 "&q=SELECT+name+FROM+sqlite_master+WHERE+type%3D%22table%22+ORDER+BY+name+ASC",
-                "/db/execute?blob_array=",
+                "/db/execute?blob_array=&exact=",
             ],
         )
 

@@ -1,0 +1,158 @@
+#include "shell/value_check.h"
+
+#include <algorithm>
+#include <charconv>
+#include <initializer_list>
+#include <limits>
+#include <string_view>
+#include <utility>
+
+#include "base/letters.h"
+#include "shell/statement.h"
+
+namespace rq::shell {
+namespace {
+
+bool contains_any(std::string_view text, std::initializer_list<std::string_view> parts) {
+  return std::ranges::any_of(parts, [&](std::string_view part) { return text.find(part) != std::string_view::npos; });
+}
+
+// Removes the leading digits from `text` and returns them.
+std::string_view take_digits(std::string_view& text) {
+  const std::string_view digits = text.substr(0, text.find_first_not_of("0123456789"));
+  text.remove_prefix(digits.size());
+  return digits;
+}
+
+bool take_one_of(std::string_view& text, std::string_view characters) {
+  const bool found = !text.empty() && characters.find(text[0]) != std::string_view::npos;
+  if (found) text.remove_prefix(1);
+  return found;
+}
+
+struct Number {
+  std::string_view text;  // without spaces and without a plus sign
+  std::string_view whole, fraction;
+
+  std::string significant_digits() const {
+    std::string digits = std::string(whole).append(fraction);
+    digits.erase(0, digits.find_first_not_of('0'));
+    digits.erase(digits.find_last_not_of('0') + 1);
+    return digits;
+  }
+};
+
+// The texts that SQLite converts to a number: decimal literals, with optional white space around them.
+std::optional<Number> parse_number(std::string_view field) {
+  std::string_view rest = trimmed(field);
+  Number number{.text = rest.substr(rest.starts_with('+') ? 1 : 0)};
+  take_one_of(rest, "+-");
+  number.whole = take_digits(rest);
+  if (take_one_of(rest, ".")) number.fraction = take_digits(rest);
+  if (number.whole.empty() && number.fraction.empty()) return std::nullopt;
+  if (take_one_of(rest, "eE")) {
+    take_one_of(rest, "+-");
+    if (take_digits(rest).empty()) return std::nullopt;
+  }
+  return rest.empty() ? std::optional(number) : std::nullopt;
+}
+
+template <class T>
+bool parse_all(std::string_view text, T& value) {
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
+  return error == std::errc() && end == text.data() + text.size();
+}
+
+bool loses_digits(const Number& number, bool real_column) {
+  if (number.whole.size() > 1 && number.whole[0] == '0') return true;
+  std::int64_t integer = 0;
+  if (!real_column && parse_all(number.text, integer)) return false;
+  double real = 0;
+  if (!parse_all(number.text, real)) return true;  // too large or too small for a double
+  if (number.whole.size() + number.fraction.size() <= std::numeric_limits<double>::digits10) return false;
+  const std::string digits = number.significant_digits();
+  if (digits.empty()) return false;
+  std::string stored(digits.size() + 16, ' ');
+  std::to_chars(stored.data(), stored.data() + stored.size(), real, std::chars_format::scientific,
+                static_cast<int>(digits.size()) - 1);
+  const std::optional<Number> read_back = parse_number(stored);
+  return !read_back || read_back->significant_digits() != digits;
+}
+
+bool is_null_word(std::string_view field) { return field == "NULL" || field == "\\N"; }
+
+// One line of limited length, without characters that control the terminal.
+std::string quoted_example(std::string_view value) {
+  constexpr std::size_t kShownBytes = 40;
+  std::string out = "'";
+  for (const char c : value) {
+    const auto byte = static_cast<unsigned char>(c);
+    if (out.size() > kShownBytes && (byte & 0xC0U) != 0x80U) return out + "...'";
+    out += byte < 0x20 || byte == 0x7F ? '?' : c;
+  }
+  return out + "'";
+}
+
+}  // namespace
+
+ValueCheck::ValueCheck(const std::vector<TableColumn>& columns, std::optional<std::string> null_text)
+    : null_text_(std::move(null_text)) {
+  for (const TableColumn& declared : columns) {
+    const std::string type = lower_case(declared.type);
+    const bool integer = contains_any(type, {"int"});
+    Column& column = columns_.emplace_back(Column{.declared = declared});
+    // ANY has no affinity in a STRICT table, the only place where that type is in use.
+    column.converts = integer ||
+                      !(type.empty() || type == "any" || contains_any(type, {"char", "clob", "text", "blob"}));
+    column.real = column.converts && !integer && contains_any(type, {"real", "floa", "doub"});
+    column.holds_numbers = integer || column.real ||
+                           (column.converts && contains_any(type, {"num", "dec", "money", "currency", "bool", "bit"}));
+  }
+}
+
+std::optional<ValueCheck::Kind> ValueCheck::kind_of(const Column& column, const std::string& field) const {
+  if (field == null_text_) return std::nullopt;
+  if (column.converts) {
+    if (const std::optional<Number> number = parse_number(field))
+      return loses_digits(*number, column.real) ? std::optional(LosesDigits) : std::nullopt;
+    if (column.holds_numbers) return NotANumber;
+  }
+  return !null_text_ && is_null_word(field) ? std::optional(NullWord) : std::nullopt;
+}
+
+void ValueCheck::add(const std::vector<std::string>& row, std::uint64_t line) {
+  for (std::size_t i = 0; i < std::min(row.size(), columns_.size()); ++i) {
+    const std::optional<Kind> kind = kind_of(columns_[i], row[i]);
+    if (!kind) continue;
+    Finding& finding = columns_[i].findings[*kind];
+    if (finding.count++ > 0) continue;
+    finding.line = line;
+    finding.value = quoted_example(row[i]);
+  }
+}
+
+std::vector<std::string> ValueCheck::notes() const {
+  struct Wording {
+    std::string_view problem, advice;
+  };
+  static constexpr std::array<Wording, KindCount> kWordings{{
+      {"stored as text, not as a number",
+       "SQLite does not calculate with such values. Correct them, or use --null TEXT if they mean NULL"},
+      {"stored without leading zeros, or rounded", "Use a TEXT column to keep every digit"},
+      {"stored as text, not as NULL", "Use --null TEXT to import such fields as NULL"},
+  }};
+  std::vector<std::string> notes;
+  for (const Column& column : columns_) {
+    for (std::size_t kind = 0; kind < KindCount; ++kind) {
+      const Finding& finding = column.findings[kind];
+      if (finding.count == 0) continue;
+      std::string& note = notes.emplace_back("column '" + column.declared.name + "': ");
+      note.append(std::to_string(finding.count)).append(finding.count == 1 ? " value was " : " values were ");
+      note.append(kWordings[kind].problem).append(" (first on line ").append(std::to_string(finding.line));
+      note.append(": ").append(finding.value).append("). ").append(kWordings[kind].advice);
+    }
+  }
+  return notes;
+}
+
+}  // namespace rq::shell
