@@ -127,6 +127,16 @@ PragmaRule pragma_rule(std::string_view name) {
   return {};
 }
 
+bool has_only_settings(std::string_view sql) {
+  sql::StatementScanner scanner(sql);
+  for (sql::StatementFacts facts; scanner.next(facts);) {
+    if (facts.verb != sql::Verb::Pragma || facts.explain || facts.pragma_form == sql::PragmaForm::Read) return false;
+    const Writing writing = pragma_rule(facts.pragma_name).writing;
+    if (writing != Writing::Setting && writing != Writing::Request) return false;
+  }
+  return true;
+}
+
 bool foreign_keys(const Registers& registers) { return is_on(registers, 0); }
 bool case_sensitive_like(const Registers& registers) { return is_on(registers, kCaseSensitiveLikeAt); }
 void set_foreign_keys(Registers& registers, bool on) { take_setting(registers, kForeignKeys, on ? "1" : "0"); }

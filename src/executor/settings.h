@@ -32,6 +32,8 @@ struct PragmaRule {
 };
 // Unknown PRAGMAs do nothing in SQLite; their rule is the default one.
 PragmaRule pragma_rule(std::string_view name);
+// Whether all statements of the text assign a Setting or defer_foreign_keys.
+bool has_only_settings(std::string_view sql);
 
 inline constexpr std::string_view kForeignKeys = "foreign_keys";
 inline constexpr std::string_view kCaseSensitiveLike = "case_sensitive_like";
@@ -56,7 +58,7 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //   4: transactions over several requests (pb::Request.unit).
 //   5: the journal omits shadow tables and lists the tables that DDL changed (capture.h); pb::JournalMark.split; a
 //      cluster that is bootstrapped at this level has a `history` from the start (docs/cdc.md).
-//   6: pb::Request.session.
+//   6: pb::Request.session; the functions and statements of docs/sql.md; functions may run SQL.
 inline constexpr std::uint32_t kNewestApplyRules = 6;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
