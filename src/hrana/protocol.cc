@@ -227,14 +227,75 @@ Result<Request> read_request(const Json& json) {
   return out;
 }
 
+Result<> read_json(std::string_view text, rapidjson::Document& json) {
+  // Nesting takes no stack; numbers to the last bit.
+  json.Parse<rapidjson::kParseIterativeFlag | rapidjson::kParseFullPrecisionFlag>(text.data(), text.size());
+  if (json.HasParseError())
+    return wrong("invalid JSON: " + json_problem(text, json.GetParseError(), json.GetErrorOffset()));
+  return {};
+}
+
+Result<std::int32_t> required_id(const Json& object, const char* name) {
+  const Json* const value = member(object, name);
+  if (value == nullptr || !value->IsInt()) return wrong(std::string(name) + " must be a 32-bit integer");
+  return value->GetInt();
+}
+
+Result<> read_socket_request(const Json* json, Message& out) {
+  using enum Message::Type;
+  if (json == nullptr) return wrong("the message has no request");
+  RQ_TRY(const std::string_view name, type_of(*json, "a request"));
+  if (name == "close") return wrong("use close_stream to close a stream of a WebSocket");
+  out.type = name == "open_stream"    ? OpenStream
+             : name == "close_stream" ? CloseStream
+             : name == "store_sql"    ? StoreSql
+             : name == "close_sql"    ? CloseSql
+             : name == "open_cursor"  ? OpenCursor
+             : name == "fetch_cursor" ? FetchCursor
+             : name == "close_cursor" ? CloseCursor
+                                      : Run;
+  if (out.type == Run || out.type == StoreSql || out.type == CloseSql) {
+    RQ_TRY(out.request, read_request(*json));
+  }
+  if (out.type == Run || out.type == OpenStream || out.type == CloseStream || out.type == OpenCursor) {
+    RQ_TRY(out.stream_id, required_id(*json, "stream_id"));
+  }
+  if (out.type == OpenCursor || out.type == FetchCursor || out.type == CloseCursor) {
+    RQ_TRY(out.cursor_id, required_id(*json, "cursor_id"));
+  }
+  if (out.type == OpenCursor) {
+    out.request.type = Request::Type::Batch;
+    RQ_TRY(out.request.steps, read_steps(member(*json, "batch")));
+  }
+  if (out.type == FetchCursor) {
+    const Json* const count = member(*json, "max_count");
+    if (count == nullptr || !count->IsUint()) return wrong("max_count must be an unsigned 32-bit integer");
+    out.max_count = count->GetUint();
+  }
+  return {};
+}
+
 }  // namespace
+
+Result<Message> parse_message(std::string_view text) {
+  rapidjson::Document json;
+  RQ_CHECK(read_json(text, json));
+  RQ_TRY(const std::string_view type, type_of(json, "the message"));
+  if (type == "hello") {
+    RQ_TRY(std::optional<std::string> token, text_in(json, "jwt"));
+    return Message{.token = std::move(token).value_or("")};
+  }
+  if (type != "request") return wrong("unknown type of message \"" + std::string(type) + "\"");
+  Message out;
+  RQ_TRY(out.request_id, required_id(json, "request_id"));
+  if (const Result<> read = read_socket_request(member(json, "request"), out); !read)
+    return Message{.type = Message::Type::Invalid, .request_id = out.request_id, .problem = read.error().text()};
+  return out;
+}
 
 Result<Body> parse(std::string& body, Form form) {
   rapidjson::Document json;
-  // Nesting takes no stack; numbers to the last bit.
-  json.Parse<rapidjson::kParseIterativeFlag | rapidjson::kParseFullPrecisionFlag>(body.data(), body.size());
-  if (json.HasParseError())
-    return wrong("invalid JSON: " + json_problem(body, json.GetParseError(), json.GetErrorOffset()));
+  RQ_CHECK(read_json(body, json));
   if (!json.IsObject()) return wrong("the body is not a JSON object");
   Body out;
   if (form == Form::Pipeline || form == Form::Cursor) {

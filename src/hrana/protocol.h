@@ -1,11 +1,12 @@
-// The bodies of Hrana over HTTP (docs/reference/hrana.md), read. Fields that are absent or null have their defaults,
-// unknown ones are passed over. Pure.
+// Parses the bodies of Hrana over HTTP and the messages of Hrana over WebSocket (docs/reference/hrana.md). Fields that
+// are absent or null have their defaults; unknown ones are ignored. Pure.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/result.h"
@@ -63,6 +64,31 @@ enum class Form : std::uint8_t { Pipeline, Cursor, Execute, Batch };
 
 // Errc::BadRequest with the text for the client: nothing of the body is to be run. `body` is changed.
 Result<Body> parse(std::string& body, Form form);
+
+// A message from a WebSocket client.
+struct Message {
+  enum class Type : std::uint8_t {
+    Hello,
+    Invalid,  // a request that has an ID, so that it can get an error response
+    OpenStream,
+    CloseStream,
+    StoreSql,
+    CloseSql,
+    Run,  // execute, batch, sequence, describe or get_autocommit
+    OpenCursor,
+    FetchCursor,
+    CloseCursor,
+  } type = Type::Hello;
+  std::optional<std::int32_t> request_id;  // absent in Hello
+  std::int32_t stream_id = 0, cursor_id = 0;
+  std::uint32_t max_count = 0;  // FetchCursor
+  Request request;              // StoreSql, CloseSql, Run; a batch for OpenCursor
+  std::string token;            // Hello; empty: none
+  std::string problem;          // Invalid
+};
+
+// Errc::BadRequest with the text for the client: it is neither a hello nor a request with an ID.
+Result<Message> parse_message(std::string_view text);
 
 inline constexpr std::size_t kConditionDepthMax = 64;
 

@@ -23,8 +23,7 @@ constexpr auto kTellForeignEvery = std::chrono::minutes(1);
 constexpr std::size_t kOriginShown = 200;
 constexpr std::string_view kForeignPage =
     "pages of other sites may change nothing here: their origin is not allowed by -http-allow-origin";
-constexpr std::string_view kNoWebSocket =
-    "WebSockets are not served: write http:// or https:// into the URL that the client is given";
+constexpr std::string_view kNoWebSocket = "WebSockets are served only at /; remove the path from the client's URL";
 constexpr std::string_view kNoCsrfToken =
     "a request with the console's cookie that may change something needs the header X-Rqlite-Csrf";
 
@@ -42,8 +41,7 @@ Credentials credentials_in(const std::optional<std::string>& decoded) {
 
 Credentials credentials_of(std::string_view authorization) {
   // A token of ours is a name and a password, as in Basic. Clients without one send something else, or nothing.
-  if (has_scheme(authorization, kBearer))
-    return credentials_in(decode_any_base64(authorization.substr(kBearer.size())));
+  if (has_scheme(authorization, kBearer)) return credentials_of_token(authorization.substr(kBearer.size()));
   constexpr std::string_view kBasic = "basic ";
   if (authorization.size() <= kBasic.size()) return {};
   for (std::size_t i = 0; i < kBasic.size(); ++i)
@@ -52,13 +50,15 @@ Credentials credentials_of(std::string_view authorization) {
 }
 
 // `session` is set if they come from the console's cookie.
-Credentials credentials_of(const Request& request, std::optional<SessionCookie>& session) {
+Credentials credentials_of(const Api& api, const Request& request, std::optional<SessionCookie>& session) {
   if (!request.authorization.empty()) return credentials_of(request.authorization);
-  session = session_of(request.cookies);
+  session = request.cookies.empty() ? std::nullopt : session_of(request.cookies, api.cookie_name());
   return session ? Credentials{session->username, session->token} : Credentials();
 }
 
 }  // namespace
+
+Credentials credentials_of_token(std::string_view token) { return credentials_in(decode_any_base64(token)); }
 
 std::string header_value(std::string_view value) {
   std::string out;
@@ -94,6 +94,9 @@ void Api::add_own_routes() {
   add({"/nodes", Prefix, {"GET"}, {"status"}, by<&Api::nodes>()});
   add({"/leader", Exact, {"GET", "POST"}, {"leader-ops"}, by<&Api::leader>()});
   add({"/readyz", Prefix, {"GET"}, {"ready"}, by<&Api::ready>()});
+  // libsql-server's names for /readyz and /db/backup?fmt=sql.
+  add({"/health", Exact, {"GET", "HEAD"}, {"ready"}, by<&Api::health>(), {.typed = false}});
+  add({"/dump", Exact, {"GET"}, {"backup"}, by<&Api::dump>(), {.typed = false}});
 }
 
 Api::Api(ApiOptions options, Backend& backend, Clock& clock, Metrics& metrics)
@@ -135,9 +138,10 @@ void Api::add(Route route) {
   entries_.push_back(std::move(entry));
 }
 
-const Api::Entry* Api::find(std::string_view path) const {
+const Api::Entry* Api::find(std::string_view path, bool web_socket) const {
   for (const Entry& entry : entries_)
-    if (entry.route.match == Match::Exact ? path == entry.route.path : path.starts_with(entry.route.path))
+    if (entry.route.traits.web_socket == web_socket &&
+        (entry.route.match == Match::Exact ? path == entry.route.path : path.starts_with(entry.route.path)))
       return &entry;
   return nullptr;
 }
@@ -180,6 +184,11 @@ void Api::respond_head(Exchange& exchange, std::string_view type, std::string_vi
   response.rest = std::move(rest);
   response.revoked = revocation_check(exchange);
   exchange.respond(std::move(response));
+}
+
+void Api::accept_web_socket(Exchange& exchange, Upgrade upgrade) const {
+  if (exchange.stats != nullptr) exchange.stats->answered(101, clock_.now() - exchange.begun);
+  exchange.respond({.upgrade = std::make_shared<Upgrade>(std::move(upgrade))});
 }
 
 void Api::respond_error(Exchange& exchange, int status, std::string_view text) const {
@@ -306,7 +315,8 @@ std::string_view Api::allowed_headers(const Request& request) const {
 const Route* Api::locate(const std::shared_ptr<Exchange>& exchange, Call& call) {
   Request& in = exchange->request;
   Result<Target> target = parse_target(in.target);
-  const Entry* entry = target ? find(target->path) : nullptr;
+  const bool web_socket = in.websocket && in.method == "GET";
+  const Entry* entry = target ? find(target->path, web_socket) : nullptr;
   exchange->count_for(stats_of(entry, target ? target->parameters : Parameters()), clock_.now());
   if (entry != nullptr) exchange->cross_origin = entry->route.traits.cross_origin;
   if (in.method == "OPTIONS") {
@@ -314,23 +324,23 @@ const Route* Api::locate(const std::shared_ptr<Exchange>& exchange, Call& call) 
     return respond(*exchange, 200, {}, {}, own ? entry->route.traits.preflight : allowed_headers(in)), nullptr;
   }
   // Not a page, nor the way to one: a client of libSQL would take it for a broken server.
-  if (in.websocket && in.method == "GET") return respond_error(*exchange, 400, kNoWebSocket), nullptr;
+  if (web_socket && entry == nullptr) return respond_error(*exchange, 400, kNoWebSocket), nullptr;
   if (!target) return respond_error(*exchange, 400, target.error().text()), nullptr;
   if (target->bad_parameters) return respond_error(*exchange, 400, target->bad_parameters->text()), nullptr;
   const std::string& path = target->path;
   if (path.starts_with("/console/api/")) in.by_console = true;
-  if (path == "/" || path.empty() || path == "/console") {
+  if (!web_socket && (path == "/" || path.empty() || path == "/console")) {
     if (!serves("/console/")) return respond(*exchange, 404, {}, {}), nullptr;
     return redirect_to_console(*exchange, path == "/console" ? 301 : 302), nullptr;
   }
   if (entry == nullptr) return respond(*exchange, 404, {}, {}), nullptr;
   call = {.exchange = exchange, .target = *std::move(target), .credentials = {}};
-  note_credentials(call);
+  if (!web_socket) note_credentials(call);
   return &entry->route;
 }
 
 void Api::note_credentials(Call& call) const {
-  if (options_.authority != nullptr) call.credentials = credentials_of(call.exchange->request, call.session);
+  if (options_.authority != nullptr) call.credentials = credentials_of(*this, call.exchange->request, call.session);
 }
 
 // Derived from the request, so that no handler can forget it or name other permissions than its route does.
@@ -340,7 +350,7 @@ std::function<bool()> Api::revocation_check(const Exchange& exchange) const {
   const Entry* const entry = target ? find(target->path) : nullptr;
   RQ_ASSERT(entry != nullptr);
   std::optional<SessionCookie> session;
-  Credentials credentials = credentials_of(exchange.request, session);
+  Credentials credentials = credentials_of(*this, exchange.request, session);
   return auth::revocation_check(*options_.authority, std::move(credentials.username), std::move(credentials.password),
                                 [entry](const auth::Caller& caller) { return permitted(caller, entry->route); });
 }
@@ -381,13 +391,17 @@ bool Api::has_session(const Call& call) const {
   return *known;
 }
 
+bool Api::is_cross_site(const Request& request) const {
+  if (!request.origin && request.fetch_site != "cross-site" && request.fetch_site != "same-site") return false;
+  return !own_origins_.contain(request.origin.value_or(""), request.host);
+}
+
 // Whether a page of another site sends this (origin.h).
 bool Api::is_foreign(const Call& call, const Route& route) {
   const Request& request = call.exchange->request;
-  if (!request.origin && request.fetch_site != "cross-site" && request.fetch_site != "same-site") return false;
-  if (own_origins_.contain(request.origin.value_or(""), request.host)) return false;
+  if (!is_cross_site(request)) return false;
   // No browser adds a token by itself: the page was given it.
-  if (options_.authority != nullptr && has_scheme(request.authorization, kBearer) &&
+  if (options_.authority != nullptr && (route.traits.web_socket || has_scheme(request.authorization, kBearer)) &&
       !permitted(options_.authority->anybody(), route))
     return false;
   // Behind a proxy our page has a name that we don't know, and the browser's word for it. A page whose own name was
@@ -467,6 +481,8 @@ void Api::handle(std::shared_ptr<Exchange> exchange) {
   Call call;
   const Route* route = locate(exchange, call);
   if (route == nullptr) return;
+  if (route->traits.web_socket)
+    return is_foreign(call, *route) ? respond_error(*exchange, 403, kForeignPage) : route->handler(call);
   if (const std::optional<bool> may = permitted_now(call, *route)) {
     if (enter(call, *route, *may)) route->handler(call);
     return;
@@ -531,6 +547,14 @@ void Api::ready(Call& call) {
   const Parameters& parameters = call.target.parameters;
   backend_.ready({.no_leader = parameters.no_leader, .sync = parameters.sync, .timeout = parameters.timeout},
                  replier(call));
+}
+
+void Api::health(Call& call) {
+  const Parameters& parameters = call.target.parameters;
+  backend_.ready({.no_leader = parameters.no_leader, .sync = parameters.sync, .timeout = parameters.timeout},
+                 [this, exchange = call.exchange](TextReply&& reply) {
+                   respond(*exchange, reply.status, kPlainText, reply.status == 200 ? "" : std::move(reply.body));
+                 });
 }
 
 void Api::proof(Call& call) {

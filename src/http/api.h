@@ -43,6 +43,9 @@ struct ApiOptions {
 
 using May = std::function<bool(std::string_view permission)>;
 
+// The user name and password in a bearer token (`rqlite token create`). Empty if it is not such a token.
+Credentials credentials_of_token(std::string_view token);
+
 class Api final : public Service {
  public:
   Api(ApiOptions options, Backend& backend, Clock& clock, Metrics& metrics);
@@ -64,6 +67,9 @@ class Api final : public Service {
   // The head of an answer whose body `rest` sends (Response::rest).
   void respond_head(Exchange& exchange, std::string_view type, std::string_view extra,
                     std::function<void(std::unique_ptr<Outlet>)> rest) const;
+  void accept_web_socket(Exchange& exchange, Upgrade upgrade) const;
+  // Whether a page of another site, which -http-allow-origin does not name, has sent the request.
+  bool is_cross_site(const Request& request) const;
   // Tells what else the caller may do: at once, or from another thread where a password has to be hashed.
   void identify(const Call& call, std::function<void(const May&)> done) const;
   // What GET `target` answers, for a part that passes it on: whoever calls this has checked who may see it. Any thread;
@@ -72,6 +78,9 @@ class Api final : public Service {
   void keep_console_read_only() { console_read_only_ = true; }       // before the server is started
   ReplyFn replier(const Call& call) const;                           // keeps the exchange
   auth::Authority* authority() const { return options_.authority; }  // null: everybody may do everything
+  // The console's cookie is named after the cluster. Set before the server is started; called from any thread.
+  void name_cookie_after(std::function<std::uint64_t()> cluster_id) { cluster_id_ = std::move(cluster_id); }
+  std::string cookie_name() const { return cluster_id_ ? cookie_name_of(cluster_id_()) : std::string(kSessionCookie); }
 
   void status(JsonTree& tree) const;  // writes the member `http` of /status
 
@@ -100,7 +109,7 @@ class Api final : public Service {
   void add_own_routes();
   template <auto kMethod>
   auto by();
-  const Entry* find(std::string_view path) const;
+  const Entry* find(std::string_view path, bool web_socket = false) const;
   EndpointStats& stats_of(const Entry* entry, const Parameters& parameters) const;
   const Route* locate(const std::shared_ptr<Exchange>& exchange, Call& call);
   static bool permitted(const auth::Caller& caller, const Route& route);
@@ -127,10 +136,12 @@ class Api final : public Service {
   void leader(Call& call);
   void remove(Call& call);
   void ready(Call& call);
+  void health(Call& call);
   void proof(Call& call);
   void snapshot(Call& call);
   void reap(Call& call);
   void backup(Call& call);
+  void dump(Call& call);
   std::shared_ptr<BodySink> load(Call& call);
   std::shared_ptr<BodySink> boot(Call& call);
   std::shared_ptr<BodySink> replace(Call& call, bool boot);
@@ -150,6 +161,7 @@ class Api final : public Service {
   std::string version_header_, cross_origin_;  // on each answer
   std::string challenge_;  // makes a browser ask for a password
   bool console_read_only_ = false;
+  std::function<std::uint64_t()> cluster_id_;
   const OwnOrigins own_origins_;
   std::atomic<SteadyTime::rep> told_foreign_{0};  // when the log said so last
   // In the order of the routes; the last one is of requests without a route.

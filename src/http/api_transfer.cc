@@ -4,6 +4,7 @@
 
 #include "base/go_text.h"
 #include "base/letters.h"
+#include "command/render.h"
 #include "http/api_answers.h"
 
 namespace rq::http {
@@ -148,6 +149,14 @@ void Api::backup(Call& call) {
                   });
 }
 
+void Api::dump(Call& call) {
+  if (("&" + std::string(call.target.raw_query)).find("&preserve_row_ids=true") != std::string::npos)
+    return respond_error(*call.exchange, 400,
+                         "preserve_row_ids is not supported; GET /db/backup returns a database file with its rowids");
+  call.target.parameters.fmt = "sql";
+  backup(call);
+}
+
 // The body of a load or a boot on its way to the staging folder, and what becomes of it.
 class Api::Replacement final : public BodySink, public std::enable_shared_from_this<Replacement> {
  public:
@@ -180,7 +189,9 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
 
  private:
   Exchange& exchange() const { return *call_.exchange; }
-  std::uint32_t render() const { return render_of(call_.target.parameters) & (command::kPretty | command::kTimings); }
+  std::uint32_t render() const {
+    return render_of(call_.target.parameters) & (command::kPretty | command::kTimings | command::kExact);
+  }
   bool refused_as_revoked() {
     if (!revoked_ || !revoked_()) return false;
     api_.respond_empty(exchange(), 401, false);

@@ -143,6 +143,7 @@ void Http1Connection::answered() {
 
 void Http1Connection::add_answers() {
   while (!writer_.streaming() && !writer_.leaving() && !exchanges_.empty() && exchanges_.front()->answer) {
+    if (exchanges_.front()->answer->upgrade) return;
     const std::shared_ptr<HttpExchange> exchange = std::move(exchanges_.front());
     exchanges_.pop_front();
     Response answer = *std::exchange(exchange->answer, std::nullopt);
@@ -158,7 +159,7 @@ void Http1Connection::add_answers() {
 void Http1Connection::flush() {
   // while nothing is read, the exchange that is written may hold the last reference
   const auto self = shared_from_this();
-  while (!closed_ && !writer_.writing()) {
+  while (!closed_ && !upgraded_ && !writer_.writing()) {
     const bool held_back = reader_.must_wait();
     if (writer_.revoked() || (writer_.piece_waits() && !writer_.add_piece())) return reset();
     add_answers();
@@ -167,11 +168,14 @@ void Http1Connection::flush() {
     const bool next_may_begin = held_back && reader_.has_bytes() && !reader_.must_wait() && !parsing_;
     if (!writer_.send()) return close();
     if (writer_.leaving() && !writer_.writing()) return leave();
+    if (!writer_.unfinished() && !exchanges_.empty() && exchanges_.front()->answer &&
+        exchanges_.front()->answer->upgrade)
+      return upgrade();
     if (reader_.finished() && !busy() && !reader_.in_body()) return part();
     if (next_may_begin) {  // not from in here: each request would take some of the stack
       owner_.post([self] {
         self->owner_.serve(self.get());
-        if (self->closed_ || self->parting_) return;
+        if (self->closed_ || self->parting_ || self->upgraded_) return;
         self->parse();
         self->reader_.read();
       });
@@ -203,6 +207,21 @@ void Http1Connection::leave() {
   if (outlet) rest(std::move(outlet));
 }
 
+// All earlier responses have been sent, and the next one accepts a WebSocket.
+void Http1Connection::upgrade() {
+  const std::shared_ptr<HttpExchange> exchange = exchanges_.front();
+  // A read is still pending only if the handshake was pipelined after a request that had to finish first.
+  if (reader_.reading() || exchange->http10)
+    return exchange->take({.status = 400,
+                           .headers = std::string(kPlainText),
+                           .body = "a WebSocket handshake requires HTTP/1.1 and must not be pipelined\n"});
+  exchanges_.pop_front();
+  exchange->connection.reset();
+  upgraded_ = UpgradedConnection::accept(shared_from_this(), stream_, exchange->request,
+                                         std::move(*exchange->answer->upgrade), std::string(reader_.bytes()));
+  reader_.forget();
+}
+
 // All answers are out. Who was refused in the midst of sending must be able to read why: closing at once would be a
 // reset, which takes the answer away. So what still comes is thrown away for a while.
 void Http1Connection::part() {
@@ -232,11 +251,13 @@ void Http1Connection::close() {
   exchanges_.clear();
   reader_.drop();
   writer_.drop();
+  if (const auto upgraded = std::exchange(upgraded_, nullptr)) upgraded->disconnected();
 }
 
 void Http1Connection::sweep(SteadyTime now, bool stopping) {
   owner_.serve(this);
   if (closed_) return;
+  if (const std::shared_ptr<UpgradedConnection> upgraded = upgraded_) return upgraded->sweep(now, stopping);
   // An exception ended the work for it: nobody is left who could answer.
   if (!exchanges_.empty() && !exchanges_.front()->responded && exchanges_.front().use_count() == 1)
     exchanges_.front()->respond(

@@ -119,6 +119,8 @@ bool RequestReader::open_request() {
   exchange->http10 = !parser_->http11();
   exchange->request = std::move(parser_->request());
   exchange->head = exchange->request.method == "HEAD";
+  // What follows a WebSocket handshake is not HTTP.
+  if (exchange->request.websocket && exchange->request.method == "GET") exchange->keep_alive = false;
   const bool waits = !parser_->is_done() && parser_->expects_continue();
   sink_ = owner_.server.service().open(exchange);
   apart_ = sink_ || exchange->responded;

@@ -57,6 +57,8 @@ class RequestReader {
   // Requests side by side only read (RFC 9112 section 9.3.2): this one waits for the answers of those before it.
   bool must_wait() const;
   bool has_bytes() const { return begin_ < end_; }
+  bool reading() const { return reading_; }
+  std::string_view bytes() const { return std::string_view(buffer_).substr(begin_, end_ - begin_); }  // not yet parsed
   bool in_request() const { return in_request_; }
   bool in_body() const { return incoming_ != nullptr; }
   // True once for each: the client waits for "100 Continue", and all before is answered.
@@ -78,7 +80,6 @@ class RequestReader {
   void refuse(const boost::system::error_code& error);
   void refuse(int status, std::string_view text);
   bool charge(std::size_t bytes);
-  std::string_view bytes() const { return std::string_view(buffer_).substr(begin_, end_ - begin_); }
 
   Http1Connection& connection_;
   NetThread& owner_;

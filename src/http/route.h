@@ -39,6 +39,9 @@ struct RouteTraits {
   bool has_levels = false;  // statistics are kept for each read level
   bool logs_in = false;     // does nothing without the password in its body
   bool any = false;         // one of the permissions is enough
+  // Takes only WebSocket handshakes, which no other route gets. The handler checks the permissions, against a token in
+  // the first message; headers and cookies do not authenticate.
+  bool web_socket = false;
   // For clients that read errors in a form of their own: answers what the checks refuse.
   std::function<void(Exchange&, int status, std::string_view why)> refuse = nullptr;
   // For clients in pages of any site, which have no password but the one that they are given: whole header lines, on

@@ -187,6 +187,7 @@ void ServerImpl::stop() {
       std::vector<std::shared_ptr<Http1Connection>> list;
       for (Http1Connection* connection : raw->connections) list.push_back(connection->shared_from_this());
       for (const auto& connection : list) connection->close();
+      raw->drain();  // tells the handlers of WebSockets
       raw->sweep.cancel();
       raw->context.stop();
     });

@@ -24,6 +24,7 @@
 #include "base/result.h"
 #include "http/outlet.h"
 #include "http/stats.h"
+#include "http/web_socket.h"
 #include "tls/tls.h"
 
 namespace rq::http {
@@ -36,6 +37,7 @@ struct Limits {
   std::size_t connections = 10'000;
   std::size_t pipelined = 64;  // requests of one connection under way
   std::chrono::seconds header_time{30}, body_stall{30}, idle_time{300}, write_stall{60};
+  std::chrono::seconds ping_time{30};  // of silence on a WebSocket, which is closed after idle_time without a pong
   std::chrono::milliseconds drain{3000};
   std::chrono::seconds handshake_time{10};  // of TLS
   std::size_t handshakes = 512;             // of TLS, under way on one net thread
@@ -56,6 +58,8 @@ struct Request {
   std::string wanted_headers;  // a browser's: what the page would send
   bool has_content_length = false;
   bool websocket = false;  // the client wants to speak that from here on
+  std::string websocket_key, websocket_version, websocket_protocols;
+  std::string libsql_namespace;  // x-namespace
 };
 
 struct Response {
@@ -70,6 +74,8 @@ struct Response {
   std::optional<std::uint64_t> total_bytes;
   // For `more` and `rest`: once it returns true, nothing more is sent and the connection is reset. May be null.
   std::function<bool()> revoked;
+  // For a GET with Request::websocket, instead of all other fields: the connection becomes a WebSocket.
+  std::shared_ptr<Upgrade> upgrade;
 };
 
 // Where the body of one request goes. Used on the net thread, must not block. Whoever answers the exchange before the

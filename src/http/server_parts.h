@@ -24,6 +24,7 @@
 #include "http/request_reader.h"
 #include "http/server.h"
 #include "http/server_stream.h"
+#include "http/upgraded_connection.h"
 
 namespace rq::http {
 
@@ -132,6 +133,7 @@ class NetThread final : public LateWaker {
 };
 
 // One client. The reading half makes requests of what it sends, the writing half sends the answers in their order.
+// After an upgrade to WebSocket both halves rest, and an UpgradedConnection uses the stream.
 class Http1Connection final : public std::enable_shared_from_this<Http1Connection> {
  public:
   Http1Connection(NetThread& owner, Socket&& socket, const Limits& limits, std::unique_ptr<tls::Session> session)
@@ -145,7 +147,7 @@ class Http1Connection final : public std::enable_shared_from_this<Http1Connectio
   void reset();
   bool closed() const { return closed_; }
   bool busy() const { return !exchanges_.empty() || writer_.writing() || writer_.streaming(); }
-  bool idle() const { return parting_ || (!busy() && !reader_.in_request()); }
+  bool idle() const { return upgraded_ ? upgraded_->idle() : parting_ || (!busy() && !reader_.in_request()); }
   SteadyTime last_read() const { return reader_.last_read(); }
   NetThread& owner() { return owner_; }
 
@@ -161,6 +163,7 @@ class Http1Connection final : public std::enable_shared_from_this<Http1Connectio
   void add_answers();
   void part();
   void leave();
+  void upgrade();
   void handshake_over();
   void forget();
   std::string client() const;
@@ -172,6 +175,7 @@ class Http1Connection final : public std::enable_shared_from_this<Http1Connectio
   Exchanges exchanges_;
   RequestReader reader_{*this, owner_, stream_, limits_, exchanges_};
   AnswerWriter writer_{*this, owner_, stream_};
+  std::shared_ptr<UpgradedConnection> upgraded_;  // refers back to this object; close() breaks the cycle
   bool closed_ = false;
   bool parsing_ = false;  // answers that come meanwhile are sent afterwards, together
   bool parting_ = false;  // refused: the answer is sent, the client may still be sending

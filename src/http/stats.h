@@ -13,8 +13,8 @@ namespace rq::http {
 
 struct EndpointStats {
   // 0: any other
-  static constexpr std::array<int, 17> kCodes = {200, 204, 301, 302, 400, 401, 403, 404, 405,
-                                                 408, 413, 431, 500, 501, 503, 505, 0};
+  static constexpr std::array<int, 18> kCodes = {101, 200, 204, 301, 302, 400, 401, 403, 404,
+                                                 405, 408, 413, 431, 500, 501, 503, 505, 0};
 
   EndpointStats(std::string name, std::string read_level) : endpoint(std::move(name)), level(std::move(read_level)) {}
   void answered(int code, std::chrono::nanoseconds took) {

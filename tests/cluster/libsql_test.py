@@ -141,10 +141,6 @@ def pages_and_probes(cluster):
     assert answer.status == 403 and "-http-allow-origin" in json.loads(text)["message"]
     for path, status in {"/v2": 200, "/v3": 200, "/v3-protobuf": 404, "/v1/jobs": 404}.items():
         assert send(node, path, None, method="GET")[0].status == status, path
-    # Who speaks WebSocket is told so, and isn't sent to a page.
-    for path in ("/", "/v2", "/v3", "/no/such/path"):
-        answer, text = send(node, path, None, {"Connection": "Upgrade", "Upgrade": "websocket"}, "GET")
-        assert answer.status == 400 and "http://" in text, (path, answer.status, text)
 
 
 def memory_of(node):

@@ -18,12 +18,14 @@ import threading
 
 import proof_test
 from harness import Cluster, Node, free_port, run_tests, wait_for
+from web_socket import HANDSHAKE
 
 PIPELINE = {"requests": [{"type": "execute", "stmt": {"sql": "SELECT 1"}}, {"type": "close"}]}
 BATCH = {"batch": {"steps": [{"stmt": {"sql": "SELECT 1"}}]}}
 WRITE = "CREATE TABLE IF NOT EXISTS visited(v)"
 # By the path under which it is registered: the requests for a route, as (method, rest of the target, body).
 REQUESTS = {
+    "/": [("GET", "", None)],
     "/boot": [("POST", "", "no database")],
     "/console/": [("GET", "", None)],
     "/console/api/cancel": [("POST", "", {"id": "1"})],
@@ -45,6 +47,8 @@ REQUESTS = {
     "/db/sql": [("POST", "", ["SELECT 1"])],
     "/debug/pprof": [("GET", "/heap", None)],
     "/debug/vars": [("GET", "", None)],
+    "/dump": [("GET", "", None)],
+    "/health": [("GET", "", None)],
     "/leader": [("GET", "", None), ("POST", "", {"id": "nobody"})],
     "/licenses": [("GET", "", None)],
     "/metrics": [("GET", "", None)],
@@ -61,6 +65,7 @@ REQUESTS = {
     "/v3": [("GET", "", None)],
     "/v3/cursor": [("POST", "", BATCH)],
     "/v3/pipeline": [("POST", "", PIPELINE)],
+    "/version": [("GET", "", None)],
 }
 CALLS = "fsync,fdatasync,clone,clone3"
 SLOWLY = ["strace", "-D", "-f", "--seccomp-bpf", "-qq", "-o", os.devnull, "-e", "trace=" + CALLS]
@@ -128,7 +133,7 @@ class Visitors:
                 kind = "text/plain" if isinstance(body, str) else "application/json"
                 data = body if body is None or isinstance(body, str) else json.dumps(body)
                 try:
-                    connection.request(method, path + rest, data, {"Content-Type": kind})
+                    connection.request(method, path + rest, data, HANDSHAKE if path == "/" else {"Content-Type": kind})
                     connection.getresponse().close()  # only the headers: some responses are endless streams
                     self.responses[path] += 1
                 except TimeoutError:

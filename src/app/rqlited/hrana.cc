@@ -1,5 +1,5 @@
-// Hrana over HTTP: the protocol of libSQL clients (docs/libsql.md), in JSON. GET /v3-protobuf has no route on purpose:
-// by that clients know that they have to speak JSON.
+// Hrana over HTTP and WebSocket: the protocol of libSQL clients (docs/libsql.md), in JSON. GET /v3-protobuf has no
+// route on purpose: its 404 tells clients to use JSON.
 #include <atomic>
 #include <memory>
 #include <optional>
@@ -8,8 +8,11 @@
 #include <utility>
 
 #include "app/rqlited/part.h"
+#include "app/rqlited/version.h"
+#include "auth/revocation.h"
 #include "cluster/peer_call.h"
 #include "cluster/sql_permission.h"
+#include "hrana/connection.h"
 #include "hrana/service.h"
 
 namespace rq::app {
@@ -46,6 +49,12 @@ hrana::BatonKeys baton_keys(const cluster::View& view) {
           .changed = WallTime(std::chrono::milliseconds(keys.created_ms))};
 }
 
+bool may_use_sql(const auth::Caller& caller) { return caller.may("query") || caller.may("execute"); }
+
+pb::Request::Kind kind_for(const http::May& may) {
+  return !may("execute") ? pb::Request::QUERY : may("query") ? pb::Request::REQUEST : pb::Request::EXECUTE;
+}
+
 class Hrana final : public Part {
  public:
   void start(const Surroundings& around) override {
@@ -77,6 +86,15 @@ class Hrana final : public Part {
                         around_->api.respond(*call.exchange, 200, kLines, "Hrana over HTTP, in JSON\n");
                       },
                       {.cross_origin = kEverywhere, .preflight = kPreflight}});
+    around.api.add({"/",
+                    http::Match::Exact,
+                    {"GET"},
+                    {"query", "execute"},
+                    [this](http::Call& call) { upgrade(*call.exchange); },
+                    {.any = true, .web_socket = true}});
+    around.api.add({"/version", http::Match::Exact, {"GET"}, {"status"}, [this](http::Call& call) {
+                      around_->api.respond(*call.exchange, 200, http::kPlainText, version_line());
+                    }});
     around.node.door().add<pb::HranaRequest>(
         {.type = CallType::Hrana,
          .counter = nullptr,
@@ -86,7 +104,10 @@ class Hrana final : public Part {
              },
          .serve = [this](pb::HranaRequest& message, auto responder) { serve(message, std::move(responder)); }});
   }
-  void process_status(JsonTree& tree) const override { tree["hrana"]["streams"] = service_->streams().count(); }
+  void process_status(JsonTree& tree) const override {
+    tree["hrana"]["streams"] = service_->streams().count() + sockets_.streams.load();
+    tree["hrana"]["websockets"] = sockets_.connections.load();
+  }
 
  private:
   void respond(http::Exchange& exchange, hrana::Reply&& reply) const {
@@ -94,10 +115,9 @@ class Hrana final : public Part {
       return around_->api.respond_in_pieces(exchange, kLines, std::move(reply.body), std::move(reply.more));
     around_->api.respond(exchange, reply.status, reply.lines ? kLines : kJson, std::move(reply.body));
   }
-  bool all_know_it() const {
-    const store::Store* const store = around_->node.store_if_open();
-    return store != nullptr && store->does_transactions();
-  }
+  bool admit(http::Exchange& exchange);
+  void upgrade(http::Exchange& exchange);
+  void authenticate(const std::string& token, bool cross_site, std::function<void(Result<hrana::Identity>)> done) const;
   void ask(const http::Call& call, const Path& path);
   void ask_as(const http::Call& call, const Path& path, pb::Request::Kind kind);
   void pass_on(RaftId node, const hrana::Question& question, std::function<void(hrana::PassedOn&&)> done);
@@ -106,19 +126,60 @@ class Hrana final : public Part {
   std::optional<Surroundings> around_;
   SystemRng rng_;
   std::optional<hrana::Service> service_;
+  hrana::SocketBudget sockets_;
   std::atomic<unsigned> next_thread_{0};  // for what other nodes pass on
 };
 
+// False: the node cannot serve libSQL clients yet, and has responded.
+bool Hrana::admit(http::Exchange& exchange) {
+  const store::Store* const store = around_->node.store_if_open();
+  if (store != nullptr && store->does_transactions()) return true;
+  respond(exchange, hrana::refusal(503, store != nullptr ? kNotYet : "store not open", "SQLITE_BUSY"));
+  return false;
+}
+
+void Hrana::upgrade(http::Exchange& exchange) {
+  const std::optional<hrana::Subprotocol> protocol = hrana::choose_subprotocol(exchange.request.websocket_protocols);
+  if (!protocol)
+    return around_->api.respond_error(exchange, 400, "unsupported WebSocket subprotocol; use hrana3, hrana2 or hrana1");
+  if (!admit(exchange)) return;
+  const hrana::Connection::Context context{
+      .backend = around_->node,
+      .budget = sockets_,
+      .version = protocol->version,
+      .net_thread = exchange.net_thread,
+      .authenticate = [this, cross_site = around_->api.is_cross_site(exchange.request)](
+                          const std::string& token, auto done) { authenticate(token, cross_site, std::move(done)); }};
+  around_->api.accept_web_socket(exchange, {.subprotocol = std::string(protocol->name), .open = [context](auto socket) {
+                                              return std::make_shared<hrana::Connection>(context, std::move(socket));
+                                            }});
+}
+
+void Hrana::authenticate(const std::string& token, bool cross_site,
+                         std::function<void(Result<hrana::Identity>)> done) const {
+  auth::Authority* const authority = around_->api.authority();
+  if (authority == nullptr) return done(hrana::Identity{});
+  const session::Credentials credentials = http::credentials_of_token(token);
+  const auto identified = [=, &metrics = around_->metrics, done = std::move(done)](const Result<auth::Caller>& caller) {
+    if (!caller) return done(tl::unexpected(caller.error()));
+    // Another site's page was let in because it would need a token; the users file may have changed since.
+    const bool permitted = may_use_sql(*caller) && !(cross_site && may_use_sql(authority->anybody()));
+    metrics.counter("http", permitted ? "auth_ok" : "auth_fail").add();
+    if (!permitted) return done(fail(Errc::Unauthorized));
+    const pb::Request::Kind kind = kind_for([&](std::string_view permission) { return caller->may(permission); });
+    const auto keeps_permissions = [kind](const auth::Caller& now) { return cluster::may_run(now, kind); };
+    done(hrana::Identity{
+        .credentials = credentials,
+        .kind = kind,
+        .revoked = auth::revocation_check(*authority, credentials.username, credentials.password, keeps_permissions)});
+  };
+  authority->identify(credentials.username, credentials.password, identified);
+}
+
 void Hrana::ask(const http::Call& call, const Path& path) {
-  if (!all_know_it()) {
-    const bool open = around_->node.store_if_open() != nullptr;
-    return respond(*call.exchange, hrana::refusal(503, open ? kNotYet : "store not open", "SQLITE_BUSY"));
-  }
+  if (!admit(*call.exchange)) return;
   around_->api.identify(call, [this, call, &path](const http::May& may) {
-    const pb::Request::Kind kind = !may("execute") ? pb::Request::QUERY
-                                   : may("query")  ? pb::Request::REQUEST
-                                                   : pb::Request::EXECUTE;
-    call.exchange->on_net_thread([this, call, &path, kind] { ask_as(call, path, kind); });
+    call.exchange->on_net_thread([this, call, &path, kind = kind_for(may)] { ask_as(call, path, kind); });
   });
 }
 

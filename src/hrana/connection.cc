@@ -1,0 +1,391 @@
+// Invariants
+//   1. A lane with jobs is running its first job, or is in stalled_.
+//   2. A lane leaves streams_ only with a final job that closes its stream. That job always runs, also after the socket
+//      has closed or access has been revoked.
+//   3. requests_ and request_bytes_ count the jobs of all lanes.
+#include "hrana/connection.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "base/assert.h"
+#include "base/letters.h"
+#include "hrana/cursor.h"
+
+namespace rq::hrana {
+namespace {
+
+using http::CloseCode;
+using Type = Message::Type;
+
+constexpr std::array kSubprotocols = {Subprotocol{"hrana3", 3}, Subprotocol{"hrana2", 2}, Subprotocol{"hrana1", 1}};
+constexpr std::size_t kFetchBytes = std::size_t{1} << 20;  // a fetch ends with the entry that exceeds this
+// Ends the body of a cursor over HTTP. WebSocket clients reject it.
+constexpr std::string_view kHttpTrailer = R"({"type":"replication_index")";
+
+std::string begin_response(const Message& request, std::string_view type) {
+  return R"({"type":")" + std::string(type) + R"(","request_id":)" + std::to_string(request.request_id.value_or(0));
+}
+
+std::string begin_ok(const Message& request) { return begin_response(request, "response_ok") + R"(,"response":)"; }
+
+std::string ok(const Message& request, std::string_view type) {
+  return begin_ok(request) + R"({"type":")" + std::string(type) + R"("}})";
+}
+
+std::string failure(const Message& request, std::string_view error) {
+  return begin_response(request, "response_error").append(R"(,"error":)").append(error).append("}");
+}
+
+std::string failure(const Message& request, const std::string& text, std::string_view code) {
+  return failure(request, error_json(text, code));
+}
+
+std::string cursor_not_open(const Message& request) {
+  return failure(request, "cursor " + std::to_string(request.cursor_id) + " is not open", "CURSOR_NOT_OPEN");
+}
+
+// False: it would exceed the limit, and nothing was taken.
+bool reserve(std::atomic<std::size_t>& used, std::size_t amount, std::size_t limit) {
+  if (used.fetch_add(amount) + amount <= limit) return true;
+  used -= amount;
+  return false;
+}
+
+// TEMP
+const std::string* error_of(const Answer& answer) {
+  if (answer.type == Request::Type::Batch || answer.outcomes.front().went != Outcome::Went::Failed) return nullptr;
+  return &answer.outcomes.front().json;
+}
+
+void append_response(std::string& out, const Answer& answer) {
+  static constexpr std::array kNames = {"execute", "batch", "sequence", "describe", "", "", "get_autocommit"};
+  out.append(R"({"type":")").append(kNames.at(static_cast<std::size_t>(answer.type))).append("\"");
+  const auto list = [&](Outcome::Went went) {
+    for (const Outcome& step : answer.outcomes)
+      out.append(&step == answer.outcomes.data() ? "" : ",").append(step.went == went ? step.json : "null");
+  };
+  if (answer.type == Request::Type::Batch) {
+    out += R"(,"result":{"step_results":[)";
+    list(Outcome::Went::Well);
+    out += R"(],"step_errors":[)";
+    list(Outcome::Went::Failed);
+    out += "]}";
+  } else if (!answer.outcomes.front().json.empty()) {
+    out += answer.type == Request::Type::GetAutocommit ? R"(,"is_autocommit":)" : R"(,"result":)";
+    out += answer.outcomes.front().json;
+  }
+  out += '}';
+}
+// END TEMP
+
+}  // namespace
+
+std::optional<Subprotocol> choose_subprotocol(std::string_view offered) {
+  if (offered.empty()) return Subprotocol{};
+  std::string list = "," + lower_case(offered) + ",";
+  std::erase_if(list, [](char c) { return c == ' ' || c == '\t'; });
+  for (const Subprotocol& candidate : kSubprotocols)
+    if (list.find("," + std::string(candidate.name) + ",") != std::string::npos) return candidate;
+  return std::nullopt;
+}
+
+bool Connection::wants_message() const {
+  const SocketBudget::Limits& limits = context_.budget.limits;
+  return !authenticating_ && requests_ < limits.requests && request_bytes_ < limits.request_bytes;
+}
+
+void Connection::receive(std::string&& text) {
+  Result<Message> message = parse_message(text);
+  if (!message) return socket_->close(CloseCode::ProtocolError, message.error().text());
+  if (message->type == Type::Hello) return hello(message->token);
+  if (!identity_) return socket_->close(CloseCode::ProtocolError, "the first message must be a hello");
+  if (still_authorized(identity_.get()))
+    dispatch({.message = *std::move(message), .bytes = text.size(), .identity = identity_});
+}
+
+void Connection::closed() {
+  *closed_ = true;
+  if (identity_) --context_.budget.connections;
+  for (const auto& [id, sql] : std::exchange(texts_, {})) context_.budget.text_bytes -= sql.size();
+  for (const auto& [id, lane] : streams_) lane->cursor.reset();
+  close_all_streams();
+  drained();
+}
+
+// ---- authentication
+
+void Connection::hello(const std::string& token) {
+  authenticating_ = true;
+  context_.authenticate(token, [self = shared_from_this()](Result<Identity> identity) {
+    self->socket_->post([self, identity = std::move(identity)]() mutable { self->greet(std::move(identity)); });
+  });
+}
+
+void Connection::greet(Result<Identity>&& identity) {
+  authenticating_ = false;
+  if (*closed_) return;
+  SocketBudget& budget = context_.budget;
+  if (identity && !identity_ && !reserve(budget.connections, 1, budget.limits.all_connections))
+    identity = fail(Errc::Busy, "this node already has " + std::to_string(budget.limits.all_connections) +
+                                    " WebSocket connections; close some, or use another node");
+  if (!identity) {
+    const bool refused = identity.error().code == Errc::Unauthorized;
+    const std::string why = identity.error().text();
+    socket_->send(R"({"type":"hello_error","error":)" + error_json(why, refused ? "UNAUTHORIZED" : "SQLITE_BUSY") + "}");
+    return socket_->close(refused ? CloseCode::PolicyViolation : CloseCode::TryAgainLater, why);
+  }
+  // As over HTTP, a stream belongs to the user who opened it.
+  if (identity_ && identity_->credentials.username != identity->credentials.username) close_all_streams();
+  identity_ = std::make_shared<const Identity>(*std::move(identity));
+  socket_->send(R"({"type":"hello_ok"})");
+  socket_->resume();
+}
+
+bool Connection::still_authorized(const Identity* identity) {
+  if (identity == nullptr || !identity->revoked || !identity->revoked()) return true;
+  socket_->abort(CloseCode::PolicyViolation, "unauthorized: access was revoked; connect again with a valid token");
+  return false;
+}
+
+// ---- requests, in the order they arrive
+
+void Connection::dispatch(Job&& job) {
+  Message& message = job.message;
+  switch (message.type) {
+    case Type::Hello:
+      RQ_ASSERT(false);
+      return;
+    case Type::Invalid:
+      return socket_->send(failure(message, message.problem, "HRANA_PROTO_ERROR"));
+    case Type::OpenStream:
+      return open_stream(message);
+    case Type::CloseStream:
+      return close_stream(std::move(job));
+    case Type::StoreSql:
+      return store_sql(message);
+    case Type::CloseSql:
+      return close_sql(message);
+    case Type::Run:
+    case Type::OpenCursor:
+      return route_to_stream(std::move(job));
+    case Type::FetchCursor:
+    case Type::CloseCursor:
+      return route_to_cursor(std::move(job));
+  }
+}
+
+void Connection::open_stream(const Message& message) {
+  // An error response is not enough for a duplicate ID: the requests that follow would use the wrong object.
+  if (streams_.contains(message.stream_id))
+    return socket_->close(CloseCode::ProtocolError, "stream " + std::to_string(message.stream_id) + " is already open");
+  const SocketBudget::Limits& limits = context_.budget.limits;
+  if (streams_.size() >= limits.streams || !reserve(context_.budget.streams, 1, limits.all_streams))
+    return socket_->send(failure(message,
+                                 "too many open streams (" + std::to_string(limits.streams) + " per connection, " +
+                                     std::to_string(limits.all_streams) + " per node); close some and retry",
+                                 "SQLITE_BUSY"));
+  streams_.emplace(message.stream_id, std::make_shared<Lane>());
+  socket_->send(ok(message, "open_stream"));
+}
+
+void Connection::close_stream(Job&& job) {
+  const auto entry = streams_.extract(job.message.stream_id);
+  if (entry.empty()) return socket_->send(ok(job.message, "close_stream"));  // it may have failed to open
+  --context_.budget.streams;
+  if (entry.mapped()->cursor_id) cursors_.erase(*entry.mapped()->cursor_id);
+  job.message.request = {.type = Request::Type::Close};
+  enqueue(entry.mapped(), std::move(job));
+}
+
+void Connection::close_all_streams() {
+  while (!streams_.empty())
+    close_stream({.message = {.type = Type::CloseStream, .stream_id = streams_.begin()->first}, .identity = identity_});
+}
+
+void Connection::store_sql(Message& message) {
+  Sql& sql = message.request.sql;
+  if (texts_.contains(*sql.id))
+    return socket_->close(CloseCode::ProtocolError, "sql_id " + std::to_string(*sql.id) + " is already in use");
+  const SocketBudget::Limits& limits = context_.budget.limits;
+  if (sql.text->size() > kTextBytesMax || texts_.size() >= limits.texts ||
+      !reserve(context_.budget.text_bytes, sql.text->size(), limits.all_text_bytes))
+    return socket_->send(failure(message,
+                                 "too much stored SQL (" + std::to_string(limits.texts) + " texts of " +
+                                     std::to_string(kTextBytesMax) + " bytes per connection, " +
+                                     std::to_string(limits.all_text_bytes) + " bytes per node); send it inline",
+                                 "SQL_STORE_TOO_LARGE"));
+  texts_.emplace(*sql.id, *std::move(sql.text));
+  socket_->send(ok(message, "store_sql"));
+}
+
+void Connection::close_sql(const Message& message) {
+  if (const auto entry = texts_.extract(*message.request.sql.id)) context_.budget.text_bytes -= entry.mapped().size();
+  socket_->send(ok(message, "close_sql"));
+}
+
+void Connection::route_to_stream(Job&& job) {
+  const Message& message = job.message;
+  const auto found = streams_.find(message.stream_id);
+  if (found == streams_.end())
+    return socket_->send(
+        failure(message, "stream " + std::to_string(message.stream_id) + " is not open", "STREAM_NOT_OPEN"));
+  if (!expand_stored_sql(job))
+    return socket_->send(
+        failure(message, "the request is too large with the stored SQL that it uses; split it", "SQLITE_TOOBIG"));
+  const LanePtr& lane = found->second;
+  if (message.type == Type::OpenCursor) {
+    if (lane->cursor_id || !cursors_.emplace(message.cursor_id, lane).second)
+      return socket_->close(CloseCode::ProtocolError, "the cursor ID is in use, or the stream already has a cursor");
+    lane->cursor_id = message.cursor_id;
+  }
+  enqueue(lane, std::move(job));
+}
+
+void Connection::route_to_cursor(Job&& job) {
+  const Message& message = job.message;
+  const bool closes = message.type == Type::CloseCursor;
+  const auto found = cursors_.find(message.cursor_id);
+  if (found == cursors_.end()) return socket_->send(closes ? ok(message, "close_cursor") : cursor_not_open(message));
+  const LanePtr lane = found->second;
+  if (closes) {
+    lane->cursor_id.reset();
+    cursors_.erase(found);
+  }
+  enqueue(lane, std::move(job));
+}
+
+// Done on arrival, because the client may close an ID, or reuse it, before the request runs. An unknown ID stays, and
+// fails its statement.
+bool Connection::expand_stored_sql(Job& job) const {
+  const auto expand = [&](Sql& sql) {
+    const auto found = sql.id ? texts_.find(*sql.id) : texts_.end();
+    if (found == texts_.end()) return true;
+    sql = {.text = found->second};
+    job.bytes += found->second.size();
+    return job.bytes <= context_.budget.limits.expanded_bytes;
+  };
+  Request& request = job.message.request;
+  return expand(request.sql) && std::ranges::all_of(request.steps, [&](Step& step) { return expand(step.statement.sql); });
+}
+
+// ---- jobs, in the order of their stream
+
+void Connection::enqueue(const LanePtr& lane, Job&& job) {
+  ++requests_;
+  request_bytes_ += job.bytes;
+  lane->jobs.push_back(std::move(job));
+  if (lane->jobs.size() == 1) start_next(lane);
+}
+
+void Connection::drained() {
+  for (const LanePtr& lane : std::exchange(stalled_, {})) start_next(lane);
+}
+
+void Connection::start_next(const LanePtr& lane) {
+  const Job& job = lane->jobs.front();
+  if (job.message.type == Type::CloseStream) {
+    lane->cursor.reset();
+    return run(lane);
+  }
+  if (*closed_ || !still_authorized(job.identity.get())) return finish(lane, {});
+  if (socket_->congested()) return stalled_.push_back(lane);  // or unread results would pile up
+  if (job.message.type == Type::FetchCursor) return fetch(lane);
+  if (job.message.type != Type::CloseCursor) return run(lane);
+  lane->cursor.reset();
+  finish(lane, ok(job.message, "close_cursor"));
+}
+
+Caller Connection::caller_for(const Job& job) const {
+  Caller caller;
+  caller.credentials = job.identity->credentials;
+  caller.kind = job.identity->kind;
+  caller.net_thread = context_.net_thread;
+  caller.on_net_thread = [socket = socket_](std::function<void()> work) { socket->post(std::move(work)); };
+  if (job.message.type != Type::CloseStream) caller.gone = [closed = closed_] { return closed->load(); };
+  caller.version = context_.version;
+  caller.takes_pieces = job.message.type == Type::OpenCursor;
+  return caller;
+}
+
+void Connection::run(const LanePtr& lane) {
+  Job& job = lane->jobs.front();
+  std::vector<Request> requests;
+  requests.push_back(std::move(job.message.request));
+  Conversation::start(context_.backend, caller_for(job), std::move(lane->stream), std::move(requests),
+                      [self = shared_from_this(), lane](Conversation::Ended&& ended) {
+                        self->socket_->post(
+                            [self, lane, ended = std::make_shared<Conversation::Ended>(std::move(ended))] {
+                              lane->stream = std::move(ended->stream);
+                              self->finish(lane, self->response_to(*lane, std::move(*ended)));
+                            });
+                      });
+}
+
+std::string Connection::response_to(Lane& lane, Conversation::Ended&& ended) const {
+  const Job& job = lane.jobs.front();
+  if (*closed_) return {};
+  if (job.message.type == Type::CloseStream) return ok(job.message, "close_stream");
+  if (ended.lost) return failure(job.message, json_of(*ended.lost));
+  const Answer& answer = ended.answers.front();
+  if (job.message.type == Type::OpenCursor) {
+    if (ended.rest)
+      lane.cursor = Cursor{.more = cursor_rows(context_.backend, caller_for(job), *std::move(ended.rest))};
+    else
+      lane.cursor = Cursor{.lines = cursor_lines(answer.outcomes)};
+    return ok(job.message, "open_cursor");
+  }
+  if (const std::string* const error = error_of(answer)) return failure(job.message, *error);
+  std::string response = begin_ok(job.message);
+  append_response(response, answer);
+  response += '}';
+  return response;
+}
+
+void Connection::fetch(const LanePtr& lane) {
+  const Message& message = lane->jobs.front().message;
+  if (!lane->cursor) return finish(lane, cursor_not_open(message));
+  Cursor& cursor = *lane->cursor;
+  if (cursor.at == cursor.lines.size() && cursor.more) return refill(lane);
+  std::string entries;
+  for (std::uint32_t count = 0; cursor.at < cursor.lines.size();) {
+    const std::string_view line(cursor.lines.data() + cursor.at, cursor.lines.find('\n', cursor.at) - cursor.at);
+    if (!line.starts_with(kHttpTrailer)) {
+      if (count == message.max_count || entries.size() >= kFetchBytes) break;
+      entries.append(count++ == 0 ? "" : ",").append(line);
+    }
+    cursor.at += line.size() + 1;
+  }
+  const bool done = cursor.at == cursor.lines.size() && !cursor.more;
+  finish(lane, begin_ok(message) + R"({"type":"fetch_cursor","entries":[)" + entries + R"(],"done":)" +
+                   (done ? "true" : "false") + "}}");
+}
+
+void Connection::refill(const LanePtr& lane) {
+  lane->cursor->more->next([self = shared_from_this(), lane](Result<Piece> piece) {
+    self->socket_->post([self, lane, piece = std::move(piece)]() mutable {
+      if (!piece) {
+        lane->cursor.reset();
+        return self->finish(lane, failure(lane->jobs.front().message, json_of(piece.error())));
+      }
+      if (lane->cursor)
+        *lane->cursor = {.lines = std::move(piece->bytes), .more = piece->last ? nullptr : lane->cursor->more};
+      self->fetch(lane);
+    });
+  });
+}
+
+// Ends the first job. An empty response is not sent.
+void Connection::finish(const LanePtr& lane, std::string&& response) {
+  const Job& job = lane->jobs.front();
+  if (!response.empty() && job.message.request_id && still_authorized(job.identity.get()))
+    socket_->send(std::move(response));
+  --requests_;
+  request_bytes_ -= job.bytes;
+  lane->jobs.pop_front();
+  if (!lane->jobs.empty()) start_next(lane);
+  socket_->resume();
+}
+
+}  // namespace rq::hrana
