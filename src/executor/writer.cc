@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "executor/settings.h"
+#include "sql/additions.h"
 #include "sql/local_time.h"
 
 namespace rq::executor {
@@ -76,6 +77,7 @@ Result<> Writer::configure(const WriterOptions& options) {
   sqlite3_create_function_v2(db, "random", 0, flags, this, sql_random, nullptr, nullptr, nullptr);
   sqlite3_create_function_v2(db, "randomblob", 1, flags, this, sql_randomblob, nullptr, nullptr, nullptr);
   rq_own_functions(db, this);
+  connection_->additions().set_random([this](void* out, std::size_t bytes) { random_.draw(out, bytes); });
   const Guard::Trusted trusted(guard_);
   RQ_TRY(begin_, prepare_control("BEGIN"));
   RQ_TRY(commit_, prepare_control("COMMIT"));
@@ -222,6 +224,8 @@ void Writer::apply_settings(const ledger::Registers& to) {
   settings_ = to;
   guard_.set_rules(apply_rules(to));
   capture_.set_rules(apply_rules(to));
+  if (const bool on = apply_rules(to) >= kSessions; on != connection_->additions().offered())
+    connection_->additions().offer(on);
   if (capture_.switch_to(is_captured(to))) connection_->clear_cache();
 }
 
@@ -272,6 +276,10 @@ Result<> Writer::note_schema_version() {
 }
 
 void Writer::reload_schema() {
+  if (connection_->additions().withholds_functions()) {
+    const Guard::Trusted trusted(guard_);
+    connection_->additions().offer(true);
+  }
   Result<> done = run_trusted("PRAGMA writable_schema=RESET");
   if (done && !in_transaction()) done = note_schema_version();
   if (!done) log::error("executor", "resetting the schema in memory failed: " + done.error().text());

@@ -1,1 +1,1 @@
-component(sql DEPS base command LIBS sqlite3 dep_protobuf)
+component(sql DEPS base command LIBS sqlite3 dep_protobuf dep_re2)

@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "sql/additions.h"
 
 namespace rq::sql {
 
@@ -105,6 +106,7 @@ Statement& Statement::operator=(Statement&& other) noexcept {
   entry_ = std::exchange(other.entry_, nullptr);
   handle_ = std::exchange(other.handle_, nullptr);
   tail_ = std::exchange(other.tail_, {});
+  plain_ = other.plain_;
   return *this;
 }
 
@@ -124,6 +126,14 @@ bool Statement::read_only() const { return handle_ == nullptr || sqlite3_stmt_re
 bool Statement::explain() const { return handle_ != nullptr && sqlite3_stmt_isexplain(handle_) != 0; }
 std::uint32_t Statement::marks() const { return entry_ == nullptr ? 0 : entry_->marks; }
 std::shared_ptr<ColumnPlan>& Statement::plan() { return entry_->plan; }
+
+std::string_view Statement::text(int column) const {
+  const auto* begin = reinterpret_cast<const char*>(sqlite3_column_text(handle_, column));
+  if (begin == nullptr) return {};
+  return {begin, static_cast<std::size_t>(sqlite3_column_bytes(handle_, column))};
+}
+
+int Statement::step_with_additions() { return sqlite3_step(handle_); }
 
 // ---- connection
 
@@ -152,7 +162,8 @@ Error Connection::error(int code) const {
   return {errc_of(code), text == nullptr ? sqlite3_errstr(code) : text};
 }
 
-Connection::Connection(const OpenOptions& options) : clock_(options.clock), cache_(std::make_unique<Cache>(options)) {}
+Connection::Connection(const OpenOptions& options)
+    : clock_(options.clock), cache_(std::make_unique<Cache>(options)), additions_(std::make_unique<Additions>(*this)) {}
 
 Connection::~Connection() {
   if (armed_here == this) armed_here = nullptr;
@@ -185,25 +196,27 @@ Result<> Connection::configure(Purpose purpose, const OpenOptions& options) {
   sqlite3_db_config(db_, SQLITE_DBCONFIG_ENABLE_FKEY, options.foreign_keys ? 1 : 0, nullptr);
   const std::string pragmas = "PRAGMA cache_size=-" + std::to_string(options.cache_kib) +
                               "; PRAGMA mmap_size=" + std::to_string(options.mmap_bytes);
-  RQ_CHECK(run(pragmas.c_str()));
+  // They read the schema, which a reader does once its functions are there.
+  if (purpose != Purpose::Reader) RQ_CHECK(run(pragmas.c_str()));
   if (purpose == Purpose::Writer || purpose == Purpose::Reader) {
     extensions_ = options.extensions ? options.extensions : extensions_in_use();
   } else {
     RQ_TRY(extensions_, find_extensions(0));
   }
   rq_own_functions(db_, nullptr);
+  if (purpose == Purpose::Reader) {
+    if (const Result<> loaded = additions_->load_extensions(*extensions_); !loaded) {
+      static std::atomic<bool> told{false};
+      if (!told.exchange(true)) log::warn("store", loaded.error().detail + " (where the database is only read)");
+    }
+    additions_->offer(true);
+    return run(pragmas.c_str());
+  }
   if (extensions_->files.empty()) return {};
-  if (purpose == Purpose::Writer) {
-    RQ_CHECK(run("BEGIN"));
-    const Result<> loaded = load_extensions(db_, *extensions_);
-    if (in_transaction()) RQ_CHECK(run("ROLLBACK"));
-    return loaded;
-  }
-  if (const Result<> loaded = load_extensions(db_, *extensions_); !loaded) {
-    static std::atomic<bool> told{false};
-    if (!told.exchange(true)) log::warn("store", loaded.error().detail + " (where the database is only read)");
-  }
-  return {};
+  RQ_CHECK(run("BEGIN"));
+  const Result<> loaded = additions_->load_extensions(*extensions_);
+  if (in_transaction()) RQ_CHECK(run("ROLLBACK"));
+  return loaded;
 }
 
 Result<Statement> Connection::prepare(std::string_view sql, Reuse reuse) {

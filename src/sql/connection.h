@@ -22,6 +22,7 @@
 
 namespace rq::sql {
 
+class Additions;  // additions.h
 class Connection;
 struct ColumnPlan;       // result_writer.cc: what it remembers about a statement's columns
 struct CachedStatement;  // connection.cc
@@ -52,6 +53,9 @@ inline constexpr int kBudgetGrain = 512;
 
 enum class Stop : std::uint8_t { None, Deadline, Steps, Canceled };
 
+// The mark of a statement that calls a function which may run SQL (function_sql.h). Authorizers use the other bits.
+inline constexpr std::uint32_t kMarkRunsSql = 1u << 31;
+
 // A statement on loan from the cache: its destructor resets it, clears its bindings and gives it back. The Connection
 // must outlive it.
 class Statement {
@@ -69,7 +73,8 @@ class Statement {
   std::uint32_t marks() const;                     // what the authorizer marked when it was compiled
 
   // SQLITE_ROW, SQLITE_DONE or an extended error code.
-  int step() { return sqlite3_step(handle_); }
+  int step() { return plain_ ? sqlite3_step(handle_) : step_with_additions(); }
+  std::string_view text(int column) const;  // of the current row, until the next step; empty for NULL
   void reset() { sqlite3_reset(handle_); }  // error codes of the last step are repeated by SQLite: ignored
 
   std::shared_ptr<ColumnPlan>& plan();  // for the result writer
@@ -77,11 +82,13 @@ class Statement {
  private:
   friend class Connection;
   void give_back() noexcept;
+  int step_with_additions();
 
   Connection* connection_ = nullptr;
   CachedStatement* entry_ = nullptr;
   sqlite3_stmt* handle_ = nullptr;
   std::string_view tail_;
+  bool plain_ = true;  // SQLite runs it without our help
 };
 
 // What the statement caches of several connections may take together. Below the share each keeps its own, whatever the
@@ -133,6 +140,7 @@ class Connection {
 
   sqlite3* handle() const { return db_; }
   const ExtensionSet& extensions() const { return *extensions_; }
+  Additions& additions() { return *additions_; }
 
   // Compiles the first statement of `sql` (which must outlive Statement::tail()'s use; a NUL byte ends it), or takes it
   // from the cache. Fresh: compiled now and not kept. `sql` is the end of a NUL-terminated text, or a part of one.
@@ -183,6 +191,7 @@ class Connection {
                           const char* trigger);
   static int on_progress(void* self);
   Result<> configure(Purpose purpose, const OpenOptions& options);
+  Result<Statement> compile(std::string_view sql, Reuse reuse);
 
   sqlite3* db_ = nullptr;
   const Clock* clock_;
@@ -197,6 +206,7 @@ class Connection {
   std::uint64_t steps_ = 0;
   Budget budget_;
   std::unique_ptr<Cache> cache_;
+  std::unique_ptr<Additions> additions_;
 };
 
 // The kind of failure that an SQLite result code (extended or not) stands for.

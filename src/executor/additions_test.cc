@@ -1,0 +1,95 @@
+// What we add to SQLite's SQL, as entries and private views see it: the same on all replicas, and absent under the
+// apply rules of earlier releases.
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "executor/settings.h"
+#include "executor/test_node.h"
+
+namespace rq::executor {
+namespace {
+
+using test::execute;
+
+std::string error(const std::string& text) { return R"({"error":")" + text + R"("})"; }
+
+void raise_rules(test::Rig& rig, std::uint32_t level) {
+  pb::Proposal proposal;
+  proposal.set_apply_rules(level);
+  test::Entry entry = test::entry_of(rig.next(), {});
+  entry.proposals.push_back(proposal.SerializeAsString());
+  ASSERT_TRUE(rig.apply_entry(entry, false));
+}
+
+TEST(Additions, EarlierApplyRulesHaveTheErrorsOfSqlite) {
+  test::Rig rig;
+  rig.options().apply_rules = kSessions - 1;
+  rig.open();
+  rig.apply({execute({"CREATE TABLE t(v F32_BLOB(2), id DEFAULT (uuid4()))"})});
+  const std::vector<std::pair<std::string, std::string>> refused = {
+      {"INSERT INTO t(v) VALUES(NULL)", "unknown function: uuid4()"},
+      {"DELETE FROM t WHERE id REGEXP 'x'", "no such function: REGEXP"},
+      {"UPDATE t SET id = soundex(id)", "no such function: soundex"},
+  };
+  for (const auto& [sql, text] : refused) EXPECT_EQ(rig.run(execute({sql})), error(text));
+  raise_rules(rig, kSessions);
+  for (const auto& [sql, text] : refused) EXPECT_EQ(rig.run(execute({sql})).find("error"), std::string::npos) << sql;
+}
+
+TEST(Additions, UuidsComeFromTheSeedAndTheTimeOfTheEntry) {
+  test::Rig one, other;
+  for (test::Rig* rig : {&one, &other}) {
+    rig->open();
+    rig->apply({execute({"CREATE TABLE t(a DEFAULT (uuid4()), b, at)"})});
+    for (int i = 0; i < 2; ++i) {
+      if (rig == &other) rig->reopen();
+      rig->apply(
+          {execute({"INSERT INTO t(b) VALUES(uuid7()), (uuid7())"}), execute({"INSERT INTO t(b) VALUES(uuid7())"})},
+          rig == &one);
+    }
+    rig->apply({execute({"UPDATE t SET at = uuid7_timestamp_ms(b) - " + std::to_string(test::kWallMs)})});
+  }
+  EXPECT_EQ(one.dump(), other.dump());
+  EXPECT_EQ(one.rows("SELECT count(DISTINCT a), count(DISTINCT b), group_concat(at, '') FROM t"), "6,6,333444\n");
+}
+
+TEST(Additions, ATransactionCommitsTheUuidsThatItHasSeen) {
+  test::Node node;
+  node.open();
+  node.rig().apply({execute({"CREATE TABLE t(v)"})});
+  node.begin();
+  node.show("INSERT INTO t VALUES(uuid4()), (uuid7())");
+  const std::string seen = node.show("SELECT v FROM t");
+  const pb::Request unit = node.unit();
+  node.end();
+  node.rig().apply({unit});
+  EXPECT_EQ(node.rig().run(test::mixed({"SELECT v FROM t"})), seen);
+  EXPECT_EQ(node.rig().rows("SELECT sum(length(v)) FROM t"), "72\n");
+}
+
+// Another application may have had functions with our names, but other arguments or flags.
+TEST(Additions, ASchemaWithOtherFunctionsOfTheSameNamesStaysReadable) {
+  test::Node node;
+  test::Rig& rig = node.rig();
+  rig.options().apply_rules = kSessions - 1;
+  node.open();
+  pb::Request load = execute(
+      {"CREATE TABLE t(a, b); CREATE TABLE u(a); INSERT INTO u VALUES(1); PRAGMA writable_schema=ON;"
+       "UPDATE sqlite_schema SET sql = 'CREATE TABLE t(a CHECK (soundex(a, 2)), b AS (uuid4()) STORED)' WHERE name = "
+       "'t'"});
+  load.set_load(true);
+  rig.apply({load});
+  raise_rules(rig, kSessions);
+  node.reopen();
+  node.begin();
+  EXPECT_NE(node.show("SELECT soundex('x') FROM u").find("X000"), std::string::npos);
+  node.end();
+  EXPECT_EQ(rig.run(execute({"UPDATE u SET a = uuid4()"})), error("no such function: uuid4"));
+  rig.apply({execute({"DROP TABLE t"})});
+  rig.apply({execute({"UPDATE u SET a = uuid4()"})});
+  EXPECT_EQ(rig.rows("SELECT length(a) FROM u"), "36\n");
+}
+
+}  // namespace
+}  // namespace rq::executor
