@@ -10,6 +10,7 @@
 #include "cluster/peer_call.h"
 #include "cluster/replies.h"
 #include "cluster/sql_permission.h"
+#include "cluster/sql_response.h"
 #include "transaction/transactions.h"
 
 namespace rq::cluster {
@@ -132,8 +133,7 @@ class Node::PeerJob final : public store::SqlJob {
   void finished(Result<command::Outcome>&& result) override {
     if (!result) return responder_->reply(fail(result.error()));
     pb::SqlResponse response;
-    response.set_body(command::render_body(*result, request.render()));
-    response.set_top_level_error(!result->error.empty());
+    put_outcome(request, *std::move(result), response);
     responder_->reply(response.SerializeAsString());
   }
   bool canceled() const override { return responder_->canceled(); }
@@ -297,9 +297,9 @@ void Node::forwarded(const std::shared_ptr<session::SqlCall>& call, const std::s
                      SteadyTime parked_until, Result<std::string>&& response) {
   if (response) {
     pb::SqlResponse message;
-    if (!message.ParseFromString(*response))
+    session::SqlReply reply;
+    if (!take_outcome(*response, message, reply))
       return fail_call(*call, {Errc::Internal, "unreadable answer of the leader"});
-    session::SqlReply reply{.rendered = std::move(*message.mutable_body())};
     if (!message.top_level_error()) reply.served_by = leader_addr;
     return call->done(std::move(reply));
   }

@@ -7,6 +7,7 @@
 #include "cluster/forwarding.h"
 #include "cluster/peer_call.h"
 #include "cluster/sql_permission.h"
+#include "cluster/sql_response.h"
 #include "command/counters.h"
 #include "command/outcome.h"
 #include "sql/statement_facts.h"
@@ -44,11 +45,10 @@ class TransactionRequests::Served final : public TransactionCall {
   void finished(Result<command::Outcome>&& result) override {
     if (!result) return responder_->reply(fail(result.error()));
     pb::TransactionResponse response;
-    response.set_body(command::render_body(*result, request.render()));
-    response.set_top_level_error(!result->error.empty());
     response.set_open(open);
     response.set_raft_index(result->raft_index);
     command::put(counters, *response.mutable_counters());
+    put_outcome(request, *std::move(result), response);
     responder_->reply(response.SerializeAsString());
   }
   bool canceled() const override { return responder_->canceled(); }
@@ -191,8 +191,8 @@ void TransactionRequests::Attempt::forward() {
 void TransactionRequests::Attempt::answered(Result<std::string>&& response, const std::string& leader_addr) {
   if (!response) return failed(response.error());
   pb::TransactionResponse message;
-  if (!message.ParseFromString(*response)) return failed({Errc::Internal, "unreadable answer of the leader"});
-  session::SqlReply reply{.rendered = std::move(*message.mutable_body())};
+  session::SqlReply reply;
+  if (!take_outcome(*response, message, reply)) return failed({Errc::Internal, "unreadable answer of the leader"});
   if (!message.top_level_error()) reply.served_by = leader_addr;
   reply.transaction.counters = command::counters_in(message.counters());
   if (message.open() && call_->canceled()) abandon();

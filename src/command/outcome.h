@@ -34,6 +34,10 @@ struct StatementError {
   int code = 0;            // SQLite's extended result code; 0 if the error is not SQLite's
   bool compiling = false;  // false: while it was running
   std::string message;
+  int offset = -1;       // of the token that did not compile, in bytes of the statement; -1: none
+  std::size_t line = 0;  // where the statement begins in the text of a load, from 1; 0: not reported
+  // Only its result could not be encoded: the statement ran to its end in the log, and the request continued.
+  bool took_effect = false;
 };
 
 // A range of bytes in Outcome::results.
@@ -52,18 +56,52 @@ struct StatementResult {
   std::vector<Span> rows;             // each encoded row, if the format can send rows one by one
 };
 
+// What statistics need to know about one element of Outcome::results.
+struct Tally {
+  bool failed = false;
+  std::uint64_t rows = 0;  // changed, or else returned
+};
+
+// A list that holds its first item without an allocation, since most requests have one statement.
+class Tallies {
+ public:
+  std::size_t size() const { return first_ ? 1 + rest_.size() : 0; }
+  Tally operator[](std::size_t i) const { return i == 0 ? first_.value_or(Tally()) : rest_[i - 1]; }
+  void push_back(const Tally& tally) { first_ ? rest_.push_back(tally) : void(first_ = tally); }
+  void pop_back() { rest_.empty() ? first_.reset() : rest_.pop_back(); }
+
+ private:
+  std::optional<Tally> first_;
+  std::vector<Tally> rest_;
+};
+
 struct Outcome {
   std::string results;           // the elements of "results", comma separated, compact JSON; made where the SQL ran
   std::string error;             // top-level error; then results are not shown
   std::uint64_t raft_index = 0;  // 0: did not go through the log
   std::chrono::nanoseconds elapsed{0};
-  std::uint32_t failed = 0;  // statements whose result is an error; for counters only
+  std::uint32_t failed = 0;  // elements of `results` that are errors
   bool other_request = false;  // nothing was done: the key of pb::Request::once is that of another request
-  // The rest is filled in only for a request with pb::Request::session.
+  Tallies tallies;             // one for each element that was encoded for this request
+  // The rest is meaningful only for a request with pb::Request::session.
   std::vector<StatementResult> statements;  // one for each element of `results`
   int error_code = 0;                       // SQLite's extended result code for `error`, if it has one
   std::optional<Counters> counters;         // after the request, if it ran in the log
 };
+
+// A place between two elements of Outcome::results. The functions below keep `results`, `failed`, `tallies` and
+// `statements` consistent with each other, and leave the other fields alone.
+struct Mark {
+  std::size_t bytes = 0, elements = 0;
+};
+inline Mark end_of(const Outcome& outcome) { return {outcome.results.size(), outcome.tallies.size()}; }
+// Removes the elements after `mark`.
+void truncate(Outcome& outcome, Mark mark);
+// Appends the elements of `from`: all, or those between two marks.
+void append(Outcome& outcome, const Outcome& from);
+void append(Outcome& outcome, const Outcome& from, Mark begin, Mark end);
+// Records an element whose bytes are already in `results`, for outcomes that were encoded on another node.
+void add_description(Outcome& outcome, StatementResult&& statement);
 
 // The whole answer body. `sequence_number` only for queued writes.
 std::string render_body(const Outcome& outcome, std::uint32_t render,

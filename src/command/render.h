@@ -11,7 +11,7 @@ namespace rq::command {
 // Values as they are stored, each type in a form of its own (docs/reference/http.md#exact-values).
 inline constexpr std::uint32_t kExact = 1u << 6;
 
-// Statement results as libSQL clients read them, and errors with codes (sql/result_writer.h). Only asked for while all
+// Statement results as libSQL clients read them, and errors with codes (hrana/encoder.h). Only asked for while all
 // members know it: the client can't read anything else.
 inline constexpr std::uint32_t kHrana = 1u << 7;
 

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "command/counters.h"
 #include "command/unit.h"
 #include "executor/schema_check.h"
 #include "executor/settings.h"
@@ -32,7 +33,9 @@ Result<> SqlExecutor::run_entry(const raft::Group& group, Work todo) {
   return todo == Work::Vacuum ? run_vacuum(group, next) : run_transaction(group, next);
 }
 
-EntryRun SqlExecutor::entry_run() { return {*writer_, *options_.clock, options_.steps_max, &interruption_}; }
+EntryRun SqlExecutor::entry_run() {
+  return {*writer_, *options_.clock, options_.steps_max, &interruption_, options_.encoders};
+}
 
 bool SqlExecutor::listens(const raft::Group& group, std::size_t proposal) const {
   return !group.waiters.empty() && group.waiters[proposal] != nullptr;
@@ -105,11 +108,7 @@ Result<bool> SqlExecutor::write_once() {
 Result<bool> SqlExecutor::run_requests(const raft::Group& group, EntryRun& run) {
   for (std::size_t i = 0; i < proposals_.size(); ++i) {
     command::Outcome& outcome = outcomes_[i];
-    outcome.results.clear();
-    outcome.error.clear();
-    outcome.failed = 0;
-    outcome.raft_index = group.index.value;
-    outcome.elapsed = {};
+    outcome = {.raft_index = group.index.value};
     if (!runs(*proposals_[i])) continue;
     const bool once = done_once(*proposals_[i]);
     if (once && once_) {
@@ -136,10 +135,12 @@ Result<bool> SqlExecutor::run_request(const raft::Group& group, EntryRun& run, s
   if (const auto undone = run.undone.find(number); undone != run.undone.end() && undone->second > kUndoneMax) {
     outcome.error = "more than " + std::to_string(kUndoneMax) +
                     " statements of the request rolled back the transaction: nothing of it was done";
+    outcome.error_code = SQLITE_ABORT;
     return true;
   }
   if (const auto refused = run.refused.find(number); refused != run.refused.end()) {
-    outcome.error = refused->second;
+    outcome.error = refused->second.message;
+    outcome.error_code = refused->second.code;
     return true;
   }
   const pb::Request& request = proposals_[place]->request();
@@ -154,14 +155,15 @@ Result<bool> SqlExecutor::run_request(const raft::Group& group, EntryRun& run, s
                                 : unit         ? run_unit(group, run, place)
                                                : RequestRun(run, number, request, outcome, answer).run();
   if (end && *end == RequestRun::End::Lost) {
-    if (unit) run.refused[number] = command::kRefused;  // in the view nothing rolled it back
+    // in the view nothing rolled it back
+    if (unit) run.refused[number] = {.code = SQLITE_BUSY, .message = command::kRefused};
     return ++run.undone[number], false;
   }
   if (const Result<> ended = end && run.end_each_proposal ? end_proposal() : Result<>(); !ended)
     end = fail(ended.error());
   if (!end && run.end_each_proposal && run.refused.size() < kRefusedMax && !Writer::of_device(end.error()) &&
       end.error().code != Errc::Canceled) {
-    run.refused[number] = end.error().text();
+    run.refused[number] = {.code = sql::last_failure(writer_->connection(), false).code, .message = end.error().text()};
     return false;
   }
   RQ_CHECK(end);
@@ -249,12 +251,15 @@ Result<> SqlExecutor::commit(Position& next) {
 
 // Something that is only found out at commit, the same on all nodes, and nobody's in particular.
 Result<> SqlExecutor::refuse_group(const raft::Group& group, Position& next, const Error& error) {
+  const int code = sql::last_failure(writer_->connection(), false).code;
   writer_->rollback();
   writer_->restore(position_.registers);
   writer_->reload_schema();
   for (command::Outcome& outcome : outcomes_) {
-    outcome.results.clear();
+    command::truncate(outcome, {});
     outcome.error = error.text();
+    outcome.error_code = code;
+    outcome.counters.reset();
   }
   next.registers = position_.registers;
   if (once_ && std::ranges::any_of(proposals_, [this](const auto* p) { return done_once(*p); })) {
@@ -300,6 +305,7 @@ Result<> SqlExecutor::run_vacuum(const raft::Group& group, Position& next) {
   journal_.open_record(group.index, group.wall_ms);
   auto statement = writer_->prepare(request.statements(0).sql(), sql::Connection::Reuse::Fresh);
   Result<> done;
+  sql::Failure failure;
   if (statement) {
     const Guard::Vacuuming vacuuming(writer_->guard());
     connection.arm({SteadyTime::max(), options_.steps_max, &interruption_});
@@ -309,6 +315,7 @@ Result<> SqlExecutor::run_vacuum(const raft::Group& group, Position& next) {
     const int code = statement->step();
     rq_keep_row_ids(connection.handle(), 0);
     connection.disarm();
+    failure.code = code;
     if ((code & 0xff) == SQLITE_AUTH) {
       done = fail(Errc::Sql, "not authorized");  // VACUUM INTO; SQLite words it otherwise here
     } else if (code != SQLITE_DONE) {
@@ -316,6 +323,7 @@ Result<> SqlExecutor::run_vacuum(const raft::Group& group, Position& next) {
     }
     statement->reset();
   } else {
+    failure = sql::last_failure(connection, true);
     done = fail(writer_->classify(connection.last_code(), statement.error()));
   }
   const bool wrote = shim_->disarm();
@@ -331,13 +339,13 @@ Result<> SqlExecutor::run_vacuum(const raft::Group& group, Position& next) {
   advance_to(next, done.has_value() && wrote);
   if (done) writer_->reload_schema();  // it has another version
   if (!listens(group, 0)) return {};
-  sql::ResultWriter results(outcome.results, request.render());
-  if (done) {
-    results.changes(*statement, writer_->last_insert_rowid(), writer_->changes(), watch);
-  } else {
-    ++outcome.failed;
-    results.error(done.error(), sql::ResultWriter::Failed::Other);
-  }
+  if (request.has_session() && apply_rules(position_.registers) >= kSessions)
+    outcome.counters = command::counters_in(request.session().counters());
+  sql::ResultWriter results(outcome, sql::format_of(request, options_.encoders));
+  if (done)
+    results.changes(*statement, outcome.counters.value_or(counters_of(*writer_)), watch);
+  else
+    results.error(done.error(), sql::ResultWriter::Failed::Other, failure);
   outcome.elapsed = std::chrono::nanoseconds(static_cast<std::int64_t>(watch.running() ? watch.seconds() * 1e9 : 0));
   return {};
 }

@@ -41,6 +41,7 @@
 #include "io/disk.h"
 #include "journal/journal.h"
 #include "raft/state_machine.h"
+#include "sql/encoder_choice.h"
 
 namespace rq::executor {
 
@@ -79,6 +80,7 @@ struct Options {
   OnceLimits once;                           // others than these: for tests
   Readers* readers = nullptr;                // who else reads the database; null: nobody
   Listener* listener = nullptr;              // who hears what entries did; null: nobody
+  sql::EncoderChoice encoders = nullptr;     // for responses only: stored ones are always JSON
 };
 
 struct Poison {

@@ -172,7 +172,7 @@ Result<PrivateView::Ran> SqlPrivateView::run(Past& past, const Limits& limits) {
   RQ_ASSERT(steps_.ended() == UnitSteps::End::None);
   RQ_ASSERT(past.request.statements_size() == 1);
   const AnswerClock clock(*options_.clock, past.instants);
-  EntryRun entry{*writer_, clock, options_.steps_max, limits.cancellation};
+  EntryRun entry{*writer_, clock, options_.steps_max, limits.cancellation, options_.encoders};
   entry.deadline = limits.deadline;
   entry.open = &steps_;
   const Writer::Draws draws(*writer_);

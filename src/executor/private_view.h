@@ -36,6 +36,7 @@ class PrivateView {
     std::int64_t cache_kib = 4 * 1024;  // what doesn't fit there goes into files without a name (sql/view_vfs.h)
     std::uint64_t changed_bytes_max = std::uint64_t{1} << 30;  // beyond it statements fail
     std::uint64_t steps_max = 10'000'000'000;                  // as of the executor
+    sql::EncoderChoice encoders = nullptr;
   };
   // What surrounds the transaction; `settings` are those that the database has at the snapshot (its counters are not
   // looked at).
@@ -75,9 +76,9 @@ class PrivateView {
   // Forgets all that was done and lets go of the reader. Also when nothing is under way.
   virtual void end() = 0;
 
-  // Runs the one text of the request, with its parameters; kind and render count, the rest of it doesn't. The text may
-  // hold several statements, savepoints too. What a stream has set (PRAGMA foreign_keys) comes first, before anything
-  // that writes: `setting` says that it is that, since within a transaction it would do nothing.
+  // Runs the one text of the request, with its parameters; kind, render and whether it has a session count, the rest of
+  // it doesn't. The text may hold several statements, savepoints too. What a stream has set (PRAGMA foreign_keys) comes
+  // first, before anything that writes: `setting` says that it is that, since within a transaction it would do nothing.
   virtual Result<Ran> run(pb::Request request, const Context& context, const Limits& limits, bool setting = false) = 0;
 
   // Runs what was run in `earlier`, which stands on an older snapshot, with the same times and random numbers. True:

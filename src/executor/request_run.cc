@@ -13,6 +13,7 @@
 #include "base/assert.h"
 #include "base/letters.h"
 #include "command/counters.h"
+#include "command/render.h"
 #include "command/unit.h"
 #include "executor/settings.h"
 #include "sql/statement_facts.h"
@@ -28,7 +29,10 @@ constexpr std::size_t kNoMore = std::string_view::npos;
 // What a restart would decide anew, and on all tables rather than on those that this connection has used.
 constexpr const char* kOptimize = "PRAGMA optimize(0x10012)";
 
-tl::unexpected<Error> sql_error(std::string_view text) { return fail(Errc::Sql, std::string(text)); }
+// A stored response must be the same on all nodes, whichever encoders they have.
+sql::Format stored_format(const pb::Request& request) {
+  return {.render = request.render() & ~static_cast<std::uint32_t>(command::kTimings)};
+}
 
 Error unsteady(std::string_view function) {
   return {Errc::Sql, std::string(function) +
@@ -41,6 +45,13 @@ void set_counters(Writer& writer, const command::Counters& counters) {
   writer.set_counters(counters.last_insert_rowid, counters.changes, counters.total_changes);
 }
 
+// The line of `text` on which the first statement of `rest` begins.
+std::size_t line_of(std::string_view text, std::string_view rest) {
+  sql::StatementFacts facts;
+  const bool found = sql::StatementScanner(rest).next(facts) && !facts.text.empty();
+  return 1 + static_cast<std::size_t>(std::count(text.data(), found ? facts.text.data() : rest.data(), '\n'));
+}
+
 bool gives_up(const Error& error) { return error.code == Errc::Canceled || Writer::of_device(error); }
 
 }  // namespace
@@ -49,9 +60,9 @@ RequestRun::RequestRun(EntryRun& entry, std::uint32_t proposal, const pb::Reques
                        Answer answer)
     : entry_(entry), writer_(entry.writer), proposal_(proposal), request_(request), outcome_(outcome),
       render_(answer != Answer::Discard), stored_(answer == Answer::Store),
-      form_(stored_ ? request.render() & ~static_cast<std::uint32_t>(command::kTimings) : request.render()),
-      results_(outcome.results, form_), unit_(request.has_unit() && apply_rules(writer_.settings()) >= kTransactions),
-      open_(entry.open) {
+      session_(request.has_session() && apply_rules(writer_.settings()) >= kSessions),
+      format_(stored_ ? stored_format(request) : sql::format_of(request, entry.encoders)), results_(outcome, format_),
+      unit_(request.has_unit() && apply_rules(writer_.settings()) >= kTransactions), open_(entry.open) {
   if (open_ == nullptr) return;
   transaction_ = Transaction::Whole;
   names_.swap(open_->names);
@@ -63,7 +74,7 @@ Result<RequestRun::End> RequestRun::run() {
   const Guard::Storing storing(writer_.guard(), stored_);
   const bool whole = request_.transaction() && !is_query();
   const ledger::Registers settings = writer_.settings();
-  const bool session = request_.has_session() && open_ == nullptr && apply_rules(settings) >= kSessions;
+  const bool session = session_ && open_ == nullptr;
   const command::Counters of_cluster = counters_of(writer_);
   if (session) set_counters(writer_, command::counters_in(request_.session().counters()));
   if (whole && open_ == nullptr) {
@@ -75,7 +86,7 @@ Result<RequestRun::End> RequestRun::run() {
     number_ = static_cast<std::uint32_t>(i) + 1;
     const std::string& text = request_.statements(i).sql();
     if (text.empty()) continue;
-    text_begin_ = outcome_.results.size();
+    text_begin_ = command::end_of(outcome_);
     text_begins_ = false;
     if (request_.timed_out_unit() != 0 && number_ >= request_.timed_out_unit()) {
       RQ_CHECK(timed_out_element(text));
@@ -88,7 +99,7 @@ Result<RequestRun::End> RequestRun::run() {
       if (unit_) failed = !is_as_seen(request_.unit().steps(i), failed);
     }
     if (failed)
-      unsettled_ = {outcome_.results.size(), 0};
+      unsettled_ = {command::end_of(outcome_), 0};
     else
       ++unsettled_.texts;
     if (timed_out_ != 0 || ((whole || session) && failed)) break;
@@ -114,10 +125,13 @@ Result<> RequestRun::finish(bool failed) {
   if (failed || violated || left_open) RQ_CHECK(writer_.rollback_to(0));
   RQ_CHECK(writer_.release(0));
   writer_.end_deferral();
-  if (violated) outcome_.error = kForeignKeyFailed;
+  if (violated) {
+    outcome_.error = kForeignKeyFailed;
+    outcome_.error_code = SQLITE_CONSTRAINT_FOREIGNKEY;
+  }
   if (unit_ && (failed || violated)) outcome_.error = command::kRefused;
   if (left_open && !is_query()) tell_left_open();  // on a query nothing is lost by it
-  if (!outcome_.error.empty()) outcome_.results.clear();
+  if (!outcome_.error.empty() && !format_.describes) command::truncate(outcome_, {});
   return {};
 }
 
@@ -126,11 +140,13 @@ Result<> RequestRun::finish(bool failed) {
 // would do it twice.
 void RequestRun::tell_left_open() {
   if (unsettled_.texts == 0) return;
-  if (unsettled_.begin == 0) {
+  if (unsettled_.begin.bytes == 0) {
     outcome_.error = fixed_text(Errc::OpenTransaction);
+    outcome_.error_code = SQLITE_ERROR;
     return;
   }
-  outcome_.results.resize(unsettled_.begin);
+  command::truncate(outcome_, unsettled_.begin);
+  failure_ = {};
   for (; unsettled_.texts > 0; --unsettled_.texts) answer_error({Errc::OpenTransaction, {}}, false);
 }
 
@@ -141,6 +157,7 @@ Result<> RequestRun::timed_out_element(const std::string& text) {
     if (!prepared && gives_up(prepared.error())) return fail(prepared.error());
     read = prepared && prepared->reads;
   }
+  failure_ = {.code = SQLITE_INTERRUPT};
   answer_error({Errc::Sql, read ? "query timeout" : "execute timeout"}, read);
   return {};
 }
@@ -177,10 +194,10 @@ Result<RequestRun::Went> RequestRun::run_text(const std::string& text) {
 // A text that only reads: all of it is compiled, its last statement is run. None: it isn't such a text.
 Result<std::optional<RequestRun::Went>> RequestRun::run_as_read(const std::string& text) {
   if (!entry_.undone_pieces.empty() && entry_.undone_pieces.contains({proposal_, piece_})) return std::nullopt;
-  const std::size_t begin = outcome_.results.size();
+  const command::Mark begin = command::end_of(outcome_);
   sql::ParameterFeed feed(request_.statements(static_cast<int>(number_) - 1).parameters(), sql::Missing::Error);
   failure_ = {};
-  if (render_) watch_ = sql::Stopwatch::started(entry_.clock, form_);
+  if (render_) watch_ = sql::Stopwatch::started(entry_.clock, format_.render);
   Result<> done = feed.check_names();
   std::vector<sql::Statement> earlier;
   Piece piece;
@@ -262,8 +279,8 @@ Result<RequestRun::Piece> RequestRun::prepare(std::string_view rest) {
     statement = writer_.prepare(rest, sql::Connection::Reuse::Fresh);
   }
   if (!statement) {
-    failure_ = {.code = connection.last_code(), .compiling = true};
-    return fail(writer_.classify(failure_.code, statement.error()));
+    failure_ = sql::last_failure(connection, true);
+    return fail(writer_.classify(connection.last_code(), statement.error()));
   }
   Piece piece{std::move(*statement)};
   if (piece.statement.empty()) {
@@ -284,7 +301,7 @@ Result<RequestRun::Piece> RequestRun::prepare(std::string_view rest) {
 
 Result<RequestRun::Went> RequestRun::run_piece(const std::string& text, std::string_view rest, sql::ParameterFeed& feed,
                                                std::size_t& next) {
-  if (render_) watch_ = sql::Stopwatch::started(entry_.clock, form_);
+  if (render_) watch_ = sql::Stopwatch::started(entry_.clock, format_.render);
   const std::uint32_t number = piece_++;
   wrote_ = false;
   lasts_ = false;
@@ -314,6 +331,7 @@ Result<RequestRun::Went> RequestRun::run_piece(const std::string& text, std::str
   const bool last = piece.last || !done || ends;
   if (!done) {
     drop_element();  // rows of a RETURNING, or from before a COMMIT that failed
+    if (render_ && request_.load() && (format_.render & command::kExact) != 0) failure_.line = line_of(text, rest);
     answer_error(done.error(), running && piece.reads);
   } else if (last) {
     answer(piece);
@@ -325,7 +343,7 @@ Result<RequestRun::Went> RequestRun::run_piece(const std::string& text, std::str
     return done && !gone ? Went::Well : Went::Failed;
   }
   if (gone || transaction_ != Transaction::None)
-    leave_trail(number, wrote_ ? text_begin_ : outcome_.results.size(), next, !done, last);
+    leave_trail(number, wrote_ ? text_begin_ : command::end_of(outcome_), next, !done, last);
   if (gone) {
     if (!entry_.dry) return lost();
     RQ_CHECK(writer_.begin());
@@ -340,7 +358,7 @@ Result<> RequestRun::execute(Piece& piece) {
     if ((piece.marks & Guard::kControl) != 0) return control(writer_.guard().control());
     if ((piece.marks & Guard::kSetting) != 0) return set(writer_.guard().pragma(), piece.last);
   }
-  if (is_query() && !piece.reads) return sql_error(kQueryChanges);
+  if (is_query() && !piece.reads) return sql_error(kQueryChanges, SQLITE_READONLY);
   if (!piece.reads) change_begun_ = true;
   if (!piece.reads && (unit_ || open_ != nullptr) && rq_writes_virtual_tables(piece.statement.handle()) != 0)
     return execute_in_savepoint(piece);
@@ -369,7 +387,7 @@ Result<> RequestRun::execute_alone(Piece& piece) {
     RQ_CHECK(writer_.rollback_to(0));
     // As SQLite when its own commit fails: what the statement changed doesn't count, what its triggers did does.
     writer_.set_counters(writer_.last_insert_rowid(), 0, writer_.total_changes() - writer_.changes());
-    done = sql_error(kForeignKeyFailed);
+    done = foreign_key_error();
   }
   RQ_CHECK(writer_.release(0));
   writer_.end_deferral();
@@ -391,6 +409,7 @@ Result<> RequestRun::execute_in_savepoint(Piece& piece) {
   const Result<> released = writer_.release(depth);
   if (released || gives_up(released.error())) return released ? done : released;
   // They could not: then nothing of the statement stays.
+  failure_ = sql::last_failure(writer_.connection(), false);
   lasts_ = false;
   piece.statement.reset();
   RQ_CHECK(writer_.rollback_to(depth));
@@ -421,7 +440,8 @@ Result<> RequestRun::step_statement(Piece& piece) {
   sql::Connection& connection = writer_.connection();
   connection.arm({entry_.deadline, entry_.steps_max, entry_.cancellation});
   const Guard::Inside inside(writer_.guard());
-  const bool returns = !piece.reads && (piece.marks & Guard::kPragma) == 0 &&
+  const bool shows_pragmas = session_ && !is_execute();
+  const bool returns = !piece.reads && ((piece.marks & Guard::kPragma) == 0 || shows_pragmas) &&
                        sqlite3_column_count(piece.statement.handle()) > 0;
   // Entries of before ran a read behind other statements to its first row only: one that fails later stopped nothing.
   const bool shows = !is_execute() && piece.reads &&
@@ -458,9 +478,10 @@ Result<> RequestRun::step_statement(Piece& piece) {
 
 Result<> RequestRun::step_rows(Piece& piece) {
   // Rows of RETURNING belong to no table that could be named (qualify_columns).
-  const std::uint32_t render = form_ & (piece.reads ? ~0u : ~static_cast<std::uint32_t>(command::kQualifyColumns));
+  sql::Format format = format_;
+  if (!piece.reads) format.render &= ~static_cast<std::uint32_t>(command::kQualifyColumns);
   drop_element();
-  auto written = sql::ResultWriter(outcome_.results, render).rows(piece.statement, watch_);
+  auto written = sql::ResultWriter(outcome_, format).rows(piece.statement, watch_);
   answered_ = wrote_ = written.has_value();
   if (written) return {};
   const Errc code = written.error().code;
@@ -469,9 +490,20 @@ Result<> RequestRun::step_rows(Piece& piece) {
   int rc = SQLITE_ROW;
   while (rc == SQLITE_ROW && sqlite3_stmt_busy(piece.statement.handle()) != 0) rc = piece.statement.step();
   if (rc != SQLITE_ROW && rc != SQLITE_DONE) return judge(rc);
+  failure_.took_effect = true;
   answer_error(written.error(), piece.reads);
   answered_ = true;
   return {};
+}
+
+// An error that is reported in SQLite's place.
+tl::unexpected<Error> RequestRun::sql_error(std::string_view text, int code) {
+  failure_ = {.code = code};
+  return fail(Errc::Sql, std::string(text));
+}
+
+tl::unexpected<Error> RequestRun::foreign_key_error() {
+  return sql_error(kForeignKeyFailed, SQLITE_CONSTRAINT_FOREIGNKEY);
 }
 
 // The Error of a failed step.
@@ -481,14 +513,14 @@ Result<> RequestRun::judge(int code) {
   if ((code & 0xff) == SQLITE_INTERRUPT) {
     switch (connection.stopped()) {
       case sql::Stop::Deadline:
-        if (open_ != nullptr) return sql_error(reads_now_ ? "query timeout" : "execute timeout");
+        if (open_ != nullptr) return sql_error(reads_now_ ? "query timeout" : "execute timeout", code);
         timed_out_ = number_;
-        return sql_error("timeout");
+        return sql_error("timeout", code);
       case sql::Stop::Steps:
-        return sql_error("statement stopped after " + std::to_string(entry_.steps_max) + " steps");
+        return sql_error("statement stopped after " + std::to_string(entry_.steps_max) + " steps", code);
       case sql::Stop::Canceled:
       case sql::Stop::None:
-        if (open_ != nullptr) return sql_error("interrupted");
+        if (open_ != nullptr) return sql_error("interrupted", code);
         return fail(Errc::Canceled);
     }
   }
@@ -503,7 +535,7 @@ Result<> RequestRun::control(const Guard::Control& control) {
   const bool whole = transaction_ == Transaction::Whole;
   if (open_ != nullptr && (control.verb == Verb::Commit || control.verb == Verb::Rollback)) {
     const bool keep = control.verb == Verb::Commit;
-    if (keep && writer_.deferred_violation()) return sql_error(kForeignKeyFailed);  // and it stays open
+    if (keep && writer_.deferred_violation()) return foreign_key_error();  // and it stays open
     open_->end(keep ? UnitSteps::End::Commit : UnitSteps::End::Rollback);
     return {};
   }
@@ -543,7 +575,7 @@ Result<> RequestRun::begin_user_transaction() {
 }
 
 Result<> RequestRun::end_user_transaction(bool keep) {
-  if (keep && writer_.deferred_violation()) return sql_error(kForeignKeyFailed);  // and it stays open
+  if (keep && writer_.deferred_violation()) return foreign_key_error();  // and it stays open
   if (!keep) RQ_CHECK(writer_.rollback_to(0));
   RQ_CHECK(writer_.release(0));
   transaction_ = Transaction::None;
@@ -578,8 +610,10 @@ bool RequestRun::alone(bool last) const {
 }
 
 Result<> RequestRun::set(const Guard::Pragma& pragma, bool last) {
-  if (is_query()) return sql_error(kQueryChanges);
-  if (sql::same_name(pragma.name, "optimize")) {
+  const bool optimizes = sql::same_name(pragma.name, "optimize");
+  // In a private view the settings of a session affect nobody else.
+  if (is_query() && (optimizes || !session_ || open_ == nullptr)) return sql_error(kQueryChanges, SQLITE_READONLY);
+  if (optimizes) {
     entry_.statistics = true;
     lasts_ = true;
     auto done = writer_.run_trusted(kOptimize);
@@ -604,8 +638,21 @@ Result<> RequestRun::set(const Guard::Pragma& pragma, bool last) {
   if (const Result<> allowed = writer_.check_setting(pragma.name, pragma.value); !allowed) return allowed;
   writer_.take_setting(pragma.name, pragma.value);
   lasts_ = true;
-  settings_kept_ = scoped && !unit_ && alone(last);
+  settings_kept_ = scoped && !unit_ && !session_ && alone(last);
+  if (session_ && render_ && last && !is_execute()) show_setting(pragma.name);
   return {};
+}
+
+// SQLite returns the new value of some settings. Only the node with the client runs this, so it must not fail.
+void RequestRun::show_setting(std::string_view name) {
+  static constexpr std::string_view kShown[] = {"analysis_limit", "max_page_count", "secure_delete"};
+  if (std::ranges::none_of(kShown, [&](std::string_view shown) { return sql::same_name(name, shown); })) return;
+  const Guard::Trusted trusted(writer_.guard());
+  const std::string text = "PRAGMA " + std::string(name);
+  Result<sql::Statement> statement = writer_.connection().prepare(text, sql::Connection::Reuse::Fresh);
+  if (!statement) return;
+  drop_element();
+  answered_ = wrote_ = results_.rows(*statement, watch_).has_value();
 }
 
 // --- transactions over several requests
@@ -646,8 +693,8 @@ bool RequestRun::answers(const Piece& piece) const {
 
 // A text has one element: a later one takes its place.
 void RequestRun::drop_element() {
-  outcome_.results.resize(text_begin_);
-  for (auto piece = trail_.rbegin(); piece != trail_.rend() && piece->element_end > text_begin_; ++piece)
+  command::truncate(outcome_, text_begin_);
+  for (auto piece = trail_.rbegin(); piece != trail_.rend() && piece->element_end.bytes > text_begin_.bytes; ++piece)
     piece->element_begin = piece->element_end = text_begin_;
   answered_ = false;
 }
@@ -661,7 +708,7 @@ void RequestRun::answer(const Piece& piece) {
   if (piece.statement.empty() || (acts && !is_execute())) {
     results_.nothing(watch_);
   } else {
-    results_.changes(piece.statement, writer_.last_insert_rowid(), writer_.changes(), watch_);
+    results_.changes(piece.statement, counters_of(writer_), watch_);
   }
 }
 
@@ -669,21 +716,22 @@ void RequestRun::answer_error(const Error& error, bool read) {
   if (!render_) return;
   wrote_ = true;
   const bool as_read = is_query() || (read && !is_execute());
-  ++outcome_.failed;
   results_.error(error, as_read ? sql::ResultWriter::Failed::Read : sql::ResultWriter::Failed::Other, failure_);
 }
 
 // --- pieces that SQLite undoes
 
-void RequestRun::leave_trail(std::uint32_t piece, std::size_t element_begin, std::size_t next, bool failed, bool last) {
+void RequestRun::leave_trail(std::uint32_t piece, command::Mark element_begin, std::size_t next, bool failed,
+                             bool last) {
   if (transaction_ == Transaction::None) trail_.clear();
-  trail_.push_back({piece, element_begin, outcome_.results.size(), next, failed, last, writer_.registers()});
+  trail_.push_back({piece, element_begin, command::end_of(outcome_), next, failed, last, writer_.registers()});
 }
 
 RequestRun::Went RequestRun::lost() {
   for (const Trail& piece : trail_) {
     UndonePiece& left = entry_.undone_pieces[{proposal_, piece.piece}];
-    left.element = element(piece.element_begin, piece.element_end);
+    left.element = {};
+    command::append(left.element, outcome_, piece.element_begin, piece.element_end);
     left.failed = piece.failed;
     left.last = piece.last;
     left.next = piece.next;
@@ -692,18 +740,11 @@ RequestRun::Went RequestRun::lost() {
   return Went::Lost;
 }
 
-std::string_view RequestRun::element(std::size_t begin, std::size_t end) const {
-  std::string_view text = std::string_view(outcome_.results).substr(begin, end - begin);
-  if (text.starts_with(',')) text.remove_prefix(1);
-  return text;
-}
-
 RequestRun::Went RequestRun::replay(const UndonePiece& piece) {
-  if (piece.failed || !piece.element.empty()) drop_element();
-  if (render_ && !piece.element.empty()) {
+  if (piece.failed || !piece.element.results.empty()) drop_element();
+  if (render_ && !piece.element.results.empty()) {
     answered_ = true;
-    if (!outcome_.results.empty()) outcome_.results += ',';
-    outcome_.results += piece.element;
+    command::append(outcome_, piece.element);
   }
   writer_.restore(piece.after);  // a setting outlives the transaction that it was made in
   return piece.failed ? Went::Failed : Went::Well;

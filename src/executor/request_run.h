@@ -32,7 +32,7 @@ namespace rq::executor {
 
 // A piece that SQLite undid, and what it had answered.
 struct UndonePiece {
-  std::string element;  // empty: none
+  command::Outcome element;  // at most one
   bool failed = false;
   bool last = false;     // of its SQL string
   std::size_t next = 0;  // where the next piece of its string begins
@@ -46,6 +46,7 @@ struct EntryRun {
   const Clock& clock;
   std::uint64_t steps_max;
   const sql::Cancellation* cancellation;
+  sql::EncoderChoice encoders;
   SteadyTime deadline = SteadyTime::max();  // only of a dry run
   bool dry = false;
   // Of a private view: the transaction is under way before the request, and goes on behind it.
@@ -56,7 +57,7 @@ struct EntryRun {
   // Virtual tables write when a savepoint or the transaction ends, and that may fail. Then the entry is run again with
   // an end behind each proposal: what fails there is refused, and nobody else.
   bool end_each_proposal = false;
-  std::map<std::uint32_t, std::string> refused;
+  std::map<std::uint32_t, command::StatementError> refused;
 };
 
 class RequestRun {
@@ -78,7 +79,8 @@ class RequestRun {
   enum class Went : std::uint8_t { Well, Failed, Lost };
   struct Trail {  // a piece within a transaction that might still be rolled back
     std::uint32_t piece;
-    std::size_t element_begin, element_end, next;
+    command::Mark element_begin, element_end;
+    std::size_t next;
     bool failed, last;
     ledger::Registers after;
   };
@@ -90,7 +92,7 @@ class RequestRun {
   };
   // The user's transaction as the answer has it: the texts since its beginning, or since the last one that failed.
   struct Unsettled {
-    std::size_t begin = 0;  // of outcome_.results
+    command::Mark begin;
     std::uint32_t texts = 0;
   };
 
@@ -113,6 +115,7 @@ class RequestRun {
   Result<> control(const Guard::Control& control);
   Result<> to_savepoint(const std::string& name, bool roll_back);
   Result<> set(const Guard::Pragma& pragma, bool last);
+  void show_setting(std::string_view name);
   bool alone(bool last) const;
   Result<> begin_user_transaction();
   Result<> end_user_transaction(bool keep);
@@ -127,9 +130,10 @@ class RequestRun {
   void drop_element();
   Went replay(const UndonePiece& piece);
   Went lost();
-  void leave_trail(std::uint32_t piece, std::size_t element_begin, std::size_t next, bool failed, bool last);
+  void leave_trail(std::uint32_t piece, command::Mark element_begin, std::size_t next, bool failed, bool last);
   Result<> judge(int code);
-  std::string_view element(std::size_t begin, std::size_t end) const;
+  tl::unexpected<Error> sql_error(std::string_view text, int code = SQLITE_ERROR);
+  tl::unexpected<Error> foreign_key_error();
   bool is_query() const { return request_.kind() == pb::Request::QUERY; }
   bool is_execute() const { return request_.kind() == pb::Request::EXECUTE; }
 
@@ -139,8 +143,9 @@ class RequestRun {
   const pb::Request& request_;
   command::Outcome& outcome_;
   const bool render_;
-  const bool stored_;         // the answer is kept in the database
-  const std::uint32_t form_;  // command::Render
+  const bool stored_;   // the answer is kept in the database
+  const bool session_;  // it has pb::Request::session, and the apply rules know that
+  const sql::Format format_;
   sql::ResultWriter results_;
   const bool unit_;        // what a private view did is done again
   UnitSteps* const open_;  // this is a private view
@@ -152,7 +157,7 @@ class RequestRun {
   std::uint32_t piece_ = 0;   // of the request, from 0
   std::uint32_t piece_of_text_ = 0;
   std::uint32_t timed_out_ = 0;
-  std::size_t text_begin_ = 0;  // of outcome_.results: where the element of the text under way goes
+  command::Mark text_begin_;    // where the element of the text under way goes
   bool text_reads_ = false;     // it begins with a statement that reads, such as BEGIN: /db/request shows rows
   bool text_begins_ = false;    // it has opened the user's transaction
   Unsettled unsettled_;

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "command/counters.h"
 #include "hrana/results.h"
 
 namespace rq::hrana {
@@ -43,11 +44,7 @@ class Rows final : public ByteSource {
     if (!state_->asks) end(state_);
   }
   void next(std::function<void(Result<Piece>)> done) override {
-    pb::Request request;
-    if (state_->begun)
-      request.set_kind(state_->read.kind());
-    else
-      request = state_->read;
+    pb::Request request = state_->begun ? pb::Request() : state_->read;
     request.set_render(kInPieces);
     ask(state_, std::move(request), state_->begun ? state_->ticket : std::string(SqlTransaction::kReadOnly),
         std::move(done));
@@ -99,9 +96,11 @@ class Rows final : public ByteSource {
     if (done) state->asks = true;
     const auto call = std::make_shared<Call>(state, std::move(done));
     call->request = std::move(request);
+    call->request.set_kind(state->read.kind());
+    *call->request.mutable_session() = state->read.session();
     call->routing = {.timeout = kPatience, .credentials = state->caller.credentials};
     call->net_thread = state->caller.net_thread;
-    call->transaction = {.ticket = std::move(ticket), .counters = {}};
+    call->transaction = {.ticket = std::move(ticket), .counters = command::counters_in(state->read.session().counters())};
     state->backend.sql(call);
   }
 
@@ -110,7 +109,6 @@ class Rows final : public ByteSource {
     state->caller.on_net_thread([state] {
       if (state->ticket.empty()) return;
       pb::Request request;
-      request.set_kind(pb::Request::QUERY);
       request.add_statements()->set_sql("COMMIT");
       ask(state, std::move(request), std::exchange(state->ticket, {}), nullptr);
     });
@@ -123,18 +121,13 @@ class Rows final : public ByteSource {
       return std::move(piece);
     };
     if (reply.failure) return broken(json_of(*reply.failure));
-    const Results results = results_of(std::move(reply));
-    if (results.elements.empty()) return broken(error_json(results.error, "SQLITE_ERROR"));
-    const std::string& element = results.elements.front();
-    if (const std::optional<std::string_view> error = error_in(element)) {
-      append_error(piece.bytes, 0, *error);
-    } else {
-      const StatementResult result = read_result(element);
-      if (!std::exchange(state.begun, true)) append_begin(piece.bytes, 0, result);
-      append_rows(piece.bytes, result);
-      piece.last = !element.ends_with(command::kMoreRows);
-      if (piece.last) append_end(piece.bytes, result);
-    }
+    const command::Outcome outcome = reply.rendered.empty() ? std::move(reply.outcome)
+                                                            : read_legacy_reply(reply.rendered);
+    if (!outcome.error.empty() || outcome.statements.empty())
+      return broken(error_json(command::StatementError{.code = outcome.error_code, .message = outcome.error}));
+    const command::StatementResult& result = outcome.statements.back();  // the session's settings come first
+    append_cursor_lines(piece.bytes, outcome.results, result, {.continued = std::exchange(state.begun, true)});
+    piece.last = !result.more;
     if (piece.last) piece.bytes += kLastLine;
     return piece;
   }

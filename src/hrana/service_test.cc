@@ -419,6 +419,7 @@ session::SqlReply piece(const std::string& value, bool more, const std::string& 
   reply.outcome.results = R"({"cols":[{"name":"a","decltype":null}],"rows":[[")" + value +
                           R"("]],"affected_row_count":0,"last_insert_rowid":null,"replication_index":null)" +
                           (more ? R"(,"more":true})" : "}");
+  reply.rendered = command::render_body(reply.outcome, 0);
   reply.transaction.ticket = ticket;
   return reply;
 }
@@ -450,7 +451,7 @@ TEST_F(HranaService, RowsOfALongReadGoOutAsTheyAreRead) {
                                  R"({"type":"replication_index","replication_index":null})"
                                  "\n");
   reply.more.reset();
-  EXPECT_EQ(node_.asked, (Asked{"R SELECT", "readonly:R SELECT", "tx:R", "tx:R", "tx:Q COMMIT"}));
+  EXPECT_EQ(node_.asked, (Asked{"R SELECT", "readonly:R SELECT", "tx:R", "tx:R", "tx:R COMMIT"}));
 }
 
 TEST_F(HranaService, ALongReadEndsEarly) {
@@ -460,7 +461,7 @@ TEST_F(HranaService, ALongReadEndsEarly) {
   Reply reply = ask(service_, Form::Cursor, question);
   reply.more->next([](const Result<Piece>& piece) { EXPECT_FALSE(piece->last); });
   reply.more.reset();
-  EXPECT_EQ(node_.asked.back(), "tx:Q COMMIT");
+  EXPECT_EQ(node_.asked.back(), "tx:R COMMIT");
   // The transaction has ended.
   node_.next = {piece("old", true, ""), piece("1", true, "tx"), {.failure = Error{Errc::TransactionLost, "why"}}};
   reply = ask(service_, Form::Cursor, question);

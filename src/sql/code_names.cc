@@ -71,4 +71,9 @@ std::string_view code_name(int code) {
   return code > 0xff ? code_name(code & 0xff) : "SQLITE_ERROR";
 }
 
+int code_named(std::string_view name) {
+  const auto at = std::ranges::find(kNames, name, &Name::text);
+  return at == kNames.end() ? SQLITE_ERROR : at->code;
+}
+
 }  // namespace rq::sql

@@ -165,6 +165,7 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
     budget.deadline = now + std::chrono::nanoseconds(request.db_timeout_ns());
     if (request.db_timeout_ns() < 1000) {
       outcome.error = Error{Errc::DeadlineExceeded, {}}.text();
+      outcome.error_code = SQLITE_INTERRUPT;
       return Ran::Done;
     }
   }
@@ -182,30 +183,28 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
   Ran ran = Ran::Done;
   const bool transaction = request.transaction() && !options.keep_transaction;
   if (transaction) (void)connection_->run("BEGIN");
-  ResultWriter writer(outcome.results, request.render());
+  ResultWriter writer(outcome, format_of(request, options_.encoders));
   bool timed_out = false;
   for (const pb::Statement& statement : request.statements()) {
+    if (outcome.failed != 0 && request.has_session()) break;
     if (timed_out || clock_passed(budget)) {
       timed_out = true;
-      ++outcome.failed;
-      writer.error({Errc::Sql, "query timeout"}, ResultWriter::Failed::Read);
+      writer.error({Errc::Sql, "query timeout"}, ResultWriter::Failed::Read, {.code = SQLITE_INTERRUPT});
       continue;
     }
-    const Result<> done = statement.describe() ? describe(statement.sql(), writer)
-                                               : run_string(statement, request.render(), outcome);
+    const Result<> done = statement.describe() ? describe(statement.sql(), writer) : run_string(statement, writer);
     if (done) continue;
     const Stop why = connection_->stopped();
     if (why == Stop::Steps) {
       if (long_texts_.size() >= kRememberedMax) long_texts_.clear();
       if (statement.sql().size() <= kRememberedBytes) long_texts_.insert(statement.sql());
       ran = Ran::Exceeded;
-      outcome.results.clear();
+      command::truncate(outcome, {});
       break;
     }
     if (why == Stop::Deadline) {
       timed_out = true;
-      ++outcome.failed;
-      writer.error({Errc::Sql, "query timeout"}, ResultWriter::Failed::Read);
+      writer.error({Errc::Sql, "query timeout"}, ResultWriter::Failed::Read, {.code = SQLITE_INTERRUPT});
       continue;
     }
     if (done.error().code == Errc::Corrupt && (rq_take_faults() & (RQ_DAMAGE | RQ_NO_ROW)) != 0 && options_.on_damage)
@@ -215,10 +214,9 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
     // either.
     const bool compiled = compiled_;
     const bool as_read = request.kind() == pb::Request::QUERY || compiled;
-    ++outcome.failed;
-    const Failure failure{.code = connection_->last_code(), .compiling = !compiled};
+    Failure failure = last_failure(*connection_, !compiled);
+    if (compiled && failure.code == SQLITE_AUTH) failure.code = SQLITE_READONLY;  // see run_string()
     writer.error(done.error(), as_read ? ResultWriter::Failed::Read : ResultWriter::Failed::Other, failure);
-    if (request.has_session()) break;
   }
   return ran;
 }
@@ -238,9 +236,8 @@ Result<> Reader::describe(std::string_view sql, ResultWriter& writer) {
 
 // All statements of the string are compiled, the last one is stepped and shown; of a whole transaction the last one
 // within it.
-Result<> Reader::run_string(const pb::Statement& statement, std::uint32_t render, command::Outcome& outcome) {
-  const Stopwatch watch = Stopwatch::started(clock_, render);
-  ResultWriter writer(outcome.results, render);
+Result<> Reader::run_string(const pb::Statement& statement, ResultWriter& writer) {
+  const Stopwatch watch = Stopwatch::started(clock_, writer.format().render);
   ParameterFeed feed(statement.parameters(), Missing::Error);
   compiled_ = false;
   RQ_CHECK(feed.check_names());

@@ -1,4 +1,4 @@
-// Reader: one read-only connection that runs requests of reads into JSON (docs/reference/http.md#results).
+// Reader: one read-only connection that runs requests of reads and encodes their results (sql/encoder.h).
 //
 // Threads: one at a time uses a Reader; interrupt() from any. Nothing outlives a request: transactions are ended,
 // bindings cleared. Without `transaction` each statement sees one committed state, with it the whole list does. Errors
@@ -18,6 +18,7 @@
 #include "base/result.h"
 #include "command/outcome.h"
 #include "sql/connection.h"
+#include "sql/encoder_choice.h"
 #include "sql/shared_settings.h"
 
 namespace rq::sql {
@@ -39,6 +40,7 @@ struct ReaderOptions {
   // SQLite found the database malformed (or a shadow table that somebody wrote to)
   std::function<void()> on_damage = {};
   std::function<void()> on_io_error = {};  // a file could not be read, perhaps the database
+  EncoderChoice encoders = nullptr;
 };
 
 using command::Counters;
@@ -82,7 +84,7 @@ class Reader final : private Authorizer {
   int authorize(Connection& connection, int action, const char* first, const char* second, const char* schema,
                 const char* trigger) override;
   Result<> describe(std::string_view sql, ResultWriter& writer);
-  Result<> run_string(const pb::Statement& statement, std::uint32_t render, command::Outcome& outcome);
+  Result<> run_string(const pb::Statement& statement, ResultWriter& writer);
   Access classify(std::string_view sql);
   bool clock_passed(const Budget& budget) const;
   void reset();

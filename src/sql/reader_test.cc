@@ -327,15 +327,12 @@ TEST_F(ReaderTest, PragmasTellOfTheSchemaAsItIs) {
 
 // Nothing runs that would tell SQLite that the schema is another one.
 TEST_F(ReaderTest, ADescriptionIsOfTheSchemaAsItIs) {
-  pb::Request what = request({"SELECT * FROM other"}, command::kHrana);
+  pb::Request what = request({"SELECT * FROM other"});
   ask(what);
   what.mutable_statements(0)->set_describe(true);
-  const auto shown = [](const std::string& columns) {
-    return R"({"params":[],"cols":[)" + columns + R"(],"is_explain":false,"is_readonly":true})";
-  };
-  EXPECT_EQ(ask(what), shown(R"({"name":"id","decltype":"INTEGER"},{"name":"label","decltype":"TEXT"})"));
+  EXPECT_EQ(ask(what), R"({"columns":["id","label"],"types":["integer","text"]})");
   write("DROP TABLE other; CREATE TABLE other(a REAL)");
-  EXPECT_EQ(ask(what), shown(R"({"name":"a","decltype":"REAL"})"));
+  EXPECT_EQ(ask(what), R"({"columns":["a"],"types":["real"]})");
 }
 
 }  // namespace

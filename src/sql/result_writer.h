@@ -1,53 +1,45 @@
-// JSON of results, written straight from SQLite's rows (docs/reference/http.md#results). One "element" is one member of
-// the "results" list; every function appends exactly one, with a comma before it where the text doesn't begin with it.
-//
-// With command::kHrana the elements are statement results as libSQL clients read them: {"cols":..,"rows":..,
-// "affected_row_count":..,"last_insert_rowid":..,"replication_index":null}, or {"error":{"message":..,"code":..}}.
+// ResultWriter: adds the results of statements to an Outcome, straight from SQLite's rows. Every function appends
+// exactly one element to Outcome::results, in the request's format (sql/encoder.h), and counts it. For a request of a
+// session it also describes the element in Outcome::statements.
 //
 // No clock of its own: with timings the caller hands in a Stopwatch.
 #pragma once
 
 #include <cstdint>
-#include <string>
-#include <string_view>
 
-#include "base/clock.h"
 #include "base/result.h"
 #include "command/outcome.h"
 #include "sql/connection.h"
+#include "sql/encoder.h"
 
 namespace rq::sql {
 
-// Measures one statement for "time"; without a clock (no timings asked) it measures nothing.
-class Stopwatch {
- public:
-  Stopwatch() = default;
-  explicit Stopwatch(const Clock& clock) : clock_(&clock), start_(clock.now()) {}
-  static Stopwatch started(const Clock& clock, std::uint32_t render) {
-    return (render & command::kTimings) != 0 ? Stopwatch(clock) : Stopwatch();
-  }
-  bool running() const { return clock_ != nullptr; }
-  double seconds() const { return std::chrono::duration<double>(clock_->now() - start_).count(); }
-
- private:
-  const Clock* clock_ = nullptr;
-  SteadyTime start_;
+// How the results of one request are written.
+struct Format {
+  const Encoder* encoder = &json_encoder();
+  std::uint32_t render = 0;  // bits of command::Render
+  bool describes = false;    // Outcome::statements is filled in
 };
+Format format_of(const pb::Request& request, EncoderChoice encoders);
 
-// What a statement failed of, for forms that tell it by a code.
+// What is known about a failure in addition to its Error.
 struct Failure {
-  int code = 0;            // SQLite's, extended; 0: the error is our own
-  bool compiling = false;  // else it was running, or about to
+  int code = SQLITE_ERROR;  // extended
+  bool compiling = false;   // else it was running, or about to
+  int offset = -1;          // as in command::StatementError
+  std::size_t line = 0;
+  bool took_effect = false;
 };
+// Of the call on `connection` that has just failed; SQLITE_ERROR if SQLite itself reported nothing.
+Failure last_failure(const Connection& connection, bool compiling);
 
 class ResultWriter {
  public:
-  // Appends to `results`, which must outlive the writer; `render` are bits of command::Render.
-  ResultWriter(std::string& results, std::uint32_t render) : out_(results), render_(render) {}
+  // `outcome` must outlive the writer.
+  ResultWriter(command::Outcome& outcome, const Format& format) : outcome_(outcome), format_(format) {}
 
-  // An execute result of `statement`, which has run: {"last_insert_id":..,"rows_affected":..}.
-  void changes(const Statement& statement, std::int64_t last_insert_id, std::int64_t rows_affected,
-               const Stopwatch& watch);
+  // The result of `statement`, which has run, without rows. `counters` are the connection's.
+  void changes(const Statement& statement, const command::Counters& counters, const Stopwatch& watch);
 
   // Steps `statement` to its end and appends its query result. On error nothing is appended: the Error is SQLite's, or
   // Errc::BadRequest when a date can't be written. The bytes of a result are bounded by kResultMax (Errc::TooLarge).
@@ -56,33 +48,29 @@ class ResultWriter {
   enum class Unshown : std::uint8_t { Computed, Skipped };
   Result<> rows(Statement& statement, const Stopwatch& watch, Unshown unshown = Unshown::Computed);
 
-  // kHrana: the next rows of a statement that stays open, as many as render says, as a result of their own. `code`: of
-  // its last step, SQLITE_OK before the first. True: there are more. On error nothing is appended.
+  // The next rows of a statement that stays open, as many as render says, as a result of their own. `code`: of its last
+  // step, SQLITE_OK before the first. True: there are more. On error nothing is appended.
   Result<bool> piece(Statement& statement, int& code);
 
-  // A statement that has no columns and gave nothing, shown as a query result: {} or {"rows":[]}.
+  // A statement that has no columns and gave nothing, shown as a query result.
   void nothing(const Stopwatch& watch);
 
-  // A failed statement. ReadFailed: in associative form "rows":[] stands before the error.
+  // A failed statement. Failed::Read: the client expected rows.
   enum class Failed : std::uint8_t { Read, Other };
-  void error(const Error& error, Failed failed, const Failure& failure = {});
+  void error(const Error& error, Failed failed, const Failure& failure);
 
-  // A statement that was compiled, for whoever wants to know what it takes and gives (kHrana): {"params":..,"cols":..,
-  // "is_explain":..,"is_readonly":..}.
+  // A statement that was compiled, for whoever wants to know what it takes and gives.
   void description(const Statement& statement);
 
-  std::uint32_t render() const { return render_; }
+  const Format& format() const { return format_; }
 
  private:
-  Result<bool> hrana_rows(Statement& statement, int& code, bool in_pieces);
-  std::string& out_;
-  const std::uint32_t render_;
+  Result<bool> write_rows(Statement& statement, int& code, const Stopwatch& watch, Unshown unshown);
+  std::size_t begin_element();
+  command::StatementResult* end_element(std::size_t begin, const command::Tally& tally);
+
+  command::Outcome& outcome_;
+  const Format format_;
 };
-
-// How many rows this thread has written with rows(), ever: whoever wants to know of one request looks before and
-// behind.
-std::uint64_t rows_written_here();
-
-inline constexpr std::size_t kResultMax = std::size_t{1} << 30;  // of all results of one request
 
 }  // namespace rq::sql

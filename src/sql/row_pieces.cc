@@ -14,13 +14,14 @@ Result<std::unique_ptr<RowPieces>> RowPieces::begin(Reader& reader, const pb::St
   ParameterFeed feed(rows->text_.parameters(), Missing::Error);
   RQ_CHECK(feed.check_names());
   RQ_TRY(rows->statement_, rows->connection_.prepare(rows->text_.sql()));
+  if (rows->statement_.empty()) return fail(Errc::Sql, "no statement");
   RQ_CHECK(feed.bind(rows->statement_));
   return rows;
 }
 
-Result<bool> RowPieces::next(std::string& results, std::uint32_t render, const Cancellation& cancellation) {
+Result<bool> RowPieces::next(ResultWriter& writer, const Cancellation& cancellation) {
   connection_.arm({.cancellation = &cancellation});
-  Result<bool> more = ResultWriter(results, render).piece(statement_, code_);
+  Result<bool> more = writer.piece(statement_, code_);
   connection_.disarm();
   return more;
 }

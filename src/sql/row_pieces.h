@@ -1,4 +1,4 @@
-// RowPieces: one read whose rows are fetched a piece at a time, in the form of libSQL clients. The reader is in a read
+// RowPieces: one read whose rows are fetched a piece at a time (Encoder::has_cursors()). The reader is in a read
 // transaction (Reader::begin_snapshot()) that lasts longer than this, and nobody else uses it meanwhile.
 #pragma once
 
@@ -15,9 +15,9 @@ class RowPieces {
   static Result<std::unique_ptr<RowPieces>> begin(Reader& reader, const pb::Statement& text, const Counters& counters);
   RowPieces(const RowPieces&) = delete;
 
-  // Appends the next rows to `results` as a result of their own; how many, says `render`. True: there are more. Behind
+  // Appends the next rows as a result of their own; the writer's format says how many. True: there are more. After
   // an error there are none.
-  Result<bool> next(std::string& results, std::uint32_t render, const Cancellation& cancellation);
+  Result<bool> next(ResultWriter& writer, const Cancellation& cancellation);
 
  private:
   RowPieces(Reader& reader, const pb::Statement& text) : connection_(reader.connection()), text_(text) {}

@@ -1,7 +1,6 @@
 #include "sql/statements.h"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 
 #include "sql/without_values.h"
@@ -18,32 +17,6 @@ thread_local unsigned passed_over = 0;
 
 std::size_t key_of(std::string_view sql, pb::Request::Kind kind) {
   return std::hash<std::string_view>()(sql) + static_cast<std::size_t>(kind);
-}
-
-struct Element {  // of a list of results
-  bool failed = false;
-  std::uint64_t changed = 0;
-};
-
-// Looks at the members of objects of the first level.
-void find_elements(std::string_view results, std::vector<Element>& out) {
-  constexpr std::string_view kError = "error\":", kChanged = "rows_affected\":";
-  int depth = 0;
-  for (std::size_t i = 0; i < results.size(); ++i) {
-    const char c = results[i];
-    if (c == '"') {
-      const std::string_view text = results.substr(i + 1);
-      for (++i; i < results.size() && results[i] != '"'; ++i) i += results[i] == '\\' ? 1 : 0;
-      if (depth != 1 || out.empty()) continue;
-      if (text.starts_with(kError)) out.back().failed = true;
-      if (text.starts_with(kChanged))
-        std::from_chars(text.data() + kChanged.size(), text.data() + text.size(), out.back().changed);
-    } else if (c == '{' || c == '[') {
-      if (depth++ == 0) out.emplace_back();
-    } else if (c == '}' || c == ']') {
-      --depth;
-    }
-  }
 }
 
 }  // namespace
@@ -79,15 +52,9 @@ Statements::Entry& Statements::entry_of(Place& place, const std::string& sql, pb
   return entry;
 }
 
-void Statements::ran(const pb::Request& request, const command::Outcome& outcome, std::uint64_t rows,
-                     std::chrono::nanoseconds took) {
+void Statements::ran(const pb::Request& request, const command::Outcome& outcome, std::chrono::nanoseconds took) {
   const int count = request.statements_size();
   if (count == 0) return;
-  // What rows were shown the caller knows; a read of many is not read again for this.
-  const bool look = outcome.failed > 0 || (rows == 0 && request.kind() != pb::Request::QUERY);
-  thread_local std::vector<Element> results;  // keeps its room
-  results.clear();
-  if (look) find_elements(outcome.results, results);
   const std::chrono::nanoseconds share = took / count;
   const std::size_t bucket = Histogram::bucket_of(static_cast<std::uint64_t>(std::max<std::int64_t>(share.count(), 0)));
   Place& place = places_[own_number()];
@@ -105,16 +72,15 @@ void Statements::ran(const pb::Request& request, const command::Outcome& outcome
     }
     before = &sql;
     if (entry == nullptr) continue;
-    const Element result = static_cast<std::size_t>(i) < results.size() ? results[static_cast<std::size_t>(i)]
-                                                                        : Element();
+    const auto element = static_cast<std::size_t>(i);
+    const command::Tally result = element < outcome.tallies.size() ? outcome.tallies[element] : command::Tally();
     entry->calls += weight;
     entry->errors += result.failed || !outcome.error.empty() ? weight : 0;
-    entry->rows += result.changed * weight;
+    entry->rows += result.rows * weight;
     entry->sum += share * weight;
     entry->longest = std::max(entry->longest, share);
     entry->times[bucket] += weight;
   }
-  if (entry != nullptr) entry->rows += rows * weight;
 }
 
 std::vector<Statements::Use> Statements::uses() const {

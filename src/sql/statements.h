@@ -1,7 +1,7 @@
 // Statements: which SQL statements ran on this node, how often, and what they took; and which run now. Texts are told
 // without their values: literals are `?`.
 //
-// A request of several statements says only what they took together: each gets an equal share; rows count for the last.
+// A request of several statements says only what they took together: each gets an equal share.
 // Bounded: of each thread's statements the kTexts that took most remain. Cheap: what a text is without its values is
 // remembered. Threads: all functions from any; a thread has a place of its own to count in.
 #pragma once
@@ -31,9 +31,7 @@ class Statements {
 
   explicit Statements(const Clock& clock) : clock_(clock), since_(clock.wall()) {}
 
-  // `rows`: shown; those that a write changed are in its results.
-  void ran(const pb::Request& request, const command::Outcome& outcome, std::uint64_t rows,
-           std::chrono::nanoseconds took);
+  void ran(const pb::Request& request, const command::Outcome& outcome, std::chrono::nanoseconds took);
 
   struct Use {
     std::string text;

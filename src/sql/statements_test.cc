@@ -14,6 +14,12 @@ pb::Request request_of(std::initializer_list<const char*> statements, pb::Reques
   return out;
 }
 
+command::Outcome outcome_of(std::initializer_list<command::Tally> tallies) {
+  command::Outcome out;
+  for (const command::Tally& tally : tallies) out.tallies.push_back(tally);
+  return out;
+}
+
 class StatementsTest : public ::testing::Test {
  protected:
   const SystemClock clock_;
@@ -21,11 +27,10 @@ class StatementsTest : public ::testing::Test {
 };
 
 TEST_F(StatementsTest, TextsThatDifferInTheirValuesAreOne) {
-  statements_.ran(request_of({"SELECT * FROM t WHERE a=1"}), {}, 2, microseconds(100));
-  statements_.ran(request_of({"SELECT * FROM t WHERE a='x'"}), {.results = R"({"error":"x"})", .failed = 1}, 0,
-                  microseconds(300));
-  statements_.ran(request_of({"SELECT * FROM t WHERE a=1"}, pb::Request::EXECUTE),
-                  {.results = R"({"rows_affected":3})"}, 0, microseconds(1));
+  statements_.ran(request_of({"SELECT * FROM t WHERE a=1"}), outcome_of({{.rows = 2}}), microseconds(100));
+  statements_.ran(request_of({"SELECT * FROM t WHERE a='x'"}), outcome_of({{.failed = true}}), microseconds(300));
+  statements_.ran(request_of({"SELECT * FROM t WHERE a=1"}, pb::Request::EXECUTE), outcome_of({{.rows = 3}}),
+                  microseconds(1));
   const auto uses = statements_.uses();
   ASSERT_EQ(uses.size(), 2u);
   EXPECT_EQ(uses[0].text, "SELECT * FROM t WHERE a=?");
@@ -40,10 +45,8 @@ TEST_F(StatementsTest, TextsThatDifferInTheirValuesAreOne) {
 }
 
 TEST_F(StatementsTest, OfSeveralTheRightOneHasTheError) {
-  const command::Outcome outcome{
-      .results = R"({"values":[["\"error\":"]]},{"error":"no such table: \"x\""},{"types":{"error":"text"}})",
-      .failed = 1};
-  statements_.ran(request_of({"SELECT a", "SELECT b", "SELECT c"}), outcome, 0, microseconds(30));
+  const command::Outcome outcome = outcome_of({{.rows = 1}, {.failed = true}, {}});
+  statements_.ran(request_of({"SELECT a", "SELECT b", "SELECT c"}), outcome, microseconds(30));
   for (const Statements::Use& use : statements_.uses()) {
     EXPECT_EQ(use.errors, use.text == "SELECT b" ? 1u : 0u) << use.text;
     EXPECT_EQ(use.sum, microseconds(10));
@@ -51,9 +54,9 @@ TEST_F(StatementsTest, OfSeveralTheRightOneHasTheError) {
 }
 
 TEST_F(StatementsTest, WhatTookMostRemains) {
-  statements_.ran(request_of({"SELECT heavy"}), {}, 0, std::chrono::seconds(1));
+  statements_.ran(request_of({"SELECT heavy"}), {}, std::chrono::seconds(1));
   for (std::size_t i = 0; i < 5 * Statements::kTexts; ++i)
-    statements_.ran(request_of({("SELECT c" + std::to_string(i)).c_str()}), {}, 0, microseconds(1 + i));
+    statements_.ran(request_of({("SELECT c" + std::to_string(i)).c_str()}), {}, microseconds(1 + i));
   const auto uses = statements_.uses();
   EXPECT_LE(uses.size(), Statements::kTexts);
   EXPECT_EQ(uses[0].text, "SELECT heavy");

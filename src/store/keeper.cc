@@ -194,7 +194,7 @@ class MaintenanceWaiter final : public executor::SqlWaiter {
   MaintenanceWaiter(Metrics& metrics, const Clock& clock, bool vacuum)
       : metrics_(metrics), clock_(clock), vacuum_(vacuum), begun_(clock.now()) {}
   void applied(command::Outcome&& outcome) override {
-    const bool good = outcome.error.empty() && outcome.results.find("\"error\"") == std::string::npos;
+    const bool good = outcome.error.empty() && outcome.failed == 0;
     const std::string name = vacuum_ ? "vacuum" : "optimize";
     metrics_.counter("store", "num_auto_" + name + (good ? "s" : "s_failed")).add();
     const auto took = std::chrono::duration_cast<milliseconds>(clock_.now() - begun_);

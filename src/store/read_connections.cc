@@ -23,7 +23,8 @@ Result<> ReadConnections::connect() {
                                   .clock = options_.clock,
                                   .settings = &settings_,
                                   .on_damage = options_.on_damage,
-                                  .on_io_error = options_.on_io_error};
+                                  .on_io_error = options_.on_io_error,
+                                  .encoders = options_.encoders};
   const unsigned cores = std::max(1u, std::thread::hardware_concurrency());
   pool_ = std::make_unique<sql::ReadPool>(sql::ReadPool::Options{
       .reader = reader, .connections_max = options_.pool_max, .threads_max = std::max(4u, 2 * cores)});

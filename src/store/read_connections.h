@@ -38,6 +38,7 @@ class ReadConnections final : public executor::Readers {
     int pool_max = 256;  // <= 0: no limit
     unsigned net_threads = 1;
     std::function<void()> on_damage, on_io_error;  // a read met them; SQLite takes an I/O error for damage
+    sql::EncoderChoice encoders = nullptr;
   };
   explicit ReadConnections(Options options) : options_(std::move(options)) {}
 

@@ -12,7 +12,6 @@
 #include "executor/settings.h"
 #include "ledger/effect.h"
 #include "replica/group.h"
-#include "sql/result_writer.h"
 #include "sql/short_reads.h"
 #include "sql/soundness.h"
 #include "sql/statement_facts.h"
@@ -163,7 +162,8 @@ Store::Store(const Options& options, io::Disk& disk, Clock& clock, Metrics& metr
                                    .net_threads = options.net_threads,
                                    // SQLite takes EIO for damage
                                    .on_damage = [this] { read_failed_ = true, integrity_->suspect(); },
-                                   .on_io_error = [this] { read_failed_ = true; }})),
+                                   .on_io_error = [this] { read_failed_ = true; },
+                                   .encoders = options.encoders})),
       gate_log_(std::make_unique<GateLog>(*this)), gate_(clock, *gate_log_, {.turn = options.transactions.turn},
                                                          [this] {
                                                            if (transactions_) transactions_->tick_soon();
@@ -198,6 +198,7 @@ executor::Options Store::executor_options() {
   options.wal_bytes_hard = std::max(options.wal_bytes_hard, 4 * options.wal_bytes_soft);
   options.readers = connections_.get();
   options.listener = listener_.get();
+  options.encoders = options_.encoders;
   return options;
 }
 
@@ -242,7 +243,7 @@ void Store::open_transactions() {
   const auto ran = [this](const transaction::TransactionCall& call, const command::Outcome& outcome) {
     const std::chrono::nanoseconds took = clock_.now() - call.begun;
     count(call.request);
-    statements_.ran(call.request, outcome, 0, took);
+    statements_.ran(call.request, outcome, took);
     slow_log_.took(call.request, took, "transaction");
   };
   transactions_ = std::make_unique<transaction::Transactions>(
@@ -252,6 +253,7 @@ void Store::open_transactions() {
                                  .gate = gate_,
                                  .statements = statements_,
                                  .clock = clock_,
+                                 .encoders = options_.encoders,
                                  .settings = [this] { return settings(); },
                                  .refuses = [this] { return serves_nothing(); },
                                  .refuses_writes = [this] { return integrity_->writes_refused(); },
@@ -583,7 +585,8 @@ void Store::run(const std::shared_ptr<SqlJob>& job) {
   // members of an older version would compile it, too
   if ((facts & sql::kTooManyQueries) != 0 && job->request.kind() != pb::Request::QUERY) {
     return job->finished(
-        command::Outcome{.error = "too many common table expressions: max " + std::to_string(sql::kQueriesMax)});
+        command::Outcome{.error = "too many common table expressions: max " + std::to_string(sql::kQueriesMax),
+                         .error_code = SQLITE_ERROR});
   }
   job->store = this;
   job->counters = command::counters_in(job->request.session().counters());
@@ -593,7 +596,7 @@ void Store::run(const std::shared_ptr<SqlJob>& job) {
   if ((facts & sql::kVacuum) != 0 && replica_->is_leader()) {
     // for good: not tried again
     if (const Result<> room = room_for_vacuum(); !room)
-      return job->finished(command::Outcome{.error = room.error().text()});
+      return job->finished(command::Outcome{.error = room.error().text(), .error_code = SQLITE_FULL});
   }
   switch (job->request.kind()) {
     case pb::Request::QUERY:
@@ -768,11 +771,11 @@ void Store::count(const pb::Request& request) {
 }
 
 void Store::note_time(const SqlJob& job, std::chrono::nanoseconds took, Histogram* times, std::string_view where,
-                      const command::Outcome& outcome, std::uint64_t rows) {
+                      const command::Outcome& outcome) {
   if (times != nullptr) times->record(took);
   if (outcome.failed > 0)
     (job.request.kind() == pb::Request::QUERY ? counts_.query_errors : counts_.execution_errors).add(outcome.failed);
-  statements_.ran(job.request, outcome, rows, took);
+  statements_.ran(job.request, outcome, took);
   slow_log_.took(job.request, took, where);
 }
 
@@ -868,7 +871,6 @@ void Store::not_opened(SqlJob& job, const Error& error) {
 void Store::read_now(const std::shared_ptr<SqlJob>& job) {
   if (job->net_thread < 0) return read_in_pool(job);
   command::Outcome outcome;
-  const std::uint64_t before = sql::rows_written_here();
   {
     const ReadConnections::Inline borrowed(*connections_, job->net_thread);
     sql::Reader* reader = borrowed.get();
@@ -879,7 +881,7 @@ void Store::read_now(const std::shared_ptr<SqlJob>& job) {
     }
   }
   outcome.elapsed = clock_.now() - job->begun;
-  note_time(*job, outcome.elapsed, &read_times_.inline_reads, "net", outcome, sql::rows_written_here() - before);
+  note_time(*job, outcome.elapsed, &read_times_.inline_reads, "net", outcome);
   answer_read(*job, std::move(outcome));
 }
 
@@ -901,11 +903,10 @@ void Store::read_in_pool(const std::shared_ptr<SqlJob>& job) {
     if (error != nullptr) return not_opened(*job, *error);
     const JobCancellation cancellation(*job, statements_);
     command::Outcome outcome;
-    const std::uint64_t before = sql::rows_written_here();
     (void)reader->run(job->request, outcome, {.cancellation = &cancellation, .counters = job->counters});
     outcome.raft_index = job->read_index.value;
     outcome.elapsed = clock_.now() - job->begun;
-    note_time(*job, outcome.elapsed, &read_times_.pool_reads, "pool", outcome, sql::rows_written_here() - before);
+    note_time(*job, outcome.elapsed, &read_times_.pool_reads, "pool", outcome);
     answer_read(*job, std::move(outcome));
   });
   if (!queued) job->finished(fail(queued.error()));
@@ -936,13 +937,11 @@ void Store::strong_reads(Index index, std::span<executor::StrongRead> reads) {
           }
           const JobCancellation cancellation(*job, statements_);
           command::Outcome outcome;
-          const std::uint64_t before = sql::rows_written_here();
           (void)reader.run(job->request, outcome,
                            {.cancellation = &cancellation, .keep_transaction = true, .counters = job->counters});
           outcome.raft_index = index.value;
           outcome.elapsed = clock_.now() - job->begun;
-          const std::uint64_t rows = sql::rows_written_here() - before;
-          note_time(*job, outcome.elapsed, &read_times_.strong_reads, "log", outcome, rows);
+          note_time(*job, outcome.elapsed, &read_times_.strong_reads, "log", outcome);
           answer_read(*job, std::move(outcome));
         }
       });

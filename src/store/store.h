@@ -104,6 +104,7 @@ struct Options {
   std::chrono::nanoseconds slow_query_log{0};
   transaction::TransactionOptions transactions;
   KeeperOptions keeper;  // its `dir` is data_dir
+  sql::EncoderChoice encoders = nullptr;
 };
 
 class Store {
@@ -211,7 +212,7 @@ class Store {
   Result<bool> state_can_be_had_again();
   void count(const pb::Request& request);
   void note_time(const SqlJob& job, std::chrono::nanoseconds took, Histogram* times, std::string_view where,
-                 const command::Outcome& outcome, std::uint64_t rows = 0);
+                 const command::Outcome& outcome);
   std::string plan_of(const std::string& sql) const;
   void classify_then_run(const std::shared_ptr<SqlJob>& job);
   void run_classified(const std::shared_ptr<SqlJob>& job, bool only_reads);

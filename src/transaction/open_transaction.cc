@@ -32,6 +32,8 @@ constexpr std::string_view kTooMuch = "the transaction has too many statements: 
 
 bool is_final(Errc code) { return code == Errc::TransactionTimeout || code == Errc::TransactionLost; }
 
+bool stops_at_error(const pb::Request& request) { return request.transaction() || request.has_session(); }
+
 // Whether something stands behind the end of the transaction.
 bool goes_on_behind_end(std::string_view sql) {
   sql::StatementScanner scanner(sql);
@@ -160,7 +162,7 @@ void OpenTransaction::run(std::shared_ptr<TransactionCall> call) {
 void OpenTransaction::commit_nothing() {
   ++at_;
   ++ground_.counts.committed;
-  sql::ResultWriter(outcome_.results, call_->request.render()).nothing({});
+  results().nothing({});
   end_here();
 }
 
@@ -259,7 +261,7 @@ bool OpenTransaction::read() {
   const bool plain = request.kind() != pb::Request::EXECUTE && !text.describe() && sql::examine(text.sql()) == 0;
   if (!plain || reader.classify(statement_) != sql::Access::Reads) return elsewhere(&OpenTransaction::begin_view);
   const std::uint32_t render = request.render();
-  const bool in_pieces = (render & command::kHrana) != 0 && command::max_rows_of(render) != 0;
+  const bool in_pieces = command::max_rows_of(render) != 0 && results().format().encoder->has_cursors();
   if (here_ && (in_pieces || reader.known_long(statement_))) return elsewhere(&OpenTransaction::read);
   if (in_pieces && at_ + 1 == request.statements_size()) {
     if (auto rows = sql::RowPieces::begin(reader, text, counters_)) {
@@ -281,10 +283,9 @@ bool OpenTransaction::read() {
   }
   // It may have met pages that were lost meanwhile.
   if (std::optional<Error> refusal = ground_.refuses()) return give_up(*std::move(refusal));
-  add_element(outcome.results);
-  outcome_.failed += outcome.failed;
+  command::append(outcome_, outcome);
   ++at_;
-  if (outcome.failed != 0 && request.transaction()) at_ = request.statements_size();
+  if (outcome.failed != 0 && stops_at_error(request)) at_ = request.statements_size();
   return then(&OpenTransaction::next_statement);
 }
 
@@ -292,16 +293,15 @@ bool OpenTransaction::read() {
 bool OpenTransaction::read_on() {
   const pb::Request& request = call_->request;
   begun_anew_ = ground_.clock.now().time_since_epoch().count();
-  std::string rows;
+  sql::ResultWriter writer = results();
   const Result<bool> more = [&] {
     const Cancellation cancellation(*this, *call_);
-    return rows_->next(rows, request.render(), cancellation);
+    return rows_->next(writer, cancellation);
   }();
-  const int code = more ? SQLITE_OK : reader_->reader().connection().last_code();
+  const int code = more ? SQLITE_OK : sql::last_failure(reader_->reader().connection(), false).code;
   if (!more || !*more) rows_.reset();
   if (std::optional<Error> refusal = ground_.refuses()) return give_up(*std::move(refusal));
-  add_element(rows);
-  if (!more) answer_error(more.error().text(), code);
+  if (!more) writer.error(more.error(), sql::ResultWriter::Failed::Read, {.code = code});
   at_ = request.statements_size();
   return then(&OpenTransaction::next_statement);
 }
@@ -329,6 +329,7 @@ void OpenTransaction::take_statement() {
   statement_.Clear();
   statement_.set_kind(call_->request.kind());
   statement_.set_render(call_->request.render());
+  if (call_->request.has_session()) statement_.mutable_session();
   *statement_.add_statements() = call_->request.statements(at_);
 }
 
@@ -469,17 +470,16 @@ bool OpenTransaction::execute() {
   using Went = executor::PrivateView::Went;
   counters_ = view_->counters();
   if (ran->went == Went::Commit) {
-    commit_element_ = std::move(ran->outcome.results);
+    commit_element_ = std::move(ran->outcome);
     return commit();
   }
-  add_element(ran->outcome.results);
-  outcome_.failed += ran->outcome.failed;
+  command::append(outcome_, ran->outcome);
   ++at_;
   if (ran->went == Went::Rollback || ran->went == Went::Lost) {
     ++ground_.counts.rolled_back;
     return end_here();
   }
-  if (ran->went == Went::Failed && call_->request.transaction()) at_ = call_->request.statements_size();
+  if (ran->went == Went::Failed && stops_at_error(call_->request)) at_ = call_->request.statements_size();
   return then(&OpenTransaction::next_statement);
 }
 
@@ -489,7 +489,7 @@ bool OpenTransaction::commit() {
   ++at_;
   if (!view_->changed()) {
     ++ground_.counts.committed;
-    add_element(commit_element_);
+    command::append(outcome_, commit_element_);
     return end_here();
   }
   if (std::optional<Error> refusal = ground_.refuses_writes()) return give_up(*std::move(refusal));
@@ -514,7 +514,7 @@ void OpenTransaction::committed(const command::Outcome& outcome) {
   outcome_.raft_index = outcome.raft_index;
   if (fate == command::Fate::Done) {
     ++ground_.counts.committed;
-    add_element(commit_element_);
+    command::append(outcome_, commit_element_);
   } else if (fate == command::Fate::NeverDone) {
     ++ground_.counts.lost;
     return answer_failure({Errc::TransactionLost, outcome.error});
@@ -547,6 +547,7 @@ bool OpenTransaction::end_here() {
 }
 
 void OpenTransaction::refuse_rest() {
+  if (call_->request.has_session() && outcome_.failed != 0) return;
   for (const pb::Request& request = call_->request; at_ < request.statements_size(); ++at_)
     if (!request.statements(at_).sql().empty()) answer_error(kEnded, SQLITE_ERROR);
 }
@@ -655,25 +656,19 @@ void OpenTransaction::release() {
 
 // ---- answers
 
-void OpenTransaction::add_element(const std::string& element) {
-  if (element.empty()) return;
-  if (!outcome_.results.empty()) outcome_.results += ',';
-  outcome_.results += element;
-}
+sql::ResultWriter OpenTransaction::results() { return {outcome_, sql::format_of(call_->request, ground_.encoders)}; }
 
 void OpenTransaction::answer_error(std::string_view text, int code) {
   const pb::Request& request = call_->request;
   const bool reads = request.kind() == pb::Request::QUERY;
-  sql::ResultWriter(outcome_.results, request.render())
-      .error({Errc::Sql, std::string(text)}, reads ? sql::ResultWriter::Failed::Read : sql::ResultWriter::Failed::Other,
-             {.code = code});
-  ++outcome_.failed;
+  results().error({Errc::Sql, std::string(text)},
+                  reads ? sql::ResultWriter::Failed::Read : sql::ResultWriter::Failed::Other, {.code = code});
 }
 
 bool OpenTransaction::fail_statement(std::string_view text, int code) {
   answer_error(text, code);
   ++at_;
-  if (call_->request.transaction()) at_ = call_->request.statements_size();
+  if (stops_at_error(call_->request)) at_ = call_->request.statements_size();
   return then(&OpenTransaction::next_statement);
 }
 

@@ -78,6 +78,7 @@ struct TransactionGround {
   Gate& gate;
   Views& views;
   const Clock& clock;
+  sql::EncoderChoice encoders;
   Rng& rng;  // thread-safe
   sql::Statements& statements;
   TransactionCounts& counts;
@@ -164,7 +165,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   std::shared_ptr<TransactionCall> take_call();
   void answer();
   void answer_failure(Error why);
-  void add_element(const std::string& element);
+  sql::ResultWriter results();
   void answer_error(std::string_view text, int code);
   void refuse_rest();
   bool is_over() const { return over_now_.load(std::memory_order_acquire); }
@@ -216,7 +217,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   command::Outcome outcome_;
   int at_ = 0;             // its statement under way
   pb::Request statement_;  // that alone
-  std::string commit_element_;
+  command::Outcome commit_element_;
 };
 
 }  // namespace rq::transaction

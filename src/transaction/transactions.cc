@@ -34,30 +34,33 @@ constexpr std::string_view kAnswerLost = "an answer of the transaction was lost 
 // What became of a transaction, asked in the log.
 class Question final : public executor::SqlWaiter {
  public:
-  explicit Question(std::shared_ptr<TransactionCall> call) : call_(std::move(call)) {}
+  Question(std::shared_ptr<TransactionCall> call, sql::EncoderChoice encoders)
+      : call_(std::move(call)), encoders_(encoders) {}
   void applied(command::Outcome&& outcome) override {
     if (command::fate_of(outcome) != command::Fate::Done)
       return call_->finished(fail(Errc::TransactionLost, outcome.error));
     command::Outcome answer{.raft_index = outcome.raft_index};
-    sql::ResultWriter(answer.results, call_->request.render()).nothing({});
+    sql::ResultWriter(answer, sql::format_of(call_->request, encoders_)).nothing({});
     call_->finished(std::move(answer));
   }
   void failed(const Error& error) override { call_->finished(fail(error)); }
 
  private:
   const std::shared_ptr<TransactionCall> call_;
+  const sql::EncoderChoice encoders_;
 };
 
 }  // namespace
 
 Transactions::Transactions(const TransactionOptions& options, Surroundings around)
     : options_(options), around_(std::move(around)),
-      views_({.clock = &around_.clock, .changed_bytes_max = options.changed_bytes}),
+      views_({.clock = &around_.clock, .changed_bytes_max = options.changed_bytes, .encoders = around_.encoders}),
       ground_{.replica = around_.replica,
               .pool = around_.pool,
               .gate = around_.gate,
               .views = views_,
               .clock = around_.clock,
+              .encoders = around_.encoders,
               .rng = rng_,
               .statements = around_.statements,
               .counts = counts_,
@@ -105,7 +108,8 @@ void Transactions::ask(std::shared_ptr<TransactionCall> call, const std::string&
   if (transaction) transaction->end({Errc::TransactionLost, std::string(kAnswerLost)});
   const Index since = call->ticket.since;
   const SteadyTime begun = call->begun;
-  around_.propose(executor::PrivateView::question(key, since), begun, std::make_shared<Question>(std::move(call)));
+  around_.propose(executor::PrivateView::question(key, since), begun,
+                  std::make_shared<Question>(std::move(call), around_.encoders));
 }
 
 void Transactions::open(const std::shared_ptr<TransactionCall>& call, const std::string& key) {

@@ -34,6 +34,7 @@ class Transactions {
     Gate& gate;
     sql::Statements& statements;
     const Clock& clock;
+    sql::EncoderChoice encoders;
     std::function<ledger::Registers()> settings;
     std::function<std::optional<Error>()> refuses;  // why nothing is served here
     std::function<std::optional<Error>()> refuses_writes;

@@ -16,6 +16,7 @@
 #include "base/go_text.h"
 #include "base/log.h"
 #include "extensions/folder.h"
+#include "hrana/encoder.h"
 #include "import/placement.h"
 #include "ops/status.h"
 #include "store/recover.h"
@@ -300,7 +301,8 @@ Result<> Server::open_store() {
                  .wal_bytes = options_.raft_snap_wal_size,
                  .interval = options_.raft_snap_int,
                  .vacuum_every = options_.auto_vacuum_int,
-                 .optimize_every = options_.auto_optimize_int}};
+                 .optimize_every = options_.auto_optimize_int},
+      .encoders = hrana::choose_encoder};
   RQ_TRY(store_, store::Store::open(options, disk_, clock_, rng_, metrics_, *node_));
   if (const Result<> done = extensions::forget_earlier(disk_, options_.data_dir, sql::extensions_in_use()->id); !done)
     log::warn("extensions", "those of earlier starts: " + done.error().text());

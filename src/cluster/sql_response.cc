@@ -1,0 +1,84 @@
+#include "cluster/sql_response.h"
+
+#include "command/counters.h"
+
+namespace rq::cluster {
+namespace {
+
+using command::Span;
+
+void put_statement(const command::StatementResult& statement, pb::SqlOutcome::Statement& message) {
+  const auto add = [&message](Span span) {
+    message.add_spans(span.begin);
+    message.add_spans(span.size);
+  };
+  add(statement.encoded);
+  add(statement.columns);
+  for (const Span row : statement.rows) add(row);
+  message.set_affected(statement.affected);
+  message.set_inserts(statement.rowid.has_value());
+  message.set_rowid(statement.rowid.value_or(0));
+  message.set_more(statement.more);
+  if (!statement.error) return;
+  pb::SqlOutcome::Error& error = *message.mutable_error();
+  error.set_code(statement.error->code);
+  error.set_compiling(statement.error->compiling);
+  error.set_message(statement.error->message);
+  error.set_offset(statement.error->offset);
+  error.set_took_effect(statement.error->took_effect);
+}
+
+bool contains(Span outer, Span inner) {
+  return inner.begin >= outer.begin && inner.size <= outer.size && inner.begin - outer.begin <= outer.size - inner.size;
+}
+
+std::optional<command::StatementResult> statement_in(const pb::SqlOutcome::Statement& message, Span results) {
+  if (message.spans_size() < 4 || message.spans_size() % 2 != 0) return std::nullopt;
+  const auto span = [&message](int i) { return Span{message.spans(2 * i), message.spans(2 * i + 1)}; };
+  command::StatementResult statement{
+      .encoded = span(0), .affected = message.affected(), .more = message.more(), .columns = span(1)};
+  if (!contains(results, statement.encoded)) return std::nullopt;
+  if (!contains(statement.columns.size == 0 ? results : statement.encoded, statement.columns)) return std::nullopt;
+  for (int i = 2; i < message.spans_size() / 2; ++i)
+    if (!contains(statement.encoded, statement.rows.emplace_back(span(i)))) return std::nullopt;
+  if (message.inserts()) statement.rowid = message.rowid();
+  if (const pb::SqlOutcome::Error& error = message.error(); message.has_error())
+    statement.error = command::StatementError{.code = error.code(),
+                                              .compiling = error.compiling(),
+                                              .message = error.message(),
+                                              .offset = error.offset(),
+                                              .took_effect = error.took_effect()};
+  return statement;
+}
+
+}  // namespace
+
+pb::SqlOutcome to_message(command::Outcome&& outcome) {
+  pb::SqlOutcome message;
+  message.set_results(std::move(outcome.results));
+  for (const command::StatementResult& statement : outcome.statements)
+    put_statement(statement, *message.add_statements());
+  message.set_error(std::move(outcome.error));
+  message.set_error_code(outcome.error_code);
+  message.set_raft_index(outcome.raft_index);
+  message.set_elapsed_ns(outcome.elapsed.count());
+  if (outcome.counters) command::put(*outcome.counters, *message.mutable_counters());
+  return message;
+}
+
+Result<command::Outcome> from_message(pb::SqlOutcome&& message) {
+  command::Outcome outcome{.results = std::move(*message.mutable_results()),
+                           .error = std::move(*message.mutable_error()),
+                           .raft_index = message.raft_index(),
+                           .elapsed = std::chrono::nanoseconds(message.elapsed_ns()),
+                           .error_code = message.error_code()};
+  if (message.has_counters()) outcome.counters = command::counters_in(message.counters());
+  for (const pb::SqlOutcome::Statement& one : message.statements()) {
+    std::optional<command::StatementResult> statement = statement_in(one, {0, outcome.results.size()});
+    if (!statement) return fail(Errc::Corrupt, "a statement's ranges are outside the results");
+    command::add_description(outcome, *std::move(statement));
+  }
+  return outcome;
+}
+
+}  // namespace rq::cluster

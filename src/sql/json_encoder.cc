@@ -1,0 +1,297 @@
+// The JSON of the HTTP API. These bytes are also stored with idempotency keys, so they must not change.
+#include <algorithm>
+#include <array>
+#include <map>
+#include <vector>
+
+#include "base/go_text.h"
+#include "base/letters.h"
+#include "command/render.h"
+#include "sql/dates.h"
+#include "sql/encoder.h"
+#include "sql/json_values.h"
+
+namespace rq::sql {
+namespace {
+
+// How a column's values are shown; follows from its declared type.
+enum class Show : std::uint8_t { Plain, Date, Boolean };
+
+bool is_text_like(std::string_view type) {
+  if (type.empty() || type == "text" || type == "json") return true;
+  static constexpr std::array<std::string_view, 6> kPrefixes = {"varchar",          "varying character", "nchar",
+                                                                "native character", "nvarchar",          "clob"};
+  return std::ranges::any_of(kPrefixes, [&](std::string_view prefix) { return type.starts_with(prefix); });
+}
+
+Show show_of(std::string_view type) {
+  if (type == "date" || type == "datetime" || type == "timestamp") return Show::Date;
+  return type == "boolean" ? Show::Boolean : Show::Plain;
+}
+
+bool is_associative(std::uint32_t render) { return (render & command::kAssociative) != 0; }
+
+void append_time(std::string& out, const Stopwatch& watch, bool comma) {
+  if (!watch.running()) return;
+  const double seconds = watch.seconds();
+  if (seconds == 0) return;
+  out += comma ? ",\"time\":" : "\"time\":";
+  append_json_double(out, seconds);
+}
+
+class JsonRows final : public RowEncoder {
+ public:
+  JsonRows(sqlite3_stmt* statement, std::uint32_t render) : statement_(statement) {
+    const int count = sqlite3_column_count(statement);
+    std::map<std::string, std::size_t> by_name;
+    for (int i = 0; i < count; ++i) {
+      const char* const name = sqlite3_column_name(statement, i);
+      const char* const type = sqlite3_column_decltype(statement, i);
+      const bool qualified = (render & command::kQualifyColumns) != 0;
+      const char* const table = qualified ? sqlite3_column_table_name(statement, i) : nullptr;
+      std::string shown = table == nullptr ? "" : std::string(table) + ".";
+      if (name != nullptr) shown += name;
+      by_name[shown] = columns_.size();
+      Column& column = columns_.emplace_back();
+      column.index = i;
+      append_json_string(column.name, shown);
+      column.declared = lower_case(type == nullptr ? "" : type);
+      column.show = show_of(column.declared);
+      column.text_like = is_text_like(column.declared);
+    }
+    for (const auto& [name, column] : by_name) sorted_.push_back(column);
+  }
+
+  command::Span begin(std::string& out, std::uint32_t render, bool has_row) override {
+    render_ = render;
+    first_ = true;
+    for (Column& column : columns_) settle_type(column, has_row);
+    return is_associative(render) ? associative_header(out) : header(out);
+  }
+
+  Result<std::size_t> row(std::string& out) override {
+    const bool associative = is_associative(render_);
+    if (!first_)
+      out += ',';
+    else if (!associative)
+      out += ",\"values\":[";
+    first_ = false;
+    const std::size_t begin = out.size();
+    if (associative) {
+      out += '{';
+      for (const std::size_t i : sorted_) {
+        if (i != sorted_.front()) out += ',';
+        out += columns_[i].name;
+        out += ':';
+        RQ_CHECK(bounded_value(out, columns_[i]));
+      }
+      out += '}';
+      return begin;
+    }
+    out += '[';
+    for (const Column& column : columns_) {
+      if (column.index != 0) out += ',';
+      RQ_CHECK(bounded_value(out, column));
+    }
+    out += ']';
+    return begin;
+  }
+
+  void end(std::string& out, bool more, const Effect& /*effect*/, const Stopwatch& watch) override {
+    if (!first_ || is_associative(render_)) out += ']';
+    if (more) out += ",\"more\":true";
+    append_time(out, watch, true);
+    out += '}';
+  }
+
+ private:
+  struct Column {
+    int index = 0;
+    std::string name;      // quoted JSON
+    std::string declared;  // the type in lower case; empty: none
+    Show show = Show::Plain;
+    // Of the result in progress.
+    std::string_view type;
+    bool text_like = false;  // BLOBs are shown as text
+  };
+
+  // A column without a declared type takes that of its first value, which also decides how later BLOBs are shown.
+  void settle_type(Column& column, bool has_row) const {
+    column.type = column.declared;
+    if (!column.declared.empty()) return;
+    const int type = has_row ? sqlite3_column_type(statement_, column.index) : SQLITE_NULL;
+    if (type == SQLITE_INTEGER) column.type = "integer";
+    if (type == SQLITE_FLOAT) column.type = "real";
+    if (type == SQLITE_TEXT) column.type = "text";
+    if (type == SQLITE_BLOB) column.type = (render_ & command::kExact) != 0 ? "blob" : "text";
+    column.text_like = type != SQLITE_INTEGER && type != SQLITE_FLOAT;
+  }
+
+  command::Span header(std::string& out) const {
+    out += "{\"columns\":";
+    const std::size_t begin = out.size();
+    out += '[';
+    for (const Column& column : columns_) {
+      if (column.index != 0) out += ',';
+      out += column.name;
+    }
+    out += ']';
+    const command::Span names{begin, out.size() - begin};
+    out += ",\"types\":[";
+    for (const Column& column : columns_) {
+      if (column.index != 0) out += ',';
+      append_json_string(out, column.type);
+    }
+    out += ']';
+    return names;
+  }
+
+  command::Span associative_header(std::string& out) const {
+    out += "{\"types\":";
+    const std::size_t begin = out.size();
+    out += '{';
+    for (const std::size_t i : sorted_) {
+      if (i != sorted_.front()) out += ',';
+      out += columns_[i].name;
+      out += ':';
+      append_json_string(out, columns_[i].type);
+    }
+    out += '}';
+    const command::Span types{begin, out.size() - begin};
+    out += ",\"rows\":[";
+    return types;
+  }
+
+  // A BLOB of 256 MiB that is shown as text may take six times as much.
+  Result<> bounded_value(std::string& out, const Column& column) const {
+    if ((render_ & command::kExact) != 0)
+      exact_value(out, column.index);
+    else
+      RQ_CHECK(value(out, column));
+    if (out.size() > kResultMax) return fail(Errc::TooLarge, "result above 1 GiB");
+    return {};
+  }
+
+  Result<> value(std::string& out, const Column& column) const {
+    switch (sqlite3_column_type(statement_, column.index)) {
+      case SQLITE_INTEGER: {
+        const std::int64_t number = sqlite3_column_int64(statement_, column.index);
+        if (column.show == Show::Date) return append_date(out, number);
+        if (column.show == Show::Boolean)
+          out += number > 0 ? "true" : "false";
+        else
+          append_integer(out, number);
+        return {};
+      }
+      case SQLITE_FLOAT:
+        append_json_double(out, sqlite3_column_double(statement_, column.index));
+        return {};
+      case SQLITE_TEXT:
+        if (column.show == Show::Date) return append_date(out, text_of(statement_, column.index));
+        append_json_string(out, text_of(statement_, column.index));
+        return {};
+      case SQLITE_BLOB:
+        blob(out, column, bytes_of(statement_, column.index));
+        return {};
+      default:
+        out += "null";
+        return {};
+    }
+  }
+
+  // The form shows the type: a REAL has a point or an exponent, a BLOB is an object.
+  void exact_value(std::string& out, int column) const {
+    switch (sqlite3_column_type(statement_, column)) {
+      case SQLITE_INTEGER:
+        return append_integer(out, sqlite3_column_int64(statement_, column));
+      case SQLITE_FLOAT:
+        return append_real(out, sqlite3_column_double(statement_, column));
+      case SQLITE_TEXT:
+        return append_json_string(out, text_of(statement_, column));
+      case SQLITE_BLOB:
+        out += "{\"blob\":\"";
+        append_base64(out, bytes_of(statement_, column));
+        out += "\"}";
+        return;
+      default:
+        out += "null";
+    }
+  }
+
+  void blob(std::string& out, const Column& column, std::string_view bytes) const {
+    if (column.text_like) return append_json_string(out, bytes);
+    if ((render_ & command::kBlobArray) == 0) {
+      out += '"';
+      append_base64(out, bytes);
+      out += '"';
+      return;
+    }
+    out += '[';
+    for (std::size_t i = 0; i < bytes.size(); ++i) {
+      if (i != 0) out += ',';
+      append_integer(out, static_cast<unsigned char>(bytes[i]));
+    }
+    out += ']';
+  }
+
+  sqlite3_stmt* const statement_;
+  std::vector<Column> columns_;
+  std::vector<std::size_t> sorted_;  // for the associative form: by name, and only the last of equal names
+  std::uint32_t render_ = 0;
+  bool first_ = true;  // no row was written yet
+};
+
+class JsonEncoder final : public Encoder {
+ public:
+  std::unique_ptr<RowEncoder> rows(sqlite3_stmt* statement, std::uint32_t render) const override {
+    return std::make_unique<JsonRows>(statement, render);
+  }
+
+  // As in rqlite, these are the connection's counters, even if this statement did not set them.
+  void changes(std::string& out, std::uint32_t render, const Effect& effect, const Stopwatch& watch) const override {
+    out += '{';
+    const std::size_t begin = out.size();
+    if (effect.counters.last_insert_rowid != 0) {
+      out += "\"last_insert_id\":";
+      append_integer(out, effect.counters.last_insert_rowid);
+    }
+    if (effect.counters.changes != 0) {
+      out += out.size() == begin ? "\"rows_affected\":" : ",\"rows_affected\":";
+      append_integer(out, effect.counters.changes);
+    }
+    append_time(out, watch, out.size() != begin);
+    if (is_associative(render)) out += out.size() == begin ? "\"rows\":null" : ",\"rows\":null";
+    out += '}';
+  }
+
+  void nothing(std::string& out, std::uint32_t render, const Stopwatch& watch) const override {
+    out += is_associative(render) ? "{\"rows\":[]" : "{";
+    append_time(out, watch, is_associative(render));
+    out += '}';
+  }
+
+  void error(std::string& out, std::uint32_t render, const command::StatementError& error,
+             bool of_read) const override {
+    out += of_read && is_associative(render) ? "{\"rows\":[],\"error\":" : "{\"error\":";
+    append_json_string(out, error.message);
+    if (error.line != 0) out += ",\"line\":" + std::to_string(error.line);
+    out += '}';
+  }
+
+  void description(std::string& out, const Statement& statement) const override {
+    JsonRows columns(statement.handle(), 0);
+    columns.begin(out, 0, false);
+    columns.end(out, false, {}, {});
+  }
+
+  bool has_cursors() const override { return false; }
+};
+
+}  // namespace
+
+const Encoder& json_encoder() {
+  static const JsonEncoder kEncoder;
+  return kEncoder;
+}
+
+}  // namespace rq::sql
