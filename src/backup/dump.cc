@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "base/go_text.h"
+#include "sql/vector_index.h"
 
 namespace rq::backup {
 namespace {
@@ -283,7 +284,7 @@ bool Dump::write_part(std::string_view bytes, bool as_hex) {
 Result<> Dump::write_objects() {
   const int code = sqlite3_step(objects_.get());
   if (code == SQLITE_ROW) {
-    out_ += ended(std::string(text_of(objects_.get(), 0)));
+    out_ += ended(sql::portable_index_sql(std::string(text_of(objects_.get(), 0))));
     return {};
   }
   if (code != SQLITE_DONE) return fail(connection_->error(code));

@@ -31,6 +31,9 @@ TEST(Additions, EarlierApplyRulesHaveTheErrorsOfSqlite) {
       {"INSERT INTO t(v) VALUES(NULL)", "unknown function: uuid4()"},
       {"DELETE FROM t WHERE id REGEXP 'x'", "no such function: REGEXP"},
       {"UPDATE t SET id = soundex(id)", "no such function: soundex"},
+      {"ALTER TABLE t ALTER COLUMN id TO id TEXT", R"(near \"TO\": syntax error)"},
+      {"CREATE INDEX i ON t(libsql_vector_idx(v))", "no such function: libsql_vector_idx"},
+      {"DELETE FROM t WHERE rowid IN vector_top_k('i', '[1,2]', 1)", "no such table: vector_top_k"},
   };
   for (const auto& [sql, text] : refused) EXPECT_EQ(rig.run(execute({sql})), error(text));
   raise_rules(rig, kSessions);
@@ -66,6 +69,31 @@ TEST(Additions, ATransactionCommitsTheUuidsThatItHasSeen) {
   node.rig().apply({unit});
   EXPECT_EQ(node.rig().run(test::mixed({"SELECT v FROM t"})), seen);
   EXPECT_EQ(node.rig().rows("SELECT sum(length(v)) FROM t"), "72\n");
+}
+
+TEST(Additions, AlterColumnInScriptsAndTransactions) {
+  test::Node node;
+  node.open();
+  test::Rig& rig = node.rig();
+  rig.apply({execute({"CREATE TABLE t(id); INSERT INTO t VALUES(1); ALTER TABLE t ADD a TEXT DEFAULT '5'"})});
+  const std::string alter = "ALTER TABLE t ALTER COLUMN a TO a INTEGER DEFAULT ",
+                    insert = "INSERT INTO t(id) VALUES(2)";
+  const std::string before = rig.dump();
+  rig.apply({execute({"BEGIN; " + alter + "6; " + insert + "; ROLLBACK"}),
+             execute({alter + "6", insert, "SELECT nothing"}, {.transaction = true}),
+             execute({alter + "6 CHECK (a > 5)"})});
+  EXPECT_EQ(rig.run(test::query({alter + "6"})), error("attempt to change database via query operation"));
+  EXPECT_EQ(rig.dump(), before);
+
+  node.begin();
+  node.show(alter + "7; " + insert);
+  EXPECT_NE(node.show(alter + "8 CHECK (a > 5)").find("existing rows violate it"), std::string::npos);
+  node.show("SAVEPOINT s; " + alter + "9; ROLLBACK TO s; " + insert);
+  const pb::Request unit = node.unit();
+  node.end();
+  EXPECT_EQ(rig.dump(), before);
+  rig.apply({unit, execute({alter + "10; " + insert})});
+  EXPECT_EQ(rig.rows("SELECT group_concat(quote(a)) FROM t; PRAGMA integrity_check"), "5,7,7,10\nok\n");
 }
 
 // Another application may have had functions with our names, but other arguments or flags.

@@ -15,6 +15,7 @@
 #include <optional>
 #include <string>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "journal/files.h"
@@ -33,6 +34,18 @@ class Capture {
 
    private:
     Capture& capture_;
+  };
+
+  // While one lives, rows are not recorded: for DDL that rewrites them, and then invalidates the table if it must.
+  class Paused {
+   public:
+    explicit Paused(Capture& capture) : capture_(capture), before_(std::exchange(capture.editing_, true)) {}
+    ~Paused() { capture_.editing_ = before_; }
+    Paused(const Paused&) = delete;
+
+   private:
+    Capture& capture_;
+    const bool before_;
   };
 
   // Both outlive it.

@@ -78,6 +78,15 @@ TEST(CaptureDdl, LeavesOtherTablesAlone) {
   EXPECT_EQ(record_of(execute({"DROP TABLE t", "SELECT missing"}, {.transaction = true})), "");
 }
 
+TEST(CaptureDdl, AlterColumnInvalidatesATableOnlyIfValuesAreConverted) {
+  const std::string alter = "ALTER TABLE t ALTER COLUMN b TO b ";
+  EXPECT_EQ(record_of(alter + "TEXT"), "altered t ");
+  EXPECT_EQ(record_of(alter + "INT NOT NULL DEFAULT 1"), "");
+  EXPECT_EQ(record_of(alter + "TEXT CHECK (b = 3)"), "");
+  EXPECT_EQ(record_of("BEGIN; " + alter + "TEXT; ROLLBACK"), "");
+  EXPECT_EQ(record_of(alter + "DEFAULT 1; DELETE FROM t"), "delete t ");
+}
+
 TEST(CaptureDdl, PutsInvalidationsAfterAllRows) {
   EXPECT_EQ(record_of("UPDATE t SET b = 3; DROP TABLE t; INSERT INTO empty VALUES(1)"),
             "update t insert empty | dropped t ");

@@ -78,6 +78,13 @@ Result<> Writer::configure(const WriterOptions& options) {
   sqlite3_create_function_v2(db, "randomblob", 1, flags, this, sql_randomblob, nullptr, nullptr, nullptr);
   rq_own_functions(db, this);
   connection_->additions().set_random([this](void* out, std::size_t bytes) { random_.draw(out, bytes); });
+  connection_->additions().set_alter([this](const sql::AlterColumn& alter) {
+    const Guard::Trusted altering(guard_);
+    const Capture::Paused paused(capture_);
+    sql::AlterOutcome outcome = sql::alter_column(*connection_, alter);
+    if (outcome.converted) capture_.table_altered(alter.table);
+    return outcome;
+  });
   const Guard::Trusted trusted(guard_);
   RQ_TRY(begin_, prepare_control("BEGIN"));
   RQ_TRY(commit_, prepare_control("COMMIT"));
@@ -179,6 +186,12 @@ Error Writer::classify(int code, Error error) {
     return {Errc::Io, std::move(error.detail)};
   }
   return error;
+}
+
+Result<> Writer::swallowed_fault() {
+  if (auto device = vfs_.take_error()) return fail(*std::move(device));
+  if ((rq_take_faults() & RQ_NO_MEMORY) != 0) return fail(Errc::Internal, sqlite3_errstr(SQLITE_NOMEM));
+  return {};
 }
 
 // --- registers

@@ -101,6 +101,8 @@ class Writer {
   }
   // What a result code means: FULL and CORRUPT are the statement's own unless the device (or a broken page) says so.
   Error classify(int code, Error error);
+  // After a statement whose functions may have run SQL and ignored its errors: one that was this node's alone.
+  Result<> swallowed_fault();
 
  private:
   struct Finalizer {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/letters.h"
+#include "sql/vector_index.h"
 
 namespace rq::sql {
 namespace {
@@ -28,8 +29,11 @@ Result<std::set<std::pair<std::string, std::string>>> registered_functions(Conne
 
 Additions::Additions(Connection& connection)
     : connection_(connection),
-      random_([](void* out, std::size_t bytes) { sqlite3_randomness(static_cast<int>(bytes), out); }) {
-  for (const Function& function : text_functions()) registrations_.push_back({&function, this});
+      random_([](void* out, std::size_t bytes) { sqlite3_randomness(static_cast<int>(bytes), out); }),
+      alter_([&connection](const AlterColumn& alter) { return alter_column(connection, alter); }),
+      function_sql_(connection) {
+  for (const std::span<const Function> functions : {text_functions(), vector_functions()})
+    for (const Function& function : functions) registrations_.push_back({&function, this});
 }
 
 Result<> Additions::load_extensions(const ExtensionSet& set) {
@@ -39,6 +43,7 @@ Result<> Additions::load_extensions(const ExtensionSet& set) {
   RQ_TRY(const auto after, registered_functions(connection_));
   for (const auto& variant : after)
     if (!before.contains(variant)) extension_functions_.insert(variant.first);
+  extension_top_k_ = rq_is_module(connection_.handle(), kTopKModule) != 0;
   return loaded;
 }
 
@@ -48,10 +53,40 @@ void Additions::offer(bool on) {
   offered_ = on;
   connection_.clear_cache();
   register_functions(on, on);
+  if (!extension_top_k_) offer_top_k(connection_, on);
   (void)connection_.run(kForgetSchema);
   const Result<> read = on ? connection_.run("SELECT 1 FROM sqlite_schema WHERE 0") : Result<>();
   withholds_ = !read && read.error().code == Errc::Corrupt;  // other errors are met again by the next statement
   if (withholds_) register_functions(true, false);
+}
+
+Result<std::optional<Additions::Replacement>> Additions::replacement(std::string_view sql, bool accepted) {
+  if (!offered_) return std::nullopt;
+  if (!accepted) {
+    const std::optional<AlterColumn> alter = parse_alter_column(sql);
+    if (!alter) return std::nullopt;
+    Replacement out{alter->stand_in, alter->bytes};
+    // On a read-only connection the stand-in fails as every write does.
+    if (sqlite3_db_readonly(connection_.handle(), "main") == 0) out.step = [this, alter] { return step_alter(*alter); };
+    return out;
+  }
+  if (extension_functions_.contains(kVectorIndexFunction)) return std::nullopt;
+  RQ_TRY(const std::optional<VectorIndex> index, parse_vector_index(sql));
+  if (!index) return std::nullopt;
+  RQ_TRY(std::string stored, stored_index_sql(connection_, sql, *index));
+  return Replacement{std::move(stored), index->bytes};
+}
+
+int Additions::step_alter(const AlterColumn& alter) {
+  const AlterOutcome outcome = alter_(alter);
+  if (outcome.code == SQLITE_OK) return SQLITE_DONE;
+  sqlite3_set_errmsg(connection_.handle(), outcome.code, outcome.message.c_str());
+  return outcome.code;
+}
+
+// Of SQLite's own functions only FTS4's optimize() writes.
+bool Additions::may_run_sql(std::string_view function) const {
+  return offered_ && (function == "optimize" || extension_functions_.contains(function));
 }
 
 // Each takes any number of arguments and counts them when it is called: SQLite cannot read a schema that calls a known

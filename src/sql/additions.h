@@ -8,12 +8,16 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/result.h"
+#include "sql/alter_column.h"
 #include "sql/connection.h"
+#include "sql/function_sql.h"
 #include "sql/functions.h"
 
 namespace rq::sql {
@@ -34,6 +38,22 @@ class Additions {
   bool withholds_functions() const { return withholds_; }
 
   void set_random(RandomBytes random) { random_ = std::move(random); }  // default: SQLite's generator
+  // Runs ALTER COLUMN ... TO, when its statement is stepped. Default: alter_column().
+  using Alter = std::function<AlterOutcome(const AlterColumn&)>;
+  void set_alter(Alter alter) { alter_ = std::move(alter); }
+  FunctionSql& function_sql() { return function_sql_; }
+
+  // The rest is for Connection.
+
+  // What to compile in place of the first statement of a text.
+  struct Replacement {
+    std::string sql;
+    std::size_t replaced_bytes = 0;
+    std::function<int()> step = {};  // if set, it is called in place of sqlite3_step()
+  };
+  // `accepted`: SQLite has compiled the statement. None: that verdict stands.
+  Result<std::optional<Replacement>> replacement(std::string_view sql, bool accepted);
+  bool may_run_sql(std::string_view function) const;
 
  private:
   struct Registration {
@@ -41,12 +61,16 @@ class Additions {
     Additions* additions;
   };
   static void call(sqlite3_context* context, int count, sqlite3_value** values);
+  int step_alter(const AlterColumn& alter);
   void register_functions(bool deterministic, bool others);
 
   Connection& connection_;
   RandomBytes random_;
+  Alter alter_;
+  FunctionSql function_sql_;
   std::vector<Registration> registrations_;  // SQLite points at them
   std::set<std::string, std::less<>> extension_functions_;
+  bool extension_top_k_ = false;
   bool offered_ = false, withholds_ = false;
 };
 

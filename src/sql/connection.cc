@@ -31,6 +31,7 @@ struct CachedStatement {
   bool on_loan = false;
   bool kept = false;  // in the cache's list
   std::shared_ptr<ColumnPlan> plan;
+  std::function<int()> step;  // Additions::Replacement
   std::list<CachedStatement*>::iterator place;
 
   ~CachedStatement() { sqlite3_finalize(handle); }
@@ -133,7 +134,9 @@ std::string_view Statement::text(int column) const {
   return {begin, static_cast<std::size_t>(sqlite3_column_bytes(handle_, column))};
 }
 
-int Statement::step_with_additions() { return sqlite3_step(handle_); }
+int Statement::step_with_additions() {
+  return entry_->step ? entry_->step() : connection_->additions_->function_sql().step(handle_);
+}
 
 // ---- connection
 
@@ -233,9 +236,39 @@ Result<Statement> Connection::prepare(std::string_view sql, Reuse reuse) {
       out.entry_ = cached;
       out.handle_ = cached->handle;
       out.tail_ = sql.substr(cached->tail_at);
+      out.plain_ = (cached->marks & kMarkRunsSql) == 0;
       return out;
     }
   }
+  Result<Statement> compiled = compile(sql, reuse);
+  if (!compiled && compiled.error().code != Errc::Sql) return compiled;
+  auto replacement = additions_->replacement(sql, compiled.has_value());
+  if (!replacement) {
+    compiled = Statement();  // finalizing it would clear the error
+    const Error& why = replacement.error();
+    if (why.code == Errc::Sql) sqlite3_set_errmsg(db_, SQLITE_ERROR, why.detail.c_str());
+    return fail(why);
+  }
+  if (*replacement) {  // not cached: it depends on the schema
+    RQ_TRY(out, compile((*replacement)->sql, Reuse::Fresh));
+    out.tail_ = sql.substr((*replacement)->replaced_bytes);
+    out.entry_->step = std::move((*replacement)->step);
+    out.plain_ = out.plain_ && !out.entry_->step;
+    return out;
+  }
+  if (compiled && !compiled->empty() && reuse == Reuse::Cached) {
+    CachedStatement* const entry = compiled->entry_;
+    entry->text = sql;
+    const int program_bytes = sqlite3_stmt_status(entry->handle, SQLITE_STMTSTATUS_MEMUSED, 0);
+    entry->bytes = sql.size() + static_cast<std::size_t>(program_bytes);
+    cache_->keep(entry);
+  }
+  return compiled;
+}
+
+Result<Statement> Connection::compile(std::string_view sql, Reuse reuse) {
+  Statement out;
+  out.connection_ = this;
   marks_ = 0;
   refusal_.clear();
   stand_in_.clear();
@@ -271,11 +304,7 @@ Result<Statement> Connection::prepare(std::string_view sql, Reuse reuse) {
   entry->on_loan = true;
   out.entry_ = entry;
   out.handle_ = handle;
-  if (reuse == Reuse::Cached) {
-    entry->text = sql;
-    entry->bytes = sql.size() + static_cast<std::size_t>(sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_MEMUSED, 0));
-    cache_->keep(entry);
-  }
+  out.plain_ = (marks_ & kMarkRunsSql) == 0;
   return out;
 }
 
@@ -310,10 +339,17 @@ void Connection::set_observer(Authorizer* observer) {
 int Connection::on_authorize(void* self, int action, const char* first, const char* second, const char* schema,
                              const char* trigger) {
   auto& connection = *static_cast<Connection*>(self);
+  if (action == SQLITE_FUNCTION && connection.additions_->may_run_sql(second)) connection.mark(kMarkRunsSql);
   if (connection.observer_ != nullptr && connection.compiling_)
     (void)connection.observer_->authorize(connection, action, first, second, schema, trigger);
   if (connection.authorizer_ == nullptr) return SQLITE_OK;
-  return connection.authorizer_->authorize(connection, action, first, second, schema, trigger);
+  FunctionSql& inner = connection.additions_->function_sql();
+  if (!inner.stepping()) return connection.authorizer_->authorize(connection, action, first, second, schema, trigger);
+  if (action == SQLITE_TRANSACTION || action == SQLITE_SAVEPOINT) return inner.authorize_control(first);
+  connection.refusal_.clear();
+  const int verdict = connection.authorizer_->authorize(connection, action, first, second, schema, trigger);
+  if (verdict == SQLITE_DENY) inner.denied(action, first, connection.refusal_);
+  return verdict;
 }
 
 void Connection::arm(const Budget& budget) {

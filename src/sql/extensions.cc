@@ -110,6 +110,12 @@ Result<> load_extensions(sqlite3* db, const ExtensionSet& set) {
   return first;
 }
 
+std::string why_not_in_a_write(std::string_view function) {
+  return std::string(function) +
+         "() can't be used in a write: its SQLite extension doesn't say that it is deterministic, and each node would "
+         "store a value of its own. SELECT it and write the result, or start all nodes with -extensions-trust";
+}
+
 std::string extension_difference(const ExtensionSet& wanted, const ExtensionSet& here) {
   std::string out;
   const auto add = [&out](const std::string& text) { out += (out.empty() ? "" : ", ") + text; };

@@ -51,6 +51,9 @@ Extensions extensions_in_use();
 // Connection::open() does it. All that can be loaded is; the error tells of the first that can't.
 Result<> load_extensions(sqlite3* db, const ExtensionSet& set);
 
+// The error of a write that calls a function which its extension does not declare deterministic.
+std::string why_not_in_a_write(std::string_view function);
+
 // How `here` differs from `wanted`: "vec0.so is another version, text.so is missing". Empty: it doesn't.
 std::string extension_difference(const ExtensionSet& wanted, const ExtensionSet& here);
 

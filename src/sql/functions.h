@@ -42,6 +42,7 @@ struct Function {
   bool deterministic = true;
 };
 
-std::span<const Function> text_functions();  // regular expressions, soundex, UUIDs
+std::span<const Function> text_functions();    // regular expressions, soundex, UUIDs
+std::span<const Function> vector_functions();  // sql/vectors.h
 
 }  // namespace rq::sql

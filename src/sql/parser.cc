@@ -2,6 +2,7 @@
 
 #include <memory>
 
+#include "sql/alter_column.h"
 #include "sql/connection.h"
 #include "sql/statement_facts.h"
 
@@ -45,6 +46,7 @@ std::optional<std::string> syntax_error(std::string_view text) {
   if (db == nullptr) return std::nullopt;
   StatementScanner scanner(text);
   for (StatementFacts facts; scanner.next(facts);) {
+    if (parse_alter_column(facts.text)) continue;
     std::string_view rest;
     std::string error = compile(db, facts.text, rest);
     for (const char* syntax : {"syntax error", "incomplete input", "unrecognized token"})

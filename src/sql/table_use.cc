@@ -142,7 +142,7 @@ class Names {
   sqlite3* const db_;
 };
 
-TableUse find(Connection& connection, std::string_view sql) {
+TableUse find(Connection& connection, std::string_view sql, TableUses::Place place) {
   if ((examine(sql) & kAnything) != 0) return TableUse::everything();
   const Names names(connection.handle());
   TableUse use;
@@ -150,6 +150,8 @@ TableUse find(Connection& connection, std::string_view sql) {
     Listener listener(connection);
     const Result<Statement> statement = connection.prepare(sql, Connection::Reuse::Fresh);
     if (!statement) return TableUse::everything();
+    if ((statement->marks() & kMarkRunsSql) != 0 && (place == TableUses::Place::Log || !statement->read_only()))
+      return TableUse::everything();
     use.used.add(names.resolve(listener.heard().used));
     use.written.add(names.resolve(listener.heard().written));
     sql = statement->tail();
@@ -170,9 +172,9 @@ Result<> TableUses::follow_schema() {
 
 TableUse TableUses::of(std::string_view sql) {
   if (!follow_schema()) return TableUse::everything();
-  if (sql.size() > kTextBytesMax) return find(connection_, sql);
+  if (sql.size() > kTextBytesMax) return find(connection_, sql, place_);
   if (const auto known = known_.find(std::string(sql)); known != known_.end()) return known->second;
-  TableUse use = find(connection_, sql);
+  TableUse use = find(connection_, sql, place_);
   if (known_.size() >= kTextsMax) known_.clear();
   known_.emplace(sql, use);
   return use;

@@ -5,6 +5,7 @@
 //   - what changes the schema, statistics, the file or settings: CREATE, ANALYZE, REINDEX, VACUUM, PRAGMAs ...;
 //   - sqlite_sequence and other tables of SQLite's own, when a statement names them;
 //   - virtual tables that look at others (full text with external content, fts5vocab, dbstat), and unknown modules;
+//   - writes that call a function which may run SQL of its own (function_sql.h);
 //   - what doesn't compile: it may when its turn comes.
 //
 // Threads: the connection's. The answer holds for the schema that the connection sees (its transaction's, if it is in
@@ -25,7 +26,9 @@ namespace rq::sql {
 // Of one connection, which must outlive it. Remembers texts until the schema is another one.
 class TableUses {
  public:
-  explicit TableUses(Connection& connection) : connection_(connection) {}
+  // Where the texts will run. In the log a function may also write from within a SELECT; in a view that is refused.
+  enum class Place : std::uint8_t { View, Log };
+  explicit TableUses(Connection& connection, Place place = Place::View) : connection_(connection), place_(place) {}
   TableUse of(std::string_view sql);  // of all its statements together
   TableUse of(const pb::Request& request);
 
@@ -33,6 +36,7 @@ class TableUses {
   Result<> follow_schema();
 
   Connection& connection_;
+  const Place place_;
   std::uint64_t schema_ = 0;  // that the texts were compiled for (rq_schema_stamp)
   std::unordered_map<std::string, TableUse> known_;
 };

@@ -3,6 +3,8 @@
 ** twice(x)     deterministic; version 2 (-DVERSION=2) answers three times x
 ** unmarked(x)  x, without SQLITE_DETERMINISTIC
 ** dice()       a number that it draws from SQLite, without SQLITE_DETERMINISTIC
+** quietly(sql) runs the SQL and returns 1, or 0 if it failed, as SpatiaLite's functions do
+** uuid_str(x)  "sample": a name that rqlited has too
 ** notes        a virtual table with one column, which keeps its rows in the table NAME_rows */
 #include "sqlite3ext.h"
 SQLITE_EXTENSION_INIT1
@@ -30,6 +32,17 @@ static void dice(sqlite3_context* context, int count, sqlite3_value** values) {
   (void)count, (void)values;
   sqlite3_randomness(sizeof number, &number);
   sqlite3_result_int64(context, number);
+}
+
+static void quietly(sqlite3_context* context, int count, sqlite3_value** values) {
+  const char* sql = (const char*)sqlite3_value_text(values[0]);
+  (void)count;
+  sqlite3_result_int(context, sqlite3_exec(sqlite3_context_db_handle(context), sql, 0, 0, 0) == SQLITE_OK);
+}
+
+static void uuid_str(sqlite3_context* context, int count, sqlite3_value** values) {
+  (void)count, (void)values;
+  sqlite3_result_text(context, "sample", -1, SQLITE_STATIC);
 }
 
 typedef struct {
@@ -153,5 +166,7 @@ int sqlite3_sample_init(sqlite3* db, char** error, const sqlite3_api_routines* a
   sqlite3_create_function(db, "twice", 1, SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS, 0, twice, 0, 0);
   sqlite3_create_function(db, "unmarked", 1, SQLITE_UTF8, 0, unmarked, 0, 0);
   sqlite3_create_function(db, "dice", 0, SQLITE_UTF8, 0, dice, 0, 0);
+  sqlite3_create_function(db, "quietly", 1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, 0, quietly, 0, 0);
+  sqlite3_create_function(db, "uuid_str", -1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, 0, uuid_str, 0, 0);
   return sqlite3_create_module(db, "notes", &notes, 0);
 }
