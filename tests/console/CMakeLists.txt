@@ -9,3 +9,6 @@ add_test(NAME console_lint COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_
 set_tests_properties(console_lint PROPERTIES LABELS console TIMEOUT 300 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 add_test(NAME console_unit COMMAND node --test ${CMAKE_CURRENT_SOURCE_DIR}/unit)
 set_tests_properties(console_unit PROPERTIES LABELS console TIMEOUT 120)
+add_test(NAME console_headless COMMAND ${isolated} ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/headless_test.py)
+set_tests_properties(console_headless PROPERTIES LABELS console TIMEOUT 300
+  ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONDONTWRITEBYTECODE=1")

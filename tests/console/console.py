@@ -56,7 +56,8 @@ class Console:
 
     def drop_all(self):
         made = "SELECT type, name FROM sqlite_schema WHERE type IN ('table', 'view') AND name NOT LIKE 'sqlite_%'"
-        drops = ['DROP %s "%s"' % (kind, name.replace('"', '""')) for kind, name in self.node.rows(made, "strong")]
+        found = self.node.rows(made, "strong")  # shadow tables go with their virtual table
+        drops = ['DROP %s IF EXISTS "%s"' % (kind, name.replace('"', '""')) for kind, name in found]
         if drops:
             self.node.execute(*drops)
 

@@ -291,6 +291,86 @@ def test_a_script_stops_at_an_error_in_its_transaction(console):
             assert got == wanted, (script, got, wanted)
 
 
+def open_cell(browser, column):
+    browser.run("document.querySelector('.grid').focus()")
+    browser.driver.switch_to.active_element.send_keys(Keys.HOME, *[Keys.ARROW_RIGHT] * column, Keys.ENTER)
+    browser.wait("dialog .statement", "UPDATE")
+
+
+def confirm(browser, button):
+    browser.click(button, "dialog")
+    wait_for(lambda: not browser.run("return document.querySelector('dialog, .grid[aria-busy]')"), "the dialog closes")
+
+
+def test_the_editor_respects_column_types(console):
+    node, browser = console.node, console.browser
+    node.execute(
+        "CREATE TABLE t(empty TEXT, lines TEXT, latin TEXT, bytes BLOB, amount DECIMAL)",
+        "INSERT INTO t VALUES(NULL, 'a' || char(13, 10) || 'b', CAST(x'4dfc' AS TEXT), NULL, NULL)",
+    )
+    stored = "SELECT quote(empty), hex(lines), typeof(latin) || hex(latin), quote(bytes) FROM t"
+    browser.open(node, "#/data/t")
+    browser.wait(".toolbar [role=status]", "1 to 1 of 1")
+    open_cell(browser, 0)
+    confirm(browser, "Save")
+    assert node.rows(stored)[0][0] == "NULL"
+    for column, text in enumerate(["3.10", "c", "6c", "cafe"]):
+        open_cell(browser, column)
+        browser.find("dialog textarea").send_keys(Keys.CONTROL, Keys.END, Keys.NULL, text)
+        confirm(browser, "Save")
+    assert node.rows(stored) == [["'3.10'", "610D0A6263", "text4DFC6C", "X'CAFE'"]]
+    wait_column(browser, 3, ["cafe"])
+    browser.click("Delete row")
+    confirm(browser, "Delete")
+
+    browser.click("Insert row")
+    for column, text in (("empty", "12345678901234567.89"), ("bytes", "cafe"), ("amount", "12345678901234567.89")):
+        browser.find("dialog textarea[aria-label=%s]" % column).send_keys(text)
+    browser.wait("dialog .hint:not(:empty)", "rounded")
+    assert not browser.barriers(), browser.barriers()
+    confirm(browser, "Insert")
+    assert node.rows("SELECT quote(empty), quote(bytes) FROM t") == [["'12345678901234567.89'", "X'CAFE'"]]
+
+
+def test_tables_and_views_are_paged_and_exported_in_full(console):
+    node, browser = console.node, console.browser
+    node.execute(
+        "CREATE VIRTUAL TABLE words USING fts5(n)",
+        "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n WHERE i<1500) INSERT INTO words SELECT i FROM n",
+        "CREATE VIEW listed AS SELECT n FROM words",
+    )
+    for table in ("words", "listed"):
+        browser.open(node, "#/data/" + table)
+        browser.wait("h1", table)
+        browser.wait(".toolbar [role=status]", "1 to 200 of 1,500")
+        for button, first in (("Next", 201), ("Last", 1301), ("Previous", 1101), ("Previous", 901), ("Next", 1101)):
+            browser.click(button)
+            browser.wait(".toolbar [role=status]", "{:,} to {:,} of".format(first, first + 199))
+            wait_cells(browser, [["integer", str(first)]])
+        browser.run(
+            "window.saved = undefined;"
+            "URL.createObjectURL = (blob) => { blob.text().then((text) => { window.saved = text; }); return ''; };"
+            "HTMLAnchorElement.prototype.click = () => {};"
+        )
+        browser.click("Export")
+        assert not browser.barriers(), browser.barriers()
+        confirm(browser, "Export")
+        saved = wait_for(lambda: browser.run("return window.saved"), "the file")
+        assert saved.split() == ["n"] + [str(i) for i in range(1, 1501)]
+    browser.click("Query", ".actions")
+    browser.click("Run")
+    browser.wait(".result header", "1,000+ rows")  # "Save as" loads the others
+    assert not browser.complaints()
+
+    browser.open(node, "#/queries")
+    assert "pragma_table" not in browser.wait("[aria-label='Slow and frequent'] tbody", "INSERT INTO words")
+    browser.find(".actions [type=checkbox]").click()
+    browser.wait("[aria-label='Slow and frequent'] tbody", "pragma_table")
+    browser.run("window.fetch = () => Promise.reject(new TypeError())")
+    browser.wait(".page > .error", "No contact")
+    browser.open("about:blank", "")
+
+
 def test_a_restore_is_checked_first(console):
     node, browser = console.node, console.browser
     node.execute("CREATE TABLE t(a)", "INSERT INTO t VALUES('before')")

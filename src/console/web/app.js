@@ -17,18 +17,7 @@
 // `view.signal` is aborted: give it to requests, listeners and `listen()` of lib/live.js. Whoever lacks the page's
 // permission doesn't see it in the navigation, and is told so when they open its address. Classes for tables, fields,
 // buttons, panels: app.css, "Parts for pages".
-import {
-  api,
-  can,
-  checkSession,
-  inWords,
-  isAbort,
-  loadSession,
-  login,
-  logout,
-  session,
-  sessionEvents,
-} from "./lib/api.js";
+import { can, checkSession, inWords, isAbort, loadSession, login, logout, session, sessionEvents } from "./lib/api.js";
 import { notify } from "./lib/dialog.js";
 import { el } from "./lib/el.js";
 import { icon } from "./lib/icon.js";
@@ -320,9 +309,10 @@ function goTo() {
     ],
     async () => {
       if (!pages.some((page) => page.id === "data")) return [];
+      const { rowsOf } = await import("./lib/db.js");
       const sql = "SELECT name, type FROM sqlite_schema WHERE type IN ('table', 'view') ORDER BY name";
-      const answer = await api.get(`../db/query?level=none&q=${encodeURIComponent(sql)}`);
-      return (answer.results[0].values ?? []).map((/** @type {[string, string]} */ [name, type]) => ({
+      const { rows } = await rowsOf(sql, { level: "none" });
+      return Array.from(rows, (row) => row.map(String)).map(([name, type]) => ({
         text: name,
         kind: type,
         run: go(`#/data/${encodeURIComponent(name)}`),
@@ -373,11 +363,20 @@ const stillLoggedIn = () => {
 setInterval(stillLoggedIn, kSessionCheckMs);
 window.addEventListener("focus", stillLoggedIn);
 
+sessionEvents.addEventListener("user", () => {
+  leave.abort();
+  for (const dialog of document.querySelectorAll("dialog:not(.login-dialog)")) {
+    dialog.dispatchEvent(new Event("cancel"));
+    dialog.remove();
+  }
+  document.getElementById("notices")?.replaceChildren();
+});
 sessionEvents.addEventListener("changed", () => {
   reconnect();
   drawNavigation();
   // A page with content stays: its user has only logged in again.
-  if (!document.querySelector("dialog.login-dialog") || main.querySelector(".state")) showPage();
+  if (leave.signal.aborted || !document.querySelector("dialog.login-dialog") || main.querySelector(".state"))
+    showPage();
 });
 sessionEvents.addEventListener("ended", () => {
   askForLogin("Log in again to go on. Nothing on this page is lost.");

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { Bytes, Real } from "../../../src/console/web/lib/json64.js";
-import { literal, name, parametersOf, reads, split, statementAt } from "../../../src/console/web/lib/sql.js";
+import { literal, name, parameterSlots, parametersOf, reads, split, statementAt } from "../../../src/console/web/lib/sql.js";
 
-test("statements are cut as the shell cuts them", () => {
-  const cases = readFileSync(new URL("../../shell/statements.txt", import.meta.url), "utf8").replace(/^(#.*\n)+/, "");
+test("statements end at semicolons outside of quotes, comments and triggers", () => {
+  const cases = readFileSync(new URL("statements.txt", import.meta.url), "utf8").replace(/^(#.*\n)+/, "");
   for (const one of cases.split(/====\n/)) {
     const [text = "", wanted = ""] = one.split(/^->\n/m);
     const lines = wanted.split("\n").slice(0, -1);
@@ -39,6 +39,12 @@ test("parameters by name and place, not within texts", () => {
   assert.deepEqual(parametersOf("SELECT 'a' WHERE x = 1"), { names: [], positional: 0 });
 });
 
+test("parameters are numbered as SQLite numbers them", () => {
+  assert.deepEqual(parameterSlots("SELECT :a, ?, :a, @a, $b, '?'"), ["a", null, "a", "b"]);
+  assert.deepEqual(parameterSlots("SELECT ?2, ?1, ?2, ?"), [null, null, null]);
+  assert.throws(() => parameterSlots("SELECT ?5"), /no value for \?5/);
+});
+
 test("names and values stay what they are", () => {
   assert.equal(name('a"b'), '"a""b"');
   assert.equal(literal("it's"), "'it''s'");
@@ -46,7 +52,8 @@ test("names and values stay what they are", () => {
   assert.equal(literal(new Real(1)), "1.0");
   assert.equal(literal(new Real(Number.NEGATIVE_INFINITY)), "-9e999");
   assert.equal(literal(Bytes.fromHex("00ff")), "x'00ff'");
-  assert.equal(literal("a\0b"), "CAST(x'610062' AS TEXT)");
+  assert.equal(literal("a\0b"), "replace('a{0}b', '{0}', char(0))");
+  assert.equal(literal("{13}\r\n"), "replace('{13}{13.1}\n', '{13.1}', char(13))");
   assert.equal(literal(null), "NULL");
 });
 

@@ -1,4 +1,4 @@
-// Reads answers of /db/query and /db/request (with `exact`) while they come, however long they are.
+// Reads answers of /db/query, /db/request and /db/session (with `exact`) while they come, however long they are.
 //
 // A million rows as arrays of JavaScript need seconds and a gigabyte. So rows stay the pieces of JSON that they came as,
 // and are parsed when they are shown, sorted or saved.
@@ -21,6 +21,23 @@ export class Rows {
   push(text) {
     this.#texts.push(text);
   }
+  /** Whether a text has U+FFFD, with which the API replaces bytes that are not UTF-8. */
+  hasReplacementCharacter() {
+    return this.#texts.some((text) => text.includes("\\ufffd") || text.includes("\ufffd"));
+  }
+  /** The rows in chunks of a few megabytes, which the browser may keep on disk. */
+  *blobs() {
+    for (let begin = 0, end = 0; begin < this.length; begin = end) {
+      for (let size = 0; end < this.length && size < 2_000_000; ++end) size += this.#texts[end].length;
+      yield new Blob([this.#texts.slice(begin, end).join("\n")]);
+    }
+  }
+  /** @param {Blob} blob  one of `blobs` */
+  static async of(blob) {
+    const rows = new Rows();
+    rows.#texts = (await blob.text()).split("\n");
+    return rows;
+  }
   *[Symbol.iterator]() {
     for (const text of this.#texts) yield/** @type {Value[]} */ (parse(text));
   }
@@ -42,6 +59,11 @@ export class Rows {
  * @property {string} [error]  of the whole request
  * @property {number} [time]
  * @property {number} [raft_index]
+ * @property {{text: number, offset: number, length: number, code?: string}[]} [statements]  from here on: /db/session
+ * @property {string} [session]
+ * @property {"none" | "open" | "aborted"} [transaction]
+ * @property {string} [reason]
+ * @property {boolean} [rolled_back]
  */
 
 const [kQuote, kBackslash, kComma] = [34, 92, 44];

@@ -43,8 +43,20 @@ export class ApiError extends Error {
 /** Who is logged in; set before any page is shown. @type {Me} */
 export let session = { node: "", version: "", auth: false, user: null, permissions: [], read_only: false, csrf: "" };
 
-/** Fires `changed` when somebody logs in or out, and `ended` when a session ends by itself. */
+/**
+ * Fires `changed` when somebody logs in or out, and `ended` when a session ends by itself. Before `changed` it fires `user`
+ * unless the same user has only logged in again: whatever the page holds of the previous one must go.
+ */
 export const sessionEvents = new EventTarget();
+
+/** Whose data the page holds: also after that user's session has ended. @type {string | null | undefined} */
+let owner;
+
+function announce() {
+  if (session.user !== owner) sessionEvents.dispatchEvent(new Event("user"));
+  owner = session.user;
+  sessionEvents.dispatchEvent(new Event("changed"));
+}
 
 /**
  * Whether the user may do what needs this permission (names as in the file of users: `query`, `execute` …).
@@ -76,6 +88,7 @@ export function inWords(error) {
 
 export async function loadSession() {
   session = await api.get("api/me", { timeout: 10_000 });
+  if (owner === undefined) owner = session.user;
   return session;
 }
 
@@ -89,6 +102,7 @@ export async function checkSession() {
   } catch {
     return true; // No answer isn't an end: the next request will say what is wrong.
   }
+  if (session.user !== null && session.user !== before) announce(); // in another window
   if (before === null || session.user !== null) return true;
   sessionEvents.dispatchEvent(new Event("ended"));
   return false;
@@ -99,13 +113,13 @@ export async function login(username, password) {
   const base = new URL("..", document.baseURI).pathname;
   await api.post("api/login", { username, password, base });
   await loadSession();
-  sessionEvents.dispatchEvent(new Event("changed"));
+  announce();
 }
 
 export async function logout() {
   await api.post("api/logout", {});
   await loadSession();
-  sessionEvents.dispatchEvent(new Event("changed"));
+  announce();
 }
 
 export const api = {
@@ -132,7 +146,7 @@ async function request(path, { method = "GET", json, body, headers = {}, signal,
   if (method !== "GET" && session.csrf) all["X-Rqlite-Csrf"] = session.csrf;
   if (json !== undefined) all["Content-Type"] = "application/json";
   try {
-    const answer = await fetch(new URL(path, document.baseURI), {
+    const answer = await fetch(new URL(path, globalThis.document?.baseURI), {
       method,
       headers: all,
       body: json === undefined ? body : JSON.stringify(json),

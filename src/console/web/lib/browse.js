@@ -1,7 +1,8 @@
 // One page of a table as SQL: `#/data/people?sort=-id&f.name=~ann` says what is shown.
 //
-// Pages are cut by keys, not by OFFSET: the millionth row is found as quickly as the first. Pure.
-import { read } from "./parameter.js";
+// Pages are cut by keys, not by OFFSET: the millionth row is found as quickly as the first. Only a view, which has
+// no key, needs OFFSET. Pure.
+import { fromLiteral, isNumber, Real } from "./json64.js";
 import { literal, name } from "./sql.js";
 
 /** @typedef {import("./json64.js").Value} Value */
@@ -15,6 +16,9 @@ import { literal, name } from "./sql.js";
  * @typedef {object} Place  where a page begins: behind (or before) a row with these values of `orderOf`
  * @property {boolean} back
  * @property {Value[] | null} values  null: at the end
+ * @property {number} [offset]  rows to skip, where there is no key
+ *
+ * @typedef {{filters: Filter[], sort: {column: string, descending: boolean} | null}} Shown
  */
 
 export const kPage = 200;
@@ -33,7 +37,7 @@ export const kTests = {
   "!null": "is not NULL",
 };
 
-/** @param {URLSearchParams} query @param {Table} table */
+/** @param {URLSearchParams} query @param {Table} table @returns {Shown} */
 export function readAddress(query, table) {
   const known = (/** @type {string} */ column) => table.columns.some((one) => one.name === column);
   /** @type {Filter[]} */
@@ -52,12 +56,18 @@ export function readAddress(query, table) {
   return { filters, sort: known(column) ? { column, descending } : null };
 }
 
-/** @param {ReturnType<typeof readAddress>} view */
+/** @param {Shown} view */
 export function writeAddress({ filters, sort }) {
   const query = new URLSearchParams();
   if (sort) query.set("sort", (sort.descending ? "-" : "") + sort.column);
   for (const { column, test, text } of filters) query.append(`f.${column}`, test + text);
   return query;
+}
+
+/** The address of the rows that have this value. @param {string} column @param {Value} value */
+export function filterFor(column, value) {
+  const text = typeof value === "string" ? value : literal(value);
+  return writeAddress({ filters: [{ column, test: "=", text }], sort: null });
 }
 
 /** What tells a row from all others, as SQL; null: nothing does (a view). @param {Table} table @returns {string[] | null} */
@@ -73,7 +83,7 @@ export function keyOf(table) {
   );
   if (free) return [free];
   const key = table.columns.filter((column) => column.key > 0);
-  return key.length > 0 ? key.map((column) => name(column.name)) : null;
+  return key.length > 0 && key.every((column) => column.notNull) ? key.map((column) => name(column.name)) : null;
 }
 
 /** @param {Filter} filter @param {Table} table */
@@ -87,41 +97,70 @@ export function condition({ column, test, text }, table) {
       ? `${own} LIKE ${pattern} ESCAPE '\\'`
       : `(${own} IS NULL OR ${own} NOT LIKE ${pattern} ESCAPE '\\')`;
   }
-  // A column with a type makes a number of the text where that fits; one without has to be helped.
-  const type = table.columns.find((one) => one.name === column)?.type ?? "";
-  const bytes = /^x'([0-9a-f]{2})*'$/i.test(text);
-  const value = literal(
-    read({ type: bytes ? "blob" : type === "" || /blob/i.test(type) ? "auto" : "text", text }, column),
-  );
-  if (test === "=") return `${own} = ${value}`;
-  return test === "!=" ? `${own} IS NOT ${value}` : `${own} ${test} ${value}`;
+  // The filter has no type, so "is" matches every value that is displayed as this text. A numeric column converts text
+  // itself; a column without a type does not.
+  const { affinity } = table.columns.find((one) => one.name === column) ?? {};
+  const untyped = affinity === "none" || affinity === "blob" || table.kind === "view";
+  const number =
+    isNumber(text) && untyped && affinity !== "text" ? (fromLiteral(text) ?? new Real(Number(text))) : null;
+  const bytes = isNumber(text) ? null : fromLiteral(text);
+  const hex = affinity === "blob" ? fromLiteral(`x'${text}'`) : null;
+  const values = [number, bytes, hex, text].filter((value) => value !== null).map(literal);
+  if (values.length === 1 || /[<>]/.test(test)) return `${own} ${test === "!=" ? "IS NOT" : test} ${values[0]}`;
+  return test === "=" ? `${own} IN (${values.join(", ")})` : `(${own} IS NULL OR ${own} NOT IN (${values.join(", ")}))`;
 }
 
 /**
- * The statement for a page. Its rows begin with the key's values, if there is a key; one more than kPage tells that there
- * is a next page. Read backwards (`place.back`) they come in reverse.
- * @param {Table} table @param {ReturnType<typeof readAddress>} view @param {Place | null} place
+ * The statement for a page. Its rows begin with the key's values, if there is a key. Read backwards (`place.back`) they
+ * come in reverse.
+ * @param {Table} table @param {Shown} view @param {Place | null} place @param {number | null} limit  null: all rows
+ * @param {(column: string) => string} [select]  what is selected for a column
  */
-export function pageOf(table, { filters, sort }, place) {
+export function pageOf(table, { filters, sort }, place, limit, select = (column) => column) {
   const key = keyOf(table) ?? [];
-  const back = place?.back ?? false;
-  const down = sort?.descending ?? false;
+  const down = (sort?.descending ?? false) !== (place?.back ?? false);
   const where = filters.map((filter) => condition(filter, table));
   const order = [...(sort ? [name(sort.column)] : []), ...key];
-  if (place?.values) where.push(behind(order, place.values, down !== back, sort !== null));
-  const direction = down !== back ? " DESC" : "";
-  const columns = [...key, ...table.columns.map((column) => name(column.name))].join(", ");
+  if (place?.values) where.push(behind(order, place.values, down, sort !== null));
+  const columns = [...key, ...table.columns.map((column) => name(column.name))];
+  const sorted = order.map((one) => (down ? `${one} DESC` : one));
+  const offset = place?.offset ? ` OFFSET ${place.offset}` : "";
+  return selectOf(columns.map(select).join(", "), table, where, sorted) + (limit ? `\nLIMIT ${limit}${offset}` : "");
+}
+
+/** @param {Table} table @param {Filter[]} filters */
+export function countOf(table, filters) {
+  return selectOf(
+    "count(*)",
+    table,
+    filters.map((filter) => condition(filter, table)),
+    [],
+  );
+}
+
+/** All rows that are shown, as a user would write it. @param {Table} table @param {Shown} view */
+export function statementOf(table, { filters, sort }) {
+  const order = sort ? [name(sort.column) + (sort.descending ? " DESC" : "")] : [];
+  return `${selectOf(
+    "*",
+    table,
+    filters.map((filter) => condition(filter, table)),
+    order,
+  )};`;
+}
+
+/** @param {string} columns @param {Table} table @param {string[]} where @param {string[]} order */
+function selectOf(columns, table, where, order) {
   return [
     `SELECT ${columns} FROM ${name(table.name)}`,
     where.length > 0 && `WHERE ${where.join(" AND ")}`,
-    order.length > 0 && `ORDER BY ${order.map((one) => one + direction).join(", ")}`,
-    `LIMIT ${kPage + 1}`,
+    order.length > 0 && `ORDER BY ${order.join(", ")}`,
   ]
     .filter(Boolean)
     .join("\n");
 }
 
-/** The values that `pageOf` needs to go on behind this row. @param {Table} table @param {ReturnType<typeof readAddress>} view @param {Value[]} row */
+/** The values that `pageOf` needs to go on behind this row. @param {Table} table @param {Shown} view @param {Value[]} row */
 export function placeOf(table, { sort }, row) {
   const key = keyOf(table)?.length ?? 0;
   const at = sort ? table.columns.findIndex((column) => column.name === sort.column) : -1;

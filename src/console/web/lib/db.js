@@ -12,7 +12,8 @@ import { tokens } from "./sql.js";
  * @property {string} [level]
  * @property {string} [freshness]  as `1s`
  * @property {boolean} [transaction]
- * @property {string} [tx]  `begin`, `immediate`, `readonly`, or the ticket of a transaction that is open
+ * @property {string} [tx]  `readonly`, or the ticket of a transaction that is open
+ * @property {string} [base]  URL of the API; by default the node that served the page
  * @property {number} [maxRows]  of each result; 0: all
  * @property {string} [timeLimit]  for the statements together, as `30s`
  * @property {AbortSignal} [signal]
@@ -30,8 +31,13 @@ import { tokens } from "./sql.js";
  * @param {RunOptions} [options]
  * @returns {Promise<Done>}
  */
-export async function run(statements, options = {}) {
-  const { reads, level, freshness, transaction, tx, maxRows = 0, timeLimit, signal, onrows, onprogress } = options;
+export function run(statements, options = {}) {
+  const path = options.reads || !can("execute") || !can("query") ? "query" : "request";
+  return post(`${options.base ?? "../"}db/${path}?${queryOf(options)}`, statements, options);
+}
+
+/** @param {RunOptions} options */
+export function queryOf({ level, freshness, transaction, tx, maxRows, timeLimit }) {
   const query = new URLSearchParams({ exact: "", timings: "" });
   if (maxRows) query.set("max_rows", String(maxRows));
   if (level) query.set("level", level);
@@ -39,9 +45,17 @@ export async function run(statements, options = {}) {
   if (transaction) query.set("transaction", "");
   if (tx) query.set("tx", tx);
   if (timeLimit) query.set("db_timeout", timeLimit);
+  return query;
+}
+
+/**
+ * Sends statements and reads the response while it arrives.
+ * @param {string} url @param {Statement[]} statements @param {RunOptions} options
+ * @returns {Promise<Done>}
+ */
+export async function post(url, statements, { signal, onrows, onprogress }) {
   const begun = performance.now();
-  const path = reads || !can("execute") || !can("query") ? "query" : "request";
-  const answer = await api.request(`../db/${path}?${query}`, {
+  const answer = await api.request(url, {
     method: "POST",
     body: stringify(statements),
     headers: { "Content-Type": "application/json" },
@@ -71,19 +85,28 @@ export async function stopReading(sql, age) {
   const words = (/** @type {string} */ text) =>
     [...tokens(text)].flatMap((token) => (token.kind === "word" ? token.text : [])).join(" ");
   const { running } = await api.get("api/statements");
-  const own = running.find(
+  const found = running.find(
     (/** @type {import("../pages/queries.js").Running} */ one) =>
       one.can_cancel &&
       (one.user ?? session.user) === session.user &&
       Math.abs(one.since_ms - age) < 1000 &&
       words(sql).startsWith(words(one.text)), // long ones are cut, values left out
   );
-  if (own) await api.post("api/cancel", { id: own.id });
+  if (found) await api.post("api/cancel", { id: found.id });
 }
 
-/** The rows of one statement that reads; its error is thrown. @param {Statement} statement @param {RunOptions} [options] */
-export async function rowsOf(statement, options) {
-  const [result] = (await run([statement], { reads: true, ...options })).results;
+// Statistics drop comments, so an unused common table expression marks a query.
+const kOwn = "WITH rqlite_console AS (SELECT NULL) ";
+
+/** Marks a SELECT that the console runs for itself, so that the Queries page can hide it. @param {string} sql */
+export const own = (sql) => kOwn + sql;
+
+/** @param {string} sql */
+export const isOwn = (sql) => sql.startsWith(kOwn);
+
+/** The rows of a SELECT of the console's own; its error is thrown. @param {string} sql @param {RunOptions} [options] */
+export async function rowsOf(sql, options) {
+  const [result] = (await run([own(sql)], { reads: true, ...options })).results;
   if (result?.error) throw new ApiError(result.error, 200);
   return result ?? { rows: /** @type {Value[][]} */ ([]) };
 }

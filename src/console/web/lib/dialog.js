@@ -77,9 +77,9 @@ export function ask({ title, body, action, name, danger, run }) {
 }
 
 /**
- * A line at the page's edge that goes away by itself; errors stay until they are closed.
+ * A line at the page's edge that goes away by itself; errors and warnings stay until they are closed.
  * @param {string} text
- * @param {"good" | "bad"} [kind]
+ * @param {"good" | "warn" | "bad"} [kind]
  */
 export function notify(text, kind = "good") {
   const close = el("button", { class: "plain", type: "button", "aria-label": "Close", text: "×" });

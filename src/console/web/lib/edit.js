@@ -1,10 +1,12 @@
 // Dialogs that change rows. Each shows its statement before it is sent, and the statement names the old values: if somebody
 // else was quicker, nothing is written over theirs.
 import { keyOf, rowCondition } from "./browse.js";
+import { typedFor, typeFor, warningFor } from "./column.js";
 import { run } from "./db.js";
 import { ask } from "./dialog.js";
 import { el } from "./el.js";
-import { kParameterTypes, read } from "./parameter.js";
+import { RawText } from "./json64.js";
+import { kParameterTypes, withEdit } from "./parameter.js";
 import { literal, name } from "./sql.js";
 import { plain, typeOf } from "./value.js";
 
@@ -20,22 +22,50 @@ export async function change(sql, signal) {
   return result?.rows_affected ?? 0;
 }
 
-/** Fields for a value. `update` is called when it changes. @param {string} label @param {Value} value @param {() => void} update */
-function valueFields(label, value, update) {
-  const text = el("textarea", { rows: 3, spellcheck: false, dir: "auto", "aria-label": label });
-  text.value = value === null ? "" : plain(value);
+/**
+ * Fields for a value. Typing into an empty one selects the column's type.
+ * @param {import("./schema.js").Column} column @param {Value | undefined} value  undefined: the column's default
+ * @param {() => void} update  is called when it changes
+ */
+function valueFields(column, value, update) {
+  const raw = value instanceof RawText;
+  let content = raw ? value.bytes.hex() : value === null || value === undefined ? "" : plain(value);
+  const text = el("textarea", { rows: 3, spellcheck: false, dir: "auto", "aria-label": column.name, value: content });
+  const types = {
+    ...(value === undefined && { default: "default" }),
+    ...kParameterTypes,
+    ...(raw && { raw: "text, hex" }),
+  };
   const type = el(
     "select",
-    { "aria-label": `Type of ${label}` },
-    ...Object.entries(kParameterTypes).map(([key, title]) => el("option", { value: key, text: title })),
+    { "aria-label": `Type of ${column.name}` },
+    ...Object.entries(types).map(([key, title]) => el("option", { value: key, text: title })),
   );
-  type.value = value === null ? "auto" : typeOf(value);
-  text.addEventListener("input", update);
-  type.addEventListener("change", () => {
-    text.disabled = type.value === "null";
+  type.value = raw ? "raw" : value === undefined ? "default" : typeOf(value);
+  const unchanged = { type: type.value, content };
+  const read = () =>
+    type.value === unchanged.type && content === unchanged.content && value !== undefined
+      ? value
+      : typedFor({ type: type.value, text: content }, column);
+  const hint = el("p", { class: "hint", role: "status" });
+  const changed = () => {
+    let warning = null;
+    try {
+      if (type.value !== "default") warning = warningFor(read(), column);
+    } catch {
+      // The preview shows the error.
+    }
+    if (type.value === "raw") warning = "TEXT that is not valid UTF-8, so it is shown as hex digits";
+    hint.textContent = warning ? `This value is ${warning}.` : "";
     update();
+  };
+  text.addEventListener("input", () => {
+    content = withEdit(content, text.value);
+    if (type.value === "default" || type.value === "null") type.value = typeFor(column);
+    changed();
   });
-  return { text, type, read: () => read({ type: type.value, text: text.value }, label) };
+  type.addEventListener("change", changed);
+  return { text, type, read, changed, element: [el("div", { class: "value-fields" }, text, type), hint] };
 }
 
 /** Shows a statement, or why there is none yet. @param {() => string} make */
@@ -64,11 +94,12 @@ export function editCell(table, row, index) {
   const make = () =>
     `UPDATE ${name(table.name)} SET ${name(column.name)} = ${literal(fields.read())}\nWHERE ${rowCondition(table, row, guarded(table, row, [column.name]))};`;
   const { shown, update } = preview(make);
-  const fields = valueFields(column.name, old, update);
-  update();
+  const fields = valueFields(column, old, update);
+  if (old === null) fields.text.placeholder = "NULL";
+  fields.changed();
   const done = ask({
     title: `Change ${column.name}`,
-    body: [el("div", { class: "value-fields" }, fields.text, fields.type), shown],
+    body: [...fields.element, shown],
     action: "Save",
     async run(signal) {
       if ((await change(make(), signal)) > 0) return;
@@ -93,13 +124,8 @@ export function insertRow(table) {
   };
   const { shown, update } = preview(make);
   const fields = columns.map((column) => {
-    const own = valueFields(column.name, null, () => {
-      if (own.type.value === "default" && own.text.value) own.type.value = "auto";
-      update();
-    });
+    const own = valueFields(column, undefined, update);
     own.text.rows = 1;
-    own.type.prepend(el("option", { value: "default", text: "default" }));
-    own.type.value = "default";
     const next = column.key && /^integer$/i.test(column.type) && !table.withoutRowid;
     own.text.placeholder = column.fallback ?? (next ? "next number" : column.notNull ? "needed" : "NULL");
     return { ...own, column: column.name, about: `${column.type}${column.notNull ? " NOT NULL" : ""}` };
@@ -110,7 +136,7 @@ export function insertRow(table) {
       "div",
       { class: "field" },
       el("span", {}, el("strong", { text: field.column }), ` ${field.about}`),
-      el("div", { class: "value-fields" }, field.text, field.type),
+      field.element,
     ),
   );
   const done = ask({

@@ -8,6 +8,7 @@
 // column, Ctrl+C copies what is selected as cells that spreadsheets take, Alt+arrows in the head change a width. Screen
 // readers follow `aria-activedescendant`.
 import { el } from "./el.js";
+import { Changes, forSpreadsheet } from "./export.js";
 import { Bytes } from "./json64.js";
 import { copyText, fillCell, plain } from "./value.js";
 
@@ -94,6 +95,14 @@ export class Grid {
     const row = Math.min(this.rows.length === 0 ? 0 : this.active.row, rows.length - 1);
     if (row !== this.active.row) this.active.row = this.anchor.row = row;
     this.rows = rows;
+    this.draw();
+  }
+
+  /** @param {number} first  the number of the first row */
+  numberFrom(first) {
+    if (first === (this.options.firstNumber ?? 1)) return;
+    this.options.firstNumber = first;
+    this.#place();
     this.draw();
   }
 
@@ -284,14 +293,17 @@ export class Grid {
     let { top, bottom, left, right, one } = this.selection;
     if (all && one) [top, bottom, left, right, one] = [-1, this.rows.length - 1, 0, this.widths.length - 1, false];
     const lines = [];
+    const changes = new Changes();
     for (let row = top; row <= bottom; ++row) {
       const values = row < 0 ? this.options.columns.map((column) => column.name) : this.rows.at(row);
-      const texts = values.slice(left, right + 1).map((value) => (value === null && !one ? "" : plain(value)));
+      const texts = values
+        .slice(left, right + 1)
+        .map((value) => (value === null && !one ? "" : plain(forSpreadsheet(value, changes.report))));
       lines.push(
         one ? texts : texts.map((text) => (/["\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text)),
       );
     }
-    copyText(lines.map((cells) => cells.join("\t")).join("\n"));
+    copyText(lines.map((cells) => cells.join("\t")).join("\n"), changes.sentence());
   }
 
   /** @param {KeyboardEvent} event */

@@ -1,124 +1,164 @@
-// Rows out of a CSV or JSON file into a table: all of them, or none.
-import { decode, readSheet } from "./csv.js";
-import { run } from "./db.js";
+// Data > Import: shows the rows of a CSV or JSON file as they will be stored, and inserts them.
+import { inWords } from "./api.js";
+import { storedIn } from "./column.js";
+import { decode, kSeparators, readSheet } from "./csv.js";
 import { ask, notify } from "./dialog.js";
 import { el } from "./el.js";
-import { literal, name } from "./sql.js";
+import { count, plural } from "./format.js";
+import { insertRows, matchColumns, warningsFor } from "./insert.js";
 import { fillCell, inBytes } from "./value.js";
 
-const kFileMax = 100_000_000; // bytes; larger ones are for the shell, which reads them in pieces
-const kRowsPerStatement = 500;
+const kFileMax = 100_000_000; // bytes: the import is one write, which every node holds in memory
+const kNulls = { unquoted: 'NULL, but "" is text', all: "all NULL", none: "all text" };
+const kEncodings = [
+  "UTF-8",
+  "UTF-16LE",
+  "UTF-16BE",
+  "Windows-1252",
+  "Windows-1250",
+  "Windows-1251",
+  "Macintosh",
+  "Shift_JIS",
+  "GB18030",
+  "Big5",
+  "EUC-KR",
+];
 
 /** @param {import("./schema.js").Table} table @returns {Promise<boolean>} */
 export async function importFile(table) {
   const columns = table.columns.filter((column) => !column.generated);
-  /** @type {{text: string, encoding: string} | null} */
-  let content = null;
+  /** @type {Uint8Array | null} */
+  let bytes = null;
   /** @type {import("./csv.js").Sheet | null} */
   let sheet = null;
-  /** @type {HTMLSelectElement[]} */
+  /** @type {import("./insert.js").Targets} */
   let targets = [];
 
   const file = el("input", { type: "file", accept: ".csv,.tsv,.txt,.json,.jsonl,.ndjson", "aria-label": "File" });
+  const select = (/** @type {string[][]} */ choices) =>
+    el(
+      "select",
+      {},
+      [["", "detect"], ...choices].map(([value, text]) => el("option", { value, text })),
+    );
+  const field = (/** @type {string} */ text, /** @type {HTMLElement} */ input) =>
+    el("label", { class: "field" }, el("span", { text }), input);
+  const encoding = select(kEncodings.map((one) => [one, one]));
+  const separator = select(Object.entries(kSeparators));
+  const skip = el("input", { type: "number", class: "short", min: "0", value: "0" });
   const header = el("input", { type: "checkbox", checked: true });
-  const empty = el("input", { type: "checkbox", checked: true });
-  const options = el(
-    "div",
-    { class: "fields", hidden: true },
-    el("label", { class: "check" }, header, "The first row has the names"),
-    el("label", { class: "check" }, empty, "Empty cells are NULL"),
+  const nulls = el(
+    "select",
+    {},
+    Object.entries(kNulls).map(([value, text]) => el("option", { value, text })),
   );
+  const ofCsv = [
+    field("Separator", separator),
+    field("Skip lines", skip),
+    field("Empty cells", nulls),
+    el("label", { class: "check" }, header, "The first row has the names"),
+  ];
+  const options = el("div", { class: "fields", hidden: true }, field("Encoding", encoding), ofCsv);
   const about = el("p", {
     class: "muted",
     role: "status",
     text: "CSV or JSON. You see its rows before anything is written.",
   });
   const shown = el("div", { class: "scroll sheet" });
+  const warnings = el("div", { class: "warnings", "aria-live": "polite" });
 
-  const read = () => {
+  /** @param {unknown} error */
+  const refuse = (error) => {
     sheet = null;
     shown.replaceChildren();
-    if (!content) return;
-    try {
-      sheet = readSheet(content.text, { header: header.checked, empty: empty.checked ? "null" : "text" });
-    } catch (error) {
-      about.textContent = error instanceof Error ? error.message : String(error);
-      about.className = "error";
-      return;
-    }
-    about.className = "muted";
-    about.textContent = `${sheet.about}, ${content.encoding}: ${sheet.rows.length.toLocaleString("en")} rows. The first ones:`;
-    options.hidden = !sheet.about.startsWith("CSV");
-    const plainName = (/** @type {string} */ text) => text.toLowerCase().replace(/[\s_-]+/g, "");
-    targets = sheet.columns.map((source, i) => {
+    warnings.replaceChildren();
+    about.textContent = inWords(error);
+    about.className = "error";
+  };
+  /** @param {import("./csv.js").Sheet} read */
+  const preview = (read) => {
+    const body = el("tbody");
+    const update = () => {
+      const cell = (/** @type {import("./json64.js").Value} */ value, /** @type {number} */ i) => {
+        const element = el("td");
+        fillCell(element, targets[i] ? storedIn(value, targets[i]) : value);
+        return element;
+      };
+      body.replaceChildren(...read.rows.slice(0, 8).map((row) => el("tr", {}, row.map(cell))));
+      const all = [...read.warnings, ...warningsFor(table, read, targets)];
+      warnings.replaceChildren(...all.map((text) => el("p", { class: "hint", text })));
+    };
+    const head = read.columns.map((source, i) => {
       const target = el(
         "select",
         { "aria-label": `Column for ${source}` },
-        el("option", { value: "", text: "leave out" }),
-        ...columns.map((column) => el("option", { value: column.name, text: column.name })),
+        el("option", { text: "leave out" }),
+        columns.map((column) => el("option", { text: column.name, selected: column === targets[i] })),
       );
-      const same = columns.find((column) => plainName(column.name) === plainName(source));
-      target.value = same?.name ?? (header.checked ? "" : (columns[i]?.name ?? ""));
-      return target;
+      target.addEventListener("change", () => {
+        targets[i] = columns[target.selectedIndex - 1];
+        update();
+      });
+      return el("th", {}, el("div", { text: source }), target);
     });
-    const head = sheet.columns.map((source, i) => el("th", {}, el("div", { text: source }), targets[i]));
-    const rows = sheet.rows.slice(0, 8).map((row) =>
-      el(
-        "tr",
-        {},
-        row.map((value) => {
-          const cell = el("td");
-          fillCell(cell, value);
-          return cell;
-        }),
-      ),
-    );
-    shown.replaceChildren(el("table", {}, el("thead", {}, el("tr", {}, head)), el("tbody", {}, rows)));
+    shown.replaceChildren(el("table", {}, el("thead", {}, el("tr", {}, head)), body));
+    update();
   };
-  header.addEventListener("change", read);
-  empty.addEventListener("change", read);
+  const read = () => {
+    if (!bytes) return;
+    options.hidden = false;
+    for (const one of ofCsv) one.hidden = false;
+    try {
+      const content = decode(bytes, encoding.value);
+      sheet = readSheet(content.text, {
+        fileName: file.files?.[0]?.name,
+        separator: separator.value,
+        skip: Number(skip.value),
+        header: header.checked,
+        nulls: nulls.value,
+      });
+      if (content.warning) sheet.warnings.unshift(content.warning);
+      about.className = "muted";
+      about.textContent = `${sheet.about}, ${content.encoding}: ${plural(sheet.rows.length, "row")}. The first ones:`;
+      for (const one of ofCsv) one.hidden = !sheet.about.startsWith("CSV");
+      targets = matchColumns(table, sheet);
+      preview(sheet);
+    } catch (error) {
+      refuse(error);
+    }
+  };
+  options.addEventListener("change", read);
   file.addEventListener("change", async () => {
     const chosen = file.files?.[0];
-    content = null;
-    if (chosen && chosen.size > kFileMax) {
-      about.textContent = `${inBytes(chosen.size)} are too much for a browser: “.import” of the shell rqlite takes files of any size.`;
-      about.className = "error";
-      shown.replaceChildren();
-      return;
+    bytes = null;
+    refuse("");
+    if (!chosen) return;
+    if (chosen.size > kFileMax)
+      return refuse(
+        `The file has ${inBytes(chosen.size)}, and the limit is ${inBytes(kFileMax)}. The shell rqlite takes files of any size: “.import” for CSV, “.read” for an export as SQL.`,
+      );
+    try {
+      bytes = new Uint8Array(await chosen.arrayBuffer());
+    } catch (error) {
+      return refuse(error);
     }
-    content = chosen ? decode(new Uint8Array(await chosen.arrayBuffer())) : null;
     read();
   });
 
-  let imported = 0;
-  const done = await ask({
+  return ask({
     title: `Import into ${table.name}`,
-    body: [file, options, about, shown],
+    body: [file, options, about, shown, warnings],
     action: "Import",
     async run(signal) {
-      if (!sheet) throw new Error("Choose a file first.");
-      const chosen = targets.flatMap((target, i) => (target.value ? [{ target: target.value, i }] : []));
-      if (chosen.length === 0) throw new Error("Choose a column of the table for at least one of the file.");
-      if (new Set(chosen.map((one) => one.target)).size < chosen.length)
-        throw new Error("Two columns of the file go into the same one of the table.");
-      const statements = [];
-      const begin = `INSERT INTO ${name(table.name)}(${chosen.map((one) => name(one.target)).join(", ")}) VALUES`;
-      for (let at = 0; at < sheet.rows.length; at += kRowsPerStatement) {
-        const rows = sheet.rows
-          .slice(at, at + kRowsPerStatement)
-          .map((row) => `(${chosen.map(({ i }) => literal(row[i] ?? null)).join(", ")})`);
-        statements.push(`${begin}\n${rows.join(",\n")}`);
-      }
-      if (statements.length === 0) throw new Error("The file has no rows.");
-      const { results } = await run(statements, { transaction: true, signal });
-      const failed = results.findIndex((result) => result.error !== undefined);
-      if (failed >= 0)
-        throw new Error(
-          `Nothing was imported. Rows ${failed * kRowsPerStatement + 1} to ${Math.min((failed + 1) * kRowsPerStatement, sheet.rows.length)}: ${results[failed]?.error}`,
+      if (!sheet) throw new Error(bytes ? "The file can't be read: see above." : "Choose a file first.");
+      const { length } = sheet.rows;
+      const inserted = await insertRows(table, sheet, targets, signal);
+      if (inserted === length) notify(`${plural(length, "row")} imported`);
+      else
+        notify(
+          `${count(inserted)} of ${plural(length, "row")} imported. An ON CONFLICT clause or a trigger of the table skipped the others.`,
+          "warn",
         );
-      imported = sheet.rows.length;
     },
   });
-  if (done) notify(`${imported.toLocaleString("en")} rows imported`);
-  return done;
 }

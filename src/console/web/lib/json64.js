@@ -1,7 +1,7 @@
 // The values of SQLite in JavaScript, and the JSON that keeps them apart (`exact` in docs/reference/http.md).
 //
 //   INTEGER  number, or bigint beyond 2^53        REAL  Real: 1.0 isn't 1
-//   TEXT     string                               BLOB  Bytes
+//   TEXT     string, or RawText if not UTF-8      BLOB  Bytes
 //   NULL     null
 //
 // JSON.parse rounds 9223372036854775807 and takes 1.0 for 1, so answers with values go through `parse`.
@@ -15,6 +15,18 @@ export class Real {
     if (!Number.isFinite(this.value)) return this.value > 0 ? "Inf" : "-Inf";
     const text = Object.is(this.value, -0) ? "-0" : String(this.value);
     return /^-?\d+$/.test(text) ? `${text}.0` : text;
+  }
+}
+
+/** A number of an imported file that a Real would spell differently: 3.10, 1e3, or more digits than it holds. */
+export class Numeral extends Real {
+  /** @param {string} text */
+  constructor(text) {
+    super(Number(text));
+    this.text = text;
+  }
+  toString() {
+    return this.text;
   }
 }
 
@@ -46,11 +58,57 @@ export class Bytes {
   }
   /** @param {string} hex  an even number of digits */
   static fromHex(hex) {
-    return Bytes.of(Uint8Array.from(hex.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16)));
+    return Bytes.of(new Uint8Array(hex.length / 2).map((_, i) => Number.parseInt(hex.slice(2 * i, 2 * i + 2), 16)));
   }
 }
 
-/** @typedef {null | string | number | bigint | Real | Bytes} Value */
+/** TEXT that is not valid UTF-8. SQLite stores it, but JSON can't carry it. */
+export class RawText {
+  /** @param {Bytes} bytes */
+  constructor(bytes) {
+    this.bytes = bytes;
+  }
+  toString() {
+    return new TextDecoder("utf-8", { ignoreBOM: true }).decode(this.bytes.array());
+  }
+  /** The TEXT with these bytes: a string if they are UTF-8. @param {Bytes} bytes */
+  static of(bytes) {
+    try {
+      return kUtf8.decode(bytes.array());
+    } catch {
+      return new RawText(bytes);
+    }
+  }
+}
+
+const kUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/** @typedef {null | string | number | bigint | Real | Bytes | RawText} Value */
+
+/** Whether SQLite would take this text for a number. @param {string} text */
+export const isNumber = (text) => /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(text);
+
+/** How SQL spells a value that needs no quotes in CSV. @param {Exclude<Value, null | string>} value @returns {string} */
+export function toLiteral(value) {
+  if (value instanceof Bytes) return `x'${value.hex()}'`;
+  if (value instanceof RawText) return `CAST(${toLiteral(value.bytes)} AS TEXT)`;
+  if (!(value instanceof Real)) return String(value);
+  return Number.isFinite(value.value) ? String(value) : value.value > 0 ? "9e999" : "-9e999";
+}
+
+/** The value that `toLiteral` spells so, or null. @param {string} text @returns {Value} */
+export function fromLiteral(text) {
+  if (!isNumber(text)) {
+    const found = /^x'([0-9a-f]*)'$|^CAST\(x'([0-9a-f]*)' AS TEXT\)$/i.exec(text);
+    const hex = found?.[1] ?? found?.[2];
+    if (hex === undefined || hex.length % 2 !== 0) return null;
+    return found?.[1] === undefined ? RawText.of(Bytes.fromHex(hex)) : Bytes.fromHex(hex);
+  }
+  const number = Number(text);
+  const integer = () => (Number.isSafeInteger(number) ? number : BigInt.asIntN(64, BigInt(text)));
+  const value = /[.e]/i.test(text) ? new Real(number) : integer();
+  return toLiteral(value) === text ? value : null;
+}
 
 const kNumber = /-?\d+(\.\d+)?([eE][+-]?\d+)?/y;
 const kBlanks = /[ \t\r\n]*/y;

@@ -1,5 +1,5 @@
 // Values that people type for parameters and cells.
-import { Bytes, isTakenForBlob, Real } from "./json64.js";
+import { Bytes, isNumber, isTakenForBlob, RawText, Real } from "./json64.js";
 
 /** @typedef {{type: string, text: string}} Typed */
 
@@ -43,10 +43,11 @@ export function read({ type, text }, what) {
     case "real":
       if (!isNumber(trimmed)) throw new Error(`${what}: “${text}” is no number.`);
       return new Real(Number(trimmed));
+    case "raw":
     case "blob": {
       const hex = trimmed.replace(/^x'(.*)'$/i, "$1").replace(/\s+/g, "");
       if (!/^([0-9a-f]{2})*$/i.test(hex)) throw new Error(`${what}: write the bytes as hex digits, two for each.`);
-      return Bytes.fromHex(hex);
+      return type === "raw" ? RawText.of(Bytes.fromHex(hex)) : Bytes.fromHex(hex);
     }
     case "auto":
       if (/^-?(0|[1-9]\d*)$/.test(text)) {
@@ -59,15 +60,33 @@ export function read({ type, text }, what) {
   }
 }
 
-/** @param {string} text */
-function isNumber(text) {
-  return /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(text);
-}
-
 /** @param {string} text @param {string} what */
 function integer(text, what) {
   if (!/^[+-]?\d+$/.test(text)) throw new Error(`${what}: “${text}” is no whole number.`);
   const number = BigInt(text.replace("+", ""));
   if (BigInt.asIntN(64, number) !== number) throw new Error(`${what}: ${text} doesn't fit into 64 bits.`);
   return Number.isSafeInteger(Number(number)) ? Number(number) : number;
+}
+
+/**
+ * A textarea turns CR LF and CR into LF. Applies the one edit that made `shown` out of `text`, and keeps the line breaks
+ * outside of it. New ones are CR LF if all others are.
+ * @param {string} text @param {string} shown
+ */
+export function withEdit(text, shown) {
+  if (!text.includes("\r")) return shown;
+  const before = Array.from(text.match(/\r\n|[^]/g) ?? []);
+  const same = (/** @type {number} */ i, /** @type {number} */ j) =>
+    (before[i][0] === "\r" ? "\n" : before[i]) === shown[j];
+  const length = Math.min(before.length, shown.length);
+  let [head, tail] = [0, 0];
+  while (head < length && same(head, head)) ++head;
+  while (head + tail < length && same(before.length - 1 - tail, shown.length - 1 - tail)) ++tail;
+  const typed = shown.slice(head, shown.length - tail);
+  const mixed = before.includes("\n") || before.includes("\r");
+  return [
+    ...before.slice(0, head),
+    mixed ? typed : typed.replaceAll("\n", "\r\n"),
+    ...before.slice(before.length - tail),
+  ].join("");
 }

@@ -4,6 +4,7 @@ import { svg } from "./el.js";
 /** @typedef {import("./schema.js").Table} Table */
 
 const kBox = { width: 170, height: 34, right: 90, below: 14 };
+const kLane = 12;
 
 /** Null if no table refers to another. @param {Table[]} tables @param {(table: Table) => void} onpick */
 export function relations(tables, onpick) {
@@ -15,25 +16,15 @@ export function relations(tables, onpick) {
     }),
   );
   if (edges.length === 0) return null;
-  const places = arrange([...new Set(edges.flatMap((edge) => [edge.to, edge.from]))], edges);
-  const width = Math.max(...[...places.values()].map((place) => place.x)) + kBox.width + 20;
-  const height = Math.max(...[...places.values()].map((place) => place.y)) + kBox.height + 2;
+  const { places, paths, width, height } = arrange([...new Set(edges.flatMap((edge) => [edge.to, edge.from]))], edges);
 
-  const lines = edges.map(({ from, to, text }) => {
-    const [a, b] = [places.get(from), places.get(to)];
-    if (!a || !b) return null;
-    const [x, y] = [a.x, a.y + kBox.height / 2];
-    const [u, v] = [b.x + kBox.width, b.y + kBox.height / 2];
-    const path =
-      from === to
-        ? `M${u} ${y - 8}c24 0 24 16 0 16` // a tree within one table
-        : `M${x} ${y}C${x - 45} ${y} ${u + 45} ${v} ${u} ${v}`;
-    return svg(
+  const lines = edges.map(({ from, to, text }, i) =>
+    svg(
       "path",
-      { d: path, class: "relation", "marker-end": "url(#arrow)" },
+      { d: paths[i], class: "relation", "marker-end": "url(#arrow)" },
       svg("title", { text: `${from.name}(${text}) refers to ${to.name}` }),
-    );
-  });
+    ),
+  );
   const boxes = [...places].map(([table, { x, y }]) =>
     svg(
       "g",
@@ -71,23 +62,54 @@ export function relations(tables, onpick) {
   );
 }
 
-/** @param {Table[]} tables @param {{from: Table, to: Table}[]} edges */
-function arrange(tables, edges) {
-  /** @type {Map<Table, number>} */
+/**
+ * Places the boxes in columns. An arrow that crosses a column gets a lane of its own there, below the boxes, so that it
+ * never runs behind one.
+ * @template T @param {T[]} tables @param {{from: T, to: T}[]} edges
+ */
+export function arrange(tables, edges) {
   const columns = new Map(tables.map((table) => [table, 0]));
+  const columnOf = (/** @type {T} */ table) => columns.get(table) ?? 0;
   // Each round moves tables right of those they refer to; circles end with the rounds.
   for (let round = 0; round < Math.min(tables.length, 12); ++round) {
     for (const { from, to } of edges) {
-      if (from !== to) columns.set(from, Math.max(columns.get(from) ?? 0, Math.min((columns.get(to) ?? 0) + 1, 11)));
+      if (from !== to) columns.set(from, Math.max(columnOf(from), Math.min(columnOf(to) + 1, 11)));
     }
   }
-  /** @type {number[]} */
-  const filled = [];
-  return new Map(
-    [...columns].map(([table, column]) => {
-      const row = filled[column] ?? 0;
-      filled[column] = row + 1;
-      return [table, { x: 1 + column * (kBox.width + kBox.right), y: 1 + row * (kBox.height + kBox.below) }];
-    }),
-  );
+  const used = [...new Set(columns.values())].sort((a, b) => a - b);
+  for (const table of tables) columns.set(table, used.indexOf(columnOf(table)));
+  const filled = used.map(() => 1);
+  const take = (/** @type {number} */ column, /** @type {number} */ height) => {
+    filled[column] += height;
+    return { x: 1 + column * (kBox.width + kBox.right), y: filled[column] - height };
+  };
+  const places = new Map(tables.map((table) => [table, take(columnOf(table), kBox.height + kBox.below)]));
+  const paths = edges.map(({ from, to }) => {
+    const [a, b] = [places.get(from), places.get(to)];
+    if (!a || !b) return "";
+    const middle = kBox.height / 2;
+    if (from === to) return `M${a.x + kBox.width} ${a.y + middle - 8}c24 0 24 16 0 16`; // a tree within one table
+    const bend = kBox.right / 2;
+    // Within a circle of references: from right edge to right edge, or from left to right.
+    if (a.x === b.x)
+      return `M${a.x + kBox.width} ${a.y + middle}C${a.x + kBox.width + bend} ${a.y + middle} ${a.x + kBox.width + bend} ${b.y + middle} ${a.x + kBox.width} ${b.y + middle}`;
+    const step = a.x > b.x ? -1 : 1;
+    const [entry, exit] = step < 0 ? [kBox.width, 0] : [0, kBox.width];
+    let [x, y] = [a.x + exit, a.y + middle];
+    let path = `M${x} ${y}`;
+    const curve = (/** @type {number} */ u, /** @type {number} */ v) =>
+      `C${x + step * bend} ${y} ${u - step * bend} ${v} ${u} ${v}`;
+    for (let column = columnOf(from) + step; column !== columnOf(to); column += step) {
+      const lane = take(column, kLane);
+      path += `${curve(lane.x + entry, lane.y)}H${lane.x + exit}`;
+      [x, y] = [lane.x + exit, lane.y];
+    }
+    return path + curve(b.x + entry, b.y + middle);
+  });
+  return {
+    places,
+    paths,
+    width: used.length * (kBox.width + kBox.right) - kBox.right / 2,
+    height: Math.max(...filled),
+  };
 }

@@ -3,9 +3,9 @@ import { can, inWords, isAbort } from "./api.js";
 import { run } from "./db.js";
 import { notify } from "./dialog.js";
 import { el } from "./el.js";
-import { kFormats } from "./export.js";
+import { kFormats, write } from "./export.js";
 import { Grid } from "./grid.js";
-import { savePieces } from "./save.js";
+import { save } from "./save.js";
 import { firstWord, reads, tokens } from "./sql.js";
 import { showValue, typeOf } from "./value.js";
 
@@ -20,6 +20,7 @@ import { showValue, typeOf } from "./value.js";
  * @property {() => void} [reveal]  shows it in the editor
  */
 
+const kRowsPerChunk = 5000;
 const kWrites = new Set(["INSERT", "UPDATE", "DELETE", "REPLACE"]);
 
 /** One statement's result. Rows may still come: `update` shows them. */
@@ -185,14 +186,20 @@ export class ResultView {
     const result = this.#result;
     if (!result?.columns) return;
     const sorted = this.#sorted();
-    const rows = {
-      *[Symbol.iterator]() {
-        for (let i = 0; i < sorted.length; ++i) yield sorted.at(i);
-      },
-    };
+    function* pages() {
+      for (let begin = 0; begin < sorted.length; begin += kRowsPerChunk)
+        yield Array.from({ length: Math.min(kRowsPerChunk, sorted.length - begin) }, (_, i) => sorted.at(begin + i));
+    }
     const table = tableOf(this.asked.text) ?? "result";
-    const { ending, write } = kFormats[format];
-    await savePieces(`${table}.${ending}`, write({ columns: result.columns, rows, table }));
+    const { blob, changes } = await write(format, { columns: result.columns, table }, pages());
+    save(blob, `${table}.${kFormats[format].ending}`);
+    const warnings = [
+      result.more && "The file has only the rows that are shown: this statement is not run a second time.",
+      result.rows.hasReplacementCharacter() &&
+        "Some text has U+FFFD, which may stand for bytes that are not UTF-8. Export on the Data page keeps such bytes.",
+      changes,
+    ].filter(Boolean);
+    if (warnings.length > 0) notify(warnings.join(" "), "warn");
   }
 
   /** @returns {import("./grid.js").RowSource} */

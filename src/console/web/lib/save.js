@@ -22,24 +22,3 @@ export function save(content, fileName) {
   // The browser reads it after the click.
   setTimeout(() => URL.revokeObjectURL(url), 60_000);
 }
-
-/**
- * Gathers a long file out of pieces and saves it. Blobs may live on the disk, strings can't.
- * @param {string} fileName
- * @param {Iterable<string>} pieces
- * @param {AbortSignal} [signal]
- */
-export async function savePieces(fileName, pieces, signal) {
-  /** @type {Blob[]} */
-  const parts = [];
-  let text = "";
-  for (const piece of pieces) {
-    text += piece;
-    if (text.length < 2_000_000) continue;
-    parts.push(new Blob([text]));
-    text = "";
-    await new Promise((resolve) => setTimeout(resolve)); // the page stays alive
-    signal?.throwIfAborted();
-  }
-  save(new Blob([...parts, text]), fileName);
-}

@@ -1,11 +1,13 @@
 // What stands in the database: tables, views, columns, keys, indexes, triggers.
-import { run, rowsOf } from "./db.js";
+import { affinityOf } from "./column.js";
+import { own, run, rowsOf } from "./db.js";
 import { literal } from "./sql.js";
 
 /**
  * @typedef {object} Column
  * @property {string} name
  * @property {string} type  as declared; may be empty
+ * @property {import("./column.js").Affinity} affinity
  * @property {boolean} notNull
  * @property {string | null} fallback  text of the default
  * @property {number} key  place in the primary key, from 1; 0: not in it
@@ -52,7 +54,7 @@ const kRequest = [
 
 /** @param {{signal?: AbortSignal}} [options] @returns {Promise<Table[]>} */
 export async function loadSchema(options = {}) {
-  const { results } = await run(kRequest, { reads: true, ...options });
+  const { results } = await run(kRequest.map(own), { reads: true, ...options });
   const failed = results.find((result) => result.error);
   if (failed) throw new Error(failed.error);
   const [objects, kinds, columns, keys, indexes, parts] = results.map(
@@ -77,13 +79,15 @@ export async function loadSchema(options = {}) {
       triggers: [],
     });
   }
-  for (const [table, ...column] of columns ?? []) tables.get(table)?.columns.push(columnOf(column));
+  for (const [table, ...column] of columns ?? []) addColumn(tables.get(table), column);
   addForeignKeys(tables, keys ?? []);
   const sqlOf = new Map((objects ?? []).map((row) => [`${row[0]} ${row[1]}`, row[3]]));
   for (const [table, , name, unique, origin, partial] of indexes ?? []) {
-    const own = (parts ?? []).filter((part) => part[0] === name).map((part) => part[1] ?? "…");
+    const names = (parts ?? []).filter((part) => part[0] === name).map((part) => part[1] ?? "…");
     const sql = sqlOf.get(`index ${name}`) ?? null;
-    tables.get(table)?.indexes.push({ name, unique: unique === 1, partial: partial === 1, origin, columns: own, sql });
+    tables
+      .get(table)
+      ?.indexes.push({ name, unique: unique === 1, partial: partial === 1, origin, columns: names, sql });
   }
   for (const [type, name, table, sql] of objects ?? []) {
     if (type === "trigger") tables.get(table)?.triggers.push({ name, sql });
@@ -99,18 +103,21 @@ export async function loadSchema(options = {}) {
 async function addOthers(tables, options) {
   if (tables.length === 0) return;
   const asked = tables.map((table) => `SELECT * FROM pragma_table_xinfo(${literal(table.name)})`);
-  const { results } = await run(asked, { reads: true, ...options });
+  const { results } = await run(asked.map(own), { reads: true, ...options });
   tables.forEach((table, i) => {
     const result = results[i];
     if (result?.error) table.error = result.error;
-    for (const row of result?.rows ?? []) table.columns.push(columnOf(row));
+    for (const row of result?.rows ?? []) addColumn(table, row);
   });
 }
 
-/** @param {any[]} row  of pragma_table_xinfo @returns {Column} */
-function columnOf([, name, type, notNull, fallback, key, hidden]) {
+/** Skips the hidden columns of virtual tables, as `SELECT *` does. @param {Table | undefined} table @param {any[]} row  of pragma_table_xinfo */
+function addColumn(table, [, name, declared, notNull, fallback = null, key, hidden]) {
+  if (!table || hidden === 1) return;
   const generated = hidden === 2 ? "virtual" : hidden === 3 ? "stored" : "";
-  return { name, type: type ?? "", notNull: notNull === 1, fallback: fallback ?? null, key, generated };
+  const type = declared ?? "";
+  const affinity = affinityOf(type, table.strict);
+  table.columns.push({ name, type, affinity, notNull: notNull === 1, fallback, key, generated });
 }
 
 /** @param {Map<string, Table>} tables @param {any[][]} rows */

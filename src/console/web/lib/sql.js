@@ -1,7 +1,7 @@
 // Texts of SQL: where statements begin and end, names and values written so that they stay what they are.
 //
-// `split` follows the same rules as the shell (src/shell/statement.h); tests/shell/statements.txt holds the cases of both.
-import { Bytes, Real } from "./json64.js";
+// `split` serves the editor and parameters. The server splits a script again before it runs it.
+import { toLiteral } from "./json64.js";
 
 /**
  * @typedef {object} Token
@@ -85,8 +85,8 @@ export function firstWord(sql) {
 /** Whether it surely changes nothing. @param {string} sql */
 export function reads(sql) {
   const word = firstWord(sql);
-  const changes = (/** @type {Token} */ token) => /^(insert|update|delete|replace)$/i.test(token.text);
-  return ["SELECT", "VALUES", "EXPLAIN"].includes(word) || (word === "WITH" && ![...tokens(sql)].some(changes));
+  if (word !== "WITH") return ["SELECT", "VALUES", "EXPLAIN"].includes(word);
+  return ![...tokens(sql)].some((token) => /^(into|update|delete)$/i.test(token.text));
 }
 
 /** Each use of a parameter, as written: `?`, `?2`, `:a`, `@a`, `$a`. @param {string} sql @returns {string[]} */
@@ -137,13 +137,16 @@ export function name(text) {
   return `"${text.replaceAll('"', '""')}"`;
 }
 
-/** A value as SQLite reads it back, the same to the bit. @param {import("./json64.js").Value} value */
+/** A value as SQLite reads it back, the same to the bit. @param {import("./json64.js").Value} value @returns {string} */
 export function literal(value) {
   if (value === null) return "NULL";
-  if (value instanceof Bytes) return `x'${value.hex()}'`;
-  if (value instanceof Real) return Number.isFinite(value.value) ? String(value) : value.value > 0 ? "9e999" : "-9e999";
-  if (typeof value !== "string") return String(value);
-  // A statement ends at a zero character.
-  if (value.includes("\0")) return `CAST(x'${Bytes.of(new TextEncoder().encode(value)).hex()}' AS TEXT)`;
+  if (typeof value !== "string") return toLiteral(value);
+  // A statement ends at a zero character, and editors and shells drop a carriage return before a line feed.
+  for (const code of [0, 13]) {
+    if (!value.includes(String.fromCharCode(code))) continue;
+    let mark = `{${code}}`;
+    for (let i = 1; value.includes(mark); ++i) mark = `{${code}.${i}}`;
+    return `replace(${literal(value.replaceAll(String.fromCharCode(code), mark))}, '${mark}', char(${code}))`;
+  }
   return `'${value.replaceAll("'", "''")}'`;
 }

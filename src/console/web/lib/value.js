@@ -1,7 +1,7 @@
 // How one value of SQLite looks: in a cell, and as a whole in a dialog.
 import { notify } from "./dialog.js";
 import { el } from "./el.js";
-import { Bytes, Real } from "./json64.js";
+import { Bytes, RawText, Real } from "./json64.js";
 import { save } from "./save.js";
 
 /** @typedef {import("./json64.js").Value} Value */
@@ -13,7 +13,7 @@ export function typeOf(value) {
   if (value === null) return "null";
   if (value instanceof Real) return "real";
   if (value instanceof Bytes) return "blob";
-  return typeof value === "string" ? "text" : "integer";
+  return typeof value === "string" || value instanceof RawText ? "text" : "integer";
 }
 
 /** The value as text; a BLOB as hex digits. @param {Value} value */
@@ -53,17 +53,18 @@ export function showValue(title, value) {
     value instanceof Bytes
       ? `${inBytes(value.size)}${value.size > 65_536 ? ", the first 65,536 bytes are shown" : ""}`
       : type === "text"
-        ? `${text.length.toLocaleString("en")} characters`
+        ? `${text.length.toLocaleString("en")} characters${value instanceof RawText ? ", not valid UTF-8" : ""}`
         : "";
   const copy = el("button", {
     type: "button",
     text: "Copy",
     onclick: () => copyText(value instanceof Bytes ? value.hex() : text),
   });
+  const bytes = value instanceof RawText ? value.bytes : value;
   const download = el("button", {
     type: "button",
     text: "Download",
-    onclick: () => save(value instanceof Bytes ? value.array() : text, `${title}${type === "blob" ? ".bin" : ".txt"}`),
+    onclick: () => save(bytes instanceof Bytes ? bytes.array() : text, `${title}${type === "blob" ? ".bin" : ".txt"}`),
   });
   const close = el("button", { type: "button", class: "primary", text: "Close" });
   const dialog = el(
@@ -85,8 +86,8 @@ export function showValue(title, value) {
   close.focus();
 }
 
-/** @param {string} text */
-export async function copyText(text) {
+/** @param {string} text @param {string | null} [changes]  how it differs from what is shown */
+export async function copyText(text, changes = null) {
   try {
     await navigator.clipboard.writeText(text);
   } catch {
@@ -100,7 +101,7 @@ export async function copyText(text) {
     if (before instanceof HTMLElement) before.focus();
     if (!done) return notify("The browser doesn't allow copying here.", "bad");
   }
-  notify("Copied");
+  notify(changes ? `Copied. ${changes} Open a cell to copy it unchanged.` : "Copied", changes ? "warn" : "good");
 }
 
 /** @param {string} hex */

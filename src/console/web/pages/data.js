@@ -1,16 +1,28 @@
 // The rows of a table: sorted, filtered, changed, followed. `#/data/people?sort=-id&f.name=~ann` is a whole view.
 import { ApiError, api, can, inWords, isAbort } from "../lib/api.js";
-import { keyOf, kPage, kTests, pageOf, placeOf, readAddress, writeAddress } from "../lib/browse.js";
+import {
+  countOf,
+  filterFor,
+  keyOf,
+  kPage,
+  kTests,
+  placeOf,
+  readAddress,
+  statementOf,
+  writeAddress,
+} from "../lib/browse.js";
 import { createTable } from "../lib/create.js";
 import { rowsOf } from "../lib/db.js";
 import { notify } from "../lib/dialog.js";
 import { deleteRows, editCell, insertRow } from "../lib/edit.js";
 import { el } from "../lib/el.js";
+import { exportTable } from "../lib/export_dialog.js";
 import { plural } from "../lib/format.js";
 import { Grid } from "../lib/grid.js";
 import { importFile } from "../lib/import.js";
+import { readPage } from "../lib/scan.js";
 import { loadSchema } from "../lib/schema.js";
-import { literal, name } from "../lib/sql.js";
+import { literal } from "../lib/sql.js";
 import { plain, showValue } from "../lib/value.js";
 
 /** @typedef {import("../lib/json64.js").Value} Value */
@@ -79,8 +91,8 @@ function listTables(view, tables) {
 class DataPage {
   /** @type {import("../lib/browse.js").Place | null} */
   place = null;
-  /** Of the first row shown; null: not known, as one came from the end. @type {number | null} */
-  first = 1;
+  /** Rows before the page; or after it, if the user came from the end, since the total may be unknown. */
+  position = { fromEnd: false, rows: 0 };
   /** As they came: the key's values first. @type {Value[][]} */
   rows = [];
   more = false;
@@ -122,6 +134,7 @@ class DataPage {
         onclick: () => this.#toQuery(),
         href: "#/query",
       }),
+      button("Export", "All rows as a file", () => exportTable(table, this.shown)),
     );
     if (writes) {
       view.actions.append(
@@ -136,10 +149,10 @@ class DataPage {
     this.delete.hidden = !writes;
     this.range = el("span", { class: "muted", role: "status" });
     this.pages = {
-      first: button("First", "", () => this.#go(null, 1)),
+      first: button("First", "", () => this.#go(null)),
       back: button("Previous", "", () => this.#turn(true)),
       next: button("Next", "", () => this.#turn(false)),
-      last: button("Last", "", () => this.#go({ back: true, values: null }, null)),
+      last: button("Last", "", () => this.#last()),
     };
     const foreign = new Map(table.foreignKeys.filter((one) => one.from.length === 1).map((one) => [one.from[0], one]));
     this.grid = new Grid({
@@ -181,7 +194,7 @@ class DataPage {
         this.delete,
       ),
     );
-    if (!this.key)
+    if (table.kind === "view")
       view.root.append(el("p", { class: "muted", text: "A view: its rows are changed in the tables that it reads." }));
     this.#drawFilters();
   }
@@ -192,15 +205,19 @@ class DataPage {
     this.loading = loading;
     const signal = AbortSignal.any([loading.signal, this.view.signal]);
     this.grid.element.setAttribute("aria-busy", "true");
-    const { rows } = await rowsOf(pageOf(this.table, this.shown, this.place), { signal, timeLimit: "30s" });
+    // One row more tells that there is a next page.
+    const { rows, decode } = await readPage(this.table, this.shown, this.place, kPage + 1, {
+      signal,
+      timeLimit: "30s",
+    });
     const keys = () => JSON.stringify(this.#selected().map((row) => row.slice(0, this.key?.length ?? 0).map(literal)));
     const chosen = keys();
-    let all = [...rows];
+    let all = Array.from(rows, decode);
     const beyond = all.length > kPage;
     all = all.slice(0, kPage);
     if (this.place?.back) all.reverse();
     // Whoever goes back to the beginning sees a full page.
-    if (this.place?.back && this.place.values && !beyond) return this.#go(null, 1);
+    if (this.place?.back && this.place.values && !beyond) return this.#go(null);
     this.more = this.place?.back ? this.place.values !== null : beyond;
     this.rows = all;
     this.grid.element.removeAttribute("aria-busy");
@@ -214,7 +231,9 @@ class DataPage {
     try {
       await this.load();
     } catch (error) {
-      if (!isAbort(error)) notify(inWords(error), "bad");
+      if (isAbort(error)) return;
+      this.grid.element.removeAttribute("aria-busy");
+      notify(inWords(error), "bad");
     }
   }
 
@@ -222,68 +241,78 @@ class DataPage {
     const { grid, rows, table, shown } = this;
     const key = this.key?.length ?? 0;
     const empty = grid.rows.length === 0;
-    grid.options.firstNumber = this.first ?? Math.max((this.total ?? rows.length) - rows.length + 1, 1);
     const at = table.columns.findIndex((column) => column.name === shown.sort?.column);
     grid.sorted = shown.sort && { column: at, descending: shown.sort.descending };
     grid.setRows({ length: rows.length, at: (row) => rows[row]?.slice(key) ?? [] });
+    this.#sayRange();
     if (empty) grid.fit();
     grid.draw();
-    this.#sayRange();
     this.#nameDelete();
-    const begins = this.first === 1;
-    this.pages.first.disabled = this.pages.back.disabled = begins;
-    this.pages.next.disabled = this.pages.last.disabled = !this.more;
-    if (!this.key) this.pages.next.disabled = this.pages.last.disabled = true;
   }
 
+  /** Where the page is: the label, the row numbers and the buttons. */
   #sayRange() {
-    const { first, rows, total } = this;
+    const { position, rows, total, pages } = this;
+    const before = !position.fromEnd
+      ? position.rows
+      : total === null
+        ? null
+        : Math.max(total - position.rows - rows.length, 0);
     const count = (/** @type {number} */ n) => n.toLocaleString("en");
     if (rows.length === 0)
       this.range.textContent = this.shown.filters.length > 0 ? "No row passes the filters." : "No rows yet.";
-    else {
-      const begin = first ?? (total === null ? null : total - rows.length + 1);
-      const range =
-        begin === null ? `the last ${count(rows.length)}` : `${count(begin)} to ${count(begin + rows.length - 1)}`;
-      this.range.textContent = total === null ? range : `${range} of ${count(total)}`;
-    }
+    else if (before === null)
+      this.range.textContent = `${count(position.rows + rows.length)} to ${count(position.rows + 1)} from the end`;
+    else
+      this.range.textContent = `${count(before + 1)} to ${count(before + rows.length)}${total === null ? "" : ` of ${count(total)}`}`;
+    this.grid.numberFrom((before ?? 0) + 1);
+    pages.first.disabled = pages.back.disabled = before === 0;
+    pages.next.disabled = !this.more;
+    pages.last.disabled = !this.more || (!this.key && total === null);
   }
 
   /** A large table takes long to count: then there is no total. @param {AbortSignal} signal */
   async #count(signal) {
-    const { filters } = this.shown;
-    const page = pageOf(this.table, { filters, sort: null }, null);
-    const where = page.slice(
-      page.indexOf("\nWHERE ") < 0 ? page.length : page.indexOf("\nWHERE "),
-      Math.max(page.lastIndexOf("\nORDER BY "), 0) || page.lastIndexOf("\nLIMIT "),
-    );
+    let total = null;
     try {
-      const { rows } = await rowsOf(`SELECT count(*) FROM ${name(this.table.name)}${where}`, {
-        signal,
-        timeLimit: "2s",
-      });
-      this.total = Number(rows.at(0)?.[0]);
+      const { rows } = await rowsOf(countOf(this.table, this.shown.filters), { signal, timeLimit: "2s" });
+      total = Number(rows.at(0)?.[0]);
     } catch {
-      this.total = null;
+      // The page is shown without a total.
     }
     if (signal.aborted) return;
+    this.total = total;
     this.#sayRange();
   }
 
-  /** @param {import("../lib/browse.js").Place | null} place @param {number | null} first */
-  async #go(place, first) {
+  /** @param {import("../lib/browse.js").Place | null} place */
+  async #go(place, position = { fromEnd: false, rows: 0 }) {
     this.place = place;
-    this.first = first;
+    this.position = position;
     await this.#reload();
     this.grid.element.scrollTop = 0;
+  }
+
+  /** For rows without a key. @param {number} rows */
+  #skip(rows) {
+    const offset = Math.max(rows, 0);
+    this.#go({ back: false, values: null, offset }, { fromEnd: false, rows: offset });
+  }
+
+  #last() {
+    if (this.key) this.#go({ back: true, values: null }, { fromEnd: true, rows: 0 });
+    else this.#skip((this.total ?? 0) - kPage);
   }
 
   /** @param {boolean} back */
   #turn(back) {
     const row = back ? this.rows[0] : this.rows.at(-1);
-    if (!row) return;
-    const first = this.first === null ? null : this.first + (back ? -kPage : this.rows.length);
-    this.#go({ back, values: placeOf(this.table, this.shown, row) }, first);
+    // A second click before the page has arrived would start from the same row, but count on.
+    if (!row || this.grid.element.hasAttribute("aria-busy")) return;
+    const { fromEnd, rows: skipped } = this.position;
+    const rows = Math.max(back === fromEnd ? skipped + this.rows.length : skipped - kPage, 0);
+    if (this.key) this.#go({ back, values: placeOf(this.table, this.shown, row) }, { fromEnd, rows });
+    else this.#skip(rows);
   }
 
   /** Up, down, as it is stored. @param {number} column */
@@ -299,7 +328,7 @@ class DataPage {
     this.view.setQuery(writeAddress(this.shown), { push: true });
     this.total = null;
     this.#drawFilters();
-    this.#go(null, 1);
+    this.#go(null);
   }
 
   #drawFilters() {
@@ -390,14 +419,16 @@ class DataPage {
     const at = this.table.columns.findIndex((column) => column.name === key.from[0]);
     const value = this.rows[row]?.[(this.key?.length ?? 0) + at] ?? null;
     const other = this.tables.find((table) => table.name.toLowerCase() === key.table.toLowerCase());
-    const to = key.to[0] ?? other?.columns.find((column) => column.key === 1)?.name;
+    const named = key.to[0]?.toLowerCase();
+    const to = other?.columns.find((column) =>
+      named === undefined ? column.key === 1 : column.name.toLowerCase() === named,
+    )?.name;
     if (value === null || !other || !to) return;
-    const query = new URLSearchParams({ [`f.${to}`]: `=${plain(value)}` });
     const label = `Open ${to} ${plain(value)} in ${other.name}`;
     cell.append(
       el("a", {
         class: "foreign",
-        href: `#/data/${encodeURIComponent(other.name)}?${query}`,
+        href: `#/data/${encodeURIComponent(other.name)}?${filterFor(to, value)}`,
         title: label,
         "aria-label": label,
         tabIndex: -1,
@@ -407,7 +438,7 @@ class DataPage {
   }
 
   #toQuery() {
-    const sql = pageOf(this.table, this.shown, null).replace(/LIMIT \d+$/, "LIMIT 1000;");
+    const sql = statementOf(this.table, this.shown);
     setTimeout(() => {
       location.hash = `#/query?${new URLSearchParams({ sql })}`;
     });

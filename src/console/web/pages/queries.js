@@ -1,7 +1,9 @@
 // Which statements take the time of the cluster, and which run now.
 import { api, can, inWords, isAbort } from "../lib/api.js";
+import { isOwn } from "../lib/db.js";
 import { notify } from "../lib/dialog.js";
 import { el, setText } from "../lib/el.js";
+import { clock } from "../lib/format.js";
 import { inTime } from "../lib/results.js";
 
 /**
@@ -19,6 +21,7 @@ import { inTime } from "../lib/results.js";
  * @typedef {{id: string, node: string, text: string, since_ms: number, user?: string, can_cancel?: boolean}} Running
  */
 
+const kTimeoutMs = 10_000;
 const kMomentMs = 100; // what ends sooner would only flicker
 
 /** @type {Record<string, {title: string, of: (use: Use) => number, show: (value: number) => string}>} */
@@ -54,6 +57,9 @@ export async function show(view) {
     spellcheck: false,
     oninput: () => drawUses(),
   });
+  const own = el("input", { type: "checkbox", onchange: () => drawUses() });
+  const lost = el("p", { class: "error", role: "alert", hidden: true });
+  let heard = Date.now();
   const heads = Object.entries(kColumns).map(([key, { title }]) => {
     const sort = () => {
       order = key;
@@ -72,8 +78,17 @@ export async function show(view) {
       { class: "scroll", tabIndex: 0 },
       el("table", { class: "statements" }, el("thead", {}, el("tr", {}, head)), body),
     );
-  view.actions.append(search);
+  view.actions.append(
+    search,
+    el(
+      "label",
+      { class: "check", title: "The queries with which the console reads schemas and rows" },
+      own,
+      "Console's own",
+    ),
+  );
   view.root.append(
+    lost,
     el(
       "section",
       { class: "panel", "aria-label": "Running now" },
@@ -134,7 +149,8 @@ export async function show(view) {
   const drawUses = () => {
     const words = search.value.toLowerCase().split(/\s+/);
     const column = /** @type {(typeof kColumns)[string]} */ (kColumns[order]);
-    const found = merge(state.statements).filter((use) => words.every((word) => use.text.toLowerCase().includes(word)));
+    const all = merge(state.statements).filter((use) => own.checked || !isOwn(use.text));
+    const found = all.filter((use) => words.every((word) => use.text.toLowerCase().includes(word)));
     found.sort((a, b) => column.of(b) - column.of(a));
     for (const head of heads) {
       if (head.dataset.key === order) head.setAttribute("aria-sort", "descending");
@@ -156,7 +172,7 @@ export async function show(view) {
           el("td", {
             class: "muted",
             colSpan: 8,
-            text: state.statements.length > 0 ? "No statement has that in its text." : "No statement has been run yet.",
+            text: all.length > 0 ? "No statement has that in its text." : "No statement has been run yet.",
           }),
         ),
       );
@@ -174,10 +190,14 @@ export async function show(view) {
   };
   const update = async () => {
     try {
-      state = await api.get("api/statements", { signal: view.signal });
+      state = await api.get("api/statements", { signal: view.signal, timeout: kTimeoutMs });
+      heard = Date.now();
+      lost.hidden = true;
     } catch (error) {
       // The next round may succeed: what is shown stays.
       if (isAbort(error)) return;
+      setText(lost, `No contact: these figures are from ${clock(heard)}. ${inWords(error)}`);
+      lost.hidden = false;
     }
     drawRunning();
     // What somebody reads or is about to click doesn't jump away.

@@ -228,7 +228,7 @@ class SchemaPage {
         "div",
         { class: "toolbar" },
         !table.error && el("a", { class: "button", text: "Rows", href: `#/data/${encodeURIComponent(table.name)}` }),
-        !table.error && query(`SELECT * FROM ${name(table.name)} LIMIT 100;`, "Query"),
+        !table.error && query(`SELECT * FROM ${name(table.name)};`, "Query"),
         el("button", {
           type: "button",
           text: "Copy SQL",

@@ -10,6 +10,7 @@ import { health } from "./words.js";
 const kSeconds = kPastMs / 1000;
 const kGapMs = 4000; // a longer silence: nobody looked then
 const kLane = 14;
+const kCharPixels = 7; // at most, in the labels of terms
 const kPlayStepMs = 250; // a second of the past: four times as fast
 
 export class TimeLine {
@@ -159,17 +160,23 @@ export class TimeLine {
     this.#lanes.replaceChildren(...rects);
 
     const terms = [];
-    let labelled = Number.NEGATIVE_INFINITY;
-    for (let i = 1; i < states.length; i++) {
+    // From the newest term back: a label is left out where it would run into the one after it.
+    const pixels = this.#marks.clientWidth / kSeconds;
+    let free = this.#marks.clientWidth;
+    for (let i = states.length - 1; i > 0; i--) {
       if (states[i].term === states[i - 1].term) continue;
       const at = x(states[i].at);
+      const text = `term ${states[i].term}`;
+      const width = text.length * kCharPixels + 8;
+      const before = at * pixels + width > this.#marks.clientWidth; // no room after the mark
+      const left = at * pixels - (before ? width : 0);
+      const fits = left + width <= free;
       const mark = el(
         "i",
-        { title: `Term ${states[i].term} began` },
-        at - labelled > 60 ? el("span", { text: `term ${states[i].term}` }) : null,
+        { class: before ? "end" : "", title: `Term ${states[i].term} began` },
+        fits && el("span", { text }),
       );
-      if (at - labelled > 60) labelled = at;
-      if (at > kSeconds * 0.9) mark.className = "end";
+      if (fits) free = left;
       mark.style.left = `${(100 * at) / kSeconds}%`;
       terms.push(mark);
     }

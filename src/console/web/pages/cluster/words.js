@@ -88,11 +88,15 @@ export function quorum(state) {
     return {
       kind: "bad",
       word: "No majority",
-      text: `${who}, ${majority} are needed: writes wait until ${missing === 1 ? "one more is" : `${missing} more are`} back.`,
+      text: `${who}, ${majority} are needed: writes fail with 503 until ${missing === 1 ? "one more is" : `${missing} more are`} back.`,
     };
   }
   if (!state.leader)
-    return { kind: "bad", word: "Election", text: `${who}: they choose a new leader, writes wait for it.` };
+    return {
+      kind: "bad",
+      word: "Election",
+      text: `${who}: they are electing a leader; until then writes may fail with 503.`,
+    };
   if (up < voters) {
     const more = tolerates > 0 ? `tolerates ${plural(tolerates, "more failure")}` : "tolerates no more failure";
     return { kind: "warn", word: "Degraded", text: `${who}, ${more}.` };

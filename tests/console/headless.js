@@ -1,0 +1,73 @@
+// The console's export and import without a browser, for headless_test.py.
+//
+// usage: node headless.js CONSOLE_URL < JOBS    prints a JSON array with the outcome of each job
+//   {"export": TABLE, "format": FORMAT, "file": PATH, "query"?: "sort=a", "pageBytes"?: N, "between"?: SQL, "fail"?: HOW}
+//   {"import": TABLE, "file": PATH}
+//   {"follow": TABLE, "column": NAME}    how many rows the filter “is” finds for each value, as a foreign key link does
+// `between` is executed after each request of the export. `fail` replaces the response to its third page.
+import { readFileSync, writeFileSync } from "node:fs";
+import { loadSession } from "../../src/console/web/lib/api.js";
+import { filterFor, readAddress } from "../../src/console/web/lib/browse.js";
+import { decode, readSheet } from "../../src/console/web/lib/csv.js";
+import { write } from "../../src/console/web/lib/export.js";
+import { insertRows, matchColumns, warningsFor } from "../../src/console/web/lib/insert.js";
+import { scan } from "../../src/console/web/lib/scan.js";
+import { loadSchema } from "../../src/console/web/lib/schema.js";
+
+const kFailures = {
+  lost: () => new Response("the transaction was open for too long", { status: 409 }),
+  large: () => new Response('{"results":[{"error":"result above 1 GiB"}]}'),
+  cut: () => new Response('{"results":[{"columns":["a"],"types":[""],"values":[[1],'),
+};
+
+globalThis.document = { baseURI: process.argv[2] };
+const realFetch = globalThis.fetch;
+await loadSession();
+const tables = new Map((await loadSchema()).map((table) => [table.name, table]));
+
+async function exportTable(job) {
+  const table = tables.get(job.export);
+  let pages = 0;
+  globalThis.fetch = async (url, request) => {
+    if (request.body.includes("LIMIT") && ++pages === 3 && job.fail) return kFailures[job.fail]();
+    const response = await realFetch(url, request);
+    if (job.between)
+      await realFetch(new URL("../db/execute", document.baseURI), { method: "POST", body: JSON.stringify([job.between]) });
+    return response;
+  };
+  try {
+    const rows = await scan(table, readAddress(new URLSearchParams(job.query), table), { pageBytes: job.pageBytes });
+    const columns = table.columns.map((column) => column.name);
+    const generated = table.columns.map((column) => column.generated !== "");
+    const { blob, changes } = await write(job.format, { table: table.name, columns, generated }, rows.pages());
+    writeFileSync(job.file, new Uint8Array(await blob.arrayBuffer()));
+    return { rows: rows.length, changes, pages };
+  } finally {
+    globalThis.fetch = realFetch;
+  }
+}
+
+async function importFile(job) {
+  const table = tables.get(job.import);
+  const sheet = readSheet(decode(readFileSync(job.file)).text);
+  const targets = matchColumns(table, sheet);
+  const warnings = [...sheet.warnings, ...warningsFor(table, sheet, targets)];
+  return { rows: await insertRows(table, sheet, targets), warnings };
+}
+
+async function follow(job) {
+  const table = tables.get(job.follow);
+  const at = table.columns.findIndex((column) => column.name === job.column);
+  const found = [];
+  for await (const page of (await scan(table, { filters: [], sort: null })).pages()) {
+    for (const row of page) found.push((await scan(table, readAddress(filterFor(job.column, row[at]), table))).length);
+  }
+  return found;
+}
+
+const outcomes = [];
+for (const job of JSON.parse(readFileSync(0, "utf8"))) {
+  const work = "export" in job ? exportTable : "import" in job ? importFile : follow;
+  outcomes.push(await work(job).catch((error) => ({ error: error.message })));
+}
+console.log(JSON.stringify(outcomes));
