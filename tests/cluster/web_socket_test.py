@@ -351,6 +351,42 @@ def test_authentication_over_tls():
         assert caught(Refused, dial, node, headers=OTHER_SITE).status == 403
 
 
+def test_warnings():
+    parent, child = "CREATE TABLE p(id INTEGER PRIMARY KEY)", "CREATE TABLE c(p REFERENCES p)"
+
+    def over_http(node, texts, headers):
+        requests = [{"type": "execute", "stmt": {"sql": sql}} for sql in texts]
+        status, text = node.request("POST", "/v2/pipeline", {"requests": requests}, headers=headers)
+        assert status == 200 and '"error"' not in text, text
+
+    def over_web_socket(node, texts, headers):
+        with connect(node, headers=headers) as client:
+            for sql in texts:
+                rows(client, sql)
+
+    insert = "INSERT INTO p VALUES(NULL)"
+    for send, flags, schema, texts, namespace, expected in (
+        (over_http, [], [], [parent, child, insert, insert], "one", (1, 1)),
+        (over_web_socket, [], [parent, child], ["BEGIN", insert, "COMMIT", insert], "one", (1, 1)),
+        (over_http, [], [parent, child], [insert], "default", (1, 0)),
+        (over_http, ["-fk"], [], [parent, child, insert], "", (0, 0)),
+        (over_http, [], [parent, child], ["SELECT * FROM c"], "", (0, 0)),
+        (over_http, [], ["CREATE TABLE p(v DEFAULT ' references ')"], [insert], "", (0, 0)),
+        (over_web_socket, [], [], ["PRAGMA foreign_keys=ON", parent, child, "BEGIN", insert, "END"], "", (0, 0)),
+    ):
+        with Cluster(1, flags) as cluster:
+            node = cluster.start().nodes[0]
+            wait_for(lambda node=node: serves_libsql(node), "the node to serve libSQL clients")
+            for sql in schema:
+                node.execute(sql)
+            send(node, texts, {"x-namespace": namespace})
+            send(node, [], {"x-namespace": namespace})
+            if expected[0]:
+                wait_for(lambda node=node: "with -fk" in node.log(), "the warning")
+            node.stop()
+            assert (node.log().count("with -fk"), node.log().count('namespace="')) == expected, texts
+
+
 def test_health_version_and_dump():
     for node in both_roles():
         fresh_table(node)
@@ -362,6 +398,7 @@ def test_health_version_and_dump():
             assert copy.execute("SELECT v FROM t ORDER BY rowid").fetchall() == [("it's",), (b"\0\xff",), (0.1,)]
         status, text = node.request("GET", "/dump?preserve_row_ids=true")
         assert status == 400 and "/db/backup" in text
+        assert node.request("GET", "/dump", headers={"x-namespace": "one"})[0] == 400
     with Cluster(1, ["-bootstrap-expect", "2"]) as cluster:
         node = cluster.nodes[0]
         node.start(join=[node.raft_addr])

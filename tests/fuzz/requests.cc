@@ -57,6 +57,20 @@ void hrana_body(std::string_view input) {
   }
 }
 
+// What hrana::Connection relies on.
+void hrana_message(std::string_view input) {
+  using Type = hrana::Message::Type;
+  const Result<hrana::Message> message = hrana::parse_message(input);
+  if (!message) return;
+  const hrana::Request& request = message->request;
+  RQ_ASSERT(message->request_id.has_value() == (message->type != Type::Hello));
+  RQ_ASSERT(message->problem.empty() == (message->type != Type::Invalid));
+  RQ_ASSERT(request.type != hrana::Request::Type::Close);
+  if (message->type == Type::StoreSql || message->type == Type::CloseSql) RQ_ASSERT(request.sql.id);
+  if (message->type == Type::StoreSql) RQ_ASSERT(request.sql.text);
+  if (message->type == Type::OpenCursor) RQ_ASSERT(request.type == hrana::Request::Type::Batch);
+}
+
 void sql_text(std::string_view input) {
   (void)sql::examine(input);
   std::size_t end = 0;

@@ -15,6 +15,7 @@ struct Target {
 void http_target(std::string_view input);    // request targets: path and parameters
 void http_body(std::string_view input);      // JSON bodies
 void hrana_body(std::string_view input);     // what libSQL clients send; batons
+void hrana_message(std::string_view input);  // the same over WebSocket
 void sql_text(std::string_view input);       // what is read out of SQL before SQLite sees it; dates
 void peer_frames(std::string_view input);    // a peer's byte stream, cut anywhere
 void peer_messages(std::string_view input);  // what stands in frames, log entries, snapshot descriptors
@@ -29,6 +30,7 @@ inline constexpr Target kTargets[] = {
     {"http_target", http_target},
     {"http_body", http_body},
     {"hrana_body", hrana_body},
+    {"hrana_message", hrana_message},
     {"sql_text", sql_text},
     {"peer_frames", peer_frames},
     {"peer_messages", peer_messages},

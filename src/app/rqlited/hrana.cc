@@ -14,6 +14,7 @@
 #include "cluster/sql_permission.h"
 #include "hrana/connection.h"
 #include "hrana/service.h"
+#include "hrana/warnings.h"
 
 namespace rq::app {
 namespace {
@@ -59,8 +60,9 @@ class Hrana final : public Part {
  public:
   void start(const Surroundings& around) override {
     around_.emplace(around);
+    warnings_.emplace(around.node, around.clock);
     service_.emplace(
-        hrana::Service::Around{.backend = around.node,
+        hrana::Service::Around{.backend = *warnings_,
                                .clock = around.clock,
                                .rng = rng_,
                                .self = around.node.identity().raft_id,
@@ -125,6 +127,7 @@ class Hrana final : public Part {
 
   std::optional<Surroundings> around_;
   SystemRng rng_;
+  std::optional<hrana::Warnings> warnings_;  // the node, as both transports see it
   std::optional<hrana::Service> service_;
   hrana::SocketBudget sockets_;
   std::atomic<unsigned> next_thread_{0};  // for what other nodes pass on
@@ -132,6 +135,7 @@ class Hrana final : public Part {
 
 // False: the node cannot serve libSQL clients yet, and has responded.
 bool Hrana::admit(http::Exchange& exchange) {
+  warnings_->note_namespace(exchange.request.libsql_namespace);
   const store::Store* const store = around_->node.store_if_open();
   if (store != nullptr && store->does_transactions()) return true;
   respond(exchange, hrana::refusal(503, store != nullptr ? kNotYet : "store not open", "SQLITE_BUSY"));
@@ -144,7 +148,7 @@ void Hrana::upgrade(http::Exchange& exchange) {
     return around_->api.respond_error(exchange, 400, "unsupported WebSocket subprotocol; use hrana3, hrana2 or hrana1");
   if (!admit(exchange)) return;
   const hrana::Connection::Context context{
-      .backend = around_->node,
+      .backend = *warnings_,
       .budget = sockets_,
       .version = protocol->version,
       .net_thread = exchange.net_thread,
