@@ -6,11 +6,14 @@
 
 #include "executor/settings.h"
 #include "executor/test_node.h"
+#include "sql/table_use.h"
 
 namespace rq::executor {
 namespace {
 
 using test::execute;
+
+constexpr const char* kFullText = "CREATE VIRTUAL TABLE f USING fts4; INSERT INTO f VALUES('a')";
 
 std::string error(const std::string& text) { return R"({"error":")" + text + R"("})"; }
 
@@ -26,7 +29,7 @@ TEST(Additions, EarlierApplyRulesHaveTheErrorsOfSqlite) {
   test::Rig rig;
   rig.options().apply_rules = kSessions - 1;
   rig.open();
-  rig.apply({execute({"CREATE TABLE t(v F32_BLOB(2), id DEFAULT (uuid4()))"})});
+  rig.apply({execute({"CREATE TABLE t(v F32_BLOB(2), id DEFAULT (uuid4()))", kFullText})});
   const std::vector<std::pair<std::string, std::string>> refused = {
       {"INSERT INTO t(v) VALUES(NULL)", "unknown function: uuid4()"},
       {"DELETE FROM t WHERE id REGEXP 'x'", "no such function: REGEXP"},
@@ -34,6 +37,7 @@ TEST(Additions, EarlierApplyRulesHaveTheErrorsOfSqlite) {
       {"ALTER TABLE t ALTER COLUMN id TO id TEXT", R"(near \"TO\": syntax error)"},
       {"CREATE INDEX i ON t(libsql_vector_idx(v))", "no such function: libsql_vector_idx"},
       {"DELETE FROM t WHERE rowid IN vector_top_k('i', '[1,2]', 1)", "no such table: vector_top_k"},
+      {"SELECT optimize(f) FROM f", "authorization denied"},
   };
   for (const auto& [sql, text] : refused) EXPECT_EQ(rig.run(execute({sql})), error(text));
   raise_rules(rig, kSessions);
@@ -94,6 +98,30 @@ TEST(Additions, AlterColumnInScriptsAndTransactions) {
   EXPECT_EQ(rig.dump(), before);
   rig.apply({unit, execute({alter + "10; " + insert})});
   EXPECT_EQ(rig.rows("SELECT group_concat(quote(a)) FROM t; PRAGMA integrity_check"), "5,7,7,10\nok\n");
+}
+
+TEST(Additions, ASelectWritesThroughAFunctionOnlyInTheLog) {
+  test::Node node;
+  node.open();
+  test::Rig& rig = node.rig();
+  rig.apply({execute({kFullText})});
+  rig.apply({execute({"INSERT INTO f VALUES('b')"})});
+  const std::string optimize = "SELECT optimize(f) FROM f LIMIT 1", segments = "SELECT count(*) FROM f_segdir";
+  EXPECT_EQ(rig.run(test::query({optimize})), error("attempt to change database via query operation"));
+  EXPECT_EQ(rig.rows(segments), "2\n");
+
+  node.begin();
+  sql::Connection& connection = node.view().connection();
+  EXPECT_TRUE(sql::TableUses(connection, sql::TableUses::Place::Log).of(optimize).written.is_all());
+  EXPECT_EQ(sql::TableUses(connection).of(optimize).written, sql::TableSet());
+  EXPECT_TRUE(sql::TableUses(connection).of("INSERT INTO f " + optimize).written.is_all());
+  EXPECT_NE(node.show(optimize).find("cannot write to the database in an interactive transaction"), std::string::npos);
+  EXPECT_NE(node.show(segments).find("[[2]]"), std::string::npos);
+  EXPECT_FALSE(node.view().changed());
+  node.end();
+
+  EXPECT_NE(rig.run(test::mixed({optimize})).find("Index optimized"), std::string::npos);
+  EXPECT_EQ(rig.rows(segments + "; SELECT count(*) FROM f WHERE f MATCH 'a OR b'"), "1\n2\n");
 }
 
 // Another application may have had functions with our names, but other arguments or flags.

@@ -1,6 +1,7 @@
 #include "executor/guard.h"
 
 #include "executor/settings.h"
+#include "sql/additions.h"
 #include "sql/captured_tables.h"
 #include "sql/statement_facts.h"
 #include "sql/tuning.h"
@@ -79,6 +80,8 @@ int Guard::authorize(sql::Connection& connection, int action, const char* first,
                ? SQLITE_DENY
                : SQLITE_OK;
   if (action == SQLITE_READ || action == SQLITE_SELECT) {
+    // Its PRAGMA could not be told from that of a function, which pragma() allows.
+    if (rules_ >= kSessions && sql::same_name(text(first), "pragma_database_list")) return SQLITE_DENY;
     return action == SQLITE_READ && sql::same_name(text(first), kPages) ? SQLITE_DENY : SQLITE_OK;
   }
   if (action == SQLITE_PRAGMA) return pragma(connection, first, second, schema);
@@ -126,6 +129,9 @@ void Guard::note_altered(sql::Connection& connection, const char* table) {
 int Guard::pragma(sql::Connection& connection, const char* name, const char* value, const char* schema) {
   // FTS5 asks its own schema for this while it writes, to see whether its cache is good; SQL can't name a schema there.
   if (inside_ && !value && schema && sql::same_name(text(name), "data_version")) return SQLITE_OK;
+  // SpatiaLite looks for "main" there. An extension that stored the path would not be deterministic, as it claims.
+  if (!value && sql::same_name(text(name), "database_list") && connection.additions().function_sql().stepping())
+    return SQLITE_OK;
   const PragmaRule rule = pragma_rule(text(name));
   const bool stored = inside_ || storing_;
   connection.mark(kPragma);

@@ -16,6 +16,7 @@
 #include "command/render.h"
 #include "command/unit.h"
 #include "executor/settings.h"
+#include "sql/additions.h"
 #include "sql/statement_facts.h"
 
 namespace rq::executor {
@@ -25,6 +26,9 @@ constexpr std::string_view kQueryChanges = "attempt to change database via query
 constexpr std::string_view kForeignKeyFailed = "FOREIGN KEY constraint failed";
 constexpr std::string_view kNotStored = "EXPLAIN can't be part of a request with an Idempotency-Key";
 constexpr std::string_view kNested = "cannot start a transaction within a transaction";
+constexpr std::string_view kFunctionWrites =
+    "a function in a SELECT cannot write to the database in an interactive transaction; run the statement outside of "
+    "it, or send the whole transaction in one request";
 constexpr std::size_t kNoMore = std::string_view::npos;
 // What a restart would decide anew, and on all tables rather than on those that this connection has used.
 constexpr const char* kOptimize = "PRAGMA optimize(0x10012)";
@@ -32,13 +36,6 @@ constexpr const char* kOptimize = "PRAGMA optimize(0x10012)";
 // A stored response must be the same on all nodes, whichever encoders they have.
 sql::Format stored_format(const pb::Request& request) {
   return {.render = request.render() & ~static_cast<std::uint32_t>(command::kTimings)};
-}
-
-Error unsteady(std::string_view function) {
-  return {Errc::Sql, std::string(function) +
-                         "() can't be used in a write: its SQLite extension doesn't say that it is deterministic, and "
-                         "each node would store a value of its own. SELECT it and write the result, or start all nodes "
-                         "with -extensions-trust"};
 }
 
 void set_counters(Writer& writer, const command::Counters& counters) {
@@ -220,7 +217,7 @@ Result<std::optional<RequestRun::Went>> RequestRun::run_as_read(const std::strin
   answered_ = false;
   if (done && !piece.statement.empty()) {
     begin_random(piece_of_text_);
-    done = step(piece);
+    done = piece.runs_sql() ? execute_with_functions(piece) : step(piece);
   }
   if (!done && gives_up(done.error())) return fail(done.error());
   if (!done) {
@@ -294,7 +291,8 @@ Result<RequestRun::Piece> RequestRun::prepare(std::string_view rest) {
   piece.last = sql::is_over(piece.statement.tail());
   if ((piece.marks & Guard::kStatistics) != 0) entry_.statistics = true;
   if ((!piece.reads || stored_) && !connection.extensions().files.empty() && !connection.extensions().trusted) {
-    if (const char* name = rq_unsteady_function(piece.statement.handle())) return fail(unsteady(name));
+    if (const char* name = rq_unsteady_function(piece.statement.handle()))
+      return fail(Errc::Sql, sql::why_not_in_a_write(name));
   }
   return piece;
 }
@@ -360,6 +358,7 @@ Result<> RequestRun::execute(Piece& piece) {
   }
   if (is_query() && !piece.reads) return sql_error(kQueryChanges, SQLITE_READONLY);
   if (!piece.reads) change_begun_ = true;
+  if (piece.runs_sql()) return execute_with_functions(piece);
   if (!piece.reads && (unit_ || open_ != nullptr) && rq_writes_virtual_tables(piece.statement.handle()) != 0)
     return execute_in_savepoint(piece);
   // A savepoint makes full-text tables write: not for all statements, but for those of a request that has lost the
@@ -370,6 +369,14 @@ Result<> RequestRun::execute(Piece& piece) {
   // as SQLite does with a transaction of the statement's own
   if (left_some_ && transaction_ == Transaction::None) writer_.rollback();
   return done;
+}
+
+// Its functions may run SQL (sql/function_sql.h). A SELECT must not write in a view: it holds no write lock, and it is
+// not part of the unit.
+Result<> RequestRun::execute_with_functions(Piece& piece) {
+  sql::FunctionSql& functions = writer_.connection().additions().function_sql();
+  functions.refuse_writes(is_query() ? kQueryChanges : open_ != nullptr ? kFunctionWrites : std::string_view());
+  return transaction_ == Transaction::None ? execute_alone(piece) : execute_in_savepoint(piece);
 }
 
 // A statement with a commit of its own: deferred foreign keys are due at its end.
@@ -466,6 +473,10 @@ Result<> RequestRun::step_statement(Piece& piece) {
       left_some_ = (code & 0xff) != SQLITE_CONSTRAINT && rq_may_have_left_some(piece.statement.handle()) != 0;
     }
     if (code == SQLITE_ROW) piece.statement.reset();
+  }
+  if (piece.runs_sql()) {
+    if (done) done = writer_.swallowed_fault();
+    left_some_ = !done && rq_keeps_its_work(piece.statement.handle()) == 0;
   }
   if (writer_.guard().take_statistics()) entry_.statistics = true;
   connection.disarm();

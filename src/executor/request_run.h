@@ -89,6 +89,7 @@ class RequestRun {
     std::uint32_t marks = 0;
     bool reads = false;  // doesn't write the database (EXPLAIN of anything included)
     bool last = true;
+    bool runs_sql() const { return (marks & sql::kMarkRunsSql) != 0; }
   };
   // The user's transaction as the answer has it: the texts since its beginning, or since the last one that failed.
   struct Unsettled {
@@ -102,6 +103,7 @@ class RequestRun {
   Result<Went> run_piece(const std::string& text, std::string_view rest, sql::ParameterFeed& feed, std::size_t& next);
   Result<Piece> prepare(std::string_view rest);
   Result<> execute(Piece& piece);
+  Result<> execute_with_functions(Piece& piece);
   Result<> execute_alone(Piece& piece);
   Result<> execute_in_savepoint(Piece& piece);
   void begin_random(std::uint32_t piece);

@@ -241,6 +241,9 @@ Result<Statement> Connection::prepare(std::string_view sql, Reuse reuse) {
     }
   }
   Result<Statement> compiled = compile(sql, reuse);
+  // The mark may come from SQL that a virtual table compiled when this connection first used it. It must not depend on
+  // that history, because it decides whether the writer opens a savepoint.
+  if (compiled && (compiled->marks() & kMarkRunsSql) != 0) compiled = compile(sql, reuse);
   if (!compiled && compiled.error().code != Errc::Sql) return compiled;
   auto replacement = additions_->replacement(sql, compiled.has_value());
   if (!replacement) {

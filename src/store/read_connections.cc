@@ -72,7 +72,7 @@ std::unique_ptr<ReadConnections::Names> ReadConnections::open_names() const {
   auto names = std::make_unique<Names>();
   names->settings = version;
   names->connection = *std::move(opened);
-  names->uses = std::make_unique<sql::TableUses>(*names->connection);
+  names->uses = std::make_unique<sql::TableUses>(*names->connection, sql::TableUses::Place::Log);
   return names;
 }
 

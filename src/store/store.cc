@@ -680,7 +680,7 @@ void Store::find_tables(const std::shared_ptr<SqlJob>& job) {
     return wait_at_gate(job, connections_->tables_of(job->request), compiled);
   const Result<> queued = connections_->pool().submit([this, job, compiled](sql::Reader* reader, const Error*) {
     const bool begun = reader != nullptr && reader->begin_snapshot();
-    const sql::TableUse uses = begun ? sql::TableUses(reader->connection()).of(job->request)
+    const sql::TableUse uses = begun ? sql::TableUses(reader->connection(), sql::TableUses::Place::Log).of(job->request)
                                      : sql::TableUse::everything();
     if (begun) reader->end_snapshot();
     wait_at_gate(job, uses, compiled);

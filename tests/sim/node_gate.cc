@@ -76,8 +76,9 @@ void Node::pass_gate(const std::shared_ptr<Call>& call) {
     return enter_log(call);
   }
   const transaction::Gate::Mark compiled = call->gate->mark();
-  const sql::TableUse uses = only_rows && reader_ ? sql::TableUses(reader_->connection()).of(call->request)
-                                                  : sql::TableUse::everything();
+  const sql::TableUse uses = only_rows && reader_
+                                 ? sql::TableUses(reader_->connection(), sql::TableUses::Place::Log).of(call->request)
+                                 : sql::TableUse::everything();
   call->gate->enter(seen_by_gate(uses), compiled, [this, call, life = life_](transaction::Gate::Pass pass) {
     if (life != life_) return;
     call->pass = std::move(pass);
