@@ -18,6 +18,11 @@ std::uint64_t page_bytes_of(std::string_view header) {
   return bytes == 1 ? 65536 : bytes;
 }
 
+// libSQL keeps its entries in tables of their own, and leaves the index itself empty.
+bool has_libsql_vector_index(sql::Connection& connection) {
+  return connection.number("SELECT 1 FROM sqlite_schema WHERE name = 'libsql_vector_meta_shadow'").has_value();
+}
+
 }  // namespace
 
 // The count of pages in the header is valid when whoever wrote it last also wrote the change counter.
@@ -53,6 +58,8 @@ Result<ImageContent> check_image_pages(const std::string& path, const Clock* clo
   if (!connection)
     return connection.error().code == Errc::Corrupt ? invalid(connection.error().detail) : fail(connection.error());
   RQ_TRY(sql::Soundness seen, sql::check_soundness(**connection, {.cancellation = &cancellation}));
+  if (seen.damage.starts_with("wrong # of entries") && has_libsql_vector_index(**connection))
+    seen.damage += "; libSQL stores vector indexes differently, so load a SQL dump of this database instead";
   if (!seen.damage.empty()) return invalid(seen.damage);
   const Result<std::int64_t> objects = (*connection)->number("SELECT count(*) FROM sqlite_schema");
   return ImageContent{.remark = std::move(seen.remark), .no_objects = objects.value_or(1) == 0};

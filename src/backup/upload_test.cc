@@ -59,6 +59,14 @@ class UploadTest : public test::Directory {
   UploadOptions options_;
 };
 
+TEST_F(UploadTest, AFileWithAVectorIndexOfLibsqlIsRefusedWithAdvice) {
+  const std::string bytes = image("DELETE",
+                                  "CREATE TABLE libsql_vector_meta_shadow(name); CREATE INDEX v ON t(b) WHERE 0;"
+                                  "PRAGMA writable_schema=ON; UPDATE sqlite_schema SET sql = "
+                                  "'CREATE INDEX v ON t(libsql_vector_idx(b))' WHERE name = 'v'");
+  EXPECT_PRED_FORMAT2(testing::IsSubstring, "load a SQL dump of this database instead", error(bytes));
+}
+
 TEST_F(UploadTest, StagesImagesInWalModeWithTheirDigest) {
   for (const char* mode : {"DELETE", "WAL"}) {
     const std::string sent = image(mode);
