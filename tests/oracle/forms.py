@@ -7,7 +7,7 @@ import os
 import re
 import subprocess
 
-from program import ATOMIC, STOP, Mismatch, Result, expect
+from program import ATOMIC, STOP, Mismatch, Result, expect, literal
 from servers import PASSWORD, exact_rows, harness
 
 SHELL = os.environ.get("RQLITE") or os.path.join(os.path.dirname(harness.BINARY), "rqlite")
@@ -243,12 +243,6 @@ class Session(Client):
 
 
 # --- The shell and the console
-
-
-def literal(value):
-    if isinstance(value, bytes):
-        return f"x'{value.hex()}'"
-    return "NULL" if value is None else "'" + value.replace("'", "''") + "'" if isinstance(value, str) else repr(value)
 
 
 class Shell(Client):

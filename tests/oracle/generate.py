@@ -2,7 +2,7 @@
 
 import random
 
-from program import ATOMIC, CONTINUE, ROLLBACK, SKIP, STOP, Program, Statement, Step
+from program import ATOMIC, CONTINUE, ROLLBACK, SKIP, STOP, Program, Statement, Step, literal
 
 HRANA = ("execute", "batch", "sequence")
 FORMS = {  # and their kinds of requests
@@ -122,14 +122,25 @@ TEMPLATES = {  # feature: (weight, statements)
         "SELECT name, sql FROM sqlite_schema WHERE name NOT LIKE 'sqlite%' ORDER BY name",
         "REINDEX",
     ),
+    "full text": (
+        2,
+        "INSERT{conflict} INTO f(rowid, v) VALUES({key}, 'a b')",
+        "INSERT INTO f VALUES(?)",
+        "DELETE FROM f WHERE rowid = {key}",
+        "INSERT INTO f(f) VALUES('optimize')",
+        "SELECT rowid, v FROM f WHERE f MATCH 'a' ORDER BY rowid",
+    ),
     "triggers": (1, *TRIGGERS),
-    "vacuum": (1, "VACUUM"),
+    "vacuum": (1, "VACUUM", "VACUUM", "VACUUM main"),
     "explain": (1, "EXPLAIN QUERY PLAN DELETE FROM log", "EXPLAIN QUERY PLAN COMMIT", "EXPLAIN QUERY PLAN BEGIN"),
 }
 # The chance that a program has a feature. Those that TEMPLATES lacks modify statements or steps.
 FEATURES = dict.fromkeys(TEMPLATES, 0.3) | {"read": 0.9, "write": 0.95, "counters": 0.5, "settings": 0.5}
 FEATURES |= {"transactions": 0.75, "savepoints": 0.4, "conflicts": 0.5, "returning": 0.4, "total_changes": 0.4}
 FEATURES |= {"spelling": 0.3, "users": 0.15, "close": 0.3, "foreign keys": 0.4, "vacuum": 0.15, "explain": 0.1}
+FEATURES |= {"full text": 0.1, "odd values": 0.2}
+VALUES = (1, 2, 3, 4, 5, 6, 1, 2, 5, None, "a", "A", 2.5)
+ODD_VALUES = (0, -1, 2**53 + 1, -(2**62), 1.0, 0.1, "", "1", "it's; \"ü\" 🙂", "-- /*", "\\<&>")
 # /db/request has no connection state: its settings and counters are those of the cluster.
 CONNECTION_STATE = {"counters", "settings", "defer", "query_only", "foreign keys", "users", "read settings"}
 
@@ -140,6 +151,8 @@ class Generator:
         self.features = {name for name, chance in FEATURES.items() if self.chance(chance)}
         if form == "tx":
             self.features = self.features - CONNECTION_STATE | {"transactions"}
+        if "full text" in self.features:  # it counts the rows of the index, which depend on when that is flushed
+            self.features -= {"total_changes"}
         if form == "console":
             self.features -= {"users"}  # its runner uses the browser's login
         self.groups = [group for name, group in TEMPLATES.items() if name in self.features] or [TEMPLATES["write"]]
@@ -147,6 +160,7 @@ class Generator:
         if self.vias == ["sequence"]:  # which returns no rows
             self.vias = ["sequence", "sequence", "execute"]
         self.nodes = self.pick(["leader"], ["follower"], ["leader", "follower"])
+        self.values = VALUES + ODD_VALUES * ("odd values" in self.features)
         self.open = set()  # the connections that are probably in a transaction
 
     def chance(self, probability):
@@ -180,9 +194,8 @@ class Generator:
             case "deferred":
                 return self.pick("", " DEFERRABLE INITIALLY DEFERRED")
             case "counter" if "counters" in self.features:
-                return self.sometimes("total_changes", "total_changes()") or self.pick(
-                    "changes()", "last_insert_rowid()"
-                )
+                total = self.sometimes("total_changes", "total_changes()")
+                return total or self.pick("changes()", "last_insert_rowid()")
             case "counter":
                 return "0"
             case "event":
@@ -199,19 +212,18 @@ class Generator:
         if "spelling" not in self.features or self.chance(0.6):
             return sql
         first, space, rest = sql.partition(" ")
-        return self.pick(
-            first.lower() + space + rest, "/* COMMIT; */ " + sql, "-- BEGIN;\n" + sql, f"\n{first}\t{rest}"
-        )
+        comments = ("/* COMMIT; */ " + sql, "-- BEGIN;\n" + sql)
+        return self.pick(first.lower() + space + rest, f"\n{first}\t{rest}", *comments)
 
     def plain(self, via):
         """A statement that does not control a transaction."""
         group = self.random.choices(self.groups, [group[0] for group in self.groups])[0]
         sql = self.spelled(self.pick(*group[1:]).format_map(self).strip())
-        args = [self.pick(1, 2, 3, 4, 5, 6, 1, 2, 5, None, "a", "A", 2.5) for _ in range(sql.count("?"))]
+        args = [self.pick(*self.values) for _ in range(sql.count("?"))]
         if via in WITH_PARAMETERS and self.chance(0.5):
             return Statement(sql, tuple(args))
         for value in args:
-            sql = sql.replace("?", "NULL" if value is None else repr(value), 1)
+            sql = sql.replace("?", literal(value), 1)
         return Statement(sql)
 
     def begin(self):
@@ -286,6 +298,8 @@ class Generator:
         count = self.pick(1, 2, 2, 3)
         users = [self.pick("all", "query", "execute") if "users" in self.features else "all" for _ in range(count)]
         setup = [*TABLES, *ROWS, *(sql for sql in TRIGGERS if "triggers" in self.features and self.chance(0.6))]
+        if "full text" in self.features:
+            setup.append(f"CREATE VIRTUAL TABLE f USING {self.pick('fts4', 'fts5')}(v)")
         steps, connection = [], 0
         if "foreign keys" in self.features and self.form != "shell":
             on_error = ROLLBACK if self.form == "console" else STOP if self.form == "session" else CONTINUE

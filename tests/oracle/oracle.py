@@ -183,9 +183,8 @@ def main():
     if not options.seeds and not options.seconds:
         options.seconds = 60
     # Durability is not tested here, and syncing a disk would take most of the time.
-    with tempfile.TemporaryDirectory(
-        prefix="rq-oracle-", dir="/dev/shm" if os.path.isdir("/dev/shm") else None
-    ) as path:
+    memory = "/dev/shm" if os.path.isdir("/dev/shm") else None
+    with tempfile.TemporaryDirectory(prefix="rq-oracle-", dir=memory) as path:
         servers = Servers(path)
         try:
             servers.start()

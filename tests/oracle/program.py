@@ -149,6 +149,12 @@ class Mismatch(Exception):
         return f"{self.what} {where}{at}\n  SQLite:   {self.expected}\n  rqlite++: {self.actual}"
 
 
+def literal(value):
+    if isinstance(value, bytes):
+        return f"x'{value.hex()}'"
+    return "NULL" if value is None else "'" + value.replace("'", "''") + "'" if isinstance(value, str) else repr(value)
+
+
 def expect(what, expected, actual, statement=None):
     """Compares types too: 1 is not 1.0."""
     if repr(expected) != repr(actual):

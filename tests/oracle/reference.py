@@ -188,9 +188,8 @@ class Reference:
 
     def run(self, request):
         if request.connection not in self.connections:
-            self.connections[request.connection] = Connection(
-                self.path, self.users[request.connection], self.connections
-            )
+            user = self.users[request.connection]
+            self.connections[request.connection] = Connection(self.path, user, self.connections)
         outcome = self.connections[request.connection].run(request)
         if request.close:
             self.connections.pop(request.connection).close()
@@ -202,10 +201,9 @@ class Reference:
         schema = "SELECT type, name, tbl_name, sql FROM sqlite_schema WHERE name NOT LIKE 'sqlite%' ORDER BY name"
         queries = [schema, "PRAGMA user_version", "PRAGMA application_id"]
         for kind, name, _, sql in self.owner.execute(schema).rows:
-            if kind == "table":
-                queries.append(
-                    f'SELECT {"" if "WITHOUT ROWID" in sql.upper() else "rowid, "}* FROM "{name}" ORDER BY 1'
-                )
+            if kind == "table" and not name.startswith("f_"):  # the layout of a full-text index may differ
+                columns = "*" if "WITHOUT ROWID" in sql else "rowid, *"
+                queries.append(f'SELECT {columns} FROM "{name}" ORDER BY 1')
             if "AUTOINCREMENT" in sql:
                 queries.append("SELECT * FROM sqlite_sequence ORDER BY name")
         return {sql: self.owner.execute(sql).rows for sql in queries}

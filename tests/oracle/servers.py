@@ -83,7 +83,7 @@ class Servers:
 
     def load(self, setup):
         found = "SELECT type, name FROM sqlite_schema WHERE type IN ('table', 'view') AND name NOT LIKE 'sqlite%'"
-        drops = [f'DROP {kind} "{name}"' for kind, name in self.rows("leader", [found])[0]]
+        drops = [f'DROP {kind} "{name}"' for kind, name in self.rows("leader", [found + " ORDER BY name"])[0]]
         self.api("leader", "execute", [*drops, "PRAGMA user_version=0", "PRAGMA application_id=0", *setup])
 
     def check(self, contents):
@@ -97,12 +97,8 @@ class Servers:
 
     def restore_settings(self):
         """After a program that failed, and may have changed them."""
-        for sql, wanted, found in zip(
-            CLUSTER_SETTINGS, self.settings, self.rows("leader", CLUSTER_SETTINGS), strict=True
-        ):
+        now = self.rows("leader", CLUSTER_SETTINGS)
+        for sql, wanted, found in zip(CLUSTER_SETTINGS, self.settings, now, strict=True):
             if found != wanted:
-                self.api(
-                    "leader",
-                    "execute",
-                    [f"{sql}={wanted[0][0]}" if "PRAGMA" in sql else "PRAGMA case_sensitive_like=0"],
-                )
+                pragma = f"{sql}={wanted[0][0]}" if "PRAGMA" in sql else "PRAGMA case_sensitive_like=0"
+                self.api("leader", "execute", [pragma])
