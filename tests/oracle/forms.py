@@ -7,8 +7,10 @@ import os
 import re
 import subprocess
 
+import harness
+import web_socket
 from program import ATOMIC, STOP, Mismatch, Result, expect, literal
-from servers import PASSWORD, exact_rows, harness
+from servers import PASSWORD, exact_rows, token
 
 SHELL = os.environ.get("RQLITE") or os.path.join(os.path.dirname(harness.BINARY), "rqlite")
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -142,16 +144,16 @@ class Hrana(Client):
         if step.via == "sequence":
             pairs = list(zip(step.statements, outcome.results, strict=True))
             statement, expected = [pair for pair in pairs if pair[1]][-1]
-            failed = responses[0]["type"] == "error"
+            failed = "error" in responses[0]
             compare_error(statement, expected, hrana_error(responses[0]["error"]) if failed else Result())
         else:
             if step.via == "execute":
                 results = [
-                    hrana_error(r["error"]) if r["type"] == "error" else hrana_result(r["response"]["result"])
+                    hrana_error(r["error"]) if "error" in r else hrana_result(r["response"]["result"])
                     for r in responses[: len(stmts)]
                 ]
             elif step.via == "batch":
-                if responses[0]["type"] == "error":
+                if "error" in responses[0]:
                     raise Mismatch("request", "a result", responses[0]["error"])
                 both = responses[0]["response"]["result"]
                 pairs = zip(both["step_results"], both["step_errors"], strict=True)
@@ -163,6 +165,39 @@ class Hrana(Client):
 
 class Hrana2(Hrana):
     version = 2
+
+
+class HranaWebSocket(Hrana):
+    """It stays on the node of its first step."""
+
+    link = None
+
+    def requests(self, node, requests):
+        if not self.link:
+            self.link = web_socket.Hrana(self.servers.nodes[node].host, self.servers.nodes[node].http)
+            expect("request", {"type": "hello_ok"}, self.link.hello(token(self.user)))
+            self.link.start("open_stream", stream_id=1)
+        started = [self.link.start(request.pop("type"), stream_id=1, **request) for request in requests]
+        return [self.link.wait(request_id) for request_id in started]
+
+    def response(self, node, **request):
+        message = self.requests(node, [request])[0]
+        if "error" in message:
+            raise Mismatch("request", "a result", message["error"])
+        return message["response"]
+
+    def cursor(self, node, batch):
+        self.response(node, type="open_cursor", cursor_id=1, batch=batch)
+        entries, fetched = [], {"done": False}
+        while not fetched["done"]:
+            fetched = self.response(node, type="fetch_cursor", cursor_id=1, max_count=5)
+            entries += fetched["entries"]
+        self.response(node, type="close_cursor", cursor_id=1)
+        return entries
+
+    def close(self):
+        with self.link:
+            self.response(None, type="close_stream")
 
 
 # --- The HTTP API
@@ -310,4 +345,5 @@ class Console(Client):
         compare_session(step, outcome, results, response["transaction"])
 
 
-CLIENTS = {"v2": Hrana2, "v3": Hrana, "tx": Tickets, "session": Session, "shell": Shell, "console": Console}
+CLIENTS = {"v2": Hrana2, "v3": Hrana, "ws": HranaWebSocket, "tx": Tickets, "session": Session}
+CLIENTS |= {"shell": Shell, "console": Console}

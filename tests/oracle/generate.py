@@ -140,7 +140,7 @@ FEATURES |= {"transactions": 0.75, "savepoints": 0.4, "conflicts": 0.5, "returni
 FEATURES |= {"spelling": 0.3, "users": 0.15, "close": 0.3, "foreign keys": 0.4, "vacuum": 0.15, "explain": 0.1}
 FEATURES |= {"full text": 0.1, "odd values": 0.2}
 VALUES = (1, 2, 3, 4, 5, 6, 1, 2, 5, None, "a", "A", 2.5)
-ODD_VALUES = (0, -1, 2**53 + 1, -(2**62), 1.0, 0.1, "", "1", "it's; \"ü\" 🙂", "-- /*", "\\<&>")
+ODD_VALUES = (0, -1, 2**53 + 1, -(2**62), 1.0, 0.1, "", "1", 'it\'s; "ü" 🙂', "-- /*", "\\<&>")
 # /db/request has no connection state: its settings and counters are those of the cluster.
 CONNECTION_STATE = {"counters", "settings", "defer", "query_only", "foreign keys", "users", "read settings"}
 

@@ -16,6 +16,9 @@ import sys
 import tempfile
 import time
 
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../cluster"))
+
+import web_socket
 from differences import is_intended
 from forms import CLIENTS
 from generate import generate
@@ -24,7 +27,7 @@ from reference import Reference
 from servers import Servers
 
 SHRINK_SECONDS = 20
-BREAKDOWNS = (OSError, http.client.HTTPException, subprocess.TimeoutExpired)
+BREAKDOWNS = (OSError, http.client.HTTPException, subprocess.TimeoutExpired, web_socket.Closed)
 
 
 def judge(program, scratch):

@@ -4,12 +4,9 @@ import base64
 import http.client
 import json
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../cluster"))
-
-import harness  # noqa: E402
-from program import Mismatch, expect  # noqa: E402
+import harness
+from program import Mismatch, expect
 
 PASSWORD = "secret"
 # No election on a busy machine; a write that waits for a lock is a fault here, and should show quickly.
@@ -20,8 +17,8 @@ CLUSTER_SETTINGS = [f"PRAGMA {name}" for name in (*SETTINGS.split(), "automatic_
 CLUSTER_SETTINGS += ["PRAGMA cell_size_check", "SELECT 'a' LIKE 'A'"]
 
 
-def authorization(user):
-    return {"Authorization": "Basic " + base64.b64encode(f"{user}:{PASSWORD}".encode()).decode()}
+def token(user):
+    return base64.b64encode(f"{user}:{PASSWORD}".encode()).decode()
 
 
 def exact_rows(result):
@@ -64,7 +61,7 @@ class Servers:
             self.links[node] = http.client.HTTPConnection(self.nodes[node].host, self.nodes[node].http, timeout=60)
         kind = {"Content-Type": "text/plain" if isinstance(body, str) else "application/json"}
         data = (body if isinstance(body, str) else json.dumps(body)).encode()
-        self.links[node].request("POST", path, data, kind | authorization(user))
+        self.links[node].request("POST", path, data, kind | {"Authorization": "Basic " + token(user)})
         response = self.links[node].getresponse()
         text = response.read().decode()
         if response.status != 200:
