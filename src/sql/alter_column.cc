@@ -271,11 +271,11 @@ class Change {
     if (from_.is_generated) return cannot(prefix + "a generated column" + advice);
     if (from_.without_rowid && from_.in_primary_key)
       return cannot(prefix + "the primary key of a WITHOUT ROWID table" + advice);
-    for (std::size_t i = 0; i < from_.names.size() && i < old_elements_.size(); ++i) {
-      if (std::ranges::any_of(expression_of(old_elements_[i]),
-                              [&](auto word) { return is_name_of(word, alter_.column); }))
-        return cannot(prefix + "a column that a generated column uses" + advice);
-    }
+    const auto uses_column = [this](std::string_view definition) {
+      return std::ranges::any_of(expression_of(definition), [&](auto word) { return is_name_of(word, alter_.column); });
+    };
+    if (std::ranges::any_of(old_elements_, uses_column))
+      return cannot(prefix + "a column that a generated column uses" + advice);
     return {};
   }
 

@@ -10,6 +10,7 @@
 #include "sql/parser.h"
 #include "sql/test_connection.h"
 
+// NOLINTBEGIN(performance-inefficient-string-concatenation): SQL reads best in one expression
 namespace rq::sql {
 namespace {
 
@@ -141,6 +142,27 @@ TEST(AlterColumn, IsUndoneWithItsTransaction) {
             "2\n1\n'1'\n1");
 }
 
+TEST(AlterColumn, AnInterruptionAtAnyPointChangesNothing) {
+  const test::Database db;
+  db.rows(
+      "CREATE TABLE t(a TEXT); CREATE INDEX i ON t(a);"
+      "WITH n(i) AS (VALUES(1) UNION SELECT i + 1 FROM n WHERE i < 200) INSERT INTO t SELECT i FROM n");
+  for (int i = 0; i < 80; ++i) db.rows("CREATE TABLE reloaded" + std::to_string(i) + "(a)");
+  const std::string state = std::string(kSchema) + "; SELECT typeof(max(a)) FROM t; PRAGMA integrity_check(t)";
+  std::uint64_t steps = 0;
+  for (;; steps += kBudgetGrain) {
+    db->arm({.max_steps = steps});
+    const std::string error = db.rows("ALTER TABLE t ALTER COLUMN a TO a INT NOT NULL");
+    db->disarm();
+    ASSERT_FALSE(db->in_transaction());
+    if (error.empty()) break;
+    ASSERT_EQ(error, "error: interrupted");
+    ASSERT_EQ(db.rows(state), "'CREATE TABLE t(a TEXT)'\n'text'\n'ok'") << steps;
+  }
+  EXPECT_GT(steps, 10U * kBudgetGrain);
+  EXPECT_EQ(db.rows(state), "'CREATE TABLE t(a INT NOT NULL)'\n'integer'\n'ok'");
+}
+
 // --- random tables
 
 int rounds(int standard) {
@@ -270,3 +292,4 @@ TEST(AlterColumn, RandomTokensNeverLeaveAnUnreadableSchema) {
 
 }  // namespace
 }  // namespace rq::sql
+// NOLINTEND(performance-inefficient-string-concatenation)

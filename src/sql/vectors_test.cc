@@ -12,6 +12,7 @@
 #include "sql/test_connection.h"
 #include "sql/vector_index.h"
 
+// NOLINTBEGIN(performance-inefficient-string-concatenation): SQL reads best in one expression
 namespace rq::sql {
 namespace {
 
@@ -63,7 +64,7 @@ TEST(Vectors, WhatLibsqlReadsDifferentlyIsRefused) {
 // SQLite's JSON parser is the judge where it accepts the text.
 TEST(Vectors, RandomTextsAreReadLikeJsonArrays) {
   const std::vector<std::string> pieces = {"[", "]", ",", ",", ",", "1", "25", "0", "-", "+", ".", "e", " ", "\n", "x"};
-  std::mt19937 random(1);  // NOLINT(cert-msc51-cpp): repeatable
+  std::mt19937 random(1);
   const test::Database db;
   int compared = 0;
   for (int round = 0; round < 5000; ++round) {
@@ -167,7 +168,7 @@ TEST(VectorIndex, IsStoredWithItsDimensionsAndDumpedWithout) {
 TEST(VectorIndex, RandomStatementsLeaveAWorkingIndexOrNone) {
   const std::vector<std::string> pieces = {
       ",", ", ", "(", ")", "'metric=l2'", "'dimensions=3'", "'dimensions=0'", "'", "v", "--", "\n", " DESC", ";"};
-  std::mt19937 random(1);  // NOLINT(cert-msc51-cpp): repeatable
+  std::mt19937 random(1);
   const test::Database db;
   ASSERT_EQ(db.rows(kPoints + std::string("DROP INDEX i")), "");
   for (int round = 0; round < 3000; ++round) {
@@ -195,3 +196,4 @@ TEST(VectorIndex, ASearchCountsAsAUseOfTheTable) {
 
 }  // namespace
 }  // namespace rq::sql
+// NOLINTEND(performance-inefficient-string-concatenation)

@@ -68,7 +68,9 @@ def test_replicas_backups_and_loads_agree():
         assert b"CREATE INDEX docs_v ON docs(libsql_vector_idx(v));" in dump
         for backup in (dump, download(node, ""), download(node, "?vacuum")):
             node.execute("DROP TABLE docs", "DROP TABLE hits")
-            status, text = node.request("POST", "/db/load", backup, headers={"Content-Type": "application/octet-stream"})
+            status, text = node.request(
+                "POST", "/db/load", backup, headers={"Content-Type": "application/octet-stream"}
+            )
             assert status == 200 and "error" not in text, text
             assert node.rows(NEAREST, "strong") == nearest
             assert node.rows("PRAGMA integrity_check") == [["ok"]]
@@ -108,7 +110,9 @@ def test_an_extension_keeps_its_names_and_its_sql_is_never_refused_silently():
             assert why in error(node, quietly(sql)), sql
             assert why.lower() in error(node, ["UPDATE t SET v = quietly(?) + 5", sql]).lower(), sql
         assert "prohibited" in error(node, "INSERT INTO t SELECT twice(1) || file FROM pragma_database_list")
-        assert "dice() can't be used in a write" in error(node, "SELECT quietly('INSERT INTO t VALUES(' || dice() || ')')")
+        assert "dice() can't be used in a write" in error(
+            node, "SELECT quietly('INSERT INTO t VALUES(' || dice() || ')')"
+        )
         for level in ("none", "weak", "strong"):
             assert "attempt to change" in error(node, quietly(write), path="/db/query?level=" + level)
         assert node.rows("SELECT quietly('BEGIN; SELECT * FROM t; COMMIT')") == [[1]]
@@ -157,7 +161,9 @@ def test_a_rolling_upgrade_enables_them_on_all_nodes_at_once():
         for node in c.nodes:
             node.binary = os.environ["RQLITED_OLD"]
         c.start()
-        c.leader().execute("CREATE TABLE t(a, v F32_BLOB(1)); CREATE VIRTUAL TABLE f USING fts4; INSERT INTO f VALUES(1)")
+        c.leader().execute(
+            "CREATE TABLE t(a, v F32_BLOB(1)); CREATE VIRTUAL TABLE f USING fts4; INSERT INTO f VALUES(1)"
+        )
         refused = results(c.leader(), "/db/execute", *statements)
         assert all("error" in result for result in refused), refused
         for node in c.nodes:
