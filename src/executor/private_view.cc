@@ -76,7 +76,7 @@ class SqlPrivateView final : public PrivateView {
   Result<Ran> run(pb::Request request, const Context& context, const Limits& limits, bool setting) override;
   Result<bool> repeat(const PrivateView& earlier, const Limits& limits) override;
 
-  bool changed() const override { return !steps_.empty(); }
+  bool changed() const override { return steps_.changes_data(); }
   pb::Request unit(Term term, std::string_view key) const override;
   sql::Counters counters() const override { return counters_of(*writer_); }
   std::size_t texts() const override { return past_.size(); }

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "command/counters.h"
 #include "executor/random.h"
+#include "executor/settings.h"
 
 namespace rq::executor {
 namespace {
@@ -46,7 +47,7 @@ void UnitSteps::begin_statement(Writer& writer, std::uint32_t number) {
 void UnitSteps::add(Writer& writer, Kind kind, std::string_view sql, const sql::Parameters& parameters, int from,
                     int count) {
   Step& step = steps_.emplace_back();
-  step.kind = kind;
+  step.kind = kind == Kind::Setting && !has_only_settings(sql) ? Kind::Done : kind;  // PRAGMA optimize writes
   step.statement.set_sql(std::string(sql));
   put(parameters, from, count, step.statement);
   step.how.set_wall_ms(wall_ms_);
@@ -68,6 +69,10 @@ void UnitSteps::rolled_back_to(std::size_t place) {
   const auto from = steps_.begin() + static_cast<std::ptrdiff_t>(savepoints_.back());
   steps_.erase(std::remove_if(from, steps_.end(), [](const Step& step) { return step.kind != Kind::Setting; }),
                steps_.end());
+}
+
+bool UnitSteps::changes_data() const {
+  return std::ranges::any_of(steps_, [](const Step& step) { return step.kind != Kind::Setting; });
 }
 
 void UnitSteps::put_into(pb::Request& request) const {

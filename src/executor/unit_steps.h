@@ -44,7 +44,7 @@ class UnitSteps {
   void leave_rest() { more_ = true; }
   bool more() const { return more_; }  // its text goes on behind the end
 
-  bool empty() const { return steps_.empty(); }
+  bool changes_data() const;  // settings alone do not
   // Statements and steps of the unit, in order.
   void put_into(pb::Request& request) const;
 

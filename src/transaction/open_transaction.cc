@@ -11,6 +11,7 @@
 #include "base/random_bytes.h"
 #include "command/render.h"
 #include "command/unit.h"
+#include "executor/settings.h"
 #include "sql/result_writer.h"
 #include "sql/short_reads.h"
 #include "sql/statement_facts.h"
@@ -29,6 +30,8 @@ constexpr std::string_view kClientGone = "the transaction was rolled back: its c
 constexpr std::string_view kRevoked =
     "the transaction was rolled back: its user logged out, or the user's password or permissions changed";
 constexpr std::string_view kTooMuch = "the transaction has too many statements: commit it, or roll it back";
+
+constexpr std::size_t kRefreshTextsMax = 32;  // each is run again
 
 bool is_final(Errc code) { return code == Errc::TransactionTimeout || code == Errc::TransactionLost; }
 
@@ -49,7 +52,8 @@ bool is_commit(const pb::Request& request) {
   if (request.statements_size() != 1) return false;
   sql::StatementScanner scanner(request.statements(0).sql());
   sql::StatementFacts facts;
-  return scanner.next(facts) && facts.verb == sql::Verb::Commit && !facts.explain && !scanner.next(facts);
+  return scanner.next(facts) && facts.verb == sql::Verb::Commit && !facts.explain && sql::control_of(facts.text) &&
+         !scanner.next(facts);
 }
 
 // Of one statement while it runs.
@@ -150,6 +154,7 @@ void OpenTransaction::run(std::shared_ptr<TransactionCall> call) {
   }
   outcome_ = {};
   at_ = 0;
+  view_is_old_ = static_cast<bool>(view_);
   step_ = &OpenTransaction::begin_request;
   const bool changed = view_ && view_->changed();
   if (reader_ && !changed && call_->request.kind() != pb::Request::EXECUTE && is_commit(call_->request))
@@ -260,6 +265,7 @@ bool OpenTransaction::read() {
   take_statement();
   const bool plain = request.kind() != pb::Request::EXECUTE && !text.describe() && sql::examine(text.sql()) == 0;
   if (!plain || reader.classify(statement_) != sql::Access::Reads) return elsewhere(&OpenTransaction::begin_view);
+  has_read_ = true;
   const std::uint32_t render = request.render();
   const bool in_pieces = command::max_rows_of(render) != 0 && results().format().encoder->has_cursors();
   if (here_ && (in_pieces || reader.known_long(statement_))) return elsewhere(&OpenTransaction::read);
@@ -337,8 +343,8 @@ bool OpenTransaction::find_uses() {
   const pb::Statement& text = call_->request.statements(at_);
   take_statement();
   const std::uint32_t facts = sql::examine(text.sql());
-  const std::uint32_t not_settings = ~(std::uint32_t{sql::kPragmaSetting} | sql::kMany);
-  sets_ = settings_only_ && (facts & sql::kPragmaSetting) != 0 && (facts & not_settings) == 0;
+  const bool setting = (facts & sql::kPragmaSetting) != 0 && executor::has_only_settings(text.sql());
+  sets_ = settings_only_ && setting;
   settings_only_ = sets_;
   const bool ends = (facts & sql::kTransactionControl) != 0;
   if (!ends &&
@@ -346,7 +352,8 @@ bool OpenTransaction::find_uses() {
     return fail_statement(kTooMuch, SQLITE_FULL);
   if (ends && (facts & sql::kMany) != 0 && goes_on_behind_end(text.sql()))
     return fail_statement(kBehindEnd, SQLITE_ERROR);
-  if (sets_) return then(&OpenTransaction::execute);
+  if (setting) return then(&OpenTransaction::execute);
+  if (!ends) refresh_unused_view();
   const sql::TableUse use = uses_of_statement();
   const bool writes = !use.written.empty();
   if (writes && kind_ == Opens::ReadOnly) return fail_statement(kReadOnly, SQLITE_READONLY);
@@ -356,6 +363,14 @@ bool OpenTransaction::find_uses() {
   if (turn_ || !writes) return then(&OpenTransaction::execute);
   turn_for_this_ = true;
   return take_turn();
+}
+
+// As in SQLite, the first statement that uses a table decides which state the transaction sees, not a PRAGMA or a
+// SAVEPOINT of an earlier request. If the view cannot be moved, the older state is as consistent.
+void OpenTransaction::refresh_unused_view() {
+  if (!std::exchange(view_is_old_, false) || has_read_ || !uses_.used.empty() || view_->texts() > kRefreshTextsMax)
+    return;
+  (void)move_view(Schema::Any);
 }
 
 // What doesn't compile in the view can't change anything there, whatever it may do elsewhere.
@@ -424,7 +439,7 @@ bool OpenTransaction::tables_held() {
     return then(&OpenTransaction::find_uses);
   }
   ++ground_.counts.moved;
-  const Result<bool> same = move_view();
+  const Result<bool> same = move_view(Schema::Same);
   if (!same) return give_up(same.error());
   if (*same) return then(&OpenTransaction::find_uses);
   // It has only read so far: it may read on, in the view that it has.
@@ -434,7 +449,7 @@ bool OpenTransaction::tables_held() {
 }
 
 // A newer view in which all was as the client has seen it takes the place of this one.
-Result<bool> OpenTransaction::move_view() {
+Result<bool> OpenTransaction::move_view(Schema schema) {
   const Gate::Mark mark = ground_.gate.mark();
   RQ_TRY(sql::PinnedRead reader, ground_.pool.pin());
   auto pinned = std::make_shared<sql::PinnedRead>(std::move(reader));
@@ -442,7 +457,7 @@ Result<bool> OpenTransaction::move_view() {
   Result<bool> same = false;
   if (const Result<> begun = view.begin(pinned->reader(), {ground_.settings(), begun_with_}); !begun)
     same = fail(begun.error());
-  else if (view.schema_version() == view_.schema_version())
+  else if (schema == Schema::Any || view.schema_version() == view_.schema_version())
     same = view->repeat(*view_, {.deadline = opened_ + ground_.limits.total});
   if (same && *same) {
     std::swap(view, view_);

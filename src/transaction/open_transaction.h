@@ -43,7 +43,7 @@ class TransactionCall {
   enum class Opens : std::uint8_t { None, Deferred, Immediate, ReadOnly };
 
   virtual ~TransactionCall() = default;
-  // Exactly once, from any thread, must not block; `open` and `counters` are set by then. Errors: http/backend.h.
+  // Exactly once, from any thread, must not block; `open` and `counters` are set by then. Errors: session/backend.h.
   virtual void finished(Result<command::Outcome>&& result) = 0;
   virtual bool canceled() const { return false; }
 
@@ -156,7 +156,9 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   void take_statement();
   sql::TableUse uses_of_statement();
   Result<> renew_view();
-  Result<bool> move_view();
+  enum class Schema : std::uint8_t { Same, Any };
+  Result<bool> move_view(Schema schema);
+  void refresh_unused_view();
   std::shared_ptr<Gate::Turn> new_turn();
   void leave_turn();
   void release();
@@ -211,6 +213,8 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   sql::TableUse uses_;                        // of all statements so far
   sql::TableUse use_;                         // of the one under way
   bool settings_only_ = true, sets_ = false;  // so far; the one under way is a setting at the very beginning
+  bool view_is_old_ = false;                  // it was begun by an earlier request
+  bool has_read_ = false;                     // something was read without a view
   command::Counters counters_;
 
   // The request under way.
