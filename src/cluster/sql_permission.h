@@ -2,12 +2,12 @@
 #pragma once
 
 #include "auth/authority.h"
-#include "command/command.pb.h"
+#include "session/permission.h"
 
 namespace rq::cluster {
 
 inline bool may_run(const auth::Caller& caller, pb::Request::Kind kind) {
-  return (kind == pb::Request::EXECUTE || caller.may("query")) && (kind == pb::Request::QUERY || caller.may("execute"));
+  return session::may_run([&caller](std::string_view permission) { return caller.may(permission); }, kind);
 }
 
 }  // namespace rq::cluster

@@ -53,33 +53,6 @@ bool reserve(std::atomic<std::size_t>& used, std::size_t amount, std::size_t lim
   return false;
 }
 
-// TEMP
-const std::string* error_of(const Answer& answer) {
-  if (answer.type == Request::Type::Batch || answer.outcomes.front().went != Outcome::Went::Failed) return nullptr;
-  return &answer.outcomes.front().json;
-}
-
-void append_response(std::string& out, const Answer& answer) {
-  static constexpr std::array kNames = {"execute", "batch", "sequence", "describe", "", "", "get_autocommit"};
-  out.append(R"({"type":")").append(kNames.at(static_cast<std::size_t>(answer.type))).append("\"");
-  const auto list = [&](Outcome::Went went) {
-    for (const Outcome& step : answer.outcomes)
-      out.append(&step == answer.outcomes.data() ? "" : ",").append(step.went == went ? step.json : "null");
-  };
-  if (answer.type == Request::Type::Batch) {
-    out += R"(,"result":{"step_results":[)";
-    list(Outcome::Went::Well);
-    out += R"(],"step_errors":[)";
-    list(Outcome::Went::Failed);
-    out += "]}";
-  } else if (!answer.outcomes.front().json.empty()) {
-    out += answer.type == Request::Type::GetAutocommit ? R"(,"is_autocommit":)" : R"(,"result":)";
-    out += answer.outcomes.front().json;
-  }
-  out += '}';
-}
-// END TEMP
-
 }  // namespace
 
 std::optional<Subprotocol> choose_subprotocol(std::string_view offered) {

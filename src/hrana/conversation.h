@@ -1,9 +1,5 @@
-// Conversation: the requests of one HTTP call on one stream, run one after the other by the node (session::Backend).
-//
-// A stream is what a client takes for a connection of its own: texts that it stored, PRAGMAs that it set, the counters
-// of last_insert_rowid() and its like, the transaction that is open. Outside of a transaction it holds nothing of the
-// server. A transaction that is whole in one batch becomes one request with pb::Request::transaction; any other one is
-// kept open by the backend (session::SqlTransaction).
+// Conversation: Hrana requests on one stream, translated into calls of its session (session/session.h), one after the
+// other. A stream is what a client takes for a connection: the session's state, and the SQL texts that it stored.
 //
 // Threads: start() on a net thread; `done` is called once, on any, also before start() returns. One conversation at a
 // time has a stream. Keeps itself alive.
@@ -18,28 +14,16 @@
 #include <string>
 #include <vector>
 
-#include "base/meeting.h"
 #include "hrana/protocol.h"
 #include "hrana/results.h"
 #include "hrana/steps.h"
-#include "session/backend.h"
+#include "session/session.h"
 
 namespace rq::hrana {
 
-struct Setting {
-  std::string name;  // lower case
-  std::string sql;   // PRAGMA name=value
-};
-
 struct Stream {
   std::map<std::int32_t, std::string> texts;
-  std::vector<Setting> settings;
-  session::SqlTransaction transaction;  // its ticket is empty while none is open; counters: those of the stream
-  // A statement has rolled the transaction back (ON CONFLICT ROLLBACK), and the client of version 2 can't notice: until
-  // it ends the transaction too nothing runs.
-  bool undone = false;
-
-  void set(const sql::StatementFacts& pragma);
+  session::State session;
 };
 inline constexpr std::size_t kTextsMax = 1000, kTextBytesMax = 1u << 20;  // of one stream, each
 
@@ -66,11 +50,11 @@ struct Answer {
   std::vector<Outcome> outcomes;
 };
 
-// A piece of a script that runs as one text. With `opens` a transaction is opened for it, and stays open.
-struct ScriptPart {
-  std::string_view sql;
-  std::optional<sql::Begin> opens;
-};
+// The error object of a request that failed, or null. A batch has the errors of its steps in its result.
+const std::string* error_of(const Answer& answer);
+// Of a request that did not fail: {"type":..,"result":..}, or the value of "result" alone.
+void append_response(std::string& out, const Answer& answer);
+void append_result(std::string& out, const Answer& answer);
 
 class Conversation : public std::enable_shared_from_this<Conversation> {
  public:
@@ -78,8 +62,8 @@ class Conversation : public std::enable_shared_from_this<Conversation> {
     Stream stream;
     bool closed = false;  // the client has closed it
     std::vector<Answer> answers;
-    // The transaction is gone without an answer that the client could understand in any other way than as the end of
-    // the stream: TransactionTimeout, TransactionLost; LeadershipLost: the outcome of its COMMIT is open, ask again.
+    // session::Report::lost. Later requests were not run, and the stream refuses statements until its client ends the
+    // transaction.
     std::optional<Error> lost;
     // The only step is a read with more rows than one piece has; its outcome is nothing. It is to be run again, row by
     // row (cursor.h).
@@ -91,71 +75,41 @@ class Conversation : public std::enable_shared_from_this<Conversation> {
                     Done done);
 
  private:
-  class Call;
-  using Next = void (Conversation::*)(session::SqlReply&&);
-  enum class Turn : std::uint8_t { GoOn, Wait };
+  using Progress = session::Session::Progress;
 
   Conversation(session::Backend& backend, Caller caller, Stream&& stream, std::vector<Request>&& requests, Done done);
   void go_on();
-  Turn advance();
-  Turn run_step();
-  Turn run_outside(const Text& text);
-  Turn refuse_as_undone();
-  Turn run_pragma(const Text& text);
-  Turn run_alone(const Text& text);
-  pb::Request alone(const Text& text);
-  Turn begin(const Text& text);
-  Turn run_whole(std::size_t commit);
-  Turn run_inside(std::string ticket);
-  Turn run_script();
-  Turn run_part();
-  Turn describe();
-  Turn close();
-  void store_sql();
   void begin_request();
+  Progress advance();
+  Progress run_steps();
+  Progress run_script();
+  Progress describe();
+  Progress store_sql();
 
-  Turn ask(pb::Request&& request, std::string ticket, Next next);
-  void answered(session::SqlReply&& reply);
-  void take(session::SqlReply&& reply) { (this->*next_)(std::move(reply)); }
+  session::Session::Resume resume();
+  Progress called(Progress progress);
+  void take_report();
 
-  void alone_done(session::SqlReply&& reply);
-  void whole_done(session::SqlReply&& reply);
-  void inside_done(session::SqlReply&& reply);
-  void part_done(session::SqlReply&& reply);
-  void described(session::SqlReply&& reply);
-  void closed(session::SqlReply&& reply);
-  bool transaction_goes_on(const session::SqlReply& reply);
-
-  pb::Request new_request() const;
-  int add_settings(pb::Request& request, bool writes) const;
-  void add_step(pb::Request& request, std::size_t step) const;
   std::string_view text_of(const Sql& sql) const;
-  void well(std::string json = std::string(kNoResult));
-  void failed(std::string error);
-  void put(std::string element);
+  Text examined(const Sql& sql) const;
+  Progress well(std::string json = {});
+  Progress failed(std::string error);
 
   Request& current() { return requests_[at_]; }
   std::vector<Outcome>& outcomes() { return ended_.answers.back().outcomes; }
   Stream& stream() { return ended_.stream; }
   const Stream& stream() const { return ended_.stream; }
-  bool in_transaction() const { return !stream().transaction.ticket.empty(); }
 
-  session::Backend& backend_;
-  const Caller caller_;
+  const bool takes_pieces_;
+  session::Session session_;
   std::vector<Request> requests_;
   Done done_;
   Ended ended_;
-  std::size_t at_ = 0;             // the request under way
-  bool begun_ = false;             // it has its answer
-  std::vector<Text> texts_;        // of its steps, or its one text
-  std::vector<ScriptPart> parts_;  // of its script: those that are left, the next one last
-  // The call under way.
-  std::size_t settings_ = 0;  // so many of its statements are ours, and come first
-  std::size_t commit_ = 0;    // of a whole transaction: the step of its COMMIT
-  bool opens_ = false;        // a transaction
-  Next next_ = nullptr;
-  Meeting meeting_;
-  session::SqlReply reply_;
+  std::size_t at_ = 0;                          // the request in progress
+  bool begun_ = false;                          // it has its answer
+  std::vector<Text> texts_;                     // of its steps
+  Chain chain_;                                 // the steps that the session is running
+  std::vector<session::Statement> statements_;  // what the session is running
 };
 
 }  // namespace rq::hrana

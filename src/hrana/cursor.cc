@@ -14,21 +14,6 @@ using Went = Outcome::Went;
 // Newer drivers take a body without a last line of its own for a broken one.
 constexpr std::string_view kLastLine = "{\"type\":\"replication_index\",\"replication_index\":null}\n";
 
-void append_begin(std::string& out, std::size_t step, const StatementResult& result) {
-  out += "{\"type\":\"step_begin\",\"step\":" + std::to_string(step) + ",\"cols\":[";
-  out.append(result.columns).append("]}\n");
-}
-
-void append_rows(std::string& out, const StatementResult& result) {
-  for (const std::string_view row : elements_of(result.rows))
-    out.append("{\"type\":\"row\",\"row\":").append(row).append("}\n");
-}
-
-void append_end(std::string& out, const StatementResult& result) {
-  out += "{\"type\":\"step_end\",\"affected_row_count\":" + std::to_string(result.affected) +
-         ",\"last_insert_rowid\":" + (result.rowid ? "\"" + std::to_string(*result.rowid) + "\"" : "null") + "}\n";
-}
-
 void append_error(std::string& out, std::size_t step, std::string_view error) {
   out += "{\"type\":\"step_error\",\"step\":" + std::to_string(step) + ",\"error\":";
   out.append(error).append("}\n");
@@ -142,10 +127,9 @@ std::string cursor_lines(const std::vector<Outcome>& steps) {
   for (std::size_t i = 0; i < steps.size(); ++i) {
     if (steps[i].went == Went::Failed) append_error(out, i, steps[i].json);
     if (steps[i].went != Went::Well) continue;
-    const StatementResult result = read_result(steps[i].json);
-    append_begin(out, i, result);
-    append_rows(out, result);
-    append_end(out, result);
+    const session::Outcome& executed = steps[i].executed;
+    append_cursor_lines(out, executed.bytes ? *executed.bytes : std::string_view(), executed.result,
+                        {.step = i, .rows = steps[i].rows});
   }
   return out.append(kLastLine);
 }

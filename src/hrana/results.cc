@@ -1,50 +1,9 @@
 #include "hrana/results.h"
 
-#include <rapidjson/document.h>
-
-#include <charconv>
-
 #include "hrana/encoder.h"
 
 namespace rq::hrana {
 namespace {
-
-constexpr std::string_view kHead = "{\"results\":[", kErrorHead = "{\"error\":";
-constexpr std::string_view kColumns = "{\"cols\":[", kRows = "],\"rows\":[",
-                           kAffected = "],\"affected_row_count\":", kRowid = ",\"last_insert_rowid\":";
-
-// Where the value that begins at `at` ends: in front of a comma or a bracket.
-std::size_t end_of_value(std::string_view text, std::size_t at) {
-  int depth = 0;
-  for (; at < text.size(); ++at) {
-    switch (text[at]) {
-      case '"':
-        for (++at; text[at] != '"'; ++at)
-          if (text[at] == '\\') ++at;
-        break;
-      case '[':
-      case '{':
-        ++depth;
-        break;
-      case ']':
-      case '}':
-        if (depth-- == 0) return at;
-        break;
-      case ',':
-        if (depth == 0) return at;
-        break;
-      default:
-        break;
-    }
-  }
-  return at;
-}
-
-std::int64_t number_at(std::string_view text, std::size_t at) {
-  std::int64_t out = 0;
-  std::from_chars(text.data() + at, text.data() + text.size(), out);
-  return out;
-}
 
 std::string message_of(const command::StatementError& error) {
   switch (kind_of(error)) {
@@ -101,66 +60,6 @@ void append_cursor_lines(std::string& out, std::string_view results, const comma
   out += R"({"type":"step_end","affected_row_count":)" + std::to_string(statement.affected) +
          ",\"last_insert_rowid\":" + (statement.rowid ? "\"" + std::to_string(*statement.rowid) + "\"" : "null") +
          "}\n";
-}
-
-std::vector<std::string_view> elements_of(std::string_view list) {
-  std::vector<std::string_view> out;
-  for (std::size_t at = 0; at < list.size() && list[at] != ']'; ++at) {
-    const std::size_t end = end_of_value(list, at);
-    out.push_back(list.substr(at, end - at));
-    at = end;
-    if (end < list.size() && list[end] == ']') break;
-  }
-  return out;
-}
-
-Results results_of(session::SqlReply&& reply) {
-  Results out;
-  if (reply.rendered.empty()) {
-    if (!reply.outcome.error.empty()) return {.elements = {}, .error = std::move(reply.outcome.error)};
-    for (const std::string_view element : elements_of(reply.outcome.results)) out.elements.emplace_back(element);
-    return out;
-  }
-  const std::string_view body = reply.rendered;
-  if (!body.starts_with(kHead)) return {.elements = {}, .error = "unreadable answer of the leader"};
-  std::size_t end = kHead.size();
-  for (const std::string_view element : elements_of(body.substr(kHead.size()))) {
-    out.elements.emplace_back(element);
-    end = static_cast<std::size_t>(element.data() + element.size() - body.data());
-  }
-  rapidjson::Document rest;  // {"results":[],"error":"..."}
-  const std::string tail = "{\"results\":[" + std::string(body.substr(end));
-  rest.Parse(tail.data(), tail.size());
-  if (const auto error = rest.IsObject() ? rest.FindMember("error") : rest.MemberEnd();
-      rest.IsObject() && error != rest.MemberEnd() && error->value.IsString())
-    out.error.assign(error->value.GetString(), error->value.GetStringLength());
-  return out;
-}
-
-std::optional<std::string_view> error_in(std::string_view element) {
-  if (!element.starts_with(kErrorHead)) return std::nullopt;
-  return element.substr(kErrorHead.size(), element.size() - kErrorHead.size() - 1);
-}
-
-// Within a string no quote stands alone, so that none of the marks can be part of one.
-StatementResult read_result(std::string_view json) {
-  StatementResult out;
-  const std::size_t rows = json.find(kRows), affected = json.rfind(kAffected), rowid = json.rfind(kRowid);
-  if (!json.starts_with(kColumns) || rows == std::string_view::npos || affected == std::string_view::npos ||
-      rowid == std::string_view::npos)
-    return out;  // a description
-  out.columns = json.substr(kColumns.size(), rows - kColumns.size());
-  out.rows = json.substr(rows + kRows.size(), affected - rows - kRows.size());
-  out.affected = number_at(json, affected + kAffected.size());
-  if (const std::size_t value = rowid + kRowid.size(); json[value] == '"') out.rowid = number_at(json, value + 1);
-  return out;
-}
-
-std::string without_rows(const std::string& json) {
-  const StatementResult result = read_result(json);
-  if (result.rows.empty()) return json;
-  const auto begin = static_cast<std::size_t>(result.rows.data() - json.data());
-  return json.substr(0, begin) + json.substr(begin + result.rows.size());
 }
 
 }  // namespace rq::hrana

@@ -34,29 +34,8 @@ void append_cursor_lines(std::string& out, std::string_view results, const comma
 // no counters. A body that cannot be read becomes a top-level error.
 command::Outcome read_legacy_reply(std::string_view body);
 
-// The elements of a JSON list without its brackets, or up to the bracket that ends it.
-std::vector<std::string_view> elements_of(std::string_view list);
-
-struct Results {
-  std::vector<std::string> elements;  // one for each statement
-  std::string error;                  // of the request as a whole; then there are none
-};
-Results results_of(session::SqlReply&& reply);
-
-// Of an element that is an error: {"message":..,"code":..}.
-std::optional<std::string_view> error_in(std::string_view element);
-
 // How a result is asked for whose rows may come in pieces.
 inline constexpr std::uint32_t kInPieces = command::kHrana | command::render_max_rows(command::kMaxRowsMost);
-
-// A statement's result.
-struct StatementResult {
-  std::string_view columns, rows;  // lists, without their brackets
-  std::int64_t affected = 0;
-  std::optional<std::int64_t> rowid;  // of an INSERT
-};
-StatementResult read_result(std::string_view json);
-std::string without_rows(const std::string& json);
 
 // Of a statement that gives and changes nothing.
 inline constexpr std::string_view kNoResult =

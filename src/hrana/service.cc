@@ -12,63 +12,20 @@
 namespace rq::hrana {
 namespace {
 
-using Went = Outcome::Went;
+using Ends = Streams::Ends;
 
 constexpr std::string_view kBadRequest = "HRANA_PROTO_ERROR", kExpired = "STREAM_EXPIRED", kUnknown = "OUTCOME_UNKNOWN";
 constexpr std::string_view kNoAnswer =
     "the node that keeps this stream was lost before it answered: roll the transaction back, and run it again";
 
-std::string_view name_of(Request::Type type) {
-  switch (type) {
-    case Request::Type::Execute:
-      return "execute";
-    case Request::Type::Batch:
-      return "batch";
-    case Request::Type::Sequence:
-      return "sequence";
-    case Request::Type::Describe:
-      return "describe";
-    case Request::Type::StoreSql:
-      return "store_sql";
-    case Request::Type::CloseSql:
-      return "close_sql";
-    case Request::Type::GetAutocommit:
-      return "get_autocommit";
-    case Request::Type::Close:
-      return "close";
-  }
-  return {};
-}
-
-void append_batch(std::string& out, const std::vector<Outcome>& steps) {
-  const auto list = [&](Went went) {
-    for (std::size_t i = 0; i < steps.size(); ++i) {
-      if (i != 0) out += ',';
-      out += steps[i].went == went ? steps[i].json : "null";
-    }
-  };
-  out += "{\"step_results\":[";
-  list(Went::Well);
-  out += "],\"step_errors\":[";
-  list(Went::Failed);
-  out += "]}";
-}
-
 void append_answer(std::string& out, const Answer& answer) {
-  if (answer.type != Request::Type::Batch && answer.outcomes.front().went == Went::Failed) {
-    out.append("{\"type\":\"error\",\"error\":").append(answer.outcomes.front().json).append("}");
+  if (const std::string* const error = error_of(answer)) {
+    out.append("{\"type\":\"error\",\"error\":").append(*error).append("}");
     return;
   }
-  out.append("{\"type\":\"ok\",\"response\":{\"type\":\"").append(name_of(answer.type)).append("\"");
-  if (answer.type == Request::Type::Batch) {
-    out += ",\"result\":";
-    append_batch(out, answer.outcomes);
-  } else if (answer.type == Request::Type::GetAutocommit) {
-    out.append(",\"is_autocommit\":").append(answer.outcomes.front().json);
-  } else if (!answer.outcomes.front().json.empty()) {
-    out.append(",\"result\":").append(answer.outcomes.front().json);
-  }
-  out += "}}";
+  out += "{\"type\":\"ok\",\"response\":";
+  append_response(out, answer);
+  out += '}';
 }
 
 std::string baton_member(const std::string& baton) {
@@ -91,14 +48,11 @@ Reply reply_of(Form form, const Conversation::Ended& ended, const std::string& b
       return pipeline_reply(ended.answers, baton);
     case Form::Cursor:
       return {.lines = true, .body = baton_member(baton) + "}\n" + cursor_lines(ended.answers.front().outcomes)};
-    case Form::Execute: {
-      const Outcome& only = ended.answers.front().outcomes.front();
-      if (only.went == Went::Well) return {.body = "{\"result\":" + only.json + "}"};
-      return {.status = 400, .body = only.json};
-    }
+    case Form::Execute:
     case Form::Batch: {
+      if (const std::string* const error = error_of(ended.answers.front())) return {.status = 400, .body = *error};
       Reply out{.body = "{\"result\":"};
-      append_batch(out.body, ended.answers.front().outcomes);
+      append_result(out.body, ended.answers.front());
       out.body += '}';
       return out;
     }
@@ -115,15 +69,15 @@ Reply lost(const Error& error) {
   return refusal(400, "the transaction is over, nothing of it was done: " + error.text(), code);
 }
 
-// COMMIT, and what clients send along with it.
-bool commits(const Body& body) {
-  bool found = false;
+// COMMIT or ROLLBACK, and what clients send along with it.
+Ends ends_of(const Body& body) {
+  Ends found = Ends::No;
   for (const Request& request : body.requests) {
     if (request.type == Request::Type::GetAutocommit || request.type == Request::Type::Close) continue;
-    if (found || request.steps.size() != 1 || !request.steps.front().statement.sql.text) return false;
-    const Text text = examine(*request.steps.front().statement.sql.text);
-    found = text.refusal.empty() && text.facts.verb == sql::Verb::Commit && !text.facts.explain;
-    if (!found) return false;
+    if (found != Ends::No || request.steps.size() != 1 || !request.steps.front().statement.sql.text) return Ends::No;
+    const session::Kind kind = examine(*request.steps.front().statement.sql.text).statement.kind;
+    if (kind != session::Kind::Commit && kind != session::Kind::Rollback) return Ends::No;
+    found = kind == session::Kind::Commit ? Ends::Commit : Ends::Rollback;
   }
   return found;
 }
@@ -161,15 +115,16 @@ void Service::answer(Question question, Done done, Way way) {
       [this, asked, body = std::make_shared<Body>(*std::move(body)), baton, done = std::move(done)](PassedOn&& there) {
         if (there.reply) return done(*std::move(there.reply));
         // What became of a COMMIT can be asked for anywhere.
-        if (there.open && !commits(*body)) return done(refusal(503, kNoAnswer, kUnknown));
+        if (there.open && ends_of(*body) == Ends::No) return done(refusal(503, kNoAnswer, kUnknown));
         asked->caller.on_net_thread([=, this] { run(*asked, std::move(*body), baton, done); });
       });
 }
 
 void Service::run(const Question& question, Body&& body, const std::optional<pb::Baton>& baton, const Done& done) {
   const std::string user = question.caller.credentials.username;
-  const bool commit = baton && commits(body);
-  Result<Streams::Taken> taken = baton ? streams_.take(*baton, user, commit) : streams_.fresh();
+  const Ends ends = baton ? ends_of(body) : Ends::No;
+  const bool commit = ends == Ends::Commit;
+  Result<Streams::Taken> taken = baton ? streams_.take(*baton, user, ends) : streams_.fresh();
   if (!taken) {
     const bool expired = taken.error().code == Errc::NotFound;
     return done(refusal(400, taken.error().text(), expired ? kExpired : kBadRequest));
@@ -182,7 +137,7 @@ void Service::run(const Question& question, Body&& body, const std::optional<pb:
         std::string next;
         const bool has_stream = form == Form::Pipeline || form == Form::Cursor;
         // The client is gone, or has no way to go on: nobody will ever end its transaction.
-        if (!ended.stream.transaction.ticket.empty() && (!has_stream || (caller.gone && caller.gone()))) {
+        if (!ended.stream.session.ticket.empty() && (!has_stream || (caller.gone && caller.gone()))) {
           std::vector<Request> close;
           close.push_back({.type = Request::Type::Close});
           Caller nobody = caller;
@@ -193,10 +148,11 @@ void Service::run(const Question& question, Body&& body, const std::optional<pb:
         }
         if (taken.repeats) {
           // Nobody goes on with this stream.
-        } else if (ended.closed || ended.lost) {
+        } else if (ended.closed || (ended.lost && taken.turn == 0)) {
           streams_.close(taken, user, commit);
         } else if (has_stream) {
-          next = seal(streams_.give_back(taken, std::move(ended.stream), user, commit), around_.keys().current);
+          const Streams::Turn turn = ended.lost ? Streams::Turn::Same : Streams::Turn::Next;
+          next = seal(streams_.give_back(taken, std::move(ended.stream), user, commit, turn), around_.keys().current);
         }
         if (ended.rest)
           return done({.lines = true,

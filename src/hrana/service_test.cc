@@ -5,17 +5,17 @@
 
 #include <deque>
 
-#include "http/test_backend.h"
-
 namespace rq::hrana {
 namespace {
 
 constexpr std::string_view kInserted =
     R"({"cols":[],"rows":[],"affected_row_count":1,"last_insert_rowid":"7","replication_index":null})";
 constexpr std::string_view kFailed = R"({"error":{"message":"no","code":"SQLITE_CONSTRAINT"}})";
+const std::string kError =
+    R"({"message":"SQLite error: no","code":"SQLITE_CONSTRAINT","extended_code":"SQLITE_CONSTRAINT"})";
 
 // Answers each statement by what its text says: "bad" fails, "SELECT" has a row, others insert one.
-class Node final : public http::Backend {
+class Node final : public session::Backend {
  public:
   std::vector<std::string> asked;   // [transaction:]KIND text;text
   std::deque<session::SqlReply> next;  // instead
@@ -39,7 +39,7 @@ class Node final : public http::Backend {
         row = R"({"cols":[{"name":"a","decltype":null}],"rows":[[{"type":"integer","value":"1"}],[{"type":"null"}]],)"
               R"("affected_row_count":0,"last_insert_rowid":null,"replication_index":null})";
       reply.outcome.results += (reply.outcome.results.empty() ? "" : ",") + (bad ? std::string(kFailed) : row);
-      stopped = bad && request.transaction();
+      stopped = bad;
       if (sql == "COMMIT" || sql == "ROLLBACK") ticket.clear();
     }
     asked.push_back(log);
@@ -48,26 +48,10 @@ class Node final : public http::Backend {
       reply = std::move(next.front());
       next.pop_front();
     }
+    if (!reply.failure && reply.rendered.empty()) reply.rendered = command::render_body(reply.outcome, 0);
     call->done(std::move(reply));
   }
   bool supports_sessions() const override { return true; }
-  bool has_leader() const override { return true; }
-  void nodes(const http::NodesQuery&, http::ReplyFn) override {}
-  void leader(bool, std::chrono::nanoseconds, http::ReplyFn) override {}
-  void step_down(std::string, bool, const session::Routing&, http::ReplyFn) override {}
-  void remove_node(std::string, const session::Routing&, http::ReplyFn) override {}
-  void snapshot(std::uint64_t, http::ReplyFn) override {}
-  void reap(http::ReplyFn) override {}
-  void ready(const http::ReadyQuery&, http::ReplyFn) override {}
-  void backup(const http::BackupQuery&, const session::Routing&, std::function<void(http::BackupReply&&)>) override {}
-  Result<std::string> leader_url() const override { return std::string(); }
-  Result<std::shared_ptr<http::UploadWriter>> begin_upload(const http::UploadOptions&) override {
-    return fail(Errc::Busy);
-  }
-  Result<> may_boot() const override { return {}; }
-  void load_image(const pb::LoadImage&, const session::Routing&,
-                  std::function<void(Result<Index>, std::string)>) override {}
-  void proof(const http::ProofQuery&, const session::Routing&, http::ReplyFn) override {}
 };
 
 class HranaService : public ::testing::Test {
@@ -139,8 +123,9 @@ using Asked = std::vector<std::string>;
 
 TEST_F(HranaService, EachRequestHasItsResult) {
   EXPECT_EQ(ask(execute("bad") + "," + execute("INSERT") + R"(,{"type":"get_autocommit"},{"type":"close"})"),
-            R"([{"type":"error","error":{"message":"no","code":"SQLITE_CONSTRAINT"}},)"
-            R"({"type":"ok","response":{"type":"execute","result":)" +
+            R"([{"type":"error","error":)" + kError +
+                R"(},)"
+                R"({"type":"ok","response":{"type":"execute","result":)" +
                 std::string(kInserted) +
                 R"(}},{"type":"ok","response":{"type":"get_autocommit","is_autocommit":true}},)"
                 R"({"type":"ok","response":{"type":"close"}}])");
@@ -152,7 +137,7 @@ TEST_F(HranaService, OneStatementATime) {
   EXPECT_NE(ask(execute("a; b")).find("SQL_MANY_STATEMENTS"), std::string::npos);
   EXPECT_NE(ask(execute(" -- nothing")).find("SQL_NO_STATEMENT"), std::string::npos);
   EXPECT_NE(ask(execute("a; -- done")).find("\"ok\""), std::string::npos);
-  EXPECT_EQ(node_.asked, (Asked{"R a; -- done"}));
+  EXPECT_EQ(node_.asked, (Asked{"R a"}));
 }
 
 TEST_F(HranaService, EachVariableNeedsAValue) {
@@ -203,10 +188,8 @@ TEST_F(HranaService, AWholeTransactionIsOneRequest) {
 TEST_F(HranaService, AKeyThatIsDueAtTheEndFailsTheCommit) {
   node_.next.push_back({.outcome = {.error = "FOREIGN KEY constraint failed"}});
   const std::string answer = ask(whole("BEGIN", {"a"}));
-  EXPECT_NE(
-      answer.find(
-          R"("step_errors":[null,null,{"message":"FOREIGN KEY constraint failed","code":"SQLITE_CONSTRAINT"},null])"),
-      std::string::npos)
+  EXPECT_NE(answer.find(R"("step_errors":[null,null,{"message":"SQLite error: FOREIGN KEY constraint failed")"),
+            std::string::npos)
       << answer;
 }
 
@@ -217,7 +200,7 @@ TEST_F(HranaService, AMigrationIsOneRequestBehindItsSetting) {
   const std::string answer = ask(batch(steps));
   EXPECT_TRUE(answer.ends_with(R"("step_errors":[null,null,null,null,null,null]}}}])")) << answer;
   ask(execute("b") + "," + execute("SELECT 1") + "," + execute("PRAGMA foreign_keys"));
-  EXPECT_EQ(node_.asked, (Asked{"RT PRAGMA foreign_keys=off;a", "R PRAGMA foreign_keys=on;b", "R SELECT 1",
+  EXPECT_EQ(node_.asked, (Asked{"RT PRAGMA foreign_keys=off;a", "R PRAGMA foreign_keys=on;b", "Q SELECT 1",
                                 "Q PRAGMA foreign_keys=on;PRAGMA foreign_keys"}));
 }
 
@@ -226,7 +209,7 @@ TEST_F(HranaService, ConditionsDecideWhichStepsRun) {
                             "," + step("c", R"({"type":"or","conds":[)" + ok(0) + "," + ok(1) + "]}") + "," +
                             step("d", R"({"type":"and","conds":[{"type":"is_autocommit"},)" + not_ok(1) + "]}");
   ask(batch(steps));
-  EXPECT_EQ(node_.asked, (Asked{"R bad", "R b", "R d"}));
+  EXPECT_EQ(node_.asked, (Asked{"R bad;a", "R b", "R d"}));
 }
 
 TEST_F(HranaService, ATransactionStaysOpenOverRequests) {
@@ -234,7 +217,7 @@ TEST_F(HranaService, ATransactionStaysOpenOverRequests) {
   EXPECT_NE(ask(R"({"type":"get_autocommit"})").find("\"is_autocommit\":false"), std::string::npos);
   ask(batch(step("bad") + "," + step("c", ok(0)) + "," + step("d")));
   ask(execute("COMMIT") + R"(,{"type":"get_autocommit"},{"type":"close"})");
-  EXPECT_EQ(node_.asked, (Asked{"immediate:RT a;b", "tx:RT bad;c", "tx:RT d", "tx:RT COMMIT"}));
+  EXPECT_EQ(node_.asked, (Asked{"immediate:RT a;b", "tx:RT bad;c", "tx:RT d", "tx:R COMMIT"}));
   EXPECT_EQ(baton_, "");
 }
 
@@ -254,8 +237,10 @@ TEST_F(HranaService, ALostTransactionIsAnErrorOfHttp) {
       R"({"message":"the transaction is over, nothing of it was done: the leader changed","code":"STREAM_EXPIRED",)"
       R"("error":"the transaction is over, nothing of it was done: the leader changed"})");
   const std::size_t asked = node_.asked.size();
-  EXPECT_NE(ask(execute("b"), 400).find("used before"), std::string::npos);
+  EXPECT_NE(ask(execute("b")).find("the leader changed: this one was not run"), std::string::npos);
   EXPECT_EQ(node_.asked.size(), asked);
+  EXPECT_EQ(ask(execute("ROLLBACK") + "," + execute("c")).find("error"), std::string::npos);
+  EXPECT_EQ(node_.asked.back(), "R c");
 }
 
 TEST_F(HranaService, ABatonCountsOnceButForACommitWithoutAnswer) {
@@ -272,7 +257,17 @@ TEST_F(HranaService, ABatonCountsOnceButForACommitWithoutAnswer) {
   baton_ = old;
   EXPECT_NE(ask(execute("COMMIT") + R"(,{"type":"close"})").find("\"ok\""), std::string::npos);
   baton_ = old;
-  EXPECT_NE(ask(execute("a"), 400).find("used before"), std::string::npos);
+  EXPECT_NE(ask(execute("a")).find("the outcome of COMMIT is unknown"), std::string::npos);
+}
+
+TEST_F(HranaService, AClientThatMissedAResponseCanRollBack) {
+  ask(execute("BEGIN"));
+  const std::string old = baton_;
+  ask(execute("a"));
+  baton_ = old;
+  EXPECT_EQ(ask(execute("ROLLBACK")).find("error"), std::string::npos);
+  ask(execute("b"));
+  EXPECT_EQ(node_.asked, (Asked{"deferred:RT", "tx:RT a", "tx:R ROLLBACK", "R b"}));
 }
 
 TEST_F(HranaService, WhatAStatementRolledBackStaysSoForThoseWhoCantNotice) {
@@ -319,11 +314,11 @@ TEST_F(HranaService, ScriptsDoNotRunOutsideOfATransactionThatWasRolledBack) {
 
     roll_back_by(cause);
     ask(sequence("ROLLBACK; g"));
-    EXPECT_EQ(node_.asked, Asked{"R ; g"});
+    EXPECT_EQ(node_.asked, Asked{"R g"});
 
     roll_back_by(cause);
     ask(sequence("BEGIN; h; COMMIT") + "," + execute("i"));
-    EXPECT_EQ(node_.asked, (Asked{"R BEGIN; h; COMMIT", "R i"}));
+    EXPECT_EQ(node_.asked, (Asked{"RT h", "R i"}));
   }
 }
 
@@ -331,7 +326,7 @@ TEST_F(HranaService, ScriptsMayLeaveATransactionOpen) {
   const auto sequence = [](const std::string& sql) { return R"({"type":"sequence","sql":")" + sql + "\"}"; };
   ask(sequence("a; BEGIN; b; COMMIT; c") + "," + sequence("a; BEGIN IMMEDIATE; b; c") + "," + sequence("d; e") + "," +
       sequence("-- nothing"));
-  EXPECT_EQ(node_.asked, (Asked{"R a; BEGIN; b; COMMIT; c", "R a; ", "immediate:RT  b; c", "tx:RT d; e"}));
+  EXPECT_EQ(node_.asked, (Asked{"R a", "RT b", "R c", "R a", "immediate:RT b;c", "tx:RT d;e"}));
 }
 
 TEST_F(HranaService, TextsAreKeptWithTheStream) {
@@ -403,14 +398,16 @@ TEST_F(HranaService, ACursorHasALineForEachRow) {
             "\n"
             R"({"type":"step_end","affected_row_count":0,"last_insert_rowid":null})"
             "\n"
-            R"({"type":"step_error","step":1,"error":{"message":"no","code":"SQLITE_CONSTRAINT"}})"
-            "\n"
-            R"({"type":"step_begin","step":3,"cols":[]})"
-            "\n"
-            R"({"type":"step_end","affected_row_count":1,"last_insert_rowid":"7"})"
-            "\n"
-            R"({"type":"replication_index","replication_index":null})"
-            "\n");
+            R"({"type":"step_error","step":1,"error":)" +
+                kError +
+                R"(})"
+                "\n"
+                R"({"type":"step_begin","step":3,"cols":[]})"
+                "\n"
+                R"({"type":"step_end","affected_row_count":1,"last_insert_rowid":"7"})"
+                "\n"
+                R"({"type":"replication_index","replication_index":null})"
+                "\n");
 }
 
 // What the node says of a read of more rows than one piece has.
@@ -451,7 +448,7 @@ TEST_F(HranaService, RowsOfALongReadGoOutAsTheyAreRead) {
                                  R"({"type":"replication_index","replication_index":null})"
                                  "\n");
   reply.more.reset();
-  EXPECT_EQ(node_.asked, (Asked{"R SELECT", "readonly:R SELECT", "tx:R", "tx:R", "tx:R COMMIT"}));
+  EXPECT_EQ(node_.asked, (Asked{"Q SELECT", "readonly:Q SELECT", "tx:Q", "tx:Q", "tx:Q COMMIT"}));
 }
 
 TEST_F(HranaService, ALongReadEndsEarly) {
@@ -461,7 +458,7 @@ TEST_F(HranaService, ALongReadEndsEarly) {
   Reply reply = ask(service_, Form::Cursor, question);
   reply.more->next([](const Result<Piece>& piece) { EXPECT_FALSE(piece->last); });
   reply.more.reset();
-  EXPECT_EQ(node_.asked.back(), "tx:R COMMIT");
+  EXPECT_EQ(node_.asked.back(), "tx:Q COMMIT");
   // The transaction has ended.
   node_.next = {piece("old", true, ""), piece("1", true, "tx"), {.failure = Error{Errc::TransactionLost, "why"}}};
   reply = ask(service_, Form::Cursor, question);
@@ -473,7 +470,7 @@ TEST_F(HranaService, ALongReadEndsEarly) {
   reply = ask(service_, Form::Cursor, question);
   EXPECT_NE(all_of(*reply.more).find("step_end"), std::string::npos);
   reply.more.reset();
-  EXPECT_EQ(node_.asked, (Asked{"R SELECT", "readonly:R SELECT", "R SELECT"}));
+  EXPECT_EQ(node_.asked, (Asked{"Q SELECT", "readonly:Q SELECT", "Q SELECT"}));
 }
 
 TEST_F(HranaService, VersionOneHasNoStreams) {
@@ -481,9 +478,9 @@ TEST_F(HranaService, VersionOneHasNoStreams) {
             "{\"result\":" + std::string(kInserted) + "}");
   const Reply failed = ask(service_, Form::Execute, R"({"stmt":{"sql":"bad"}})");
   EXPECT_EQ(failed.status, 400);
-  EXPECT_EQ(failed.body, R"({"message":"no","code":"SQLITE_CONSTRAINT"})");
+  EXPECT_EQ(failed.body, kError);
   EXPECT_EQ(ask(service_, Form::Batch, R"({"batch":{"steps":[)" + step("bad") + "]}}").body,
-            R"({"result":{"step_results":[null],"step_errors":[{"message":"no","code":"SQLITE_CONSTRAINT"}]}})");
+            R"({"result":{"step_results":[null],"step_errors":[)" + kError + R"(]}})");
 }
 
 TEST_F(HranaService, NothingStaysOpenThatNobodyCanEnd) {
@@ -500,13 +497,6 @@ TEST_F(HranaService, WhatTunesAConnectionIsTaken) {
   ask(execute("PRAGMA journal_mode = WAL"));
   ASSERT_EQ(node_.asked.size(), 1u);
   EXPECT_EQ(node_.asked[0].substr(0, 9), "Q SELECT ");
-}
-
-TEST_F(HranaService, CountersOfAConnectionAreAskedForInATransaction) {
-  ask(execute("INSERT"));
-  ask(execute("SELECT last_insert_rowid()") + "," + execute("SELECT changes FROM t"));
-  EXPECT_EQ(node_.asked,
-            (Asked{"R INSERT", "readonly:R SELECT last_insert_rowid();COMMIT", "R SELECT changes FROM t"}));
 }
 
 }  // namespace

@@ -42,7 +42,11 @@ bool is_in_transaction(const Condition& condition, Test test) {
          std::ranges::count_if(condition.parts, other) + 1 == std::ranges::ssize(condition.parts);
 }
 
-bool ends(const Text& text) { return sql::ends_transaction(text.facts.text, {}); }
+// Whether step `at` runs exactly if the one before it succeeded.
+bool follows(const std::optional<Condition>& condition, std::size_t at, bool in_transaction) {
+  const auto test = [at](const Condition& part) { return part.kind == Kind::Ok && part.step + 1 == at; };
+  return condition && (in_transaction ? is_in_transaction(*condition, test) : test(*condition));
+}
 
 }  // namespace
 
@@ -53,14 +57,13 @@ std::string error_json(std::string_view message, std::string_view code) {
 }
 
 Text examine(std::string_view sql) {
-  Text out{.sql = sql};
   sql::StatementScanner scanner(sql);
-  if (!scanner.next(out.facts) || out.facts.verb == sql::Verb::Empty) {
-    out.refusal = error_json("the SQL text has no statement in it", "SQL_NO_STATEMENT");
-  } else if (sql::StatementFacts more; scanner.next(more)) {
-    out.refusal = error_json("the SQL text has more than one statement in it", "SQL_MANY_STATEMENTS");
-  }
-  return out;
+  sql::StatementFacts facts;
+  if (!scanner.next(facts) || facts.verb == sql::Verb::Empty)
+    return {.refusal = error_json("the SQL text has no statement in it", "SQL_NO_STATEMENT")};
+  if (sql::StatementFacts more; scanner.next(more))
+    return {.refusal = error_json("the SQL text has more than one statement in it", "SQL_MANY_STATEMENTS")};
+  return {.statement = session::classify(facts)};
 }
 
 Result<google::protobuf::RepeatedPtrField<pb::Parameter>> arguments_of(const Text& text, const Statement& statement) {
@@ -72,7 +75,7 @@ Result<google::protobuf::RepeatedPtrField<pb::Parameter>> arguments_of(const Tex
     return name.empty() || at == given.end() ? nullptr : &*at;
   };
   google::protobuf::RepeatedPtrField<pb::Parameter> out;
-  for (const std::string& variable : sql::variables_of(text.facts.text)) {
+  for (const std::string& variable : sql::variables_of(text.statement.facts.text)) {
     const pb::Parameter* value = named(variable);
     if (value == nullptr && !variable.empty()) value = named(std::string_view(variable).substr(1));
     if (value == nullptr && out.size() < places) value = &given.Get(out.size());
@@ -92,24 +95,23 @@ bool holds(const std::optional<Condition>& condition, std::span<const Outcome> b
   return !condition || holds(*condition, before, autocommit);
 }
 
-bool follows(const std::optional<Condition>& condition, std::size_t at) {
-  return condition && at > 0 && is_in_transaction(*condition, [at](const Condition& part) {
-           return part.kind == Kind::Ok && part.step + 1 == at;
-         });
-}
-
-std::optional<std::size_t> end_of_whole(std::span<const Step> steps, std::span<const Text> texts, std::size_t begin) {
-  std::size_t at = begin + 1;
-  const auto plain = [](const Text& text) { return text.facts.verb != sql::Verb::Begin && !ends(text); };
-  while (at < steps.size() && follows(steps[at].condition, at) && plain(texts[at])) ++at;
-  if (at + 1 >= steps.size() || !follows(steps[at].condition, at) || texts[at].facts.verb != sql::Verb::Commit)
-    return std::nullopt;
-  const std::optional<Condition>& otherwise = steps[at + 1].condition;
-  const bool rolls_back = otherwise && is_in_transaction(*otherwise, [at](const Condition& part) {
-                            return is_not(part, Kind::Ok) && part.parts.front().step == at;
-                          });
-  if (!rolls_back || texts[at + 1].facts.verb != sql::Verb::Rollback || !ends(texts[at + 1])) return std::nullopt;
-  return at;
+Chain chain_at(std::span<const Step> steps, std::span<const Text> texts, std::size_t first, session::Nesting nesting) {
+  const bool begins = !nesting.open() && texts[first].statement.kind == session::Kind::Begin;
+  std::size_t last = first;
+  for (; !nesting.ends(texts[last].statement); ++last) {
+    nesting.apply(texts[last].statement);
+    const std::size_t next = last + 1;
+    if (next == steps.size() || !texts[next].refusal.empty() || !follows(steps[next].condition, next, nesting.open()))
+      return {.count = next - first};
+  }
+  const auto not_committed = [last](const Condition& part) {
+    return is_not(part, Kind::Ok) && part.parts.front().step == last;
+  };
+  const std::size_t next = last + 1;
+  return {.count = next - first,
+          .guarded = begins && texts[last].statement.kind == session::Kind::Commit && next < steps.size() &&
+                     texts[next].statement.kind == session::Kind::Rollback && steps[next].condition &&
+                     is_in_transaction(*steps[next].condition, not_committed)};
 }
 
 }  // namespace rq::hrana

@@ -1,4 +1,4 @@
-// Batches: which steps run, and which of them are a whole transaction. Pure.
+// Batches: which steps run, and which of them can be handed to the session together. Pure.
 #pragma once
 
 #include <cstddef>
@@ -10,14 +10,17 @@
 #include <vector>
 
 #include "hrana/protocol.h"
-#include "sql/statement_facts.h"
+#include "hrana/results.h"
+#include "session/session.h"
 
 namespace rq::hrana {
 
 // What became of a step.
 struct Outcome {
   enum class Went : std::uint8_t { Skipped, Well, Failed } went = Went::Skipped;
-  std::string json;  // the statement's result, or the error
+  std::string json = {};           // the error, or the value of get_autocommit
+  session::Outcome executed = {};  // of a statement that succeeded
+  WantRows rows = WantRows::Yes;
 };
 
 // An error as clients read it: {"message":..,"code":..}.
@@ -25,8 +28,7 @@ std::string error_json(std::string_view message, std::string_view code);
 
 // The text of a step. `refusal`: why it can't be run, as error_json(); empty: it is one statement.
 struct Text {
-  std::string_view sql;
-  sql::StatementFacts facts = {};
+  session::Statement statement = {};
   std::string refusal = {};
 };
 Text examine(std::string_view sql);
@@ -39,12 +41,14 @@ Result<google::protobuf::RepeatedPtrField<pb::Parameter>> arguments_of(const Tex
 // Whether a step's turn has come; `before`: what became of those before it.
 bool holds(const std::optional<Condition>& condition, std::span<const Outcome> before, bool autocommit);
 
-// Whether step `at` runs exactly if the one before it went well, as long as the transaction is open.
-bool follows(const std::optional<Condition>& condition, std::size_t at);
-
-// What clients send for a transaction that is whole in one batch: BEGIN; each statement if the one before it went well;
-// COMMIT likewise; ROLLBACK if that didn't. The value: the step of its COMMIT; the one behind it is the ROLLBACK.
-// nullopt: what begins at `begin` is something else.
-std::optional<std::size_t> end_of_whole(std::span<const Step> steps, std::span<const Text> texts, std::size_t begin);
+// Steps that each run exactly if the one before succeeded.
+struct Chain {
+  std::size_t count = 1;
+  // They are BEGIN to COMMIT, and the next step is a ROLLBACK for the case that COMMIT did not succeed. This is how
+  // clients send a transaction in one batch.
+  bool guarded = false;
+};
+// The chain that begins at step `first`, which runs. `nesting`: of the session before it.
+Chain chain_at(std::span<const Step> steps, std::span<const Text> texts, std::size_t first, session::Nesting nesting);
 
 }  // namespace rq::hrana

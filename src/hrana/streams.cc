@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "base/random_bytes.h"
-#include "command/counters.h"
 
 namespace rq::hrana {
 namespace {
@@ -15,12 +14,10 @@ std::size_t bytes_of(const Stream& stream) {
 }
 
 Stream stream_of(const pb::Baton& baton) {
-  Stream stream;
-  stream.transaction = {.ticket = baton.transaction(), .counters = command::counters_in(baton)};
-  stream.undone = baton.undone();
-  for (const std::string& sql : baton.settings()) {
-    sql::StatementScanner scanner(sql);
-    if (sql::StatementFacts facts; scanner.next(facts)) stream.set(facts);
+  Stream stream{.session = session::load(baton)};
+  if (baton.undone() && baton.aborted().empty()) {
+    stream.session.aborted = "the transaction was rolled back by a statement that failed";
+    stream.session.nesting = session::Nesting(std::vector<std::string>());
   }
   return stream;
 }
@@ -32,7 +29,7 @@ Streams::Taken Streams::fresh() {
   return {.id = random_bytes16(rng_), .stream = {}};
 }
 
-Result<Streams::Taken> Streams::take(const pb::Baton& baton, const std::string& user, bool commits) {
+Result<Streams::Taken> Streams::take(const pb::Baton& baton, const std::string& user, Ends ends) {
   const std::lock_guard lock(mutex_);
   Taken out{.id = baton.stream(), .turn = baton.turn(), .stream = {}};
   auto at = records_.find(baton.stream());
@@ -54,13 +51,15 @@ Result<Streams::Taken> Streams::take(const pb::Baton& baton, const std::string& 
   Record& record = at->second;
   if (record.user != user) return fail(Errc::BadRequest, "the baton is another user's");
   if (record.busy) return fail(Errc::BadRequest, "the baton is in use: a stream takes one request at a time");
-  if (record.turn != baton.turn() || record.closed) {
-    if (!commits || !record.committed || record.last != baton.turn() || baton.transaction().empty())
-      return fail(Errc::BadRequest, "the baton was used before");
+  const bool previous = record.last == baton.turn();
+  if (previous && ends == Ends::Commit && record.committed && !baton.transaction().empty()) {
     out.stream = stream_of(baton);
     out.repeats = true;
     return out;
   }
+  // A client that did not get the last response can only roll back.
+  if (record.closed || (record.turn != baton.turn() && !(previous && ends == Ends::Rollback)))
+    return fail(Errc::BadRequest, "the baton was used before");
   record.busy = true;
   record.last = baton.turn();
   out.stream = std::move(record.stream);
@@ -68,17 +67,15 @@ Result<Streams::Taken> Streams::take(const pb::Baton& baton, const std::string& 
   return out;
 }
 
-pb::Baton Streams::give_back(const Taken& taken, Stream&& stream, const std::string& user, bool commits) {
+pb::Baton Streams::give_back(const Taken& taken, Stream&& stream, const std::string& user, bool commits, Turn turn) {
   pb::Baton baton;
   baton.set_node(self_.value);
   baton.set_stream(taken.id);
   baton.set_bound(!stream.texts.empty());
-  baton.set_transaction(stream.transaction.ticket);
-  baton.set_undone(stream.undone);
-  for (const Setting& setting : stream.settings) baton.add_settings(setting.sql);
-  command::put(stream.transaction.counters, baton);
+  baton.set_undone(!stream.session.aborted.empty());
+  session::save(stream.session, baton);
   const std::lock_guard lock(mutex_);
-  baton.set_turn(rng_.next() | 1);
+  baton.set_turn(turn == Turn::Same ? taken.turn : rng_.next() | 1);
   Record& record = record_of(taken.id);
   record.user = user;
   record.turn = baton.turn();

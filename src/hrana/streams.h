@@ -41,11 +41,12 @@ class Streams {
   Streams(RaftId self, const Clock& clock, Rng& rng) : Streams(self, clock, rng, Limits()) {}
 
   Taken fresh();
-  // `commits`: the request does nothing but COMMIT. Errc::BadRequest: the baton is another user's, was used before, or
-  // is in use; NotFound: the stream has expired.
-  Result<Taken> take(const pb::Baton& baton, const std::string& user, bool commits);
-  // The baton for the next request. `commits`: as above.
-  pb::Baton give_back(const Taken& taken, Stream&& stream, const std::string& user, bool commits);
+  enum class Ends : std::uint8_t { No, Commit, Rollback };  // the request does that to its transaction and nothing else
+  // Errc::BadRequest: the baton is another user's, was used before, or is in use; NotFound: the stream has expired.
+  Result<Taken> take(const pb::Baton& baton, const std::string& user, Ends ends);
+  enum class Turn : std::uint8_t { Next, Same };  // Same: the response has no baton, so the client keeps its last one
+  // The baton for the next request. `commits`: Ends::Commit.
+  pb::Baton give_back(const Taken& taken, Stream&& stream, const std::string& user, bool commits, Turn turn);
   // The client has closed it, or it is over. A COMMIT may be asked for again.
   void close(const Taken& taken, const std::string& user, bool commits);
 

@@ -23,21 +23,22 @@ Outcome error_outcome(int code, std::string message) {
   return {.result = {.error = command::StatementError{.code = code, .message = std::move(message)}}};
 }
 
+// A statement can also take effect and fail only to deliver its result.
+bool stops(const command::StatementResult& result) { return result.error && !result.error->took_effect; }
+
 // The outcomes of a step's own statements, up to the first error. An error in a setting, or of the request as a whole,
 // becomes the error of the statement that was due.
 std::vector<Outcome> outcomes_of(command::Outcome&& reply, std::size_t settings) {
   const auto bytes = std::make_shared<const std::string>(std::move(reply.results));
   std::vector<Outcome> outcomes;
   for (std::size_t i = 0; i < reply.statements.size(); ++i) {
-    const bool failed = reply.statements[i].error.has_value();
+    const bool failed = stops(reply.statements[i]);
     if (i >= settings || failed) outcomes.push_back({.result = std::move(reply.statements[i]), .bytes = bytes});
     if (failed) return outcomes;
   }
   if (!reply.error.empty()) outcomes.push_back(error_outcome(reply.error_code, std::move(reply.error)));
   return outcomes;
 }
-
-bool ends_with_error(const std::vector<Outcome>& outcomes) { return !outcomes.empty() && outcomes.back().failed(); }
 
 // After these the transaction is as it was.
 bool leaves_transaction(Errc code) {
@@ -215,7 +216,7 @@ void Session::record(Outcome&& outcome) {
   if (outcome.failed()) {
     const bool unavailable = outcome.failure && outcome.failure->code != Errc::DisallowedPragma &&
                              state_.aborted.empty();
-    stopped_ = on_error_ != OnError::Continue || unavailable;
+    stopped_ = stopped_ || on_error_ != OnError::Continue || unavailable;
     rolls_back_ = on_error_ == OnError::Rollback && began_;
   } else if (task_ == Task::Run) {
     // In a transaction SQLite ignores foreign_keys, and the transaction itself keeps defer_foreign_keys.
@@ -258,11 +259,11 @@ void Session::take_reply() {
   std::vector<Outcome> outcomes = outcomes_of(std::move(reply.outcome), step_.settings);
   if (step_.mode == Mode::Whole) return take_whole(std::move(outcomes), counters);
   if (rest().front().kind == Kind::Begin && step_.mode == Mode::Begin) outcomes.insert(outcomes.begin(), Outcome());
-  if (outcomes.empty()) outcomes.push_back(error_outcome(0, "the node returned no result"));
+  if (outcomes.empty()) outcomes.push_back(error_outcome(SQLITE_ERROR, "the node returned no result"));
   if (step_.mode == Mode::Autocommit) return take_autocommit(std::move(outcomes), counters, retry);
   state_.counters = reply.transaction.counters;
   if (step_.mode != Mode::Wrapped) return take_interactive(std::move(outcomes), std::move(reply.transaction.ticket));
-  const bool commit_failed = outcomes.size() > 1 && outcomes[1].failed();
+  const bool commit_failed = outcomes.size() > 1 && stops(outcomes[1].result);
   record(std::move(outcomes[commit_failed ? 1 : 0]));
 }
 
@@ -306,7 +307,7 @@ void Session::take_autocommit(std::vector<Outcome>&& outcomes, const std::option
 
 // The node ran the body of the transaction; its first statement and its last have no result of their own.
 void Session::take_whole(std::vector<Outcome>&& outcomes, const std::optional<command::Counters>& counters) {
-  const bool failed = ends_with_error(outcomes);
+  const bool failed = !outcomes.empty() && stops(outcomes.back().result);
   const bool can_replay = step_.count <= kStatementsPerRequest;
   if (failed && on_error_ != OnError::Rollback && can_replay) {
     retry_ = Retry::Interactive;

@@ -44,6 +44,7 @@ REQUESTS = {
     "/db/proof": [("GET", "", None)],
     "/db/query": [("POST", "?level=" + level, ["SELECT 1"]) for level in ("none", "weak", "linearizable", "strong")],
     "/db/request": [("POST", "", [WRITE, "SELECT 1"]), ("POST", "?tx=begin", ["SELECT 1", "ROLLBACK"])],
+    "/db/session": [("POST", "?close", [WRITE, "BEGIN; SELECT 1"])],
     "/db/sql": [("POST", "", ["SELECT 1"])],
     "/debug/pprof": [("GET", "/heap", None)],
     "/debug/vars": [("GET", "", None)],

@@ -15,6 +15,7 @@
 #include "hrana/connection.h"
 #include "hrana/service.h"
 #include "hrana/warnings.h"
+#include "session/permission.h"
 
 namespace rq::app {
 namespace {
@@ -51,10 +52,6 @@ hrana::BatonKeys baton_keys(const cluster::View& view) {
 }
 
 bool may_use_sql(const auth::Caller& caller) { return caller.may("query") || caller.may("execute"); }
-
-pb::Request::Kind kind_for(const http::May& may) {
-  return !may("execute") ? pb::Request::QUERY : may("query") ? pb::Request::REQUEST : pb::Request::EXECUTE;
-}
 
 class Hrana final : public Part {
  public:
@@ -170,7 +167,7 @@ void Hrana::authenticate(const std::string& token, bool cross_site,
     const bool permitted = may_use_sql(*caller) && !(cross_site && may_use_sql(authority->anybody()));
     metrics.counter("http", permitted ? "auth_ok" : "auth_fail").add();
     if (!permitted) return done(fail(Errc::Unauthorized));
-    const pb::Request::Kind kind = kind_for([&](std::string_view permission) { return caller->may(permission); });
+    const pb::Request::Kind kind = session::widest_kind([&](std::string_view permission) { return caller->may(permission); });
     const auto keeps_permissions = [kind](const auth::Caller& now) { return cluster::may_run(now, kind); };
     done(hrana::Identity{
         .credentials = credentials,
@@ -183,7 +180,7 @@ void Hrana::authenticate(const std::string& token, bool cross_site,
 void Hrana::ask(const http::Call& call, const Path& path) {
   if (!admit(*call.exchange)) return;
   around_->api.identify(call, [this, call, &path](const http::May& may) {
-    call.exchange->on_net_thread([this, call, &path, kind = kind_for(may)] { ask_as(call, path, kind); });
+    call.exchange->on_net_thread([this, call, &path, kind = session::widest_kind(may)] { ask_as(call, path, kind); });
   });
 }
 

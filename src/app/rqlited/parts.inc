@@ -2,6 +2,7 @@
 // RQ_PART(hello) is what make_hello() gives.
 RQ_PART(profile_files)
 RQ_PART(sql_page)
+RQ_PART(session)
 RQ_PART(hrana)
 RQ_PART(licenses)
 RQ_PART(ops_pages)
