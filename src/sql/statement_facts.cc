@@ -6,98 +6,12 @@
 #include <array>
 
 #include "base/letters.h"
+#include "sql/tokens.h"
 #include "sql/tuning.h"
 
 namespace rq::sql {
 static_assert(kQueriesMax == RQ_WITH_MAX);
 namespace {
-
-constexpr bool is_space(char c) { return c == ' ' || c == '\t' || c == '\n' || c == '\r' || c == '\f'; }
-constexpr bool is_blank(char c) { return is_space(c) || c == '\v'; }
-constexpr bool is_name(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '$' ||
-         static_cast<unsigned char>(c) >= 0x80;
-}
-
-struct Token {
-  enum class Kind : std::uint8_t { End, Word, Quoted, Semicolon, Symbol } kind = Kind::End;
-  std::string_view text;  // Quoted: without its quotes
-};
-
-// White space and comments at `at`.
-std::size_t skip_blank(std::string_view sql, std::size_t at) {
-  while (at < sql.size()) {
-    // as SQLite has it: only behind another
-    if (is_space(sql[at]) || (sql[at] == '\v' && at > 0 && is_blank(sql[at - 1]))) {
-      ++at;
-    } else if (sql.compare(at, 3, "\xef\xbb\xbf") == 0) {  // a byte order mark, anywhere
-      at += 3;
-    } else if (sql.compare(at, 2, "--") == 0) {
-      at = std::min(sql.find('\n', at), sql.size());
-    } else if (sql.compare(at, 2, "/*") == 0) {
-      const std::size_t end = sql.find("*/", at + 2);
-      at = end == std::string_view::npos ? sql.size() : end + 2;
-    } else {
-      break;
-    }
-  }
-  return at;
-}
-
-// $name, $a::b, $name(anything but white space): one token, whatever is between the brackets.
-std::size_t end_of_parameter(std::string_view sql, std::size_t at) {
-  bool named = false;
-  for (++at; at < sql.size(); ++at) {
-    if (is_name(sql[at])) {
-      named = true;
-    } else if (sql[at] == '(' && named) {
-      while (at < sql.size() && !is_blank(sql[at]) && sql[at] != ')') ++at;
-      return std::min(at + 1, sql.size());
-    } else if (sql.compare(at, 2, "::") == 0) {
-      ++at;
-    } else {
-      break;
-    }
-  }
-  return at;
-}
-
-Token next_token(std::string_view sql, std::size_t& at) {
-  at = skip_blank(sql, at);
-  if (at >= sql.size()) return {};
-  const std::size_t begin = at;
-  const char c = sql[at];
-  if (c == ';') return {Token::Kind::Semicolon, sql.substr(at++, 1)};
-  if (c == '$' || c == '@' || c == ':' || c == '#') {
-    at = end_of_parameter(sql, at);
-    return {Token::Kind::Symbol, sql.substr(begin, at - begin)};
-  }
-  if (is_name(c)) {
-    while (at < sql.size() && is_name(sql[at])) ++at;
-    // x'..' is a literal.
-    if (at - begin == 1 && lower_letter(c) == 'x' && at < sql.size() && sql[at] == '\'') {
-      const std::size_t end = sql.find('\'', at + 1);
-      at = end == std::string_view::npos ? sql.size() : end + 1;
-      return {Token::Kind::Symbol, sql.substr(begin, at - begin)};
-    }
-    return {Token::Kind::Word, sql.substr(begin, at - begin)};
-  }
-  if (c == '\'' || c == '"' || c == '`' || c == '[') {
-    const char close = c == '[' ? ']' : c;
-    for (++at; at < sql.size(); ++at) {
-      if (sql[at] != close) continue;
-      if (close != ']' && at + 1 < sql.size() && sql[at + 1] == close) {
-        ++at;
-        continue;
-      }
-      ++at;
-      return {Token::Kind::Quoted, sql.substr(begin + 1, at - begin - 2)};
-    }
-    return {Token::Kind::Quoted, sql.substr(begin + 1)};
-  }
-  ++at;
-  return {Token::Kind::Symbol, sql.substr(begin, 1)};
-}
 
 struct VerbName {
   std::string_view name;
