@@ -27,8 +27,7 @@ constexpr std::string_view kForeignKeyFailed = "FOREIGN KEY constraint failed";
 constexpr std::string_view kNotStored = "EXPLAIN can't be part of a request with an Idempotency-Key";
 constexpr std::string_view kNested = "cannot start a transaction within a transaction";
 constexpr std::string_view kFunctionWrites =
-    "a function in a SELECT cannot write to the database in an interactive transaction; run the statement outside of "
-    "it, or send the whole transaction in one request";
+    "a function in a SELECT cannot write to the database in an interactive transaction; run it outside of one";
 constexpr std::size_t kNoMore = std::string_view::npos;
 // What a restart would decide anew, and on all tables rather than on those that this connection has used.
 constexpr const char* kOptimize = "PRAGMA optimize(0x10012)";

@@ -128,6 +128,20 @@ def test_an_extension_keeps_its_names_and_its_sql_is_never_refused_silently():
         assert_equal_databases(c)
 
 
+def test_a_session_retries_a_select_whose_function_writes():
+    with Cluster(2, args=["-extensions-path", SAMPLE]) as c:
+        c.start()
+        node = c.followers()[0]
+        node.execute("CREATE TABLE t(v)")
+        select = "SELECT quietly('INSERT INTO t VALUES(1)')"
+        assert results(node, "/db/session", select)[0]["values"] == [[1]]
+        assert "interactive transaction" in error(node, "BEGIN", select, "COMMIT", path="/db/session")
+        node.execute(select, query="?transaction")
+        assert "error" not in str(results(node, "/db/session", "SELECT 1", select, "SELECT 2"))
+        assert node.rows("SELECT count(*) FROM t", "strong") == [[3]]
+        assert_equal_databases(c)
+
+
 def test_spatialite():
     found = glob.glob("/usr/lib/*/mod_spatialite.so")
     if not found:
