@@ -283,6 +283,15 @@ def test_leader_transfer():
         assert status == 500 and "cannot step down to the current Leader" in body, (status, body)
 
 
+def test_an_idle_leader_keeps_its_lease_with_a_long_heartbeat_timeout():
+    timing = ["-raft-heartbeat-timeout", "30s", "-raft-election-timeout", "30s", "-raft-leader-lease-timeout", "1s"]
+    with Cluster(2, timing) as c:
+        leader = c.start().leader()
+        until = time.monotonic() + 2.5
+        wait_for(lambda: leader.state() != "Leader" or time.monotonic() > until, "two leases to pass", pause=0.1)
+        assert "leader lease" not in leader.log()
+
+
 def test_remove_on_shutdown():
     with Cluster(3, args=["-raft-cluster-remove-shutdown"]) as c:
         c.start()

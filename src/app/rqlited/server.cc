@@ -39,13 +39,15 @@ tl::unexpected<Error> failed(std::string_view what, const Error& error) {
 }
 
 replica::Timing timing_of(const config::Options& options) {
-  // A tick is a twentieth of the heartbeat timeout; heartbeats go out ten times in it.
+  // Heartbeats go out ten times per heartbeat timeout, and at least five times per lease, which an idle leader renews
+  // with nothing else. A tick is half of that interval.
+  const config::Duration period = std::min(options.raft_heartbeat_timeout, 2 * options.raft_leader_lease_timeout);
   replica::Timing timing;
   timing.tick = std::max(std::chrono::milliseconds(1),
-                         std::chrono::duration_cast<std::chrono::milliseconds>(options.raft_heartbeat_timeout / 20));
+                         std::chrono::duration_cast<std::chrono::milliseconds>(period / 20));
   timing.election_ticks = std::max(4, static_cast<int>(options.raft_heartbeat_timeout / timing.tick));
   timing.retry_ticks = std::max(timing.election_ticks, static_cast<int>(options.raft_election_timeout / timing.tick));
-  timing.heartbeat_ticks = std::max(1, timing.election_ticks / 10);
+  timing.heartbeat_ticks = std::max(1, static_cast<int>(period / timing.tick) / 10);
   timing.leader_lease = std::chrono::duration_cast<std::chrono::milliseconds>(options.raft_leader_lease_timeout);
   return timing;
 }
