@@ -3,6 +3,7 @@
 #include <engine.h>
 
 #include <algorithm>
+#include <utility>
 #include <vector>
 
 #include "base/contain.h"
@@ -30,6 +31,15 @@ bool is_refused(const char* name, const char* value) {
   if (same_name(name, "wal_checkpoint")) return true;
   return value != nullptr &&
          std::ranges::any_of(kRefusedSettings, [&](std::string_view refused) { return same_name(name, refused); });
+}
+
+// SQLite compiles DROP TRIGGER IF EXISTS and the like as a read if there is nothing to do. But the schema that this
+// connection compiled it for may be outdated.
+bool may_change_schema(const Statement& statement, std::string_view sql) {
+  if (sqlite3_column_count(statement.handle()) != 0) return false;
+  StatementFacts facts;
+  StatementScanner(sql).next(facts);
+  return facts.verb == Verb::Create || facts.verb == Verb::Drop || facts.verb == Verb::Reindex;
 }
 
 }  // namespace
@@ -290,10 +300,11 @@ Access Reader::classify(std::string_view sql) {
   while (!rest.empty()) {
     const Result<Statement> next = connection_->prepare(rest);
     if (!next) return Access::Writes;  // also what doesn't compile: the log decides
-    rest = next->tail();
+    const std::string_view text = std::exchange(rest, next->tail());
     if (next->empty()) continue;
     if (next->explain()) continue;
-    if (!next->read_only() || (next->marks() & kMarkEffect) != 0) return Access::Writes;
+    if (!next->read_only() || (next->marks() & kMarkEffect) != 0 || may_change_schema(*next, text))
+      return Access::Writes;
   }
   return Access::Reads;
 }

@@ -281,6 +281,25 @@ TEST_F(ReaderTest, KnowsWhatMayRunOnAReadConnection) {
     EXPECT_EQ(access({"SELECT 1", sql}), Access::Writes) << sql;
 }
 
+TEST_F(ReaderTest, ASchemaChangeIsAWriteEvenIfThereIsNothingToDo) {
+  const char* const create = "CREATE TRIGGER IF NOT EXISTS g AFTER INSERT ON t BEGIN SELECT 1; END";
+  write(create);
+  ask("SELECT * FROM t");
+  for (const char* sql : {create, "DROP TRIGGER IF EXISTS missing", "SELECT 1; REINDEX other"})
+    EXPECT_EQ(reader->classify(request({sql})), Access::Writes) << sql;
+}
+
+TEST_F(ReaderTest, ARequestOfASessionIsDescribedAndStopsAtItsFirstError) {
+  pb::Request what = request({";", "SELECT 1", "VACUUM", "SELECT 2"});
+  what.mutable_session();
+  command::Outcome described;
+  reader->run(what, described, {});
+  ASSERT_EQ(described.statements.size(), 3u);
+  const command::Span second = described.statements[1].encoded;
+  EXPECT_EQ(described.results.substr(second.begin, second.size), ask("SELECT 1"));
+  EXPECT_EQ(described.statements[2].error.value().code, SQLITE_READONLY);
+}
+
 TEST_F(ReaderTest, BindsParametersAndSaysWhichIsMissing) {
   pb::Request what = request({"SELECT name FROM t WHERE id = ?"});
   what.mutable_statements(0)->add_parameters()->mutable_value()->set_integer(1);
