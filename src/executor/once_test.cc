@@ -48,6 +48,12 @@ TEST_F(Once, TheSecondRequestIsAnsweredAsTheFirst) {
   EXPECT_EQ(count(), "3\n");
 }
 
+TEST_F(Once, AReusedKeyThatAFollowerAppliedIsNotReportedForALaterWrite) {
+  rig_.apply({once(insert_, "a")}, false);
+  rig_.apply({once(insert_, "a", "other")}, false);
+  EXPECT_FALSE(rig_.apply({insert_})[0].other_request);
+}
+
 TEST_F(Once, AlsoWithinOneEntry) {
   const auto outcomes = rig_.apply(
       {once(insert_, "a"), insert_, once(insert_, "a"), once(insert_, "b"), once(insert_, "b", "other")});

@@ -1,0 +1,135 @@
+"""Responses compared with those of an earlier release, whose rqlited RQLITED_OLD names (983d5cf).
+
+The /db/ routes must return the same bytes, and libSQL clients must be served while the two share a cluster.
+"""
+
+import json
+import os
+import random
+
+from harness import BINARY, Cluster, Skip, run_tests, wait_for
+
+SCHEMA = [
+    "CREATE TABLE t(a INTEGER PRIMARY KEY, b UNIQUE, c BLOB, d DATETIME, e BOOLEAN, f VARCHAR(9))",
+    "CREATE TABLE child(p REFERENCES t DEFERRABLE INITIALLY DEFERRED)",
+]
+VALUES = ["NULL", "0", "7", "-1.5", "2.0", "1e300", "'a\"<é'", "x'00ff'", "x'41'", "'2020-01-02 03:04:05'", "1 << 50"]
+# Each @ becomes a value, each # a small number.
+STATEMENTS = [
+    "INSERT INTO t VALUES(#, @, @, @, @, @)",
+    "INSERT OR REPLACE INTO t VALUES(#, @, @, @, @, @) RETURNING *",
+    "INSERT OR ROLLBACK INTO t(a) VALUES(#)",
+    "INSERT INTO child VALUES(#)",
+    "UPDATE t SET c = @, d = @ WHERE a > #",
+    "DELETE FROM child",
+    "DELETE FROM t WHERE a = # RETURNING a, a",
+    "SELECT * FROM t WHERE a > #",
+    "SELECT b, c AS b, +c, +f FROM t ORDER BY a % #, a",
+    "SELECT @ UNION ALL SELECT @",
+    "SELECT json(b) FROM t",
+    "SELECT ?",
+    "SELECT missing",
+    "SELECT 1; SELECT #",
+    "BEGIN; DELETE FROM t WHERE a = # RETURNING b; COMMIT",
+    "CREATE TABLE IF NOT EXISTS u#(a)",
+    "PRAGMA user_version",
+    "PRAGMA journal_mode",
+    "BEGIN",
+    "COMMIT",
+    "VACUUM",
+    ";",
+]
+OPTIONS = ["associative", "blob_array", "qualify_columns", "pretty", "exact", "max_rows=2", "transaction", "level=strong"]
+
+
+def old_binary():
+    if "RQLITED_OLD" not in os.environ:
+        raise Skip("RQLITED_OLD is not set")
+    return os.environ["RQLITED_OLD"]
+
+
+def random_statement(rng):
+    fill = {"@": lambda: rng.choice(VALUES), "#": lambda: str(rng.randint(1, 9))}
+    return "".join(fill[c]() if c in fill else c for c in rng.choice(STATEMENTS))
+
+
+def test_the_db_routes_return_the_same_bytes():
+    with Cluster(1, ["-fk"]) as old, Cluster(2, ["-fk"]) as new:
+        old.nodes[0].binary = old_binary()
+        for cluster in (old, new):
+            cluster.start().leader().execute(*SCHEMA)
+        rng = random.Random(1)
+        for number in range(int(os.environ.get("RQ_ROUNDS", "1500"))):
+            options = "&".join(option for option in OPTIONS if rng.random() < 0.25)
+            path = "/db/" + rng.choice(["execute", "query", "request"]) + "?" + options
+            body = [random_statement(rng) for _ in range(rng.randint(1, 4))]
+            if path.startswith("/db/query"):  # the response to these depends on how old the reader's schema is
+                body = [";" if sql.startswith("CREATE") else sql for sql in body]
+            headers = {"Idempotency-Key": str(number)} if rng.random() < 0.2 else {}
+            expected = old.nodes[0].request("POST", path, body, headers=headers)
+            got = rng.choice(new.nodes).request("POST", path, body, headers=headers)
+            assert got == expected, (path, body, headers, got, expected)
+
+
+def execute(sql, **more):
+    return {"type": "execute", "stmt": {"sql": sql, **more}}
+
+
+def libsql_responses(node):
+    """What a client of `node` sees of a fixed program, without the batons."""
+    node.execute("DROP TABLE IF EXISTS s", "CREATE TABLE s(a INTEGER PRIMARY KEY, b UNIQUE)")
+    requests = [
+        execute("INSERT INTO s VALUES(1, 'x\"]}'), (2, x'00') RETURNING *"),
+        execute("INSERT INTO s VALUES(3, x'00')"),
+        execute("SELECT 9e999, 2.0, NULL, * FROM s"),
+        execute("SELECT * FROM s", want_rows=False),
+        execute("SELECT * FROM missing"),
+        execute("SELECT ,"),
+        execute("BEGIN"),
+        execute("UPDATE s SET b = a"),
+        execute("INSERT INTO s VALUES(1, 9)"),
+        execute("SELECT * FROM s"),
+        execute("COMMIT"),
+        {"type": "describe", "sql": "SELECT b FROM s WHERE a = :a"},
+        {"type": "sequence", "sql": "INSERT INTO s VALUES(5, 5); DELETE FROM s WHERE a = 2"},
+        {"type": "close"},
+    ]
+    responses = node.json("POST", "/v3/pipeline", {"requests": requests})["results"]
+    many = "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 3000) SELECT i, zeroblob(600) FROM n"
+    for steps in ([many], ["SELECT * FROM s", "INSERT INTO s VALUES(5, 6)", "DELETE FROM s"]):
+        batch = {"steps": [{"stmt": {"sql": sql}} for sql in steps]}
+        status, text = node.request("POST", "/v3/cursor", {"batch": batch})
+        assert status == 200, text
+        responses += [json.loads(line) for line in text.splitlines()[1:]]
+    return responses
+
+
+def without_messages(value):
+    if isinstance(value, list):
+        return [without_messages(item) for item in value]
+    if isinstance(value, dict):
+        return {key: without_messages(item) for key, item in value.items() if key != "message"}
+    return value
+
+
+def assert_same(got, expected):
+    for one, other in zip(got, expected, strict=True):
+        assert one == other, (one, other)
+
+
+def test_a_mixed_cluster_serves_libsql_clients_with_either_leader():
+    with Cluster(2) as cluster:
+        old, new = cluster.nodes
+        old.binary, new.binary = old_binary(), BINARY
+        assert cluster.start().leader() is old
+        expected = libsql_responses(old)
+        assert sum(response["type"] == "row" for response in expected) == 3002
+        assert_same(without_messages(libsql_responses(new)), without_messages(expected))
+        assert old.request("POST", "/leader?wait")[0] == 200
+        wait_for(lambda: old.leader() == new.id == new.leader(), "the new release to lead")
+        assert_same(libsql_responses(old), expected)
+        assert_same(without_messages(libsql_responses(new)), without_messages(expected))
+
+
+if __name__ == "__main__":
+    run_tests("releases", globals())
