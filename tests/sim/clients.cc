@@ -110,6 +110,7 @@ void Clients::next(unsigned client) {
 void Clients::act(unsigned client) {
   ++operations_;
   if (shared_.settings.once && world().one_in(4)) return append_once(client);
+  if (shared_.settings.sessions && world().one_in(8)) return append_in_session(client);
   if (shared_.settings.cold && world().one_in(12)) return write_cold(client);
   const std::uint64_t die = world().below(shared_.settings.noise ? 120 : 100);
   if (die < 22) return write_register(client);
@@ -207,6 +208,32 @@ void Clients::append(unsigned client) {
       ask(*request, Call::Way::Log, [this, client](const Result<command::Outcome>&) { next(client); });
       return;
     }
+    next(client);
+  });
+}
+
+// The element comes from the session's counters, and the statement after the error would append it a second time.
+void Clients::append_in_session(unsigned client) {
+  const auto key = static_cast<unsigned>(world().below(shared_.settings.keys));
+  const std::uint64_t element = ++values_;
+  const std::size_t place = appends_[key].size();
+  appends_[key].push_back({.element = element, .call = now()});
+  const std::string sql = "UPDATE list SET v = v || last_insert_rowid() || ',' WHERE k = " + std::to_string(key);
+  const std::string fails = world().one_in(2) ? "UPDATE bank SET b = -1" : "UPDATE OR ROLLBACK bank SET b = -1";
+  pb::Request request = request_of(pb::Request::REQUEST, {sql, fails, sql});
+  const command::Counters after{.last_insert_rowid = static_cast<std::int64_t>(element), .total_changes = 1};
+  request.mutable_session()->mutable_counters()->set_last_insert_rowid(after.last_insert_rowid);
+  ask(request, Call::Way::Log, [this, client, key, place, after](const Result<command::Outcome>& result) {
+    Append& mine = appends_[key][place];
+    mine.fate = fate_of(result, "session");
+    mine.end = now();
+    const auto as_expected = [&after](const command::Outcome& outcome) {
+      const auto& statements = outcome.statements;
+      return outcome.counters == after && statements.size() == 2 && statements[0].affected == 1 &&
+             statements[1].error && statements[1].error->code == SQLITE_CONSTRAINT_CHECK;
+    };
+    if (result && !as_expected(*result))
+      world().violated("a request of a session has the wrong outcome: " + result->error + result->results);
     next(client);
   });
 }

@@ -43,6 +43,7 @@ class Clients {
   void swap_register(unsigned client);
   void read_register(unsigned client);
   void append(unsigned client);
+  void append_in_session(unsigned client);
   void append_once(unsigned client);
   struct Repeated;
   void send_again(const std::shared_ptr<Repeated>& write);

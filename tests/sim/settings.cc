@@ -109,6 +109,7 @@ Settings Settings::draw(std::uint64_t seed) {
   s.delivery_snapshot = rng.below(3) == 0;
   s.delivery_batch = pick<std::size_t>(rng, {1, 3, 10});
   s.delivery_interval = milliseconds(pick(rng, {100, 300, 1000}));
+  s.sessions = seed >= kNinthGeneration;
   if (seed < kUpgradeSeeds || seed >= kUpgradeSeedsEnd) return s;
   fault(s.upgrade, 1, {200, 600, 1500});
   s.check_delay = milliseconds(pick(rng, {10, 300, 2000}));
@@ -169,6 +170,7 @@ std::string Settings::text() const {
   if (queues) out += " and queues";
   if (capture) out += "; changes are captured";
   if (delivery) out += delivery_snapshot ? " and delivered behind the present rows" : " and delivered";
+  if (sessions) out += "; sessions";
   if (transactions) out += "; transactions with a turn of " + std::to_string(turn.count() / 1000) + " ms";
   return out;
 }

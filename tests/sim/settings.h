@@ -19,6 +19,7 @@ inline constexpr std::uint64_t kSeventhGeneration = 1u << 27;  // and transactio
 inline constexpr std::uint64_t kEighthGeneration = 1u << 28;   // and changes that are delivered
 // Only the seeds of this range upgrade SQLite, so that the higher ones in seeds.txt keep their runs.
 inline constexpr std::uint64_t kUpgradeSeeds = 1u << 29, kUpgradeSeedsEnd = 1u << 30;
+inline constexpr std::uint64_t kNinthGeneration = 20'812'000'000;  // and requests of sessions; --fresh draws these
 
 struct Settings {
   // the cluster
@@ -48,6 +49,7 @@ struct Settings {
   bool noise = false;   // random SQL beside it
   bool once = false;    // writes with a key, sent again and again
   bool queues = false;  // batches of queued writes; and all writes with a key are sent until they are answered
+  bool sessions = false;  // requests with pb::Request::session
   bool cold = false;    // a table that is written and whose content nobody judges: what rots is there
 
   // Faults: mean times between two of a kind; 0: none.
