@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <string_view>
 
 namespace rq::command {
 
@@ -16,7 +15,7 @@ inline constexpr std::uint32_t kExact = 1u << 6;
 inline constexpr std::uint32_t kHrana = 1u << 7;
 
 // From bit 8 on: how many rows of each result are shown at most. 0: all. With kHrana: of those that are read outside of
-// the log, and 1 MiB of them; the result ends with kMoreRows where others follow.
+// the log, and 1 MiB of them; StatementResult::more says whether others follow.
 inline constexpr std::uint32_t kMaxRowsShift = 8;
 inline constexpr std::int64_t kMaxRowsMost = (std::int64_t{1} << (32 - kMaxRowsShift)) - 1;
 constexpr std::uint32_t render_max_rows(std::int64_t rows) {
@@ -24,7 +23,6 @@ constexpr std::uint32_t render_max_rows(std::int64_t rows) {
 }
 constexpr std::uint32_t max_rows_of(std::uint32_t render) { return render >> kMaxRowsShift; }
 constexpr std::uint32_t with_all_rows(std::uint32_t render) { return render & ((1u << kMaxRowsShift) - 1); }
-inline constexpr std::string_view kMoreRows = ",\"more\":true}";
 
 // Of these alone, for answers that are kept and must be the same on all nodes.
 constexpr std::uint32_t without_additions(std::uint32_t render) { return render & (kExact - 1); }

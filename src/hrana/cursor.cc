@@ -85,7 +85,8 @@ class Rows final : public ByteSource {
     *call->request.mutable_session() = state->read.session();
     call->routing = {.timeout = kPatience, .credentials = state->caller.credentials};
     call->net_thread = state->caller.net_thread;
-    call->transaction = {.ticket = std::move(ticket), .counters = command::counters_in(state->read.session().counters())};
+    call->transaction = {.ticket = std::move(ticket),
+                         .counters = command::counters_in(state->read.session().counters())};
     state->backend.sql(call);
   }
 

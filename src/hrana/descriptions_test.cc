@@ -7,11 +7,11 @@
 #include <cstdlib>
 #include <random>
 
-#include "command/counters.h"
 #include "command/render.h"
 #include "executor/test_rig.h"
 #include "hrana/encoder.h"
 #include "hrana/results.h"
+#include "sql/result_writer.h"
 
 namespace rq::hrana {
 namespace {
@@ -114,6 +114,21 @@ void expect_bytes_as_described(const Outcome& outcome, bool hrana) {
   EXPECT_EQ(outcome.failed, failed);
 }
 
+// As an interactive transaction collects the results of its statements.
+void expect_descriptions_move_with_the_bytes(const pb::Request& request, const Outcome& outcome, bool hrana) {
+  Outcome joined;
+  sql::ResultWriter(joined, sql::format_of(request, choose_encoder)).nothing({});
+  const command::Mark first = command::end_of(joined);
+  command::append(joined, outcome);
+  expect_bytes_as_described(joined, hrana);
+  Outcome rest;
+  command::append(rest, joined, first, command::end_of(joined));
+  EXPECT_EQ(rest.results, outcome.results);
+  expect_bytes_as_described(rest, hrana);
+  command::truncate(joined, first);
+  expect_bytes_as_described(joined, hrana);
+}
+
 void expect_legacy_reply_agrees(const Outcome& outcome) {
   const Outcome legacy = read_legacy_reply(command::render_body(outcome, command::kHrana));
   EXPECT_EQ(legacy.error, outcome.error);
@@ -183,6 +198,7 @@ void run_seed(unsigned seed) {
       SCOPED_TRACE("seed " + std::to_string(seed) + ": " + outcomes[i].results + outcomes[i].error);
       const bool hrana = (group[i].render() & command::kHrana) != 0;
       expect_bytes_as_described(outcomes[i], hrana);
+      expect_descriptions_move_with_the_bytes(group[i], outcomes[i], hrana);
       if (hrana) expect_legacy_reply_agrees(outcomes[i]);
       plain.expect_same(group[i], outcomes[i]);
     }

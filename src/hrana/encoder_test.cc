@@ -145,6 +145,18 @@ TEST_F(HranaResults, ASessionSeesTheRowsOfPragmas) {
   EXPECT_EQ(ask("PRAGMA journal_mode"), changed(0, "null"));  // as released
 }
 
+TEST_F(HranaResults, AnErrorOfEncodingSaysThatTheStatementTookEffect) {
+  pb::Request request = test::mixed(
+      {"CREATE TABLE d(at DATE)", "INSERT INTO d VALUES(999999999999) RETURNING at", "SELECT missing"});
+  request.mutable_session();
+  const command::Outcome outcome = apply({request})[0];
+  ASSERT_EQ(outcome.statements.size(), 3u);
+  const command::StatementError none;
+  EXPECT_TRUE(outcome.statements[1].error.value_or(none).took_effect) << outcome.results;
+  EXPECT_FALSE(outcome.statements[2].error.value_or(none).took_effect);
+  EXPECT_EQ(rows("SELECT count(*) FROM d"), "1\n");
+}
+
 TEST_F(HranaResults, VacuumIsDescribedAndKeepsTheCountersOfItsSession) {
   const command::Outcome done = in_session({"VACUUM"});
   EXPECT_EQ(done.statements.size(), 1u);

@@ -1,5 +1,5 @@
-// What the node answered (command::kHrana), taken apart and put together for clients. All texts are JSON of our own
-// (sql/result_writer.h), compact and valid: nothing is parsed that could be another's. Pure.
+// Results and errors as clients receive them, put together from an Outcome in the format command::kHrana and its
+// descriptions, without parsing. Pure.
 #pragma once
 
 #include <cstdint>
