@@ -106,7 +106,8 @@ void Connection::greet(Result<Identity>&& identity) {
   if (!identity) {
     const bool refused = identity.error().code == Errc::Unauthorized;
     const std::string why = identity.error().text();
-    socket_->send(R"({"type":"hello_error","error":)" + error_json(why, refused ? "UNAUTHORIZED" : "SQLITE_BUSY") + "}");
+    socket_->send(R"({"type":"hello_error","error":)" + error_json(why, refused ? "UNAUTHORIZED" : "SQLITE_BUSY") +
+                  "}");
     return socket_->close(refused ? CloseCode::PolicyViolation : CloseCode::TryAgainLater, why);
   }
   // As over HTTP, a stream belongs to the user who opened it.
@@ -240,7 +241,8 @@ bool Connection::expand_stored_sql(Job& job) const {
     return job.bytes <= context_.budget.limits.expanded_bytes;
   };
   Request& request = job.message.request;
-  return expand(request.sql) && std::ranges::all_of(request.steps, [&](Step& step) { return expand(step.statement.sql); });
+  return expand(request.sql) &&
+         std::ranges::all_of(request.steps, [&](Step& step) { return expand(step.statement.sql); });
 }
 
 // ---- jobs, in the order of their stream
@@ -286,20 +288,22 @@ void Connection::run(const LanePtr& lane) {
   Job& job = lane->jobs.front();
   std::vector<Request> requests;
   requests.push_back(std::move(job.message.request));
-  Conversation::start(context_.backend, caller_for(job), std::move(lane->stream), std::move(requests),
-                      [self = shared_from_this(), lane](Conversation::Ended&& ended) {
-                        self->socket_->post(
-                            [self, lane, ended = std::make_shared<Conversation::Ended>(std::move(ended))] {
-                              lane->stream = std::move(ended->stream);
-                              self->finish(lane, self->response_to(*lane, std::move(*ended)));
-                            });
-                      });
+  Conversation::start(
+      context_.backend, caller_for(job), std::move(lane->stream), std::move(requests),
+      [self = shared_from_this(), lane](Conversation::Ended&& ended) {
+        self->socket_->post([self, lane, ended = std::make_shared<Conversation::Ended>(std::move(ended))] {
+          lane->stream = std::move(ended->stream);
+          self->finish(lane, self->response_to(*lane, std::move(*ended)));
+        });
+      });
 }
 
 std::string Connection::response_to(Lane& lane, Conversation::Ended&& ended) const {
   const Job& job = lane.jobs.front();
   if (*closed_) return {};
   if (job.message.type == Type::CloseStream) return ok(job.message, "close_stream");
+  if (ended.lost && ended.lost->code == Errc::TransactionTimeout)  // libsql-server's code
+    return failure(job.message, ended.lost->text(), "TRANSACTION_TIMEOUT");
   if (ended.lost) return failure(job.message, json_of(*ended.lost));
   const Answer& answer = ended.answers.front();
   if (job.message.type == Type::OpenCursor) {

@@ -21,7 +21,9 @@ class FakeSocket final : public http::WebSocket {
   void send(std::string&& message) override { sent += message; }
   bool congested() const override { return false; }
   void resume() override {}
-  void close(http::CloseCode code, std::string_view) override { sent += "closed " + std::to_string(static_cast<int>(code)); }
+  void close(http::CloseCode code, std::string_view) override {
+    sent += "closed " + std::to_string(static_cast<int>(code));
+  }
   void abort(http::CloseCode code, std::string_view reason) override { close(code, reason); }
   void post(std::function<void()> work) override { posted.push_back(std::move(work)); }
 

@@ -237,10 +237,9 @@ void WebSocketConnection::write() {
   if (writing_ || connection_->closed()) return;
   writing_ = !queue_.empty() || close_frame_;
   if (!queue_.empty())
-    return socket_.async_write(net::buffer(queue_.front()), [self = shared_from_this()](const error_code& error,
-                                                                                        std::size_t) {
-      self->on_written(error);
-    });
+    return socket_.async_write(
+        net::buffer(queue_.front()),
+        [self = shared_from_this()](const error_code& error, std::size_t) { self->on_written(error); });
   if (close_frame_)
     socket_.async_close(*close_frame_, [self = shared_from_this()](const error_code&) { self->connection_->close(); });
 }
@@ -272,13 +271,14 @@ void WebSocketConnection::close(CloseCode code, std::string_view reason) {
   begin_closing();
   std::string text(reason.substr(0, kReasonMax));
   // The reason may quote the client, and must be valid UTF-8 wherever it was cut.
-  std::ranges::replace_if(text, [](unsigned char byte) { return byte >= 0x80; }, '?');
+  std::ranges::replace_if(
+      text, [](unsigned char byte) { return byte >= 0x80; }, '?');
   close_frame_.emplace(static_cast<websocket::close_code>(code), text);
   write();
 }
 
 void WebSocketConnection::abort(CloseCode code, std::string_view reason) {
-  if (writing_) return connection_->reset();
+  if (!queue_.empty()) return connection_->reset();  // a close frame cannot interrupt a message
   close(code, reason);
 }
 
@@ -296,7 +296,8 @@ void WebSocketConnection::sweep(SteadyTime now, bool stopping) {
   if (closing_since_) return now - *closing_since_ > kCloseTime ? connection_->close() : void();
   if (wire().writing_since && now - *wire().writing_since > limits.write_stall) return connection_->close();
   if (!handler_) return;
-  if (stopping && !handler_->busy() && queue_.empty()) return close(CloseCode::GoingAway, "the server is shutting down");
+  if (stopping && !handler_->busy() && queue_.empty())
+    return close(CloseCode::GoingAway, "the server is shutting down");
   if (!handler_->authenticated() && now - opened_ > limits.header_time)
     return close(CloseCode::PolicyViolation, "the client did not authenticate in time");
   if (!reading_) {

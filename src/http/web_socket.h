@@ -1,4 +1,4 @@
-// WebSocket: a client connection after the upgrade (RFC 6455), as the protocol on top of it sees it. Text messages only.
+// WebSocket: a client connection after the upgrade (RFC 6455), as the protocol on top sees it. Text messages only.
 //
 // The connection stays on its net thread and counts toward the server's limits (Limits). The server pings a silent
 // client and disconnects one that stays silent, stalls within a message or does not read. When the server stops, it

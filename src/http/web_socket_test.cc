@@ -31,7 +31,8 @@ std::string frame(std::string_view text, std::size_t size = 0) {
 // Echoes. "login" authenticates, "flood" sends more than any buffer holds, "pause" stops the reading.
 class Echo final : public WebSocketHandler {
  public:
-  Echo(std::shared_ptr<WebSocket> socket, std::atomic<int>& closings) : socket_(std::move(socket)), closings_(closings) {}
+  Echo(std::shared_ptr<WebSocket> socket, std::atomic<int>& closings)
+      : socket_(std::move(socket)), closings_(closings) {}
   void receive(std::string&& message) override {
     if (message == "throw") throw std::bad_alloc();
     authenticated_ = authenticated_ || message == "login";

@@ -133,7 +133,10 @@ def test_responses_equal_those_over_http():
         {"type": "execute", "stmt": {"sql": "BEGIN"}},
         {"type": "get_autocommit"},
         {"type": "execute", "stmt": {"sql": "INSERT INTO t VALUES(1)"}},
-        {"type": "batch", "batch": {"steps": [{"stmt": {"sql": "nonsense"}}, {"stmt": {"sql": "END"}, "condition": first}]}},
+        {
+            "type": "batch",
+            "batch": {"steps": [{"stmt": {"sql": "nonsense"}}, {"stmt": {"sql": "END"}, "condition": first}]},
+        },
         {"type": "execute", "stmt": {"sql": "COMMIT"}},
         {"type": "get_autocommit"},
     ]
@@ -143,12 +146,17 @@ def test_responses_equal_those_over_http():
         fresh_table(node)
         with dial(node) as client:  # everything at once: the SQL text is closed before its statement has run
             opening = [{"type": "open_stream"}, *requests]
-            messages = [{"type": "request", "request_id": i, "request": {**r, "stream_id": 5}} for i, r in enumerate(opening)]
+            messages = [
+                {"type": "request", "request_id": i, "request": {**r, "stream_id": 5}} for i, r in enumerate(opening)
+            ]
             client.send({"type": "hello"}, *messages)
             assert client.receive() == {"type": "hello_ok"}
             for i, request in enumerate(requests):
                 got, want = client.wait(i + 1), expected[i]
-                assert (got.get("response"), got.get("error")) == (want.get("response"), want.get("error")), (request, got)
+                assert (got.get("response"), got.get("error")) == (want.get("response"), want.get("error")), (
+                    request,
+                    got,
+                )
 
 
 def test_streams_run_concurrently_and_each_in_order():
@@ -204,10 +212,15 @@ def test_cursors():
     leader = shared_cluster().leader()
     for node in both_roles():
         with connect(node) as client:
-            for texts, count in ((["SELECT 1 UNION SELECT 2", "nonsense", "SELECT 3"], 1), ([COUNT % (12000, 100)], 5000)):
+            for texts, count in (
+                (["SELECT 1 UNION SELECT 2", "nonsense", "SELECT 3"], 1),
+                ([COUNT % (12000, 100)], 5000),
+            ):
                 batch = {"steps": [{"stmt": {"sql": sql}} for sql in texts]}
                 lines = node.request("POST", "/v3/cursor", {"batch": batch})[1].splitlines()
-                assert ok(client.request("open_cursor", stream_id=0, cursor_id=9, batch=batch)) == {"type": "open_cursor"}
+                assert ok(client.request("open_cursor", stream_id=0, cursor_id=9, batch=batch)) == {
+                    "type": "open_cursor"
+                }
                 assert fetch_all(client, 9, count) == [json.loads(line) for line in lines[1:-1]]
                 assert fetch_all(client, 9, count) == []
                 assert ok(client.request("close_cursor", cursor_id=9)) == {"type": "close_cursor"}
@@ -272,9 +285,12 @@ def test_failover_and_shutdown():
         rows(client, "BEGIN")
         rows(client, "INSERT INTO t VALUES(1)")
         leader.kill()
-        for sql in ("INSERT INTO t VALUES(2)", "INSERT INTO t VALUES(3)"):
-            code(client.wait(start(client, sql)))
-        assert cluster.leader().rows("SELECT count(*) FROM t") == [[0]]
+        cluster.leader()
+        pipelined = [start(client, f"INSERT INTO t VALUES({i})") for i in (2, 3)]
+        assert [code(client.wait(request)) for request in pipelined] == ["SQLITE_BUSY", "SQLITE_ABORT"]
+        for sql in ("ROLLBACK", "BEGIN", "INSERT INTO t VALUES(4)", "COMMIT"):
+            rows(client, sql)
+        assert rows(client, "SELECT v FROM t") == [["4"]]
     leader.start().wait_ready()
 
     leader, follower = both_roles()
@@ -286,6 +302,18 @@ def test_failover_and_shutdown():
         assert follower.process.wait(20) == 0
     assert leader.status()["store"]["transactions"]["open"] == 0
     follower.start().wait_ready()
+
+
+def test_a_transaction_that_times_out():
+    with Cluster(1, ["-tx-timeout", "1s", "-tx-turn-timeout", "1s"]) as cluster:
+        node = cluster.start().nodes[0]
+        wait_for(lambda: serves_libsql(node), "the node to serve libSQL clients")
+        with connect(node) as client:
+            rows(client, "BEGIN IMMEDIATE")
+            wait_for(lambda: node.status()["store"]["transactions"]["open"] == 0, "the timeout", pause=0.05)
+            assert code(client.wait(start(client, "CREATE TABLE t(v)"))) == "TRANSACTION_TIMEOUT"
+            rows(client, "ROLLBACK")
+            rows(client, "CREATE TABLE t(v)")
 
 
 @contextlib.contextmanager

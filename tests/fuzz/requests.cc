@@ -50,8 +50,9 @@ void hrana_body(std::string_view input) {
         (void)hrana::arguments_of(texts.back(), step.statement);
       }
       for (std::size_t i = 0; i < request.steps.size(); ++i) {
-        const auto end = hrana::end_of_whole(request.steps, texts, i);
-        RQ_ASSERT(!end || (*end > i && *end + 1 < request.steps.size()));
+        if (!texts[i].refusal.empty()) continue;
+        const hrana::Chain chain = hrana::chain_at(request.steps, texts, i, {});
+        RQ_ASSERT(chain.count > 0 && i + chain.count + (chain.guarded ? 1 : 0) <= request.steps.size());
       }
     }
   }

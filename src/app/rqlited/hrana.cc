@@ -167,7 +167,7 @@ void Hrana::authenticate(const std::string& token, bool cross_site,
     const bool permitted = may_use_sql(*caller) && !(cross_site && may_use_sql(authority->anybody()));
     metrics.counter("http", permitted ? "auth_ok" : "auth_fail").add();
     if (!permitted) return done(fail(Errc::Unauthorized));
-    const pb::Request::Kind kind = session::widest_kind([&](std::string_view permission) { return caller->may(permission); });
+    const pb::Request::Kind kind = session::widest_kind([&](std::string_view name) { return caller->may(name); });
     const auto keeps_permissions = [kind](const auth::Caller& now) { return cluster::may_run(now, kind); };
     done(hrana::Identity{
         .credentials = credentials,
