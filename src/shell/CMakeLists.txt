@@ -4,6 +4,4 @@ foreach(archive tinfo bsd md)
   find_library(RQ_${archive}_ARCHIVE lib${archive}.a REQUIRED)
   target_link_libraries(dep_edit INTERFACE ${RQ_${archive}_ARCHIVE})
 endforeach()
-component(shell DEPS base text tls web sql LIBS sqlite3 dep_openssl dep_edit)
-set_source_files_properties(statement_test.cc PROPERTIES COMPILE_DEFINITIONS
-  RQ_STATEMENT_CASES="${CMAKE_SOURCE_DIR}/tests/shell/statements.txt")
+component(shell DEPS base text tls web sql session LIBS sqlite3 dep_openssl dep_edit)

@@ -152,7 +152,12 @@ const Session::Command* Session::find_command(std::string_view line) const {
 void Session::execute(std::string_view text) {
   text = trimmed(text);
   if (text.empty()) return;
+  roll_back_after_error();
   if (const Command* command = find_command(text)) {
+    // The statements of a file continue the transaction that is held; any other command comes after their results.
+    if (command->run != &Session::run_read) flush();
+    if (done_) return;
+    if (command->run != &Session::run_read && command->run != &Session::run_exit) only_settings_ = false;
     const std::size_t blank = text.find(' ');
     const std::string argument(blank == std::string_view::npos ? "" : text.substr(blank + 1));
     return (this->*command->run)(argument);
@@ -160,24 +165,6 @@ void Session::execute(std::string_view text) {
   if (is_command(text))
     return error("unknown command '" + std::string(text.substr(0, text.find(' '))) + "'. See .help");
   execute_sql(text);
-}
-
-void Session::execute_sql(std::string_view text) {
-  // rqlite v10 sends a line as it is, and shows the last result only.
-  if (settings_.style == Style::Piped) return sql(text);
-  std::uint64_t line = scripts_.empty() ? 0 : scripts_.back().line;
-  std::size_t counted = 0;
-  for (const std::string_view statement : split_statements(text, ticket_.empty())) {
-    if (done_) return;
-    if (!scripts_.empty()) {
-      const auto begin = static_cast<std::size_t>(statement.data() - text.data());
-      line += static_cast<std::uint64_t>(std::count(text.begin() + static_cast<std::ptrdiff_t>(counted),
-                                                    text.begin() + static_cast<std::ptrdiff_t>(begin), '\n'));
-      counted = begin;
-      at(line + first_line(statement), statement);
-    }
-    sql(statement);
-  }
 }
 
 std::vector<std::string> Session::command_names() const {
@@ -261,7 +248,7 @@ void Session::run_help(const std::string& argument) {
   print(text);
   // Scripts that read the help of rqlite v10 get that text alone.
   if (settings_.style == Style::Piped && argument != "all") return;
-  print("\nMore than the reference has:\n" + more +
+  print("\nAdditional commands:\n" + more +
         "\nFiles may be in UTF-8 or UTF-16 and packed with gzip; .read, .import and .restore take --encoding NAME for "
         "others.\n"
         "Further modes: box, table, markdown, html, insert [TABLE], tabs, list.\n"

@@ -11,6 +11,7 @@
 #include "shell/csv_reader.h"
 #include "shell/files.h"
 #include "shell/importer.h"
+#include "shell/session.h"
 #include "shell/statement.h"
 #include "shell/value_check.h"
 
@@ -116,7 +117,7 @@ void Session::note(std::string_view text) {
 class Session::CsvImport {
  public:
   CsvImport(Session& session, const ImportOptions& options, TextInput& input)
-      : session_(session), options_(options), input_(input) {}
+      : session_(session), options_(options), input_(input), in_transaction_(session.connection_.in_transaction()) {}
   void run();
 
  private:
@@ -135,6 +136,8 @@ class Session::CsvImport {
   Session& session_;
   const ImportOptions& options_;
   TextInput& input_;
+  const bool in_transaction_;  // the import is part of an open transaction
+  std::optional<Error> lost_;  // why that transaction ended during the import
   Importer::Target target_;
   std::vector<std::string> existing_;  // columns of the table
   std::vector<std::string> types_;     // their declared types
@@ -147,7 +150,7 @@ class Session::CsvImport {
 void Session::CsvImport::run() {
   const std::string_view head = input_.peek(kHeadBytes);
   if (input_.problem()) return refuse(*input_.problem());
-  if (!session_.read_schema(false)) return;
+  if (!session_.read_schema()) return;
   look_at_tables();
   if (const Result<> found = find_first_row(head); !found) return refuse(found.error());
   load();
@@ -241,11 +244,11 @@ std::vector<TableColumn> Session::CsvImport::columns_of_fields() const {
 void Session::CsvImport::load() {
   const InterruptsLater interrupts(session_.settings_.style == Style::Interactive);
   Importer importer(target_, hex_text(static_cast<std::uint64_t>(SystemClock().wall().time_since_epoch().count())),
-                    session_.settings_in_front(),
                     [&](const Importer::Request& wanted) { return send(interrupts, wanted); });
   CsvRows rows(target_.width, unnamed_, layout_.separator);
   ValueCheck values(columns_of_fields(), options_.null_text);
   if (const Result<> sent = send_rows(interrupts, rows, values, importer); !sent) {
+    if (lost_) return refuse(*lost_);
     if (importer.fate_is_unknown())
       session_.error(Error{sent.error().code, options_.file + ": " + sent.error().text() +
                                                   "; look whether the rows are there before you import them again"});
@@ -272,28 +275,38 @@ Result<> Session::CsvImport::send_rows(const InterruptsLater& interrupts, CsvRow
     if (interrupts.waiting()) return fail(Errc::Canceled, "interrupted");
     RQ_CHECK(next_row());
   }
-  session_.settings_were_used();
   return importer.finish();
 }
 
 Result<AnswerError> Session::CsvImport::send(const InterruptsLater& interrupts, const Importer::Request& wanted) {
-  web::Request request{.method = "POST",
-                       .target = wanted.transaction ? "db/execute?transaction" : "db/execute",
-                       .repeatable = wanted.repeatable};
-  request.headers.emplace_back("Content-Type", "application/json");
-  request.body = "[" + wanted.body + "]";
+  if (lost_) return fail(*lost_);
   interrupts.request_begins();
-  auto response = session_.client_.send(std::move(request),
-                                        wanted.patient ? Client::Patience::Endless : Client::Patience::Whole);
+  const auto reply = session_.connection_.run_atomically(
+      wanted.body, {.parameters = session_.may_lag() ? "&raft_index=" : "",
+                    .brief = true,
+                    .repeatable = wanted.repeatable,
+                    .patience = wanted.patient ? Client::Patience::Endless : Client::Patience::Whole});
   interrupts.request_ended();
-  if (!response) return fail(response.error());
-  if (response->status != 200) return fail(Errc::Unreachable, session_.status_problem(*response, StatusForm::WithBody));
-  return answer_error(response->body);
+  AnswerError wrong;
+  if (reply) {
+    session_.written_ = std::max(session_.written_, reply->raft_index);
+    const auto failed = std::ranges::find_if(reply->elements, [](const auto& one) { return one.result.has("error"); });
+    if (failed != reply->elements.end()) wrong = {failed->result["error"].text(), failed->text};
+  }
+  if (in_transaction_ && !session_.connection_.in_transaction()) {
+    session_.notice_lost_transaction();
+    lost_ = reply ? Error{Errc::Sql, wrong.text} : reply.error();
+    return fail(*lost_);
+  }
+  if (reply) return wrong;
+  return fail(reply.error());
 }
 
 void Session::run_import(const std::string& argument) {
   const auto options = import_options(argument);
   if (!options) return error(options.error());
+  // The transaction is lost, or the server cannot keep it open.
+  if (!connection_.in_transaction() && refused_in_transaction(".import")) return;
   const auto input = TextInput::open(
       options->file, {.encoding = options->encoding.empty() ? settings_.encoding : options->encoding, .sql = false});
   if (!input) return error(input.error());

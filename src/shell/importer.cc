@@ -67,10 +67,10 @@ std::string quoted_name(std::string_view name) {
   return out + "\"";
 }
 
-Importer::Importer(Target target, std::string id, SettingsInFront settings, Send send)
+Importer::Importer(Target target, std::string id, Send send)
     : target_(std::move(target)), beside_(quoted_name(table_beside(target_.table, id))),
       beside_columns_(target_.exists ? numbered(target_.width) : target_.columns),
-      number_(number_column(beside_columns_)), settings_(std::move(settings)), send_(std::move(send)) {}
+      number_(number_column(beside_columns_)), send_(std::move(send)) {}
 
 void Importer::add_value(Row& row, const std::string& text) const {
   const bool null = target_.null_text && text == *target_.null_text;
@@ -150,7 +150,7 @@ Result<> Importer::send_aside() {
 }
 
 Result<> Importer::finish() {
-  if (!aside_ && settings_.count == 0) return finish_at_once();
+  if (!aside_) return finish_at_once();
   if (!waiting_.empty()) RQ_CHECK(send_aside());
   return finish_aside();
 }
@@ -169,7 +169,7 @@ Result<> Importer::finish_at_once() {
       for (std::size_t from = 0; from < batch.rows.size(); from += step) body += insert(batch, from, step) + ",";
     }
     if (!body.empty()) body.pop_back();
-    auto answer = send_({.body = std::move(body), .transaction = true});
+    auto answer = send_({.body = std::move(body)});
     fate_is_unknown_ = !answer && (answer.error().code == Errc::Timeout || answer.error().code == Errc::Closed ||
                                    answer.error().code == Errc::Canceled);
     return answer;
@@ -199,17 +199,9 @@ std::string Importer::move(std::uint64_t rows) const {
 
 Result<> Importer::finish_aside() {
   const std::string drop = "DROP TABLE " + beside_;
-  Request last{.patient = true};
-  if (!target_.exists) {
-    last.body = json("ALTER TABLE " + beside_ + " RENAME TO " + quoted_name(target_.table));
-  } else if (settings_.count == 0) {
-    last.body = json(move(rows_)) + "," + json(drop);
-    last.transaction = true;
-  } else {
-    // within the flag's transaction foreign_keys does nothing
-    last.body = settings_.json + json("BEGIN; " + move(rows_) + "; " + drop + "; COMMIT");
-  }
-  const Result<AnswerError> answer = send_(last);
+  const std::string last = target_.exists ? json(move(rows_)) + "," + json(drop)
+                                          : json("ALTER TABLE " + beside_ + " RENAME TO " + quoted_name(target_.table));
+  const Result<AnswerError> answer = send_({.body = last, .patient = true});
   if (answer && !*answer) {
     aside_ = false;
     return {};
@@ -233,7 +225,7 @@ std::string Importer::place_of_problem() {
   const auto fits = [&](std::size_t pieces) {
     const std::uint64_t rows = pieces < pieces_.size() ? pieces_[pieces].first : rows_;
     const std::string fails = "INSERT INTO " + beside_ + "(" + number_ + ") VALUES('none')";
-    const auto answer = send_({.body = json(move(rows)) + "," + json(fails), .transaction = true, .patient = true});
+    const auto answer = send_({.body = json(move(rows)) + "," + json(fails), .patient = true});
     return answer && answer->results > 0;
   };
   std::size_t good = 0, bad = 1;

@@ -14,9 +14,15 @@
 #include <vector>
 
 #include "base/result.h"
-#include "shell/session.h"
 
 namespace rq::shell {
+
+// The first error in a response, and the index of its statement; empty: none.
+struct AnswerError {
+  std::string text;
+  std::size_t results = 0;
+  explicit operator bool() const { return !text.empty(); }
+};
 
 class Importer {
  public:
@@ -28,14 +34,14 @@ class Importer {
     std::optional<std::string> null_text;  // a field that is this text is NULL
   };
   struct Request {
-    std::string body;  // the statements of db/execute, without the brackets
-    bool transaction = false, repeatable = false, patient = false;
+    std::string body;  // the statements of one transaction: a JSON array without the brackets
+    bool repeatable = false, patient = false;
   };
   // The first error among the results, if there is one; or the error of the request.
   using Send = std::function<Result<AnswerError>(const Request& request)>;
 
-  // `id` tells this import from others. `settings`: for the statements that touch the target.
-  Importer(Target target, std::string id, SettingsInFront settings, Send send);
+  // `id` tells this import from others.
+  Importer(Target target, std::string id, Send send);
 
   // Takes a row that began on that line of the file. After an error call give_up().
   Result<> add(const std::vector<std::string>& row, std::uint64_t line);
@@ -72,7 +78,6 @@ class Importer {
   const std::string beside_;  // quoted
   const std::vector<std::string> beside_columns_;
   const std::string number_;  // its column with the row's number, from 1
-  const SettingsInFront settings_;
   const Send send_;
   std::vector<Batch> waiting_;  // the last one grows
   std::size_t waiting_bytes_ = 0;

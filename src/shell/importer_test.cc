@@ -21,7 +21,7 @@ class Importing : public testing::Test {
     const auto body = Json::parse("[" + request.body + "]");
     EXPECT_TRUE(body.has_value()) << request.body;
     AnswerError wrong;
-    if (request.transaction) run("BEGIN");
+    run("BEGIN");
     for (const Json& statement : body->elements()) {
       const bool alone = !statement.is(Json::Kind::Array);
       wrong.text = run(alone ? statement.text() : statement.elements()[0].text(),
@@ -69,11 +69,9 @@ class Importing : public testing::Test {
   // Rows 1 to `count`, each on a line of its own behind the header; "" or the error.
   std::string import(
       Importer::Target target, int count, std::size_t field_bytes,
-      const std::function<std::string(int)>& id = [](int i) { return std::to_string(i); },
-      SettingsInFront settings = {}) {
+      const std::function<std::string(int)>& id = [](int i) { return std::to_string(i); }) {
     requests_ = 0;
-    Importer importer(std::move(target), "x", std::move(settings),
-                      [this](const Importer::Request& request) { return serve(request); });
+    Importer importer(std::move(target), "x", [this](const Importer::Request& request) { return serve(request); });
     Result<> result;
     for (int i = 1; i <= count && result; ++i)
       result = importer.add({id(i), std::string(field_bytes, 'x')}, static_cast<std::uint64_t>(i) + 1);
@@ -124,14 +122,6 @@ TEST_F(Importing, ARefusedRowIsNamedAndNothingStays) {
   EXPECT_EQ(value("SELECT count(*) FROM t"), "0");
   EXPECT_EQ(tables(), "t");
   EXPECT_EQ(import({.table = "t", .columns = {"a", "b"}, .width = 2}, 2, 3), "table \"t\" already exists");
-}
-
-TEST_F(Importing, SettingsOfTheScriptHoldForTheTarget) {
-  run("CREATE TABLE t(id REFERENCES u, text); CREATE TABLE u(id PRIMARY KEY)");
-  run("PRAGMA foreign_keys=ON");
-  EXPECT_EQ(import(existing(), 1, 3), "line 2: FOREIGN KEY constraint failed");
-  EXPECT_EQ(import(existing(), 1, 3, [](int) { return "1"; }, {"\"PRAGMA foreign_keys=OFF\",", 1}), "");
-  EXPECT_EQ(tables(), "t,u");
 }
 
 // The connection breaks at each request in turn, before or behind what it does.

@@ -130,6 +130,12 @@ const Json& Json::operator[](std::string_view name) const {
   return kNull;
 }
 
+std::vector<Json> Json::take(std::string_view name) {
+  for (Member& member : members_)
+    if (member.first == name) return std::move(member.second.elements_);
+  return {};
+}
+
 bool Json::has(std::string_view name) const {
   for (const Member& member : members_)
     if (member.first == name) return true;

@@ -37,6 +37,7 @@ class Json {
   // The member of this name (the last one if there are several); null when there is none, or this is no object.
   const Json& operator[](std::string_view name) const;
   bool has(std::string_view name) const;
+  std::vector<Json> take(std::string_view name);  // moves the elements of that member out
   bool truth() const { return kind_ == Kind::Boolean && text_ == "true"; }
 
  private:

@@ -1,6 +1,7 @@
 #include "shell/script.h"
 
 #include <algorithm>
+#include <chrono>
 #include <optional>
 
 #include "shell/line_editor.h"
@@ -8,6 +9,9 @@
 
 namespace rq::shell {
 namespace {
+
+constexpr std::size_t kLongTransaction = 20;  // lines
+constexpr std::chrono::milliseconds kPipePatience{1000};
 
 bool is_empty(std::string_view line) { return line.find_first_not_of(" \t\r\n\v\f") == std::string_view::npos; }
 
@@ -25,28 +29,17 @@ std::string continuation_prompt(const Session& session) {
   return std::string(width > 5 ? width - 5 : 0, ' ') + "...> ";
 }
 
-bool begins_transaction(std::string_view text) {
-  OpenTransaction transaction;
-  transaction.add(text);
-  return static_cast<bool>(transaction);
-}
-
 // The statement that is being typed at a terminal.
 class Typed {
  public:
   explicit Typed(Session& session) : session_(session) {}
   bool empty() const { return text_.empty(); }
   const std::string& text() const { return text_; }
-  void clear() {
-    text_.clear();
-    transaction_ = {};
-    settled_ = 0;
-  }
+  void clear() { text_.clear(); }
 
   // Runs what is complete. `pasted`: more input is there already, so that a statement without semicolon may go on.
   void add(const std::string& line, bool pasted, History& history, LineEditor& editor) {
-    if (transaction_ && settled_ == text_.size() && session_.is_command(line)) return session_.execute(line);
-    if (!transaction_ && !text_.empty() && begins_statement(line) && !is_incomplete(text_)) run(history, editor);
+    if (!text_.empty() && begins_statement(line) && !is_incomplete(text_)) run(history, editor);
     if (text_.empty() && is_empty(line)) return;
     if (text_.empty() && session_.is_command(line)) {
       text_ = line;
@@ -55,39 +48,18 @@ class Typed {
     text_ += (text_.empty() ? "" : "\n") + line;
     const std::size_t last = text_.find_last_not_of(" \t\r\n");
     const bool ended = last != std::string::npos && text_[last] == ';';
-    const std::string_view open = std::string_view(text_).substr(settled_);
-    if ((!ended && pasted) || is_incomplete(open)) return;
-    if (session_.transaction() != Session::Transaction::None) return run(history, editor);
-    const bool begins = !transaction_;
-    transaction_.add(open);
-    if (!transaction_) return run(history, editor);
-    if (begins && session_.begin_transaction(text_)) {
-      const std::string text = text_;
-      clear();
-      return remember(text, history, editor);
-    }
-    // This server ends a transaction with its request: the rest goes with it.
-    if (!ended) text_ += "\n;";
-    settled_ = text_.size();
-    if (!std::exchange(told_, true))
-      session_.print("(sent as a whole at its COMMIT or ROLLBACK; Ctrl-C gives it up)\n");
+    if ((ended || !pasted) && !is_incomplete(text_)) run(history, editor);
   }
 
  private:
   void run(History& history, LineEditor& editor) {
     const std::string text = text_;
     clear();
-    remember(text, history, editor);
-    session_.execute(text);
-  }
-  static void remember(const std::string& text, History& history, LineEditor& editor) {
     for (const std::string& line : history.add(trimmed(text))) editor.remember(line);
+    session_.execute(text);
   }
   Session& session_;
   std::string text_;
-  OpenTransaction transaction_;
-  std::size_t settled_ = 0;  // behind the last statement of the transaction that is complete
-  bool told_ = false;        // about transactions
 };
 
 }  // namespace
@@ -107,6 +79,8 @@ void run_script(Session& session, TextInput& input) {
   std::optional<TextInput::Line> line = read();
   // Within .read of piped input rqlite v10 sends commands as SQL, and skips comments.
   const bool commands = session.style() != Style::Piped;
+  bool semicolons = false;  // the last statement ended with one
+  const std::string no_statement;
   for (; line && !session.done(); ++number) {
     if (collector.empty()) begin = number;
     if (collector.empty() && commands && session.is_command(line->text)) {
@@ -116,8 +90,11 @@ void run_script(Session& session, TextInput& input) {
       continue;
     }
     std::optional<TextInput::Line> next = read();
-    if (collector.add(line->text, next ? &next->text : nullptr, line->end)) {
+    // In a transaction that is written with semicolons, nothing else ends a statement.
+    const bool strict = semicolons && session.transaction() != Session::Transaction::None;
+    if (collector.add(line->text, !next ? nullptr : strict ? &no_statement : &next->text, line->end)) {
       const std::string text = collector.take();
+      semicolons = text.ends_with(';');
       session.at(begin, text);
       session.execute_sql(text);
     }
@@ -128,10 +105,12 @@ void run_script(Session& session, TextInput& input) {
 
 void run_lines(Session& session, TextInput& input, bool prompts) {
   std::string text, end;
-  std::vector<std::string> lines;  // of a transaction that is open
-  OpenTransaction transaction;
   while (!session.done()) {
-    if (prompts && text.empty() && lines.empty()) session.print(prompt_of(session));
+    // The results of a transaction may wait for its end while input keeps coming. Otherwise somebody waits for them.
+    // Only a long transaction, such as a dump from another process, is given time to continue.
+    const auto patience = session.held() >= kLongTransaction ? kPipePatience : std::chrono::milliseconds(0);
+    if (session.held() > 0 && !input.has_more(patience)) session.flush();
+    if (prompts && text.empty()) session.prompt(prompt_of(session));
     auto line = input.line();
     if (!line) session.error(Error{line.error().code, input.name() + ": " + line.error().text()});
     if (!line || !*line) break;
@@ -139,19 +118,9 @@ void run_lines(Session& session, TextInput& input, bool prompts) {
     text += std::exchange(end, (*line)->end);
     text += (*line)->text;
     if (!session.is_command(text) && is_incomplete(text)) continue;
-    if (session.style() == Style::Piped && input.file_size() > 0 && (transaction || begins_transaction(text))) {
-      // A dump behind "<". (A program that writes to a pipe would wait for the answer to its BEGIN.)
-      transaction.add(text);
-      lines.push_back(std::exchange(text, {}));
-      if (!transaction) session.execute_transaction(std::exchange(lines, {}), prompts ? prompt_of(session) : "");
-    } else {
-      // A person without a line editor, or a program that waits for each answer.
-      const std::string whole = std::exchange(text, {});
-      if (session.is_command(whole) || !session.begin_transaction(whole)) session.execute(whole);
-    }
+    session.execute(std::exchange(text, {}));
     end.clear();
   }
-  if (!lines.empty()) session.execute_transaction(lines, prompts ? prompt_of(session) : "");
   if (!text.empty() && !session.done()) session.execute(text);
 }
 

@@ -4,13 +4,17 @@
 
 #include <cstdio>
 #include <map>
+#include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "session/script.h"
 #include "shell/client.h"
 #include "shell/completion.h"
+#include "shell/connection.h"
 #include "shell/json.h"
 #include "shell/render.h"
 #include "shell/statement.h"
@@ -20,20 +24,6 @@ namespace rq::shell {
 // Piped: input from a pipe without -q; scripts parse what rqlite v10 prints then, so it is that to the byte.
 // Script: -e, -f, -q; errors go to stderr and into the exit code.
 enum class Style { Interactive, Piped, Script };
-
-// What the statements of a request begin with: the settings of the script that runs, each a JSON text and a comma.
-struct SettingsInFront {
-  std::string json;
-  std::size_t count = 0;
-};
-
-// The first error in an answer, and how many results stand before it; empty: none.
-struct AnswerError {
-  std::string text;
-  std::size_t results = 0;
-  explicit operator bool() const { return !text.empty(); }
-};
-AnswerError answer_error(const std::string& body);
 
 class Session {
  public:
@@ -48,7 +38,7 @@ class Session {
     std::string freshness;
     std::string encoding;  // of files and of standard input; empty: see text/decoder.h
   };
-  Session(Client& client, Settings settings) : client_(client), settings_(std::move(settings)) {}
+  Session(Client& client, Settings settings) : client_(client), connection_(client), settings_(std::move(settings)) {}
   ~Session();
   Session(const Session&) = delete;
   Session& operator=(const Session&) = delete;
@@ -57,24 +47,21 @@ class Session {
   void execute(std::string_view text);
   // SQL alone: what begins like a command is SQL too.
   void execute_sql(std::string_view text);
-  // Piped: the lines of a transaction, BEGIN to COMMIT, in one request, since the server ends a transaction with its
-  // request. Their results look as if each had been sent alone; `prompt` comes between them.
-  void execute_transaction(const std::vector<std::string>& lines, const std::string& prompt);
-  // Statements as they are typed, of which the first opens a transaction that stays open behind them: a server that can
-  // keeps it between requests (docs/transactions.md). False: this one can't, nothing was done.
-  bool begin_transaction(std::string_view text);
-  // Lost: the server has given up one that was open. What still comes of it isn't run on its own, until its end.
+  // The statements of a transaction are held until it is complete, a command comes, or flush() is called.
+  void flush();
+  std::size_t held() const { return held_.texts.size(); }
+  void prompt(const std::string& text);  // printed after the results of the statements that are held
+  // Lost: it was rolled back, and its remaining statements are not run.
   enum class Transaction { None, Open, Lost };
-  Transaction transaction() const {
-    return lost_ ? Transaction::Lost : ticket_.empty() ? Transaction::None : Transaction::Open;
-  }
-  void leave();  // rolls back what is open
+  Transaction transaction() const;
+  // Ends the run and rolls back what is open. If the input of a non-interactive run had nothing but setting PRAGMAs,
+  // they become the cluster's: for the shell's connection alone they would have no purpose.
+  void leave();
+  void assume_no_sessions() { connection_.assume_no_sessions(); }
   // Whether a line is for execute() alone: a dot command, exit or quit. Else it may be part of a statement.
   bool is_command(std::string_view line) const;
 
-  // A script is a file, or standard input that is no terminal; .read nests them. Its errors say where they come from. A
-  // setting of the cluster in it (PRAGMA foreign_keys=OFF at the head of a dump) holds for the statements that follow
-  // in it, and not for the cluster; unless the script has nothing else: then that is what it is for.
+  // A script is a file, an argument, or standard input with -q; .read nests them. Its errors say where they come from.
   void begin_script(std::string name);  // for messages; empty: an argument
   void end_script();
   void at(std::uint64_t line, std::string_view text);  // of the script: this is executed next; 0: nothing
@@ -109,42 +96,49 @@ class Session {
                                        Client::Patience patience = Client::Patience::Whole,
                                        const web::BodySink& sink = {});
   std::optional<Json> request_json(web::Request request, StatusForm form);
-  void sql(std::string_view text);
-  struct ScriptSetting {
-    std::string name, text;  // foreign_keys, PRAGMA foreign_keys=OFF
-    bool own;                // not of the script that reads this one
+  struct Place {
+    std::shared_ptr<const std::string> script;  // its name; null: typed or piped
+    std::uint64_t line = 0;
   };
-  struct Script {
-    std::string name;
-    std::uint64_t line = 0;  // where the text begins that is executed
-    std::string statement;   // that runs, for messages: its line and how it begins
-    std::vector<ScriptSetting> settings;
-    bool sent = false;  // something that they hold for
-  };
-  SettingsInFront settings_in_front() const;
-  void settings_were_used();
-  void remember_settings(std::string_view text);
-  std::string place() const;  // a line for behind an error, or empty
-  // which of its statements fails, for place()
-  void find_in_transaction(std::string_view transaction, const SettingsInFront& front);
-  void fixed_query(std::string_view sql);
-  // typed_transaction.cc
-  bool refuses_as_lost(std::string_view text);
-  Result<web::Response> send_in_transaction(web::Request request, std::string_view text);
+  std::string place_text(const Place& place, std::string_view text) const;  // a line to print after an error, or empty
+  std::string sql_parameters() const;
+  // The one result of a query of the shell's own: in the open transaction, or else by GET `target`.
+  Result<Json> own_query(const std::string& sql, const std::string& target);
+  void fixed_query(const std::string& sql);
   // At levels that another node than the leader answers: what else a request says, so that its reads show what this
   // session has written.
   bool may_lag() const;
   std::string own_writes() const;
-  void remember_write(const Json& answer);
-  // Shows the result behind `skipped` ones, and expects `more` behind it. Errors of it: as "Error:" into the output, or
-  // as "ERR!". False: there was one.
-  bool show_results(const std::string& body, bool typed, std::size_t skipped = 0, std::size_t more = 0);
   void show_result(const Json& result, bool typed = true);
   void show_rows(const Rows& rows);
   void result_error(const std::string& text);
-  // Into schema_. `as_help`: for completion, in no hurry; else from the leader, and false is an error that was told.
-  bool read_schema(bool as_help);
+  bool read_schema();  // into schema_, from the leader. False: an error was reported
   void put(std::string_view text);  // where results go
+
+  // run_sql.cc
+  struct Origin {
+    Place place;
+    bool silent = false;  // BEGIN and the end of a transaction print nothing
+    std::string after;    // prompts
+  };
+  struct Held {
+    std::vector<std::string> texts;  // statements; in the style Piped, lines
+    std::vector<Origin> origins;     // one for each
+    session::Nesting before;
+    bool opens = false, edits_schema = false;  // one of them does
+    bool commits = false;                      // the last one does
+    bool reads = false;                        // they are a single query
+    bool must_wait = false;                    // the server takes only complete transactions
+  };
+  void submit(std::string_view text, std::span<const session::Statement> statements);
+  void skip(session::Kind kind);
+  void wait_for_end_of_transaction();
+  void follow_connection(const Held& sent, const Result<Connection::Reply>& reply);
+  void notice_lost_transaction();  // after a command has used the connection inside a transaction
+  void roll_back_after_error();
+  bool refused_in_transaction(std::string_view command);  // true: the error was reported
+  void show_reply(const Held& sent, const Connection::Reply& reply, bool one_block);
+  void show_error(const std::string& message, const Place& place, std::string_view statement);
 
   // commands.cc
   void toggle(bool& setting, const std::string& argument);
@@ -193,19 +187,24 @@ class Session {
   bool download(const std::string& target, const std::string& path, std::string_view what);
 
   Client& client_;
+  Connection connection_;
   Settings settings_;
   std::FILE* output_ = nullptr;  // null: stdout
   std::string output_name_ = "stdout";
   bool once_ = false;
   bool done_ = false;
   int exit_code_ = 0;
-  std::vector<Script> scripts_;  // the one that runs is the last
+  std::vector<Place> scripts_;  // the one that runs is the last
+  std::string place_;           // of what runs, from place_text()
   Schema schema_;
   std::chrono::steady_clock::time_point schema_read_{};
   std::uint64_t written_ = 0;  // index of the newest write of this session that is known
-  std::string ticket_;         // of the transaction that the server keeps open
-  OpenTransaction typed_;      // it
-  bool lost_ = false;
+  Held held_;
+  session::Nesting nesting_;   // of the input
+  bool scripted_ = false;      // a script began the transaction
+  bool skipping_ = false;      // Transaction::Lost
+  bool failed_ = false;        // an error was reported since roll_back_after_error()
+  bool only_settings_ = true;  // the input had nothing else so far
 };
 
 // "FILE --encoding NAME"; the name of the file may hold blanks.

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <array>
 
-#include "base/letters.h"
 #include "sql/parser.h"
 
 namespace rq::shell {
@@ -67,45 +66,17 @@ class StatementState {
     if (trigger_ && !in_body_ && token.kind == Token::Kind::Word && same_word(token.text, "BEGIN")) in_body_ = true;
     after_end_ = trigger_ && after_semicolon_ && token.kind == Token::Kind::Word && same_word(token.text, "END");
     after_semicolon_ = false;
-    if (token.kind == Token::Kind::Word && words_ == 0) first_ = token.text;
-    if (token.kind == Token::Kind::Word && same_word(token.text, "TO")) has_to_ = true;
-    last_ = token.text;
     ++words_;
     return false;
   }
-  bool empty() const { return words_ == 0; }
-  void tell(OpenTransaction& transaction) const { transaction.add(first_, last_, has_to_); }
   bool open_trigger() const { return trigger_ && !after_end_; }
 
  private:
   int words_ = 0;
-  std::string_view first_, last_;
-  bool has_to_ = false;
   bool create_ = false, trigger_ = false, in_body_ = false, after_semicolon_ = false, after_end_ = false;
 };
 
-// s, S, "s", 's', [s] and `s` are one name.
-std::string unquoted(std::string_view text) {
-  if (text.size() >= 2 && !is_word(text[0])) text = text.substr(1, text.size() - 2);
-  return lower_case(text);
-}
-
 }  // namespace
-
-void OpenTransaction::add(std::string_view first, std::string_view last, bool has_to) {
-  static constexpr std::array<std::string_view, 3> kFinish{"COMMIT", "END", "ROLLBACK"};
-  if (same_word(first, "BEGIN")) {
-    begun_ = begun_ || savepoints_.empty();
-  } else if (same_word(first, "SAVEPOINT")) {
-    savepoints_.push_back(unquoted(last));
-  } else if (same_word(first, "RELEASE") || (same_word(first, "ROLLBACK") && has_to)) {
-    // Both end the savepoints within the last one of this name, RELEASE that one, too.
-    const auto found = std::find(savepoints_.rbegin(), savepoints_.rend(), unquoted(last));
-    if (found != savepoints_.rend()) savepoints_.erase(has_to ? found.base() : found.base() - 1, savepoints_.end());
-  } else if (one_of(first, kFinish)) {
-    *this = {};
-  }
-}
 
 std::string_view trimmed(std::string_view text) {
   constexpr std::string_view kBlanks = " \t\r\n\v\f";
@@ -155,53 +126,11 @@ bool begins_statement(std::string_view line) {
   return !tokens.list.empty() && one_of(tokens.list.front().text, kStarters);
 }
 
-bool only_reads(std::string_view sql) {
-  static constexpr std::array<std::string_view, 3> kReaders{"SELECT", "VALUES", "EXPLAIN"};
-  const auto first = Tokenizer(sql).next();
-  return first && first->kind == Token::Kind::Word && one_of(first->text, kReaders) &&
-         split_statements(sql).size() == 1;
-}
-
 bool is_blank_sql(std::string_view sql) {
   Tokenizer tokenizer(sql);
   while (const auto token = tokenizer.next())
     if (token->text != ";") return false;
   return true;
-}
-
-std::uint64_t first_line(std::string_view text) {
-  const auto first = Tokenizer(text).next();
-  const std::string_view before = text.substr(0, first ? first->offset : 0);
-  return static_cast<std::uint64_t>(std::count(before.begin(), before.end(), '\n'));
-}
-
-std::string cluster_setting(std::string_view statement) {
-  static constexpr std::array<std::string_view, 14> kSettings{"FOREIGN_KEYS",
-                                                              "RECURSIVE_TRIGGERS",
-                                                              "IGNORE_CHECK_CONSTRAINTS",
-                                                              "LEGACY_ALTER_TABLE",
-                                                              "REVERSE_UNORDERED_SELECTS",
-                                                              "CASE_SENSITIVE_LIKE",
-                                                              "CELL_SIZE_CHECK",
-                                                              "AUTOMATIC_INDEX",
-                                                              "TRUSTED_SCHEMA",
-                                                              "FULL_COLUMN_NAMES",
-                                                              "SHORT_COLUMN_NAMES",
-                                                              "SECURE_DELETE",
-                                                              "ANALYSIS_LIMIT",
-                                                              "MAX_PAGE_COUNT"};
-  Tokenizer tokenizer(statement);
-  const auto next = [&] { return tokenizer.next().value_or(Token{Token::Kind::Punctuation, ";", 0, true}); };
-  if (!same_word(next().text, "PRAGMA")) return {};
-  std::string name = unquoted(next().text);
-  Token behind = next();
-  if (behind.text == ".") {
-    name = unquoted(next().text);
-    behind = next();
-  }
-  const bool known = std::any_of(kSettings.begin(), kSettings.end(),
-                                 [&](std::string_view setting) { return same_word(name, setting); });
-  return known && (behind.text == "=" || behind.text == "(") ? name : std::string();
 }
 
 bool is_incomplete(std::string_view sql) {
@@ -219,42 +148,6 @@ bool is_incomplete(std::string_view sql) {
   return rq::sql::wants_more(sql);
 }
 
-std::vector<std::string_view> split_statements(std::string_view text, bool whole_transactions) {
-  std::vector<std::string_view> parts;
-  StatementState state;
-  std::size_t begin = 0;
-  OpenTransaction transaction;
-  bool blank = true;
-  const auto cut = [&](std::size_t end) {
-    if (!blank) parts.push_back(trimmed(text.substr(begin, end - begin)));
-    begin = end;
-    blank = true;
-  };
-  Tokenizer tokenizer(text);
-  while (const auto token = tokenizer.next()) {
-    if (!state.add(*token)) {
-      blank = false;
-      continue;
-    }
-    state.tell(transaction);
-    state = {};
-    if (!transaction || !whole_transactions) cut(token->offset + 1);
-  }
-  cut(text.size());
-  return parts;
-}
-
-void OpenTransaction::add(std::string_view complete_statements) {
-  StatementState state;
-  Tokenizer tokenizer(complete_statements);
-  while (const auto token = tokenizer.next()) {
-    if (!state.add(*token)) continue;
-    state.tell(*this);
-    state = {};
-  }
-  if (!state.empty()) state.tell(*this);
-}
-
 void LineCollector::settle() {
   StatementState state;
   const std::size_t from = settled_;
@@ -262,7 +155,6 @@ void LineCollector::settle() {
   while (const auto token = tokenizer.next()) {
     if (!token->closed) break;
     if (!state.add(*token)) continue;
-    state.tell(transaction_);
     settled_ = from + token->offset + 1;
     state = {};
   }
@@ -286,7 +178,7 @@ bool LineCollector::add(std::string_view line, const std::string* next, std::str
   end_ = end;
   if (next == nullptr) return true;
   if (semicolon) settle();
-  if (transaction_ || scanner_.in() == In::Quotes || scanner_.in() == In::BlockComment) return false;
+  if (scanner_.in() == In::Quotes || scanner_.in() == In::BlockComment) return false;
   const std::string_view open = std::string_view(text_).substr(settled_);
   blank_ = blank_ && is_blank_sql(open);
   if (blank_) {

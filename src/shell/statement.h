@@ -3,7 +3,6 @@
 #pragma once
 
 #include <cstddef>
-#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -46,42 +45,12 @@ Tokens tokenize(std::string_view sql);
 // Whether a line of keywords such as select, SELECT begins a statement of SQL.
 bool begins_statement(std::string_view line);
 
-// True when the text is one statement that surely changes nothing (SELECT, VALUES, EXPLAIN).
-bool only_reads(std::string_view sql);
-
 // True when the text holds nothing but blanks, comments and semicolons.
 bool is_blank_sql(std::string_view sql);
 
 // True when more must follow: an open quote, comment or bracket, a trigger without END, or SQLite's parser reached the
 // end too early. A semicolon at the end doesn't matter here; what is wrong in another way counts as complete.
 bool is_incomplete(std::string_view sql);
-
-// Cuts a text at the semicolons outside of quotes, comments and triggers. Statements keep their semicolon and lose
-// blanks around; what follows the last semicolon is the last element. Blank parts are left out. A transaction, from its
-// BEGIN or outermost SAVEPOINT to its end, is one element: the server wants it in one request; or not, as
-// `whole_transactions` says. The elements are parts of `text`.
-std::vector<std::string_view> split_statements(std::string_view text, bool whole_transactions = true);
-
-// The line of `text`, from 0, on which its first statement begins, behind blanks and comments.
-std::uint64_t first_line(std::string_view text);
-
-// The name, in lower case, of the setting that a statement such as PRAGMA main.foreign_keys = OFF changes for the whole
-// cluster when it is sent alone; else empty. (The server keeps the same list: executor/settings.cc.)
-std::string cluster_setting(std::string_view statement);
-
-// Whether a transaction is open behind the statements that were added, by SQLite's rules: an outermost SAVEPOINT opens
-// one, too, that its RELEASE ends. Statements that SQLite refuses there change nothing.
-class OpenTransaction {
- public:
-  // A statement by its first and last word, and whether TO is among them.
-  void add(std::string_view first, std::string_view last, bool has_to);
-  void add(std::string_view complete_statements);
-  explicit operator bool() const { return begun_ || !savepoints_.empty(); }
-
- private:
-  bool begun_ = false;
-  std::vector<std::string> savepoints_;  // the names of the open ones, outermost first
-};
 
 // Collects lines into statements for input whose next line is known (files, -q, pasted text): a statement ends at a
 // semicolon at the end of a line, or where the next line begins another one and nothing is missing.
@@ -101,7 +70,6 @@ class LineCollector {
   text::SqlScanner scanner_;
   std::size_t settled_ = 0;  // behind that semicolon: nothing before it is looked at again
   bool blank_ = true;        // there is nothing but blanks and comments behind it
-  OpenTransaction transaction_;
 };
 
 }  // namespace rq::shell

@@ -1,6 +1,7 @@
 #include "shell/text_input.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -136,6 +137,11 @@ Result<std::optional<TextInput::Line>> TextInput::line() {
     at_ = buffer_.size();
     return line;
   }
+}
+
+bool TextInput::has_more(std::chrono::milliseconds wait) const {
+  pollfd readable{.fd = fd_, .events = POLLIN};
+  return at_ < buffer_.size() || ended_ || ::poll(&readable, 1, static_cast<int>(wait.count())) > 0;
 }
 
 int TextInput::get() {

@@ -2,6 +2,7 @@
 // line or byte by byte, of any size. Used by one thread.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -36,6 +37,8 @@ class TextInput {
   };
   // Nothing: the end.
   Result<std::optional<Line>> line();
+  // Whether more input, or its end, is available or arrives within `wait`.
+  bool has_more(std::chrono::milliseconds wait) const;
   static constexpr int kEnd = -1;
   int get();  // the next byte; kEnd: the end, or problem()
   // What get() would give next, as much of `size` bytes as there is before the end or problem(). Valid until the next
@@ -48,7 +51,7 @@ class TextInput {
   bool is_plain() const { return plain_; }
   const std::string& name() const { return name_; }  // for messages
   std::uint64_t bytes() const { return bytes_; }     // read of the file
-  // 0: unknown, or no file: somebody may wait for answers at the other end
+  // 0: unknown, or no file
   std::uint64_t file_size() const { return file_size_; }
 
  private:

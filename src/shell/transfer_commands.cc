@@ -104,11 +104,13 @@ bool Session::download(const std::string& target, const std::string& path, std::
 
 void Session::run_backup(const std::string& argument) {
   if (argument.empty()) return error("please specify an output file for the backup");
+  if (refused_in_transaction(".backup")) return;
   if (download("db/backup", argument, "backup")) print("backup file written successfully\n");
 }
 
 void Session::run_dump(const std::string& argument) {
   if (argument.empty()) return error("please specify an output file for the SQL text");
+  if (refused_in_transaction(".dump")) return;
   const std::size_t blank = argument.find(' ');
   std::string tables;
   std::string_view rest = blank == std::string::npos ? std::string_view()
@@ -125,6 +127,7 @@ void Session::run_dump(const std::string& argument) {
 
 void Session::run_restore(const std::string& argument) {
   if (argument.empty()) return error("please specify an input file to restore from");
+  if (refused_in_transaction(".restore")) return;
   const auto [path, encoding] = file_argument(argument);
   auto upload = upload_of(path);
   if (!upload) return error(upload.error());
@@ -169,6 +172,7 @@ void Session::run_restore(const std::string& argument) {
 
 void Session::run_boot(const std::string& argument) {
   if (argument.empty()) return error("please specify an input file to boot with");
+  if (refused_in_transaction(".boot")) return;
   if (!request({.method = "GET", .target = "status"}, StatusForm::Colon)) return;
   const auto upload = upload_of(argument);
   if (!upload || !upload->is_image) return error(argument + " is not a valid SQLite file");

@@ -11,3 +11,9 @@ set(programs RQLITED=$<TARGET_FILE:rqlited> RQLITE=$<TARGET_FILE:rqlite> RQBENCH
 add_test(NAME tools_process COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/tools_test.py)
 set_tests_properties(tools_process PROPERTIES LABELS shell TIMEOUT 300
   ENVIRONMENT "${programs}")
+
+# The shell against real nodes, judged by plain SQLite.
+foreach(name session round_trip)
+  add_test(NAME shell_${name} COMMAND ${isolated} ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
+  set_tests_properties(shell_${name} PROPERTIES LABELS shell TIMEOUT 600 ENVIRONMENT "${programs}")
+endforeach()

@@ -38,6 +38,8 @@ class FakeServer:
                         left -= len(piece)
                         if len(body) <= 1 << 20:
                             body += piece
+                if path == "/db/session" and path not in fake.routes:
+                    return self.give(404)  # a server without sessions; not noted
                 request = Request(self.command, self.path, self.headers, body.decode("utf-8", "replace"), size)
                 fake.requests.append(request)
                 answer = fake.routes.get(path, b"")

@@ -279,7 +279,7 @@ class Scripts(ShellTest):
                     "ERR! unknown command '.nosuch'. See .help",
                     "  in.sql, line 4: .nosuch",
                     "Error: no such column: no",
-                    "  in.sql, line 7: SELECT",
+                    "  in.sql, line 5: BEGIN;",  # a server without sessions has one result for the transaction
                     "",
                 ],
             ),
@@ -291,7 +291,7 @@ class Scripts(ShellTest):
             "Error: no such column: no\n  standard input, line 1: SELECT\n",
         )
 
-    def test_settings_hold_for_their_script(self):
+    def test_without_sessions_settings_go_with_each_request(self):
         def answer(handler, request):
             handler.give(200, json.dumps({"results": [{}] * len(json.loads(request.body))}).encode())
 
@@ -301,7 +301,7 @@ class Scripts(ShellTest):
             self.assertEqual(code, 0, out)
             return [json.loads(r.body) for r in server.requests if r.method == "POST"]
 
-        server = self.server({"/db/request": answer})
+        server = self.server({"/db/request": answer, "/db/execute": answer})
         off, on = "PRAGMA foreign_keys=OFF;", "PRAGMA recursive_triggers(1);"
         self.path("inner.sql", on + "\nSELECT 2;\n")
         self.path("in.sql", off + "\nBEGIN;\nSELECT 1;\nCOMMIT;\n.read inner.sql\nSELECT 3;\n")
@@ -310,14 +310,37 @@ class Scripts(ShellTest):
             [off, "BEGIN;\nSELECT 1;\nCOMMIT;"],
             [off, on, "SELECT 1"],
             [off, on, "SELECT 2;"],
-            [off, "SELECT 3;"],
+            [off, on, "SELECT 3;"],
         ]
         self.assertEqual(sent("-f", "in.sql"), wanted)
         self.path("only.sql", off + "\n" + on + "\n" + "PRAGMA foreign_keys=ON;")
-        self.assertEqual(sent("-f", "only.sql")[-2:], [[on], ["PRAGMA foreign_keys=ON;"]])
+        self.assertEqual(sent("-f", "only.sql")[-2:], [["PRAGMA foreign_keys=ON;"], [on]])
         self.assertEqual(sent(stdin=off + "\nSELECT 1;\n"), [[off, "SELECT 1"], [off, "SELECT 1;"]])
         self.assertEqual(sent(stdin=off + "\n")[-1], [off])
         self.assertEqual(sent("-e", "PRAGMA journal_mode=WAL"), [["SELECT 1; PRAGMA journal_mode=WAL"]])
+
+    def test_during_a_rolling_upgrade_a_transaction_is_sent_whole_or_not_at_all(self):
+        server = self.server({"/db/session": lambda h, r: h.give(501), "/db/request": ONE})
+        begun = ["-e", "BEGIN", "-e", "DELETE FROM t", "-e", ".mode column"]
+        self.assertEqual(self.shell(server.port, *begun)[0], 1)
+        self.assertEqual(server.paths(), ["/db/session?on_error=rollback"])
+        self.assertEqual(self.shell(server.port, *begun, "-e", "ROLLBACK"), (0, TABLE_OF_ONE, ""))
+        self.assertEqual([json.loads(r.body) for r in server.requests[2:]], [["BEGIN\n;DELETE FROM t\n;ROLLBACK"]])
+
+    def test_commit_is_retried_until_its_outcome_is_known(self):
+        def state(transaction, token, **statement):
+            results = [{"error": "unknown"} if statement else {}]
+            return {"results": results, "statements": [statement], "transaction": transaction, "session": token}
+
+        answers = [state("open", "a"), None, state("aborted", "b", code="OUTCOME_UNKNOWN"), state("none", "c")]
+
+        def answer(handler, request):
+            body = answers.pop(0)
+            handler.give(200 if body else 503, json.dumps(body).encode())
+
+        server = self.server({"/db/session": answer})
+        self.assertEqual(self.shell(server.port, "-e", "BEGIN", "-e", ".mode csv", "-e", "COMMIT"), (0, "", ""))
+        self.assertEqual([(r.path[-1], r.body) for r in server.requests[1:]], [(t, '["COMMIT"]') for t in "aab"])
 
     def test_a_dump_behind_the_less_than_sign_keeps_its_transaction(self):
         def answer(handler, request):
@@ -751,6 +774,17 @@ class Import(ShellTest):
         self.assertEqual(
             (code, error), (1, "ERR! in.csv: line 1008: UNIQUE constraint failed: t.a; nothing was imported\n")
         )
+
+    def test_rows_with_an_unknown_outcome_are_not_sent_again(self):
+        lost = {"error": "leadership lost while committing log"}
+        unknown = {"results": [lost], "statements": [{"text": 0, "code": "OUTCOME_UNKNOWN"}], "transaction": "none"}
+        self.path("in.csv", "1,2\n")
+        for route, answer in (("/db/execute", lost), ("/db/session", unknown)):
+            server = self.importer(["t"])
+            server.routes[route] = answer
+            code, _, error = self.shell(server.port, "-e", ".import in.csv t")
+            self.assertEqual((code, len(self.bodies(server))), (2, 1))
+            self.assertIn("look whether the rows are there", error)
 
     def test_what_cant_be_read_is_refused_as_a_whole(self):
         server = self.importer(["t"])

@@ -137,7 +137,7 @@ class Terminal(ShellTest):
         )
 
     def posts(self, server):
-        return [json.loads(r.body)[0] for r in server.requests if r.method == "POST" and r.body != "[]"]
+        return [json.loads(r.body)[0] for r in server.requests if r.method == "POST"]
 
     def test_pasted_text_stays_as_it_is(self):
         server = self.server_with_table()
@@ -151,91 +151,11 @@ class Terminal(ShellTest):
             self.posts(server), ["INSERT INTO people\n\tVALUES('a\tb');", "INSERT INTO people\n\tVALUES('a\tb\n\nc');"]
         )
 
-    def keeper(self, fates):
-        """A server that keeps transactions open. fates: {statement: [status, ...]}, one for each time it comes."""
-
-        def answer(handler, request):
-            opened, statements = "?tx=" in request.path, json.loads(request.body)
-            status = (fates.get(statements[0]) or [200]).pop(0) if statements else 200
-            if status != 200:
-                return handler.give(status, b"why it is so\n")
-            ends = not opened or statements in (["COMMIT;"], ["ROLLBACK;"], ["ROLLBACK"], ["COMMIT"])
-            body = {"results": [{"rows_affected": 7} for _ in statements]}
-            handler.give(200, json.dumps(body).encode(), **({} if ends else {"X-Rqlite-Transaction": "7-ab-1"}))
-
-        return self.server({"/db/request": answer, "/db/query": ONE})
-
-    def sent(self, server):
-        return [(r.path.partition("?")[2], json.loads(r.body)) for r in server.requests if r.method == "POST"]
-
-    def test_a_server_keeps_a_typed_transaction_open(self):
-        server = self.keeper({"COMMIT;": [503, 200]})
-        self.start(server.port)
-        self.keys("begin immediate;\r", r"\d\*> $")
-        self.keys("DELETE FROM people;\r", r"7 rows affected\r\n.*\d\*> $")
-        self.keys("SAVEPOINT a; RELEASE a;\r", r"7 rows.*7 rows.*\d\*> $")
-        screen = self.keys("COMMIT;\r", r"\d> $")  # its answer was lost: asked again
-        self.assertNotIn("ERR!", screen)
-        self.keys("SELECT 1;\r", r"7 rows.*\d> $")
-        self.keys("SAVEPOINT b;\r", r"\d\*> $")
-        self.keys("RELEASE b;\r", r"\d> $")
-        self.keys("BEGIN; SELECT 2;\r", r"7 rows.*\d\*> $")
-        self.leave()
-        ticket = "tx=7-ab-1"
-        self.assertEqual(
-            self.sent(server),
-            [
-                ("tx=immediate", []),
-                (ticket, ["DELETE FROM people;"]),
-                (ticket, ["SAVEPOINT a;"]),
-                (ticket, ["RELEASE a;"]),
-                (ticket, ["COMMIT;"]),
-                (ticket, ["COMMIT;"]),
-                ("", ["SELECT 1;"]),
-                ("tx=begin", []),
-                (ticket, ["SAVEPOINT b;"]),
-                (ticket, ["RELEASE b;"]),
-                (ticket, ["COMMIT"]),
-                ("tx=begin", []),
-                (ticket, ["SELECT 2;"]),
-                (ticket, ["ROLLBACK"]),
-            ],
-        )
-
-    def test_how_a_typed_transaction_begins(self):
-        server = self.keeper({})
-        self.start(server.port)
-        kinds = {
-            "BEGIN DEFERRED": "begin",
-            "BEGIN IMMEDIATE TRANSACTION": "immediate",
-            "Begin Exclusive": "exclusive",
-            "BEGIN READONLY": "readonly",
-            "begin transaction readonly": "readonly",
-        }
-        for statement in kinds:
-            self.keys(statement + ";\r", r"\d\*> $")
-            self.keys("ROLLBACK;\r", r"\d> $")
-        self.leave()
-        opened = [query for query, statements in self.sent(server) if not statements]
-        self.assertEqual(opened, ["tx=" + kind for kind in kinds.values()])
-
-    def test_a_lost_transaction_says_so_and_the_rest_of_it_is_not_run(self):
-        server = self.keeper({"DELETE FROM people;": [409], "COMMIT;": [409]})
-        self.start(server.port)
-        self.keys("BEGIN;\r", r"\d\*> $")
-        self.keys("DELETE FROM people;\r", r"ERR!.*why it is so.*\d!> $")
-        self.keys("DELETE FROM pets;\r", r"not run.*\d!> $")
-        self.keys("COMMIT;\r", r"nothing was committed.*\d> $")
-        self.keys("BEGIN;\r", r"\d\*> $")
-        self.keys("COMMIT;\r", r"ERR!.*why it is so.*\d> $")
-        self.leave()
-        self.assertNotIn("DELETE FROM pets;", self.posts(server))
-
-    def test_a_typed_transaction_goes_as_a_whole(self):
+    def test_without_sessions_a_typed_transaction_goes_as_a_whole(self):
         server = self.server_with_table()
         self.start(server.port)
-        self.keys("BEGIN;\r", r"COMMIT.*\.\.\.> $")
-        self.keys("DELETE FROM people;\r", r"\.\.\.> $")
+        self.keys("BEGIN;\r", r"COMMIT.*\d\*> $")
+        self.keys("DELETE FROM people;\r", r"\d\*> $")
         self.keys("COMMIT;\r", r"\| 1 \|.*> $")
         self.leave()
         self.assertEqual(self.posts(server), ["BEGIN;\nDELETE FROM people;\nCOMMIT;"])

@@ -121,10 +121,7 @@ void run_start_file(Session& session) {
 void run_standard_input(Session& session, const std::string& encoding, bool prompts) {
   const auto input = TextInput::open("-", {.encoding = encoding, .lines_may_end_with_cr = false});
   if (!input) return session.error(input.error());
-  if (::isatty(0) == 1) return run_lines(session, **input, prompts);
-  session.begin_script((*input)->name());
   run_lines(session, **input, prompts);
-  session.end_script();
 }
 
 std::size_t history_lines() {
@@ -136,9 +133,19 @@ std::size_t history_lines() {
   return size <= 0 ? 0 : static_cast<std::size_t>(size);
 }
 
+// Piped input behaves as with rqlite v10's shell. A server that is not rqlite++ gets exactly its requests, and a user
+// who may not use /db/request gets its 401, although a session would run some statements.
+bool pipes_into_session(const web::Response& status, Client& client) {
+  const auto facts = Json::parse(status.body);
+  if (status.status == 200 && (!facts || (*facts)["build"]["compiler_command"].text() != "g++")) return false;
+  const auto empty = client.send({.method = "POST", .target = "db/request", .body = "[]", .repeatable = true});
+  return !empty || empty->status != 401;
+}
+
 // The first request: is anyone there, and which version. Its status doesn't matter.
 Result<> greet(Session& session, Client& client) {
   RQ_TRY(const web::Response status, client.send({.method = "GET", .target = "status"}));
+  if (session.style() == Style::Piped && !pipes_into_session(status, client)) session.assume_no_sessions();
   const std::string version(status.header("X-Rqlite-Version"));
   session.print("Welcome to the rqlite CLI.\nEnter \".help\" for usage hints.\nConnected to " + client.current().url() +
                 " running version " + (version.empty() ? "unknown" : version) + "\n");
@@ -177,6 +184,7 @@ int run(const Options& options) {
 
   if (style == Style::Script) {
     run_scripts(session, options);
+    session.leave();
     return session.exit_code();
   }
   if (auto greeted = greet(session, client); !greeted) return refuse(greeted.error(), style);

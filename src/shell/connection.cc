@@ -1,0 +1,278 @@
+#include "shell/connection.h"
+
+#include <algorithm>
+#include <charconv>
+#include <chrono>
+#include <utility>
+
+#include "base/go_text.h"
+#include "base/letters.h"
+#include "session/plan.h"
+#include "sql/tuning.h"
+
+namespace rq::shell {
+namespace {
+
+// The outcome of a COMMIT whose response was lost is known as soon as there is a leader.
+constexpr std::chrono::seconds kCommitRetryTime{15};
+constexpr std::chrono::milliseconds kCommitRetryPause{200};
+
+std::string json_string(std::string_view text) {
+  std::string out;
+  append_json_string(out, text);
+  return out;
+}
+
+std::string json_elements(std::span<const std::string> texts) {
+  std::string out;
+  for (const std::string& text : texts) append_json_string(out += out.empty() ? "" : ",", text);
+  return out;
+}
+
+// One text, in which each of `texts` begins a line.
+std::string joined(std::span<const std::string> texts) {
+  std::string out;
+  for (const std::string& text : texts) {
+    if (!out.empty()) out += out.ends_with(';') ? "\n" : "\n;";
+    out += text;
+  }
+  return out;
+}
+
+std::uint64_t number_of(const Json& value) {
+  std::uint64_t number = 0;
+  std::from_chars(value.text().data(), value.text().data() + value.text().size(), number);
+  return number;
+}
+
+std::string target_of(std::string_view route, const std::string& parameters) {
+  return std::string(route) + (parameters.empty() ? "" : "?" + parameters.substr(1));
+}
+
+std::string_view parameter_of(Connection::OnError on_error) {
+  switch (on_error) {
+    case Connection::OnError::Stop:
+      break;
+    case Connection::OnError::Rollback:
+      return "&on_error=rollback";
+    case Connection::OnError::Continue:
+      return "&on_error=continue";
+  }
+  return "";
+}
+
+bool has_error(const Connection::Reply& reply) {
+  return std::ranges::any_of(reply.elements, [](const auto& element) { return element.result.has("error"); });
+}
+
+bool is_pragma(const session::Statement& statement, std::string_view name) {
+  return sql::same_name(statement.facts.pragma_name, name);
+}
+
+}  // namespace
+
+bool is_cluster_setting(const session::Statement& statement) {
+  return statement.kind == session::Kind::Setting && !is_pragma(statement, "query_only") &&
+         !is_pragma(statement, "defer_foreign_keys");
+}
+
+Result<Connection::Reply> Connection::run(std::span<const std::string> texts, const Options& options) {
+  if (options.complete && options.edits_schema && !query_only_) return load(texts);
+  Result<Reply> reply = fail(Errc::Unsupported);
+  if (has_sessions_ && !needs_stateless(texts, options))
+    reply = run_in_session(json_elements(texts), std::string(parameter_of(options.on_error)), options);
+  if (!reply && reply.error().code == Errc::Unsupported && options.complete) reply = run_stateless(texts, options);
+  if (reply && options.complete && texts.size() == 1 && !has_error(*reply)) remember_settings(texts[0]);
+  return reply;
+}
+
+// A session sends no query through the log, and continues after an error only in a short transaction.
+bool Connection::needs_stateless(std::span<const std::string> texts, const Options& options) const {
+  const bool continues = options.on_error == OnError::Continue && texts.size() > session::kStatementsPerRequest;
+  return options.complete && !query_only_ && (continues || (options.force_writes && options.repeatable));
+}
+
+Result<Connection::Reply> Connection::run_atomically(const std::string& statements, Options options) {
+  if (!in_transaction()) {
+    Result<Reply> reply = fail(Errc::Unsupported);
+    if (has_sessions_) reply = run_in_session(statements, "&transaction", options);
+    if (reply && reply->unknown) return fail(Errc::Closed, reply->elements.back().result["error"].text());
+    if (reply || reply.error().code != Errc::Unsupported) return reply;
+    options.parameters += "&transaction";
+    reply = post_stateless("db/execute", statements, options);
+    if (reply || reply.error().code != Errc::Sql) return reply;
+    // Of the errors of a whole request, only that of a deferred foreign key is known to leave nothing behind.
+    const std::string message = reply.error().text();
+    if (!message.starts_with("FOREIGN KEY")) return fail(Errc::Closed, message);
+    return Reply{.elements = {{kNoText, Json::object({{"error", Json::string(message)}})}}};
+  }
+  options.repeatable = false;
+  RQ_TRY(Reply reply, run_in_session(R"("SAVEPOINT shell",)" + statements + R"(,"RELEASE shell")", "", options));
+  if (has_error(reply) && in_transaction()) {
+    const Result<Reply> undone = run_in_session(R"("ROLLBACK TO shell","RELEASE shell")", "", options);
+    if (!undone || has_error(*undone)) roll_back();
+  }
+  for (Element& element : reply.elements) element.text -= std::min<std::size_t>(element.text, 1);
+  return reply;
+}
+
+void Connection::roll_back() {
+  if (!in_transaction()) return;
+  static_cast<void>(post_in_session("", "&close", {.repeatable = true}));
+  token_ = idle_token_;
+}
+
+Result<Json> Connection::post(web::Request request, Client::Patience patience) {
+  request.method = "POST";
+  status_ = 0;
+  RQ_TRY(const web::Response response, client_.send(std::move(request), patience));
+  status_ = response.status;
+  if (status_ != 200)
+    return fail(Errc::Unreachable, "server responded with " + response.status_text() + ": " + response.body);
+  RQ_TRY(Json body, Json::parse(response.body));
+  if (!body["error"].text().empty()) return fail(Errc::Sql, body["error"].text());
+  return body;
+}
+
+// ---- in the session
+
+Result<Json> Connection::post_in_session(const std::string& statements, const std::string& parameters,
+                                         const Options& options) {
+  const std::string session = token_.empty() ? "" : "&session=" + token_;
+  web::Request request{.target = target_of("db/session", options.parameters + parameters + session),
+                       .body = "[" + statements + "]",
+                       .repeatable = options.repeatable || options.commits};
+  RQ_TRY(Json body, post(std::move(request), options.patience));
+  token_ = body["session"].text();
+  if (body["transaction"].text() == "none") idle_token_ = token_;
+  return body;
+}
+
+Result<Json> Connection::learn_outcome_of_commit(Result<Json> response, const Options& options) {
+  const auto is_undecided = [&] {
+    if (!response) return status_ == 503 || (status_ == 0 && response.error().code != Errc::Canceled);
+    const std::vector<Json>& statements = (*response)["statements"].elements();
+    const std::string code = statements.empty() ? "" : statements.back()["code"].text();
+    return in_transaction() && (code == "OUTCOME_UNKNOWN" || code == "SQLITE_BUSY");
+  };
+  const auto deadline = std::chrono::steady_clock::now() + kCommitRetryTime;
+  while (is_undecided() && std::chrono::steady_clock::now() < deadline && client_.pause(kCommitRetryPause))
+    response = post_in_session(R"("COMMIT")", "", options);
+  if (response && !is_undecided()) return response;
+  const Error cause = response ? Error{Errc::Timeout, "no leader confirmed it in time"} : response.error();
+  roll_back();
+  return fail(cause.code, "the outcome of COMMIT is unknown, check the data before you retry: " + cause.text());
+}
+
+Result<Connection::Reply> Connection::run_in_session(const std::string& statements, const std::string& parameters,
+                                                     const Options& options) {
+  Result<Json> response = post_in_session(statements, parameters + (options.brief ? "&brief" : ""), options);
+  if (options.commits) response = learn_outcome_of_commit(std::move(response), options);
+  if (!response) {
+    if ((status_ == 404 || status_ == 501) && !in_transaction() && !options.commits) {
+      has_sessions_ = false;
+      return fail(Errc::Unsupported);
+    }
+    if (status_ == 0 || status_ == 200) roll_back();  // with any other status nothing was run
+    return fail(response.error());
+  }
+  const Json& body = *response;
+  Reply reply{.time = body["time"],
+              .raft_index = number_of(body["raft_index"]),
+              .rolled_back = body["rolled_back"].truth(),
+              .aborted = body["transaction"].text() == "aborted"};
+  const std::vector<Json>& places = body["statements"].elements();
+  for (Json& result : response->take("results")) {
+    const Json place = reply.elements.size() < places.size() ? places[reply.elements.size()] : Json();
+    reply.unknown = place["code"].text() == "OUTCOME_UNKNOWN";
+    reply.elements.push_back({place["text"].text() == "-1" ? kNoText : number_of(place["text"]), std::move(result)});
+  }
+  if (reply.aborted) roll_back();
+  return reply;
+}
+
+// ---- without a session
+
+void Connection::remember_settings(std::string_view text) {
+  for (const session::Statement& statement : session::split(text)) {
+    if (is_cluster_setting(statement))
+      settings_[lower_case(statement.facts.pragma_name)] = std::string(statement.facts.text) + ";";
+    if (statement.kind == session::Kind::Setting && is_pragma(statement, "query_only"))
+      query_only_ = sql::pragma_truth(statement.facts.pragma_value);
+  }
+}
+
+Result<> Connection::share_settings() {
+  for (const auto& [name, text] : settings_) {
+    RQ_TRY(const Json body, post({.target = "db/execute", .body = "[" + json_string(text) + "]"}, {}));
+    for (const Json& result : body["results"].elements())
+      if (result.has("error")) return fail(Errc::Sql, result["error"].text());
+  }
+  return {};
+}
+
+Result<Connection::Reply> Connection::post_stateless(std::string_view route, const std::string& statements,
+                                                     const Options& options) {
+  web::Request request{.target = target_of(route, options.parameters), .body = "[", .repeatable = options.repeatable};
+  for (const auto& [name, text] : settings_) request.body += json_string(text) + ",";
+  request.body.append(statements) += ']';
+  RQ_TRY(Json body, post(std::move(request), options.patience));
+  Reply reply{.time = body["time"], .raft_index = number_of(body["raft_index"])};
+  std::size_t index = 0;
+  for (Json& result : body.take("results")) {
+    if (index >= settings_.size()) {
+      reply.elements.push_back({index - settings_.size(), std::move(result)});
+    } else if (result.has("error")) {
+      return fail(Errc::Sql, result["error"].text());
+    }
+    ++index;
+  }
+  return reply;
+}
+
+Result<Connection::Reply> Connection::run_stateless(std::span<const std::string> texts, const Options& options) {
+  // The server continues with the next text after an error, but not with the next statement of the same text.
+  const bool as_list = options.on_error == OnError::Continue;
+  std::string statements = as_list ? json_elements(texts) : json_string(joined(texts));
+  const std::size_t shown = as_list ? texts.size() : 1;
+  std::size_t hidden = 0;
+  if (const auto parts = session::split(texts[0]); texts.size() == 1 && parts.size() == 1) {
+    // Alone in its request a setting would become the cluster's, and alone in its text journal_mode= is refused.
+    if (is_cluster_setting(parts[0])) {
+      statements += R"(,"SELECT 1")";
+      hidden = 1;
+    } else if (parts[0].kind == session::Kind::Tuning && (sql::examine(texts[0]) & sql::kPragmaDisallowed) != 0) {
+      statements = json_string("SELECT 1; " + texts[0]);
+    }
+  }
+  RQ_TRY(Reply reply, post_stateless(options.force_writes ? "db/execute" : "db/request", statements, options));
+  if (reply.elements.size() != shown + hidden && !has_error(reply))
+    return fail(Errc::Sql, "unexpected results length: " + std::to_string(reply.elements.size()));
+  reply.elements.resize(std::min(reply.elements.size(), shown));
+  reply.merged = shown < texts.size();
+  return reply;
+}
+
+Result<Connection::Reply> Connection::load(std::span<const std::string> texts) {
+  web::Request request{.target = "db/load?exact", .headers = {{"Content-Type", "text/plain"}}};
+  for (const auto& [name, text] : settings_) request.body += text;
+  auto line = static_cast<std::uint64_t>(std::ranges::count(request.body, '\n')) + 1;
+  request.body += joined(texts);
+  Result<Json> body = post(std::move(request), Client::Patience::Endless);
+  if (status_ == 401)
+    return fail(Errc::Unreachable, "unauthorized: a dump with virtual tables requires the permission 'load'");
+  if (!body) return fail(body.error());
+  Reply reply{.merged = true};
+  for (Json& result : body->take("results")) {
+    if (!result.has("error")) continue;
+    std::size_t text = 0;
+    for (; text + 1 < texts.size(); ++text) {
+      line += static_cast<std::uint64_t>(std::ranges::count(texts[text], '\n')) + 1;
+      if (line > number_of(result["line"])) break;
+    }
+    reply.elements.push_back({text, std::move(result)});
+  }
+  return reply;
+}
+
+}  // namespace rq::shell

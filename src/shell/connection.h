@@ -1,0 +1,94 @@
+// Connection: the one SQLite connection of a run of the shell. It is a session of the server (POST /db/session), whose
+// token holds the settings, the counters and the open transaction, so any host can continue it. Used by one thread.
+//
+// Servers without sessions (rqlite v10, older releases, a rolling upgrade) get stateless requests instead. Those cannot
+// leave a transaction open, and the connection's settings are repeated at the start of each.
+//
+// A write is never sent twice. Only a COMMIT is retried, because the server then reports the outcome of the first one.
+// If the response to any other request is lost, the open transaction is rolled back: nobody knows what it contains.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/result.h"
+#include "session/script.h"
+#include "shell/client.h"
+#include "shell/json.h"
+
+namespace rq::shell {
+
+class Connection {
+ public:
+  enum class OnError : std::uint8_t { Stop, Rollback, Continue };  // as on_error of /db/session
+  struct Options {
+    std::string parameters;  // for the URL, each preceded by '&'
+    OnError on_error = OnError::Stop;
+    bool complete = false;      // no transaction is open before or after the statements
+    bool brief = false;         // only rows and errors are needed
+    bool repeatable = false;    // running the statements twice is harmless
+    bool commits = false;       // it is the one statement that commits the open transaction
+    bool force_writes = false;  // queries go through the log
+    bool edits_schema = false;  // a dump that sets writable_schema, which only /db/load allows
+    Client::Patience patience = Client::Patience::Whole;
+  };
+  static constexpr std::size_t kNoText = SIZE_MAX;  // the commit of run_atomically()
+  struct Element {
+    std::size_t text = 0;  // the index of the text that the statement is part of, or kNoText
+    Json result;
+  };
+  struct Reply {
+    std::vector<Element> elements;  // in order
+    Json time;
+    std::uint64_t raft_index = 0;
+    bool merged = false;       // the texts were sent as one, which has a single result
+    bool unknown = false;      // the statement that failed may have taken effect nevertheless
+    bool rolled_back = false;  // a transaction ended without COMMIT or ROLLBACK
+    bool aborted = false;      // and not by SQLite's rules: the leader changed, or a limit was exceeded
+  };
+
+  explicit Connection(Client& client) : client_(client) {}
+
+  // Errors: those of Client::send; Errc::Unreachable for a status other than 200; Errc::Sql for an error of the whole
+  // request; Errc::Unsupported if the texts are not complete and the server has no sessions (nothing was run).
+  Result<Reply> run(std::span<const std::string> texts, const Options& options);
+  // `statements` are the elements of a JSON array. If one fails none has an effect, and an open transaction continues.
+  // Errc::Closed also if the server does not know the outcome.
+  Result<Reply> run_atomically(const std::string& statements, Options options);
+
+  [[nodiscard]] bool in_transaction() const { return token_ != idle_token_; }
+  void roll_back();  // if the server cannot be reached, its timeout does it
+
+  void assume_no_sessions() { has_sessions_ = false; }
+  // Makes the settings of this connection those of the cluster.
+  Result<> share_settings();
+
+ private:
+  Result<Json> post(web::Request request, Client::Patience patience);
+  Result<Json> post_in_session(const std::string& statements, const std::string& parameters, const Options& options);
+  Result<Json> learn_outcome_of_commit(Result<Json> response, const Options& options);
+  Result<Reply> run_in_session(const std::string& statements, const std::string& parameters, const Options& options);
+  Result<Reply> run_stateless(std::span<const std::string> texts, const Options& options);
+  Result<Reply> post_stateless(std::string_view route, const std::string& statements, const Options& options);
+  Result<Reply> load(std::span<const std::string> texts);
+  [[nodiscard]] bool needs_stateless(std::span<const std::string> texts, const Options& options) const;
+  void remember_settings(std::string_view text);
+
+  Client& client_;
+  bool has_sessions_ = true;                     // until a server says otherwise
+  std::string token_;                            // empty: a new session
+  std::string idle_token_;                       // the last one without a transaction
+  int status_ = 0;                               // of the last response; 0: there was none
+  std::map<std::string, std::string> settings_;  // PRAGMA statements by name, for stateless requests
+  bool query_only_ = false;
+};
+
+// Whether the statement is a PRAGMA that a stateless request can set for the whole cluster.
+bool is_cluster_setting(const session::Statement& statement);
+
+}  // namespace rq::shell

@@ -1,0 +1,238 @@
+// The way of SQL from the input to the connection, and of its results to the output.
+//
+// Invariants
+//   1. held_ has the statements that were read and not yet sent. Statements are held only while a transaction that the
+//      server does not know of yet is incomplete: sent whole, it is one write, and no transaction limit applies.
+//   2. nesting_ follows the input. If it is open, then the connection is in a transaction, or statements are held, or
+//      skipping_ is set. So a statement of a transaction never runs outside of it.
+//   3. A transaction that a script began is all or nothing: an error rolls it back. One that was typed or piped
+//      continues after an error, as in SQLite.
+#include <algorithm>
+#include <utility>
+
+#include "shell/session.h"
+#include "sql/tuning.h"
+
+namespace rq::shell {
+namespace {
+
+using session::Kind;
+using OnError = Connection::OnError;
+
+bool changes_schema(const session::Statement& statement) {
+  const sql::Verb verb = statement.facts.verb;
+  return verb == sql::Verb::Create || verb == sql::Verb::Drop || verb == sql::Verb::Alter ||
+         verb == sql::Verb::Rollback;
+}
+
+bool enables_writable_schema(const session::Statement& statement) {
+  return sql::same_name(statement.facts.pragma_name, "writable_schema") &&
+         sql::pragma_truth(statement.facts.pragma_value);
+}
+
+// Outside of quotes, where nobody sees it.
+bool has_no_break_space(std::string_view statement) {
+  Tokenizer tokenizer(statement);
+  while (const auto token = tokenizer.next())
+    if (token->kind == Token::Kind::Word && token->text.find("\xC2\xA0") != std::string_view::npos) return true;
+  return false;
+}
+
+}  // namespace
+
+Session::Transaction Session::transaction() const {
+  if (skipping_) return Transaction::Lost;
+  return nesting_.open() ? Transaction::Open : Transaction::None;
+}
+
+void Session::execute_sql(std::string_view text) {
+  const std::vector<session::Statement> statements = session::split(text);
+  // rqlite v10 sends a line as it is, and shows the last result only.
+  if (settings_.style == Style::Piped) return submit(text, statements);
+  std::size_t counted = 0;
+  for (const session::Statement& statement : statements) {
+    if (done_) return;
+    const auto begin = static_cast<std::size_t>(statement.facts.text.data() - text.data());
+    if (!scripts_.empty())
+      scripts_.back().line += static_cast<std::uint64_t>(
+          std::ranges::count(text.substr(counted, begin - counted), '\n'));
+    counted = begin;
+    submit(text.substr(begin, statement.facts.text.size() + 1), {&statement, 1});  // with its semicolon
+  }
+  if (scripts_.empty()) flush();
+}
+
+void Session::submit(std::string_view text, std::span<const session::Statement> statements) {
+  roll_back_after_error();
+  const bool alone = statements.size() == 1;
+  const Kind first = statements.empty() ? Kind::Read : statements[0].kind;
+  if (skipping_ && !scripted_ && first == Kind::Begin) {
+    skipping_ = false;
+    nesting_ = {};
+  }
+  const bool was_open = nesting_.open();
+  if (!was_open) scripted_ = !scripts_.empty();
+  if (held_.texts.empty()) held_.before = nesting_;
+  const bool commits = alone && nesting_.commits(statements[0]);
+  // A misspelled BEGIN was meant to open a transaction too. It is sent immediately, so that nothing follows its error.
+  const bool misspelled = alone && first == Kind::Write && statements[0].facts.verb == sql::Verb::Begin;
+  if (misspelled) nesting_.apply({.kind = Kind::Begin});
+  bool opens = false;
+  for (const session::Statement& statement : statements) {
+    nesting_.apply(statement);
+    opens = opens || (!was_open && nesting_.open());
+    only_settings_ = only_settings_ && is_cluster_setting(statement);
+    if (changes_schema(statement)) schema_read_ = {};
+  }
+  if (skipping_) return skip(first);
+  held_.opens = held_.opens || opens;
+  held_.commits = commits;
+  held_.reads = held_.texts.empty() && alone && first == Kind::Read;
+  held_.edits_schema = held_.edits_schema || std::ranges::any_of(statements, enables_writable_schema);
+  held_.texts.emplace_back(text);
+  const bool silent = settings_.style != Style::Piped && (first == Kind::Begin || (was_open && !nesting_.open()));
+  held_.origins.push_back({.place = scripts_.empty() ? Place() : scripts_.back(), .silent = silent});
+  if (nesting_.open() && !connection_.in_transaction() && !misspelled) return;
+  flush();
+  if (settings_.style == Style::Interactive && scripts_.empty() && !was_open && !failed_ &&
+      is_cluster_setting(statements[0]))
+    note("this setting applies to this shell only. To set it for the cluster, run it alone: rqlite -e 'PRAGMA ...'");
+}
+
+void Session::skip(Kind kind) {
+  skipping_ = nesting_.open();
+  if (scripted_) return;  // the error that ended the transaction said so
+  if (skipping_)
+    error("not run: the transaction that it belongs to is lost. ROLLBACK; ends it");
+  else if (kind != Kind::Rollback)
+    error("nothing was committed: the transaction was lost");
+}
+
+void Session::prompt(const std::string& text) {
+  if (held_.texts.empty() || held_.must_wait) return print(text);
+  held_.origins.back().after += text;
+}
+
+void Session::flush() {
+  if (held_.texts.empty()) return;
+  const bool was_open = connection_.in_transaction();
+  const bool complete = !was_open && !nesting_.open();
+  const bool several = held_.texts.size() > 1;
+  // Lines that were piped look as if each had been sent alone. So does a transaction that spans several scripts.
+  const bool piped_lines = several && settings_.style == Style::Piped && !scripted_;
+  const bool one_block = complete && held_.opens && !piped_lines &&
+                         held_.origins.front().place.script == held_.origins.back().place.script;
+  OnError on_error = several ? OnError::Continue : OnError::Stop;
+  if (scripted_ || (complete && !piped_lines)) on_error = OnError::Rollback;
+  const Result<Connection::Reply> reply = connection_.run(held_.texts, {.parameters = sql_parameters(),
+                                                                        .on_error = on_error,
+                                                                        .complete = complete,
+                                                                        .brief = one_block,
+                                                                        .repeatable = held_.reads,
+                                                                        .commits = was_open && held_.commits,
+                                                                        .force_writes = settings_.force_writes,
+                                                                        .edits_schema = held_.edits_schema});
+  if (!reply && reply.error().code == Errc::Unsupported) return wait_for_end_of_transaction();
+  const Held sent = std::exchange(held_, {});
+  const std::string place = std::exchange(place_, place_text(sent.origins[0].place, sent.texts[0]));
+  if (reply) {
+    written_ = std::max(written_, reply->raft_index);
+    show_reply(sent, *reply, one_block || reply->merged);
+  } else {
+    error(reply.error());
+    for (const Origin& origin : sent.origins) print(origin.after);
+  }
+  if (reply && reply->unknown && settings_.style != Style::Piped)
+    note("the outcome of this write is unknown: check the data before you run it again");
+  place_ = place;
+  follow_connection(sent, reply);
+}
+
+void Session::wait_for_end_of_transaction() {
+  if (std::exchange(held_.must_wait, true)) return;
+  for (Origin& origin : held_.origins) print(std::exchange(origin.after, {}));
+  if (settings_.style == Style::Interactive)
+    note("this server cannot keep a transaction open: its statements are sent together at COMMIT or ROLLBACK");
+}
+
+// Restores invariant 2 where the statements did not do what their text says.
+void Session::follow_connection(const Held& sent, const Result<Connection::Reply>& reply) {
+  if (connection_.in_transaction() && !nesting_.open()) {  // COMMIT failed
+    nesting_ = sent.before.open() ? sent.before : session::Nesting(std::vector<std::string>());
+    if (!scripted_) return;
+    roll_back_after_error();
+    skipping_ = false;
+    nesting_ = {};
+  } else if (!connection_.in_transaction() && nesting_.open() && !scripted_) {
+    // After ON CONFLICT ROLLBACK SQLite continues in autocommit mode. Anything else is a failed BEGIN or a lost
+    // transaction.
+    skipping_ = !reply || !reply->rolled_back || reply->aborted;
+    if (!skipping_) nesting_ = {};
+  } else if (nesting_.open()) {
+    roll_back_after_error();
+  } else if (reply && reply->rolled_back && settings_.style != Style::Piped) {
+    note("the transaction was rolled back");
+  }
+}
+
+void Session::notice_lost_transaction() { skipping_ = !connection_.in_transaction() && !scripted_; }
+
+void Session::roll_back_after_error() {
+  if (!std::exchange(failed_, false) || !scripted_ || skipping_ || !nesting_.open()) return;
+  held_ = {};
+  connection_.roll_back();
+  skipping_ = true;
+  if (settings_.style != Style::Piped) note("the transaction was rolled back; none of its statements take effect");
+}
+
+void Session::leave() {
+  roll_back_after_error();
+  flush();
+  if (transaction() == Transaction::Open) {
+    connection_.roll_back();
+    if (settings_.style == Style::Script)
+      error("the input ended inside a transaction, which was rolled back. End it with COMMIT to keep its changes");
+    else
+      print("(the open transaction is rolled back)\n");
+  }
+  if (!only_settings_ || exit_code_ != 0 || settings_.style == Style::Interactive) return;
+  if (const Result<> shared = connection_.share_settings(); !shared) error(shared.error());
+}
+
+bool Session::refused_in_transaction(std::string_view command) {
+  if (transaction() == Transaction::None) return false;
+  error(std::string(command) + " cannot be part of a transaction and was not run. COMMIT or ROLLBACK first");
+  return true;
+}
+
+void Session::show_reply(const Held& sent, const Connection::Reply& reply, bool one_block) {
+  bool shown = false, failed = false;
+  auto element = reply.elements.begin();
+  for (std::size_t i = 0; i < sent.texts.size(); ++i) {
+    const auto end = std::find_if(element, reply.elements.end(), [i](const auto& one) { return one.text > i; });
+    if (element == end && !one_block && !failed && !sent.origins[i].silent) show_result({});  // a comment
+    for (; element != end; ++element) {
+      const Json& result = element->result;
+      if (result.has("error")) {
+        failed = true;
+        show_error(result["error"].text(), sent.origins[i].place, sent.texts[i]);
+      } else if (one_block ? result.has("columns") || reply.merged : element + 1 == end && !sent.origins[i].silent) {
+        shown = true;
+        show_result(result);
+      }
+    }
+    if (!sent.origins[i].after.empty()) print(sent.origins[i].after);
+  }
+  if (one_block && !shown && !failed) show_result(Json::object({{"time", reply.time}}));
+}
+
+void Session::show_error(const std::string& message, const Place& place, std::string_view statement) {
+  place_ = place_text(place, statement);
+  result_error(message);
+  if (settings_.style != Style::Piped && has_no_break_space(statement))
+    note(
+        "the statement has a no-break space (U+00A0), as texts copied from web pages do. For SQL that is a letter: "
+        "type a blank instead");
+}
+
+}  // namespace rq::shell

@@ -1,0 +1,42 @@
+"""What the tests of the shell against real nodes have in common."""
+
+import os
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../cluster"))
+import harness
+
+SHELL = os.path.abspath(os.environ.get("RQLITE", os.path.join(os.path.dirname(__file__), "../../build/dev/bin/rqlite")))
+
+
+def command(node: harness.Node, *arguments: str) -> list[str]:
+    return [SHELL, "-p", str(node.http), *arguments]
+
+
+def shell(node: harness.Node, *arguments: str, stdin: str = "") -> tuple[int, str, str]:
+    """Runs the shell in the directory that holds the node's data. Returns the exit code, stdout and stderr."""
+    base = os.path.dirname(node.dir)
+    done = subprocess.run(
+        command(node, *arguments),
+        input=stdin.encode(),
+        capture_output=True,
+        cwd=base,
+        env={"HOME": base},
+        timeout=120,
+        check=False,
+    )
+    return done.returncode, done.stdout.decode(), done.stderr.decode()
+
+
+def each(*texts: str) -> list[str]:
+    """One -e argument for each text."""
+    return [word for text in texts for word in ("-e", text)]
+
+
+def write(node: harness.Node, name: str, content: str | bytes) -> str:
+    """Writes a file where shell() finds it by its name, and returns its path."""
+    path = os.path.join(os.path.dirname(node.dir), name)
+    with open(path, "wb") as file:
+        file.write(content.encode() if isinstance(content, str) else content)
+    return path

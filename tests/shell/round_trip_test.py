@@ -1,0 +1,239 @@
+"""Data that leaves and enters through the shell stays the same, or the shell says what changed. Plain SQLite judges.
+
+usage: round_trip_test.py [name...]     (RQLITED, RQLITE: the programs; RQ_SEEDS=FIRST-LAST: a longer search)
+"""
+
+import contextlib
+import csv
+import gzip
+import io
+import os
+import random
+import re
+import sqlite3
+import struct
+from decimal import Decimal
+
+from real_server import each, harness, shell, write
+
+FIRST, LAST = map(int, os.environ.get("RQ_SEEDS", "1-5").split("-"))
+SEEDS = range(FIRST, LAST + 1)
+TYPES = ["", "INTEGER", "REAL", "TEXT", "BLOB", "NUMERIC", "DATETIME", "BOOLEAN", "VARCHAR(9)"]
+NAMES = ["a", "b c", 'q"', "é", "select", "x;y", "it's", "-- n", "end"]
+FRAGMENTS = [
+    *("'", '"', ";", ",", "\n", "\r\n", "\r", "\t", " ", "--", "/*", "*/", "\\", "é", "😀", "\ufeff", "x'41'", "1"),
+    *("\n.quit\n", ";\nCOMMIT;\n", "\nSELECT 1\n", "2024-01-02 03:04:05", "007", "NULL", "abc"),
+]
+
+
+def quoted(name):
+    return '"' + name.replace('"', '""') + '"'
+
+
+def random_text(rng):
+    return "".join(rng.choices(FRAGMENTS, k=rng.randrange(4)))
+
+
+def random_real(rng):
+    # SQLite does not read every decimal literal back exactly at the ends of the range of doubles.
+    return rng.choice([1.0, -0.5, 0.1, 1e21, rng.uniform(-1, 1) * 10.0 ** rng.randint(-20, 20)])
+
+
+def random_integer(rng):
+    return rng.choice([0, 1, 2, -(2**63), 2**63 - 1, 2**53 + 1, rng.randrange(2**40)])
+
+
+def random_value(rng):
+    makers = [random_text, random_text, random_real, random_integer, lambda _: rng.randbytes(rng.randrange(5))]
+    return rng.choice([None, float("inf"), "a\0b"]) if rng.random() < 0.2 else rng.choice(makers)(rng)
+
+
+def fill(db, rng, table, types, make_row):
+    names = rng.sample(NAMES, len(types))
+    columns = ",".join(f"{quoted(name)} {kind}" for name, kind in zip(names, types, strict=True))
+    db.execute(f"CREATE TABLE {quoted(table)}({columns})")
+    rows = [make_row() for _ in range(rng.randint(1, 30))]
+    db.executemany(f"INSERT INTO {quoted(table)} VALUES({','.join('?' * len(types))})", rows)
+
+
+def fill_with_anything(db, rng, table):
+    types = rng.choices(TYPES, k=rng.randint(1, 5))
+    fill(db, rng, table, types, lambda: [random_value(rng) for _ in types])
+
+
+EXTRAS = [
+    "CREATE VIRTUAL TABLE f USING fts5(body); INSERT INTO f VALUES('full text'), ('more; text')",
+    "CREATE VIRTUAL TABLE r USING rtree(id, low, high); INSERT INTO r VALUES(1, 2, 3)",
+    "CREATE TABLE s(id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO s VALUES(7), (9); DELETE FROM s WHERE id = 9",
+    "CREATE TABLE w(k PRIMARY KEY, v AS (k || 'x')) WITHOUT ROWID; INSERT INTO w VALUES(CAST(x'4dfc' AS TEXT))",
+    "CREATE TABLE p(id PRIMARY KEY); CREATE TABLE c(p REFERENCES p); INSERT INTO p VALUES(1); INSERT INTO c VALUES(1)",
+    "CREATE TABLE i(a); INSERT INTO i VALUES(1); CREATE INDEX ia ON i(a); ANALYZE i",
+    "CREATE VIEW v AS\nSELECT CASE 1 WHEN 1 THEN 2\nEND -- a comment\n",
+    "CREATE TABLE g(a); INSERT INTO g VALUES(1); CREATE TRIGGER h AFTER\nINSERT ON g BEGIN\nDELETE FROM g;\nEND",
+]
+
+
+def contents(db):
+    """The schema and all rows, with each value's type and bytes."""
+
+    def exact(value):
+        return struct.pack("d", value) if isinstance(value, float) else value
+
+    db.text_factory = lambda raw: ("text", raw)
+    found = {}
+    for (_, kind), (_, name), sql in db.execute("SELECT type, name, rtrim(sql, char(10)) FROM sqlite_master"):
+        if name.startswith((b"sqlite_rq_", b"sqlite_stat4")):
+            continue
+        rows = db.execute(f"SELECT * FROM {quoted(name.decode())}") if kind == b"table" else []
+        found[name] = (sql, sorted(repr([(type(value), exact(value)) for value in row]) for row in rows))
+    return found
+
+
+def run(node, *texts, stdin="", flags=()):
+    code, out, error = shell(node, *flags, *each(*texts), stdin=stdin)
+    assert code == 0 and not re.search("^(ERR!|Error:)|> (ERR!|Error:)", out + error, re.MULTILINE), (texts, out, error)
+    return out, error
+
+
+def put(node, db):
+    """Replaces the node's database with a copy of db."""
+    db.commit()
+    path = write(node, "in.db", b"")
+    with contextlib.closing(sqlite3.connect(path)) as file:
+        db.backup(file)
+        file.execute("PRAGMA user_version = 1")  # even an empty database gets a header
+    run(node, ".restore in.db")
+
+
+@contextlib.contextmanager
+def database_of(node):
+    run(node, ".backup out.db")
+    with contextlib.closing(sqlite3.connect(os.path.join(os.path.dirname(node.dir), "out.db"))) as db:
+        yield db
+
+
+def assert_same(node, db, what):
+    with database_of(node) as copy:
+        got, wanted = contents(copy), contents(db)
+    for name in got.keys() | wanted.keys():
+        assert got.get(name) == wanted.get(name), (what, name, got.get(name), wanted.get(name))
+
+
+@contextlib.contextmanager
+def one_node():
+    with harness.Cluster(1, ["-fk"]) as cluster:
+        yield cluster.start().nodes[0]
+
+
+def test_a_dump_is_read_back_in_every_way():
+    with one_node() as node:
+        for seed in SEEDS:
+            rng, db = random.Random(seed), sqlite3.connect(":memory:")
+            for table in rng.sample(NAMES, rng.randint(1, 3)):
+                fill_with_anything(db, rng, table)
+            for extra in rng.sample(EXTRAS, 4):
+                db.executescript(extra)
+            put(node, db)
+            run(node, ".dump dump.sql")
+            with open(os.path.join(os.path.dirname(node.dir), "dump.sql"), encoding="utf-8", newline="") as file:
+                dump = file.read()
+            ways = {
+                ".restore": {"flags": each(".restore dump.sql")},
+                ".read": {"flags": each(".read dump.sql")},
+                "-q": {"flags": ["-q"], "stdin": dump},
+                "a pipe": {"stdin": dump},
+            }
+            for way, arguments in ways.items():
+                put(node, sqlite3.connect(":memory:"))
+                run(node, **arguments)
+                assert_same(node, db, (seed, way))
+
+
+def test_insert_statements_are_read_back():
+    with one_node() as node:
+        for seed in SEEDS:
+            db = sqlite3.connect(":memory:")
+            fill_with_anything(db, random.Random(seed), "t")
+            put(node, db)
+            run(node, ".mode insert t", ".once t.sql", "SELECT * FROM t", "DELETE FROM t", ".read t.sql")
+            assert_same(node, db, seed)
+
+
+def test_csv_is_imported_back():
+    makers = {"INTEGER": random_integer, "REAL": random_real, "TEXT": random_text}
+    with one_node() as node:
+        for seed in SEEDS:
+            rng, db = random.Random(seed), sqlite3.connect(":memory:")
+            types = rng.choices(list(makers), k=rng.randint(1, 4))
+            fill(db, rng, "t", types, lambda r=rng, t=types: [makers[k](r) if r.random() < 0.9 else None for k in t])
+            put(node, db)
+            export = (".mode csv", ".nullvalue <null>", ".once t.csv", "SELECT * FROM t")
+            _, notes = run(node, *export, "DELETE FROM t", ".import t.csv t --header --sep , --null <null>")
+            assert "column" not in notes, (seed, notes)
+            assert_same(node, db, seed)
+
+
+def random_field(rng):
+    if rng.random() < 0.4:
+        return rng.choice(["1,234.5", "$12", "n/a", "NULL", "", "0x10", "1e", ".", "inf", "1e999", "١", "1_000"])
+    digits = "".join(rng.choices("0123456789", k=rng.choice([1, 3, 19, 25])))
+    return rng.choice(["", "", "-", "+", " "]) + digits + rng.choice(["", "", ".", ".50", "e2", " ", "%"])
+
+
+def changes_in(fields, stored):
+    """For each kind of note, the lines that deserve it, judged by what SQLite stored."""
+    lines = {"as text, not as a number": [], "without leading zeros": []}
+    for line, (field, value) in enumerate(zip(fields, stored, strict=True), 2):
+        if isinstance(value, str):
+            lines["as text, not as a number"].append(line)
+            continue
+        written = Decimal(field.strip())
+        digits = max(len("".join(map(str, written.as_tuple().digits)).strip("0")), 1)
+        kept = value == written if isinstance(value, int) else Decimal(f"{value:.{digits - 1}e}") == written
+        if not kept or re.match(r"\s*[-+]?0\d", field):
+            lines["without leading zeros"].append(line)
+    return lines
+
+
+def test_import_reports_what_numeric_columns_change():
+    types = ["INTEGER", "REAL", "DECIMAL(10,2)", "BIGINT", "DOUBLE PRECISION"]
+    with one_node() as node:
+        for seed in SEEDS:
+            rng = random.Random(seed)
+            columns = {f"c{i}": [random_field(rng) for _ in range(12)] for i in rng.sample(range(5), 5)}
+            text = io.StringIO()
+            csv.writer(text).writerows([columns, *zip(*columns.values(), strict=True)])
+            write(node, "t.csv", text.getvalue())
+            create = "CREATE TABLE t(" + ",".join(f"c{i} {kind}" for i, kind in enumerate(types)) + ")"
+            _, notes = run(node, "DROP TABLE IF EXISTS t", create, ".import t.csv t --header --sep ,")
+            wanted = set()
+            with database_of(node) as db:
+                for name, fields in columns.items():
+                    stored = [value for (value,) in db.execute(f"SELECT {name} FROM t ORDER BY rowid")]
+                    for kind, lines in changes_in(fields, stored).items():
+                        wanted |= {(name, str(len(lines)), kind, str(line)) for line in lines[:1]}
+            pattern = r"column '(\w+)': (\d+) .* stored (as text, not as a number|without leading zeros).*line (\d+)"
+            assert set(re.findall(pattern, notes)) == wanted, (seed, notes, wanted, columns)
+
+
+def test_import_reports_null_words_but_not_dates():
+    with one_node() as node:
+        write(node, "t.csv", "day,name,n\n2024-01-02,NULL,NULL\n2024-01-03,\\N,2\n")
+        _, notes = run(node, "CREATE TABLE t(day DATE, name TEXT, n INT)", ".import t.csv t --header")
+        assert [line.partition(" (")[0] for line in notes.splitlines()] == [
+            "note: t.csv: column 'name': 2 values were stored as text, not as NULL",
+            "note: t.csv: column 'n': 1 value was stored as text, not as a number",
+        ], notes
+        assert run(node, ".import t.csv t --header --null NULL") == ("2 rows imported\n", "")
+
+
+def test_a_file_without_statements_is_not_restored():
+    with one_node() as node:
+        for content in (b"", b"\xef\xbb\xbf\n", gzip.compress(b""), b"-- export started\n"):
+            write(node, "empty.sql", content)
+            code, out, error = shell(node, "-e", ".restore empty.sql")
+            assert (code, out) == (1, "") and "nothing was restored" in error, (content, out, error)
+
+
+if __name__ == "__main__":
+    harness.run_tests("round trip", globals())
