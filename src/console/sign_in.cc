@@ -61,6 +61,14 @@ bool by_https(const http::Request& request, bool https) {
   return https || (request.origin && request.origin->starts_with("https://"));  // a proxy may do it for us
 }
 
+// Under both of its names (http/session_cookie.h).
+Result<std::string> set_cookies(const http::Api& api, const http::SessionCookie& session, std::chrono::seconds age,
+                                bool secure) {
+  RQ_TRY(const std::string shared, http::set_session(session, age, secure));
+  RQ_TRY(const std::string own, http::set_session(session, age, secure, api.cookie_name()));
+  return shared + own;
+}
+
 std::string random_secret() {
   SystemRng rng;
   return hex_text(rng.next()) + hex_text(rng.next());
@@ -122,7 +130,7 @@ void SignIn::me(http::Call& call) {
                    http::SessionCookie longer = *session;
                    if (token) longer.token = *std::move(token);
                    const bool secure = by_https(exchange->request, options_.https);
-                   const auto cookie = http::set_session(longer, kSessionTime, secure);
+                   const auto cookie = set_cookies(api_, longer, kSessionTime, secure);
                    show(user, token && cookie ? *cookie : std::string());
                  });
                });
@@ -165,7 +173,7 @@ void SignIn::logged_in(http::Exchange& exchange, const std::string& username, co
   if (!token) return respond_error(api_, exchange, 503, token.error().text());
   const http::SessionCookie session{
       .username = username, .token = *std::move(token), .path = base, .secret = random_secret()};
-  const auto cookie = http::set_session(session, kSessionTime, by_https(exchange.request, options_.https));
+  const auto cookie = set_cookies(api_, session, kSessionTime, by_https(exchange.request, options_.https));
   if (!cookie) return respond_error(api_, exchange, 400, cookie.error().text());
   JsonTree tree;
   tree["user"] = username;
@@ -177,8 +185,8 @@ void SignIn::logged_in(http::Exchange& exchange, const std::string& username, co
 
 void SignIn::log_out(http::Call& call) {
   const std::string path = call.session ? call.session->path : "/";
-  const auto cookie = http::set_session({.username = {}, .token = {}, .path = path, .secret = {}},
-                                        std::chrono::seconds(0), by_https(call.exchange->request, options_.https));
+  const auto cookie = set_cookies(api_, {.username = {}, .token = {}, .path = path, .secret = {}},
+                                  std::chrono::seconds(0), by_https(call.exchange->request, options_.https));
   const auto answer = [this, exchange = call.exchange, headers = kNoStore + (cookie ? *cookie : std::string())] {
     api_.respond(*exchange, 200, http::kJson, "{}\n", headers);
   };

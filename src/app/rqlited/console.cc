@@ -37,6 +37,7 @@ class Console final : public Part {
     add_console_settings(around, *disk_);
     add_plain_page(around);
     if (read_only_) around.api.keep_console_read_only();
+    around.api.name_cookie_after([&view = around.node.view()] { return view.cluster_id(); });
     auth::Authority* const authority = around.api.authority();
     if (authority != nullptr)
       auth::Sessions::of(*authority)
