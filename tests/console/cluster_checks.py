@@ -48,6 +48,26 @@ def test_the_page_comes_from_the_node_at_once(console):
     assert moved < 0.02, moved
 
 
+def test_the_labels_of_terms_do_not_overlap(console):
+    browser = console.browser
+    browser.open(console.node, "#/cluster")
+    browser.wait(".quorum", "3 voters")
+    for width in (1280, 420):
+        browser.look(width, 900, "light")
+        overlaps = browser.run(
+            "return import('./pages/cluster/timeline.js').then(({ TimeLine }) => {"
+            "  const line = new TimeLine(() => {}), found = [];"
+            "  document.querySelector('.timeline').after(line.root);"
+            "  for (let last = 900; last > 700; last -= 7) for (const gap of [5, 61, 100]) {"
+            "    const times = [0, last - gap, last, 900];"
+            "    line.draw(times.map((at, i) => ({ at: at * 1000, term: 10 + Math.min(i, 2), nodes: [] })));"
+            "    const [a, b] = [...line.root.querySelectorAll('.terms span')].map((x) => x.getBoundingClientRect());"
+            "    if (!a || (b && a.left < b.right && b.left < a.right)) found.push([last, gap]); }"
+            "  line.root.remove(); return found; })"
+        )
+        assert not overlaps, (width, overlaps)
+
+
 def test_nodes_that_fail_are_seen(console):
     cluster, browser, watched = console.cluster, console.browser, console.node
     paused = next(node for node in cluster.followers() if node is not watched)

@@ -6,7 +6,7 @@ import urllib.request
 from urllib.parse import quote, urlencode
 
 from browser import Keys
-from harness import wait_for
+from harness import Cluster, wait_for
 
 IMAGE = "<img src=x onerror=alert(1)>"  # as the name of a table, of a column, and as a value
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n) SELECT count(*) FROM n"
@@ -64,15 +64,16 @@ def test_values_are_exact_and_each_statement_has_its_result(console):
     ]
     wait_cells(browser, values)
 
-    run_sql(browser, node, "SELECT 1 AS a; SELECT ';' AS b; SELECT * FROM missing; SELECT 4", 4)
+    run_sql(browser, node, "SELECT 1 AS a; SELECT ';' AS b; SELECT * FROM missing; SELECT 4", 3)
     wait_cells(browser, [["text", ";"]], ".result:nth-of-type(2)")
     browser.wait(".result.failed", "Statement 3 failed: no such table: missing", 10)
+    browser.wait(".results > .hint", "the statements after it were not run")
     assert not browser.barriers(), browser.barriers()
 
     # A transaction is undone as a whole, and the page says so.
     browser.run("document.querySelector('.options [type=checkbox]').click()")
     run_sql(browser, node, "CREATE TABLE t(a); INSERT INTO t VALUES(1); INSERT INTO nowhere VALUES(1)", 3)
-    assert "Nothing was changed" in browser.text(".took")
+    browser.wait(".results > .hint", "rolled back")
     assert node.rows("SELECT count(*) FROM sqlite_schema WHERE name='t'") == [[0]]
     assert not browser.complaints()
 
@@ -232,7 +233,7 @@ def test_a_table_is_made_filled_and_followed(console):
 def test_a_transaction_stays_open(console):
     node, browser = console.node, console.browser
     node.execute("CREATE TABLE t(n INT)", "INSERT INTO t VALUES(5)")
-    run_sql(browser, node, "BEGIN; UPDATE t SET n = 4; SELECT n FROM t", 2)
+    run_sql(browser, node, "BEGIN; UPDATE t SET n = 4; SELECT n FROM t", 3)
     browser.wait(".held", "Transaction open")
     wait_cells(browser, [["integer", "4"]])
     assert node.rows("SELECT n FROM t") == [[5]]
@@ -245,6 +246,7 @@ def test_a_transaction_stays_open(console):
     browser.wait(".held", "Transaction open")
     browser.click("Run")  # the text begins another one within it: nothing of that run is done
     browser.wait(".result.failed", "cannot start a transaction within a transaction")
+    browser.wait(".results > .hint", "still open")
     browser.click("ROLLBACK", ".held")
     wait_for(lambda: not browser.find(".held").is_displayed(), "its end")
     assert node.rows("SELECT n FROM t") == [[4]]
@@ -264,13 +266,9 @@ def test_a_script_stops_at_an_error_in_its_transaction(console):
     )
     fails, change = "UPDATE people SET email = '' WHERE id = 1;", "UPDATE people SET email = email || 'x';"
     for script, results in (
-        ("BEGIN; %s COMMIT;" % (rebuild % "NOT NULL"), 1),
-        ("BEGIN; %s COMMIT; SELECT * FROM people" % (rebuild % "UNIQUE"), 2),
-        ("PRAGMA foreign_keys=OFF; begin immediate; %s end; PRAGMA foreign_keys=ON" % (rebuild % "NOT NULL"), 2),
-        ("SAVEPOINT s; %s %s RELEASE s" % (fails, change), 1),
-        ("%s BEGIN; %s COMMIT; BEGIN; %s %s COMMIT; DELETE FROM people" % (change, change, change, fails), 2),
-        ("BEGIN; SAVEPOINT s; DELETE FROM people; ROLLBACK TO s; %s COMMIT" % change, 1),
-        ("BEGIN; INSERT OR ROLLBACK INTO people VALUES(1, 'z'); DELETE FROM people; COMMIT", 1),
+        ("BEGIN; %s COMMIT;" % (rebuild % "NOT NULL"), 3),
+        ("BEGIN; %s COMMIT; SELECT * FROM people" % (rebuild % "UNIQUE"), 7),
+        ("%s BEGIN; %s COMMIT; BEGIN; %s %s COMMIT; DELETE FROM people" % (change, change, change, fails), 7),
     ):
         console.drop_all()
         node.execute(*setup)
@@ -285,10 +283,30 @@ def test_a_script_stops_at_an_error_in_its_transaction(console):
         run_sql(browser, node, script, results)
         if error:
             browser.wait(".result.failed", error)
-            browser.wait(".took", "rolled back")
+            browser.wait(".results > .hint", "rolled back")
         for query in ("SELECT name FROM sqlite_schema WHERE name NOT LIKE 'sqlite%'", "SELECT * FROM people"):
             got, wanted = node.rows(query, "strong"), [list(row) for row in plain.execute(query)]
             assert got == wanted, (script, got, wanted)
+
+
+def test_a_setting_belongs_to_its_tab_and_an_abort_says_why(console):
+    browser = console.browser
+    with Cluster(1, ["-tx-timeout", "1s"]) as cluster:
+        node = cluster.start().nodes[0]
+        node.execute("CREATE TABLE t(a)")
+        run_sql(browser, node, "PRAGMA foreign_keys = ON; /* \u00e4\U0001f600 */ PRAGMA foreign_keys", 2)
+        browser.wait(".result .note", "only for this tab")
+        browser.wait(".result:nth-of-type(2) .result-title", "PRAGMA foreign_keys")
+        wait_cells(browser, [["integer", "1"]], ".result:nth-of-type(2)")
+        run_sql(browser, node, "PRAGMA foreign_keys", 1)
+        wait_cells(browser, [["integer", "0"]])
+
+        run_sql(browser, node, "BEGIN; INSERT INTO t VALUES(1)", 2)
+        assert "too long" in browser.wait(".held", "Transaction aborted")
+        browser.click("ROLLBACK", ".held")
+        wait_for(lambda: not browser.find(".held").is_displayed(), "its end")
+        assert node.rows("SELECT count(*) FROM t") == [[0]]
+        browser.open("about:blank", "")
 
 
 def open_cell(browser, column):
@@ -451,4 +469,9 @@ def test_texts_stay_texts(console):
     browser.open(node, "#/schema/" + quote(IMAGE, safe=""))
     browser.wait("details[open] summary", IMAGE)
     assert browser.run("return document.querySelectorAll('main img').length") == 0
+    run_sql(browser, node, "VALUES('=1+1', -1)", 1)
+    browser.run("navigator.clipboard.writeText = async (text) => { window.copied = text; }")
+    browser.click("Copy")
+    browser.wait(".notice.warn", "apostrophe")
+    assert browser.run("return window.copied").endswith("\n'=1+1\t-1")
     assert not browser.complaints()

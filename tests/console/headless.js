@@ -1,9 +1,11 @@
-// The console's export and import without a browser, for headless_test.py.
+// The console's export, import and script runner without a browser, for headless_test.py.
 //
 // usage: node headless.js CONSOLE_URL < JOBS    prints a JSON array with the outcome of each job
 //   {"export": TABLE, "format": FORMAT, "file": PATH, "query"?: "sort=a", "pageBytes"?: N, "between"?: SQL, "fail"?: HOW}
 //   {"import": TABLE, "file": PATH}
 //   {"follow": TABLE, "column": NAME}    how many rows the filter “is” finds for each value, as a foreign key link does
+//   {"script": SQL, "tab": NAME, "parameters"?: {NAME: VALUE}, "transaction"?: true, "old"?: true, "lose"?: true}
+//     `old`: /db/session responds with 501; `lose`: the response does not arrive
 // `between` is executed after each request of the export. `fail` replaces the response to its third page.
 import { readFileSync, writeFileSync } from "node:fs";
 import { loadSession } from "../../src/console/web/lib/api.js";
@@ -13,6 +15,7 @@ import { write } from "../../src/console/web/lib/export.js";
 import { insertRows, matchColumns, warningsFor } from "../../src/console/web/lib/insert.js";
 import { scan } from "../../src/console/web/lib/scan.js";
 import { loadSchema } from "../../src/console/web/lib/schema.js";
+import { Session } from "../../src/console/web/lib/session.js";
 
 const kFailures = {
   lost: () => new Response("the transaction was open for too long", { status: 409 }),
@@ -32,7 +35,7 @@ async function exportTable(job) {
     if (request.body.includes("LIMIT") && ++pages === 3 && job.fail) return kFailures[job.fail]();
     const response = await realFetch(url, request);
     if (job.between)
-      await realFetch(new URL("../db/execute", document.baseURI), { method: "POST", body: JSON.stringify([job.between]) });
+      await realFetch(new URL("../db/execute", document.baseURI), { method: "POST", body: job.between });
     return response;
   };
   try {
@@ -65,9 +68,30 @@ async function follow(job) {
   return found;
 }
 
+const tabs = new Map();
+
+async function runScript(job) {
+  const tab = tabs.get(job.tab) ?? new Session();
+  tabs.set(job.tab, tab);
+  globalThis.fetch = realFetch;
+  if (tab.transaction === "open") await tab.check(); // as the page does every few seconds
+  globalThis.fetch = async (url, request) => {
+    if (job.old && url.pathname === "/db/session") return new Response("", { status: 501 });
+    const response = await realFetch(url, request);
+    return job.lose ? kFailures.cut() : response;
+  };
+  const done = await tab.run(job.script, { transaction: job.transaction, parameter: (name) => job.parameters[name] });
+  const results = done.results.map(({ begin, end, rows, error }) => ({
+    text: job.script.slice(begin, end),
+    rows: [...rows],
+    error,
+  }));
+  return { ...done, results, transaction: tab.transaction };
+}
+
 const outcomes = [];
 for (const job of JSON.parse(readFileSync(0, "utf8"))) {
-  const work = "export" in job ? exportTable : "import" in job ? importFile : follow;
+  const work = "export" in job ? exportTable : "import" in job ? importFile : "script" in job ? runScript : follow;
   outcomes.push(await work(job).catch((error) => ({ error: error.message })));
 }
 console.log(JSON.stringify(outcomes));

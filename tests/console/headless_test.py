@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
-"""Export followed by import gives the same rows. The console's modules run under Node.js against a real node.
+"""The console's modules under Node.js, against a real node. The judge is plain SQLite.
 
-Plain SQLite creates the tables, with bound values, and compares type and bytes of what comes back.
+Above all, export followed by import gives the same rows: SQLite creates the tables, with bound values, and compares the
+type and bytes of what comes back.
 
 usage: [SEEDS=N] headless_test.py [name...]
 """
 
 import contextlib
+import itertools
 import json
 import os
 import random
@@ -183,6 +185,14 @@ def test_an_export_is_one_state_or_an_error():
             assert [row["id"] for row in rows] == list(range(1, 301)), how
             assert len({row["version"] for row in rows}) == 1, how
         assert "cut off" in cut["error"] and not os.path.exists(rig.path("cut")), cut
+        assert rig.node.rows("SELECT min(version) FROM t")[0][0] > 10
+        assert rig.node.status()["store"]["transactions"]["open"] == 0
+
+        rig.node.execute(
+            "CREATE TABLE ties(k COLLATE NOCASE, PRIMARY KEY(k COLLATE BINARY)) WITHOUT ROWID",
+            "INSERT INTO ties SELECT 'a' || id FROM t UNION SELECT 'A' || id FROM t UNION SELECT ''",
+        )
+        assert rig.run({"export": "ties", "format": "json", "file": rig.path("ties")})[0]["rows"] == 601
 
 
 def test_an_import_is_all_or_nothing_and_reports_changes():
@@ -239,6 +249,79 @@ def test_a_utf16_database_exports_its_text():
         rig.run({"export": "t", "format": "json", "file": rig.path("t.json")})
         with open(rig.path("t.json"), encoding="utf-8") as file:
             assert json.load(file) == [{"a": "ab"}, {"a": "\ufffd"}]
+
+
+def test_a_script_stops_at_an_error_also_during_a_rolling_upgrade():
+    """executescript() stops at the first error."""
+    setup = "CREATE TABLE t(id INTEGER PRIMARY KEY, v CHECK(v != '')); INSERT INTO t VALUES(1, 'a'), (2, NULL);"
+    rebuild = (
+        "CREATE TABLE new(id, v NOT NULL); INSERT INTO new SELECT * FROM t; DROP TABLE t; ALTER TABLE new RENAME TO t"
+    )
+    fails, change = "UPDATE t SET v = '';", "UPDATE t SET v = v || 'x';"
+    scripts = [
+        f"BEGIN; {rebuild}; COMMIT",
+        f"PRAGMA foreign_keys=OFF; begin immediate; {rebuild}; end; PRAGMA foreign_keys=ON",
+        f"SELECT 1; SAVEPOINT s; {change} {fails} {change} RELEASE s",
+        f"{change} BEGIN; {change} COMMIT; BEGIN; {change} {fails} COMMIT; DELETE FROM t",
+        f"BEGIN; SAVEPOINT s; DELETE FROM t; ROLLBACK TO s; {change} COMMIT",
+        f"BEGIN; {change} INSERT OR ROLLBACK INTO t VALUES(1, 'z'); DELETE FROM t; COMMIT",
+        f"{change} {fails} DELETE FROM t",
+    ]
+    look = "SELECT * FROM t UNION ALL SELECT 0, name FROM sqlite_schema WHERE name NOT LIKE 'sqlite%'"
+    jobs, wanted = [], []
+    for script, old in itertools.product(scripts, (False, True)):
+        with connect(":memory:") as plain:
+            error = None
+            try:
+                plain.executescript(setup + script)
+            except sqlite3.Error as failure:
+                error = str(failure)
+                plain.rollback()
+            wanted.append((script, old, error, [list(row) for row in plain.execute(look)]))
+        texts = ("DROP TABLE IF EXISTS t;" + setup, script, look)
+        jobs += [{"script": text, "tab": len(jobs), "old": old} for text in texts]
+    with Cluster(1) as cluster:
+        outcomes = Rig(cluster.start()).run(*jobs)
+    for (script, old, error, rows), ran, after in zip(wanted, outcomes[1::3], outcomes[2::3], strict=True):
+        got = (ran["stateless"], ran["results"][-1].get("error"), ran["transaction"], after["results"][0]["rows"])
+        assert got == (old, error, "none", rows), (script, got)
+
+
+def test_results_name_their_statements_and_settings_stay_in_the_tab():
+    texts = ["SELECT '😀;ä'", "SELECT :a, ?", "SELECT ?"]
+    show = "PRAGMA foreign_keys"
+    with Cluster(1) as cluster:
+        plain, bound, _, _, own, lost, other = Rig(cluster.start()).run(
+            {"script": f"{texts[0]};\r\n SELECT missing; SELECT 3", "tab": 1},
+            {"script": "; ".join(texts), "tab": 1, "parameters": {"a": "x", "1": 1, "2": 2}},
+            {"script": "PRAGMA foreign_keys = ON", "tab": 1},
+            {"script": "PRAGMA foreign_keys = ON", "tab": 2, "old": True},
+            {"script": show, "tab": 1},
+            {"script": show, "tab": 1, "old": True},
+            {"script": show, "tab": 3},
+        )
+    assert [one["text"].strip(" \r\n;") for one in plain["results"]] == [texts[0], "SELECT missing"], plain
+    assert plain["skipped"] and not plain["rolledBack"], plain
+    assert [one["text"].strip(" ;") for one in bound["results"]] == texts, bound
+    assert [one["rows"] for one in bound["results"]] == [[["😀;ä"]], [["x", 1]], [[2]]], bound
+    assert (own["results"][0]["rows"], other["results"][0]["rows"]) == ([[1]], [[0]])
+    assert lost["error"].startswith("Nothing was run"), lost
+
+
+def test_a_commit_that_fails_or_whose_response_is_lost():
+    with Cluster(1, ["-fk"]) as cluster:
+        _, deferred, _, lost, again, rows = Rig(cluster.start()).run(
+            {"script": "CREATE TABLE t(id PRIMARY KEY, up REFERENCES t DEFERRABLE INITIALLY DEFERRED)", "tab": 1},
+            {"script": "INSERT INTO t VALUES(1, 2)", "tab": 1, "transaction": True},
+            {"script": "BEGIN; INSERT INTO t VALUES(3, 3)", "tab": 1},
+            {"script": "COMMIT", "tab": 1, "lose": True},
+            {"script": "COMMIT", "tab": 1},
+            {"script": "SELECT id FROM t", "tab": 2},
+        )
+    assert "FOREIGN KEY" in deferred["results"][-1]["error"] and deferred["rolledBack"], deferred
+    assert "cut off" in lost["error"], lost
+    assert "error" not in again["results"][0] and again["transaction"] == "none", again
+    assert rows["results"][0]["rows"] == [[3]]
 
 
 if __name__ == "__main__":

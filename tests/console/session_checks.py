@@ -53,6 +53,50 @@ def test_rights_and_sessions(console):
     browser.wait("main", "You aren't logged in.")
 
 
+def test_the_next_user_sees_nothing_of_the_previous_one(console):
+    node, browser = console.node, console.browser
+    console.let_in(USERS)
+    browser.open(node, "#/query?sql=SELECT%20'secret'")
+    log_in(browser, "ann", "ann's")
+    browser.click("Run")
+    browser.wait(".grid", "secret")
+    browser.run("document.querySelector(\"button[title='Log out ann']\").click()")
+    log_in(browser, "looker", "looker's")
+    browser.wait(".output", "Results appear here")
+    assert "secret" not in browser.text("main")
+
+    # The same when the session ends by itself and another user logs in over the page.
+    browser.open(node, "#/query?sql=SELECT%20'private'")
+    browser.wait(".tabs", "private")
+    browser.click("Run")
+    browser.wait(".grid", "private")
+    console.let_in(USERS)
+    browser.run("window.dispatchEvent(new Event('focus'))")
+    log_in(browser, "ann", "ann's", "dialog")
+    browser.wait(".tabs", "secret")
+    assert "private" not in browser.text("main")
+    browser.complaints()
+
+
+def test_two_clusters_on_one_host_have_separate_logins(console):
+    browser = console.browser
+    console.let_in(USERS)
+    with Cluster(1, ["-auth", console.users]) as cluster:
+        other = cluster.nodes[0].start()
+        wait_for(lambda: console.ask("GET", "/readyz", auth=("ann", "ann's"), node=other)[0] == 200, "it is ready")
+        for node, user in ((console.node, "ann"), (other, "looker")):
+            browser.open(node, "#/cluster")
+            log_in(browser, user, user + "'s")
+            browser.wait("#foot", user)
+        browser.open(console.node, "#/cluster")
+        browser.wait("#foot", "ann", 10)
+        browser.run("document.querySelector(\"button[title='Log out ann']\").click()")
+        browser.wait("main", "You aren't logged in.")
+        browser.open(other, "#/cluster")
+        browser.wait("#foot", "looker", 10)
+        browser.open("about:blank", "")
+
+
 def test_a_read_only_console_asks_for_nothing_that_changes(console):
     browser = console.browser
     with Cluster(1, ["-console-read-only"]) as cluster:

@@ -1,6 +1,5 @@
 // What statements came to: a table, a count or an error for each.
-import { can, inWords, isAbort } from "./api.js";
-import { run } from "./db.js";
+import { inWords, isAbort } from "./api.js";
 import { notify } from "./dialog.js";
 import { el } from "./el.js";
 import { kFormats, write } from "./export.js";
@@ -10,14 +9,13 @@ import { firstWord, reads, tokens } from "./sql.js";
 import { showValue, typeOf } from "./value.js";
 
 /** @typedef {import("./answer.js").SqlResult} SqlResult */
-/** @typedef {import("./db.js").Statement} Statement */
 /**
  * @typedef {object} Asked
  * @property {string} text
- * @property {Statement} statement  with its parameters
- * @property {number} first  number of its first statement in the script, from 1
- * @property {number} last  of its last one: a transaction is sent as one SQL string
  * @property {() => void} [reveal]  shows it in the editor
+ * @property {(options: import("./db.js").RunOptions) => Promise<SqlResult | undefined>} [again]  runs it without a row
+ *   limit; only for queries
+ * @property {string} [note]
  */
 
 const kRowsPerChunk = 5000;
@@ -32,26 +30,30 @@ export class ResultView {
   /** @type {SqlResult | null} */
   #result = null;
 
-  /** @param {Asked} asked @param {import("./db.js").RunOptions} options  with which it ran */
-  constructor(asked, options) {
-    const number = asked.last > asked.first ? `${asked.first} to ${asked.last}` : String(asked.first);
-    this.asked = asked;
+  /** @param {string} number  of the statement in its script */
+  constructor(number) {
+    /** @type {Asked} */
+    this.asked = { text: "" };
     this.number = number;
-    this.options = options;
     this.count = el("span", { class: "muted" });
     this.buttons = el("span", { class: "buttons" });
     this.body = el("div", { class: "result-body" });
-    const title = el("code", {
-      class: "result-title",
-      text: asked.text.replace(/\s+/g, " ").slice(0, 300),
-      title: asked.text.slice(0, 2000),
-    });
+    this.title = el("code", { class: "result-title" });
     this.element = el(
       "section",
       { class: "result", "aria-label": `Result ${number}` },
-      el("header", {}, el("span", { class: "badge", text: number }), title, this.count, this.buttons),
+      el("header", {}, el("span", { class: "badge", text: number }), this.title, this.count, this.buttons),
       this.body,
     );
+  }
+
+  /** Which statement it was is known only at the end of the response. @param {Asked} asked @param {SqlResult} result */
+  finish(asked, result) {
+    this.asked = asked;
+    this.title.textContent = asked.text.replace(/\s+/g, " ").slice(0, 300);
+    this.title.title = asked.text.slice(0, 2000);
+    this.update(result);
+    if (asked.note) this.element.append(el("p", { class: "note muted", text: asked.note }));
   }
 
   /** @param {SqlResult} result @param {boolean} [last]  all of it is here */
@@ -82,12 +84,12 @@ export class ResultView {
   #error(error) {
     this.element.classList.add("failed");
     this.count.textContent = "";
-    const { reveal, first, last } = this.asked;
+    const { reveal } = this.asked;
     this.body.replaceChildren(
       el(
         "p",
         { class: "error", role: "alert" },
-        el("strong", { text: `${last > first ? "One of statements" : "Statement"} ${this.number} failed: ` }),
+        el("strong", { text: `Statement ${this.number} failed: ` }),
         error,
         reveal && el("button", { type: "button", class: "plain", text: "Show it", onclick: reveal }),
       ),
@@ -122,10 +124,10 @@ export class ResultView {
       format.disabled = true;
       try {
         // "Save" means all rows, not those that are shown.
-        if (result.more) await this.loadAll();
-        if (this.#result && !this.#result.more) await this.save(chosen);
+        if (result.more && this.asked.again) await this.loadAll();
+        await this.save(chosen);
       } catch (error) {
-        notify(inWords(error), "bad");
+        if (!isAbort(error)) notify(inWords(error), "bad");
       } finally {
         format.disabled = false;
       }
@@ -138,7 +140,7 @@ export class ResultView {
       onclick: () => this.#grid?.copy(true),
     });
     this.buttons.replaceChildren(copy, format);
-    if (result.more && !kWrites.has(firstWord(this.asked.text)) && can("query")) {
+    if (result.more && this.asked.again) {
       const all = el("button", { type: "button", text: "Load all rows" });
       all.addEventListener("click", async () => {
         all.disabled = true;
@@ -149,19 +151,15 @@ export class ResultView {
     }
   }
 
-  /** Runs it again without a limit; only what reads can be: the server refuses the rest. */
+  /** Runs it again without a limit. */
   async loadAll() {
     const stop = new AbortController();
     const cancel = el("button", { type: "button", text: "Cancel", onclick: () => stop.abort() });
-    const before = [...this.buttons.childNodes];
+    const complete = this.#result;
     this.buttons.replaceChildren(cancel);
     let drawn = 0;
     try {
-      const { results } = await run([this.asked.statement], {
-        ...this.options,
-        reads: true,
-        transaction: false,
-        maxRows: 0,
+      const result = await this.asked.again?.({
         signal: stop.signal,
         onrows: (result) => {
           if (performance.now() - drawn < 200) return;
@@ -170,13 +168,13 @@ export class ResultView {
           this.update(result, false);
         },
       });
-      const [result] = results;
       if (result?.error) throw new Error(result.error);
       this.#order = null;
       if (this.#grid) this.#grid.sorted = null;
       if (result) this.update(result);
     } catch (error) {
-      this.buttons.replaceChildren(...before);
+      // The rows that have arrived are not all rows.
+      if (complete) this.update(complete);
       throw error;
     }
   }
@@ -236,7 +234,9 @@ export function orderOf(rows, column, descending) {
         ? /** @type {import("./json64.js").Bytes} */ (value).hex()
         : type === "real"
           ? Number(String(value).replace("Inf", "Infinity"))
-          : value;
+          : type === "text"
+            ? String(value)
+            : value;
     return /** @type {[number, any]} */ ([kRanks[type], sortable]);
   });
   const order = Uint32Array.from(keys, (_, i) => i);

@@ -99,7 +99,8 @@ export async function scan(table, shown, { signal, onprogress, pageBytes = kPage
           limit = Math.ceil(limit / 64);
         }
       }
-      if (length !== total) throw new Error(`Nothing was saved: ${length} rows were read, but there are ${total}.`);
+      // A key may be unique under another collation than the one that its column sorts by.
+      if (length !== total) throw new ApiError("the table's key does not put its rows in order", 409);
     } finally {
       await run(["ROLLBACK"], { reads: true, tx }).catch(() => {}); // else its time limit ends it
     }

@@ -1,41 +1,74 @@
-// SQL: tabs with an editor, parameters and results.
-import { can, inWords, isAbort } from "../lib/api.js";
-import { run, stopReading } from "../lib/db.js";
+// SQL: tabs with an editor, parameters and results. Each tab is one session (lib/session.js).
+import { can, inWords, isAbort, sessionEvents } from "../lib/api.js";
+import { stopReading } from "../lib/db.js";
 import { ask, notify } from "../lib/dialog.js";
 import { Editor } from "../lib/editor.js";
 import { el } from "../lib/el.js";
-import { giveUp, heldBy, isOver, keepHeld, whyOver } from "../lib/held.js";
 import { pickQuery, remember, saveQuery } from "../lib/history.js";
 import { keep, recall } from "../lib/keep.js";
 import { kParameterTypes, parameterValue } from "../lib/parameter.js";
 import { planTree } from "../lib/plan.js";
 import { inTime, ResultView } from "../lib/results.js";
 import { loadSchema } from "../lib/schema.js";
-import { joinTransactions, leavesOpen } from "../lib/script.js";
-import { parameterSlots, parametersOf, reads, split, statementAt } from "../lib/sql.js";
+import { Session } from "../lib/session.js";
+import { parametersOf, reads, split, statementAt, tokens } from "../lib/sql.js";
 
-/** @typedef {import("../lib/sql.js").Statement} Place */
 /**
  * @typedef {object} Tab  what is remembered
  * @property {number} id
  * @property {string} text
  * @property {Record<string, import("../lib/parameter.js").Typed>} parameters  by name; "1", "2" … for question marks
  *
- * @typedef {object} Run
- * @property {HTMLElement} output
- * @property {number} begun
+ * @typedef {object} Live  what a tab has until the browser leaves the console
+ * @property {Session} session
+ * @property {HTMLElement | null} output  of the last run
+ * @property {number} begun  when that began
  * @property {AbortController | null} stop  while it runs
+ * @property {number} opened  when the transaction was first seen open
+ *
+ * @typedef {{text: string, offset: number | null}} Script  `offset`: in the editor; null: it comes from a button
  */
 
 const kPatienceMs = 300; // before "Cancel" is offered
 const kStatements = 500; // in one go; a dump is better loaded on the page "Backup"
 
-/** Results stay, and go on coming, while the user looks at another page. @type {Map<number, Run>} */
-const runs = new Map();
+const kCheckEverySeconds = 5;
+
+/** By tab. Results and transactions stay while the user looks at another page. @type {Map<number, Live>} */
+const lives = new Map();
+
+/** @param {Tab} tab */
+function liveOf({ id }) {
+  const live = lives.get(id) ?? { session: new Session(), output: null, begun: 0, stop: null, opened: 0 };
+  lives.set(id, live);
+  return live;
+}
+
+/** @param {number} id */
+function endTab(id) {
+  lives.get(id)?.stop?.abort();
+  lives
+    .get(id)
+    ?.session.close()
+    .catch(() => {}); // else the transaction's time limit ends it
+  lives.delete(id);
+}
+
+sessionEvents.addEventListener("user", () => {
+  // The server has ended the transactions of the previous user, or will when their time is up.
+  for (const live of lives.values()) live.stop?.abort();
+  lives.clear();
+});
+window.addEventListener("beforeunload", (event) => {
+  if ([...lives.values()].some((live) => live.session.transaction === "open")) event.preventDefault(); // the browser asks
+});
+
+/** A run may end after the user has left the page and come back. @type {QueryPage | null} */
+let shown = null;
 
 /** @param {import("../app.js").View} view */
 export function show(view) {
-  new QueryPage(view);
+  shown = new QueryPage(view);
 }
 
 class QueryPage {
@@ -62,7 +95,7 @@ class QueryPage {
     this.explain = button("Explain", "How SQLite finds the rows of the statement at the cursor", () =>
       this.#start("plan"),
     );
-    this.cancel = button("Cancel", "Stop waiting for it", () => runs.get(this.current.id)?.stop?.abort());
+    this.cancel = button("Cancel", "Stop waiting for it", () => liveOf(this.current).stop?.abort());
     this.cancel.className = "danger run";
 
     this.begin = button("BEGIN", "Opens a transaction that stays open from one run to the next", () =>
@@ -97,7 +130,7 @@ class QueryPage {
     panel.addEventListener("keydown", (event) => this.#key(event), true);
     view.root.append(panel, this.output);
     this.#open(this.current);
-    const timer = setInterval(() => this.#watchHeld(), 1000);
+    const timer = setInterval(() => this.#watchTransaction(), 1000);
     view.signal.addEventListener("abort", () => clearInterval(timer));
     // The editor works without names to offer as well.
     if (can("query"))
@@ -143,9 +176,7 @@ class QueryPage {
 
   /** @param {Tab} tab */
   #close(tab) {
-    runs.get(tab.id)?.stop?.abort();
-    runs.delete(tab.id);
-    giveUp(tab.id);
+    endTab(tab.id);
     // What was typed can be found again.
     if (tab.text.trim()) remember({ text: tab.text, at: Date.now() });
     const at = this.tabs.indexOf(tab);
@@ -249,164 +280,142 @@ class QueryPage {
   /** @param {"all" | "one" | "plan"} what */
   async #start(what) {
     const tab = this.current;
-    if (runs.get(tab.id)?.stop) return;
-    const { begin, end } = this.editor.selection;
-    /** @type {Place[]} */
-    let places = [];
-    if (begin !== end) {
-      places = split(tab.text.slice(begin, end)).map((one) => ({
-        text: one.text,
-        begin: one.begin + begin,
-        end: one.end + begin,
-      }));
-    } else if (what === "all") {
-      places = split(tab.text);
-    } else {
-      places = [statementAt(tab.text, begin)].filter((place) => place !== undefined);
-    }
-    if (places.length === 0) return notify("There is no statement to run.", "bad");
-    if (places.length > kStatements)
-      return notify(`${places.length} statements are too many here: load the file on the page Backup.`, "bad");
-    try {
-      if (what === "plan") return await this.#plan(tab, this.#bind(places, tab));
-      const interactive = heldBy(tab.id) || leavesOpen(places.map((one) => one.text));
-      await this.#run(tab, this.#bind(interactive ? places : joinTransactions(tab.text, places), tab));
-    } catch (error) {
-      notify(inWords(error), "bad");
-    }
+    if (liveOf(tab).stop) return;
+    let { begin, end } = this.editor.selection;
+    if (begin === end)
+      ({ begin, end } =
+        what === "all" ? { begin: 0, end: tab.text.length } : (statementAt(tab.text, begin) ?? { begin, end }));
+    const script = { text: tab.text.slice(begin, end), offset: begin };
+    const { length } = split(script.text);
+    if (length === 0) return notify("There is no statement to run.", "bad");
+    if (length > kStatements)
+      return notify(`${length} statements are too many here: load the file on the page Backup.`, "bad");
+    if (what === "plan") await this.#plan(tab, script).catch((error) => notify(inWords(error), "bad"));
+    else await this.#run(tab, script);
   }
 
-  /** Gives each statement its parameters. @param {(Place & {count?: number})[]} places @param {Tab} tab */
-  #bind(places, tab) {
-    // Question marks count through the whole text.
-    let before = parametersOf(tab.text.slice(0, places[0]?.begin)).positional;
-    let number = 0;
-    return places.map((place) => {
-      const value = (/** @type {string} */ name) =>
-        parameterValue(
-          tab.parameters[name] ?? { type: "null", text: "" },
-          /^\d/.test(name) ? `? number ${name}` : `:${name}`,
-        );
-      const values = split(place.text).flatMap(({ text }) => {
-        let next = before;
-        before += parametersOf(text).positional;
-        return parameterSlots(text).map((name) => (name === null ? value(String(++next)) : { [name]: value(name) }));
-      });
-      /** @type {import("../lib/db.js").Statement} */
-      const statement = values.length > 0 ? [place.text, ...values] : place.text;
-      const reveal = () => {
-        if (this.current !== tab) this.#open(tab);
-        this.editor.select(place.begin, place.end);
-      };
-      const first = number + 1;
-      number += place.count ?? 1;
-      return { text: place.text, statement, reveal, first, last: number };
-    });
-  }
-
-  /** @param {Tab} tab @param {import("../lib/results.js").Asked[]} asked */
-  async #run(tab, asked) {
+  /** @param {Tab} tab @param {Script} script */
+  async #run(tab, script) {
+    const live = liveOf(tab);
+    const { session } = live;
     const options = this.options.read();
-    const open = heldBy(tab.id);
-    const joined = asked.find((one) => one.last > one.first);
-    const opens = open || joined ? null : leavesOpen(asked.map((one) => one.text));
-    if (joined && asked.length === 1) options.transaction = false; // it has its own
-    const whole = options.transaction && !open && !opens;
-    if (open || opens) {
-      // An error ends the run, not the transaction: no COMMIT of a half comes behind it.
-      Object.assign(options, { transaction: true, tx: open?.ticket ?? (can("execute") ? opens : "readonly") });
-    }
+    options.transaction &&= script.offset !== null && session.transaction === "none";
     const stop = new AbortController();
-    const sent = opens ? asked.slice(1) : asked;
-    const views = sent.map((one) => new ResultView(one, options));
     const begun = Date.now();
     const summary = el("p", { class: "took muted", role: "status", text: "Running…" });
     const ticking = setInterval(() => {
-      if (summary.textContent?.startsWith("Running"))
-        summary.textContent = `Running for ${Math.round((Date.now() - begun) / 1000)} s…`;
+      summary.textContent = `Running for ${Math.round((Date.now() - begun) / 1000)} s…`;
     }, 1000);
-    const output = el("div", { class: `results${asked.length === 1 ? " single" : ""}` }, summary);
-    const own = { output, begun, stop: /** @type {AbortController | null} */ (stop) };
-    runs.set(tab.id, own);
+    const statements = split(script.text);
+    const output = el("div", { class: `results${statements.length === 1 ? " single" : ""}` }, summary);
+    Object.assign(live, { output, begun, stop, ...(session.transaction === "none" && { opened: begun }) });
     this.#showRun();
+    /** @type {ResultView[]} */
+    const views = [];
+    const viewOf = (/** @type {number} */ i) => {
+      views[i] ??= new ResultView(String(i + 1));
+      return views[i];
+    };
     let drawn = 0;
-    /** @type {string | null} */
-    let failure = null;
+    let failed = true;
     try {
-      const done = await run(
-        sent.map((one) => one.statement),
-        {
-          ...options,
-          signal: stop.signal,
-          onrows(result, number) {
-            const view = views[number];
-            // The first rows at once, then as often as the eye follows.
-            if (!view || performance.now() - drawn < 200) return;
-            drawn = performance.now();
-            view.update(result, false);
-            if (!view.element.isConnected) output.append(view.element);
-          },
+      const done = await session.run(script.text, {
+        ...options,
+        parameter: parametersFor(tab, script),
+        signal: stop.signal,
+        onrows(result, number) {
+          // The first rows at once, then as often as the eye follows.
+          if (performance.now() - drawn < 200) return;
+          drawn = performance.now();
+          viewOf(number).update(result, false);
+          if (!viewOf(number).element.isConnected) output.append(viewOf(number).element);
         },
+      });
+      done.results.forEach((result, i) =>
+        viewOf(i).finish(this.#describe(tab, script, result, options, done.stateless), result),
       );
-      done.results.forEach((result, i) => views[i]?.update(result));
-      output.replaceChildren(summary, ...views.slice(0, done.results.length).map((view) => view.element));
-      const failed = done.results.findIndex((result) => result.error !== undefined);
+      output.replaceChildren(summary, ...done.results.map((_, i) => viewOf(i).element));
       summary.textContent = sayTimes(done);
-      if (failed >= 0) failure = "failed";
-      if (whole && failed >= 0) summary.append(" Nothing was changed: the transaction was undone.");
-      else if (joined && done.results[sent.indexOf(joined)]?.error !== undefined)
-        summary.append(" The script stopped at the error, and its open transaction, if any, was rolled back.");
-      const skipped = sent[done.results.length];
-      if (skipped) summary.append(` The statements from ${skipped.first} on were not run.`);
-      if (options.tx) {
-        keepHeld(tab.id, done.ticket);
-        if (done.ticket === null) summary.append(" The transaction has ended.");
-      }
+      failed = done.results.some((result) => result.error !== undefined);
+      const effect = sayEffect(done, session);
+      if (effect) summary.after(el("p", { class: "hint", role: "alert", text: effect }));
     } catch (error) {
-      failure = isAbort(error) ? "cancelled" : inWords(error);
-      if (isOver(tab.id, error)) failure = `The transaction is over, and nothing of it was done: ${failure}`;
       const text = !isAbort(error)
-        ? failure
-        : asked.every((one) => reads(one.text))
+        ? inWords(error)
+        : statements.every((one) => reads(one.text))
           ? "Cancelled."
           : "Cancelled. But a write that has begun goes on to its end, on all nodes: look whether it was done.";
-      summary.replaceWith(el("p", { class: "error", role: "alert", text }));
+      output.replaceChildren(el("p", { class: "error", role: "alert", text }));
       if (isAbort(error) && can("status") && can("execute"))
-        stopReading(asked[0]?.text ?? "", Date.now() - begun).catch(() => {}); // it has ended by itself
+        stopReading(statements[0]?.text ?? "", Date.now() - begun).catch(() => {}); // it has ended by itself
     }
     clearInterval(ticking);
-    own.stop = null;
-    remember({
-      text: asked.map((one) => one.text).join("\n"),
-      at: begun,
-      seconds: (Date.now() - begun) / 1000,
-      ...(failure && { failed: true }),
-    });
-    this.#showRun();
+    live.stop = null;
+    if (lives.get(tab.id) !== live) return; // the tab was closed, or another user has logged in
+    remember({ text: script.text.trim(), at: begun, seconds: (Date.now() - begun) / 1000, ...(failed && { failed }) });
+    if (shown) shown.#showRun();
+  }
+
+  /**
+   * @param {Tab} tab @param {Script} script @param {import("../lib/session.js").Outcome["results"][0]} result
+   * @param {import("../lib/db.js").RunOptions} options @param {boolean} stateless
+   * @returns {import("../lib/results.js").Asked}
+   */
+  #describe(tab, { offset }, result, options, stateless) {
+    const { text, begin, end, statement } = result;
+    const { session } = liveOf(tab);
+    /** @type {import("../lib/results.js").Asked} */
+    const asked = { text };
+    if (offset !== null) asked.reveal = () => shown?.editor.select(offset + begin, offset + end);
+    if (split(text).every((one) => reads(one.text)))
+      asked.again = (more) => session.repeat(statement, { ...options, ...more, transaction: false, maxRows: 0 });
+    if (!stateless && changesSetting(result))
+      asked.note = "A setting holds only for this tab, until the page is reloaded. Other tabs and clients keep theirs.";
+    return asked;
   }
 
   /** One statement of a button. @param {string} text */
   #send(text) {
-    this.#run(this.current, [{ text, statement: text, reveal: () => {}, first: 1, last: 1 }]);
+    this.#run(this.current, { text, offset: null });
   }
 
-  /** Whether a transaction is open, for how long, and how to end it. */
-  #drawHeld() {
-    const open = heldBy(this.current.id);
-    this.begin.hidden = Boolean(open) || !can("execute");
-    this.options.inTransaction(Boolean(open));
-    this.held.hidden = !open;
-    if (!open) return;
+  /** Whether a transaction is open or aborted, and how to end it. */
+  #drawTransaction() {
+    const { session, stop } = liveOf(this.current);
+    const none = session.transaction === "none";
+    this.begin.hidden = !none || !can("execute");
+    this.options.inTransaction(!none);
+    this.held.hidden = none;
+    if (none) return;
     const end = (/** @type {string} */ text, /** @type {string} */ title, /** @type {string} */ kind) =>
       el("button", {
         type: "button",
         class: kind,
         text,
         title,
-        disabled: Boolean(runs.get(this.current.id)?.stop),
+        disabled: Boolean(stop),
         onclick: () => this.#send(text),
       });
-    this.#sayHeldTime(open);
+    if (session.uncertain) {
+      this.held.replaceChildren(
+        el("span", { class: "badge bad", text: "Outcome unknown" }),
+        el("span", {
+          text: "It is unknown how much of the last run took effect. If it had a COMMIT, send that again to find out.",
+        }),
+        end("COMMIT", "Commits the transaction, or reports that it has ended", ""),
+        end("ROLLBACK", "Ends it, unless it is committed already", ""),
+      );
+      return;
+    }
+    if (session.transaction === "aborted") {
+      this.held.replaceChildren(
+        el("span", { class: "badge bad", text: "Transaction aborted" }),
+        el("span", { text: session.reason }),
+        end("ROLLBACK", "Ends it, so that this tab runs statements again", "primary"),
+      );
+      return;
+    }
+    this.#sayHeldTime();
     this.held.replaceChildren(
       el("span", { class: "badge warn", text: "Transaction open" }),
       this.heldTime,
@@ -419,31 +428,27 @@ class QueryPage {
     );
   }
 
-  /** @param {import("../lib/held.js").Held} open */
-  #sayHeldTime({ begun }) {
-    this.heldTime.textContent = `for ${Math.round((Date.now() - begun) / 1000)} s`;
+  #sayHeldTime() {
+    const seconds = Math.round((Date.now() - liveOf(this.current).opened) / 1000);
+    this.heldTime.textContent = `for ${seconds} s`;
+    return seconds;
   }
 
-  /** Nodes end transactions that take too long: the page says so when it happens. */
-  async #watchHeld() {
-    const tab = this.current;
-    const open = heldBy(tab.id);
-    if (!open) return;
-    this.#sayHeldTime(open);
-    if (runs.get(tab.id)?.stop || document.hidden || Math.round((Date.now() - open.begun) / 1000) % 5 !== 0) return;
-    const why = await whyOver(tab.id);
-    if (why === null || this.view.signal.aborted) return;
-    notify(`The transaction is over, and nothing of it was done: ${why}`, "bad");
-    this.#drawHeld();
+  /** Nodes abort transactions that take too long: the page says so when it happens. */
+  async #watchTransaction() {
+    const { session, stop } = liveOf(this.current);
+    if (session.transaction !== "open") return;
+    if (this.#sayHeldTime() % kCheckEverySeconds !== 0 || stop || document.hidden) return;
+    await session.check().catch(() => {}); // the next run reports what is wrong
+    if (session.transaction !== "open") this.#drawTransaction();
   }
 
-  /** @param {Tab} tab @param {import("../lib/results.js").Asked[]} asked */
-  async #plan(tab, asked) {
-    const explained = asked.map(({ statement }) => {
-      const [sql, ...values] = typeof statement === "string" ? [statement] : statement;
-      return /** @type {import("../lib/db.js").Statement} */ ([`EXPLAIN QUERY PLAN ${sql}`, ...values]);
-    });
-    const { results } = await run(explained, { reads: true, ...(heldBy(tab.id) && { tx: heldBy(tab.id)?.ticket }) });
+  /** @param {Tab} tab @param {Script} script */
+  async #plan(tab, script) {
+    const live = liveOf(tab);
+    const asked = split(script.text);
+    const explained = asked.map((one) => `EXPLAIN QUERY PLAN ${one.text}`).join("\n");
+    const { results } = await live.session.run(explained, { parameter: parametersFor(tab, script) });
     const output = el("div", { class: "results" });
     results.forEach((result, i) => {
       const title = el("code", { class: "result-title", text: asked[i]?.text.replace(/\s+/g, " ").slice(0, 300) });
@@ -464,32 +469,31 @@ class QueryPage {
         ),
       );
     });
-    runs.set(tab.id, { output, begun: 0, stop: null });
+    live.output = output;
     this.#showRun();
   }
 
   /** The results of the current tab, and whether it is busy. */
   #showRun() {
-    const own = runs.get(this.current.id);
-    const busy = Boolean(own?.stop);
+    const own = liveOf(this.current);
+    const busy = Boolean(own.stop);
     for (const button of [this.all, this.one, this.explain, this.begin]) button.disabled = busy;
     clearTimeout(this.offering);
     const offer = (/** @type {boolean} */ stop) => {
-      const [shown, gone] = stop ? [this.cancel, this.all] : [this.all, this.cancel];
+      const [offered, gone] = stop ? [this.cancel, this.all] : [this.all, this.cancel];
       const focused = document.activeElement === gone;
-      shown.hidden = false;
+      offered.hidden = false;
       gone.hidden = true;
-      if (focused) shown.focus();
+      if (focused) offered.focus();
     };
-    if (busy && Date.now() - (own?.begun ?? 0) < kPatienceMs)
-      this.offering = setTimeout(() => offer(true), kPatienceMs);
+    if (busy && Date.now() - own.begun < kPatienceMs) this.offering = setTimeout(() => offer(true), kPatienceMs);
     else offer(busy);
-    this.#drawHeld();
+    this.#drawTransaction();
     const hint = el("div", { class: "state" });
     hint.append(
       el("p", { text: "Results appear here. Ctrl+Enter runs the whole text, Alt+Enter the statement at the cursor." }),
     );
-    this.output.replaceChildren(own?.output ?? hint);
+    this.output.replaceChildren(own.output ?? hint);
   }
 
   /** @param {"history" | "saved"} which */
@@ -594,7 +598,41 @@ function select(value, choices) {
   return input;
 }
 
-/** Where the time went. @param {import("../lib/db.js").Done} done */
+/** Question marks count through the whole text of the tab. @param {Tab} tab @param {Script} script */
+function parametersFor(tab, { offset }) {
+  const before = parametersOf(tab.text.slice(0, offset ?? 0)).positional;
+  return (/** @type {string | number} */ name) => {
+    const [key, label] = typeof name === "number" ? [before + name, `? number ${before + name}`] : [name, `:${name}`];
+    return parameterValue(tab.parameters[key] ?? { type: "null", text: "" }, label);
+  };
+}
+
+/** A PRAGMA with a value that is not stored in the database. @param {import("../lib/session.js").Outcome["results"][0]} result */
+function changesSetting({ text, columns, error }) {
+  const words = Array.from(tokens(text), (token) => token.text.toLowerCase());
+  if (words[0] !== "pragma" || error !== undefined) return false;
+  if (words.some((word) => /(user|schema)_version|application_id|incremental_vacuum|optimize/.test(word))) return false;
+  return words.includes("=") || (words.includes("(") && !columns);
+}
+
+/** What an error did to the script and its transaction. @param {import("../lib/session.js").Outcome} done @param {Session} session */
+function sayEffect({ results, rolledBack, skipped, stateless }, { transaction }) {
+  const last = results.at(-1);
+  if (stateless && results.some(({ text }) => !split(text).every((one) => reads(one.text))))
+    return "Sessions are not available, because a node runs an older version or the console is read-only. The script ran as one statement with one result: an error stops it and rolls its transaction back, and settings and transactions end with the run.";
+  if (stateless || last?.error === undefined) return "";
+  if (last.code === "OUTCOME_UNKNOWN")
+    return "It is unknown whether this statement and the writes directly after it took effect. Check before you run them again.";
+  return [
+    skipped && `The script stopped at statement ${results.length}; the statements after it were not run.`,
+    rolledBack && "The transaction was rolled back: none of its changes were kept.",
+    transaction === "open" && "The transaction is still open, with the changes made before the error.",
+  ]
+    .filter(Boolean)
+    .join(" ");
+}
+
+/** Where the time went. @param {import("../lib/session.js").Outcome} done */
 function sayTimes({ took, time = 0, results }) {
   const sql = results.reduce((sum, result) => sum + (result.time ?? 0), 0);
   const parts = [
