@@ -1,7 +1,9 @@
 """Runs clang-tidy with the compile commands of a GCC build, and reports findings only in the given files.
 
-A header is checked as part of the given source files that include it, or else by itself. A file that passed is not
-checked again until its preprocessed text, its flags or the configuration change: a run takes several seconds per file.
+Nearly all of the time goes into library headers, several seconds per run. So the source files of one directory are
+checked as one translation unit, or in smaller groups if their private names collide. A header is checked as part of the
+given source files that include it, or else by itself. A group that passed is not checked again until its preprocessed
+text, its flags or the configuration change.
 """
 
 import hashlib
@@ -49,31 +51,39 @@ def check(top: Path, build: Path, files: list[str]) -> list[str]:
     headers = [name for name in files if name.endswith(".h")]
     checked_headers: set[str] = set()
 
-    def check_file(name: str) -> str:
-        flags = flags_for(top / name, known)
-        source = top / name
-        if name in headers:  # as the main file, its `#pragma once` would be an error
-            source = passed / (name.replace("/", "-") + ".cc")
-            source.write_text(f'#include "{top / name}"\n')
+    def check_group(names: list[str]) -> str:
+        flags = max((flags_for(top / name, known) for name in names), key=len)
+        source = passed / (names[0].replace("/", "-") + (".c" if names[0].endswith(".c") else ".cc"))
+        source.write_text("".join(f'#include "{top / name}"  // NOLINT\n' for name in names))
         command = ["c++", "-E", "-C", "-dD", "-w", *flags, str(source)]  # comments and macros are checked too
         preprocessed = subprocess.run(command, capture_output=True, check=False)
         if preprocessed.returncode != 0:
             return preprocessed.stderr.decode()
         own = [header for header in headers if f'"{top / header}"'.encode() in preprocessed.stdout]
         checked_headers.update(own)
-        header_filter = "/(" + "|".join(re.escape(each) for each in [name, *own]) + ")$"
+        header_filter = "/(" + "|".join(re.escape(each) for each in [*names, *own]) + ")$"
         command = [PROGRAM, "--quiet", f"--config-file={top}/.clang-tidy", "--header-filter=" + header_filter]
         command += [str(source), "--", "-w", *flags]
         inputs = preprocessed.stdout + (top / ".clang-tidy").read_bytes() + shlex.join(command).encode()
         stamp = passed / hashlib.sha256(inputs).hexdigest()
-        if not stamp.exists():
+        if stamp.exists():
+            return ""
+        syntax = ["c++", "-fsyntax-only", "-w", "-Wfatal-errors", *flags, str(source)]
+        if len(names) > 1 and subprocess.run(syntax, capture_output=True, check=False).returncode != 0:
+            half = len(names) // 2
+            problem = "\n".join(filter(None, [check_group(names[:half]), check_group(names[half:])]))
+        else:
             done = subprocess.run(command, capture_output=True, text=True, check=False)
-            if done.returncode != 0:
-                return done.stdout.strip() or done.stderr.strip() or f"{name}: {PROGRAM} exited with {done.returncode}"
+            exited = f"{names[0]}: {PROGRAM} exited with {done.returncode}"
+            problem = "" if done.returncode == 0 else done.stdout.strip() or done.stderr.strip() or exited
+        if not problem:
             stamp.touch()
-        return ""
+        return problem
 
+    groups: dict[tuple[Path, str], list[str]] = {}
+    for name in sorted(set(files) - set(headers)):
+        groups.setdefault((Path(name).parent, Path(name).suffix), []).append(name)
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        problems = list(pool.map(check_file, [name for name in files if name not in headers]))
-        problems += pool.map(check_file, [name for name in headers if name not in checked_headers])
+        problems = list(pool.map(check_group, sorted(groups.values(), key=len, reverse=True)))
+        problems += pool.map(check_group, [[name] for name in headers if name not in checked_headers])
     return [problem for problem in problems if problem]

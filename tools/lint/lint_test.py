@@ -24,6 +24,8 @@ FAULTS = [
     ("clang-tidy", "src/a.cc", "int BadName();\n"),
     ("clang-tidy", "src/a.h", CLEAN["src/a.h"] + "int BadName();\n"),
     ("clang-tidy", "src/unused.h", "constexpr int limit = 1;\n"),
+    ("clang-tidy", "src/b.cc", "int BadName();\n"),  # checked together with a.cc
+    ("clang-tidy", "src/b.cc", CLEAN["src/a.cc"] + "int BadName();\n"),  # collides with it
     ("rustfmt", "src/lib.rs", "pub fn one()->i32 { 1 }\n"),
     ("clippy", "src/lib.rs", "pub fn one() -> i32 {\n    return 1;\n}\n"),
     ("ruff", "tests/untyped.py", "import os\n"),
