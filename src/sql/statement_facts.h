@@ -85,7 +85,7 @@ bool ends_transaction(std::string_view sql, std::string_view savepoint);
 enum class Begin : std::uint8_t { Deferred, Immediate, Exclusive, ReadOnly };
 std::optional<Begin> begin_of(std::string_view sql);
 
-// What a COMMIT, END, ROLLBACK, SAVEPOINT or RELEASE statement names. nullopt: it has a syntax error, or is none of them.
+// What a COMMIT, END, ROLLBACK, SAVEPOINT or RELEASE statement names. nullopt: a syntax error, or another statement.
 struct Control {
   std::optional<std::string> savepoint;  // without quotes
 };
@@ -94,7 +94,7 @@ std::optional<Control> control_of(std::string_view sql);
 // The verb that follows the common table expressions of a statement that begins with WITH.
 Verb verb_after_with(std::string_view sql);
 
-// The value that a PRAGMA assigns, as written, with its sign or quotes. nullopt: it assigns none, or has a syntax error.
+// The value that a PRAGMA assigns, as written, with its sign or quotes. nullopt: no value, or a syntax error.
 std::optional<std::string_view> pragma_argument(std::string_view sql);
 
 // The variables of one statement by their places, the first one first: ":a", "?" for one without a name, "?3"; empty:

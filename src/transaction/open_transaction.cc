@@ -375,6 +375,7 @@ void OpenTransaction::refresh_unused_view() {
 
 // What doesn't compile in the view can't change anything there, whatever it may do elsewhere.
 sql::TableUse OpenTransaction::uses_of_statement() {
+  if (sql::examine(statement_) == sql::kExplain) return {};
   sql::TableUse use = view_.uses_of(statement_);
   if (!use.written.is_all()) return use;
   constexpr std::uint32_t kActs = sql::kPragmaSetting | sql::kPragmaData | sql::kVacuum | sql::kAttach;

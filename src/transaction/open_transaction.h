@@ -108,6 +108,10 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   void end(Error why);
   // Ends it if its owner has lost the access that one of its requests needed. run() checks this, too.
   void end_if_revoked();
+  bool is_committing() const {
+    const std::lock_guard lock(mutex_);
+    return committing_;
+  }
 
   SteadyTime opened() const { return opened_; }
   SteadyTime until() const {  // then its time is over
@@ -183,7 +187,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   // Whether this node led at a moment since the transaction began.
   enum class Leadership : std::uint8_t { Open, Asked, Awaited, Known };
 
-  std::mutex mutex_;                       // guards these five
+  mutable std::mutex mutex_;               // guards these five
   std::shared_ptr<TransactionCall> call_;  // under way; null: it is idle
   std::optional<Error> over_;              // it was ended, and why
   bool committing_ = false;                // or it is past that

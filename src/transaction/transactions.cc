@@ -199,7 +199,10 @@ void Transactions::look_at_hand_over(SteadyTime now) {
   std::function<void()> due;
   {
     const std::lock_guard lock(mutex_);
-    if (hand_over_ && (quiet || now >= hand_over_at_)) {
+    if (!hand_over_) return;
+    // A COMMIT has left the gate while it still waits for its place in the log, which a transfer would refuse it.
+    const bool commits = std::ranges::any_of(open_, [](const auto& entry) { return entry.second->is_committing(); });
+    if ((quiet && !commits) || now >= hand_over_at_) {
       due = std::exchange(hand_over_, nullptr);
       no_turns_until_ = now + kHandOverLasts;
     }
