@@ -262,6 +262,21 @@ def test_a_directory_with_a_journal_and_keys():
             assert names == ["a", "b", "new"], names
 
 
+def test_a_directory_under_the_fifth_rules():
+    """Statements that failed there fail again when the log is replayed, and succeed once the rules are raised."""
+    for power_cut in (False, True):
+        with Cluster(1) as c:
+            node = c.nodes[0]
+            open_old(node, "983d5cf", power_cut)
+            assert node.rows("SELECT id, v FROM t") == [[1, "first"], [2, "libsql"], [3, "2"]]
+            assert node.rows("SELECT sql FROM sqlite_schema WHERE name='t'") == [
+                ["CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT)"]
+            ]
+            assert node.rows("SELECT count(*) FROM f_segdir") == [[2]]
+            wait_for(lambda: proof(c)["apply_rules"] > 5, "the rules of this version")
+            node.execute("INSERT INTO t(v) SELECT uuid4() WHERE 'a' REGEXP 'a'")
+
+
 def test_a_directory_under_the_second_rules():
     for power_cut in (False, True):
         with Cluster(1) as c:
