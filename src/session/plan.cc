@@ -30,9 +30,11 @@ bool is_pragma(const Statement& statement, std::string_view name) {
          sql::same_name(statement.facts.pragma_name, name);
 }
 
-bool mentions(const Statement& statement, std::string_view word) {
+bool any_mentions_pragma(Statements statements) {
   const auto same = [](char a, char b) { return lower_letter(a) == b; };
-  return !std::ranges::search(statement.facts.text, word, same).empty();
+  return std::ranges::any_of(statements, [&](const Statement& statement) {
+    return !std::ranges::search(statement.facts.text, std::string_view("pragma"), same).empty();
+  });
 }
 
 bool any_is(Kind kind, Statements statements) {
@@ -95,13 +97,14 @@ void add(Step& step, const State& state, Statements statements) {
 Step request_for(Mode mode, const Situation& situation, Statements statements) {
   const bool queries = (mode == Mode::Autocommit || mode == Mode::Whole) && situation.retry != Retry::AsWrite &&
                        !any_is(Kind::Write, statements);
-  const bool all_settings = !queries || std::ranges::any_of(
-                                            statements, [](const Statement& one) { return mentions(one, "pragma"); });
+  const bool all_settings = !queries || any_mentions_pragma(statements);
   Step step{.mode = mode};
   // A QUERY is retried when the leader is lost.
   const bool narrowed = queries && situation.permission == pb::Request::REQUEST;
   step.request.set_kind(narrowed ? pb::Request::QUERY : situation.permission);
-  step.request.mutable_session()->set_writes(situation.retry == Retry::AsWrite);
+  step.may_write = narrowed && !situation.state.query_only && situation.supports_sessions &&
+                   all_are(Kind::Read, statements);
+  step.request.mutable_session()->set_writes(!queries);
   // VACUUM must be alone in its request.
   if (statements.size() != 1 || statements.front().facts.verb != Verb::Vacuum || mode != Mode::Autocommit)
     for (const Setting& setting : situation.state.settings)
@@ -153,10 +156,13 @@ std::optional<Step> plan_whole(const Situation& situation, Statements statements
   const Statements body = without_begin(statements.first(end));
   const bool may_write = situation.permission != pb::Request::QUERY &&
                          mode_of(statements.front()) != sql::Begin::ReadOnly;
-  if (body.empty() || !(all_are(Kind::Read, body) || (may_write && any_is(Kind::Write, body)))) return std::nullopt;
+  // A read connection would ignore the setting foreign_keys inside the transaction, which a PRAGMA could show.
+  const bool queries = all_are(Kind::Read, body) && !any_mentions_pragma(body);
+  if (body.empty() || !(queries || (may_write && any_is(Kind::Write, body)))) return std::nullopt;
   Step step = request_for(Mode::Whole, situation, body);
   step.request.set_transaction(true);
   step.count = end + 1;
+  step.may_write = step.may_write && may_write;
   return step;
 }
 

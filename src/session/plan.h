@@ -49,6 +49,7 @@ struct Step {
   pb::Request request;       // kind, flags and statements
   std::size_t settings = 0;  // so many statements of `request` are the session's settings, which come first
   std::string ticket;        // SqlTransaction::ticket
+  bool may_write = false;    // it is sent as a query, but Retry::AsWrite is allowed
 };
 
 // `statements` is not empty. Those after the first are included only if they are to run when all before succeeded.

@@ -40,6 +40,10 @@ std::vector<Outcome> outcomes_of(command::Outcome&& reply, std::size_t settings)
   return outcomes;
 }
 
+bool tried_to_write(const command::StatementResult& result) {
+  return result.error && (result.error->code & 0xff) == SQLITE_READONLY;
+}
+
 // After these the transaction is as it was.
 bool leaves_transaction(Errc code) {
   return code == Errc::Busy || code == Errc::Unsupported || code == Errc::LeaderNotFound || code == Errc::Unauthorized;
@@ -242,7 +246,7 @@ void Session::answer_locally() {
 }
 
 void Session::take_reply() {
-  const Retry retry = std::exchange(retry_, Retry::None);
+  retry_ = Retry::None;
   SqlReply reply = std::exchange(reply_, {});
   if (task_ == Task::Check) {
     if (reply.failure && !leaves_transaction(reply.failure->code)) lose(*reply.failure);
@@ -257,10 +261,14 @@ void Session::take_reply() {
   report_.raft_index = std::max(report_.raft_index, reply.outcome.raft_index);
   const std::optional<command::Counters> counters = reply.outcome.counters;
   std::vector<Outcome> outcomes = outcomes_of(std::move(reply.outcome), step_.settings);
+  if (step_.may_write && !outcomes.empty() && tried_to_write(outcomes.back().result)) {
+    retry_ = Retry::AsWrite;
+    return;
+  }
   if (step_.mode == Mode::Whole) return take_whole(std::move(outcomes), counters);
   if (rest().front().kind == Kind::Begin && step_.mode == Mode::Begin) outcomes.insert(outcomes.begin(), Outcome());
   if (outcomes.empty()) outcomes.push_back(error_outcome(SQLITE_ERROR, "the node returned no result"));
-  if (step_.mode == Mode::Autocommit) return take_autocommit(std::move(outcomes), counters, retry);
+  if (step_.mode == Mode::Autocommit) return take_autocommit(std::move(outcomes), counters);
   state_.counters = reply.transaction.counters;
   if (step_.mode != Mode::Wrapped) return take_interactive(std::move(outcomes), std::move(reply.transaction.ticket));
   const bool commit_failed = outcomes.size() > 1 && stops(outcomes[1].result);
@@ -289,16 +297,8 @@ void Session::lose(const Error& error) {
   abort(error.text());
 }
 
-void Session::take_autocommit(std::vector<Outcome>&& outcomes, const std::optional<command::Counters>& counters,
-                              Retry retry) {
-  const Statement& first = rest().front();
-  const std::optional<command::StatementError>& error = outcomes.front().result.error;
-  if (error && (error->code & 0xff) == SQLITE_READONLY && first.kind == Kind::Read && retry == Retry::None &&
-      client_.permission == pb::Request::REQUEST && !state_.query_only && backend_.supports_sessions()) {
-    retry_ = Retry::AsWrite;
-    return;
-  }
-  if (first.kind == Kind::Write && task_ == Task::Run) state_.end_deferral();
+void Session::take_autocommit(std::vector<Outcome>&& outcomes, const std::optional<command::Counters>& counters) {
+  if (rest().front().facts.verb != Verb::Pragma && task_ == Task::Run) state_.end_deferral();
   const std::size_t from = report_.outcomes.size();
   outcomes.resize(std::min(outcomes.size(), step_.count));
   for (Outcome& outcome : outcomes) record(std::move(outcome));

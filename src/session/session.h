@@ -110,7 +110,7 @@ class Session {
   void answer_locally();
   void take_reply();
   void take_failure(const Error& error);
-  void take_autocommit(std::vector<Outcome>&& outcomes, const std::optional<command::Counters>& counters, Retry retry);
+  void take_autocommit(std::vector<Outcome>&& outcomes, const std::optional<command::Counters>& counters);
   void take_whole(std::vector<Outcome>&& outcomes, const std::optional<command::Counters>& counters);
   void take_interactive(std::vector<Outcome>&& outcomes, std::string ticket);
   void record(Outcome&& outcome);

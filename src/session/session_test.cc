@@ -123,6 +123,11 @@ TEST_F(SessionTest, AQueryThatWritesIsSentAgainAsAWrite) {
   EXPECT_EQ(asked(), (Requests{"Q SELECT write()", "R SELECT write()", "Q SELECT 1", "Q SELECT write()"}));
 }
 
+TEST_F(SessionTest, ATransactionOfQueriesWritesUnlessItIsReadOnly) {
+  EXPECT_EQ(run("BEGIN; SELECT write(); COMMIT; BEGIN READONLY; SELECT write(); COMMIT", OnError::Rollback), "....e");
+  EXPECT_EQ(asked(), (Requests{"QT SELECT write()", "RT SELECT write()", "QT SELECT write()"}));
+}
+
 TEST_F(SessionTest, AWholeTransactionThatFailsStaysOpenUnlessItIsToBeRolledBack) {
   EXPECT_EQ(run("BEGIN; a; bad; b; COMMIT", OnError::Rollback), "..e");
   EXPECT_TRUE(report.rolled_back);
