@@ -295,7 +295,7 @@ def test_results_name_their_statements_and_settings_stay_in_the_tab():
             {"script": f"{texts[0]};\r\n SELECT missing; SELECT 3", "tab": 1},
             {"script": "; ".join(texts), "tab": 1, "parameters": {"a": "x", "1": 1, "2": 2}},
             {"script": "PRAGMA foreign_keys = ON", "tab": 1},
-            {"script": "PRAGMA foreign_keys = ON", "tab": 2, "old": True},
+            {"script": "; PRAGMA foreign_keys = ON", "tab": 2, "old": True},
             {"script": show, "tab": 1},
             {"script": show, "tab": 1, "old": True},
             {"script": show, "tab": 3},

@@ -75,6 +75,8 @@ export function isAbort(error) {
 const kSaid = {
   "leader not found":
     "No node leads the cluster at the moment, and this has to wait for one. The page Cluster shows why. What this node has can be read on the page Query, with the level “none”.",
+  "transaction left open by the request was rolled back":
+    "The transaction was rolled back: it can't stay open while a node runs an older version or the console is read-only. Run it with its COMMIT in one script.",
   "stale read": "This node's data are older than the freshness that you asked for.",
 };
 

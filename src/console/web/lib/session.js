@@ -134,7 +134,7 @@ export class Session {
     const sent = parts.every((part) => reads(part.text)) ? parts : [whole(script, parts)];
     const statements = sent.map((part) => part.statement);
     // A PRAGMA that is the only statement of its request would change the setting for every client.
-    if (parts.length === 1 && firstWord(script) === "PRAGMA") statements.push("SELECT 1");
+    if (parts.length === 1 && firstWord(parts[0].text) === "PRAGMA") statements.push("SELECT 1");
     const done = await run(statements, { ...options, base: this.#base });
     const results = done.results.slice(0, sent.length).map((result, i) => ({ ...result, ...sent[i] }));
     return { ...done, results, rolledBack: false, skipped: false, stateless: true };

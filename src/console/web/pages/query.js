@@ -624,7 +624,8 @@ function sayEffect({ results, rolledBack, skipped, stateless }, { transaction })
   if (last.code === "OUTCOME_UNKNOWN")
     return "It is unknown whether this statement and the writes directly after it took effect. Check before you run them again.";
   return [
-    skipped && `The script stopped at statement ${results.length}; the statements after it were not run.`,
+    skipped &&
+      `The script stopped at statement ${results.length} (${last.error}); the statements after it were not run.`,
     rolledBack && "The transaction was rolled back: none of its changes were kept.",
     transaction === "open" && "The transaction is still open, with the changes made before the error.",
   ]
