@@ -268,11 +268,9 @@ void Conversation::take_report() {
   for (session::Outcome& executed : report.outcomes)
     outcomes().push_back(outcome_of(std::move(executed), current().steps[outcomes().size()].statement.want_rows));
   if (outcomes().back().executed.result.more) ended_.rest = session_.streamable(statements_.front(), command::kHrana);
-  const bool committed = outcomes().size() == end && outcomes().back().went == Went::Well;
   outcomes().resize(end);
-  if (!chain_.guarded || committed) return;
   // The session has done what the client's ROLLBACK is for.
-  outcomes().push_back({.went = report.rolled_back ? Went::Well : Went::Skipped});
+  if (chain_.guarded && report.rolled_back) well();
 }
 
 }  // namespace rq::hrana
