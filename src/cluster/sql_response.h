@@ -31,8 +31,9 @@ bool take_outcome(const std::string& bytes, Response& response, session::SqlRepl
   reply.rendered = std::move(*response.mutable_body());
   if (!response.has_outcome()) return true;
   Result<command::Outcome> outcome = from_message(std::move(*response.mutable_outcome()));
-  if (outcome) reply.outcome = *std::move(outcome);
-  return outcome.has_value();
+  if (!outcome) return false;
+  reply.outcome = *std::move(outcome);
+  return true;
 }
 
 }  // namespace rq::cluster

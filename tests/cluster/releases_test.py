@@ -39,7 +39,8 @@ STATEMENTS = [
     "VACUUM",
     ";",
 ]
-OPTIONS = ["associative", "blob_array", "qualify_columns", "pretty", "exact", "max_rows=2", "transaction", "level=strong"]
+RENDERING = ["associative", "blob_array", "qualify_columns", "pretty", "exact", "max_rows=2"]
+OPTIONS = [*RENDERING, "transaction", "level=strong"]
 
 
 def old_binary():
