@@ -42,6 +42,12 @@ bool may_change_schema(const Statement& statement, std::string_view sql) {
   return facts.verb == Verb::Create || facts.verb == Verb::Drop || facts.verb == Verb::Reindex;
 }
 
+// SQLite notices that others have changed the schema when a statement runs. This is for statements that do not run.
+Result<Statement> prepare_for_current_schema(Connection& connection, std::string_view sql) {
+  RQ_CHECK(connection.number("SELECT count(*) FROM sqlite_schema WHERE 0"));
+  return connection.prepare(sql, Connection::Reuse::Fresh);
+}
+
 }  // namespace
 
 Result<std::unique_ptr<Reader>> Reader::open(const ReaderOptions& options) {
@@ -237,9 +243,7 @@ bool Reader::clock_passed(const Budget& budget) const {
 
 Result<> Reader::describe(std::string_view sql, ResultWriter& writer) {
   compiled_ = false;
-  // SQLite notices that others have changed the schema when a statement runs, and this one doesn't.
-  RQ_CHECK(connection_->number("SELECT count(*) FROM sqlite_schema WHERE 0"));
-  RQ_TRY(const Statement statement, connection_->prepare(sql, Connection::Reuse::Fresh));
+  RQ_TRY(const Statement statement, prepare_for_current_schema(*connection_, sql));
   writer.description(statement);
   return {};
 }
@@ -256,6 +260,10 @@ Result<> Reader::run_string(const pb::Statement& statement, ResultWriter& writer
   bool block = false;
   while (!rest.empty()) {
     RQ_TRY(Statement next, connection_->prepare(rest));
+    if (!next.empty() && next.explain()) {
+      next = {};  // giving it back later would clear SQLite's error code
+      RQ_TRY(next, prepare_for_current_schema(*connection_, rest));
+    }
     rest = next.tail();
     if (next.empty()) continue;
     RQ_CHECK(feed.bind(next));

@@ -289,6 +289,16 @@ TEST_F(ReaderTest, ASchemaChangeIsAWriteEvenIfThereIsNothingToDo) {
     EXPECT_EQ(reader->classify(request({sql})), Access::Writes) << sql;
 }
 
+TEST_F(ReaderTest, APlanIsOfTheSchemaAsItIs) {
+  const char* const explain = "EXPLAIN QUERY PLAN SELECT * FROM other WHERE label = 'x'";
+  EXPECT_EQ(ask(explain).find("by_label"), std::string::npos);
+  write("CREATE INDEX by_label ON other(label)");
+  EXPECT_NE(ask(explain).find("by_label"), std::string::npos);
+  write("DROP INDEX by_label");
+  ask("SELECT * FROM other");
+  EXPECT_EQ(ask(explain).find("by_label"), std::string::npos);
+}
+
 TEST_F(ReaderTest, ARequestOfASessionIsDescribedAndStopsAtItsFirstError) {
   pb::Request what = request({";", "SELECT 1", "VACUUM", "SELECT 2"});
   what.mutable_session();
