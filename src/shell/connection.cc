@@ -5,6 +5,7 @@
 #include <chrono>
 #include <utility>
 
+#include "base/assert.h"
 #include "base/go_text.h"
 #include "base/letters.h"
 #include "session/plan.h"
@@ -16,6 +17,8 @@ namespace {
 // The outcome of a COMMIT whose response was lost is known as soon as there is a leader.
 constexpr std::chrono::seconds kCommitRetryTime{15};
 constexpr std::chrono::milliseconds kCommitRetryPause{200};
+
+constexpr std::size_t kGroupSize = 1000;  // statements
 
 std::string json_string(std::string_view text) {
   std::string out;
@@ -32,9 +35,10 @@ std::string json_elements(std::span<const std::string> texts) {
 // One text, in which each of `texts` begins a line.
 std::string joined(std::span<const std::string> texts) {
   std::string out;
+  std::string_view separator;
   for (const std::string& text : texts) {
-    if (!out.empty()) out += out.ends_with(';') ? "\n" : "\n;";
-    out += text;
+    out.append(separator).append(text);
+    separator = text.ends_with(';') && text.find("--") == std::string::npos ? "\n" : "\n;";  // a comment may end so
   }
   return out;
 }
@@ -80,7 +84,9 @@ Result<Connection::Reply> Connection::run(std::span<const std::string> texts, co
   if (options.complete && options.edits_schema && !query_only_) return load(texts);
   Result<Reply> reply = fail(Errc::Unsupported);
   if (has_sessions_ && !needs_stateless(texts, options))
-    reply = run_in_session(json_elements(texts), std::string(parameter_of(options.on_error)), options);
+    reply = options.brief && texts.size() > kGroupSize
+                ? run_in_groups(texts, options)
+                : run_in_session(json_elements(texts), std::string(parameter_of(options.on_error)), options);
   if (!reply && reply.error().code == Errc::Unsupported && options.complete) reply = run_stateless(texts, options);
   if (reply && options.complete && texts.size() == 1 && !has_error(*reply)) remember_settings(texts[0]);
   return reply;
@@ -95,7 +101,9 @@ bool Connection::needs_stateless(std::span<const std::string> texts, const Optio
 Result<Connection::Reply> Connection::run_atomically(const std::string& statements, Options options) {
   if (!in_transaction()) {
     Result<Reply> reply = fail(Errc::Unsupported);
-    if (has_sessions_) reply = run_in_session(statements, "&transaction", options);
+    // What can be repeated only fills a staging table. It needs nothing of the session, and is cheaper without it.
+    if (has_sessions_ && (!options.repeatable || query_only_))
+      reply = run_in_session(statements, "&transaction", options);
     if (reply && reply->unknown) return fail(Errc::Closed, reply->elements.back().result["error"].text());
     if (reply || reply.error().code != Errc::Unsupported) return reply;
     options.parameters += "&transaction";
@@ -189,6 +197,27 @@ Result<Connection::Reply> Connection::run_in_session(const std::string& statemen
   }
   if (reply.aborted) roll_back();
   return reply;
+}
+
+// A long transaction is sent as texts of many statements, which cost the server far less than a text for each. After an
+// error nothing is left of it, and it is sent again with that one group divided, to find the statement that fails.
+Result<Connection::Reply> Connection::run_in_groups(std::span<const std::string> texts, const Options& options) {
+  RQ_ASSERT(options.complete && options.on_error == OnError::Rollback);
+  const auto attempt = [&](std::size_t divided) -> Result<Reply> {
+    std::string statements;
+    std::vector<std::size_t> starts;
+    for (std::size_t at = 0; at < texts.size();) {
+      const std::size_t count = at / kGroupSize == divided ? 1 : std::min(kGroupSize, texts.size() - at);
+      append_json_string(statements += at == 0 ? "" : ",", joined(texts.subspan(at, count)));
+      starts.push_back(std::exchange(at, at + count));
+    }
+    RQ_TRY(Reply reply, run_in_session(statements, std::string(parameter_of(options.on_error)), options));
+    for (Element& element : reply.elements) element.text = starts[std::min(element.text, starts.size() - 1)];
+    return reply;
+  };
+  RQ_TRY(Reply reply, attempt(kNoText));
+  if (!has_error(reply) || !reply.rolled_back || reply.unknown || reply.aborted) return reply;
+  return attempt(reply.elements.back().text / kGroupSize);
 }
 
 // ---- without a session

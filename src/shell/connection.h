@@ -30,7 +30,7 @@ class Connection {
     std::string parameters;  // for the URL, each preceded by '&'
     OnError on_error = OnError::Stop;
     bool complete = false;      // no transaction is open before or after the statements
-    bool brief = false;         // only rows and errors are needed
+    bool brief = false;         // only rows and errors are needed; for run(), the texts are one transaction
     bool repeatable = false;    // running the statements twice is harmless
     bool commits = false;       // it is the one statement that commits the open transaction
     bool force_writes = false;  // queries go through the log
@@ -73,6 +73,7 @@ class Connection {
   Result<Json> post_in_session(const std::string& statements, const std::string& parameters, const Options& options);
   Result<Json> learn_outcome_of_commit(Result<Json> response, const Options& options);
   Result<Reply> run_in_session(const std::string& statements, const std::string& parameters, const Options& options);
+  Result<Reply> run_in_groups(std::span<const std::string> texts, const Options& options);
   Result<Reply> run_stateless(std::span<const std::string> texts, const Options& options);
   Result<Reply> post_stateless(std::string_view route, const std::string& statements, const Options& options);
   Result<Reply> load(std::span<const std::string> texts);

@@ -166,7 +166,7 @@ void Session::follow_connection(const Held& sent, const Result<Connection::Reply
   } else if (!connection_.in_transaction() && nesting_.open() && !scripted_) {
     // After ON CONFLICT ROLLBACK SQLite continues in autocommit mode. Anything else is a failed BEGIN or a lost
     // transaction.
-    skipping_ = !reply || !reply->rolled_back || reply->aborted;
+    skipping_ = !reply || reply->aborted || (failed_ && !reply->rolled_back);
     if (!skipping_) nesting_ = {};
   } else if (nesting_.open()) {
     roll_back_after_error();

@@ -200,6 +200,23 @@ def test_a_transaction_prints_all_rows():
         assert shell(node, *each("BEGIN", "DELETE FROM t", "ROLLBACK")) == (0, "4 rows affected\n", "")
 
 
+def test_piped_savepoints_after_a_rollback_by_sqlite():
+    lines = ["SAVEPOINT a;", "INSERT OR ROLLBACK INTO t(v) VALUES('bad');", "SAVEPOINT b;", "RELEASE a;", "RELEASE b;"]
+    lines.append(insert(1))
+    with one_node() as node:
+        assert observed(node, stdin="\n".join(lines)) == judge(node, lines)
+
+
+def test_a_long_transaction_has_the_rows_and_counters_of_sqlite3():
+    lines = [insert(n) for n in range(2500)]
+    lines[1200] = "INSERT INTO t(v) VALUES(-1) RETURNING 'row' || id;"
+    lines[1300:1300] = ["SAVEPOINT s;", insert(-2), insert(-3), "ROLLBACK TO s;"]
+    with one_node() as node:
+        for end in ("COMMIT;", "ROLLBACK;"):
+            script = ["BEGIN;", *lines, end, "SELECT 'row' || last_insert_rowid();"]
+            assert observed(node, "-q", stdin="\n".join(script)) == judge(node, script)
+
+
 def test_a_complete_transaction_has_no_statement_limit():
     with one_node("-tx-max-statements", "10") as node:
         rows = "".join(insert(n) + "\n" for n in range(1100))

@@ -321,11 +321,11 @@ class Scripts(ShellTest):
 
     def test_during_a_rolling_upgrade_a_transaction_is_sent_whole_or_not_at_all(self):
         server = self.server({"/db/session": lambda h, r: h.give(501), "/db/request": ONE})
-        begun = ["-e", "BEGIN", "-e", "DELETE FROM t", "-e", ".mode column"]
+        begun = ["-e", "BEGIN", "-e", "DELETE FROM t -- all;", "-e", ".mode column"]
         self.assertEqual(self.shell(server.port, *begun)[0], 1)
         self.assertEqual(server.paths(), ["/db/session?on_error=rollback"])
         self.assertEqual(self.shell(server.port, *begun, "-e", "ROLLBACK"), (0, TABLE_OF_ONE, ""))
-        self.assertEqual([json.loads(r.body) for r in server.requests[2:]], [["BEGIN\n;DELETE FROM t\n;ROLLBACK"]])
+        self.assertEqual([r.body for r in server.requests[2:]], [r'["BEGIN\n;DELETE FROM t -- all;\n;ROLLBACK"]'])
 
     def test_commit_is_retried_until_its_outcome_is_known(self):
         def state(transaction, token, **statement):
