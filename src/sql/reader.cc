@@ -48,6 +48,19 @@ Result<Statement> prepare_for_current_schema(Connection& connection, std::string
   return connection.prepare(sql, Connection::Reuse::Fresh);
 }
 
+// An EXPLAIN does not run, and neither does a write that fails to compile: both would show an outdated schema.
+Result<Statement> prepare_to_run(Connection& connection, std::string_view sql) {
+  {
+    Result<Statement> cached = connection.prepare(sql);
+    if (cached && (cached->empty() || !cached->explain())) return cached;
+    StatementFacts facts;
+    StatementScanner(sql).next(facts);
+    const bool query = facts.verb == Verb::Select || facts.verb == Verb::With || facts.verb == Verb::Values;
+    if (query && !facts.explain) return cached;
+  }
+  return prepare_for_current_schema(connection, sql);
+}
+
 }  // namespace
 
 Result<std::unique_ptr<Reader>> Reader::open(const ReaderOptions& options) {
@@ -259,11 +272,7 @@ Result<> Reader::run_string(const pb::Statement& statement, ResultWriter& writer
   Statement last;
   bool block = false;
   while (!rest.empty()) {
-    RQ_TRY(Statement next, connection_->prepare(rest));
-    if (!next.empty() && next.explain()) {
-      next = {};  // giving it back later would clear SQLite's error code
-      RQ_TRY(next, prepare_for_current_schema(*connection_, rest));
-    }
+    RQ_TRY(Statement next, prepare_to_run(*connection_, rest));
     rest = next.tail();
     if (next.empty()) continue;
     RQ_CHECK(feed.bind(next));

@@ -299,6 +299,15 @@ TEST_F(ReaderTest, APlanIsOfTheSchemaAsItIs) {
   EXPECT_EQ(ask(explain).find("by_label"), std::string::npos);
 }
 
+TEST_F(ReaderTest, AWriteIsRefusedWhateverSchemaTheReaderSawLast) {
+  for (const char* sql : {"ALTER TABLE t RENAME TO x", "CREATE TABLE x(a)", "CREATE TABLE IF NOT EXISTS x(a)"}) {
+    write("CREATE TABLE x(a)");
+    ask("SELECT * FROM x");
+    write("DROP TABLE x");
+    EXPECT_EQ(ask(sql), R"({"error":"attempt to change database via query operation"})") << sql;
+  }
+}
+
 TEST_F(ReaderTest, ARequestOfASessionIsDescribedAndStopsAtItsFirstError) {
   pb::Request what = request({";", "SELECT 1", "VACUUM", "SELECT 2"});
   what.mutable_session();
