@@ -244,8 +244,9 @@ Conversation::Progress Conversation::run_steps() {
 Conversation::Progress Conversation::run_script() {
   const std::string_view script = text_of(current().sql);
   if (script.data() == nullptr) return failed(std::string(kNotStored));
-  statements_ = session::split(script);
   const bool closes = at_ + 1 < requests_.size() && requests_[at_ + 1].type == Request::Type::Close;
+  session::Nesting nesting;
+  statements_ = closes ? session::split_merging_inserts(script, nesting) : session::split(script);
   return called(session_.run(statements_, command::kHrana, closes ? OnError::Rollback : OnError::Stop, resume()));
 }
 

@@ -31,10 +31,7 @@ bool is_pragma(const Statement& statement, std::string_view name) {
 }
 
 bool any_mentions_pragma(Statements statements) {
-  const auto same = [](char a, char b) { return lower_letter(a) == b; };
-  return std::ranges::any_of(statements, [&](const Statement& statement) {
-    return !std::ranges::search(statement.facts.text, std::string_view("pragma"), same).empty();
-  });
+  return std::ranges::any_of(statements, [](const Statement& one) { return mentions(one, "pragma"); });
 }
 
 bool any_is(Kind kind, Statements statements) {

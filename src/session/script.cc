@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <optional>
+#include <utility>
 
 #include "base/letters.h"
 #include "sql/tuning.h"
@@ -84,6 +85,29 @@ std::vector<Statement> split(std::string_view script) {
   for (sql::StatementFacts facts; scanner.next(facts);)
     if (facts.verb != Verb::Empty) statements.push_back(classify(facts));
   return statements;
+}
+
+std::vector<Statement> split_merging_inserts(std::string_view script, Nesting& nesting) {
+  std::vector<Statement> statements;
+  sql::StatementScanner scanner(script);
+  bool after_insert = false;
+  for (sql::StatementFacts facts; scanner.next(facts);) {
+    if (facts.verb == Verb::Empty) continue;
+    Statement statement = classify(facts);
+    nesting.apply(statement);
+    const bool insert = nesting.open() && facts.verb == Verb::Insert && !facts.explain &&
+                        !mentions(statement, "returning");
+    if (std::exchange(after_insert, insert) && insert)
+      statements.back().facts.text = {statements.back().facts.text.begin(), facts.text.end()};
+    else
+      statements.push_back(std::move(statement));
+  }
+  return statements;
+}
+
+bool mentions(const Statement& statement, std::string_view word) {
+  const auto same = [](char a, char b) { return lower_letter(a) == b; };
+  return !std::ranges::search(statement.facts.text, word, same).empty();
 }
 
 bool affects_queries(std::string_view setting) {

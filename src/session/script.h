@@ -42,6 +42,9 @@ Statement classify(const sql::StatementFacts& facts);
 // The statements of a script, without empty ones.
 std::vector<Statement> split(std::string_view script);
 
+// Whether the word, given in lower case, occurs anywhere in the statement.
+bool mentions(const Statement& statement, std::string_view word);
+
 // Whether a setting can change the result of a query. Other settings are not sent along with queries.
 bool affects_queries(std::string_view setting);
 
@@ -70,5 +73,10 @@ class Nesting {
   bool open_ = false;
   std::vector<std::string> savepoints_;
 };
+
+// Like split(), but consecutive INSERTs without RETURNING inside a transaction become one statement, so that a dump
+// needs no memory for each row. For a caller that wants no result for each, and rolls back after an error.
+// `nesting` is advanced to the end of the script.
+std::vector<Statement> split_merging_inserts(std::string_view script, Nesting& nesting);
 
 }  // namespace rq::session

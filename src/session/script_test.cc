@@ -52,6 +52,16 @@ TEST(Script, IsSplitWhereSqliteSplitsIt) {
   EXPECT_TRUE(split(" -- nothing").empty());
 }
 
+TEST(Script, InsertsAreMergedInsideATransactionOnly) {
+  Nesting nesting;
+  std::vector<std::string_view> texts;
+  for (const Statement& statement : split_merging_inserts(
+           "INSERT 1; INSERT 2; BEGIN; INSERT 3; INSERT 4; INSERT 5 returning a; INSERT 6; END; INSERT 7", nesting))
+    texts.push_back(statement.facts.text);
+  EXPECT_EQ(texts, (std::vector<std::string_view>{"INSERT 1", "INSERT 2", "BEGIN", "INSERT 3; INSERT 4",
+                                                  "INSERT 5 returning a", "INSERT 6", "END", "INSERT 7"}));
+}
+
 TEST(Script, QueriesAreThoseThatSqliteCallsReadOnly) {
   const Database db = open_database();
   for (const std::string with : {"", "WITH c AS (SELECT 1) ", "with recursive c(x) as not materialized (select (1)) ",

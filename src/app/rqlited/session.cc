@@ -4,6 +4,7 @@
 
 #include <sqlite3.h>
 
+#include <algorithm>
 #include <memory>
 #include <optional>
 #include <string>
@@ -34,9 +35,12 @@ struct Script {
   pb::Request texts;
   std::vector<session::Statement> statements;
   std::vector<Origin> origins;
+  bool merges = false;  // session::split_merging_inserts()
+  session::Nesting nesting;
 
   void add(std::string_view sql, int text, const session::Parameters* parameters) {
-    for (session::Statement& statement : session::split(sql)) {
+    const bool merging = merges && (parameters == nullptr || parameters->empty());
+    for (session::Statement& statement : merging ? session::split_merging_inserts(sql, nesting) : session::split(sql)) {
       statement.parameters = parameters;
       origins.push_back({.text = text, .offset = static_cast<std::size_t>(statement.facts.text.data() - sql.data())});
       statements.push_back(std::move(statement));
@@ -115,6 +119,7 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
 
   void start() {
     const Result<OnError> on_error = read_on_error(parameters_);
+    script_.merges = parameters_.brief && on_error && *on_error == OnError::Rollback;
     const Result<> read = on_error ? read_script(exchange_->request, parameters_.transaction, script_)
                                    : fail(on_error.error());
     if (!read) return around_.api.respond_error(*exchange_, 400, read.error().text());
