@@ -191,6 +191,7 @@ Session::Progress Session::send() {
   call->routing = client_.routing;
   call->freshness = client_.freshness;
   call->min_index = client_.min_index;
+  call->linearizable_timeout = client_.linearizable_timeout;
   call->net_thread = client_.net_thread;
   call->transaction = {.ticket = step_.ticket, .counters = state_.counters};
   meeting_.arrange();

@@ -31,9 +31,10 @@ namespace rq::session {
 struct Client {
   pb::Request::Kind permission = pb::Request::REQUEST;  // widest_kind()
   Routing routing;
-  pb::Request::Level level = pb::Request::WEAK;  // of reads outside of a transaction, as are the next two
+  pb::Request::Level level = pb::Request::WEAK;  // of reads outside of a transaction, as are the next three
   Freshness freshness;
   Index min_index;
+  std::chrono::nanoseconds linearizable_timeout = std::chrono::seconds(10);
   std::chrono::nanoseconds db_timeout{0};
   // False: the client cannot learn that a statement rolled its transaction back, so that counts as an abort.
   bool sees_autocommit = true;

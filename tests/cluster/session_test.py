@@ -106,6 +106,9 @@ def test_the_route():
         ):
             status, text = node.request("POST", "/db/session?" + query, texts)
             assert status == 400 and why in text, (query, status, text)
+        future = {"X-Rqlite-Min-Index": "1000000"}
+        status, text = node.request("POST", "/db/session?level=none&timeout=50ms", ["SELECT 1"], headers=future)
+        assert status == 503 and "was not reached" in text, (status, text)
 
 
 def test_a_complete_transaction_has_no_statement_limit():

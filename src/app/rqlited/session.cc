@@ -139,6 +139,7 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
             .level = parameters_.level,
             .freshness = {parameters_.freshness, parameters_.freshness_strict},
             .min_index = parameters_.min_index,
+            .linearizable_timeout = parameters_.linearizable_timeout,
             .db_timeout = std::max(parameters_.db_timeout, std::chrono::nanoseconds(0)),
             .net_thread = thread,
             .on_net_thread = [&server = around_.server,
@@ -240,11 +241,16 @@ class SessionRoute final : public Part {
   }
 
  private:
-  static void handle(const Surroundings& around, const http::Call& call) {
+  static void handle(const Surroundings& around, http::Call& call) {
     if (around.node.store_if_open() == nullptr) return around.api.respond_error(*call.exchange, 503, "store not open");
     if (!around.node.supports_sessions()) return around.api.respond_error(*call.exchange, 501, kNotYet);
     if (call.exchange->request.idempotency_key)
       return around.api.respond_error(*call.exchange, 400, "/db/session takes no Idempotency-Key: use /db/request");
+    if (const std::optional<std::string>& header = call.exchange->request.min_index) {
+      const Result<Index> index = http::parse_index("X-Rqlite-Min-Index", *header);
+      if (!index) return around.api.respond_error(*call.exchange, 400, index.error().text());
+      call.target.parameters.min_index = std::max(*index, call.target.parameters.min_index);
+    }
     around.api.identify(call, [&around, call](const http::May& may) {
       call.exchange->on_net_thread([&around, call, permission = session::widest_kind(may)] {
         Result<session::State> state = read_state(call.target.parameters);
