@@ -107,7 +107,7 @@ Result<Connection::Reply> Connection::run_atomically(const std::string& statemen
     if (reply && reply->unknown) return fail(Errc::Closed, reply->elements.back().result["error"].text());
     if (reply || reply.error().code != Errc::Unsupported) return reply;
     options.parameters += "&transaction";
-    reply = post_stateless("db/execute", statements, options);
+    reply = post_stateless("db/execute", settings_, statements, options);
     if (reply || reply.error().code != Errc::Sql) return reply;
     // Of the errors of a whole request, only that of a deferred foreign key is known to leave nothing behind.
     const std::string message = reply.error().text();
@@ -240,17 +240,17 @@ Result<> Connection::share_settings() {
   return {};
 }
 
-Result<Connection::Reply> Connection::post_stateless(std::string_view route, const std::string& statements,
-                                                     const Options& options) {
+Result<Connection::Reply> Connection::post_stateless(std::string_view route, const Settings& settings,
+                                                     const std::string& statements, const Options& options) {
   web::Request request{.target = target_of(route, options.parameters), .body = "[", .repeatable = options.repeatable};
-  for (const auto& [name, text] : settings_) request.body += json_string(text) + ",";
+  for (const auto& [name, text] : settings) request.body += json_string(text) + ",";
   request.body.append(statements) += ']';
   RQ_TRY(Json body, post(std::move(request), options.patience));
   Reply reply{.time = body["time"], .raft_index = number_of(body["raft_index"])};
   std::size_t index = 0;
   for (Json& result : body.take("results")) {
-    if (index >= settings_.size()) {
-      reply.elements.push_back({index - settings_.size(), std::move(result)});
+    if (index >= settings.size()) {
+      reply.elements.push_back({index - settings.size(), std::move(result)});
     } else if (result.has("error")) {
       return fail(Errc::Sql, result["error"].text());
     }
@@ -265,7 +265,9 @@ Result<Connection::Reply> Connection::run_stateless(std::span<const std::string>
   std::string statements = as_list ? json_elements(texts) : json_string(joined(texts));
   const std::size_t shown = as_list ? texts.size() : 1;
   std::size_t hidden = 0;
+  Settings settings = settings_;
   if (const auto parts = session::split(texts[0]); texts.size() == 1 && parts.size() == 1) {
+    if (parts[0].facts.verb == sql::Verb::Vacuum) settings.clear();  // it must be alone in its request
     // Alone in its request a setting would become the cluster's, and alone in its text journal_mode= is refused.
     if (is_cluster_setting(parts[0])) {
       statements += R"(,"SELECT 1")";
@@ -274,7 +276,8 @@ Result<Connection::Reply> Connection::run_stateless(std::span<const std::string>
       statements = json_string("SELECT 1; " + texts[0]);
     }
   }
-  RQ_TRY(Reply reply, post_stateless(options.force_writes ? "db/execute" : "db/request", statements, options));
+  RQ_TRY(Reply reply,
+         post_stateless(options.force_writes ? "db/execute" : "db/request", settings, statements, options));
   if (reply.elements.size() != shown + hidden && !has_error(reply))
     return fail(Errc::Sql, "unexpected results length: " + std::to_string(reply.elements.size()));
   reply.elements.resize(std::min(reply.elements.size(), shown));

@@ -69,23 +69,26 @@ class Connection {
   Result<> share_settings();
 
  private:
+  using Settings = std::map<std::string, std::string>;  // PRAGMA statements by name
+
   Result<Json> post(web::Request request, Client::Patience patience);
   Result<Json> post_in_session(const std::string& statements, const std::string& parameters, const Options& options);
   Result<Json> learn_outcome_of_commit(Result<Json> response, const Options& options);
   Result<Reply> run_in_session(const std::string& statements, const std::string& parameters, const Options& options);
   Result<Reply> run_in_groups(std::span<const std::string> texts, const Options& options);
   Result<Reply> run_stateless(std::span<const std::string> texts, const Options& options);
-  Result<Reply> post_stateless(std::string_view route, const std::string& statements, const Options& options);
+  Result<Reply> post_stateless(std::string_view route, const Settings& settings, const std::string& statements,
+                               const Options& options);
   Result<Reply> load(std::span<const std::string> texts);
   [[nodiscard]] bool needs_stateless(std::span<const std::string> texts, const Options& options) const;
   void remember_settings(std::string_view text);
 
   Client& client_;
-  bool has_sessions_ = true;                     // until a server says otherwise
-  std::string token_;                            // empty: a new session
-  std::string idle_token_;                       // the last one without a transaction
-  int status_ = 0;                               // of the last response; 0: there was none
-  std::map<std::string, std::string> settings_;  // PRAGMA statements by name, for stateless requests
+  bool has_sessions_ = true;  // until a server says otherwise
+  std::string token_;         // empty: a new session
+  std::string idle_token_;    // the last one without a transaction
+  int status_ = 0;            // of the last response; 0: there was none
+  Settings settings_;         // for stateless requests
   bool query_only_ = false;
 };
 

@@ -317,6 +317,7 @@ class Scripts(ShellTest):
         self.assertEqual(sent("-f", "only.sql")[-2:], [["PRAGMA foreign_keys=ON;"], [on]])
         self.assertEqual(sent(stdin=off + "\nSELECT 1;\n"), [[off, "SELECT 1"], [off, "SELECT 1;"]])
         self.assertEqual(sent(stdin=off + "\n")[-1], [off])
+        self.assertEqual(sent("-e", off, "-e", "VACUUM")[-1], ["VACUUM"])
         self.assertEqual(sent("-e", "PRAGMA journal_mode=WAL"), [["SELECT 1; PRAGMA journal_mode=WAL"]])
 
     def test_during_a_rolling_upgrade_a_transaction_is_sent_whole_or_not_at_all(self):
