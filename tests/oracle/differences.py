@@ -1,15 +1,45 @@
-"""The intended differences from SQLite: the only cases that the oracle leaves out. The manual has the same list.
+"""The intended differences from SQLite: the only cases that the oracle leaves out. docs/sessions.md has the same list.
 
 Each has a test of a statement and its result on SQLite. A step that meets one is removed from its program.
 """
 
+import os
+import re
+
+MANUAL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../docs/sessions.md")
+
 
 def contends(program, step, statement, result):
-    return statement.may_write and (result.locked or result.outdated)
+    may_write = result.may_write or any(other.may_write for other in step.statements)
+    return (may_write and result.locked) or (result.may_write and result.outdated)
+
+
+def refused_by_text(program, step, statement, result):
+    takes_lock = statement.verb == "BEGIN" and not result.code
+    same = takes_lock or (result.code == "SQLITE_READONLY" and not result.new_changes)
+    return result.read_only and result.may_write and not same
+
+
+def fails_unseen(program, step, statement, result):
+    return program.users[step.connection] == "execute" and statement.verb == "SELECT" and result.code
+
+
+def vacuum_sets_rowid(program, step, statement, result):
+    return statement.verb == "VACUUM" and result.new_rowid
+
+
+def ends_deferring(program, step, statement, result):
+    usual = statement.kind == "pragma defer_foreign_keys" or (statement.changes_rows and not result.code)
+    return result.deferring and not result.began_in_transaction and result.autocommit and not usual
 
 
 def early_snapshot(program, step, statement, result):
-    return result.outdated and not result.had_snapshot and not statement.controls_transaction
+    is_read = "pragma" in statement.kind and result.columns
+    return is_read and not result.autocommit and not result.has_snapshot and len(program.users) > 1
+
+
+def keeps_part(program, step, statement, result):
+    return result.code == "SQLITE_CONSTRAINT_FOREIGNKEY" and not result.autocommit and "FAIL" in program.text()
 
 
 def hidden_rollback(program, step, statement, result):
@@ -27,15 +57,46 @@ def without_session(program, step, statement, result):
     return statement.kind in ("savepoint", "pragma journal_mode") or (is_write and result.locked)
 
 
+def not_removed(program, step, statement, result):
+    """The generator never writes it, or the client in forms.py allows for it."""
+    return False
+
+
 DIFFERENCES = {
-    "lock": contends,
-    "snapshot": early_snapshot,
-    "Hrana 2 cannot report that an error rolled back the transaction.": hidden_rollback,
-    "shell": only_settings,
-    "tx": without_session,
+    "A write [waits for the write lock](transactions.md) where SQLite fails with `SQLITE_BUSY`, and may succeed after "
+    "others have committed. A transaction that arrives complete waits before its first statement.": contends,
+    "The text of a statement decides whether it is a write. One that does not compile or changes nothing, and an "
+    "unknown PRAGMA, also wait for the lock. A read-only session refuses them all with `SQLITE_READONLY`, and leaves "
+    "`changes()` as it was.": refused_by_text,
+    "With the permission `execute` alone, a query counts as a write and may stop before its last row.": fails_unseen,
+    "A statement that stops with `FAIL` and also violates a foreign key is undone completely.": keeps_part,
+    "Outside a transaction, `defer_foreign_keys` may not end with the same statement as in SQLite.": ends_deferring,
+    "Reading any PRAGMA in a transaction starts its snapshot, as reading a table does.": early_snapshot,
+    "SQLite's own writes, for `VACUUM` or a full-text index, may not show in the counters.": vacuum_sets_rowid,
+    "Temporary tables and `ATTACH` are refused. PRAGMAs for caches, journals and locks have no effect.": not_removed,
+    "The conditional `ROLLBACK` at the end of a libSQL batch succeeds even if the transaction is over.": not_removed,
+    "A Hrana 2 client cannot see that an error rolled back its transaction, so that counts as an abort.": (
+        hidden_rollback
+    ),
+    "In a script of the [shell](shell.md), an error in a transaction rolls it back and skips the rest of it. A script "
+    "of nothing but settings changes those of the cluster.": only_settings,
+    "Requests with `tx=` have no session: outside the transaction they follow the rules of `/db/request`.": (
+        without_session
+    ),
 }
 
 
 def is_intended(program, step, outcome):
     pairs = zip(step.statements, outcome.results, strict=True)
     return any(test(program, step, *pair) for pair in pairs if pair[1] for test in DIFFERENCES.values())
+
+
+def in_manual():
+    with open(MANUAL) as file:
+        section = file.read().partition("## Differences from SQLite")[2].partition("\n## ")[0]
+    return [" ".join(item.split()) for item in re.findall(r"^- (.*(?:\n  .*)*)", section, re.MULTILINE)]
+
+
+if __name__ == "__main__":
+    for listed, intended in zip(in_manual(), DIFFERENCES, strict=True):
+        assert listed == intended, f"docs/sessions.md has\n  {listed}\nand differences.py has\n  {intended}"

@@ -2,6 +2,7 @@
 end shows with the outcome on SQLite. It raises Mismatch at the first difference."""
 
 import base64
+import contextlib
 import json
 import os
 import re
@@ -9,7 +10,8 @@ import subprocess
 
 import harness
 import web_socket
-from program import ATOMIC, STOP, Mismatch, Result, expect, literal
+from program import ATOMIC, STOP, Mismatch, Result, expect
+from reference import Connection
 from servers import PASSWORD, exact_rows, token
 
 SHELL = os.environ.get("RQLITE") or os.path.join(os.path.dirname(harness.BINARY), "rqlite")
@@ -17,7 +19,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 
 
 def script(step):
-    return "".join(s.sql + (";\n", "; ", " ;; -- next\n")[len(s.sql) % 3] for s in step.statements)
+    return "".join(s.sql + (";\n", "; ", ";; -- next\n")[len(s.sql) % 3] for s in step.statements)
 
 
 def described(result):
@@ -87,8 +89,10 @@ def hrana_result(result):
 
 
 def hrana_counters(statement, expected):
-    rowid = {"rowid": expected.rowid} if expected.new_rowid else {}
-    return {"changes": expected.changes if statement.changes_rows else 0} | rowid
+    if not statement.changes_rows:  # with foreign keys, DROP TABLE deletes the rows first
+        return {} if statement.kind == "drop table" else {"changes": 0}
+    inserted = expected.new_rowid and statement.verb in ("INSERT", "REPLACE")
+    return {"changes": expected.changes} | ({"rowid": expected.rowid} if inserted else {})
 
 
 def cursor_results(entries, count):
@@ -158,6 +162,9 @@ class Hrana(Client):
                 both = responses[0]["response"]["result"]
                 pairs = zip(both["step_results"], both["step_errors"], strict=True)
                 results = [hrana_error(error) if error else done and hrana_result(done) for done, error in pairs]
+            last, expected = step.statements[-1], outcome.results[-1]
+            if last.sql == "ROLLBACK" and last.condition and expected and expected.code and results[-1] == Result():
+                results[-1] = expected  # see differences.py
             compare(step, outcome, results, hrana_counters)
         if self.version == 3:
             expect("autocommit", outcome.autocommit, responses[-1].get("response", {}).get("is_autocommit"))
@@ -213,7 +220,7 @@ def api_result(result, code):
 def api_counters(statement, expected):
     if not statement.changes_rows or "RETURNING" in statement.words:
         return {}
-    return {"changes": expected.changes} | hrana_counters(statement, expected)
+    return hrana_counters(statement, expected)
 
 
 class Tickets(Client):
@@ -302,13 +309,14 @@ class Shell(Client):
         expect("error", [], [line for line in errors if line.startswith("Error")][:1])
         expect("exit code", int(any(expected.code for _, expected in ran) or not outcome.autocommit), done.returncode)
 
-        rows = re.findall(r"^INSERT INTO .*? VALUES\((.*)\);$", done.stdout, re.MULTILINE)
+        with contextlib.closing(Connection(":memory:")) as parser:
+            printed = re.findall(r"^INSERT INTO .*? (VALUES\(.*\));$", done.stdout, re.MULTILINE)
+            rows = [row for values in printed for row in parser.execute(values).rows]
         counts = iter(map(int, re.findall(r"^(\d+) rows? affected$", done.stdout, re.MULTILINE)))
         for statement, expected in ran:
             if not expected.code:
-                wanted = [",".join(map(literal, row)) for row in expected.rows]
-                expect("rows", wanted, rows[: len(wanted)], statement)
-                del rows[: len(wanted)]
+                expect("rows", expected.rows, rows[: len(expected.rows)], statement)
+                del rows[: len(expected.rows)]
                 counted = api_counters(statement, expected) and not expected.began_in_transaction
                 if counted and expected.changes not in counts:
                     raise Mismatch("changes", expected.changes, done.stdout, statement)

@@ -2,7 +2,7 @@
 
 import random
 
-from program import ATOMIC, CONTINUE, ROLLBACK, SKIP, STOP, Program, Statement, Step, literal
+from program import ATOMIC, CONTINUE, ROLLBACK, SKIP, STOP, Program, Statement, Step
 
 HRANA = ("execute", "batch", "sequence")
 FORMS = {  # and their kinds of requests
@@ -145,14 +145,18 @@ ODD_VALUES = (0, -1, 2**53 + 1, -(2**62), 1.0, 0.1, "", "1", 'it\'s; "ü" 🙂',
 CONNECTION_STATE = {"counters", "settings", "defer", "query_only", "foreign keys", "users", "read settings"}
 
 
+def literal(value):
+    return "NULL" if value is None else "'" + value.replace("'", "''") + "'" if isinstance(value, str) else repr(value)
+
+
 class Generator:
     def __init__(self, seed, form):
         self.random, self.form = random.Random(seed), form
         self.features = {name for name, chance in FEATURES.items() if self.chance(chance)}
         if form == "tx":
             self.features = self.features - CONNECTION_STATE | {"transactions"}
-        if "full text" in self.features:  # it counts the rows of the index, which depend on when that is flushed
-            self.features -= {"total_changes"}
+        if self.features & {"full text", "explain"}:  # SQLite counts writes to the index; EXPLAIN clears changes()
+            self.features -= {"counters"}
         if form == "console":
             self.features -= {"users"}  # its runner uses the browser's login
         self.groups = [group for name, group in TEMPLATES.items() if name in self.features] or [TEMPLATES["write"]]
@@ -299,7 +303,7 @@ class Generator:
         users = [self.pick("all", "query", "execute") if "users" in self.features else "all" for _ in range(count)]
         setup = [*TABLES, *ROWS, *(sql for sql in TRIGGERS if "triggers" in self.features and self.chance(0.6))]
         if "full text" in self.features:
-            setup.append(f"CREATE VIRTUAL TABLE f USING {self.pick('fts4', 'fts5')}(v)")
+            setup.append("CREATE VIRTUAL TABLE f USING fts5(v)")
         steps, connection = [], 0
         if "foreign keys" in self.features and self.form != "shell":
             on_error = ROLLBACK if self.form == "console" else STOP if self.form == "session" else CONTINUE

@@ -11,6 +11,7 @@ import dataclasses
 import http.client
 import itertools
 import os
+import signal
 import subprocess
 import sys
 import tempfile
@@ -27,7 +28,7 @@ from reference import Reference
 from servers import Servers
 
 SHRINK_SECONDS = 20
-BREAKDOWNS = (OSError, http.client.HTTPException, subprocess.TimeoutExpired, web_socket.Closed)
+BREAKDOWNS = (OSError, http.client.HTTPException, subprocess.TimeoutExpired, web_socket.Closed, ValueError, LookupError)
 
 
 def judge(program, scratch):
@@ -64,7 +65,7 @@ def run(servers, program):
     except Mismatch as found:
         mismatch = found
     except BREAKDOWNS as error:
-        mismatch = Mismatch("no response", "a result", repr(error))
+        mismatch = Mismatch("no valid response", "a result", repr(error))
     try:
         for client in clients.values():
             with contextlib.suppress(Mismatch):
@@ -185,6 +186,7 @@ def main():
     options = parser.parse_args()
     if not options.seeds and not options.seconds:
         options.seconds = 60
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # print the summary and stop the nodes
     # Durability is not tested here, and syncing a disk would take most of the time.
     memory = "/dev/shm" if os.path.isdir("/dev/shm") else None
     with tempfile.TemporaryDirectory(prefix="rq-oracle-", dir=memory) as path:

@@ -17,7 +17,7 @@ class Statement:
 
     @functools.cached_property
     def words(self):
-        return re.findall(r"\w+", re.sub(r"/\*.*?\*/|--[^\n]*", " ", self.sql).upper())
+        return re.findall(r"\w+", re.sub(r"'[^']*'|/\*.*?\*/|--[^\n]*", " ", self.sql).upper())
 
     @property
     def verb(self):
@@ -38,7 +38,7 @@ class Statement:
     def may_write(self):
         """By its text alone."""
         if self.verb == "PRAGMA":
-            return self.words[1] in ("USER_VERSION", "APPLICATION_ID") and "=" in self.sql
+            return self.words[1] in ("USER_VERSION", "APPLICATION_ID", "UNKNOWN_PRAGMA") and "=" in self.sql
         if self.controls_transaction:
             return bool({"IMMEDIATE", "EXCLUSIVE"} & set(self.words))
         return self.verb not in ("SELECT", "VALUES", "EXPLAIN")
@@ -112,12 +112,16 @@ class Result:
     rows: list = field(default_factory=list)
     changes: int = 0
     rowid: int = 0
-    new_rowid: bool = False  # the statement changed last_insert_rowid()
+    new_changes: bool = False  # the statement changed the value of changes()
+    new_rowid: bool = False  # and that of last_insert_rowid()
     began_in_transaction: bool = False
     autocommit: bool = True  # afterwards
+    may_write: bool = False  # by its text, or it has a syntax error
+    read_only: bool = False  # by the permission of the connection, or by PRAGMA query_only
+    deferring: bool = False  # PRAGMA defer_foreign_keys was on
+    has_snapshot: bool = False  # afterwards
     locked: bool = False  # another connection is in a transaction that has tried to write
-    outdated: bool = False  # others have written since the first statement of this transaction
-    had_snapshot: bool = False  # the transaction had read the database before
+    outdated: bool = False  # others have written since this transaction first read or tried to write
 
 
 @dataclass
@@ -147,12 +151,6 @@ class Mismatch(Exception):
         where = "at the end" if self.step is None else f"in step {self.step + 1}"
         at = f", {self.statement.sql!r}" if self.statement else ""
         return f"{self.what} {where}{at}\n  SQLite:   {self.expected}\n  rqlite++: {self.actual}"
-
-
-def literal(value):
-    if isinstance(value, bytes):
-        return f"x'{value.hex()}'"
-    return "NULL" if value is None else "'" + value.replace("'", "''") + "'" if isinstance(value, str) else repr(value)
 
 
 def expect(what, expected, actual, statement=None):

@@ -33,6 +33,7 @@ prepare = function("prepare_v2", c_int, c_void_p, c_char_p, c_int, POINTER(c_voi
 step = function("step", c_int, c_void_p)
 finalize = function("finalize", c_int, c_void_p)
 errcode = function("extended_errcode", c_int, c_void_p)
+extended_result_codes = function("extended_result_codes", c_int, c_void_p, c_int)
 errmsg = function("errmsg", c_char_p, c_void_p)
 get_autocommit = function("get_autocommit", c_int, c_void_p)
 txn_state = function("txn_state", c_int, c_void_p, c_char_p)
@@ -64,9 +65,10 @@ class Connection:
     def __init__(self, path, user="all", peers=None):
         self.db, self.user = c_void_p(), user
         self.peers = {} if peers is None else peers  # the connections of the program
-        self.started = self.wrote = self.outdated = False  # of the open transaction
+        self.wrote = self.outdated = False  # of the open transaction
         flags = OPEN_READONLY if user == "query" else OPEN_READWRITE_CREATE
         assert open_v2(path.encode(), byref(self.db), flags, None) == 0
+        extended_result_codes(self.db, 1)
         self.execute("PRAGMA synchronous=OFF")
 
     def close(self):
@@ -78,7 +80,7 @@ class Connection:
 
     def execute(self, sql, args=()):
         result, handle = Result(began_in_transaction=not self.autocommit), c_void_p()
-        rowid = last_insert_rowid(self.db)
+        count, rowid = changes(self.db), last_insert_rowid(self.db)
         status = prepare(self.db, sql.encode(), -1, byref(handle), None)
         if status == 0:
             for place, value in enumerate(args, 1):
@@ -92,25 +94,33 @@ class Connection:
         if status != DONE:
             result.code, result.message = "SQLITE_" + CODES[errcode(self.db)], errmsg(self.db).decode()
         finalize(handle)
-        if self.user == "execute":
-            result.rows, result.columns = [], []
         result.changes, result.rowid, result.autocommit = changes(self.db), last_insert_rowid(self.db), self.autocommit
-        result.new_rowid = result.rowid != rowid
+        result.new_changes, result.new_rowid = result.changes != count, result.rowid != rowid
         return result
+
+    def is_on(self, pragma):
+        return self.execute("PRAGMA " + pragma).rows == [[1]]
 
     def observe(self, statement):
         """Executes a statement, and records how it meets the transactions of other connections."""
         others = [peer for peer in self.peers.values() if peer is not self]
         if self.autocommit:
-            self.started = self.wrote = self.outdated = False
-        had_snapshot = txn_state(self.db, None) != 0
+            self.wrote = self.outdated = False
+        # Which of two errors SQLite reports depends on its cached schema. An unknown table makes it reload that.
+        self.execute("SELECT * FROM reload_the_schema")
+        read_only = self.user == "query" or self.is_on("query_only")
+        deferring = self.is_on("defer_foreign_keys")
         result = self.execute(statement.sql, statement.args)
+        result.deferring, result.has_snapshot = deferring, txn_state(self.db, None) != 0
+        if self.user == "execute" and "RETURNING" not in statement.words:
+            result.rows, result.columns = [], []
         result.locked = any(peer.wrote and not peer.autocommit for peer in others)
-        result.outdated, result.had_snapshot = self.outdated, had_snapshot
-        self.wrote |= statement.may_write
-        self.started |= statement.verb != "BEGIN" or result.began_in_transaction
+        result.outdated, result.read_only = self.outdated, read_only
+        result.may_write = statement.may_write or "syntax error" in result.message
+        result.may_write |= self.user == "execute" and not statement.controls_transaction
+        self.wrote |= result.may_write
         for peer in others:
-            peer.outdated |= peer.started and self.wrote and self.autocommit
+            peer.outdated |= self.wrote and self.autocommit and (peer.wrote or txn_state(peer.db, None) != 0)
         return result
 
     def holds(self, condition, results):
@@ -131,11 +141,14 @@ class Connection:
         results, skipping = [], False
         with contextlib.closing(Connection(":memory:")) as nesting:  # runs only BEGIN, SAVEPOINT and so on
             for statement in statements:
-                results.append(None if skipping else self.observe(statement))
+                result = None if skipping else self.observe(statement)
+                results.append(result)
                 if statement.controls_transaction:
                     nesting.execute(statement.sql)
-                if not skipping and results[-1].code and results[-1].began_in_transaction:
+                if result and result.code and (result.began_in_transaction or statement.verb == "BEGIN"):
                     self.execute("ROLLBACK")
+                    if statement.verb == "BEGIN":
+                        nesting.execute("BEGIN")
                     skipping = True
                 skipping = skipping and not nesting.autocommit
         return Outcome(results, self.autocommit)
