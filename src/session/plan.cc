@@ -20,6 +20,7 @@ using sql::Verb;
 
 constexpr std::size_t kBytesPerRequest = std::size_t{1} << 20;
 constexpr std::string_view kNoOperation = ";";
+constexpr std::string_view kTrialSavepoint = "rqlite_trial";
 
 Step local_error(int code, std::string message) {
   return {.error = command::StatementError{.code = code, .message = std::move(message)}};
@@ -148,7 +149,14 @@ std::optional<Step> plan_whole(const Situation& situation, Statements statements
       return std::nullopt;
     nesting.apply(statements[end]);
   }
-  if (end == statements.size() || !nesting.commits(statements[end])) return std::nullopt;
+  if (end == statements.size()) return std::nullopt;
+  // A trial run is worth a log entry only if it is large: then the limits of an interactive transaction could fail it.
+  const bool trial = !nesting.commits(statements[end]);
+  if (trial && (until_end(situation.state, statements).size() == end ||
+                std::ranges::any_of(statements.first(end), [](const Statement& one) {
+                  return sql::same_name(one.savepoint, kTrialSavepoint);
+                })))
+    return std::nullopt;
   // Either a write or a list of queries. In particular never a setting alone, which would become the cluster's.
   const Statements body = without_begin(statements.first(end));
   const bool may_write = situation.permission != pb::Request::QUERY &&
@@ -158,8 +166,15 @@ std::optional<Step> plan_whole(const Situation& situation, Statements statements
   if (body.empty() || !(queries || (may_write && any_is(Kind::Write, body)))) return std::nullopt;
   Step step = request_for(Mode::Whole, situation, body);
   step.request.set_transaction(true);
+  if (trial && !queries) {
+    auto& texts = *step.request.mutable_statements();
+    texts.Add()->set_sql("SAVEPOINT " + std::string(kTrialSavepoint));
+    std::rotate(texts.pointer_begin() + static_cast<std::ptrdiff_t>(step.settings++), texts.pointer_end() - 1,
+                texts.pointer_end());
+    texts.Add()->set_sql("ROLLBACK TO " + std::string(kTrialSavepoint));
+  }
   step.count = end + 1;
-  step.may_write = step.may_write && may_write;
+  step.may_write = step.may_write && may_write && !trial;
   return step;
 }
 

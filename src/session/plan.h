@@ -47,7 +47,7 @@ struct Step {
   std::optional<command::StatementError> error;
 
   pb::Request request;       // kind, flags and statements
-  std::size_t settings = 0;  // so many statements of `request` are the session's settings, which come first
+  std::size_t settings = 0;  // so many statements at the start of `request` are the session's own
   std::string ticket;        // SqlTransaction::ticket
   bool may_write = false;    // it is sent as a query, but Retry::AsWrite is allowed
 };

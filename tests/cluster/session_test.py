@@ -116,6 +116,11 @@ def test_a_complete_transaction_has_no_statement_limit():
         node = cluster.start().leader()
         script = "CREATE TABLE t(a); BEGIN;" + "INSERT INTO t VALUES(1);" * 3000 + "COMMIT; SELECT count(*) FROM t"
         assert Session().run(node, script) == [[3000]]
+        script = "PRAGMA foreign_keys=ON; BEGIN;" + "DELETE FROM t;" * 3000 + "ROLLBACK; SELECT count(*) FROM t"
+        assert Session().run(node, script) == [[3000]]
+        script = "BEGIN; DELETE FROM t; SAVEPOINT rqlite_trial;" + "DELETE FROM t;" * 3000 + "ROLLBACK"
+        assert "too many statements" in Session().send(node, script, query="close")["results"][-1]["error"]
+        assert node.rows("SELECT count(*) FROM t") == [[3000]]
 
 
 def test_a_write_whose_result_cannot_be_encoded_is_not_repeated():

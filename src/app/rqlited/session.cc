@@ -247,7 +247,7 @@ class SessionRoute final : public Part {
     if (call.exchange->request.idempotency_key)
       return around.api.respond_error(*call.exchange, 400, "/db/session takes no Idempotency-Key: use /db/request");
     if (const std::optional<std::string>& header = call.exchange->request.min_index) {
-      const Result<Index> index = http::parse_index("X-Rqlite-Min-Index", *header);
+      const Result<Index> index = http::parse_index(http::kMinIndex, *header);
       if (!index) return around.api.respond_error(*call.exchange, 400, index.error().text());
       call.target.parameters.min_index = std::max(*index, call.target.parameters.min_index);
     }
