@@ -17,6 +17,17 @@ using Went = Outcome::Went;
 constexpr std::string_view kNotStored =
     R"({"message":"no SQL text is stored under this sql_id","code":"SQL_NOT_FOUND"})";
 
+constexpr std::string_view kAbandonedSavepoint =
+    R"({"message":"SAVEPOINT cannot begin a transaction with this client, because it closes its stream in the same )"
+    R"(request; send BEGIN first","code":"SQLITE_ERROR"})";
+
+// How the Rust client, and Python's on top of it, sends every statement but BEGIN outside of a transaction. After a
+// SAVEPOINT it would believe in a transaction that `close` has ended, and its next writes could not be rolled back.
+bool asks_state_and_closes(const std::vector<Request>& requests) {
+  return requests.size() == 3 && requests[1].type == Request::Type::GetAutocommit &&
+         requests[2].type == Request::Type::Close;
+}
+
 std::string_view name_of(Request::Type type) {
   switch (type) {
     case Request::Type::Execute:
@@ -153,6 +164,9 @@ void Conversation::begin_request() {
       text.refusal = error_json(arguments.error().text(), "ARGS_INVALID");
     text.statement.parameters = &step.statement.parameters;
   }
+  if (texts_.size() == 1 && texts_.front().statement.kind == session::Kind::Savepoint &&
+      !session_.state().nesting.open() && asks_state_and_closes(requests_))
+    texts_.front().refusal = kAbandonedSavepoint;
 }
 
 Conversation::Progress Conversation::advance() {

@@ -1,5 +1,5 @@
 """sqlalchemy-libsql: SQLAlchemy's ORM with transactions, over the Rust client."""
-from sqlalchemy import create_engine, func, inspect, select, text
+from sqlalchemy import create_engine, event, func, inspect, select, text
 from sqlalchemy.orm import Session
 
 from flows import TEXT, main, raises
@@ -33,6 +33,33 @@ def orm(address):
         assert session.scalar(select(func.count()).select_from(Author)) == 1
 
 
+def nested_transactions(address):
+    e = engine(address)
+    Base.metadata.drop_all(e)
+    Base.metadata.create_all(e)
+    with Session(e) as session:  # the driver sends no BEGIN before a SAVEPOINT, and closes its stream after it
+        raises(Exception, lambda: session.begin_nested().session.connection(), "send BEGIN first")
+    event.listen(e, "begin", lambda connection: connection.exec_driver_sql("BEGIN"))  # as in docs/libsql.md
+    with Session(e) as session, session.begin():
+        with session.begin_nested():
+            session.add(Author(name="first"))
+        session.add(Author(name="outer"))
+        session.flush()
+        undone = session.begin_nested()
+        session.add(Author(name="undone"))
+        session.flush()
+        undone.rollback()
+
+        def duplicate():
+            with session.begin_nested():
+                session.add(Author(name="outer"))
+
+        raises(Exception, duplicate, "UNIQUE constraint failed")
+        session.add(Author(name="last"))
+    with Session(e) as session:
+        assert session.scalars(select(Author.name).order_by(Author.id)).all() == ["first", "outer", "last"]
+
+
 def core(address):
     e = engine(address)
     with e.begin() as connection:
@@ -52,4 +79,4 @@ def reflection(address):
     assert i.get_foreign_keys("sa_books")[0]["referred_table"] == "sa_authors"
 
 
-main([orm, core, reflection])
+main([orm, nested_transactions, core, reflection])

@@ -122,8 +122,9 @@ def what_the_leader_takes_along_is_an_error(cluster):
     other = wait_for(cluster.leader, "another leader")
     error = stream.ask(other, execute("INSERT INTO moves VALUES(5)"), status=400)
     assert error["error"] == error["message"] and error["code"] in ("STREAM_EXPIRED", "TRANSACTION_TIMEOUT"), error
-    stream.ask(other, execute("INSERT INTO moves VALUES(6)"), status=400)
+    assert stream.ask(other, execute("INSERT INTO moves VALUES(6)"))["results"][0]["error"]["code"] == "SQLITE_ABORT"
     assert one(other, "SELECT count(*) FROM moves WHERE v>3") == [["0"]]
+    assert stream.rows(other, "ROLLBACK") == [] and stream.rows(other, "SELECT max(v) FROM moves") == [["3"]]
     leader.start().wait_ready()
 
 
