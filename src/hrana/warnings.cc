@@ -1,13 +1,12 @@
 #include "hrana/warnings.h"
 
-#include <rapidjson/document.h>
-
 #include <string>
 #include <utility>
 
 #include "base/go_text.h"
 #include "base/letters.h"
 #include "base/log.h"
+#include "command/render.h"
 #include "session/script.h"
 
 namespace rq::hrana {
@@ -52,9 +51,7 @@ class Warnings::Check final : public session::SqlCall {
   bool canceled() const override { return false; }
   // A check that failed is repeated with a later write.
   void done(session::SqlReply&& reply) override {
-    rapidjson::Document result;
-    result.Parse(reply.outcome.results.c_str());
-    if (reply.failure || !result.IsObject() || !result.HasMember("values")) return;
+    if (reply.outcome.statements.empty() || reply.outcome.statements.front().rows.empty()) return;
     if (warnings_.claim(warnings_.next_foreign_key_warning_, kRepeatAfter))
       log::warn("libsql",
                 "a libSQL client writes with foreign keys not enforced: unlike in libSQL, references are not checked "
@@ -84,6 +81,8 @@ void Warnings::watch_foreign_keys(const session::SqlCall& call) {
   const auto check = std::make_shared<Check>(*this);
   check->request.set_kind(pb::Request::QUERY);
   check->request.set_level(pb::Request::NONE);  // not forwarded, so it needs no credentials
+  check->request.set_render(command::kHrana);
+  check->request.mutable_session();  // describes the result
   check->request.add_statements()->set_sql(use.declares_key ? kNotEnforced : kInSchemaAndNotEnforced);
   check->net_thread = call.net_thread;
   backend_.sql(check);
