@@ -12,6 +12,11 @@ exports.fails = async (promise, message, code) => {
   if (code) assert.strictEqual(error.code, code)
 }
 
+// Flows that take a URL become flows of (host), once over HTTP and once over WebSocket. Only HTTP can be recorded.
+exports.overBothTransports = flows => Object.fromEntries(
+  (process.env.RQ_RECORDS ? ['http'] : ['http', 'ws']).flatMap(scheme =>
+    Object.entries(flows).map(([name, flow]) => [name + ' over ' + scheme, host => flow(scheme + '://' + host)])))
+
 // onTargets: functions of (host), run for each target; once: functions without arguments.
 exports.run = async (onTargets, once = {}) => {
   const runs = []

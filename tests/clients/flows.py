@@ -1,4 +1,5 @@
 """Runs the flows of a client written in Python and reports them as run.py wants it."""
+import contextlib
 import os
 import sys
 import traceback
@@ -15,6 +16,18 @@ FLOAT = 0.1
 def host_port(address):
     host, port = address.rsplit(":", 1)
     return host, int(port)
+
+
+@contextlib.contextmanager
+def own_cluster(size, *flags):
+    """For a flow that needs other flags, or kills a node."""
+    sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../cluster"))
+    from harness import Cluster, wait_for
+
+    with Cluster(size, flags) as cluster:
+        for node in cluster.start().nodes:
+            wait_for(lambda n=node: n.request("POST", "/v2/pipeline", {"requests": []})[0] == 200, "libSQL is served")
+        yield cluster
 
 
 def raises(kind, function, text=""):

@@ -1,11 +1,15 @@
-"""libsql-client: version 1 of the protocol over HTTP. It has no transactions there; batches are."""
+"""libsql-client: version 1 of the protocol over HTTP, where it has no interactive transactions; 2 over WebSocket."""
+import contextlib
+import os
+
 import libsql_client
+from libsql_client import dbapi2
 
 from flows import AUTH, BLOB, FLOAT, INT64, TEXT, main, raises
 
 
 def client(address, **options):
-    return libsql_client.create_client_sync("http://" + address, **options)
+    return libsql_client.create_client_sync(address if "://" in address else "http://" + address, **options)
 
 
 def execute_and_types(address):
@@ -40,9 +44,25 @@ def errors(address):
             raise AssertionError("an error was expected")
 
 
-def a_web_socket_is_refused_at_once(address):
-    with libsql_client.create_client_sync("ws://" + address) as c:
-        raises(Exception, lambda: c.execute("SELECT 1"), "400")
+def over_web_socket(address):
+    for flow in (execute_and_types, batch, errors):
+        flow("ws://" + address)
+    with client("ws://" + address) as c:
+        with c.transaction() as tx:
+            tx.execute("DELETE FROM b")
+            assert c.execute("SELECT count(*) FROM b").rows[0][0] == 1
+            tx.commit()
+        assert c.execute("SELECT count(*) FROM b").rows[0][0] == 0
+
+
+def db_api_over_web_socket(address):
+    with contextlib.closing(dbapi2.connect("ws://" + address, uri=True)) as c:
+        c.executescript("DROP TABLE IF EXISTS api; CREATE TABLE api(v)")
+        c.executemany("INSERT INTO api VALUES(?)", [(TEXT,), (BLOB,)])
+        c.commit()
+        assert c.execute("DELETE FROM api").rowcount == 2
+        c.rollback()
+        assert [tuple(row) for row in c.execute("SELECT v FROM api")] == [(TEXT,), (BLOB,)]
 
 
 def auth():
@@ -58,4 +78,5 @@ def auth():
         raises(Exception, lambda: c.execute("SELECT 1"))
 
 
-main([execute_and_types, batch, errors, a_web_socket_is_refused_at_once], [auth])
+WEB_SOCKET = [] if os.environ.get("RQ_RECORDS") else [over_web_socket, db_api_over_web_socket]
+main([execute_and_types, batch, errors, *WEB_SOCKET], [auth])

@@ -1,7 +1,7 @@
 """libsql: Python's DB-API over the Rust client. A transaction begins by itself in front of the first write."""
 import libsql
 
-from flows import AUTH, BLOB, FLOAT, INT64, TEXT, main, raises
+from flows import AUTH, BLOB, FLOAT, INT64, TEXT, main, own_cluster, raises
 
 
 def connect(address, token=""):
@@ -55,4 +55,42 @@ def auth():
     raises(Exception, lambda: connect(AUTH).execute("SELECT * FROM py2").fetchall())
 
 
-main([execute_and_types, transactions, errors], [auth])
+def retry_on_the_same_connection(cluster, address, lose):
+    from harness import wait_for
+
+    for first_failure in ("statement", "commit"):
+        c = connect(address())
+        c.execute("DROP TABLE IF EXISTS lost")
+        c.execute("CREATE TABLE lost(v)")
+        c.execute("INSERT INTO lost VALUES(1)")
+        lose()
+        wait_for(lambda: cluster.leader().status()["store"]["transactions"]["open"] == 0, "the transaction is lost")
+        raises(Exception, c.commit if first_failure == "commit" else lambda c=c: c.execute("DELETE FROM lost"))
+        c.rollback()
+        c.execute("INSERT INTO lost VALUES(3)")
+        assert c.in_transaction and cluster.leader().rows("SELECT v FROM lost") == []
+        c.commit()
+        assert c.execute("SELECT v FROM lost").fetchall() == [(3,)]
+
+
+def a_transaction_that_timed_out_can_be_retried():
+    with own_cluster(1, "-tx-timeout", "2s", "-tx-turn-timeout", "1s") as cluster:
+        retry_on_the_same_connection(cluster, lambda: cluster.leader().http_addr, lambda: None)
+
+
+def a_transaction_whose_leader_died_can_be_retried():
+    with own_cluster(3) as cluster:
+
+        def replace_leader():
+            leader = cluster.leader()
+            leader.kill()
+            cluster.leader()
+            leader.start().wait_ready()
+
+        retry_on_the_same_connection(cluster, lambda: cluster.followers()[0].http_addr, replace_leader)
+
+
+main(
+    [execute_and_types, transactions, errors],
+    [auth, a_transaction_that_timed_out_can_be_retried, a_transaction_whose_leader_died_can_be_retried],
+)

@@ -166,10 +166,15 @@ CLIENTS = {
     # The protocol of libSQL (docs/libsql.md).
     "@libsql/client": Npm("libsql-js", "@libsql/client", "drizzle-orm"),
     "kysely": Npm("libsql-kysely", "kysely", "@libsql/kysely-libsql"),
+    # The dialect depends on sqlite3 without using it; the install script would compile SQLite.
+    "knex": Npm("libsql-knex", "knex", "@libsql/knex-libsql", "--ignore-scripts"),
+    "drizzle-kit": Npm("libsql-drizzle-kit", "drizzle-kit", "drizzle-orm", "@libsql/client"),
     "prisma": Prisma("libsql-prisma", "prisma", "@prisma/client", "@prisma/adapter-libsql"),
     "libsql-client": Python("libsql_client_test.py", "libsql-client"),
     "libsql": Python("libsql_test.py", "libsql"),
     "sqlalchemy-libsql": Python("sqlalchemy_libsql_test.py", "sqlalchemy-libsql"),
+    "alembic": Python("alembic_test.py", "alembic", "sqlalchemy-libsql"),
+    "django": Python("django_test.py", "django", "django-libsql", "django<5.1"),  # it needs index_together
     "libsql-rs": Cargo("libsql-rs", "libsql"),
     "libsql-client-go": Go("libsql-go", "github.com/tursodatabase/libsql-client-go", "/libsql"),
 }

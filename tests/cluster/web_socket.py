@@ -7,12 +7,14 @@ import os
 import socket
 import ssl
 import struct
+import time
 from typing import Any
 
 CONTINUATION, TEXT, BINARY, CLOSE, PING, PONG = 0, 1, 2, 8, 9, 10
 KEY = base64.b64encode(b"0123456789abcdef").decode()
 HANDSHAKE = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13", "Sec-WebSocket-Key": KEY}
 ACCEPT = base64.b64encode(hashlib.sha1((KEY + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11").encode()).digest()).decode()
+TIMEOUT = 60
 Json = dict[str, Any]
 
 
@@ -51,7 +53,7 @@ class WebSocket:
         tls: ssl.SSLContext | None = None,
         path: str = "/",
     ) -> None:
-        self.socket = socket.create_connection((host, port), timeout=60)
+        self.socket = socket.create_connection((host, port), timeout=TIMEOUT)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_hostname=host)
@@ -87,8 +89,8 @@ class WebSocket:
 
     def receive(self) -> Json:
         """The next message. Answers pings. Raises Closed at the end."""
-        message = b""
-        while True:
+        message, deadline = b"", time.monotonic() + TIMEOUT
+        while time.monotonic() < deadline:
             first, size = self.read(2)
             if size >= 126:
                 size = int.from_bytes(self.read(2 if size == 126 else 8), "big")
@@ -103,6 +105,7 @@ class WebSocket:
                 if first & 0x80:
                     parsed: Json = json.loads(message)
                     return parsed
+        raise TimeoutError("the server sent only pings")
 
     def close(self) -> None:
         """Without a close frame, like a client that has crashed."""

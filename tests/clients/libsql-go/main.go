@@ -1,4 +1,4 @@
-// libsql-client-go: database/sql over HTTP. Its connections keep their streams.
+// libsql-client-go: database/sql over HTTP and WebSocket. Its connections keep their streams.
 package main
 
 import (
@@ -16,7 +16,7 @@ import (
 const text = "žluťoučký 漢字 🦀 'quoted' \"twice\" \\ \n end"
 
 func open(address, query string) *sql.DB {
-	db, err := sql.Open("libsql", "http://"+address+query)
+	db, err := sql.Open("libsql", address+query)
 	if err != nil {
 		panic(err)
 	}
@@ -32,6 +32,14 @@ func run(db interface {
 		}
 	}
 	return nil
+}
+
+// The driver splits a script only over HTTP.
+func script(address string, statements ...string) []string {
+	if strings.HasPrefix(address, "ws:") {
+		return statements
+	}
+	return []string{strings.Join(statements, "; ")}
 }
 
 func executeAndTypes(address string) error {
@@ -65,7 +73,7 @@ func executeAndTypes(address string) error {
 func transactions(address string) error {
 	db := open(address, "")
 	defer db.Close()
-	if err := run(db, "DROP TABLE IF EXISTS tx; CREATE TABLE tx(v); INSERT INTO tx VALUES(1)"); err != nil {
+	if err := run(db, script(address, "DROP TABLE IF EXISTS tx", "CREATE TABLE tx(v)", "INSERT INTO tx VALUES(1)")...); err != nil {
 		return err
 	}
 	for _, keep := range []bool{true, false} {
@@ -136,12 +144,20 @@ func main() {
 		}
 		fmt.Println("ok   " + name)
 	}
-	for place, variable := range map[string]string{"single": "RQ_SINGLE", "follower": "RQ_FOLLOWER"} {
-		address := os.Getenv(variable)
-		report("executeAndTypes at a "+place, executeAndTypes(address))
-		report("transactions at a "+place, transactions(address))
-		report("failures at a "+place, failures(address))
+	schemes := []string{"http", "ws"}
+	if os.Getenv("RQ_RECORDS") != "" {
+		schemes = schemes[:1]
 	}
-	report("auth", auth(os.Getenv("RQ_AUTH")))
+	for place, variable := range map[string]string{"single": "RQ_SINGLE", "follower": "RQ_FOLLOWER"} {
+		for _, scheme := range schemes {
+			address, where := scheme+"://"+os.Getenv(variable), " over "+scheme+" at a "+place
+			report("executeAndTypes"+where, executeAndTypes(address))
+			report("transactions"+where, transactions(address))
+			report("failures"+where, failures(address))
+		}
+	}
+	for _, scheme := range schemes {
+		report("auth over "+scheme, auth(scheme+"://"+os.Getenv("RQ_AUTH")))
+	}
 	os.Exit(code)
 }

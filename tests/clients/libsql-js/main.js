@@ -10,16 +10,16 @@ const { migrate } = require('drizzle-orm/libsql/migrator')
 const { sqliteTable, integer, text } = require('drizzle-orm/sqlite-core')
 const { eq } = require('drizzle-orm')
 
-const { TEXT, fails, run } = require('./flows')
+const { TEXT, fails, run, overBothTransports } = require('./flows')
 
 const { RQ_FOLLOWER, RQ_LEADER, RQ_AUTH } = process.env
 
-const open = (host, options) => createClient({ url: 'http://' + host, ...options })
+const open = (url, options) => createClient({ url, ...options })
 const values = result => result.rows.map(row => Array.from(row))
 
 const flows = {
-  async executeAndTypes (host) {
-    const client = open(host, { intMode: 'bigint' })
+  async executeAndTypes (url) {
+    const client = open(url, { intMode: 'bigint' })
     await client.execute('DROP TABLE IF EXISTS kinds')
     await client.execute('CREATE TABLE kinds(i INTEGER, f REAL, t TEXT, b BLOB, n INTEGER)')
     const blob = Uint8Array.from({ length: 256 }, (_, i) => i)
@@ -35,8 +35,8 @@ const flows = {
     assert.deepStrictEqual(new Uint8Array(row[3]), blob)
   },
 
-  async batch (host) {
-    const client = open(host)
+  async batch (url) {
+    const client = open(url)
     const results = await client.batch(['DROP TABLE IF EXISTS b', 'CREATE TABLE b(id INTEGER PRIMARY KEY, v)',
       { sql: 'INSERT INTO b(v) VALUES(?)', args: ['x'] }, { sql: 'INSERT INTO b(v) VALUES(?)', args: ['y'] },
       'SELECT v FROM b ORDER BY id'], 'write')
@@ -49,8 +49,8 @@ const flows = {
     assert.deepStrictEqual(values(await client.execute('SELECT count(*) FROM b')), [[2]])
   },
 
-  async transaction (host) {
-    const client = open(host)
+  async transaction (url) {
+    const client = open(url)
     await client.batch(['DROP TABLE IF EXISTS accounts', 'CREATE TABLE accounts(id INTEGER PRIMARY KEY, money INTEGER)',
       'INSERT INTO accounts VALUES(1, 10), (2, 0)'], 'write')
     for (const mode of ['write', 'deferred']) {
@@ -73,8 +73,8 @@ const flows = {
     assert.deepStrictEqual(values(await client.execute('SELECT money FROM accounts ORDER BY id')), [[8], [2]])
   },
 
-  async readTransaction (host) {
-    const client = open(host)
+  async readTransaction (url) {
+    const client = open(url)
     await client.batch(['DROP TABLE IF EXISTS snap', 'CREATE TABLE snap(v)'], 'write')
     const tx = await client.transaction('read')
     assert.strictEqual((await tx.execute('SELECT count(*) AS n FROM snap')).rows[0].n, 0)
@@ -86,8 +86,8 @@ const flows = {
   },
 
   // Each reads, decides, writes: none may be lost.
-  async counters (host) {
-    const client = open(host)
+  async counters (url) {
+    const client = open(url)
     await client.batch(['DROP TABLE IF EXISTS counter', 'CREATE TABLE counter(n INTEGER)', 'INSERT INTO counter VALUES(0)'],
       'write')
     await Promise.all(Array.from({ length: 8 }, async () => {
@@ -101,8 +101,8 @@ const flows = {
     assert.strictEqual((await client.execute('SELECT n FROM counter')).rows[0].n, 40)
   },
 
-  async scripts (host) {
-    const client = open(host)
+  async scripts (url) {
+    const client = open(url)
     await client.executeMultiple(`DROP TABLE IF EXISTS script; CREATE TABLE script(v); -- a comment
       BEGIN; INSERT INTO script VALUES(1); INSERT INTO script VALUES(2); COMMIT;`)
     await fails(client.executeMultiple('INSERT INTO script VALUES(3); INSERT INTO nowhere VALUES(1); DELETE FROM script'),
@@ -110,10 +110,11 @@ const flows = {
     assert.strictEqual((await client.execute('SELECT count(*) AS n FROM script')).rows[0].n, 3)
   },
 
-  async errors (host) {
-    const client = open(host)
+  async errors (url) {
+    const client = open(url)
     await client.batch(['DROP TABLE IF EXISTS e', 'CREATE TABLE e(v UNIQUE)', 'INSERT INTO e VALUES(1)'], 'write')
-    await fails(client.execute('INSERT INTO e VALUES(1)'), 'UNIQUE constraint failed: e.v', 'SQLITE_CONSTRAINT')
+    await fails(client.execute('INSERT INTO e VALUES(1)'), 'SQLITE_CONSTRAINT: SQLite error: UNIQUE constraint failed: e.v',
+      'SQLITE_CONSTRAINT')
     await fails(client.execute('SELECT * FROM nowhere'), 'no such table: nowhere')
     await fails(client.execute('SELEKT 1'), 'syntax error', 'SQL_PARSE_ERROR')
     await fails(client.execute({ sql: 'SELECT ?, ?', args: [1] }), 'no value for parameter 2', 'ARGS_INVALID')
@@ -124,12 +125,8 @@ const flows = {
     assert.strictEqual((await client.execute('SELECT count(*) AS n FROM e')).rows[0].n, 2)
   },
 
-  async webSocketIsRefusedAtOnce (host) {
-    await fails(createClient({ url: 'ws://' + host }).execute('SELECT 1'), 'Unexpected server response: 400')
-  },
-
-  async drizzleQueriesAndMigrations (host) {
-    const client = open(host)
+  async drizzleQueriesAndMigrations (url) {
+    const client = open(url)
     await client.batch(['DROP TABLE IF EXISTS users', 'DROP TABLE IF EXISTS __drizzle_migrations'], 'write')
     const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'drizzle-'))
     fs.mkdirSync(path.join(folder, 'meta'))
@@ -168,25 +165,42 @@ const flows = {
 const once = {
   async auth () {
     const token = user => ({ authToken: Buffer.from(user).toString('base64') })
-    const app = open(RQ_AUTH, token('app:pw-app'))
+    const app = open('http://' + RQ_AUTH, token('app:pw-app'))
     await app.batch(['DROP TABLE IF EXISTS js', 'CREATE TABLE js(v)'], 'write')
-    const reader = open(RQ_AUTH, token('reader:pw-reader'))
+    const reader = open('http://' + RQ_AUTH, token('reader:pw-reader'))
     assert.strictEqual((await reader.execute('SELECT count(*) AS n FROM js')).rows[0].n, 0)
     await fails(reader.execute('INSERT INTO js VALUES(1)'), '', 'SQLITE_READONLY')
-    await fails(open(RQ_AUTH, token('app:wrong')).execute('SELECT 1'), 'unauthorized')
-    await fails(open(RQ_AUTH).execute('SELECT 1'), 'unauthorized')
+    await fails(open('http://' + RQ_AUTH, token('app:wrong')).execute('SELECT 1'), 'unauthorized')
+    await fails(open('http://' + RQ_AUTH).execute('SELECT 1'), 'unauthorized')
+  },
+
+  async authOverWebSocket () {
+    const as = user => open('ws://' + RQ_AUTH, { authToken: Buffer.from(user).toString('base64') })
+    await as('app:pw-app').execute('INSERT INTO js VALUES(1)')
+    await fails(as('reader:pw-reader').execute('INSERT INTO js VALUES(1)'), '', 'SQLITE_READONLY')
+    await fails(as('app:wrong').execute('SELECT 1'), 'unauthorized', 'UNAUTHORIZED')
+  },
+
+  // @libsql/client asks for version 2 at most, which has no cursors.
+  async cursorsOverWebSocket () {
+    const client = require('@libsql/hrana-client').openWs('ws://' + RQ_FOLLOWER, undefined, 3)
+    assert.strictEqual(await client.getVersion(), 3)
+    const stream = client.openStream()
+    const batch = stream.batch(true)
+    const counted = batch.step().query('WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 20000) SELECT i FROM n')
+    await batch.execute()
+    assert.deepStrictEqual((await counted).rows.map(row => row.i), Array.from({ length: 20000 }, (_, i) => i + 1))
+    assert.strictEqual(await stream.getAutocommit(), true)
+    client.close()
   },
 
   async leaderAndFollowerShareATransactionsData () {
-    const tx = await open(RQ_FOLLOWER).transaction('write')
+    const tx = await open('http://' + RQ_FOLLOWER).transaction('write')
     await tx.batch(['DROP TABLE IF EXISTS both', 'CREATE TABLE both(v)', 'INSERT INTO both VALUES(1)'])
     await tx.commit()
-    assert.strictEqual((await open(RQ_LEADER).execute('SELECT v FROM both')).rows[0].v, 1)
+    assert.strictEqual((await open('http://' + RQ_LEADER).execute('SELECT v FROM both')).rows[0].v, 1)
   }
 }
 
-if (process.env.RQ_RECORDS) {
-  delete flows.counters  // what runs at the same time can't be played one after the other
-  delete flows.webSocketIsRefusedAtOnce
-}
-run(flows, once)
+if (process.env.RQ_RECORDS) delete flows.counters  // what runs at the same time can't be played one after the other
+run(overBothTransports(flows), once)

@@ -3,14 +3,14 @@
 const assert = require('assert')
 const { Kysely, sql } = require('kysely')
 const { LibsqlDialect } = require('@libsql/kysely-libsql')
-const { TEXT, fails, run } = require('./flows')
+const { TEXT, fails, run, overBothTransports } = require('./flows')
 
 const { RQ_AUTH } = process.env
 
-const open = (host, authToken) => new Kysely({ dialect: new LibsqlDialect({ url: 'http://' + host, authToken }) })
+const open = (url, authToken) => new Kysely({ dialect: new LibsqlDialect({ url, authToken }) })
 
-async function withPets (host, flow) {
-  const db = open(host)
+async function withPets (url, flow) {
+  const db = open(url)
   try {
     await db.schema.dropTable('pet').ifExists().execute()
     await db.schema.createTable('pet').addColumn('id', 'integer', column => column.primaryKey())
@@ -22,7 +22,7 @@ async function withPets (host, flow) {
 }
 
 const flows = {
-  queries: host => withPets(host, async db => {
+  queries: url => withPets(url, async db => {
     const made = await db.insertInto('pet').values([{ name: TEXT, age: 3 }, { name: 'b', age: null }])
       .returning(['id', 'name']).execute()
     assert.deepStrictEqual(made, [{ id: 1, name: TEXT }, { id: 2, name: 'b' }])
@@ -36,7 +36,7 @@ const flows = {
       ['id', 'name', 'age'])
   }),
 
-  transactions: host => withPets(host, async db => {
+  transactions: url => withPets(url, async db => {
     const count = async on => (await on.selectFrom('pet').select(on.fn.countAll().as('n')).executeTakeFirst()).n
     await db.transaction().execute(async tx => {
       await tx.insertInto('pet').values({ name: 'a' }).execute()
@@ -52,11 +52,11 @@ const flows = {
 
 const once = {
   async auth () {
-    const db = open(RQ_AUTH, Buffer.from('app:pw-app').toString('base64'))
+    const db = open('http://' + RQ_AUTH, Buffer.from('app:pw-app').toString('base64'))
     assert.deepStrictEqual((await sql`SELECT ${5} AS five`.execute(db)).rows, [{ five: 5 }])
     await db.destroy()
-    await fails(sql`SELECT 1`.execute(open(RQ_AUTH)), 'unauthorized')
+    await fails(sql`SELECT 1`.execute(open('http://' + RQ_AUTH)), 'unauthorized')
   }
 }
 
-run(flows, once)
+run(overBothTransports(flows), once)

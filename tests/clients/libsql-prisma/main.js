@@ -1,15 +1,22 @@
-// Prisma with its adapter for libSQL: relations written at once, both kinds of transactions, raw SQL. Over HTTP, whatever
-// the server, the adapter doesn't know constraints by their kind (P2002, P2003): its errors have SQLite's text.
+// Prisma with its adapter for libSQL: relations written at once, both kinds of transactions, raw SQL, errors.
 'use strict'
 const assert = require('assert')
 const { PrismaClient } = require('@prisma/client')
 const { PrismaLibSql } = require('@prisma/adapter-libsql')
-const { TEXT, fails, run } = require('./flows')
+const { TEXT, fails, run, overBothTransports } = require('./flows')
 
 const { RQ_AUTH } = process.env
 
-const open = (host, authToken) =>
-  new PrismaClient({ adapter: new PrismaLibSql({ url: 'http://' + host, authToken }) })
+// As in docs/libsql.md. The adapter classifies errors by a numeric code that @libsql/client sets for local files only,
+// so no server can cause P2002 without this.
+const { ResponseError } = require('@libsql/hrana-client')
+const CODES = { UNIQUE: 2067, 'NOT NULL': 1299, 'FOREIGN KEY': 787 }
+Object.defineProperty(ResponseError.prototype, 'rawCode', {
+  get () { return CODES[/^SQLite error: (.*?) constraint failed/.exec(this.message)?.[1]] }
+})
+
+const open = (url, authToken) =>
+  new PrismaClient({ adapter: new PrismaLibSql({ url, authToken }) })
 
 // What `prisma migrate diff` writes for schema.prisma.
 const TABLES = [
@@ -22,8 +29,8 @@ const TABLES = [
   'CREATE UNIQUE INDEX "User_name_key" ON "User"("name")'
 ]
 
-async function withTables (host, flow) {
-  const db = open(host)
+async function withTables (url, flow) {
+  const db = open(url)
   try {
     for (const sql of TABLES) await db.$executeRawUnsafe(sql)
     await flow(db)
@@ -33,22 +40,22 @@ async function withTables (host, flow) {
 }
 
 const flows = {
-  queries: host => withTables(host, async db => {
+  queries: url => withTables(url, async db => {
     const born = new Date('2001-02-03T04:05:06.789Z')
     const face = Uint8Array.from([0, 127, 255])
     const made = await db.user.create({
       data: { name: TEXT, born, face, posts: { create: [{ title: 'one' }, { title: 'two' }] } }, include: { posts: true } })
     assert.deepStrictEqual([made.name, made.born, new Uint8Array(made.face)], [TEXT, born, face])
     assert.deepStrictEqual(made.posts.map(post => post.title), ['one', 'two'])
-    await fails(db.user.create({ data: { name: TEXT } }), 'UNIQUE constraint failed: User.name')
+    await fails(db.user.create({ data: { name: TEXT } }), 'name', 'P2002')
     const found = await db.post.findMany({ where: { user: { name: { contains: '漢' } } }, orderBy: { id: 'desc' }, take: 1 })
     assert.deepStrictEqual(found, [{ id: 2, title: 'two', userId: 1 }])
     assert.deepStrictEqual(await db.$queryRaw`SELECT count(*) AS n FROM Post WHERE userId = ${1}`, [{ n: 2 }])
   }),
 
-  transactions: host => withTables(host, async db => {
+  transactions: url => withTables(url, async db => {
     await db.$transaction([db.user.create({ data: { name: 'a' } }), db.user.create({ data: { name: 'b' } })])
-    const other = open(host)  // one of Prisma's does one transaction at a time, and nothing beside it
+    const other = open(url)  // one of Prisma's does one transaction at a time, and nothing beside it
     await db.$transaction(async tx => {
       const count = await tx.user.count()
       await tx.user.create({ data: { name: 'user ' + count } })
@@ -60,17 +67,17 @@ const flows = {
       throw new Error('changed my mind')
     }), 'changed my mind')
     await fails(db.$transaction([db.user.deleteMany(), db.user.create({ data: { id: 1, name: 'x' } }),
-      db.user.create({ data: { id: 1, name: 'y' } })]), 'UNIQUE constraint failed')
+      db.user.create({ data: { id: 1, name: 'y' } })]), '', 'P2002')
     assert.deepStrictEqual((await db.user.findMany()).map(user => user.name), ['a', 'b', 'user 2'])
   })
 }
 
 const once = {
   async auth () {
-    const db = open(RQ_AUTH, Buffer.from('app:pw-app').toString('base64'))
+    const db = open('http://' + RQ_AUTH, Buffer.from('app:pw-app').toString('base64'))
     assert.deepStrictEqual(await db.$queryRaw`SELECT 5 AS five`, [{ five: 5 }])
     await db.$disconnect()
   }
 }
 
-run(flows, once)
+run(overBothTransports(flows), once)
