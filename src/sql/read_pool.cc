@@ -18,9 +18,11 @@ PinnedRead::~PinnedRead() {
   pool_->give_back(std::move(reader_));
 }
 
-bool ReadPool::free() const {
+bool ReadPool::free() const { return !draining_ && has_connection(); }
+
+bool ReadPool::has_connection() const {
   const auto limit = options_.connections_max <= 0 ? SIZE_MAX : static_cast<std::size_t>(options_.connections_max);
-  return !exchanging_ && !draining_ && (!idle_.empty() || in_use_.size() < limit);
+  return !exchanging_ && (!idle_.empty() || in_use_.size() < limit);
 }
 
 Result<std::unique_ptr<Reader>> ReadPool::take_reader(std::unique_lock<std::mutex>& lock) {
@@ -124,10 +126,11 @@ Result<> ReadPool::submit(Job job) { return enqueue({.job = std::move(job), .kee
 
 Result<> ReadPool::submit_to_keep(KeepingJob job) { return enqueue({.job = nullptr, .keeps = std::move(job)}); }
 
-Result<PinnedRead> ReadPool::pin() {
+Result<PinnedRead> ReadPool::pin(const PinnedRead* replaces) {
   std::unique_lock lock(mutex_);
   if (stopping_) return fail(Errc::NotOpen);
-  if (!free()) return fail(Errc::Busy, "all read connections are in use");  // the apply thread waits for no reader
+  if (!(replaces != nullptr ? has_connection() : free()))  // the apply thread waits for no reader
+    return fail(Errc::Busy, "all read connections are in use");
   RQ_TRY(std::unique_ptr<Reader> reader, take_reader(lock));
   lock.unlock();
   if (const Result<> begun = reader->begin_snapshot(); !begun) {

@@ -63,7 +63,9 @@ class ReadPool {
 
   Result<> submit(Job job);  // Errc::Busy, NotOpen: the job is dropped uncalled
   // Opens a read transaction on the calling thread, now; waits for nobody. Errc::Busy: no connection is free; Io ...
-  Result<PinnedRead> pin();
+  // `replaces`: one that the caller holds and is about to give up. drain() waits for the caller then in any case, and
+  // does not keep it out.
+  Result<PinnedRead> pin(const PinnedRead* replaces = nullptr);
   // As submit(), but whoever gets the connection keeps it for as long as he likes. Nothing is held fast yet: renew().
   Result<> submit_to_keep(KeepingJob job);
   Result<> submit_pinned(std::shared_ptr<PinnedRead> pinned, std::function<void(Reader&)> job);
@@ -88,6 +90,7 @@ class ReadPool {
   };
   void run();
   bool free() const;  // locked: somebody may have a connection now
+  bool has_connection() const;  // locked: the same, but for drain()
   Result<std::unique_ptr<Reader>> take_reader(std::unique_lock<std::mutex>& lock);  // when free()
   void interrupt_readers();                                                         // locked
   void give_back(std::unique_ptr<Reader> reader);

@@ -55,6 +55,22 @@ TEST_F(ReadPoolTest, APinnedReadFindsAThreadWhileOthersWaitForConnections) {
   EXPECT_EQ(pool.stats().waits, 1u);
 }
 
+// A transaction that moves its view during a checkpoint must not be lost.
+TEST_F(ReadPoolTest, AHeldConnectionCanBeReplacedWhileThePoolDrains) {
+  struct Stopped final : Clock {  // the held read never counts as a long one
+    SteadyTime now() const override { return SteadyTime(1h); }
+    WallTime wall() const override { return {}; }
+  } clock;
+  ReadPool::Options stopped = options(0, 4);
+  stopped.reader.clock = &clock;
+  ReadPool pool(stopped);
+  const Result<PinnedRead> held = pool.pin();
+  ASSERT_TRUE(held);
+  ASSERT_FALSE(pool.drain(1ms));
+  EXPECT_FALSE(pool.pin());
+  EXPECT_TRUE(pool.pin(&*held));
+}
+
 TEST_F(ReadPoolTest, WhoCameWhileReadersWereKeptOutIsServedWhenTheyAreAdmitted) {
   ReadPool pool(options(0, 4));
   ASSERT_EQ(ask(pool).get(), "served");

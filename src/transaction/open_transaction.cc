@@ -452,7 +452,7 @@ bool OpenTransaction::tables_held() {
 // A newer view in which all was as the client has seen it takes the place of this one.
 Result<bool> OpenTransaction::move_view(Schema schema) {
   const Gate::Mark mark = ground_.gate.mark();
-  RQ_TRY(sql::PinnedRead reader, ground_.pool.pin());
+  RQ_TRY(sql::PinnedRead reader, ground_.pool.pin(reader_.get()));
   auto pinned = std::make_shared<sql::PinnedRead>(std::move(reader));
   Views::View view = ground_.views.take();
   Result<bool> same = false;
