@@ -135,10 +135,11 @@ def test_a_session_retries_a_select_whose_function_writes():
         node.execute("CREATE TABLE t(v)")
         select = "SELECT quietly('INSERT INTO t VALUES(1)')"
         assert results(node, "/db/session", select)[0]["values"] == [[1]]
-        assert "interactive transaction" in error(node, "BEGIN", select, "COMMIT", path="/db/session")
+        assert "interactive transaction" in error(node, "BEGIN", select, path="/db/session?close")
+        assert "error" not in str(results(node, "/db/session", "BEGIN", select, "COMMIT"))
         node.execute(select, query="?transaction")
         assert "error" not in str(results(node, "/db/session", "SELECT 1", select, "SELECT 2"))
-        assert node.rows("SELECT count(*) FROM t", "strong") == [[3]]
+        assert node.rows("SELECT count(*) FROM t", "strong") == [[4]]
         assert_equal_databases(c)
 
 
