@@ -35,8 +35,6 @@ constexpr std::size_t kRefreshTextsMax = 32;  // each is run again
 
 bool is_final(Errc code) { return code == Errc::TransactionTimeout || code == Errc::TransactionLost; }
 
-bool stops_at_error(const pb::Request& request) { return request.transaction() || request.has_session(); }
-
 // Whether something stands behind the end of the transaction.
 bool goes_on_behind_end(std::string_view sql) {
   sql::StatementScanner scanner(sql);
@@ -291,7 +289,7 @@ bool OpenTransaction::read() {
   if (std::optional<Error> refusal = ground_.refuses()) return give_up(*std::move(refusal));
   command::append(outcome_, outcome);
   ++at_;
-  if (outcome.failed != 0 && stops_at_error(request)) at_ = request.statements_size();
+  if (outcome.failed != 0 && request.transaction()) at_ = request.statements_size();
   return then(&OpenTransaction::next_statement);
 }
 
@@ -495,7 +493,7 @@ bool OpenTransaction::execute() {
     ++ground_.counts.rolled_back;
     return end_here();
   }
-  if (ran->went == Went::Failed && stops_at_error(call_->request)) at_ = call_->request.statements_size();
+  if (ran->went == Went::Failed && call_->request.transaction()) at_ = call_->request.statements_size();
   return then(&OpenTransaction::next_statement);
 }
 
@@ -684,7 +682,7 @@ void OpenTransaction::answer_error(std::string_view text, int code) {
 bool OpenTransaction::fail_statement(std::string_view text, int code) {
   answer_error(text, code);
   ++at_;
-  if (stops_at_error(call_->request)) at_ = call_->request.statements_size();
+  if (call_->request.transaction()) at_ = call_->request.statements_size();
   return then(&OpenTransaction::next_statement);
 }
 

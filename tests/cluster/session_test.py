@@ -259,6 +259,9 @@ def test_a_rolling_upgrade():
                     via.execute("INSERT INTO p VALUES(NULL)")
                     assert stream.run(via, "INSERT INTO c VALUES(last_insert_rowid()) RETURNING p") == own
                     assert "FOREIGN KEY" in str(failure(stream, via, "INSERT INTO c VALUES(-1)"))
+                    assert "FOREIGN KEY" in str(failure(stream, via, "INSERT INTO c VALUES(-1 - changes())"))
+                    transactions = leader.status()["store"]["transactions"]
+                    assert transactions["open"] == 0, transactions
         wait_for(lambda: node.request("POST", "/db/session", [])[0] == 200, "apply rules 6")
         assert_equal_databases(cluster)
 
