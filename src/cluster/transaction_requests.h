@@ -1,5 +1,6 @@
-// TransactionRequests: requests of clients in transactions that stay open over several of them (http/backend.h has the
-// contract). The transactions are with the leader (transaction/transactions.h): another node passes the requests on.
+// TransactionRequests: requests of clients in transactions that stay open over several of them (session/backend.h has
+// the contract). The transactions are with the leader (transaction/transactions.h): another node passes the requests
+// on.
 //
 // The node that was asked first makes the ticket, so that it can ask what became of the transaction when an answer is
 // lost on its way: the log itself decides that, once and for good (command/unit.h). Until it is known, and while there

@@ -1,5 +1,5 @@
-// What ties a request to a transaction that stays open over several of them (http/backend.h says what is done with it).
-// Pure.
+// What ties a request to a transaction that stays open over several of them (session/backend.h says what is done with
+// it). Pure.
 #pragma once
 
 #include <optional>

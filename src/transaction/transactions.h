@@ -45,7 +45,7 @@ class Transactions {
   Transactions(const TransactionOptions& options, Surroundings around);
   ~Transactions() { stop(); }
 
-  // Errors: as SqlReply::failure in http/backend.h says, and Errc::NotLeader, LeaderNotFound: nothing happened here.
+  // Errors: as SqlReply::failure in session/backend.h says, and Errc::NotLeader, LeaderNotFound: nothing happened here.
   void run(std::shared_ptr<TransactionCall> call);
 
   void leadership_ended();  // ends all
