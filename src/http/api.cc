@@ -195,6 +195,10 @@ void Api::respond_error(Exchange& exchange, int status, std::string_view text) c
   respond(exchange, status, kText, std::string(text) + "\n");
 }
 
+void Api::respond_busy(Exchange& exchange, std::string_view text) const {
+  respond(exchange, 503, kText, std::string(text) + "\n", kRetryAfter);
+}
+
 void Api::respond_empty(Exchange& exchange, int status, bool json) const {
   respond(exchange, status, json ? kJson : std::string_view(), {});
 }
@@ -490,6 +494,15 @@ void Api::handle(std::shared_ptr<Exchange> exchange) {
   permitted_later(call, *route, [this, call, route](bool may) mutable {
     if (enter(call, *route, may)) route->handler(call);
   });
+}
+
+void Api::reject(const std::shared_ptr<Exchange>& exchange, const Error& why) {
+  Call call;
+  const Route* route = locate(exchange, call);
+  if (route == nullptr) return;
+  const bool busy = why.code == Errc::Busy;
+  if (route->traits.refuse) return route->traits.refuse(*exchange, busy ? 503 : 413, why.text());
+  busy ? respond_busy(*exchange, why.text()) : respond_error(*exchange, 413, why.text());
 }
 
 // ---- operations

@@ -56,11 +56,13 @@ class Api final : public Service {
   // Service
   std::shared_ptr<BodySink> open(const std::shared_ptr<Exchange>& exchange) override;
   void handle(std::shared_ptr<Exchange> exchange) override;
+  void reject(const std::shared_ptr<Exchange>& exchange, const Error& why) override;
 
   // Answers. `type` and `extra` are whole header lines, each ended by CRLF.
   void respond(Exchange& exchange, int status, std::string_view type, std::string body,
                std::string_view extra = {}) const;
   void respond_error(Exchange& exchange, int status, std::string_view text) const;  // a line of text
+  void respond_busy(Exchange& exchange, std::string_view text) const;  // 503 with Retry-After: nothing was executed
   // This response and the next end when the caller loses the route's permissions (auth/revocation.h).
   void respond_in_pieces(Exchange& exchange, std::string_view type, std::string first,
                          std::shared_ptr<ByteSource> more) const;

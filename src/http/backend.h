@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/byte_source.h"
+#include "base/memory_budget.h"
 #include "base/result.h"
 #include "base/types.h"
 #include "command/command.pb.h"
@@ -63,6 +64,7 @@ struct Upload {
   bool is_image = false;
   std::string sql;      // otherwise
   pb::LoadImage image;  // complete and durable in this node's staging folder
+  MemoryBudget::Reservation memory;  // for `sql`
 };
 struct UploadOptions {
   std::string encoding;  // of a text; empty: what its bytes say

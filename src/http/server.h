@@ -21,6 +21,7 @@
 #include <string_view>
 
 #include "base/byte_source.h"
+#include "base/memory_budget.h"
 #include "base/result.h"
 #include "http/outlet.h"
 #include "http/stats.h"
@@ -41,7 +42,13 @@ struct Limits {
   std::chrono::milliseconds drain{3000};
   std::chrono::seconds handshake_time{10};  // of TLS
   std::size_t handshakes = 512;             // of TLS, under way on one net thread
+  MemoryBudget* budget = &process_budget();  // must outlive the server
+  std::chrono::milliseconds memory_wait{20'000};  // how long a large request waits for its share of the budget
+  std::string spool_dir;  // for large bodies that the budget has no room for yet; empty: they are refused
 };
+
+// For a 503 that guarantees that nothing was executed, and only for that: clients retry writes when they see it.
+inline constexpr std::string_view kRetryAfter = "Retry-After: 1\r\n";
 
 inline constexpr std::string_view kMinIndex = "X-Rqlite-Min-Index", kIdempotencyKey = "Idempotency-Key",
                                   kLastEventId = "Last-Event-ID";
@@ -106,6 +113,7 @@ class Exchange {
     endpoint.in_flight.fetch_add(1, std::memory_order_relaxed);
   }
   Request request;
+  MemoryBudget::Reservation memory;  // request_cost() of a large body; whoever keeps its data for longer takes it
   unsigned net_thread = 0;
   EndpointStats* stats = nullptr;
   std::string_view cross_origin;  // noted by the service: RouteTraits
@@ -119,6 +127,12 @@ class Service {
   // this function, when it refuses) answers. Its `request` has no body yet.
   virtual std::shared_ptr<BodySink> open(const std::shared_ptr<Exchange>& exchange) { return (void)exchange, nullptr; }
   virtual void handle(std::shared_ptr<Exchange> exchange) = 0;
+  // Instead of handle(): responds to a request whose body the server cannot take. `why` is Errc::Busy or TooLarge.
+  virtual void reject(const std::shared_ptr<Exchange>& exchange, const Error& why) {
+    const bool busy = why.code == Errc::Busy;
+    exchange->respond(
+        {.status = busy ? 503 : 413, .headers = std::string(busy ? kRetryAfter : ""), .body = why.detail});
+  }
 };
 
 class Server {

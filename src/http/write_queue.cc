@@ -39,7 +39,8 @@ WriteQueue::WriteQueue(const QueueOptions& options, Backend& backend, Clock& clo
 WriteQueue::~WriteQueue() { stop(std::chrono::milliseconds(0)); }
 
 Result<std::int64_t> WriteQueue::add(google::protobuf::RepeatedPtrField<pb::Statement>& statements,
-                                     const Credentials& credentials, const Done& done) {
+                                     const Credentials& credentials, const Done& done,
+                                     MemoryBudget::Reservation* memory) {
   Item item{.credentials = credentials, .since = clock_.now()};
   for (const pb::Statement& statement : statements) {
     item.bytes += statement.ByteSizeLong();
@@ -55,6 +56,8 @@ Result<std::int64_t> WriteQueue::add(google::protobuf::RepeatedPtrField<pb::Stat
       (aside->items.size() >= options_.capacity || aside->bytes + item.bytes > options_.bytes_max / 4))
     return fail(Errc::Busy, "write queue is full: the leader doesn't know user " + credentials.username);
   item.statements = std::move(statements);
+  if (memory != nullptr && memory->bytes() != 0)
+    item.memory = std::make_shared<MemoryBudget::Reservation>(std::move(*memory));
   item.done = done;
   item.sequence = ++sequence_;
   bytes_ += item.bytes;

@@ -58,9 +58,10 @@ class WriteQueue {
   ~WriteQueue();
 
   // The sequence number, or Errc::Busy when the queue is full (then `statements` stay with the caller). No statements:
-  // a checkpoint, done when all before are applied.
+  // a checkpoint, done when all before are applied. `memory` is taken with the statements, and kept as long as they.
   Result<std::int64_t> add(google::protobuf::RepeatedPtrField<pb::Statement>& statements,
-                           const Credentials& credentials, const Done& done);
+                           const Credentials& credentials, const Done& done,
+                           MemoryBudget::Reservation* memory = nullptr);
   void stop(std::chrono::milliseconds within);  // what waits is written if that takes no longer
   std::int64_t written_sequence() const;        // of the last request whose batch was applied
   const QueueOptions& options() const { return options_; }
@@ -78,6 +79,7 @@ class WriteQueue {
     Done done;
     pb::Once once;      // of the batch that it was sent with, and stays in
     bool open = false;  // that may have been executed
+    std::shared_ptr<MemoryBudget::Reservation> memory;  // null: the request is small
   };
   struct Aside {  // a caller whom the leader doesn't know, and all he asked for, in its order
     Credentials who;

@@ -227,7 +227,8 @@ ReadPool::Stats ReadPool::stats() const {
   return {.connections = idle_.size() + in_use_.size(),
           .busy = in_use_.size(),
           .waiting = queue_.size() + pinned_.size(),
-          .waits = waits_};
+          .waits = waits_,
+          .oldest_use = in_use_.empty() ? SteadyTime::max() : in_use_.front().since};
 }
 
 }  // namespace rq::sql

@@ -53,6 +53,7 @@ class ReadPool {
   struct Stats {
     std::size_t connections = 0, busy = 0, waiting = 0;
     std::uint64_t waits = 0;
+    SteadyTime oldest_use = SteadyTime::max();  // when the connection that has been in use longest was taken
   };
   // Gets a reader, or nullptr and why: stopped, or no connection could be opened.
   using Job = std::function<void(Reader* reader, const Error* error)>;

@@ -1,0 +1,133 @@
+// MemoryBudget: accounts for the memory that requests, their statements and their results take in this process.
+//
+// It allocates nothing. Whoever is about to use much memory reserves it first, and the Reservation returns it. Anything
+// up to kUnreservedBytes is not worth reserving, so small requests never come here and never wait.
+//
+// The capacity is three quarters of the process's memory limit; the rest is for caches, the log and the writer.
+//   - Use::Buffer is for data that can go to disk instead (a result, a body that is still arriving). It gets an eighth
+//     of the capacity and never waits: spill when try_resize() fails.
+//   - Use::Work is for memory that a request cannot do without. It gets the rest, of which an eighth of the capacity is
+//     kept for small reservations, so that large ones do not starve them.
+// Waiters of each size class are served in order. A limited number of try_resize() calls may overtake a large one.
+// To rule out deadlock, never wait while holding Use::Work.
+//
+// Threads: any. A Reservation or Waiter is used by one thread at a time, and must not outlive its budget.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <mutex>
+#include <utility>
+
+#include "base/clock.h"
+#include "base/result.h"
+
+namespace rq {
+
+inline constexpr std::size_t kUnreservedBytes = std::size_t{64} << 10;
+
+// Peak memory of a request on the leader, from its arrival until it is applied: the body, the parsed message, the log
+// entry and the copies for the peers and SQLite. `items`: its statements and parameters, if they were counted.
+std::size_t request_cost(std::size_t body_bytes, std::size_t items = 0);
+
+class MemoryBudget {
+ public:
+  enum class Use : std::uint8_t { Work, Buffer };
+
+  class Reservation {
+   public:
+    Reservation() = default;                                                     // of no budget: it cannot grow
+    Reservation(MemoryBudget& budget, Use use) : budget_(&budget), use_(use) {}  // of 0 bytes; takes no lock
+    Reservation(Reservation&& other) noexcept
+        : budget_(other.budget_), bytes_(std::exchange(other.bytes_, 0)), use_(other.use_) {}
+    Reservation& operator=(Reservation&& other) noexcept;
+    ~Reservation() { release(); }
+
+    std::size_t bytes() const { return bytes_; }
+    // False: the memory is not available now, and nothing has changed. Shrinking always succeeds.
+    [[nodiscard]] bool try_resize(std::size_t bytes);
+    [[nodiscard]] bool try_grow(std::size_t more) { return try_resize(bytes_ + more); }
+    // Only of Use::Buffer, for bytes that exist already. It may exceed the share, and makes others spill earlier.
+    void force_resize(std::size_t bytes);
+    void release() {
+      if (bytes_ != 0) (void)try_resize(0);
+    }
+
+   private:
+    friend class MemoryBudget;
+    MemoryBudget* budget_ = nullptr;
+    std::size_t bytes_ = 0;
+    Use use_ = Use::Work;
+  };
+
+  // A place in the queue. Destroying it gives up the place; a callback that another thread has begun still runs.
+  class Waiter {
+   public:
+    Waiter() = default;
+    Waiter(Waiter&& other) noexcept : budget_(std::exchange(other.budget_, nullptr)), id_(other.id_) {}
+    Waiter& operator=(Waiter&& other) noexcept;
+    ~Waiter();
+
+   private:
+    friend class MemoryBudget;
+    Waiter(MemoryBudget& budget, std::uint64_t id) : budget_(&budget), id_(id) {}
+    MemoryBudget* budget_ = nullptr;
+    std::uint64_t id_ = 0;
+  };
+  using Granted = std::function<void(Result<Reservation>)>;
+
+  struct Stats {
+    std::size_t limit = 0, capacity = 0, work = 0, buffers = 0, peak = 0;  // bytes
+    std::size_t waiting = 0;
+    std::uint64_t waits = 0, refusals = 0;
+  };
+
+  explicit MemoryBudget(std::size_t limit) { set_limit(limit); }
+  void set_limit(std::size_t limit);  // what the process may use; before anything is reserved
+
+  // Reserves Use::Work. `done` is called once: within this call, or by whichever thread returns memory or calls
+  // expire(). That thread may hold any lock, so `done` should only post the result to its own thread.
+  // Errors: those of refuse().
+  [[nodiscard]] Waiter wait(std::size_t bytes, SteadyTime deadline, Granted done);
+  // Fails the waiters whose deadline has passed. For the process's budget, the HTTP server calls it twice a second.
+  void expire(SteadyTime now);
+
+  std::size_t largest() const;  // a reservation of Use::Work above it can never succeed
+  // Counts a request that is turned away for lack of `bytes`, and returns the error for its client: Errc::TooLarge if
+  // they exceed largest(), else Errc::Busy.
+  Error refuse(std::size_t bytes);
+  // The size for a cache or queue: `usual`, but at most 1/`fraction` of the limit.
+  std::size_t scaled(std::size_t usual, std::size_t fraction) const;
+  Stats stats() const;
+
+ private:
+  struct Queued {
+    std::uint64_t id;
+    std::size_t bytes;
+    SteadyTime deadline;
+    Granted done;
+  };
+  using Queue = std::list<Queued>;
+  bool resize(Use use, std::size_t from, std::size_t to, bool force);
+  void cancel(std::uint64_t id);
+  bool is_small(std::size_t bytes) const;
+  bool fits(std::size_t from, std::size_t to) const;
+  bool may_overtake(std::size_t from, std::size_t to);
+  void account(std::size_t from, std::size_t to);
+  Queue admit();
+  void grant(Queue admitted);
+
+  std::size_t limit_ = 0, eighth_ = 0;  // eighth_: of the capacity
+  mutable std::mutex mutex_;            // guards all below
+  std::size_t small_ = 0, large_ = 0, buffers_ = 0, peak_ = 0;
+  Queue small_queue_, large_queue_;
+  unsigned overtaken_ = 0;  // times, the first of large_queue_
+  std::uint64_t last_id_ = 0, waits_ = 0, refusals_ = 0;
+};
+
+// The budget of this process. It is practically unlimited until main() sets the limit.
+MemoryBudget& process_budget();
+
+}  // namespace rq

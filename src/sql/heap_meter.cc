@@ -1,0 +1,100 @@
+#include "sql/heap_meter.h"
+
+#include <sqlite3.h>
+
+#include <algorithm>
+
+#include "base/assert.h"
+
+namespace rq::sql {
+namespace {
+
+constexpr std::size_t kFreeBytes = std::size_t{4} << 20;  // a page cache that fills up, and a small sort
+constexpr std::size_t kStepBytes = std::size_t{1} << 20;
+
+thread_local HeapMeter* current = nullptr;
+sqlite3_mem_methods plain;  // SQLite's own allocator
+
+std::size_t to_reserve(std::size_t used) {
+  return used <= kFreeBytes ? 0 : (used - kFreeBytes + kStepBytes - 1) / kStepBytes * kStepBytes;
+}
+
+}  // namespace
+
+// SQLite passes only sizes that xRoundup returned, and no null pointers.
+struct MeteredHeap {
+  static void* allocate(int size) {
+    HeapMeter* const meter = current;
+    if (meter == nullptr) return plain.xMalloc(size);
+    if (!meter->add(static_cast<std::size_t>(size))) return nullptr;
+    void* const block = plain.xMalloc(size);
+    if (block == nullptr) meter->remove(static_cast<std::size_t>(size));
+    return block;
+  }
+
+  static void free(void* block) {
+    HeapMeter* const meter = current;
+    const int size = meter == nullptr ? 0 : plain.xSize(block);
+    plain.xFree(block);
+    if (meter != nullptr) meter->remove(static_cast<std::size_t>(size));
+  }
+
+  // The C library moves large blocks without copying them, so only the difference counts.
+  static void* reallocate(void* block, int size) {
+    HeapMeter* const meter = current;
+    if (meter == nullptr) return plain.xRealloc(block, size);
+    const int before = plain.xSize(block);
+    const auto more = static_cast<std::size_t>(std::max(size - before, 0));
+    if (!meter->add(more)) return nullptr;
+    void* const moved = plain.xRealloc(block, size);
+    meter->remove(moved == nullptr ? more : static_cast<std::size_t>(std::max(before - size, 0)));
+    return moved;
+  }
+};
+
+void HeapMeter::install() {
+  RQ_ASSERT(sqlite3_config(SQLITE_CONFIG_GETMALLOC, &plain) == SQLITE_OK);
+  sqlite3_mem_methods metered = plain;
+  metered.xMalloc = MeteredHeap::allocate;
+  metered.xFree = MeteredHeap::free;
+  metered.xRealloc = MeteredHeap::reallocate;
+  RQ_ASSERT(sqlite3_config(SQLITE_CONFIG_MALLOC, &metered) == SQLITE_OK);
+}
+
+HeapMeter::HeapMeter(MemoryBudget& budget) : budget_(budget), reservation_(budget, MemoryBudget::Use::Work) {
+  if (current == nullptr) current = this;
+}
+
+HeapMeter::~HeapMeter() {
+  if (current != this) return;
+  current = nullptr;
+  if (refused_ != 0) (void)budget_.refuse(refused_);
+}
+
+bool HeapMeter::add(std::size_t bytes) {
+  const std::size_t needed = to_reserve(used_ + bytes);
+  if (needed > reservation_.bytes() && !reservation_.try_resize(needed)) {
+    refused_ = needed;
+    return false;
+  }
+  used_ += bytes;
+  return true;
+}
+
+// Keeps one step, so that a statement that allocates and frees at a boundary does not take the lock each time.
+void HeapMeter::remove(std::size_t bytes) {
+  used_ -= std::min(used_, bytes);
+  const std::size_t kept = to_reserve(used_) + kStepBytes;
+  if (reservation_.bytes() > kept) (void)reservation_.try_resize(kept);
+}
+
+std::string HeapMeter::refusal() {
+  if (current == nullptr || current->refused_ == 0) return {};
+  const std::size_t largest = current->budget_.largest();
+  if (current->refused_ <= largest)
+    return "out of memory: other large requests are using the memory that this statement needs; retry later";
+  return "out of memory: the statement needs more than the " + std::to_string(largest >> 20) +
+         " MiB that one request may use on this node; make it process less data, or give the node more memory";
+}
+
+}  // namespace rq::sql

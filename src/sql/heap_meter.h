@@ -1,0 +1,42 @@
+// HeapMeter: while one exists, what SQLite allocates on its thread counts against the memory budget.
+//
+// An allocation that the budget refuses fails, so the statement ends with SQLITE_NOMEM. The first few MiB are free and
+// take no lock. Use a meter only around statements whose failure concerns one client: reads and private views. The
+// writer must never have one, because its results would then depend on the node's memory; nor may code that classifies
+// a write.
+//
+// Threads: created and destroyed on the same thread. A meter within another one has no effect.
+#pragma once
+
+#include <cstddef>
+#include <string>
+
+#include "base/memory_budget.h"
+
+namespace rq::sql {
+
+class HeapMeter {
+ public:
+  // Routes SQLite's allocations through the meters. Call it once, before any other use of SQLite.
+  static void install();
+
+  explicit HeapMeter(MemoryBudget& budget = process_budget());
+  ~HeapMeter();
+  HeapMeter(const HeapMeter&) = delete;
+  HeapMeter& operator=(const HeapMeter&) = delete;
+
+  // The message for SQLITE_NOMEM: why the meter of this thread last refused an allocation. Empty if it has not.
+  static std::string refusal();
+
+ private:
+  friend struct MeteredHeap;
+  bool add(std::size_t bytes);
+  void remove(std::size_t bytes);
+
+  MemoryBudget& budget_;
+  MemoryBudget::Reservation reservation_;
+  std::size_t used_ = 0;     // allocated minus freed, but not below 0
+  std::size_t refused_ = 0;  // the size that the reservation could not grow to
+};
+
+}  // namespace rq::sql
