@@ -74,6 +74,7 @@ class MessageCounts {
       case Type::HeartbeatResponse:
       case Type::ReadIndex:
       case Type::ReadIndexResponse:
+      case Type::HoldReport:
         return Heartbeat;
     }
     return Heartbeat;

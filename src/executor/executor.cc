@@ -350,7 +350,7 @@ void SqlExecutor::idle() {
   if (shim_->wal_bytes() > options_.wal_bytes_soft) checkpoint_if_due();
 }
 
-Result<std::uint32_t> SqlExecutor::dry_run(const pb::Request& request, SteadyTime deadline) {
+Result<std::uint32_t> SqlExecutor::dry_run(const pb::Request& request, SteadyTime deadline, raft::Supervisor*) {
   if (!writer_) return fail(Errc::NotOpen);
   if (interruption_.canceled()) return fail(Errc::Canceled);
   if (options_.clock->now() >= deadline) return fail(Errc::DeadlineExceeded);

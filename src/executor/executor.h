@@ -131,7 +131,8 @@ class Executor : public raft::StateMachine {
   // For the leader, between entries: runs the request on the present state, until `deadline`, and rolls it back.
   // The value goes into pb::Request::timed_out_unit: number (from 1) of the statement that ran out of time, 0 when
   // none. Errc::DeadlineExceeded: the deadline is already over. Errc::Canceled; Errc::Io, NoSpace, Internal.
-  virtual Result<std::uint32_t> dry_run(const pb::Request& request, SteadyTime deadline) = 0;
+  virtual Result<std::uint32_t> dry_run(const pb::Request& request, SteadyTime deadline,
+                                        raft::Supervisor* supervisor = nullptr) = 0;
   virtual Index durable_index() const = 0;  // the log may be cut up to here (less the trailing entries)
   virtual Status status() const = 0;
   // A sync of the database's files failed: what is read may be old, nothing is applied, and only another open goes on.

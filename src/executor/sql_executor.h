@@ -72,9 +72,11 @@ class SqlExecutor final : public Executor {
   void disown_snapshots() override { images_.disown(); }
   Result<> restore(const raft::MachineSnapshot& snapshot, const std::string& image) override;
   bool look_ahead(const raft::Group& later, Index stuck) override;
+  std::uint16_t stopped_entries() const override { return position_.stopped_entries; }
 
   void interrupt() override;
-  Result<std::uint32_t> dry_run(const pb::Request& request, SteadyTime deadline) override;
+  Result<std::uint32_t> dry_run(const pb::Request& request, SteadyTime deadline,
+                                raft::Supervisor* supervisor) override;
   Index durable_index() const override;
   Status status() const override;
   bool stopped() const override { return stopped_; }

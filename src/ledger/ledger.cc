@@ -47,6 +47,7 @@ std::array<char, kLineBytes> encode(const Line& line) {
   std::array<char, kLineBytes> out{};
   put(out, 4, static_cast<std::uint8_t>(line.kind));
   put(out, 5, version_of(line));
+  put(out, 6, line.position.stopped_entries);
   put(out, 8, line.salts.first);
   put(out, 12, line.salts.second);
   put(out, 16, line.frame.number);
@@ -95,6 +96,7 @@ Result<Line> decode(std::string_view bytes) {
   registers.settings = get<std::uint64_t>(bytes, 80);
   registers.analysis_limit = get<std::uint32_t>(bytes, 88);
   registers.extensions = get<std::uint32_t>(bytes, 92);
+  line.position.stopped_entries = get<std::uint16_t>(bytes, 6);
   line.position.engine = get<std::uint64_t>(bytes, 104);
   line.position.gap = {Index{get<std::uint64_t>(bytes, 112)}, Index{get<std::uint64_t>(bytes, 120)}};
   registers.max_page_count = get<std::uint32_t>(bytes, 28);

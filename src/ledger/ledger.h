@@ -54,6 +54,7 @@ struct Position {
   Registers registers;
   std::uint64_t engine = 0;  // fingerprint of the engine that the chain was computed with
   ProofGap gap;
+  std::uint16_t stopped_entries = 0;  // raft::StateMachine::stopped_entries()
   bool operator==(const Position&) const = default;
 };
 

@@ -95,6 +95,7 @@ enum class MessageType : std::uint8_t {
   ReadIndexResponse = 16,
   RequestPreVote = 17,
   RequestPreVoteResponse = 18,
+  HoldReport = 40,  // between Drivers (replica/holds.h); it never reaches the engine
 };
 struct Message {
   MessageType type = MessageType::Append;

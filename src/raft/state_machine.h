@@ -20,6 +20,8 @@
 
 namespace rq::raft {
 
+class Supervisor;  // supervisor.h
+
 // Whoever waits for a proposal on the node that proposed it. It hears once, from any thread: of its failure here, or of
 // its effects by what the application adds (executor::SqlWaiter).
 class Waiter {
@@ -40,6 +42,7 @@ struct Group {
   // Same length as proposals on the node that proposed the group in this term, else empty. The state machine answers
   // through them (each must be answered or dropped exactly once) after the effects are visible to readers.
   std::span<const std::shared_ptr<Waiter>> waiters;
+  Supervisor* supervisor = nullptr;  // through which the entry can be watched and stopped; may be null
 };
 
 // A state of the machine, held fast: everything up to and including `index`.
@@ -84,6 +87,11 @@ class StateMachine {
   // apply() could not do the entry at `stuck`; a later one of the committed log is shown. True: it says what to do with
   // it, try again.
   virtual bool look_ahead(const Group& later, Index stuck) { return (void)later, (void)stuck, false; }
+
+  // How many entries of this state were applied with stopped statements, modulo 2^16 (supervisor.h).
+  virtual std::uint16_t stopped_entries() const { return 0; }
+  // The state contains a write that the cluster stopped. It must not be served until restore() has replaced it.
+  virtual void diverged(const std::string& why) { (void)why; }
 };
 
 }  // namespace rq::raft

@@ -34,6 +34,8 @@
 
 namespace rq::replica {
 
+class Holds;  // holds.h
+
 struct Timing {
   std::chrono::milliseconds tick{50};
   int election_ticks = 20;  // -raft-heartbeat-timeout
@@ -51,6 +53,8 @@ struct Limits {
   std::size_t reads_waiting = 100'000;
   // -raft-apply-timeout: until a proposal is part of a group
   std::chrono::nanoseconds enqueue_time = std::chrono::seconds(10);
+  std::chrono::nanoseconds write_timeout{0};  // -write-timeout; 0: none
+  std::chrono::nanoseconds hold_after = std::chrono::milliseconds(250);  // the leader holds an entry that runs longer
 };
 
 struct Proposal {
@@ -74,6 +78,7 @@ struct DriverStart {
   std::vector<raft::Entry> entries;  // the log behind `handed_over`
   Index handed_over;
   MembershipRecord record;
+  std::vector<raft::Entry> holds;  // the holds and releases in the log that the state machine has not passed
 };
 
 // What a driver starts from, made of what the log gave back and how far the state machine is. Entries up to the first
@@ -142,6 +147,7 @@ class Driver {
   std::size_t queued_bytes() const { return queued_bytes_; }
   const std::optional<Error>& broken() const { return broken_; }
   Stats& stats() { return stats_; }
+  Holds& holds() const { return *holds_; }  // any thread
   // Leader: when each peer was heard last; those that were never heard are not in it.
   const std::unordered_map<RaftId, SteadyTime>& contacts() const { return contacts_; }
   SteadyTime led_since() const { return led_since_; }
@@ -174,6 +180,7 @@ class Driver {
   Error unless_alone(const Error& error) const;
   void propose_groups();
   void propose_group();
+  void run_holds(bool tick);
   void expire_waiting(SteadyTime now);
   void tell_uncommitted(SteadyTime now);
   void carry_out();
@@ -235,6 +242,7 @@ class Driver {
 
   Feeding feeding_;
   ReadRounds reads_;
+  std::shared_ptr<Holds> holds_;
 
   std::deque<ConfWait> conf_waits_;
   struct Transfer {

@@ -654,7 +654,7 @@ void Replica::apply_range(ReplayRange range) {
 
 // Applies, and on failure (disk full, I/O, poison) tries again until it works or the node stops: an entry is never
 // passed over, and what a failed try did is undone by the state machine. A state of another member may take its place.
-void Replica::apply_entry(const raft::Entry& entry, std::span<const std::shared_ptr<raft::Waiter>> waiters) {
+void Replica::apply_entry(const raft::Entry& entry, std::span<std::shared_ptr<raft::Waiter>> waiters) {
   bool stalled = false;
   while (!stopping_.load(std::memory_order_relaxed) && !covered(entry.index)) {
     const Result<> result = try_apply(entry, waiters);
@@ -917,6 +917,9 @@ void Replica::release_waits(bool all) {
       wait.done(fail(Errc::Timeout, "timeout"));
   }
 }
+
+std::optional<RunningEntry> Replica::running_entry() const { return std::nullopt; }
+Result<> Replica::cancel_running(std::uint64_t) { return fail(Errc::NotFound, "the statement is no longer running"); }
 
 std::optional<Error> Replica::apply_error() const {
   const std::lock_guard lock(mutex_);

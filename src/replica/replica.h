@@ -35,6 +35,7 @@
 #include "raft/state_machine.h"
 #include "replica/driver.h"
 #include "replica/log_outline.h"
+#include "replica/running_entry.h"
 #include "wal/log.h"
 
 namespace rq::replica {
@@ -115,6 +116,15 @@ class Replica {
   void machine_failed(Error why);
   // Between two entries. `refuse`: may be null; called instead when apply has stopped, which may last.
   void on_apply_thread(std::function<void()> work, std::function<void(const Error&)> refuse = nullptr);
+
+  // Long entries (holds.h). What the apply thread is running now, on any member; nullopt: nothing.
+  std::optional<RunningEntry> running_entry() const;
+  // Asks the leader to stop the statement that run `id` is executing. Does not wait: the statement normally fails
+  // within a second, but may still finish. Errors, each with a detail for the operator: Errc::NotFound (the run is
+  // over), Errc::NotLeader, Errc::Unsupported (this write cannot be stopped).
+  Result<> cancel_running(std::uint64_t id);
+  Holds& holds() const { return driver_->holds(); }
+  raft::Supervisor& supervisor() const;  // for work in on_apply_thread() that operators should see and can cancel
 
   // Snapshots. A received Snapshot message is given to step() only when its image lies complete and durable at
   // staged_image(index), with its descriptor beside it (write_staged_note()).
@@ -223,6 +233,7 @@ class Replica {
   using ApplyInput = std::variant<ApplyItem, ReplayRange, raft::SnapshotDescriptor, ApplyWork>;
 
   class Shell;  // Outputs of the driver
+  class Supervision;
 
   Replica(const Options& options, Clock& clock, Rng& rng, raft::StateMachine& machine, Events& events);
   void run_raft();
@@ -250,7 +261,7 @@ class Replica {
   Result<> begin_as_founded(const MembershipRecord& record);
   void apply_item(ApplyItem& item);
   void apply_range(ReplayRange range);
-  void apply_entry(const raft::Entry& entry, std::span<const std::shared_ptr<raft::Waiter>> waiters);
+  void apply_entry(const raft::Entry& entry, std::span<std::shared_ptr<raft::Waiter>> waiters);
   Result<> try_apply(const raft::Entry& entry, std::span<const std::shared_ptr<raft::Waiter>> waiters);
   void set_applied(Index index, Term term);
   void release_waits(bool all);
@@ -267,6 +278,7 @@ class Replica {
   std::string fresh_machine_;  // what the machine said of itself while this node belonged to no cluster
   std::unique_ptr<Shell> shell_;
   std::unique_ptr<Driver> driver_;  // raft thread
+  std::shared_ptr<Supervision> supervision_;  // apply thread
 
   Mailbox<RaftInput> raft_inbox_;
   Mailbox<WalInput> wal_inbox_;

@@ -63,6 +63,7 @@ class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<S
   transaction::Gate::Pass pass;         // of a write on its way
   Index read_index;        // the store's notes of a strong read: the entry that it took its place with,
   sql::Counters counters;  // and what the counters were there
+  Term read_term;          // the store's note: the read counts only if this node is still the leader of that term
   int net_thread = -1;     // on whose inline reader short reads may run; -1: none
   SteadyTime begun;
   std::string user;                           // for whom it runs; empty: not known

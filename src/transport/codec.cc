@@ -99,6 +99,7 @@ bool known(std::uint32_t type) {
     case MessageType::ReadIndexResponse:
     case MessageType::RequestPreVote:
     case MessageType::RequestPreVoteResponse:
+    case MessageType::HoldReport:
       return type <= UINT8_MAX;
   }
   return false;

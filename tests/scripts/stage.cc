@@ -68,6 +68,8 @@ std::string_view type_name(raft::MessageType type) {
       return "pre-vote request";
     case raft::MessageType::RequestPreVoteResponse:
       return "pre-vote";
+    case raft::MessageType::HoldReport:
+      return "hold report";
   }
   return "?";
 }
