@@ -1,6 +1,8 @@
 #include "base/this_process.h"
 
+#include <pthread.h>
 #include <sched.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -8,6 +10,7 @@
 #include <iterator>
 #include <limits>
 #include <sstream>
+#include <vector>
 
 namespace rq {
 namespace {
@@ -22,33 +25,90 @@ double of_folder(const std::string& folder) {
   return kNone;
 }
 
-}  // namespace
+// Version 2 throttles a group above memory.high and kills it above memory.max; both files hold "max" for no limit.
+// Version 1 reports in memory.stat the limit that results from all groups above, even those a container cannot see.
+std::uint64_t memory_of_folder(const std::string& folder) {
+  std::uint64_t least = UINT64_MAX, bytes = 0;
+  for (const char* name : {"/memory.max", "/memory.high", "/memory.limit_in_bytes"})
+    if (std::ifstream(folder + name) >> bytes) least = std::min(least, bytes);
+  std::ifstream statistics(folder + "/memory.stat");
+  for (std::string name; statistics >> name >> bytes;)
+    if (name == "hierarchical_memory_limit") least = std::min(least, bytes);
+  return least;
+}
 
 // Each group is bound by those above it, too. A container may see its own group as the top one, under another path.
-double processor_quota(const std::string& groups, const std::string& mounted) {
-  double least = kNone;
+std::vector<std::string> folders_of(const std::string& controller, const std::string& groups,
+                                    const std::string& mounted) {
+  std::vector<std::string> folders;
   std::istringstream lines(groups);
   for (std::string line; std::getline(lines, line);) {  // "4:cpu,cpuacct:/a/b", "0::/a/b"
     const std::size_t names = line.find(':') + 1;
     const std::size_t path = line.find(':', names);
     if (names == 0 || path == std::string::npos) continue;
     const std::string controllers = "," + line.substr(names, path - names) + ",";
-    if (controllers != ",," && controllers.find(",cpu,") == std::string::npos) continue;
-    const std::string top = mounted + (controllers == ",," ? "" : "/cpu");
+    if (controllers != ",," && controllers.find("," + controller + ",") == std::string::npos) continue;
+    const std::string top = mounted + (controllers == ",," ? "" : "/" + controller);
     std::string group = line.substr(path + 1);
     while (true) {
-      least = std::min(least, of_folder(top + group));
+      folders.push_back(top + group);
       const std::size_t slash = group.find_last_of('/');
       if (slash == std::string::npos) break;
       group.resize(slash);
     }
   }
+  return folders;
+}
+
+std::string own_groups() {
+  std::ifstream file("/proc/self/cgroup");
+  return {std::istreambuf_iterator<char>(file), {}};
+}
+
+std::uint64_t stack_bytes() {  // of a new thread
+  pthread_attr_t attributes;
+  std::size_t bytes = 0;
+  if (::pthread_getattr_default_np(&attributes) != 0) return 0;
+  ::pthread_attr_getstacksize(&attributes, &bytes);
+  ::pthread_attr_destroy(&attributes);
+  return bytes;
+}
+
+}  // namespace
+
+double processor_quota(const std::string& groups, const std::string& mounted) {
+  double least = kNone;
+  for (const std::string& folder : folders_of("cpu", groups, mounted)) least = std::min(least, of_folder(folder));
+  return least;
+}
+
+std::uint64_t memory_quota(const std::string& groups, const std::string& mounted) {
+  std::uint64_t least = UINT64_MAX;
+  for (const std::string& folder : folders_of("memory", groups, mounted))
+    least = std::min(least, memory_of_folder(folder));
+  return least;
+}
+
+MemoryLimit memory_limit(unsigned threads) {
+  const auto page = static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
+  MemoryLimit least{static_cast<std::uint64_t>(::sysconf(_SC_PHYS_PAGES)) * page, "physical memory"};
+  if (const std::uint64_t quota = memory_quota(own_groups(), "/sys/fs/cgroup"); quota < least.bytes)
+    least = {quota, "cgroup"};
+  const auto lower_to = [&least](auto resource, std::uint64_t overhead, const char* source) {
+    rlimit limit{};
+    if (::getrlimit(resource, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY) return;
+    const std::uint64_t usable = limit.rlim_cur - std::min<std::uint64_t>(overhead, limit.rlim_cur / 4 * 3);
+    if (usable < least.bytes) least = {usable, source};
+  };
+  const std::uint64_t stacks = threads * stack_bytes();
+  constexpr std::uint64_t kArenaBytes = 128u << 20;  // the address space that malloc maps for a second arena
+  lower_to(RLIMIT_DATA, stacks, "RLIMIT_DATA minus thread stacks");
+  lower_to(RLIMIT_AS, stacks + kArenaBytes + memory_in_use().address_space, "RLIMIT_AS minus thread stacks and code");
   return least;
 }
 
 double processors() {
-  std::ifstream file("/proc/self/cgroup");
-  const std::string groups(std::istreambuf_iterator<char>(file), {});
+  const std::string groups = own_groups();
   cpu_set_t set;
   const int count = sched_getaffinity(0, sizeof set, &set) == 0 ? CPU_COUNT(&set) : CPU_SETSIZE;  // more than fit
   return std::min<double>(count, processor_quota(groups, "/sys/fs/cgroup"));

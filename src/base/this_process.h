@@ -14,6 +14,17 @@ double processors();
 // groups are found, of version 1 or 2. What can't be read counts as no quota.
 double processor_quota(const std::string& groups, const std::string& mounted);
 
+// The lowest memory limit of the control group and of those above it, in bytes; UINT64_MAX: none. Arguments as above.
+std::uint64_t memory_quota(const std::string& groups, const std::string& mounted);
+
+struct MemoryLimit {
+  std::uint64_t bytes = 0;
+  std::string source;  // for the log
+};
+// The lowest of physical memory, memory_quota(), RLIMIT_DATA and RLIMIT_AS. The last two also count the untouched part
+// of each stack, so the stacks of `threads` are subtracted from them.
+MemoryLimit memory_limit(unsigned threads);
+
 struct Memory {
   std::uint64_t address_space = 0;  // bytes, all three
   std::uint64_t resident = 0;

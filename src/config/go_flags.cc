@@ -4,6 +4,7 @@
 #include <charconv>
 
 #include "base/go_text.h"
+#include "base/letters.h"
 
 namespace rq::config {
 namespace {
@@ -66,6 +67,25 @@ std::string parse_integer(std::string_view text, T& out) {
   return {};
 }
 
+std::string parse_size(std::string_view text, std::uint64_t& out) {
+  constexpr std::string_view kPrefixes = "kmgt", kNoSize = "expected a number of bytes, or a size such as 512MiB";
+  double number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number, std::chars_format::fixed);
+  if (error != std::errc() || !(number >= 0)) return std::string(kNoSize);
+  std::string unit = lower_case(text.substr(static_cast<std::size_t>(end - text.data())));
+  unit.erase(0, unit.find_first_not_of(' '));
+  if (!unit.empty() && unit != "b") {
+    const std::size_t power = kPrefixes.find(unit[0]);
+    const std::string rest = unit.substr(1);
+    if (power == std::string_view::npos || !(rest.empty() || rest == "i" || rest == "ib" || rest == "b"))
+      return std::string(kNoSize);
+    for (std::size_t i = 0; i <= power; ++i) number *= rest == "b" ? 1000 : 1024;
+  }
+  if (number >= 0x1p60) return kRangeError;
+  out = static_cast<std::uint64_t>(number);
+  return {};
+}
+
 }  // namespace
 
 std::string go_quoted(std::string_view text) {
@@ -122,6 +142,14 @@ void FlagSet::unsigned_integer(std::string_view name, std::uint64_t& out, std::s
              .help = std::string(help),
              .shown_default = out == 0 ? "" : std::to_string(out),
              .set = [&out](const std::string& value) { return parse_integer(value, out); },
+             .is_default = [&out, standard = out] { return out == standard; }});
+}
+
+void FlagSet::size(std::string_view name, std::uint64_t& out, std::string_view help) {
+  add(name, {.type = "size",
+             .help = std::string(help),
+             .shown_default = out == 0 ? "" : std::to_string(out),
+             .set = [&out](const std::string& value) { return parse_size(value, out); },
              .is_default = [&out, standard = out] { return out == standard; }});
 }
 

@@ -25,6 +25,8 @@ class FlagSet {
   void boolean(std::string_view name, bool& out, std::string_view help);
   void integer(std::string_view name, std::int64_t& out, std::string_view help);
   void unsigned_integer(std::string_view name, std::uint64_t& out, std::string_view help);
+  // A number of bytes with an optional unit: 512MiB, 512Mi, 512M (all binary), 1.5GB (decimal).
+  void size(std::string_view name, std::uint64_t& out, std::string_view help);
   void duration(std::string_view name, Duration& out, std::string_view help);
 
   // Reads up to the first argument that is no flag, or behind "--". An Exit: help was asked for (code 0), or something

@@ -25,6 +25,7 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "base/memory_budget.h"
 #include "base/metrics.h"
 #include "base/result.h"
 #include "base/types.h"
@@ -80,6 +81,7 @@ struct Options {
   std::shared_ptr<tls::Config> tls_server;                            // null: plain text. Both or none
   std::shared_ptr<tls::Config> tls_client;
   std::size_t raft_queue_bytes_max = 256u << 20;  // per peer; beyond it messages are dropped (Raft repeats them)
+  MemoryBudget* budget = &process_budget();       // calls that it has no room for fail with Busy or TooLarge
 };
 
 // Answers one call; exactly once, from any thread. Dropping it unanswered closes the stream with Errc::Closed.
@@ -90,6 +92,9 @@ class Responder {
   virtual std::string peer() const = 0;                 // ip:port, for logs
   // Any thread: nobody waits for the answer any more. It must be given all the same, but what only reads may stop.
   virtual bool canceled() const { return false; }
+  // A large call holds memory of the budget until it is answered, estimated from its size. This adds the cost of its
+  // statements and parameters. On the handler's thread. Errors: MemoryBudget::refuse().
+  virtual Result<> reserve_for(std::size_t /*items*/) { return {}; }
 };
 
 class Transport {
