@@ -6,6 +6,9 @@
 #include <cstdio>
 #include <cstring>
 #include <ctime>
+#include <utility>
+
+#include "base/json_indenter.h"
 
 namespace rq {
 namespace {
@@ -374,55 +377,32 @@ std::optional<std::string> decode_any_base64(std::string_view text) {
   return decode_base64(plain);
 }
 
+void JsonIndenter::operator()(std::string_view compact, std::string& out) {
+  const auto line = [&] { out.append("\n").append(depth_ * 4, ' '); };
+  for (const char c : compact) {
+    if (in_string_) {
+      out += c;
+      in_string_ = escaped_ || c != '"';
+      escaped_ = !escaped_ && c == '\\';
+      continue;
+    }
+    const bool closes = c == '}' || c == ']';
+    const bool first = std::exchange(opened_, c == '{' || c == '[');
+    if (first != closes) {  // an empty object or array stays on its line
+      depth_ = first ? depth_ + 1 : depth_ - (depth_ > 0 ? 1 : 0);
+      line();
+    }
+    out += c;
+    in_string_ = c == '"';
+    if (c == ',') line();
+    if (c == ':') out += ' ';
+  }
+}
+
 std::string pretty_json(std::string_view compact) {
   std::string out;
   out.reserve(compact.size() * 2);
-  std::size_t depth = 0;
-  bool in_string = false;
-  const auto line = [&] { out.append("\n").append(depth * 4, ' '); };
-  for (std::size_t i = 0; i < compact.size(); ++i) {
-    const char c = compact[i];
-    if (in_string) {
-      out += c;
-      if (c == '\\' && i + 1 < compact.size())
-        out += compact[++i];
-      else if (c == '"')
-        in_string = false;
-      continue;
-    }
-    const char next = i + 1 < compact.size() ? compact[i + 1] : '\0';
-    switch (c) {
-      case '"':
-        in_string = true;
-        out += c;
-        break;
-      case '{':
-      case '[':
-        out += c;
-        if (next == (c == '{' ? '}' : ']')) {
-          out += compact[++i];
-          break;
-        }
-        ++depth;
-        line();
-        break;
-      case '}':
-      case ']':
-        depth -= depth > 0 ? 1 : 0;
-        line();
-        out += c;
-        break;
-      case ',':
-        out += c;
-        line();
-        break;
-      case ':':
-        out += ": ";
-        break;
-      default:
-        out += c;
-    }
-  }
+  JsonIndenter()(compact, out);
   return out;
 }
 

@@ -24,6 +24,10 @@ NextStep after_forwarding_failed(const Error& error, const pb::Request& request)
   return {NextStep::What::Tell, error.code == Errc::Canceled ? Error{Errc::LeadershipLost, {}} : error};
 }
 
+bool repeats_after_lost_result(const Error& error, const pb::Request& request) {
+  return request.kind() == pb::Request::QUERY && (error.code == Errc::Unreachable || is_open(error.code));
+}
+
 Error told_after_waiting(Error last) {
   return last.code == Errc::NotLeader ? Error{Errc::LeaderNotFound, {}} : std::move(last);
 }

@@ -23,6 +23,8 @@ struct NextStep {
 NextStep after_local_failure(const Error& error, const pb::Request& request, bool parked);
 // The leader, or the way to it, failed.
 NextStep after_forwarding_failed(const Error& error, const pb::Request& request);
+// The leader ran it, but its result could not be fetched.
+bool repeats_after_lost_result(const Error& error, const pb::Request& request);
 Error told_after_waiting(Error last);
 
 // No effect anywhere: may be tried again as soon as there is a leader.

@@ -4,6 +4,7 @@
 
 #include "base/contain.h"
 #include "base/log.h"
+#include "base/spill.h"
 #include "base/thread_name.h"
 #include "cluster/forwarding.h"
 #include "cluster/parts.h"
@@ -98,6 +99,7 @@ class Node::LocalJob final : public store::SqlJob {
   void finished(Result<command::Outcome>&& result) override {
     call_->request.Swap(&request);
     if (result) {
+      command::report_lost_results(*result);
       session::SqlReply reply{.outcome = *std::move(result)};
       if (reply.outcome.error.empty()) reply.served_by = node_.identity_.api_addr;
       return call_->done(std::move(reply));
@@ -128,25 +130,23 @@ class Node::LocalJob final : public store::SqlJob {
 // A request that a peer forwarded to us.
 class Node::PeerJob final : public store::SqlJob {
  public:
-  explicit PeerJob(std::shared_ptr<transport::Responder> responder) : responder_(std::move(responder)) {}
+  explicit PeerJob(Requester requester) : requester_(std::move(requester)) {}
 
   void finished(Result<command::Outcome>&& result) override {
-    if (!result) return responder_->reply(fail(result.error()));
-    pb::SqlResponse response;
-    put_outcome(request, *std::move(result), response);
-    responder_->reply(response.SerializeAsString());
+    if (!result) return requester_.responder->reply(fail(result.error()));
+    send_outcome(requester_, request, *std::move(result), pb::SqlResponse());
   }
-  bool canceled() const override { return responder_->canceled(); }
+  bool canceled() const override { return requester_.responder->canceled(); }
 
  private:
-  const std::shared_ptr<transport::Responder> responder_;
+  const Requester requester_;
 };
 
 Node::Node(Identity identity, transport::Transport& transport, auth::Authority* authority, Clock& clock,
            Metrics& metrics)
     : identity_(std::move(identity)), transport_(transport), clock_(clock), metrics_(metrics),
       membership_(member_of(identity_), clock), door_(membership_, authority, metrics),
-      founding_calls_(door_, membership_),
+      founding_calls_(door_, membership_), relay_(transport, door_, clock),
       thread_([this] { keep_running("cluster", [this] { run_cluster_thread(); }); }) {}
 
 Node::~Node() { close(); }
@@ -156,6 +156,7 @@ void Node::open(store::Store& store, const NodeOptions& options) {
                                                 .store = store,
                                                 .transport = transport_,
                                                 .door = door_,
+                                                .relay = relay_,
                                                 .clock = clock_,
                                                 .metrics = metrics_,
                                                 .version = identity_.version,
@@ -190,6 +191,7 @@ void Node::close() {
   if (parts_) parts_->proof.stop();
   if (thread_.joinable()) thread_.join();
   if (parts_) parts_->stop();
+  relay_.stop();
   open_.store(nullptr, std::memory_order_release);
   door_.close();
 }
@@ -253,7 +255,8 @@ void Node::add_sql_calls(store::Store& store) {
                              .counter = peer_counter,
                              .may = may_send,
                              .serve = [this, &store](pb::SqlRequest& message, PeerDoor::Responder responder) {
-                               auto job = std::make_shared<PeerJob>(std::move(responder));
+                               auto job = std::make_shared<PeerJob>(
+                                   Requester{std::move(responder), message.fetches() ? &relay_ : nullptr});
                                job->request.Swap(message.mutable_request());
                                job->linearizable_timeout = std::chrono::nanoseconds(message.linearizable_timeout_ns());
                                job->min_index = Index{message.min_index()};
@@ -278,6 +281,7 @@ void Node::forward(const std::shared_ptr<session::SqlCall>& call, SteadyTime par
   message.mutable_request()->Swap(&call->request);
   fill(*message.mutable_credentials(), call->routing.credentials);
   message.set_linearizable_timeout_ns(call->linearizable_timeout.count());
+  message.set_fetches(true);
   if (call->min_index) {
     message.set_min_index(call->min_index.value);
     message.set_min_index_timeout_ns(call->routing.timeout.count());
@@ -301,7 +305,15 @@ void Node::forwarded(const std::shared_ptr<session::SqlCall>& call, const std::s
     if (!take_outcome(*response, message, reply))
       return fail_call(*call, {Errc::Internal, "unreadable answer of the leader"});
     if (!message.top_level_error()) reply.served_by = leader_addr;
-    return call->done(std::move(reply));
+    if (!message.outcome().has_held()) return call->done(std::move(reply));
+    return relay_.fetch(
+        leader_addr, message.outcome().held(), [call] { return call->canceled(); },
+        [this, call, parked_until, reply = std::move(reply)](Result<Rope> results) mutable {
+          if (!results && !call->canceled() && repeats_after_lost_result(results.error(), call->request))
+            return park(call, parked_until, results.error());
+          put_fetched(std::move(results), reply.outcome);
+          call->done(std::move(reply));
+        });
   }
   NextStep next = after_forwarding_failed(response.error(), call->request);
   if (next.what == NextStep::What::Park) return park(call, parked_until, std::move(next.error));
@@ -360,6 +372,8 @@ void Node::run_cluster_thread() {
     for (Parked& one : parked) dispatch(one.call, one.until);
     for (const auto& work : waiting) work();
     if (parts != nullptr) parts->look();
+    relay_.tidy();
+    evict_spills();
     lock.lock();
   }
 }

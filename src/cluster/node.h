@@ -30,6 +30,7 @@
 #include "cluster/peer_door.h"
 #include "cluster/proof.h"
 #include "cluster/reaper.h"
+#include "cluster/result_relay.h"
 #include "http/backend.h"
 #include "journal/journal.h"
 #include "store/store.h"
@@ -83,6 +84,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   View& view() { return membership_; }
   const View& view() const { return membership_; }
   PeerDoor& door() { return door_; }  // where parts add what they answer to other nodes
+  ResultRelay& relay() { return relay_; }
   FoundingCalls& founding_calls() { return founding_calls_; }
   store::Store* store_if_open() const;
   const ImageExchange* images() const;       // null: the store isn't open
@@ -163,6 +165,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   Membership membership_;
   PeerDoor door_;
   FoundingCalls founding_calls_;
+  ResultRelay relay_;
   std::unique_ptr<Parts> parts_;       // until the end: late answers may refer to them
   std::atomic<Parts*> open_{nullptr};  // parts_ while the store is open
 

@@ -29,7 +29,7 @@ Node::Parts::Parts(const PartsContext& c, const NodeOptions& options)
       entry_skip(c.membership, c.store, c.transport, c.door, c.clock),
       capture_switch(options.wants_changes, c.membership, c.store, c.transport, c.door, c.clock),
       journal(c.membership, c.store.journal(), c.transport, c.door, c.clock),
-      transactions(c.membership, c.store, c.transport, c.door, c.clock, c.metrics, c.try_later),
+      transactions(c.membership, c.store, c.transport, c.door, c.relay, c.clock, c.metrics, c.try_later),
       tidy_at(c.clock.now() + kTidyEvery) {}
 
 void Node::Parts::look() {

@@ -31,6 +31,7 @@ struct PartsContext {
   store::Store& store;
   transport::Transport& transport;
   PeerDoor& door;
+  ResultRelay& relay;
   Clock& clock;
   Metrics& metrics;
   std::string version;

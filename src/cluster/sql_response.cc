@@ -1,11 +1,15 @@
 #include "cluster/sql_response.h"
 
+#include "base/memory_budget.h"
+#include "base/spill.h"
 #include "command/counters.h"
 
 namespace rq::cluster {
 namespace {
 
 using command::Span;
+
+constexpr std::size_t kMessageMax = 512U << 20;  // of the transport
 
 void put_statement(const command::StatementResult& statement, pb::SqlOutcome::Statement& message) {
   const auto add = [&message](Span span) {
@@ -15,6 +19,8 @@ void put_statement(const command::StatementResult& statement, pb::SqlOutcome::St
   add(statement.encoded);
   add(statement.columns);
   for (const Span row : statement.rows) add(row);
+  message.set_rows_begin(statement.all_rows.begin);
+  message.set_rows_size(statement.all_rows.size);
   message.set_affected(statement.affected);
   message.set_inserts(statement.rowid.has_value());
   message.set_rowid(statement.rowid.value_or(0));
@@ -41,6 +47,8 @@ std::optional<command::StatementResult> statement_in(const pb::SqlOutcome::State
   if (!contains(statement.columns.size == 0 ? results : statement.encoded, statement.columns)) return std::nullopt;
   for (int i = 2; i < message.spans_size() / 2; ++i)
     if (!contains(statement.encoded, statement.rows.emplace_back(span(i)))) return std::nullopt;
+  statement.all_rows = {message.rows_begin(), message.rows_size()};
+  if (!contains(statement.all_rows.size == 0 ? results : statement.encoded, statement.all_rows)) return std::nullopt;
   if (message.inserts()) statement.rowid = message.rowid();
   if (const pb::SqlOutcome::Error& error = message.error(); message.has_error())
     statement.error = command::StatementError{.code = error.code(),
@@ -73,12 +81,35 @@ Result<command::Outcome> from_message(pb::SqlOutcome&& message) {
                            .elapsed = std::chrono::nanoseconds(message.elapsed_ns()),
                            .error_code = message.error_code()};
   if (message.has_counters()) outcome.counters = command::counters_in(message.counters());
+  const Span results{0, message.has_held() ? message.held().size() : outcome.results.size()};
   for (const pb::SqlOutcome::Statement& one : message.statements()) {
-    std::optional<command::StatementResult> statement = statement_in(one, {0, outcome.results.size()});
+    std::optional<command::StatementResult> statement = statement_in(one, results);
     if (!statement) return fail(Errc::Corrupt, "a statement's ranges are outside the results");
     command::add_description(outcome, *std::move(statement));
   }
   return outcome;
+}
+
+void gather_and_send(const PeerDoor::Responder& responder, std::uint32_t render, command::Outcome&& outcome,
+                     std::function<void(command::Outcome&&)> send) {
+  post_spill_io([responder, render, outcome = std::move(outcome), send = std::move(send)]() mutable {
+    // The results, the body, the message and its frames. Indentation typically triples all but the first.
+    const std::size_t copies = (render & command::kPretty) != 0 ? 10 : 4;
+    const std::size_t size = command::results_size(outcome);
+    MemoryBudget::Reservation memory(process_budget(), MemoryBudget::Use::Work);
+    if (size > kMessageMax || !memory.try_resize(copies * size))
+      return responder->reply(fail(Errc::TooLarge, "the answer is too large to be passed on: ask the leader itself"));
+    if (const Result<> gathered = command::gather_results(outcome); !gathered)
+      command::replace_lost_results(outcome, gathered.error());
+    send(std::move(outcome));
+  });
+}
+
+void put_fetched(Result<Rope>&& results, command::Outcome& outcome) {
+  if (results)
+    outcome.spilled = *std::move(results);
+  else
+    command::replace_lost_results(outcome, results.error());
 }
 
 }  // namespace rq::cluster

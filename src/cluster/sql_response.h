@@ -1,11 +1,14 @@
 // The outcome of a forwarded request on its way back, in a pb::SqlResponse or pb::TransactionResponse. A request of a
-// session gets the described outcome. Any other gets the rendered body, which the follower passes on unchanged. Pure.
+// session gets the described outcome. Any other gets the rendered body, which the follower passes on unchanged.
+// A large result stays on the leader until the follower fetches it (result_relay.h); the follower then renders the body.
 #pragma once
 
+#include <functional>
 #include <utility>
 
 #include "base/result.h"
 #include "cluster/cluster.pb.h"
+#include "cluster/result_relay.h"
 #include "command/outcome.h"
 #include "session/backend.h"
 
@@ -23,6 +26,43 @@ void put_outcome(const pb::Request& request, command::Outcome&& outcome, Respons
   else
     response.set_body(command::render_body(outcome, request.render()));
 }
+
+// The node that forwarded a request.
+struct Requester {
+  PeerDoor::Responder responder;
+  ResultRelay* relay = nullptr;  // null: an older version, which takes any result in one message
+};
+
+// Calls `send` on a spill thread with all results of `outcome` in memory, or else responds with Errc::TooLarge.
+void gather_and_send(const PeerDoor::Responder& responder, std::uint32_t render, command::Outcome&& outcome,
+                     std::function<void(command::Outcome&&)> send);
+
+// Responds with `response` and `outcome` in it. Does not block.
+template <class Response>
+void send_outcome(const Requester& to, const pb::Request& request, command::Outcome&& outcome, Response response) {
+  command::report_lost_results(outcome);
+  if (outcome.spilled.is_small()) {
+    (void)command::gather_results(outcome);  // in memory: it cannot fail
+    put_outcome(request, std::move(outcome), response);
+  } else if (to.relay != nullptr) {
+    const pb::HeldResult held = to.relay->hold(command::take_results(outcome));
+    response.set_top_level_error(!outcome.error.empty());
+    *response.mutable_outcome() = to_message(std::move(outcome));
+    *response.mutable_outcome()->mutable_held() = held;
+  } else {
+    pb::Request form;
+    form.set_render(request.render());
+    if (request.has_session()) form.mutable_session();
+    return gather_and_send(to.responder, form.render(), std::move(outcome),
+                           [to, form, response](command::Outcome&& gathered) {
+                             send_outcome(to, form, std::move(gathered), response);
+                           });
+  }
+  to.responder->reply(response.SerializeAsString());
+}
+
+// Completes an outcome whose results were held by the leader.
+void put_fetched(Result<Rope>&& results, command::Outcome& outcome);
 
 // Parses `bytes` into `response` and moves its outcome into `reply`. Returns false if they are malformed.
 template <class Response>

@@ -40,28 +40,27 @@ std::optional<Opens> opens_of(std::string_view word) {
 
 class TransactionRequests::Served final : public TransactionCall {
  public:
-  explicit Served(PeerDoor::Responder responder) : responder_(std::move(responder)) {}
+  explicit Served(Requester requester) : requester_(std::move(requester)) {}
 
   void finished(Result<command::Outcome>&& result) override {
-    if (!result) return responder_->reply(fail(result.error()));
+    if (!result) return requester_.responder->reply(fail(result.error()));
     pb::TransactionResponse response;
     response.set_open(open);
     response.set_raft_index(result->raft_index);
     command::put(counters, *response.mutable_counters());
-    put_outcome(request, *std::move(result), response);
-    responder_->reply(response.SerializeAsString());
+    send_outcome(requester_, request, *std::move(result), std::move(response));
   }
-  bool canceled() const override { return responder_->canceled(); }
+  bool canceled() const override { return requester_.responder->canceled(); }
 
  private:
-  const PeerDoor::Responder responder_;
+  const Requester requester_;
 };
 
 TransactionRequests::TransactionRequests(const View& view, store::Store& store, transport::Transport& transport,
-                                         PeerDoor& door, const Clock& clock, Metrics& metrics,
+                                         PeerDoor& door, ResultRelay& relay, const Clock& clock, Metrics& metrics,
                                          LeaderCall::TryLater try_later)
-    : view_(view), authority_(door.authority()), store_(store), transport_(transport), clock_(clock), metrics_(metrics),
-      try_later_(std::move(try_later)) {
+    : view_(view), authority_(door.authority()), store_(store), transport_(transport), relay_(relay), clock_(clock),
+      metrics_(metrics), try_later_(std::move(try_later)) {
   door.add<pb::TransactionRequest>(
       {.type = CallType::Transaction,
        .counter = nullptr,
@@ -82,7 +81,7 @@ void TransactionRequests::serve(pb::TransactionRequest& message, PeerDoor::Respo
   const std::optional<command::Ticket> ticket = command::Ticket::parse(message.ticket());
   if (!ticket || message.opens() > static_cast<std::uint32_t>(Opens::ReadOnly))
     return responder->reply(fail(Errc::BadRequest, "unreadable request"));
-  auto call = std::make_shared<Served>(std::move(responder));
+  auto call = std::make_shared<Served>(Requester{std::move(responder), message.fetches() ? &relay_ : nullptr});
   call->request.Swap(message.mutable_request());
   call->ticket = *ticket;
   call->opens = static_cast<Opens>(message.opens());
@@ -145,6 +144,7 @@ class TransactionRequests::Attempt::Here final : public TransactionCall {
   void finished(Result<command::Outcome>&& result) override {
     client_->request.Swap(&request);
     if (!result) return attempt_->failed(result.error());
+    command::report_lost_results(*result);
     session::SqlReply reply{.outcome = *std::move(result)};
     if (reply.outcome.error.empty()) reply.served_by = attempt_->all_.view_.self().api_addr;
     reply.transaction.counters = counters;
@@ -175,6 +175,7 @@ void TransactionRequests::Attempt::forward() {
   message.set_ticket(ticket_.text());
   message.set_opens(static_cast<std::uint32_t>(opens_));
   message.set_asks(asks_);
+  message.set_fetches(true);
   message.set_linearizable_timeout_ns(call_->linearizable_timeout.count());
   command::put(call_->transaction.counters, *message.mutable_counters());
   std::string payload = message.SerializeAsString();
@@ -195,8 +196,18 @@ void TransactionRequests::Attempt::answered(Result<std::string>&& response, cons
   if (!take_outcome(*response, message, reply)) return failed({Errc::Internal, "unreadable answer of the leader"});
   if (!message.top_level_error()) reply.served_by = leader_addr;
   reply.transaction.counters = command::counters_in(message.counters());
-  if (message.open() && call_->canceled()) abandon();
-  done(std::move(reply), message.open(), message.raft_index());
+  auto deliver = [self = shared_from_this(), open = message.open(),
+                  index = message.raft_index()](session::SqlReply&& complete) {
+    if (open && self->call_->canceled()) self->abandon();
+    self->done(std::move(complete), open, index);
+  };
+  if (!message.outcome().has_held()) return deliver(std::move(reply));
+  all_.relay_.fetch(
+      leader_addr, message.outcome().held(), [client = call_] { return client->canceled(); },
+      [deliver, reply = std::move(reply)](Result<Rope> results) mutable {
+        put_fetched(std::move(results), reply.outcome);
+        deliver(std::move(reply));
+      });
 }
 
 // Nobody will ever use it again.

@@ -16,6 +16,7 @@
 #include "base/metrics.h"
 #include "cluster/leader_call.h"
 #include "cluster/peer_door.h"
+#include "cluster/result_relay.h"
 #include "cluster/view.h"
 #include "session/backend.h"
 #include "store/store.h"
@@ -26,7 +27,7 @@ namespace rq::cluster {
 class TransactionRequests {
  public:
   TransactionRequests(const View& view, store::Store& store, transport::Transport& transport, PeerDoor& door,
-                      const Clock& clock, Metrics& metrics, LeaderCall::TryLater try_later);
+                      ResultRelay& relay, const Clock& clock, Metrics& metrics, LeaderCall::TryLater try_later);
   void run(std::shared_ptr<session::SqlCall> call);
 
  private:
@@ -41,6 +42,7 @@ class TransactionRequests {
   auth::Authority* const authority_;  // null without users
   store::Store& store_;
   transport::Transport& transport_;
+  ResultRelay& relay_;
   const Clock& clock_;
   Metrics& metrics_;
   const LeaderCall::TryLater try_later_;

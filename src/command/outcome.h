@@ -1,4 +1,4 @@
-// What a SQL request came to, and its JSON form (docs/reference/http.md#results). Pure.
+// What a SQL request came to, and its JSON form (docs/reference/http.md#results).
 #pragma once
 
 #include <chrono>
@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "base/rope.h"
 #include "command/command.pb.h"
 
 namespace rq::command {
@@ -29,6 +30,9 @@ struct Counters {
   bool operator==(const Counters&) const = default;
 };
 
+// StatementError::code when results are too large or were lost: an extended code of our own for SQLITE_TOOBIG.
+inline constexpr int kResultTooLarge = 18 | (0x7f << 8);
+
 // Why a statement failed.
 struct StatementError {
   int code = 0;            // SQLite's extended result code; 0 if the error is not SQLite's
@@ -40,7 +44,7 @@ struct StatementError {
   bool took_effect = false;
 };
 
-// A range of bytes in Outcome::results.
+// A range of bytes in the results of an Outcome: `spilled`, followed by `results`.
 struct Span {
   std::size_t begin = 0, size = 0;
 };
@@ -54,6 +58,7 @@ struct StatementResult {
   bool more = false;                  // rows were left out (max_rows_of)
   Span columns;                       // the encoded column list
   std::vector<Span> rows;             // each encoded row, if the format can send rows one by one
+  Span all_rows;                      // the encoded rows and the commas between them, if the format has cursors
 };
 
 // What statistics need to know about one element of Outcome::results.
@@ -87,24 +92,39 @@ struct Outcome {
   std::vector<StatementResult> statements;  // one for each element of `results`
   int error_code = 0;                       // SQLite's extended result code for `error`, if it has one
   std::optional<Counters> counters;         // after the request, if it ran in the log
+  // The start of large results; `results` has only what follows it. Whoever may get large results uses take_results().
+  Rope spilled;
+  std::size_t longest = 0;  // the greatest size that the results had before a truncate()
 };
+
+inline std::size_t results_size(const Outcome& outcome) { return outcome.spilled.size() + outcome.results.size(); }
+// Moves all bytes of the results out of `outcome`. Its spans refer to them. No I/O.
+Rope take_results(Outcome& outcome);
+// Moves all bytes into Outcome::results. Blocks and may fail like Rope::read().
+Result<> gather_results(Outcome& outcome);
+// Replaces the results by an error which says that the request was executed, and why they are missing.
+void replace_lost_results(Outcome& outcome, const Error& why);
+// Does that if some of their bytes were lost (Rope::intact()). Call it before an outcome leaves for its client.
+void report_lost_results(Outcome& outcome);
 
 // A place between two elements of Outcome::results. The functions below keep `results`, `failed`, `tallies` and
 // `statements` consistent with each other, and leave the other fields alone.
 struct Mark {
   std::size_t bytes = 0, elements = 0;
 };
-inline Mark end_of(const Outcome& outcome) { return {outcome.results.size(), outcome.tallies.size()}; }
+inline Mark end_of(const Outcome& outcome) { return {results_size(outcome), outcome.tallies.size()}; }
 // Removes the elements after `mark`.
 void truncate(Outcome& outcome, Mark mark);
-// Appends the elements of `from`: all, or those between two marks.
+// Appends the elements of `from`: all, or those between two marks. Large ones block like Rope::store().
 void append(Outcome& outcome, const Outcome& from);
 void append(Outcome& outcome, const Outcome& from, Mark begin, Mark end);
 // Records an element whose bytes are already in `results`, for outcomes that were encoded on another node.
 void add_description(Outcome& outcome, StatementResult&& statement);
 
-// The whole answer body. `sequence_number` only for queued writes.
+// The whole answer body, of an outcome with nothing spilled. `sequence_number` only for queued writes.
 std::string render_body(const Outcome& outcome, std::uint32_t render,
                         std::optional<std::int64_t> sequence_number = std::nullopt);
+// The same for any outcome, but never indented: kPretty is left to whoever sends it. No I/O.
+Rope render_compact_body(Outcome&& outcome, std::uint32_t render);
 
 }  // namespace rq::command

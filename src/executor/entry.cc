@@ -34,7 +34,9 @@ Result<> SqlExecutor::run_entry(const raft::Group& group, Work todo) {
 }
 
 EntryRun SqlExecutor::entry_run() {
-  return {*writer_, *options_.clock, options_.steps_max, &interruption_, options_.encoders};
+  EntryRun run{*writer_, *options_.clock, options_.steps_max, &interruption_, options_.encoders};
+  run.stored_bytes_max = options_.once.answer_bytes;
+  return run;
 }
 
 bool SqlExecutor::listens(const raft::Group& group, std::size_t proposal) const {
@@ -147,9 +149,9 @@ Result<bool> SqlExecutor::run_request(const raft::Group& group, EntryRun& run, s
   const bool timed = (request.render() & command::kTimings) != 0;
   const SteadyTime start = timed ? options_.clock->now() : SteadyTime();
   using Answer = RequestRun::Answer;
-  const Answer answer = done_once(*proposals_[place]) && request.once().batch() == 0 ? Answer::Store
-                        : listens(group, place)                                      ? Answer::Render
-                                                                                     : Answer::Discard;
+  const bool stored = done_once(*proposals_[place]) && request.once().batch() == 0;
+  const Answer answer = listens(group, place) ? (stored ? Answer::Store : Answer::Render)
+                                              : (stored ? Answer::StoreOnly : Answer::Discard);
   const bool unit = request.has_unit() && apply_rules(position_.registers) >= kTransactions;
   Result<RequestRun::End> end = request.load() ? run_load_text(run, number, request, outcome, answer)
                                 : unit         ? run_unit(group, run, place)

@@ -8,6 +8,8 @@
 
 #include <algorithm>
 
+#include "base/assert.h"
+
 namespace rq::executor {
 namespace {
 
@@ -202,9 +204,11 @@ void OnceTable::add(const pb::Once& once, const command::Outcome& outcome) {
     record.kind = OnceRecord::Kind::Batch;
     record.batch = once.batch();
     record.age_ms = new_age_ms_;
-  } else if (outcome.results.size() + outcome.error.size() > limits_.answer_bytes) {
+  } else if (command::results_size(outcome) + outcome.error.size() > limits_.answer_bytes ||
+             (outcome.error.empty() && outcome.longest > limits_.answer_bytes)) {
     record.kind = OnceRecord::Kind::Done;
   } else {
+    RQ_ASSERT(outcome.spilled.empty());
     record.results = outcome.results;
     record.error = outcome.error;
     shorten(record);

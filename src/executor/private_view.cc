@@ -7,6 +7,8 @@
 #include <engine.h>
 #include <xxhash.h>
 
+#include <algorithm>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -52,9 +54,23 @@ struct Digest {
   std::uint64_t low = 0, high = 0;
   bool operator==(const Digest&) const = default;
 };
-Digest digest_of(std::string_view text) {
-  const XXH128_hash_t hash = XXH3_128bits(text.data(), text.size());
-  return {hash.low64, hash.high64};
+
+// None if the results cannot be read. The blocks are the same however the bytes are stored.
+std::optional<Digest> digest_of(const command::Outcome& outcome) {
+  Digest digest;
+  const auto add = [&digest](std::string_view block) {
+    const XXH128_hash_t hash = XXH3_128bits_withSeed(block.data(), block.size(), digest.low);
+    digest = {hash.low64, hash.high64 ^ digest.high};
+  };
+  if (outcome.spilled.empty() && outcome.results.size() <= Rope::kPieceBytes) return add(outcome.results), digest;
+  Rope all = outcome.spilled;
+  all.append(outcome.results);
+  for (std::size_t at = 0; at < all.size(); at += Rope::kPieceBytes) {
+    const Result<std::string> block = all.read(at, std::min(Rope::kPieceBytes, all.size() - at));
+    if (!block) return std::nullopt;
+    add(*block);
+  }
+  return digest;
 }
 
 // By what SQLite has in memory of a database.
@@ -89,7 +105,7 @@ class SqlPrivateView final : public PrivateView {
     Context context;
     bool setting = false;
     std::vector<SteadyTime> instants;
-    Digest answer;
+    std::optional<Digest> answer;
     Went went = Went::Well;
     sql::Counters after;
   };
@@ -184,7 +200,7 @@ Result<PrivateView::Ran> SqlPrivateView::run(Past& past, const Limits& limits) {
   statistics_ = statistics_ || entry.statistics;
   if (!done) return fail(done.error());
   if (auto device = file_.take_error(); device && Writer::of_device(*device)) return fail(*std::move(device));
-  past.answer = digest_of(ran.outcome.results);
+  past.answer = digest_of(ran.outcome);
   past.went = ran.went = went(ran.outcome);
   past.after = counters_of(*writer_);
   ran.more = steps_.more();
@@ -210,7 +226,7 @@ Result<bool> SqlPrivateView::repeat(const PrivateView& earlier, const Limits& li
     Past& now = past_.emplace_back(then);
     text_bytes_ += now.request.ByteSizeLong() + sizeof(Past);
     RQ_TRY(const Ran ran, run(now, limits));
-    if (ran.went != then.went || now.answer != then.answer || now.after != then.after) return false;
+    if (ran.went != then.went || !now.answer || now.answer != then.answer || now.after != then.after) return false;
   }
   return true;
 }

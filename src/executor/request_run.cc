@@ -2,7 +2,8 @@
 //   1. Between two pieces the connection is in the entry's transaction; within it, savepoint 0 is open exactly while
 //      transaction_ isn't None, and savepoint i + 1 exactly for each names_[i].
 //   2. trail_ holds the pieces since savepoint 0 was opened (or the one piece that was lost), in order.
-//   3. Whether anybody listens (render_) changes nothing but outcome_. Where the answer is stored all nodes render it.
+//   3. Whether anybody listens (render_) changes nothing but outcome_. Where the answer is stored all nodes render it,
+//      and come to the same bytes unless it is too long to be stored.
 //   4. In a private view the transaction is SQLite's own, and there is no savepoint 0. It isn't begun or ended here.
 #include "executor/request_run.h"
 
@@ -33,8 +34,17 @@ constexpr std::size_t kNoMore = std::string_view::npos;
 constexpr const char* kOptimize = "PRAGMA optimize(0x10012)";
 
 // A stored response must be the same on all nodes, whichever encoders they have.
-sql::Format stored_format(const pb::Request& request) {
-  return {.render = request.render() & ~static_cast<std::uint32_t>(command::kTimings)};
+sql::Format stored_format(const EntryRun& entry, const pb::Request& request, RequestRun::Answer answer) {
+  sql::Format format{.render = request.render() & ~static_cast<std::uint32_t>(command::kTimings)};
+  // Under older rules only the final size counts, and a statement that fails late still makes a long response short.
+  // So every node has to encode and count all rows, whatever its disk can take.
+  const bool bounded = apply_rules(entry.writer.settings()) >= kBoundedResponses;
+  format.limits.ignores_lack_of_room = !bounded;
+  if (answer == RequestRun::Answer::StoreOnly) {
+    format.limits.bytes_kept = entry.stored_bytes_max;
+    if (bounded) format.limits.bytes_max = entry.stored_bytes_max;
+  }
+  return format;
 }
 
 void set_counters(Writer& writer, const command::Counters& counters) {
@@ -55,9 +65,10 @@ bool gives_up(const Error& error) { return error.code == Errc::Canceled || Write
 RequestRun::RequestRun(EntryRun& entry, std::uint32_t proposal, const pb::Request& request, command::Outcome& outcome,
                        Answer answer)
     : entry_(entry), writer_(entry.writer), proposal_(proposal), request_(request), outcome_(outcome),
-      render_(answer != Answer::Discard), stored_(answer == Answer::Store),
+      render_(answer != Answer::Discard), stored_(answer == Answer::Store || answer == Answer::StoreOnly),
       session_(request.has_session() && apply_rules(writer_.settings()) >= kSessions),
-      format_(stored_ ? stored_format(request) : sql::format_of(request, entry.encoders)), results_(outcome, format_),
+      format_(stored_ ? stored_format(entry, request, answer) : sql::format_of(request, entry.encoders)),
+      results_(outcome, format_),
       unit_(request.has_unit() && apply_rules(writer_.settings()) >= kTransactions), open_(entry.open) {
   if (open_ == nullptr) return;
   transaction_ = Transaction::Whole;
@@ -111,7 +122,16 @@ Result<RequestRun::End> RequestRun::run() {
     set_counters(writer_, of_cluster);
   }
   if (apply_rules(settings) >= kScopedSettings && !settings_kept_) writer_.restore_settings(settings);
+  if (stored_) RQ_CHECK(prepare_to_store());
   return End::Done;
+}
+
+// Leaves the outcome as OnceTable::add() needs it. The start of a result never spills, so this reads from memory.
+Result<> RequestRun::prepare_to_store() {
+  if (apply_rules(writer_.settings()) < kBoundedResponses) outcome_.longest = 0;
+  if (command::results_size(outcome_) > entry_.stored_bytes_max) return {};
+  const bool stored_as_done = outcome_.longest > entry_.stored_bytes_max;
+  return stored_as_done ? Result<>() : command::gather_results(outcome_);
 }
 
 Result<> RequestRun::finish(bool failed) {
@@ -742,6 +762,7 @@ RequestRun::Went RequestRun::lost() {
     UndonePiece& left = entry_.undone_pieces[{proposal_, piece.piece}];
     left.element = {};
     command::append(left.element, outcome_, piece.element_begin, piece.element_end);
+    left.element.longest = std::max(outcome_.longest, command::results_size(outcome_));
     left.failed = piece.failed;
     left.last = piece.last;
     left.next = piece.next;
@@ -751,8 +772,10 @@ RequestRun::Went RequestRun::lost() {
 }
 
 RequestRun::Went RequestRun::replay(const UndonePiece& piece) {
-  if (piece.failed || !piece.element.results.empty()) drop_element();
-  if (render_ && !piece.element.results.empty()) {
+  const bool has_element = command::results_size(piece.element) != 0;
+  if (piece.failed || has_element) drop_element();
+  outcome_.longest = std::max(outcome_.longest, piece.element.longest);
+  if (render_ && has_element) {
     answered_ = true;
     command::append(outcome_, piece.element);
   }

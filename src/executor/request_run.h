@@ -58,6 +58,7 @@ struct EntryRun {
   // an end behind each proposal: what fails there is refused, and nobody else.
   bool end_each_proposal = false;
   std::map<std::uint32_t, command::StatementError> refused;
+  std::size_t stored_bytes_max = 0;  // OnceLimits::answer_bytes
 };
 
 class RequestRun {
@@ -65,8 +66,9 @@ class RequestRun {
   enum class End : std::uint8_t { Done, Lost };  // Lost: run the entry again
 
   // Discard: statements do the same, but outcome.results is not filled in, since nobody listens. Store: it is kept in
-  // the database, so there are no times in it, and what would differ between nodes is refused.
-  enum class Answer : std::uint8_t { Discard, Render, Store };
+  // the database, so there are no times in it, and what would differ between nodes is refused. StoreOnly: the same on
+  // a node without the client, which keeps no more of it than can be stored.
+  enum class Answer : std::uint8_t { Discard, Render, Store, StoreOnly };
   RequestRun(EntryRun& entry, std::uint32_t proposal, const pb::Request& request, command::Outcome& outcome,
              Answer answer);
   // Errors are the device's (Writer::of_device) or Errc::Canceled: the entry is to be given up.
@@ -122,6 +124,7 @@ class RequestRun {
   Result<> begin_user_transaction();
   Result<> end_user_transaction(bool keep);
   Result<> finish(bool failed);
+  Result<> prepare_to_store();
   void tell_left_open();
   Result<> end_failed_block(std::string_view rest);
   Result<> timed_out_element(const std::string& text);

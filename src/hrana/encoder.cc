@@ -29,24 +29,25 @@ std::string columns_of(sqlite3_stmt* statement) {
   return out + "]";
 }
 
-void append_value(std::string& out, sqlite3_stmt* statement, int column) {
+Result<> append_value(sql::RowOutput& output, sqlite3_stmt* statement, int column) {
+  std::string& out = output.text();
   switch (sqlite3_column_type(statement, column)) {
     case SQLITE_INTEGER:  // as a string: JavaScript's numbers end at 2^53
       out += "{\"type\":\"integer\",\"value\":\"";
       sql::append_integer(out, sqlite3_column_int64(statement, column));
-      out += "\"}";
-      return;
+      out += '"';
+      break;
     case SQLITE_FLOAT:
       out += "{\"type\":\"float\",\"value\":";
       sql::append_real(out, sqlite3_column_double(statement, column));
       break;
     case SQLITE_TEXT:
       out += "{\"type\":\"text\",\"value\":";
-      append_json_string(out, sql::text_of(statement, column));
+      RQ_CHECK(output.json_string(sql::text_of(statement, column)));
       break;
     case SQLITE_BLOB:
       out += "{\"type\":\"blob\",\"base64\":\"";
-      append_base64(out, sql::bytes_of(statement, column));
+      RQ_CHECK(output.base64(sql::bytes_of(statement, column)));
       while (out.back() == '=') out.pop_back();  // the Go client takes padded ones for NULL
       out += '"';
       break;
@@ -54,6 +55,7 @@ void append_value(std::string& out, sqlite3_stmt* statement, int column) {
       out += "{\"type\":\"null\"";
   }
   out += '}';
+  return output.checkpoint();
 }
 
 // The fields after "rows".
@@ -84,18 +86,17 @@ class HranaRows final : public sql::RowEncoder {
     return columns;
   }
 
-  Result<std::size_t> row(std::string& out) override {
+  Result<> row(sql::RowOutput& output) override {
+    std::string& out = output.text();
     if (!first_) out += ',';
     first_ = false;
-    const std::size_t begin = out.size();
     out += '[';
     for (int i = 0; i < count_; ++i) {
       if (i != 0) out += ',';
-      append_value(out, statement_, i);
-      if (out.size() > sql::kResultMax) return fail(Errc::TooLarge, "result above 1 GiB");
+      RQ_CHECK(append_value(output, statement_, i));
     }
     out += ']';
-    return begin;
+    return {};
   }
 
   void end(std::string& out, bool more, const sql::Effect& effect, const sql::Stopwatch& /*watch*/) override {

@@ -11,7 +11,7 @@ namespace rq::http {
 void AnswerWriter::add(const HttpExchange& exchange, Response&& answer) {
   compose(exchange, answer);
   if ((!answer.more && !answer.rest) || exchange.head) return;
-  chunked_ = !exchange.http10;
+  chunked_ = !exchange.http10 && !answer.sized;
   revoked_ = std::move(answer.revoked);
   if (answer.rest) {
     rest_ = std::move(answer.rest);
@@ -38,7 +38,7 @@ void AnswerWriter::compose(const HttpExchange& exchange, const Response& answer)
   out_ += ' ';
   out_.append(reason_of(answer.status)).append("\r\n").append(answer.headers).append(owner_.date);
   const bool open_end = answer.more || answer.rest;
-  if (open_end && !exchange.http10) {
+  if (open_end && !exchange.http10 && !answer.sized) {
     out_ += "Transfer-Encoding: chunked\r\n";
   } else if (answer.status != 204 && answer.status != 304 && (!open_end || answer.total_bytes)) {
     out_ += "Content-Length: ";

@@ -21,6 +21,7 @@
 #include "base/metrics.h"
 #include "http/backend.h"
 #include "http/origin.h"
+#include "http/rope_response.h"
 #include "http/route.h"
 #include "http/server.h"
 #include "http/write_queue.h"
@@ -61,6 +62,8 @@ class Api final : public Service {
   // Answers. `type` and `extra` are whole header lines, each ended by CRLF.
   void respond(Exchange& exchange, int status, std::string_view type, std::string body,
                std::string_view extra = {}) const;
+  void respond(const std::shared_ptr<Exchange>& exchange, int status, std::string_view type, Rope body, Indent indent,
+               std::string_view extra = {}) const;  // of any size: rope_response.h
   void respond_error(Exchange& exchange, int status, std::string_view text) const;  // a line of text
   void respond_busy(Exchange& exchange, std::string_view text) const;  // 503 with Retry-After: nothing was executed
   // This response and the next end when the caller loses the route's permissions (auth/revocation.h).
@@ -148,8 +151,8 @@ class Api final : public Service {
   std::shared_ptr<BodySink> boot(Call& call);
   std::shared_ptr<BodySink> replace(Call& call, bool boot);
   void redirect_to_console(Exchange& exchange, int status) const;
-  void sql_answered(Exchange& exchange, std::uint32_t render, std::string_view type, std::string_view path,
-                    std::string_view raw_query, SqlReply&& reply) const;
+  void sql_answered(const std::shared_ptr<Exchange>& holder, std::uint32_t render, std::string_view type,
+                    std::string_view path, std::string_view raw_query, SqlReply&& reply) const;
   Routing routing(const Call& call) const;
 
   const ApiOptions options_;

@@ -60,11 +60,19 @@ void Api::DbCall::done(SqlReply&& reply) {
   if (for_good && reply.failure && status_of(reply.failure->code) == 200 && reply.redirect_to.empty() &&
       !is_last_word(reply.failure->code))
     return api_.respond_error(*exchange_, 503, reply.failure->text());
-  api_.sql_answered(*exchange_, request.render(), type_, path_, query_, std::move(reply));
+  api_.sql_answered(exchange_, request.render(), type_, path_, query_, std::move(reply));
 }
 
-void Api::sql_answered(Exchange& exchange, std::uint32_t render, std::string_view type, std::string_view path,
-                       std::string_view raw_query, SqlReply&& reply) const {
+void Api::respond(const std::shared_ptr<Exchange>& exchange, int status, std::string_view type, Rope body,
+                  Indent indent, std::string_view extra) const {
+  if (exchange->stats != nullptr) exchange->stats->answered(status, clock_.now() - exchange->begun);
+  respond_with_rope(exchange, {.status = status, .headers = headers_for(*exchange, type, extra)}, std::move(body),
+                    indent);
+}
+
+void Api::sql_answered(const std::shared_ptr<Exchange>& holder, std::uint32_t render, std::string_view type,
+                       std::string_view path, std::string_view raw_query, SqlReply&& reply) const {
+  Exchange& exchange = *holder;
   if (reply.failure) {
     const Error& error = *reply.failure;
     if (error.code == Errc::NotLeader && !reply.redirect_to.empty())
@@ -81,6 +89,9 @@ void Api::sql_answered(Exchange& exchange, std::uint32_t render, std::string_vie
     extra += "X-Rqlite-Transaction: " + reply.transaction.ticket + "\r\n";
     if (!options_.allow_origin.empty()) extra += "Access-Control-Expose-Headers: X-Rqlite-Transaction\r\n";
   }
+  if (!reply.outcome.spilled.empty())
+    return respond(holder, 200, type, command::render_compact_body(std::move(reply.outcome), render),
+                   (render & command::kPretty) != 0 ? Indent::Json : Indent::No, extra);
   std::string body = reply.rendered.empty() ? command::render_body(reply.outcome, render) : std::move(reply.rendered);
   respond(exchange, 200, type, std::move(body), extra);
 }

@@ -79,6 +79,7 @@ struct Response {
   std::function<void(std::unique_ptr<Outlet>)> rest;
   // The size of `body` and `more` together, if known. HTTP/1.0 has no chunks, so it is sent as Content-Length there.
   std::optional<std::uint64_t> total_bytes;
+  bool sized = false;  // with total_bytes: HTTP/1.1 gets a Content-Length too, and no chunks
   // For `more` and `rest`: once it returns true, nothing more is sent and the connection is reset. May be null.
   std::function<bool()> revoked;
   // For a GET with Request::websocket, instead of all other fields: the connection becomes a WebSocket.

@@ -65,7 +65,7 @@ using SqlTransaction = command::Transaction;
 
 // How a SQL request ended. `failure` says why it did not run; without one, `outcome` or `rendered` counts.
 struct SqlReply {
-  command::Outcome outcome;      // ran here: to be rendered
+  command::Outcome outcome;      // to be rendered; also a large result from elsewhere (command::take_results())
   std::string rendered;          // ran elsewhere: the body as the leader rendered it (outcome unused)
   std::optional<Error> failure;  // did not run: LeaderNotFound -> 503, Unauthorized -> 401, NotLeader -> 301 ...
   std::string served_by;         // X-RQLITE-SERVED-BY; empty: header absent

@@ -13,6 +13,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "base/clock.h"
 #include "base/result.h"
@@ -47,6 +48,36 @@ struct Effect {
   command::Counters counters;         // of the connection: an earlier statement may have set them
 };
 
+// How much of the results of one request is encoded and kept.
+struct ResultLimits {
+  std::size_t bytes_max = kResultMax;  // a statement whose rows exceed it fails
+  std::size_t bytes_kept = SIZE_MAX;   // what follows may be counted and dropped: nobody will read it
+  // Bytes that find no room are counted and dropped too, so that no statement fails for what only this node lacks.
+  bool ignores_lack_of_room = false;
+};
+
+// Where rows are encoded to: Outcome::results, which moves on to Outcome::spilled whenever it has grown to a chunk.
+// Errors: Errc::TooLarge, when the limit is exceeded or there is no room in memory or on disk.
+class RowOutput {
+ public:
+  RowOutput(command::Outcome& outcome, const ResultLimits& limits);
+
+  std::string& text() { return outcome_.results; }  // append to it; any call below may empty it
+  // Call it after each value.
+  Result<> checkpoint() { return outcome_.results.size() < flush_at_ ? Result<>() : flush(); }
+  // append_json_string() and append_base64() for values of any size. The end of the value is left in text().
+  Result<> json_string(std::string_view value);
+  Result<> base64(std::string_view value);
+
+ private:
+  Result<> flush();
+
+  command::Outcome& outcome_;
+  const ResultLimits& limits_;
+  std::size_t flush_at_;     // size of text()
+  const std::size_t slice_;  // of a large value
+};
+
 // Encodes the rows of one prepared statement: begin(), row() for each, end(). After an error or end(), begin() may
 // follow again. `render` holds bits of command::Render.
 class RowEncoder {
@@ -54,9 +85,9 @@ class RowEncoder {
   virtual ~RowEncoder() = default;
   // Returns where the column list is in `out`. `has_row`: the statement is positioned on its first row.
   virtual command::Span begin(std::string& out, std::uint32_t render, bool has_row) = 0;
-  // Encodes the current row, and returns where it starts in `out`, after any separator. Errors: Errc::TooLarge when
-  // `out` exceeds kResultMax, Errc::BadRequest for a value that the format cannot represent.
-  virtual Result<std::size_t> row(std::string& out) = 0;
+  // Encodes the current row, after a separator if it is not the first. Errors: those of `output`, and Errc::BadRequest
+  // for a value that the format cannot represent.
+  virtual Result<> row(RowOutput& output) = 0;
   // `more`: rows were left out.
   virtual void end(std::string& out, bool more, const Effect& effect, const Stopwatch& watch) = 0;
 };
@@ -79,7 +110,7 @@ class Encoder {
   virtual void description(std::string& out, const Statement& statement) const = 0;
 
   // Whether clients can fetch the remaining rows of a result. Then command::max_rows_of() is the size of a chunk rather
-  // than a limit, it applies only where the rest can be fetched, and StatementResult::rows is filled in.
+  // than a limit, it applies only where the rest can be fetched, and StatementResult::all_rows is filled in.
   virtual bool has_cursors() const = 0;
 };
 

@@ -69,32 +69,32 @@ class JsonRows final : public RowEncoder {
     return is_associative(render) ? associative_header(out) : header(out);
   }
 
-  Result<std::size_t> row(std::string& out) override {
+  Result<> row(RowOutput& output) override {
+    std::string& out = output.text();
     const bool associative = is_associative(render_);
     if (!first_)
       out += ',';
     else if (!associative)
       out += ",\"values\":[";
     first_ = false;
-    const std::size_t begin = out.size();
     if (associative) {
       out += '{';
       for (const std::size_t i : sorted_) {
         if (i != sorted_.front()) out += ',';
         out += columns_[i].name;
         out += ':';
-        RQ_CHECK(bounded_value(out, columns_[i]));
+        RQ_CHECK(bounded_value(output, columns_[i]));
       }
       out += '}';
-      return begin;
+      return {};
     }
     out += '[';
     for (const Column& column : columns_) {
       if (column.index != 0) out += ',';
-      RQ_CHECK(bounded_value(out, column));
+      RQ_CHECK(bounded_value(output, column));
     }
     out += ']';
-    return begin;
+    return {};
   }
 
   void end(std::string& out, bool more, const Effect& /*effect*/, const Stopwatch& watch) override {
@@ -163,16 +163,13 @@ class JsonRows final : public RowEncoder {
   }
 
   // A BLOB of 256 MiB that is shown as text may take six times as much.
-  Result<> bounded_value(std::string& out, const Column& column) const {
-    if ((render_ & command::kExact) != 0)
-      exact_value(out, column.index);
-    else
-      RQ_CHECK(value(out, column));
-    if (out.size() > kResultMax) return fail(Errc::TooLarge, "result above 1 GiB");
-    return {};
+  Result<> bounded_value(RowOutput& output, const Column& column) const {
+    RQ_CHECK((render_ & command::kExact) != 0 ? exact_value(output, column.index) : value(output, column));
+    return output.checkpoint();
   }
 
-  Result<> value(std::string& out, const Column& column) const {
+  Result<> value(RowOutput& output, const Column& column) const {
+    std::string& out = output.text();
     switch (sqlite3_column_type(statement_, column.index)) {
       case SQLITE_INTEGER: {
         const std::int64_t number = sqlite3_column_int64(statement_, column.index);
@@ -188,11 +185,9 @@ class JsonRows final : public RowEncoder {
         return {};
       case SQLITE_TEXT:
         if (column.show == Show::Date) return append_date(out, text_of(statement_, column.index));
-        append_json_string(out, text_of(statement_, column.index));
-        return {};
+        return output.json_string(text_of(statement_, column.index));
       case SQLITE_BLOB:
-        blob(out, column, bytes_of(statement_, column.index));
-        return {};
+        return blob(output, column, bytes_of(statement_, column.index));
       default:
         out += "null";
         return {};
@@ -200,38 +195,45 @@ class JsonRows final : public RowEncoder {
   }
 
   // The form shows the type: a REAL has a point or an exponent, a BLOB is an object.
-  void exact_value(std::string& out, int column) const {
+  Result<> exact_value(RowOutput& output, int column) const {
+    std::string& out = output.text();
     switch (sqlite3_column_type(statement_, column)) {
       case SQLITE_INTEGER:
-        return append_integer(out, sqlite3_column_int64(statement_, column));
+        append_integer(out, sqlite3_column_int64(statement_, column));
+        break;
       case SQLITE_FLOAT:
-        return append_real(out, sqlite3_column_double(statement_, column));
+        append_real(out, sqlite3_column_double(statement_, column));
+        break;
       case SQLITE_TEXT:
-        return append_json_string(out, text_of(statement_, column));
+        return output.json_string(text_of(statement_, column));
       case SQLITE_BLOB:
         out += "{\"blob\":\"";
-        append_base64(out, bytes_of(statement_, column));
+        RQ_CHECK(output.base64(bytes_of(statement_, column)));
         out += "\"}";
-        return;
+        break;
       default:
         out += "null";
     }
+    return {};
   }
 
-  void blob(std::string& out, const Column& column, std::string_view bytes) const {
-    if (column.text_like) return append_json_string(out, bytes);
+  Result<> blob(RowOutput& output, const Column& column, std::string_view bytes) const {
+    if (column.text_like) return output.json_string(bytes);
+    std::string& out = output.text();
     if ((render_ & command::kBlobArray) == 0) {
       out += '"';
-      append_base64(out, bytes);
+      RQ_CHECK(output.base64(bytes));
       out += '"';
-      return;
+      return {};
     }
     out += '[';
     for (std::size_t i = 0; i < bytes.size(); ++i) {
       if (i != 0) out += ',';
       append_integer(out, static_cast<unsigned char>(bytes[i]));
+      RQ_CHECK(output.checkpoint());
     }
     out += ']';
+    return {};
   }
 
   sqlite3_stmt* const statement_;

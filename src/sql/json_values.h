@@ -16,14 +16,14 @@ namespace rq::sql {
 
 inline std::string_view bytes_of(sqlite3_stmt* statement, int column) {
   const void* data = sqlite3_column_blob(statement, column);
-  return {static_cast<const char*>(data == nullptr ? "" : data),
-          static_cast<std::size_t>(sqlite3_column_bytes(statement, column))};
+  if (data == nullptr) return "";  // empty, or out of memory: then the next step fails
+  return {static_cast<const char*>(data), static_cast<std::size_t>(sqlite3_column_bytes(statement, column))};
 }
 
 inline std::string_view text_of(sqlite3_stmt* statement, int column) {
   const auto* data = sqlite3_column_text(statement, column);
-  return {data == nullptr ? "" : reinterpret_cast<const char*>(data),
-          static_cast<std::size_t>(sqlite3_column_bytes(statement, column))};
+  if (data == nullptr) return "";  // as above
+  return {reinterpret_cast<const char*>(data), static_cast<std::size_t>(sqlite3_column_bytes(statement, column))};
 }
 
 inline void append_integer(std::string& out, std::int64_t value) {

@@ -18,6 +18,7 @@ namespace {
 
 constexpr std::size_t kRememberedMax = 1024;
 constexpr std::size_t kRememberedBytes = 4096;  // longer texts are not remembered
+constexpr std::size_t kShortResultBytes = 1U << 20;  // of a run with a limit on its steps
 constexpr std::string_view kWriteRefused = "attempt to change database via query operation";
 // PRAGMAs that reach beyond this connection and its request when they set something: files, the protection of the
 // schema.
@@ -212,7 +213,10 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
   Ran ran = Ran::Done;
   const bool transaction = request.transaction() && !options.keep_transaction;
   if (transaction) (void)connection_->run("BEGIN");
-  ResultWriter writer(outcome, format_of(request, options_.encoders));
+  const bool is_short = options.max_steps != UINT64_MAX;
+  Format format = format_of(request, options_.encoders);
+  if (is_short) format.limits.bytes_max = kShortResultBytes;
+  ResultWriter writer(outcome, format);
   bool timed_out = false;
   for (const pb::Statement& statement : request.statements()) {
     if (outcome.failed != 0 && request.has_session()) break;
@@ -224,7 +228,7 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
     const Result<> done = statement.describe() ? describe(statement.sql(), writer) : run_string(statement, writer);
     if (done) continue;
     const Stop why = connection_->stopped();
-    if (why == Stop::Steps) {
+    if (why == Stop::Steps || (is_short && done.error().code == Errc::TooLarge)) {
       if (long_texts_.size() >= kRememberedMax) long_texts_.clear();
       if (statement.sql().size() <= kRememberedBytes) long_texts_.insert(statement.sql());
       ran = Ran::Exceeded;

@@ -55,7 +55,7 @@ class Reader final : private Authorizer {
   static Result<std::unique_ptr<Reader>> open(const ReaderOptions& options);
 
   struct RunOptions {
-    std::uint64_t max_steps = UINT64_MAX;  // beyond it: Exceeded, and the text is remembered
+    std::uint64_t max_steps = UINT64_MAX;  // beyond it, or beyond 1 MiB of results: Exceeded; the text is remembered
     const Cancellation* cancellation = nullptr;
     bool keep_transaction = false;  // begin_snapshot() was called: run inside, leave it open
     Counters counters = {};

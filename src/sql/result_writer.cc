@@ -2,9 +2,12 @@
 
 #include <engine.h>
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
+#include "base/go_text.h"
+#include "base/spill.h"
 #include "command/render.h"
 #include "sql/code_names.h"
 
@@ -20,6 +23,7 @@ struct ColumnPlan {
 
 namespace {
 
+static_assert(kResultTooLarge == command::kResultTooLarge);
 constexpr std::size_t kPieceBytes = 1u << 20;  // of rows, where a result may come in pieces
 
 // Call it after the first step, which is when SQLite notices a schema change.
@@ -47,7 +51,69 @@ tl::unexpected<Error> step_failed(const Statement& statement, int code) {
   return fail(errc_of(code), sqlite3_errmsg(sqlite3_db_handle(statement.handle())));
 }
 
+// Moves Outcome::results to the end of Outcome::spilled.
+Result<> move_to_rope(command::Outcome& outcome, const ResultLimits& limits) {
+  Result<> stored;
+  if (outcome.spilled.size() < limits.bytes_kept)
+    stored = outcome.spilled.store(outcome.results);
+  else
+    outcome.spilled.add_lost(outcome.results.size(), {Errc::Internal, "the client is on another node"});
+  outcome.results.clear();
+  return stored;
+}
+
+// The size of Outcome::results at which it is a chunk, or exceeds the limit.
+std::size_t flush_size(const command::Outcome& outcome, const ResultLimits& limits) {
+  const std::size_t room = limits.bytes_max - std::min(limits.bytes_max, outcome.spilled.size());
+  return std::min(spill_options().chunk_bytes, room + 1);
+}
+
+// How much of a large value is encoded at a time: whole groups of base64, and room for a UTF-8 sequence.
+std::size_t slice_bytes() { return (std::min<std::size_t>(spill_options().chunk_bytes, 64U << 10) / 3 + 2) * 3; }
+
+// The last position up to `at` that is not within a valid UTF-8 sequence.
+std::size_t character_boundary(std::string_view text, std::size_t at) {
+  for (std::size_t back = 0; back < 4; ++back)
+    if ((static_cast<unsigned char>(text[at - back]) & 0xc0) != 0x80) return at - back;
+  return at;
+}
+
 }  // namespace
+
+RowOutput::RowOutput(command::Outcome& outcome, const ResultLimits& limits)
+    : outcome_(outcome), limits_(limits), flush_at_(flush_size(outcome, limits)), slice_(slice_bytes()) {}
+
+Result<> RowOutput::flush() {
+  if (command::results_size(outcome_) > limits_.bytes_max) return fail(Errc::TooLarge, "result above 1 GiB");
+  const Result<> stored = move_to_rope(outcome_, limits_);
+  flush_at_ = flush_size(outcome_, limits_);
+  if (stored || limits_.ignores_lack_of_room) return {};
+  return fail(Errc::TooLarge,
+              "the result does not fit in memory: " + stored.error().text() + "; select less data or free disk space");
+}
+
+Result<> RowOutput::json_string(std::string_view value) {
+  std::string& out = outcome_.results;
+  for (bool first = true;; first = false) {
+    const std::size_t size = value.size() <= slice_ ? value.size() : character_boundary(value, slice_);
+    const std::size_t quote = out.size();
+    append_json_string(out, value.substr(0, size));
+    if (!first) out.erase(quote, 1);
+    value.remove_prefix(size);
+    if (value.empty()) return {};
+    out.pop_back();  // the closing quote
+    RQ_CHECK(checkpoint());
+  }
+}
+
+Result<> RowOutput::base64(std::string_view value) {
+  for (; value.size() > slice_; value.remove_prefix(slice_)) {
+    append_base64(outcome_.results, value.substr(0, slice_));
+    RQ_CHECK(checkpoint());
+  }
+  append_base64(outcome_.results, value);
+  return {};
+}
 
 Format format_of(const pb::Request& request, EncoderChoice encoders) {
   return {.encoder = encoders == nullptr ? &json_encoder() : &encoders(request.render()),
@@ -62,17 +128,19 @@ Failure last_failure(const Connection& connection, bool compiling) {
 }
 
 std::size_t ResultWriter::begin_element() {
-  if (!outcome_.results.empty()) outcome_.results += ',';
-  return outcome_.results.size();
+  if (command::results_size(outcome_) != 0) outcome_.results += ',';
+  return command::results_size(outcome_);
 }
 
 // Returns the element's description, or null if the request needs none.
 command::StatementResult* ResultWriter::end_element(std::size_t begin, const command::Tally& tally) {
   outcome_.tallies.push_back(tally);
   if (tally.failed) ++outcome_.failed;
+  // Many small elements add up too. If they find no room, command::report_lost_results() fails the whole response.
+  if (outcome_.results.size() >= spill_options().chunk_bytes) (void)move_to_rope(outcome_, format_.limits);
   if (!format_.describes) return nullptr;
   command::StatementResult& described = outcome_.statements.emplace_back();
-  described.encoded = {begin, outcome_.results.size() - begin};
+  described.encoded = {begin, command::results_size(outcome_) - begin};
   return &described;
 }
 
@@ -107,38 +175,43 @@ Result<bool> ResultWriter::piece(Statement& statement, int& code) {
 // Continues after a step that returned `code`. Returns whether rows were left out; if they are skipped, the statement
 // is positioned on the first of them.
 Result<bool> ResultWriter::write_rows(Statement& statement, int& code, const Stopwatch& watch, Unshown unshown) {
-  std::string& out = outcome_.results;
-  const auto undo = [&out, size = out.size()](tl::unexpected<Error> error) {
-    out.resize(size);
+  const auto size = [this] { return command::results_size(outcome_); };
+  const auto undo = [this, mark = command::end_of(outcome_)](tl::unexpected<Error> error) {
+    command::truncate(outcome_, mark);
     return error;
   };
   const bool cursors = format_.encoder->has_cursors();
   const std::uint32_t max_rows = cursors && unshown == Unshown::Computed ? 0 : command::max_rows_of(format_.render);
   RowEncoder& encoder = row_encoder(statement, format_);
   const std::size_t begin = begin_element();
-  const command::Span columns = encoder.begin(out, format_.render, code == SQLITE_ROW);
-  const std::size_t piece_end = cursors ? out.size() + kPieceBytes : SIZE_MAX;
+  command::Span columns = encoder.begin(outcome_.results, format_.render, code == SQLITE_ROW);
+  columns.begin += outcome_.spilled.size();
+  RowOutput output(outcome_, format_.limits);
+  const std::size_t rows_begin = size();
+  const std::size_t piece_end = cursors ? rows_begin + kPieceBytes : SIZE_MAX;
   const bool keeps_spans = cursors && format_.describes;
   std::vector<command::Span> spans;
   std::uint64_t count = 0;
   for (; code == SQLITE_ROW; ++count, code = statement.step()) {
-    if (max_rows != 0 && (count >= max_rows || out.size() >= piece_end)) break;
-    const Result<std::size_t> row = encoder.row(out);
-    if (!row) return undo(fail(row.error()));
-    if (keeps_spans) spans.push_back({*row, out.size() - *row});
+    if (max_rows != 0 && (count >= max_rows || size() >= piece_end)) break;
+    const std::size_t row_begin = size() + (count == 0 ? 0 : 1);
+    if (const Result<> row = encoder.row(output); !row) return undo(fail(row.error()));
+    if (keeps_spans) spans.push_back({row_begin, size() - row_begin});
   }
+  const auto all_rows = cursors && count != 0 ? command::Span{rows_begin, size() - rows_begin} : command::Span();
   const bool more = code == SQLITE_ROW;
   while (code == SQLITE_ROW && unshown == Unshown::Computed) code = statement.step();
   if (is_error(code)) return undo(step_failed(statement, code));
   sqlite3* const db = sqlite3_db_handle(statement.handle());
   const Effect effect = effect_of(statement, {sqlite3_last_insert_rowid(db), sqlite3_changes64(db)});
-  encoder.end(out, more, effect, watch);
+  encoder.end(outcome_.results, more, effect, watch);
   if (effect.affected != 0) count = static_cast<std::uint64_t>(effect.affected);
   if (auto* const described = end_element(begin, {.rows = count})) {
     described->affected = effect.affected;
     described->rowid = effect.rowid;
     described->more = more;
     described->columns = columns;
+    described->all_rows = all_rows;
     described->rows = std::move(spans);
   }
   return more;

@@ -2,6 +2,8 @@
 // exactly one element to Outcome::results, in the request's format (sql/encoder.h), and counts it. For a request of a
 // session it also describes the element in Outcome::statements.
 //
+// Large results spill (base/rope.h), so any function may wait for the disk.
+//
 // No clock of its own: with timings the caller hands in a Stopwatch.
 #pragma once
 
@@ -19,6 +21,7 @@ struct Format {
   const Encoder* encoder = &json_encoder();
   std::uint32_t render = 0;  // bits of command::Render
   bool describes = false;    // Outcome::statements is filled in
+  ResultLimits limits = {};
 };
 Format format_of(const pb::Request& request, EncoderChoice encoders);
 
@@ -42,7 +45,7 @@ class ResultWriter {
   void changes(const Statement& statement, const command::Counters& counters, const Stopwatch& watch);
 
   // Steps `statement` to its end and appends its query result. On error nothing is appended: the Error is SQLite's, or
-  // Errc::BadRequest when a date can't be written. The bytes of a result are bounded by kResultMax (Errc::TooLarge).
+  // Errc::BadRequest when a date can't be written. Errc::TooLarge: see RowOutput.
   // "more":true stands for rows that aren't shown (command::max_rows_of). In the log they are computed all the same:
   // one of them may fail, and every node must come to that.
   enum class Unshown : std::uint8_t { Computed, Skipped };

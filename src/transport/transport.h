@@ -68,6 +68,7 @@ enum class CallType : std::uint8_t {
   Transaction = 36,
   Hrana = 37,
   Abandon = 38,  // sent and taken by the transport itself
+  ReadResult = 39,
 };
 
 struct Options {
