@@ -153,8 +153,8 @@ def one_round(rng, lose_a_disk):
 
         def all_ready():
             for node in left:
-                if dead(node):
-                    assert node.process.wait() == -signal.SIGKILL, node.id + " ended by itself"
+                if not node.alive():  # not dead(): the main thread is also a zombie while another one calls exec
+                    assert node.process.returncode == -signal.SIGKILL, node.id + " ended by itself"
                     node.start()
             return all(node.ready() for node in left)
 
