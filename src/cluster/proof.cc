@@ -477,7 +477,7 @@ std::string Proof::json() const {
     const bool known = found != book_.last().end() && now - found->second.heard < ProofTiming().silent_after;
     const ProofBook::Last last = found == book_.last().end() ? ProofBook::Last{} : found->second;
     const ProofAnswer& said = last.said;
-    const bool compared = said.now.report.value != 0 &&
+    const bool compared = said.now.report.value != 0 && !book_.awaits_comparison(member.raft_id, now) &&
                           (agreed.empty() || agreed.rbegin()->second.engine == said.now.report.engine);
     const char* state = !known              ? "unreachable"
                         : said.quarantined  ? "quarantined"

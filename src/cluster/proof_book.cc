@@ -304,6 +304,20 @@ void ProofBook::trust(SteadyTime now) {
   databases_.contradiction.reset();
 }
 
+bool ProofBook::awaits_comparison(RaftId member, SteadyTime now) const {
+  if (!trusted(now) || member == self_) return false;
+  const auto own = last_.find(self_), other = last_.find(member);
+  if (own == last_.end() || other == last_.end()) return true;
+  const ProofAnswer& said = other->second.said;
+  if (said.known.empty()) return true;
+  const auto agreed = agreed_.find(said.known.back().index.value);
+  if (agreed == agreed_.end() || agreed->second != said.known.back().report) return true;
+  const ProofValue& scrub = own->second.said.scrub;
+  if (!scrub.index) return false;
+  if (!said.scrub.index) return said.copy_of.empty() || said.copy_of.front() != self_;
+  return scrub.index != said.scrub.index || scrub.report.value == 0 || scrub.report != said.scrub.report;
+}
+
 void ProofBook::trust_self(SteadyTime now) {
   const auto self = last_.find(self_);
   if (!trusted(now) || self == last_.end()) return;

@@ -131,6 +131,9 @@ class ProofBook {
   // The operator says that this node's state is the right one: for a while its values count as agreed.
   void trust(SteadyTime now);
   bool trusted(SteadyTime now) const { return now < trusted_until_; }
+  // While this node is trusted, majorities decide nothing, so no member is found odd. This says instead whether a
+  // member has yet to report the chain and the scrub of this node.
+  bool awaits_comparison(RaftId member, SteadyTime now) const;
   const std::map<RaftId, Last>& last() const { return last_; }
   // What was reported of the newest scrub.
   Index scrub_index() const { return scrub_question_.index; }

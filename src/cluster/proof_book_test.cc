@@ -262,6 +262,28 @@ TEST_F(ProofBookTest, TheOperatorsWordCountsForAWhile) {
   EXPECT_EQ(book.agreed().at(12), (ProofReport{kEngine, 6}));
 }
 
+TEST_F(ProofBookTest, AfterTrustAMemberAwaitsComparisonUntilItEqualsTheTrustedNode) {
+  const auto awaits = [this](std::uint64_t member) { return book.awaits_comparison(RaftId{member}, now); };
+  book.trust(now);
+  round(chain(9, 5), chain(9, 5), chain(9, 6));
+  EXPECT_FALSE(awaits(1));
+  EXPECT_FALSE(awaits(2));
+  EXPECT_TRUE(awaits(3));
+  // Equal chains, but the two others share a damaged page. A scrub in progress proves nothing.
+  round(scrub(10, 5), scrub(10, 6), scrub(10, 6));
+  EXPECT_TRUE(awaits(2));
+  round(scrub(11, 0), scrub(11, 0), scrub(11, 6));
+  EXPECT_TRUE(awaits(2));
+  ProofAnswer of_trusted = chain(11, 1), of_other = chain(11, 1);
+  of_trusted.copy_of = {RaftId{1}};
+  of_other.copy_of = {RaftId{2}};
+  round(scrub(11, 5), of_trusted, of_other);
+  EXPECT_FALSE(awaits(2));
+  EXPECT_TRUE(awaits(3));
+  round(scrub(12, 5), scrub(12, 5), scrub(12, 5));
+  EXPECT_FALSE(awaits(3));
+}
+
 TEST_F(ProofBookTest, OnlyWhoLeadsListens) {
   book.set_leading(false);
   hear(2, chain(10, 5));
