@@ -307,7 +307,7 @@ void Api::show(const std::string& target, std::function<void(int, std::string)> 
 
 // A page of an allowed site asks before it sends headers that only this server knows.
 std::string_view Api::allowed_headers(const Request& request) const {
-  const std::string asked = lower_case(request.wanted_headers);
+  const std::string asked = lower_case(request.rare().wanted_headers);
   const bool ours = asked.find("idempotency-key") != std::string::npos ||
                     asked.find("x-rqlite-min-index") != std::string::npos ||
                     asked.find("last-event-id") != std::string::npos;

@@ -109,7 +109,7 @@ int status_of_backup(const Error& error, bool redirect) {
 
 void Api::backup(Call& call) {
   metrics_.counter("http", "backups").add();
-  if (resumes(call.exchange->request.range)) return respond_error(*call.exchange, 400, kNoResume);
+  if (resumes(call.exchange->request.rare().range)) return respond_error(*call.exchange, 400, kNoResume);
   const BackupQuery query = query_of(call.target.parameters);
   const std::string_view type = query.format == BackupQuery::Format::Sql ? "Content-Type: application/sql\r\n"
                                                                          : "Content-Type: application/octet-stream\r\n";
@@ -151,7 +151,7 @@ void Api::backup(Call& call) {
 
 void Api::dump(Call& call) {
   // The client expects the data of one tenant, and would get that of all.
-  if (const std::string& name = call.exchange->request.libsql_namespace; !name.empty() && name != "default")
+  if (const std::string& name = call.exchange->request.rare().libsql_namespace; !name.empty() && name != "default")
     return respond_error(*call.exchange, 400, "namespaces are not supported; remove x-namespace to dump the database");
   if (("&" + std::string(call.target.raw_query)).find("&preserve_row_ids=true") != std::string::npos)
     return respond_error(*call.exchange, 400,

@@ -75,7 +75,7 @@ void RequestParser::on_field_impl(Field field, Text name, Text value, error_code
     case Field::authorization:
       return keep(request_.authorization);
     case Field::access_control_request_headers:
-      return keep(request_.wanted_headers);
+      return keep(request_.mutable_rare().wanted_headers);
     case Field::accept:
       return keep(request_.accept);
     case Field::accept_encoding:
@@ -85,19 +85,21 @@ void RequestParser::on_field_impl(Field field, Text name, Text value, error_code
     case Field::sec_fetch_site:
       return keep(request_.fetch_site);
     case Field::if_none_match:
-      return keep(request_.if_none_match);
+      return keep(request_.mutable_rare().if_none_match);
     case Field::range:
-      return keep(request_.range);
+      return keep(request_.mutable_rare().range);
     case Field::upgrade:
       request_.websocket = request_.websocket || beast::iequals(trimmed(value), "websocket");
       return;
     case Field::sec_websocket_key:
-      return keep(request_.websocket_key);
+      return keep(request_.mutable_rare().websocket_key);
     case Field::sec_websocket_version:
-      return keep(request_.websocket_version);
-    case Field::sec_websocket_protocol:  // several are one list
-      request_.websocket_protocols += (request_.websocket_protocols.empty() ? "" : ",") + trimmed(value);
+      return keep(request_.mutable_rare().websocket_version);
+    case Field::sec_websocket_protocol: {  // several are one list
+      std::string& protocols = request_.mutable_rare().websocket_protocols;
+      protocols += (protocols.empty() ? "" : ",") + trimmed(value);
       return;
+    }
     case Field::content_length:
       request_.has_content_length = true;
       return;
@@ -107,7 +109,7 @@ void RequestParser::on_field_impl(Field field, Text name, Text value, error_code
     case Field::unknown:
       if (!request_.min_index && beast::iequals(name, kMinIndex)) request_.min_index = trimmed(value);
       if (!request_.last_event_id && beast::iequals(name, kLastEventId)) request_.last_event_id = trimmed(value);
-      if (beast::iequals(name, "x-namespace")) keep(request_.libsql_namespace);
+      if (beast::iequals(name, "x-namespace")) keep(request_.mutable_rare().libsql_namespace);
       if (beast::iequals(name, kCsrfToken)) keep(request_.csrf_token);
       if (beast::iequals(name, "X-Requested-With") && beast::iequals(trimmed(value), "console"))
         request_.by_console = true;

@@ -66,7 +66,7 @@ TEST_F(RouteTest, PagesOfAnAllowedSiteMaySendOurHeaders) {
   const auto allowed = [this](const std::string& origin, const std::string& wanted) {
     Api api({.allow_origin = origin}, backend_, clock_, metrics_);
     const auto exchange = std::make_shared<FakeExchange>("OPTIONS", "/db/execute");
-    exchange->request.wanted_headers = wanted;
+    exchange->request.mutable_rare().wanted_headers = wanted;
     api.handle(exchange);
     return exchange->answer.headers.find("Idempotency-Key") != std::string::npos;
   };

@@ -54,19 +54,34 @@ inline constexpr std::string_view kMinIndex = "X-Rqlite-Min-Index", kIdempotency
                                   kLastEventId = "Last-Event-ID";
 inline constexpr std::string_view kIdempotencyKeyToo = "X-Idempotency-Key";  // by habit
 
+// Headers that few requests have. They are allocated apart, to keep an Exchange small (server_parts.h).
+struct RareHeaders {
+  std::string if_none_match, range;
+  std::string wanted_headers;  // a browser's: what the page would send
+  std::string websocket_key, websocket_version, websocket_protocols;
+  std::string libsql_namespace;  // x-namespace
+};
+
 struct Request {
+  const RareHeaders& rare() const {
+    static const RareHeaders none;
+    return rare_headers ? *rare_headers : none;
+  }
+  RareHeaders& mutable_rare() {
+    if (!rare_headers) rare_headers = std::make_shared<RareHeaders>();
+    return *rare_headers;
+  }
+
   std::string method, target, body;
-  std::string host, content_type, content_encoding, authorization, accept, accept_encoding, if_none_match, range;
+  std::string host, content_type, content_encoding, authorization, accept, accept_encoding;
   std::optional<std::string> origin;  // a browser's: the site whose page sends this
   std::optional<std::string> min_index, idempotency_key, last_event_id;
   std::string fetch_site;  // a browser's: `same-origin`, `cross-site` ...
   std::string cookies, csrf_token;
-  bool by_console = false;     // our page asks: it has its own way to log in
-  std::string wanted_headers;  // a browser's: what the page would send
+  bool by_console = false;  // our page asks: it has its own way to log in
   bool has_content_length = false;
-  bool websocket = false;  // the client wants to speak that from here on
-  std::string websocket_key, websocket_version, websocket_protocols;
-  std::string libsql_namespace;  // x-namespace
+  bool websocket = false;                     // the client wants to speak that from here on
+  std::shared_ptr<RareHeaders> rare_headers;  // may be null
 };
 
 struct Response {

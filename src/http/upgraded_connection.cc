@@ -172,8 +172,8 @@ void WebSocketConnection::start(const Request& request, Upgrade upgrade) {
   handshake.set(field::host, request.host);
   handshake.set(field::connection, "upgrade");
   handshake.set(field::upgrade, "websocket");
-  if (!request.websocket_key.empty()) handshake.set(field::sec_websocket_key, request.websocket_key);
-  handshake.set(field::sec_websocket_version, request.websocket_version);
+  if (!request.rare().websocket_key.empty()) handshake.set(field::sec_websocket_key, request.rare().websocket_key);
+  handshake.set(field::sec_websocket_version, request.rare().websocket_version);
   socket_.set_option(
       websocket::stream_base::decorator([subprotocol = upgrade.subprotocol](websocket::response_type& response) {
         response.set(field::server, "rqlited");

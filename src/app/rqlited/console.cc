@@ -58,7 +58,7 @@ class Console final : public Part {
       const http::Request& request = call.exchange->request;
       console::AssetAnswer answer = console::answer({.path = std::string_view(call.target.path).substr(kPath.size()),
                                                      .accept_encoding = request.accept_encoding,
-                                                     .if_none_match = request.if_none_match});
+                                                     .if_none_match = request.rare().if_none_match});
       api.respond(*call.exchange, answer.status, answer.headers, std::move(answer.body));
     };
     around.api.add({std::string(kPath), http::Match::Prefix, {"GET", "HEAD"}, {}, file, {.typed = false}});

@@ -132,7 +132,7 @@ class Hrana final : public Part {
 
 // False: the node cannot serve libSQL clients yet, and has responded.
 bool Hrana::admit(http::Exchange& exchange) {
-  warnings_->note_namespace(exchange.request.libsql_namespace);
+  warnings_->note_namespace(exchange.request.rare().libsql_namespace);
   const store::Store* const store = around_->node.store_if_open();
   if (store != nullptr && store->does_transactions()) return true;
   respond(exchange, hrana::refusal(503, store != nullptr ? kNotYet : "store not open", "SQLITE_BUSY"));
@@ -140,7 +140,8 @@ bool Hrana::admit(http::Exchange& exchange) {
 }
 
 void Hrana::upgrade(http::Exchange& exchange) {
-  const std::optional<hrana::Subprotocol> protocol = hrana::choose_subprotocol(exchange.request.websocket_protocols);
+  const std::optional<hrana::Subprotocol> protocol =
+      hrana::choose_subprotocol(exchange.request.rare().websocket_protocols);
   if (!protocol)
     return around_->api.respond_error(exchange, 400, "unsupported WebSocket subprotocol; use hrana3, hrana2 or hrana1");
   if (!admit(exchange)) return;
