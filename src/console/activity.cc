@@ -80,11 +80,11 @@ void Activity::tell(const pb::LookRequest& request, pb::LookResponse& out) const
     std::uint64_t number = 0;
     const std::string_view text = std::string_view(request.cancel()).substr(prefix.size());
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-    out.set_canceled(error == std::errc() && end == text.data() + text.size() && statements.cancel(number));
+    out.set_canceled(error == std::errc() && end == text.data() + text.size() && statements.cancel({number, 0}));
   }
   if (!request.statements()) return;
   out.set_statements_since_ms(unix_ms(statements.since()));
-  for (const sql::Statements::Use& use : statements.uses()) {
+  for (const sql::Statements::Use& use : statements.uses(store->redactor())) {
     if (static_cast<std::size_t>(out.statements_size()) >= kStatements) break;
     pb::StatementTimes& told = *out.add_statements();
     told.set_text(use.text);
@@ -97,13 +97,13 @@ void Activity::tell(const pb::LookRequest& request, pb::LookResponse& out) const
     // A bucket's upper bound may lie beyond what was seen.
     told.set_p95_us(std::min(use.times.quantile(0.95) / 1000, told.max_us()));
   }
-  for (const sql::Statements::Seen& seen : statements.running()) {
+  for (const sql::Statements::Seen& seen : statements.running(kRunning, store->redactor()).seen) {
     if (static_cast<std::size_t>(out.running_size()) >= kRunning) break;
     pb::Running& told = *out.add_running();
-    told.set_id(prefix + std::to_string(seen.id));
+    told.set_id(prefix + std::to_string(seen.id.request));
     told.set_text(seen.text);
     told.set_user(seen.user);
-    told.set_since_ms(microseconds(seen.since) / 1000);
+    told.set_since_ms(microseconds(seen.time) / 1000);
     told.set_can_cancel(seen.can_cancel);
   }
 }

@@ -26,6 +26,8 @@ class SqlWaiter : public raft::Waiter {
  public:
   // Called once, on the apply thread, after the effects are visible to readers. Must not block.
   virtual void applied(command::Outcome&& outcome) = 0;
+  // Hears of each statement of the request while it is applied. Null: nobody wants to.
+  virtual command::Progress* reports_to() { return nullptr; }
 };
 
 // A read of level strong that took its place in the log.

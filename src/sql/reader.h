@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/result.h"
 #include "command/outcome.h"
+#include "command/progress.h"
 #include "sql/connection.h"
 #include "sql/encoder_choice.h"
 #include "sql/shared_settings.h"
@@ -59,6 +60,9 @@ class Reader final : private Authorizer {
     const Cancellation* cancellation = nullptr;
     bool keep_transaction = false;  // begin_snapshot() was called: run inside, leave it open
     Counters counters = {};
+    // Is told when each statement after the first begins. The caller begins the first and ends the last, with clock
+    // readings that it needs anyway.
+    command::Progress* progress = nullptr;
   };
   enum class Ran : std::uint8_t { Done, Exceeded };
   Ran run(const pb::Request& request, command::Outcome& outcome, const RunOptions& options);

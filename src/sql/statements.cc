@@ -1,108 +1,157 @@
 #include "sql/statements.h"
 
 #include <algorithm>
+#include <map>
+#include <tuple>
+#include <unordered_map>
 #include <utility>
-
-#include "sql/without_values.h"
 
 namespace rq::sql {
 namespace {
 
+using std::chrono::nanoseconds;
+
 // Programs that write values into their texts send ever new ones, and to find what such a text is without them takes
 // longer than all the rest. Once a thread has seen too many different ones it looks at one new text of kOneOf, which
-// then counts for as many.
+// then counts for as many. A statement that is slow or fails is always counted, and once.
 constexpr unsigned kOneOf = 8;
-thread_local bool crowded = false;
-thread_local unsigned passed_over = 0;
+constexpr auto kAlwaysCounted = std::chrono::milliseconds(1);
 
-std::size_t key_of(std::string_view sql, pb::Request::Kind kind) {
+std::size_t hash_of(std::string_view sql, pb::Request::Kind kind) {
   return std::hash<std::string_view>()(sql) + static_cast<std::size_t>(kind);
+}
+
+// Of the calling thread: below kPlaces.
+std::size_t own_number() {
+  static std::atomic<std::size_t> threads{0};
+  thread_local const std::size_t number = threads.fetch_add(1, std::memory_order_relaxed) % Statements::kPlaces;
+  return number;
+}
+
+struct Key {
+  pb::Request::Kind kind = pb::Request::EXECUTE;
+  bool undecided = false;  // Shape::undecided
+  std::string text;
+  auto operator<=>(const Key&) const = default;
+};
+
+struct Totals {
+  std::uint64_t calls = 0, errors = 0, rows = 0;
+  nanoseconds sum{0}, longest{0};
+  std::array<std::uint32_t, Histogram::kBuckets> times{};
+
+  void add(const command::Progress::Cost& cost, unsigned weight) {
+    calls += weight;
+    errors += cost.tally.failed ? weight : 0;
+    rows += cost.tally.rows * weight;
+    sum += cost.time * weight;
+    longest = std::max(longest, cost.time);
+    times[Histogram::bucket_of(static_cast<std::uint64_t>(std::max<std::int64_t>(cost.time.count(), 0)))] += weight;
+  }
+  void add(const Totals& more) {
+    calls += more.calls;
+    errors += more.errors;
+    rows += more.rows;
+    sum += more.sum;
+    longest = std::max(longest, more.longest);
+    for (std::size_t i = 0; i < times.size(); ++i) times[i] += more.times[i];
+  }
+};
+
+bool runs_longer(const Statements::Seen& a, const Statements::Seen& b) {
+  return std::tuple(!a.waits, a.time) > std::tuple(!b.waits, b.time);
 }
 
 }  // namespace
 
-std::size_t Statements::own_number() {
-  static std::atomic<std::size_t> threads{0};
-  thread_local const std::size_t number = threads.fetch_add(1, std::memory_order_relaxed) % kPlaces;
-  return number;
-}
+// ---- what ran
 
-// Those go that took the least.
-void Statements::make_room(Place& place) {
-  std::vector<std::chrono::nanoseconds> sums;
-  for (const auto& [text, entry] : place.texts) sums.push_back(entry.sum);
-  const auto middle = sums.begin() + static_cast<std::ptrdiff_t>(sums.size() / 2);
-  std::ranges::nth_element(sums, middle);
-  std::erase_if(place.texts, [least = *middle](const auto& one) { return one.second.sum <= least; });
-  place.known.clear();
-}
+struct Statements::Place {
+  mutable std::mutex mutex;  // guards the others; nearly always free
+  std::map<Key, Totals> texts;
+  std::unordered_map<std::size_t, Totals*> known;  // by the hash of a text as it came
+  bool crowded = false;
+  unsigned skipped = 0;
+  std::size_t forgotten = 0;  // texts that make_room() has taken out of `known`
 
-Statements::Entry& Statements::entry_of(Place& place, const std::string& sql, pb::Request::Kind kind) {
-  const std::size_t hash = key_of(sql, kind);
-  if (const auto known = place.known.find(hash); known != place.known.end()) return *known->second;
-  if (place.texts.size() >= kTexts) make_room(place);
-  if (place.known.size() >= kRemembered) {
-    place.known.clear();
-    crowded = true;
+  // `known_as`: what counts this text, if the caller has it; it is kept up to date.
+  void count(const std::string& sql, pb::Request::Kind kind, const command::Progress::Cost& cost, Totals*& known_as) {
+    if (known_as != nullptr) return known_as->add(cost, 1);
+    const std::size_t hash = hash_of(sql, kind);
+    if (const auto found = known.find(hash); found != known.end()) return (known_as = found->second)->add(cost, 1);
+    const bool sampled = crowded && cost.time < kAlwaysCounted && !cost.tally.failed;
+    if (sampled && ++skipped % kOneOf != 0) return;
+    if (texts.size() >= kTexts) make_room();
+    if (known.size() >= kRemembered) {
+      known.clear();
+      crowded = true;
+    }
+    Shape shape = shape_of(sql, kTextBytes);
+    known_as = known[hash] = &texts[{kind, shape.undecided, std::move(shape.text)}];
+    known_as->add(cost, sampled ? kOneOf : 1);
   }
-  const std::string text = static_cast<char>('0' + kind) + sql::without_values(sql, kTextBytes);
-  Entry& entry = place.texts[text];  // stays where it is
-  entry.kind = kind;
-  place.known[hash] = &entry;
-  return entry;
-}
 
-void Statements::ran(const pb::Request& request, const command::Outcome& outcome, std::chrono::nanoseconds took) {
+  // The half that took least goes. Texts that differ only in double-quoted values are merged first, which may suffice.
+  void make_room() {
+    std::vector<nanoseconds> sums;
+    for (const auto& [key, totals] : texts) sums.push_back(totals.sum);
+    const auto middle = sums.begin() + static_cast<std::ptrdiff_t>(sums.size() / 2);
+    std::ranges::nth_element(sums, middle);
+    const auto cheap = [least = *middle](const auto& one) { return one.second.sum <= least; };
+    for (auto one = texts.begin(); one != texts.end();) {
+      const bool merged = one->first.undecided && cheap(*one);
+      if (merged) texts[{one->first.kind, false, without_values(one->first.text, kTextBytes)}].add(one->second);
+      one = merged ? texts.erase(one) : std::next(one);
+    }
+    if (texts.size() > kTexts * 3 / 4) std::erase_if(texts, cheap);
+    crowded = crowded || (forgotten += known.size()) >= kRemembered;
+    known.clear();
+  }
+};
+
+Statements::Statements(const Clock& clock) : clock_(clock), since_(clock.wall()), places_(kPlaces) {}
+
+Statements::~Statements() = default;
+
+void Statements::ran(const pb::Request& request, const command::Progress& progress, const command::Outcome& outcome,
+                     nanoseconds took) {
   const int count = request.statements_size();
-  if (count == 0) return;
-  const std::chrono::nanoseconds share = took / count;
-  const std::size_t bucket = Histogram::bucket_of(static_cast<std::uint64_t>(std::max<std::int64_t>(share.count(), 0)));
   Place& place = places_[own_number()];
   const std::lock_guard lock(place.mutex);
-  Entry* entry = nullptr;
-  const std::string* before = nullptr;
-  unsigned weight = 1;
+  Totals* totals = nullptr;
   for (int i = 0; i < count; ++i) {
     const std::string& sql = request.statements(i).sql();
-    if (before == nullptr || sql != *before) {
-      weight = 1;
-      if (crowded && !place.known.contains(key_of(sql, request.kind())))
-        weight = ++passed_over % kOneOf == 0 ? kOneOf : 0;
-      entry = weight == 0 ? nullptr : &entry_of(place, sql, request.kind());
-    }
-    before = &sql;
-    if (entry == nullptr) continue;
-    const auto element = static_cast<std::size_t>(i);
-    const command::Tally result = element < outcome.tallies.size() ? outcome.tallies[element] : command::Tally();
-    entry->calls += weight;
-    entry->errors += result.failed || !outcome.error.empty() ? weight : 0;
-    entry->rows += result.rows * weight;
-    entry->sum += share * weight;
-    entry->longest = std::max(entry->longest, share);
-    entry->times[bucket] += weight;
+    if (i > 0 && sql != request.statements(i - 1).sql()) totals = nullptr;
+    command::Progress::Cost cost = progress.cost(i);
+    if (!cost.ran && count == 1 && outcome.tallies.size() == 1) cost = {true, outcome.tallies[0], took};
+    if (!cost.ran) continue;
+    cost.tally.failed = cost.tally.failed || !outcome.error.empty();
+    place.count(sql, request.kind(), cost, totals);
   }
 }
 
-std::vector<Statements::Use> Statements::uses() const {
-  std::map<std::string, Use> all;
+std::vector<Statements::Use> Statements::uses(const Redactor& redact) const {
+  std::map<Key, Totals> shapes;
   for (const Place& place : places_) {
     const std::lock_guard lock(place.mutex);
-    for (const auto& [text, entry] : place.texts) {
-      Use& use = all[text];
-      use.kind = entry.kind;
-      use.calls += entry.calls;
-      use.errors += entry.errors;
-      use.rows += entry.rows;
-      use.sum += entry.sum;
-      use.longest = std::max(use.longest, entry.longest);
-      for (std::size_t i = 0; i < entry.times.size(); ++i) use.times.counts[i] += entry.times[i];
-      use.times.count += entry.calls;
-    }
+    for (const auto& [key, totals] : place.texts) shapes[key].add(totals);
+  }
+  // If `redact` runs out of time, it has decided the texts that matter most.
+  std::vector<const std::pair<const Key, Totals>*> by_time;
+  by_time.reserve(shapes.size());
+  for (const auto& shape : shapes) by_time.push_back(&shape);
+  std::ranges::sort(by_time, std::ranges::greater(), [](const auto* shape) { return shape->second.sum; });
+  std::map<Key, Totals> texts;
+  for (const auto* shape : by_time) {
+    const Key& key = shape->first;
+    texts[{key.kind, false, key.undecided ? redact(key.text) : key.text}].add(shape->second);
   }
   std::vector<Use> out;
-  for (auto& [text, use] : all) {
-    use.text = text.substr(1);
-    out.push_back(std::move(use));
+  for (const auto& [key, totals] : texts) {
+    Use& use = out.emplace_back(
+        Use{key.text, key.kind, totals.calls, totals.errors, totals.rows, totals.sum, totals.longest, {}});
+    std::ranges::copy(totals.times, use.times.counts.begin());
+    use.times.count = totals.calls;
   }
   std::ranges::stable_sort(out, std::ranges::greater(), &Use::sum);
   return out;
@@ -111,44 +160,63 @@ std::vector<Statements::Use> Statements::uses() const {
 // ---- what runs
 
 Statements::Running::Running(Statements& all, const pb::Request& request, std::string_view user, SteadyTime begun,
-                             bool can_cancel)
-    : list_(all.running_[own_number()]),
-      text_(request.statements_size() == 0 ? std::string_view() : request.statements(0).sql()), user_(user),
-      begun_(begun), can_cancel_(can_cancel) {
+                             bool can_cancel, command::Progress* progress)
+    : list_(all.running_[own_number()]), request_(request), user_(user), begun_(begun), can_cancel_(can_cancel),
+      progress_(progress) {
   const std::lock_guard lock(list_.mutex);
-  id_ = ++list_.last_id * kPlaces + static_cast<std::size_t>(&list_ - all.running_.data());
-  before_ = list_.newest;
-  if (before_ != nullptr) before_->behind_ = this;
+  number_ = ++list_.last_number * kPlaces + own_number();
+  older_ = list_.newest;
+  if (older_ != nullptr) older_->newer_ = this;
   list_.newest = this;
 }
 
 Statements::Running::~Running() {
   const std::lock_guard lock(list_.mutex);
-  if (before_ != nullptr) before_->behind_ = behind_;
-  (behind_ != nullptr ? behind_->before_ : list_.newest) = before_;
+  if (older_ != nullptr) older_->newer_ = newer_;
+  (newer_ != nullptr ? newer_->older_ : list_.newest) = older_;
 }
 
-std::vector<Statements::Seen> Statements::running() const {
-  std::vector<Seen> out;
-  const SteadyTime now = clock_.now();
+Statements::Listing Statements::running(std::size_t count_max, const Redactor& redact) const {
+  Listing out;
+  std::size_t total = 0;
   for (List& list : running_) {
     const std::lock_guard lock(list.mutex);
-    for (const Running* one = list.newest; one != nullptr; one = one->before_)
-      out.push_back({one->id_, std::string(one->text_.substr(0, kTextBytes)), std::string(one->user_),
-                     now - one->begun_, one->can_cancel_});
+    const SteadyTime now = clock_.now();
+    std::vector<std::pair<Seen, const Running*>> all;  // thousands may wait: texts are copied only for the first
+    for (const Running* one = list.newest; one != nullptr; one = one->older_) {
+      if (one->progress_ == nullptr || one->request_.statements().empty()) continue;
+      const std::optional<SteadyTime> since = one->progress_->running_since();
+      all.emplace_back(Seen{.id = {one->number_, one->progress_->statement()},
+                            .statements = one->request_.statements_size(),
+                            .waits = since ? std::nullopt : std::optional(one->waits_.load(std::memory_order_relaxed)),
+                            .time = std::max(now - since.value_or(one->begun_), nanoseconds(0)),
+                            .can_cancel = one->can_cancel_},
+                       one);
+    }
+    total += all.size();
+    std::ranges::sort(all, runs_longer, [](const auto& one) -> const Seen& { return one.first; });
+    all.resize(std::min(all.size(), count_max));
+    for (auto& [seen, one] : all) {
+      seen.text = one->request_.statements(seen.id.statement).sql().substr(0, kRawBytes);
+      seen.user = one->user_;
+      out.seen.push_back(std::move(seen));
+    }
   }
-  std::ranges::sort(out, std::ranges::greater(), &Seen::since);
-  for (Seen& seen : out) seen.text = sql::without_values(seen.text, kTextBytes);
+  std::ranges::sort(out.seen, runs_longer);
+  out.seen.resize(std::min(out.seen.size(), count_max));
+  out.omitted = total - out.seen.size();
+  for (Seen& seen : out.seen) seen.text = redact(seen.text);
   return out;
 }
 
-bool Statements::cancel(std::uint64_t id) {
-  List& list = running_[id % kPlaces];
+bool Statements::cancel(Id id) {
+  List& list = running_[id.request % kPlaces];
   const std::lock_guard lock(list.mutex);
-  Running* one = list.newest;
-  while (one != nullptr && one->id_ != id) one = one->before_;
-  if (one == nullptr || !one->can_cancel_) return false;
-  one->canceled_.store(true, std::memory_order_relaxed);
+  const Running* one = list.newest;
+  while (one != nullptr && one->number_ != id.request) one = one->older_;
+  if (one == nullptr || !one->can_cancel_ || one->progress_ == nullptr) return false;
+  if (one->progress_->statement() != id.statement) return false;
+  one->progress_->cancel(id.statement);
   return true;
 }
 

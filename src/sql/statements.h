@@ -1,7 +1,7 @@
-// Statements: which SQL statements ran on this node, how often, and what they took; and which run now. Texts are told
-// without their values: literals are `?`.
+// Statements: which SQL statements ran on this node, how often and for how long; and which run or wait now. No text
+// leaves it with its values (sql/without_values.h).
 //
-// A request of several statements says only what they took together: each gets an equal share.
+// A statement's time is the time that SQLite spent on it, without waiting for a connection, a lock or the log.
 // Bounded: of each thread's statements the kTexts that took most remain. Cheap: what a text is without its values is
 // remembered. Threads: all functions from any; a thread has a place of its own to count in.
 #pragma once
@@ -10,28 +10,34 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 #include <vector>
 
 #include "base/clock.h"
 #include "base/histogram.h"
 #include "command/command.pb.h"
 #include "command/outcome.h"
+#include "command/progress.h"
+#include "sql/without_values.h"
 
 namespace rq::sql {
 
 class Statements {
  public:
   static constexpr std::size_t kTexts = 500, kRemembered = 4096, kPlaces = 16, kTextBytes = 1000;
+  static constexpr std::size_t kRawBytes = 16384;  // of a text that is copied to be shown: it still has its values
 
-  explicit Statements(const Clock& clock) : clock_(clock), since_(clock.wall()) {}
+  explicit Statements(const Clock& clock);
+  ~Statements();
 
-  void ran(const pb::Request& request, const command::Outcome& outcome, std::chrono::nanoseconds took);
+  // Counts the statements that `progress` has seen run. If it has seen none, a request of one statement that has a
+  // result is counted with `took`: VACUUM and COMMIT do not report their progress.
+  void ran(const pb::Request& request, const command::Progress& progress, const command::Outcome& outcome,
+           std::chrono::nanoseconds took);
 
   struct Use {
     std::string text;
@@ -40,65 +46,78 @@ class Statements {
     std::chrono::nanoseconds sum{0}, longest{0};
     Histogram::Snapshot times;
   };
-  std::vector<Use> uses() const;  // who took most comes first
+  std::vector<Use> uses(const Redactor& redact) const;  // by total time, the largest first
   WallTime since() const { return since_; }
+
+  // What a request waits for while none of its statements runs.
+  enum class Waits : std::uint8_t {
+    Connection,  // a thread and a connection of the read pool
+    Lock,        // the write lock, which an interactive transaction holds
+    Log,         // its entry to be committed and applied
+    Apply,       // earlier entries to be applied, for its read consistency level
+  };
+  // A statement of a request. No two requests of a process have the same number.
+  struct Id {
+    std::uint64_t request = 0;
+    int statement = 0;
+    bool operator==(const Id&) const = default;
+  };
 
  private:
   struct List;
 
  public:
-  // A request while it runs, or waits for its turn in the log. `request` and `user` outlive it, unchanged.
+  // Lists a request while it runs or waits. `request`, `user` and `progress` outlive it; the first two do not change.
+  // `can_cancel`: whoever runs it polls canceled(). False for a write, which only the log can stop.
   class Running {
    public:
-    Running(Statements& all, const pb::Request& request, std::string_view user, SteadyTime begun, bool can_cancel);
+    Running(Statements& all, const pb::Request& request, std::string_view user, SteadyTime begun, bool can_cancel,
+            command::Progress* progress = nullptr);
     ~Running();
     Running(const Running&) = delete;
-    bool canceled() const { return canceled_.load(std::memory_order_relaxed); }
+    bool canceled() const { return progress_ != nullptr && progress_->canceled(); }
+    void waits_for(Waits what) { waits_.store(what, std::memory_order_relaxed); }
+    bool can_cancel() const { return can_cancel_; }
 
    private:
     friend class Statements;
     List& list_;
-    const std::string_view text_, user_;
+    const pb::Request& request_;
+    const std::string_view user_;
     const SteadyTime begun_;
     const bool can_cancel_;
-    std::atomic<bool> canceled_{false};
-    std::uint64_t id_ = 0;
-    Running *before_ = nullptr, *behind_ = nullptr;  // in the list
+    command::Progress* const progress_;
+    std::atomic<Waits> waits_{Waits::Connection};
+    std::uint64_t number_ = 0;
+    Running *older_ = nullptr, *newer_ = nullptr;  // in the list
   };
   struct Seen {
-    std::uint64_t id = 0;
+    Id id;
     std::string text, user;
-    std::chrono::nanoseconds since{0};
+    int statements = 0;                // of its request
+    std::optional<Waits> waits;        // nullopt: it runs
+    std::chrono::nanoseconds time{0};  // since the statement began to run; if it waits, since the request arrived
     bool can_cancel = false;
   };
-  std::vector<Seen> running() const;  // the oldest first
-  bool cancel(std::uint64_t id);      // false: it isn't there any more, or can't be
+  struct Listing {
+    std::vector<Seen> seen;  // those that run come first; then by time, the longest first
+    std::size_t omitted = 0;
+  };
+  Listing running(std::size_t count_max, const Redactor& redact) const;
+  bool cancel(Id id);  // false: that statement has ended, or cannot be canceled
 
  private:
-  struct Entry {
-    pb::Request::Kind kind = pb::Request::EXECUTE;
-    std::uint64_t calls = 0, errors = 0, rows = 0;
-    std::chrono::nanoseconds sum{0}, longest{0};
-    std::array<std::uint32_t, Histogram::kBuckets> times{};
-  };
-  struct Place {
-    mutable std::mutex mutex;                       // guards the others; nearly always free
-    std::unordered_map<std::string, Entry> texts;   // kind, and the text without values
-    std::unordered_map<std::size_t, Entry*> known;  // by the hash of a text as it came
-  };
+  struct Place;
   // Every write is in one: nothing is copied, and threads that begin requests don't meet.
   struct alignas(64) List {
     std::mutex mutex;  // guards the others, and the places of all that are in the list
     Running* newest = nullptr;
-    std::uint64_t last_id = 0;
+    std::uint64_t last_number = 0;
   };
-  static std::size_t own_number();  // of the calling thread: below kPlaces
-  static Entry& entry_of(Place& place, const std::string& sql, pb::Request::Kind kind);
-  static void make_room(Place& place);
 
   const Clock& clock_;
   const WallTime since_;
-  std::array<Place, kPlaces> places_;
+  std::vector<Place> places_;
   mutable std::array<List, kPlaces> running_;
 };
 

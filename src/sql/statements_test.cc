@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <tuple>
+
 namespace rq::sql {
 namespace {
 
@@ -14,72 +16,116 @@ pb::Request request_of(std::initializer_list<const char*> statements, pb::Reques
   return out;
 }
 
-command::Outcome outcome_of(std::initializer_list<command::Tally> tallies) {
-  command::Outcome out;
-  for (const command::Tally& tally : tallies) out.tallies.push_back(tally);
-  return out;
-}
+std::string redact(std::string_view sql) { return without_values(sql, Statements::kTextBytes); }
 
 class StatementsTest : public ::testing::Test {
  protected:
+  struct Run {
+    command::Tally tally;
+    std::chrono::nanoseconds time;
+  };
+  // The first statements of the request run, one for each of `runs`.
+  void run(const pb::Request& request, std::initializer_list<Run> runs) {
+    command::Outcome outcome;
+    command::Progress progress;
+    SteadyTime now;
+    int statement = 0;
+    for (const Run& one : runs) {
+      progress.begin(statement++, outcome, now);
+      outcome.tallies.push_back(one.tally);
+      now += one.time;
+    }
+    progress.end(outcome, now);
+    statements_.ran(request, progress, outcome, std::chrono::hours(1));
+  }
+  std::vector<Statements::Use> uses() const { return statements_.uses(redact); }
+  std::vector<Statements::Seen> running() const { return statements_.running(10, redact).seen; }
+
   const SystemClock clock_;
   Statements statements_{clock_};
 };
 
 TEST_F(StatementsTest, TextsThatDifferInTheirValuesAreOne) {
-  statements_.ran(request_of({"SELECT * FROM t WHERE a=1"}), outcome_of({{.rows = 2}}), microseconds(100));
-  statements_.ran(request_of({"SELECT * FROM t WHERE a='x'"}), outcome_of({{.failed = true}}), microseconds(300));
-  statements_.ran(request_of({"SELECT * FROM t WHERE a=1"}, pb::Request::EXECUTE), outcome_of({{.rows = 3}}),
-                  microseconds(1));
-  const auto uses = statements_.uses();
-  ASSERT_EQ(uses.size(), 2u);
-  EXPECT_EQ(uses[0].text, "SELECT * FROM t WHERE a=?");
-  EXPECT_EQ(uses[0].calls, 2u);
-  EXPECT_EQ(uses[0].errors, 1u);
-  EXPECT_EQ(uses[0].rows, 2u);
-  EXPECT_EQ(uses[0].sum, microseconds(400));
-  EXPECT_EQ(uses[0].longest, microseconds(300));
-  EXPECT_GE(uses[0].times.quantile(0.95), 300'000u);
-  EXPECT_EQ(uses[1].kind, pb::Request::EXECUTE);
-  EXPECT_EQ(uses[1].rows, 3u);
+  run(request_of({"SELECT * FROM t WHERE a=1"}), {{{.rows = 2}, microseconds(100)}});
+  run(request_of({"SELECT * FROM t WHERE a=\"x\""}), {{{.failed = true}, microseconds(300)}});
+  run(request_of({"SELECT * FROM t WHERE a=1"}, pb::Request::EXECUTE), {{{.rows = 3}, microseconds(1)}});
+  const auto all = uses();
+  ASSERT_EQ(all.size(), 2u);
+  EXPECT_EQ(all[0].text, "SELECT * FROM t WHERE a=?");
+  EXPECT_EQ(all[0].calls, 2u);
+  EXPECT_EQ(all[0].errors, 1u);
+  EXPECT_EQ(all[0].rows, 2u);
+  EXPECT_EQ(all[0].sum, microseconds(400));
+  EXPECT_EQ(all[0].longest, microseconds(300));
+  EXPECT_GE(all[0].times.quantile(0.95), 300'000u);
+  EXPECT_EQ(all[1].kind, pb::Request::EXECUTE);
+  EXPECT_EQ(all[1].rows, 3u);
 }
 
-TEST_F(StatementsTest, OfSeveralTheRightOneHasTheError) {
-  const command::Outcome outcome = outcome_of({{.rows = 1}, {.failed = true}, {}});
-  statements_.ran(request_of({"SELECT a", "SELECT b", "SELECT c"}), outcome, microseconds(30));
-  for (const Statements::Use& use : statements_.uses()) {
-    EXPECT_EQ(use.errors, use.text == "SELECT b" ? 1u : 0u) << use.text;
-    EXPECT_EQ(use.sum, microseconds(10));
-  }
+TEST_F(StatementsTest, EachStatementHasItsOwnTimeAndErrorAndThoseThatDidNotRunAreNotCounted) {
+  run(request_of({"SELECT a", "SELECT b", "SELECT c"}),
+      {{{.rows = 1}, microseconds(5)}, {{.failed = true}, microseconds(900)}});
+  const auto all = uses();
+  ASSERT_EQ(all.size(), 2u);
+  EXPECT_EQ(std::tie(all[0].text, all[0].sum, all[0].errors), std::tuple("SELECT b", microseconds(900), 1u));
+  EXPECT_EQ(std::tie(all[1].text, all[1].sum, all[1].errors), std::tuple("SELECT a", microseconds(5), 0u));
 }
 
 TEST_F(StatementsTest, WhatTookMostRemains) {
-  statements_.ran(request_of({"SELECT heavy"}), {}, std::chrono::seconds(1));
+  run(request_of({"SELECT heavy"}), {{{}, std::chrono::seconds(1)}});
   for (std::size_t i = 0; i < 5 * Statements::kTexts; ++i)
-    statements_.ran(request_of({("SELECT c" + std::to_string(i)).c_str()}), {}, microseconds(1 + i));
-  const auto uses = statements_.uses();
-  EXPECT_LE(uses.size(), Statements::kTexts);
-  EXPECT_EQ(uses[0].text, "SELECT heavy");
+    run(request_of({("SELECT c" + std::to_string(i)).c_str()}), {{{}, microseconds(1 + i)}});
+  const auto all = uses();
+  EXPECT_LE(all.size(), Statements::kTexts);
+  EXPECT_EQ(all[0].text, "SELECT heavy");
 }
 
-TEST_F(StatementsTest, WhatRunsIsSeenAndCanBeStopped) {
-  const pb::Request request = request_of({"SELECT sum(a) FROM t WHERE b=7"});
-  std::uint64_t id = 0;
+TEST_F(StatementsTest, ValuesInDoubleQuotesLoseNoCallAndDisplaceNoStatement) {
+  run(request_of({"SELECT cheap"}), {{{}, microseconds(1)}});
+  for (int i = 0; i < 3000; ++i)
+    run(request_of({("INSERT INTO t VALUES(\"v" + std::to_string(i) + "\")").c_str()}), {{{}, microseconds(10)}});
+  const auto all = uses();
+  ASSERT_EQ(all.size(), 2u);
+  EXPECT_EQ(std::tie(all[0].text, all[0].calls), std::tuple("INSERT INTO t VALUES(?)", 3000u));
+}
+
+TEST_F(StatementsTest, ASlowStatementIsCountedOnceAmongManyTextsWithValues) {
+  for (std::size_t i = 0; i < 2 * Statements::kRemembered; ++i)
+    run(request_of({("SELECT " + std::to_string(i)).c_str()}), {{{}, microseconds(1)}});
+  run(request_of({"SELECT heavy"}), {{{}, std::chrono::seconds(1)}});
+  EXPECT_EQ(uses()[0].text, "SELECT heavy");
+  EXPECT_EQ(uses()[0].calls, 1u);
+}
+
+TEST_F(StatementsTest, AnIdCancelsOnlyTheStatementThatItWasListedFor) {
+  const pb::Request request = request_of({"SELECT sum(a) FROM t WHERE b=7", "SELECT second"});
+  Statements::Id first;
   {
-    const Statements::Running read(statements_, request, "ann", clock_.now(), true),
-        write(statements_, request, "", clock_.now(), false);
-    const auto running = statements_.running();
-    ASSERT_EQ(running.size(), 2u);
-    EXPECT_EQ(running[0].text, "SELECT sum(a) FROM t WHERE b=?");
-    EXPECT_EQ(running[0].user, "ann");
-    id = running[0].id;
-    EXPECT_FALSE(statements_.cancel(running[1].id));
-    EXPECT_TRUE(statements_.cancel(id));
+    command::Progress reading, writing;
+    const Statements::Running write(statements_, request, "", clock_.now(), false, &writing),
+        read(statements_, request, "ann", clock_.now(), true, &reading);
+    reading.begin(0, {}, clock_.now());
+    const auto seen = running();
+    ASSERT_EQ(seen.size(), 2u);
+    EXPECT_EQ(seen[0].text, "SELECT sum(a) FROM t WHERE b=?");
+    EXPECT_EQ(seen[0].user, "ann");
+    EXPECT_FALSE(seen[0].waits);
+    EXPECT_TRUE(seen[1].waits);
+    EXPECT_EQ(statements_.running(1, redact).omitted, 1u);
+    first = seen[0].id;
+    EXPECT_FALSE(statements_.cancel(seen[1].id));
+    EXPECT_TRUE(statements_.cancel(first));
     EXPECT_TRUE(read.canceled());
     EXPECT_FALSE(write.canceled());
+    reading.begin(1, {}, clock_.now());
+    EXPECT_EQ(running()[0].text, "SELECT second");
+    EXPECT_FALSE(statements_.cancel(first));
+    EXPECT_FALSE(read.canceled());
   }
-  EXPECT_FALSE(statements_.cancel(id));
-  EXPECT_TRUE(statements_.running().empty());
+  EXPECT_TRUE(running().empty());
+  command::Progress progress;
+  const Statements::Running later(statements_, request, "", clock_.now(), true, &progress);
+  EXPECT_FALSE(statements_.cancel(first));
 }
 
 }  // namespace

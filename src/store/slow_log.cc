@@ -1,6 +1,7 @@
 #include "store/slow_log.h"
 
 #include <algorithm>
+#include <numeric>
 #include <utility>
 #include <vector>
 
@@ -12,7 +13,7 @@ namespace rq::store {
 namespace {
 
 constexpr std::size_t kStatementMax = 1000;  // characters of each that are told
-constexpr int kStatementsTold = 5;
+constexpr std::size_t kStatementsTold = 5;
 
 std::string_view kind_of(const pb::Request& request) {
   switch (request.kind()) {
@@ -49,6 +50,22 @@ std::string quoted(std::string_view text) {
   return out + "\"";
 }
 
+struct Slow {
+  std::string sql;
+  command::Progress::Cost cost;
+};
+
+// The slowest first.
+std::vector<Slow> slowest_of(const pb::Request& request, const command::Progress& progress) {
+  std::vector<int> positions(static_cast<std::size_t>(request.statements_size()));
+  std::iota(positions.begin(), positions.end(), 0);
+  std::ranges::stable_sort(positions, std::ranges::greater(), [&](int i) { return progress.cost(i).time; });
+  positions.resize(std::min(positions.size(), kStatementsTold));
+  std::vector<Slow> out;
+  for (const int i : positions) out.push_back({request.statements(i).sql(), progress.cost(i)});
+  return out;
+}
+
 }  // namespace
 
 SlowLog::SlowLog(std::chrono::nanoseconds threshold, const Clock& clock, Explain explain, Later explain_later)
@@ -67,7 +84,8 @@ bool SlowLog::may_tell(std::uint64_t& left_out) {
   return true;
 }
 
-void SlowLog::tell(const pb::Request& request, std::chrono::nanoseconds time, std::string_view where) {
+void SlowLog::tell(const pb::Request& request, const command::Progress& progress, std::chrono::nanoseconds time,
+                   std::string_view where) {
   count_.fetch_add(1, std::memory_order_relaxed);
   std::uint64_t left_out = 0;
   if (!may_tell(left_out)) return;
@@ -75,19 +93,17 @@ void SlowLog::tell(const pb::Request& request, std::chrono::nanoseconds time, st
   if (request.kind() != pb::Request::EXECUTE) head += " level=" + std::string(level_of(request));
   head += " where=" + std::string(where) + " statements=" + std::to_string(request.statements_size());
   if (left_out > 0) head += " not_told=" + std::to_string(left_out);
-  std::vector<std::string> texts;
-  for (int i = 0; i < std::min(request.statements_size(), kStatementsTold); ++i)
-    texts.push_back(request.statements(i).sql());
-  const auto write = [head](const std::vector<std::string>& statements, const Explain& explain) {
+  const auto write = [head, slowest = slowest_of(request, progress)](const Explain& explain) {
     std::string line = head;
-    for (const std::string& text : statements) {
-      line += " sql=" + quoted(sql::without_values(text, kStatementMax));
-      const std::string plan = explain ? explain(text) : std::string();
-      if (!plan.empty()) line += " plan=" + quoted(plan);
+    for (const auto& [sql, cost] : slowest) {
+      const Explained explained = explain ? explain(sql) : Explained{sql::without_values(sql, kStatementMax), {}};
+      line += " sql=" + quoted(explained.text);
+      if (!explained.plan.empty()) line += " plan=" + quoted(explained.plan);
+      if (cost.ran) line += " ran=" + go_duration_text(cost.time);
     }
     log::warn("slow", line);
   };
-  if (!explain_later_([this, texts, write] { write(texts, explain_); })) write(texts, nullptr);
+  if (!explain_later_([this, write] { write(explain_); })) write(nullptr);
 }
 
 }  // namespace rq::store

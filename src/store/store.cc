@@ -23,7 +23,10 @@
 namespace rq::store {
 namespace {
 
+using Waits = sql::Statements::Waits;
+
 constexpr auto kWaitPiece = std::chrono::seconds(1);
+constexpr auto kRedactTime = std::chrono::milliseconds(500);
 // What has one of these needs an entry of its own.
 constexpr std::uint32_t kOnItsOwn = sql::kTransactionControl | sql::kVacuum | sql::kPragmaSetting;
 
@@ -44,12 +47,9 @@ std::string proposal_bytes(const pb::Request& request) {
 
 void SqlJob::applied(command::Outcome&& outcome) {
   pass.leave();
-  if (outcome.other_request) return finished(fail(Errc::KeyReused));
-  if (store != nullptr) {
-    in_log.reset();
-    store->note_time(*this, store->clock_.now() - begun, nullptr, "log", outcome);
-  }
-  finished(std::move(outcome));
+  if (outcome.other_request) return finish(fail(Errc::KeyReused));
+  if (store != nullptr) store->note_time(*this, store->clock_.now() - begun, nullptr, "log", outcome);
+  finish(std::move(outcome));
 }
 
 // The executor, with notes of when entries were sealed and applied (freshness, /status).
@@ -169,7 +169,8 @@ Store::Store(const Options& options, io::Disk& disk, Clock& clock, Metrics& metr
                                                            if (transactions_) transactions_->tick_soon();
                                                          }),
       slow_log_(
-          options.slow_query_log, clock, [this](const std::string& sql) { return plan_of(sql); },
+          options.slow_query_log, clock,
+          [this](const std::string& sql) { return SlowLog::Explained{redactor()(sql), plan_of(sql)}; },
           [this](std::function<void()> work) {
             return connections_->pool()
                 .submit([work = std::move(work)](sql::Reader*, const Error*) { work(); })
@@ -243,8 +244,8 @@ void Store::open_transactions() {
   const auto ran = [this](const transaction::TransactionCall& call, const command::Outcome& outcome) {
     const std::chrono::nanoseconds took = clock_.now() - call.begun;
     count(call.request);
-    statements_.ran(call.request, outcome, took);
-    slow_log_.took(call.request, took, "transaction");
+    statements_.ran(call.request, {}, outcome, took);
+    slow_log_.took(call.request, {}, took, "transaction");
   };
   transactions_ = std::make_unique<transaction::Transactions>(
       options_.transactions,
@@ -579,12 +580,12 @@ std::optional<Error> Store::serves_nothing() {
 }
 
 void Store::run(const std::shared_ptr<SqlJob>& job) {
-  if (std::optional<Error> refusal = serves_nothing()) return job->finished(fail(*std::move(refusal)));
+  if (std::optional<Error> refusal = serves_nothing()) return job->finish(fail(*std::move(refusal)));
   const std::uint32_t facts = sql::examine(job->request);
-  if ((facts & sql::kPragmaDisallowed) != 0) return job->finished(fail(Errc::DisallowedPragma));
+  if ((facts & sql::kPragmaDisallowed) != 0) return job->finish(fail(Errc::DisallowedPragma));
   // members of an older version would compile it, too
   if ((facts & sql::kTooManyQueries) != 0 && job->request.kind() != pb::Request::QUERY) {
-    return job->finished(
+    return job->finish(
         command::Outcome{.error = "too many common table expressions: max " + std::to_string(sql::kQueriesMax),
                          .error_code = SQLITE_ERROR});
   }
@@ -596,7 +597,7 @@ void Store::run(const std::shared_ptr<SqlJob>& job) {
   if ((facts & sql::kVacuum) != 0 && replica_->is_leader()) {
     // for good: not tried again
     if (const Result<> room = room_for_vacuum(); !room)
-      return job->finished(command::Outcome{.error = room.error().text(), .error_code = SQLITE_FULL});
+      return job->finish(command::Outcome{.error = room.error().text(), .error_code = SQLITE_FULL});
   }
   switch (job->request.kind()) {
     case pb::Request::QUERY:
@@ -634,15 +635,16 @@ bool Store::must_wait(const SqlJob& job) const {
 
 // In pieces, so that nobody is kept for a client who left. Then all is judged anew: leadership, how old the data is.
 void Store::wait_for_min_index(const std::shared_ptr<SqlJob>& job, SteadyTime deadline) {
+  list(*job, Waits::Apply);
   const auto waited = [this, job, deadline](const Result<Index>& applied) {
-    if (!applied && applied.error().code != Errc::Timeout) return job->finished(fail(applied.error()));
+    if (!applied && applied.error().code != Errc::Timeout) return job->finish(fail(applied.error()));
     if (applied || !must_wait(*job)) {
       if (job->on_net_thread([this, job] { read(job); })) return;
       job->net_thread = -1;  // this one must not be held up
       return read(job);
     }
     if (clock_.now() < deadline && !job->canceled()) return wait_for_min_index(job, deadline);
-    job->finished(fail(Errc::Busy, "index " + std::to_string(job->min_index.value) +
+    job->finish(fail(Errc::Busy, "index " + std::to_string(job->min_index.value) +
                                        " was not reached in time, this node is at " +
                                        std::to_string(replica_->applied().value)));
   };
@@ -652,12 +654,13 @@ void Store::wait_for_min_index(const std::shared_ptr<SqlJob>& job, SteadyTime de
 // ---- writes and strong reads: through the log
 
 void Store::write(const std::shared_ptr<SqlJob>& job, bool read_only) {
-  if (!replica_->is_leader()) return job->finished(fail(no_leader_here()));
+  if (!replica_->is_leader()) return job->finish(fail(no_leader_here()));
   if (!read_only) {
-    if (auto refused = integrity_->writes_refused()) return job->finished(fail(*std::move(refused)));
+    if (auto refused = integrity_->writes_refused()) return job->finish(fail(*std::move(refused)));
   }
   pb::Request& request = job->request;
   request.set_read_only(read_only);
+  list(*job, Waits::Log, !read_only);
   if (!read_only && LoadTrial::needed(request)) return try_load_then_write(job);
   if (!read_only && request.db_timeout_ns() > 0) return decide_timeout_then_write(job);
   propose(job);
@@ -665,7 +668,6 @@ void Store::write(const std::shared_ptr<SqlJob>& job, bool read_only) {
 
 void Store::propose(const std::shared_ptr<SqlJob>& job) {
   if (job->request.read_only()) return hand_over(job, {});
-  job->in_log.emplace(statements_, job->request, job->user, job->begun, false);
   if (!job->only_rows) return wait_at_gate(job, sql::TableUse::everything(), {});
   std::optional<transaction::Gate::Pass> pass = gate_.enter();
   if (!pass) return find_tables(job);
@@ -690,7 +692,9 @@ void Store::find_tables(const std::shared_ptr<SqlJob>& job) {
 
 void Store::wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
                          const transaction::Gate::Mark& compiled) {
+  list(*job, Waits::Lock, true);
   gate_.enter(uses, compiled, [this, job, asked = clock_.now()](transaction::Gate::Pass pass) {
+    list(*job, Waits::Log, true);
     job->pass = std::move(pass);
     hand_over(job, clock_.now() - asked);
   });
@@ -709,18 +713,18 @@ void Store::decide_timeout_then_write(const std::shared_ptr<SqlJob>& job) {
   replica_->on_apply_thread(
       [this, job, deadline] {
         const Result<std::uint32_t> decision = executor_->dry_run(job->request, deadline);
-        if (!decision) return job->finished(fail(decision.error()));
+        if (!decision) return job->finish(fail(decision.error()));
         job->request.set_timed_out_unit(*decision);
         propose(job);
       },
-      [job](const Error& why) { job->finished(fail(why)); });
+      [job](const Error& why) { job->finish(fail(why)); });
 }
 
 void Store::try_load_then_write(const std::shared_ptr<SqlJob>& job) {
   load_trial_->begin(proposal_bytes(job->request), [this, job](const Result<>& fit) {
     if (fit) return propose(job);
-    if (fit.error().code == Errc::Sql) return job->finished(command::Outcome{.error = fit.error().text()});
-    job->finished(fail(fit.error()));
+    if (fit.error().code == Errc::Sql) return job->finish(command::Outcome{.error = fit.error().text()});
+    job->finish(fail(fit.error()));
   });
 }
 
@@ -775,8 +779,27 @@ void Store::note_time(const SqlJob& job, std::chrono::nanoseconds took, Histogra
   if (times != nullptr) times->record(took);
   if (outcome.failed > 0)
     (job.request.kind() == pb::Request::QUERY ? counts_.query_errors : counts_.execution_errors).add(outcome.failed);
-  statements_.ran(job.request, outcome, took);
-  slow_log_.took(job.request, took, where);
+  statements_.ran(job.request, job.progress, outcome, took);
+  slow_log_.took(job.request, job.progress, took, where);
+}
+
+// A request that turns out to be a write is listed again, as one that cannot be canceled here.
+void Store::list(SqlJob& job, Waits waits, bool write) {
+  if (!job.listed || job.listed->can_cancel() == write)
+    job.listed.emplace(statements_, job.request, job.user, job.begun, !write, &job.progress);
+  job.listed->waits_for(waits);
+}
+
+sql::Redactor Store::redactor() const {
+  return [this, deadline = clock_.now() + kRedactTime](std::string_view sql) {
+    constexpr std::size_t kBytes = sql::Statements::kTextBytes;
+    sql::Shape shape = sql::shape_of(sql, kBytes);
+    if (!shape.undecided) return std::move(shape.text);
+    std::string text = sql::without_values(shape.text, kBytes);
+    (void)connections_->look(
+        [&](sql::Connection& connection) { text = sql::without_values(shape.text, kBytes, connection, clock_, deadline); });
+    return text;
+  };
 }
 
 std::string Store::plan_of(const std::string& sql) const {
@@ -805,11 +828,12 @@ void Store::classify_then_run(const std::shared_ptr<SqlJob>& job) {
       access = reader.get()->classify(job->request);
   }
   if (access) return run_classified(job, *access == sql::Access::Reads);
+  list(*job, Waits::Connection, true);  // it may be a write
   const Result<> queued = connections_->pool().submit([this, job](sql::Reader* reader, const Error* error) {
     if (error != nullptr) return not_opened(*job, *error);
     run_classified(job, reader->classify(job->request) == sql::Access::Reads);
   });
-  if (!queued) job->finished(fail(queued.error()));
+  if (!queued) job->finish(fail(queued.error()));
 }
 
 void Store::run_classified(const std::shared_ptr<SqlJob>& job, bool only_reads) {
@@ -829,12 +853,12 @@ bool Store::is_stale(const SqlJob& job) const {
 
 void Store::read_local(const std::shared_ptr<SqlJob>& job) {
   const bool checks_freshness = job->request.level() == pb::Request::NONE || job->request.level() == pb::Request::AUTO;
-  if (checks_freshness && is_stale(*job)) return job->finished(fail(Errc::StaleRead));
+  if (checks_freshness && is_stale(*job)) return job->finish(fail(Errc::StaleRead));
   read_now(job);
 }
 
 void Store::read_weak(const std::shared_ptr<SqlJob>& job) {
-  if (!replica_->is_leader()) return job->finished(fail(no_leader_here()));
+  if (!replica_->is_leader()) return job->finish(fail(no_leader_here()));
   if (replica_->may_serve_weak()) return read_now(job);
   // Just elected: what was acknowledged before is shown only when the own term's first entry is applied (ReadIndex
   // waits for it).
@@ -842,14 +866,15 @@ void Store::read_weak(const std::shared_ptr<SqlJob>& job) {
 }
 
 void Store::read_linearizable(const std::shared_ptr<SqlJob>& job) {
-  if (!replica_->is_leader()) return job->finished(fail(no_leader_here()));
+  if (!replica_->is_leader()) return job->finish(fail(no_leader_here()));
   const SteadyTime deadline = clock_.now() + job->linearizable_timeout;
+  list(*job, Waits::Apply);
   replica_->read_index(
       [this, job](const Result<Index>& index) {
         if (!index) {
           if (index.error().code == Errc::Timeout && !index.error().detail.ends_with(replica::kNotApplied))
-            return job->finished(fail(Errc::LeaderNotFound));
-          return job->finished(fail(index.error()));
+            return job->finish(fail(Errc::LeaderNotFound));
+          return job->finish(fail(index.error()));
         }
         if (!job->on_net_thread([this, job] { read_now(job); })) read_in_pool(job);
       },
@@ -858,13 +883,13 @@ void Store::read_linearizable(const std::shared_ptr<SqlJob>& job) {
 
 // Asked behind the read: it may have met pages that were lost meanwhile.
 void Store::answer_read(SqlJob& job, command::Outcome&& outcome) {
-  if (std::optional<Error> refusal = serves_nothing()) return job.finished(fail(*std::move(refusal)));
-  job.finished(std::move(outcome));
+  if (std::optional<Error> refusal = serves_nothing()) return job.finish(fail(*std::move(refusal)));
+  job.finish(std::move(outcome));
 }
 
 void Store::not_opened(SqlJob& job, const Error& error) {
   if (error.code == Errc::Io) read_failed_ = true;
-  job.finished(fail(error));
+  job.finish(fail(error));
 }
 
 // Short reads run where they are; what takes longer, or has to wait for somebody, goes to the pool.
@@ -874,13 +899,15 @@ void Store::read_now(const std::shared_ptr<SqlJob>& job) {
   {
     const ReadConnections::Inline borrowed(*connections_, job->net_thread);
     sql::Reader* reader = borrowed.get();
-    if (reader == nullptr || reader->known_long(job->request) ||
-        reader->run(job->request, outcome, {.max_steps = sql::kShortSteps, .counters = job->counters}) ==
-            sql::Reader::Ran::Exceeded) {
-      return read_in_pool(job);
-    }
+    if (reader == nullptr || reader->known_long(job->request)) return read_in_pool(job);
+    job->progress.begin(0, outcome, job->listed ? clock_.now() : job->begun);  // not listed: it has not waited
+    const sql::Reader::Ran ran = reader->run(
+        job->request, outcome, {.max_steps = sql::kShortSteps, .counters = job->counters, .progress = &job->progress});
+    const SteadyTime now = clock_.now();
+    job->progress.end(outcome, now);
+    if (ran == sql::Reader::Ran::Exceeded) return read_in_pool(job);
+    outcome.elapsed = now - job->begun;
   }
-  outcome.elapsed = clock_.now() - job->begun;
   note_time(*job, outcome.elapsed, &read_times_.inline_reads, "net", outcome);
   answer_read(*job, std::move(outcome));
 }
@@ -888,28 +915,38 @@ void Store::read_now(const std::shared_ptr<SqlJob>& job) {
 namespace {
 class JobCancellation final : public sql::Cancellation {
  public:
-  JobCancellation(const SqlJob& job, sql::Statements& statements)
-      : job_(job), running_(statements, job.request, job.user, job.begun, true) {}
-  bool canceled() const override { return running_.canceled() || job_.canceled(); }
+  explicit JobCancellation(const SqlJob& job) : job_(job) {}
+  bool canceled() const override { return job_.progress.canceled() || job_.canceled(); }
 
  private:
   const SqlJob& job_;
-  const sql::Statements::Running running_;
 };
 }  // namespace
 
+// On a thread of the pool. `pinned`: the reader is in the read transaction of a strong read.
+void Store::run_read(SqlJob& job, sql::Reader& reader, bool pinned, Index index) {
+  const JobCancellation cancellation(job);
+  command::Outcome outcome;
+  job.progress.begin(0, outcome, clock_.now());
+  (void)reader.run(
+      job.request, outcome,
+      {.cancellation = &cancellation, .keep_transaction = pinned, .counters = job.counters, .progress = &job.progress});
+  const SteadyTime now = clock_.now();
+  job.progress.end(outcome, now);
+  outcome.raft_index = index.value;
+  outcome.elapsed = now - job.begun;
+  note_time(job, outcome.elapsed, pinned ? &read_times_.strong_reads : &read_times_.pool_reads, pinned ? "log" : "pool",
+            outcome);
+  answer_read(job, std::move(outcome));
+}
+
 void Store::read_in_pool(const std::shared_ptr<SqlJob>& job) {
+  list(*job, Waits::Connection);
   const Result<> queued = connections_->pool().submit([this, job](sql::Reader* reader, const Error* error) {
     if (error != nullptr) return not_opened(*job, *error);
-    const JobCancellation cancellation(*job, statements_);
-    command::Outcome outcome;
-    (void)reader->run(job->request, outcome, {.cancellation = &cancellation, .counters = job->counters});
-    outcome.raft_index = job->read_index.value;
-    outcome.elapsed = clock_.now() - job->begun;
-    note_time(*job, outcome.elapsed, &read_times_.pool_reads, "pool", outcome);
-    answer_read(*job, std::move(outcome));
+    run_read(*job, *reader, false, job->read_index);
   });
-  if (!queued) job->finished(fail(queued.error()));
+  if (!queued) job->finish(fail(queued.error()));
 }
 
 // On the apply thread, right after the commit of their entry: the state that they must see is held fast, the reads
@@ -919,9 +956,10 @@ void Store::strong_reads(Index index, std::span<executor::StrongRead> reads) {
   for (executor::StrongRead& read : reads) {
     jobs.push_back(std::static_pointer_cast<SqlJob>(read.waiter));
     if (!jobs.back()->request.has_session()) jobs.back()->counters = read.counters;
+    list(*jobs.back(), Waits::Connection);
   }
   const auto fail_all = [&](const Error& error) {
-    for (const auto& job : jobs) job->finished(fail(error));
+    for (const auto& job : jobs) job->finish(fail(error));
   };
   Result<sql::PinnedRead> pinned = connections_->pool().pin();
   if (!pinned) return fail_all(pinned.error());
@@ -935,14 +973,7 @@ void Store::strong_reads(Index index, std::span<executor::StrongRead> reads) {
             read_in_pool(job);
             continue;
           }
-          const JobCancellation cancellation(*job, statements_);
-          command::Outcome outcome;
-          (void)reader.run(job->request, outcome,
-                           {.cancellation = &cancellation, .keep_transaction = true, .counters = job->counters});
-          outcome.raft_index = index.value;
-          outcome.elapsed = clock_.now() - job->begun;
-          note_time(*job, outcome.elapsed, &read_times_.strong_reads, "log", outcome);
-          answer_read(*job, std::move(outcome));
+          run_read(*job, reader, true, index);
         }
       });
   if (!queued) fail_all(queued.error());

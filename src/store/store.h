@@ -45,8 +45,11 @@ class Store;
 // One SQL request under way on this node. The owner derives from it; the store keeps it alive until finished().
 class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<SqlJob> {
  public:
-  // Exactly once, from any thread, must not block. An outcome may hold a top-level error.
-  virtual void finished(Result<command::Outcome>&& result) = 0;
+  // Ends the job: exactly once, from any thread. An outcome may hold a top-level error.
+  void finish(Result<command::Outcome>&& result) {
+    listed.reset();
+    finished(std::move(result));
+  }
   virtual bool canceled() const { return false; }
   // Runs `work` on the net thread of the request, where its inline reader is. Default: none, reads go to the pool.
   virtual bool on_net_thread(std::function<void()> work) { return (void)work, false; }
@@ -67,16 +70,20 @@ class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<S
   int net_thread = -1;     // on whose inline reader short reads may run; -1: none
   SteadyTime begun;
   std::string user;                           // for whom it runs; empty: not known
-  std::optional<sql::Statements::Running> in_log;  // the store's note: a write on its way
+  command::Progress progress;
+  std::optional<sql::Statements::Running> listed;  // the store's note: it waits, or may run for long
 
   Store* store = nullptr;  // where it runs: the store's note
 
   void applied(command::Outcome&& outcome) final;
+  command::Progress* reports_to() final { return &progress; }
   void failed(const Error& error) final {
     pass.failed(error);
-    in_log.reset();
-    finished(fail(error));
+    finish(fail(error));
   }
+
+ private:
+  virtual void finished(Result<command::Outcome>&& result) = 0;  // must not block
 };
 
 // How long requests of reads took, where they ran.
@@ -196,6 +203,9 @@ class Store {
   const ReadTimes& read_times() const { return read_times_; }
   std::int64_t slow_requests() const { return slow_log_.count(); }
   sql::Statements& statements() { return statements_; }
+  // For the texts of one listing. It compiles them against this node's schema, for a limited time in all, and needs
+  // neither the read pool nor the apply thread. Not for a thread that must not block.
+  sql::Redactor redactor() const;
   // When the newest entry applied here was sealed by its leader; nullopt: none since start.
   std::optional<WallTime> last_appended() const;
   std::optional<WallTime> last_applied_at() const;
@@ -214,6 +224,8 @@ class Store {
   void count(const pb::Request& request);
   void note_time(const SqlJob& job, std::chrono::nanoseconds took, Histogram* times, std::string_view where,
                  const command::Outcome& outcome);
+  void list(SqlJob& job, sql::Statements::Waits waits, bool write = false);
+  void run_read(SqlJob& job, sql::Reader& reader, bool pinned, Index index);
   std::string plan_of(const std::string& sql) const;
   void classify_then_run(const std::shared_ptr<SqlJob>& job);
   void run_classified(const std::shared_ptr<SqlJob>& job, bool only_reads);
