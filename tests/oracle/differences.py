@@ -24,8 +24,9 @@ def fails_unseen(program, step, statement, result):
     return program.users[step.connection] == "execute" and statement.verb == "SELECT" and result.code
 
 
-def vacuum_sets_rowid(program, step, statement, result):
-    return statement.verb == "VACUUM" and result.new_rowid
+def writes_by_itself(program, step, statement, result):
+    flush_refused = statement.controls_transaction and result.began_in_transaction and result.code == "SQLITE_READONLY"
+    return (statement.verb == "VACUUM" and result.new_rowid) or flush_refused
 
 
 def ends_deferring(program, step, statement, result):
@@ -72,7 +73,8 @@ DIFFERENCES = {
     "A statement that stops with `FAIL` and also violates a foreign key is undone completely.": keeps_part,
     "Outside a transaction, `defer_foreign_keys` may not end with the same statement as in SQLite.": ends_deferring,
     "Reading any PRAGMA in a transaction starts its snapshot, as reading a table does.": early_snapshot,
-    "SQLite's own writes, for `VACUUM` or a full-text index, may not show in the counters.": vacuum_sets_rowid,
+    "SQLite's own writes, for `VACUUM` or a full-text index, may not show in the counters, and `query_only` does "
+    "not make them fail.": writes_by_itself,
     "Temporary tables and `ATTACH` are refused. PRAGMAs for caches, journals and locks have no effect.": not_removed,
     "The conditional `ROLLBACK` at the end of a libSQL batch succeeds even if the transaction is over.": not_removed,
     "A Hrana 2 client cannot see that an error rolled back its transaction, so that counts as an abort.": (

@@ -40,7 +40,7 @@ class Statement:
         if self.verb == "PRAGMA":
             return self.words[1] in ("USER_VERSION", "APPLICATION_ID", "UNKNOWN_PRAGMA") and "=" in self.sql
         if self.controls_transaction:
-            return bool({"IMMEDIATE", "EXCLUSIVE"} & set(self.words))
+            return bool({"IMMEDIATE", "EXCLUSIVE", "WRONG", "MORE"} & set(self.words))  # or it is a syntax error
         return self.verb not in ("SELECT", "VALUES", "EXPLAIN")
 
     @property

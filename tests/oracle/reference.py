@@ -106,10 +106,12 @@ class Connection:
         others = [peer for peer in self.peers.values() if peer is not self]
         if self.autocommit:
             self.wrote = self.outdated = False
+        deferring = self.is_on("defer_foreign_keys")
         # Which of two errors SQLite reports depends on its cached schema. An unknown table makes it reload that.
         self.execute("SELECT * FROM reload_the_schema")
+        if deferring:  # the reload may have ended it
+            self.execute("PRAGMA defer_foreign_keys=ON")
         read_only = self.user == "query" or self.is_on("query_only")
-        deferring = self.is_on("defer_foreign_keys")
         result = self.execute(statement.sql, statement.args)
         result.deferring, result.has_snapshot = deferring, txn_state(self.db, None) != 0
         if self.user == "execute" and "RETURNING" not in statement.words:
