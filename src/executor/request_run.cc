@@ -89,10 +89,12 @@ Result<RequestRun::End> RequestRun::run() {
     transaction_ = Transaction::Whole;
   }
   bool failed = false;
+  const command::ProgressScope progress(entry_.progress, outcome_, entry_.clock);
   for (int i = 0; i < request_.statements_size(); ++i) {
     number_ = static_cast<std::uint32_t>(i) + 1;
     const std::string& text = request_.statements(i).sql();
     if (text.empty()) continue;
+    progress.begin(i);
     text_begin_ = command::end_of(outcome_);
     text_begins_ = false;
     if (request_.timed_out_unit() != 0 && number_ >= request_.timed_out_unit()) {
@@ -111,6 +113,7 @@ Result<RequestRun::End> RequestRun::run() {
       ++unsettled_.texts;
     if (timed_out_ != 0 || ((whole || session) && failed)) break;
   }
+  progress.end();
   if (open_ != nullptr) {
     names_.swap(open_->names);
     open_->change_begun = change_begun_;

@@ -22,6 +22,7 @@
 #include "base/clock.h"
 #include "base/result.h"
 #include "command/outcome.h"
+#include "command/progress.h"
 #include "executor/unit_steps.h"
 #include "executor/writer.h"
 #include "sql/connection.h"
@@ -59,6 +60,7 @@ struct EntryRun {
   bool end_each_proposal = false;
   std::map<std::uint32_t, command::StatementError> refused;
   std::size_t stored_bytes_max = 0;  // OnceLimits::answer_bytes
+  command::Progress* progress = nullptr;  // of the request that runs; null: nobody wants to know
 };
 
 class RequestRun {

@@ -218,8 +218,14 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
   if (is_short) format.limits.bytes_max = kShortResultBytes;
   ResultWriter writer(outcome, format);
   bool timed_out = false;
-  for (const pb::Statement& statement : request.statements()) {
+  for (int i = 0; i < request.statements_size(); ++i) {
+    const pb::Statement& statement = request.statements(i);
     if (outcome.failed != 0 && request.has_session()) break;
+    if (options.progress != nullptr && i > 0) options.progress->begin(i, outcome, clock_.now());
+    if (options.progress != nullptr && options.progress->canceled()) {  // while it waited
+      writer.error({Errc::Canceled, "interrupted"}, ResultWriter::Failed::Read, {.code = SQLITE_INTERRUPT});
+      continue;
+    }
     if (timed_out || clock_passed(budget)) {
       timed_out = true;
       writer.error({Errc::Sql, "query timeout"}, ResultWriter::Failed::Read, {.code = SQLITE_INTERRUPT});
@@ -250,6 +256,7 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
     Failure failure = last_failure(*connection_, !compiled);
     if (compiled && failure.code == SQLITE_AUTH) failure.code = SQLITE_READONLY;  // see run_string()
     writer.error(done.error(), as_read ? ResultWriter::Failed::Read : ResultWriter::Failed::Other, failure);
+    if (why == Stop::Canceled) connection_->arm(budget);  // an operator cancels one statement, not those after it
   }
   return ran;
 }
