@@ -44,7 +44,6 @@ struct Limits {
   std::size_t handshakes = 512;             // of TLS, under way on one net thread
   MemoryBudget* budget = &process_budget();  // must outlive the server
   std::chrono::milliseconds memory_wait{20'000};  // how long a large request waits for its share of the budget
-  std::string spool_dir;  // for large bodies that the budget has no room for yet; empty: they are refused
 };
 
 // For a 503 that guarantees that nothing was executed, and only for that: clients retry writes when they see it.
