@@ -1,6 +1,6 @@
 // The outcome of a forwarded request on its way back, in a pb::SqlResponse or pb::TransactionResponse. A request of a
 // session gets the described outcome. Any other gets the rendered body, which the follower passes on unchanged.
-// A large result stays on the leader until the follower fetches it (result_relay.h); the follower then renders the body.
+// A large result stays on the leader until the follower fetches it (result_relay.h) and renders the body itself.
 #pragma once
 
 #include <functional>

@@ -23,8 +23,12 @@ void append_bytes(Outcome& outcome, const Outcome& from, std::size_t begin, std:
   if (begin < spilled) {
     Rope range;
     range.append(from.spilled, begin, std::min(end, spilled) - begin);
-    (void)outcome.spilled.store(std::exchange(outcome.results, {}));  // report_lost_results() notices a failure
-    (void)outcome.spilled.store(range);
+    if (results_size(outcome) == 0) {
+      outcome.spilled = std::move(range);
+    } else {
+      (void)outcome.spilled.store(std::exchange(outcome.results, {}));  // report_lost_results() notices a failure
+      (void)outcome.spilled.store(range);
+    }
     begin = spilled;
   }
   if (begin < end) outcome.results.append(from.results, begin - spilled, end - begin);
@@ -83,7 +87,6 @@ void report_lost_results(Outcome& outcome) {
 }
 
 void truncate(Outcome& outcome, Mark mark) {
-  outcome.longest = std::max(outcome.longest, results_size(outcome));
   if (mark.bytes < outcome.spilled.size()) outcome.spilled.truncate(mark.bytes);
   outcome.results.resize(mark.bytes - outcome.spilled.size());
   for (Tallies& tallies = outcome.tallies; tallies.size() > mark.elements; tallies.pop_back())

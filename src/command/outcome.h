@@ -64,6 +64,7 @@ struct StatementResult {
 // What statistics need to know about one element of Outcome::results.
 struct Tally {
   bool failed = false;
+  bool too_long = false;   // it stands for rows that were given up after they exceeded what an idempotency key stores
   std::uint64_t rows = 0;  // changed, or else returned
 };
 
@@ -94,7 +95,6 @@ struct Outcome {
   std::optional<Counters> counters;         // after the request, if it ran in the log
   // The start of large results; `results` has only what follows it. Whoever may get large results uses take_results().
   Rope spilled;
-  std::size_t longest = 0;  // the greatest size that the results had before a truncate()
 };
 
 inline std::size_t results_size(const Outcome& outcome) { return outcome.spilled.size() + outcome.results.size(); }

@@ -24,6 +24,12 @@ std::string_view bytes_of(sqlite3_stmt* statement, int column) {
   return {static_cast<const char*>(bytes), static_cast<std::size_t>(sqlite3_column_bytes(statement, column))};
 }
 
+bool is_too_long(const command::Outcome& outcome, std::size_t bytes_max) {
+  for (std::size_t i = 0; outcome.failed != 0 && i < outcome.tallies.size(); ++i)
+    if (outcome.tallies[i].too_long) return true;
+  return command::results_size(outcome) + outcome.error.size() > bytes_max;
+}
+
 }  // namespace
 
 // The name is one of SQLite's own, which nobody else may write to; and foreign keys that clients point at the table
@@ -204,8 +210,7 @@ void OnceTable::add(const pb::Once& once, const command::Outcome& outcome) {
     record.kind = OnceRecord::Kind::Batch;
     record.batch = once.batch();
     record.age_ms = new_age_ms_;
-  } else if (command::results_size(outcome) + outcome.error.size() > limits_.answer_bytes ||
-             (outcome.error.empty() && outcome.longest > limits_.answer_bytes)) {
+  } else if (is_too_long(outcome, limits_.answer_bytes)) {
     record.kind = OnceRecord::Kind::Done;
   } else {
     RQ_ASSERT(outcome.spilled.empty());

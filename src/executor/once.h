@@ -45,7 +45,7 @@ class OnceTable {
   // What the request answered when it came first (Outcome::raft_index says when), or that its key is another one's.
   // nullopt: it is new.
   Result<std::optional<command::Outcome>> find(const pb::Once& once);
-  // Results that are or ever were (Outcome::longest) too long are stored as "done". Others must not be spilled.
+  // Results that are too long, or say so (command::Tally), are stored as "done". Others must not be spilled.
   void add(const pb::Once& once, const command::Outcome& outcome);
   // Whether nothing was forgotten yet of what entries behind this one did.
   bool reaches_back_to(Index entry) const;

@@ -36,8 +36,8 @@ constexpr const char* kOptimize = "PRAGMA optimize(0x10012)";
 // A stored response must be the same on all nodes, whichever encoders they have.
 sql::Format stored_format(const EntryRun& entry, const pb::Request& request, RequestRun::Answer answer) {
   sql::Format format{.render = request.render() & ~static_cast<std::uint32_t>(command::kTimings)};
-  // Under older rules only the final size counts, and a statement that fails late still makes a long response short.
-  // So every node has to encode and count all rows, whatever its disk can take.
+  // Under older rules, the error for a result above 1 GiB or for a late value that cannot be encoded is stored. So
+  // every node has to encode and count all rows, whatever its disk can take.
   const bool bounded = apply_rules(entry.writer.settings()) >= kBoundedResponses;
   format.limits.ignores_lack_of_room = !bounded;
   if (answer == RequestRun::Answer::StoreOnly) {
@@ -125,16 +125,10 @@ Result<RequestRun::End> RequestRun::run() {
     set_counters(writer_, of_cluster);
   }
   if (apply_rules(settings) >= kScopedSettings && !settings_kept_) writer_.restore_settings(settings);
-  if (stored_) RQ_CHECK(prepare_to_store());
+  // For OnceTable::add(). The start of a result never spills, so this reads from memory.
+  if (stored_ && command::results_size(outcome_) <= entry_.stored_bytes_max)
+    RQ_CHECK(command::gather_results(outcome_));
   return End::Done;
-}
-
-// Leaves the outcome as OnceTable::add() needs it. The start of a result never spills, so this reads from memory.
-Result<> RequestRun::prepare_to_store() {
-  if (apply_rules(writer_.settings()) < kBoundedResponses) outcome_.longest = 0;
-  if (command::results_size(outcome_) > entry_.stored_bytes_max) return {};
-  const bool stored_as_done = outcome_.longest > entry_.stored_bytes_max;
-  return stored_as_done ? Result<>() : command::gather_results(outcome_);
 }
 
 Result<> RequestRun::finish(bool failed) {
@@ -514,7 +508,8 @@ Result<> RequestRun::step_rows(Piece& piece) {
   sql::Format format = format_;
   if (!piece.reads) format.render &= ~static_cast<std::uint32_t>(command::kQualifyColumns);
   drop_element();
-  auto written = sql::ResultWriter(outcome_, format).rows(piece.statement, watch_);
+  sql::ResultWriter rows(outcome_, format);
+  auto written = rows.rows(piece.statement, watch_);
   answered_ = wrote_ = written.has_value();
   if (written) return {};
   const Errc code = written.error().code;
@@ -524,7 +519,11 @@ Result<> RequestRun::step_rows(Piece& piece) {
   while (rc == SQLITE_ROW && sqlite3_stmt_busy(piece.statement.handle()) != 0) rc = piece.statement.step();
   if (rc != SQLITE_ROW && rc != SQLITE_DONE) return judge(rc);
   failure_.took_effect = true;
+  // Nodes give up at different points beyond the stored size, and for different reasons. None stores its own error.
+  failure_.too_long = stored_ && rows.size_at_failure() > entry_.stored_bytes_max &&
+                      apply_rules(writer_.settings()) >= kBoundedResponses;
   answer_error(written.error(), piece.reads);
+  failure_.too_long = false;
   answered_ = true;
   return {};
 }
@@ -765,7 +764,6 @@ RequestRun::Went RequestRun::lost() {
     UndonePiece& left = entry_.undone_pieces[{proposal_, piece.piece}];
     left.element = {};
     command::append(left.element, outcome_, piece.element_begin, piece.element_end);
-    left.element.longest = std::max(outcome_.longest, command::results_size(outcome_));
     left.failed = piece.failed;
     left.last = piece.last;
     left.next = piece.next;
@@ -777,7 +775,6 @@ RequestRun::Went RequestRun::lost() {
 RequestRun::Went RequestRun::replay(const UndonePiece& piece) {
   const bool has_element = command::results_size(piece.element) != 0;
   if (piece.failed || has_element) drop_element();
-  outcome_.longest = std::max(outcome_.longest, piece.element.longest);
   if (render_ && has_element) {
     answered_ = true;
     command::append(outcome_, piece.element);

@@ -126,7 +126,6 @@ class RequestRun {
   Result<> begin_user_transaction();
   Result<> end_user_transaction(bool keep);
   Result<> finish(bool failed);
-  Result<> prepare_to_store();
   void tell_left_open();
   Result<> end_failed_block(std::string_view rest);
   Result<> timed_out_element(const std::string& text);

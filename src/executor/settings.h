@@ -73,7 +73,7 @@ inline constexpr std::uint32_t kScopedSettings = 2;  // the first level where a 
 inline constexpr std::uint32_t kDoneOnce = 3;        // the first that knows sqlite_rq_once
 inline constexpr std::uint32_t kTransactions = 4;    // the first that knows pb::Request.unit
 inline constexpr std::uint32_t kExactCapture = 5;    // the first whose journal accounts for DDL
-// The first where a response that was too long at any time, not only in the end, is stored as "done".
+// The first where a response is stored as "done" also if its rows could not be encoded after they had become too long.
 inline constexpr std::uint32_t kBoundedResponses = 6;
 inline constexpr std::uint32_t kSessions = 6;        // the first that knows pb::Request.session
 inline constexpr std::uint32_t kStoppableWrites = 6;  // the first whose log may contain holds and releases

@@ -177,6 +177,7 @@ Result<bool> ResultWriter::piece(Statement& statement, int& code) {
 Result<bool> ResultWriter::write_rows(Statement& statement, int& code, const Stopwatch& watch, Unshown unshown) {
   const auto size = [this] { return command::results_size(outcome_); };
   const auto undo = [this, mark = command::end_of(outcome_)](tl::unexpected<Error> error) {
+    size_at_failure_ = command::results_size(outcome_);
     command::truncate(outcome_, mark);
     return error;
   };
@@ -233,7 +234,8 @@ void ResultWriter::error(const Error& error, Failed failed, const Failure& failu
   }
   const std::size_t begin = begin_element();
   format_.encoder->error(outcome_.results, format_.render, typed, failed == Failed::Read);
-  if (auto* const described = end_element(begin, {.failed = true})) described->error = std::move(typed);
+  if (auto* const described = end_element(begin, {.failed = true, .too_long = failure.too_long}))
+    described->error = std::move(typed);
 }
 
 void ResultWriter::description(const Statement& statement) {

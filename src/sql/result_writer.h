@@ -32,6 +32,7 @@ struct Failure {
   int offset = -1;          // as in command::StatementError
   std::size_t line = 0;
   bool took_effect = false;
+  bool too_long = false;  // as in command::Tally
 };
 // Of the call on `connection` that has just failed; SQLITE_ERROR if SQLite itself reported nothing.
 Failure last_failure(const Connection& connection, bool compiling);
@@ -66,6 +67,8 @@ class ResultWriter {
   void description(const Statement& statement);
 
   const Format& format() const { return format_; }
+  // After rows() has failed: how long the results of the request had become by then.
+  std::size_t size_at_failure() const { return size_at_failure_; }
 
  private:
   Result<bool> write_rows(Statement& statement, int& code, const Stopwatch& watch, Unshown unshown);
@@ -74,6 +77,7 @@ class ResultWriter {
 
   command::Outcome& outcome_;
   const Format format_;
+  std::size_t size_at_failure_ = 0;
 };
 
 }  // namespace rq::sql
