@@ -27,8 +27,8 @@ endif()
 # Lower layers first: a component may only link what stands above it here (tools/check_layers.py
 # holds the table of allowed edges).
 foreach(folder
-    src/base src/text src/tls src/net src/web src/discovery src/io src/command src/sql src/raft src/wal src/replica
-    src/journal src/ledger src/executor src/transaction src/session
+    src/sqlite src/base src/text src/tls src/net src/web src/discovery src/io src/command src/sql src/raft src/wal
+    src/replica src/journal src/ledger src/executor src/transaction src/session
     src/transport src/auth src/config src/backup src/archive src/extensions src/store src/http src/hrana src/changes src/cluster
     src/ops src/console src/import src/upgrade
     tests/support src/app/rqlited examples/kv tests tests/sim tests/scripts bench)

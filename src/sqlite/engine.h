@@ -1,10 +1,9 @@
-/* What we need of SQLite beyond its interface. sqlite3.c is compiled as part of engine.c, unchanged; -DRQ_SQLITE_DIR
-** may point to another version of it, and Dependencies.cmake checks that the two redirected calls are where we expect.
+/* What we need of SQLite beyond its interface. README.md says how sqlite3.c is patched and compiled with engine.c.
 **
 ** 1. Random draws that end up in stored data go through hooks. SQLite's generator is one per process and truly random
 ** (WAL salts need it so), but two of its callers store what they draw, and replicas must store the same: the rowid that
 ** OP_NewRowid picks when the largest rowid is taken, and the suffix of the n-th equal column name of CREATE TABLE ...
-** AS SELECT. Just these two call sites, told by the spelling of their size argument, are sent to the hooks.
+** AS SELECT. Only these two call sites are sent to the hooks.
 ** 2. Counters and flags of a connection that are replicated state must be restored at start and after rollbacks.
 ** 3. What full-text tables remember of earlier transactions reaches the disk, and differs with a connection's history.
 ** What they write when a savepoint begins or ends is counted as the client's.
@@ -98,8 +97,8 @@ void rq_set_case_sensitive_like(sqlite3* db, int on);
 ** them could not be read any more. */
 void rq_trust_functions(sqlite3* db);
 
-/* Functions that the connection has, and that have this user data (null: all), are ours; what comes later and isn't told
-** here belongs to extensions, whenever they register it. */
+/* Functions that the connection has, and that have this user data (null: all), are ours; what comes later and isn't
+** told here belongs to extensions, whenever they register it. */
 void rq_own_functions(sqlite3* db, const void* data);
 /* sqlite3_load_extension() with the default entry points, whatever is switched off for users. `error`: as there. */
 int rq_load_extension(sqlite3* db, const char* file, char** error);
@@ -130,8 +129,8 @@ int rq_takes_notes(sqlite3* db);
 int rq_keeps_its_work(sqlite3_stmt* statement);
 /* VACUUM gives new row ids to tables without any key, but not while this is on. */
 void rq_keep_row_ids(sqlite3* db, int on);
-/* For a table of ours whose name is SQLite's own: until it is left no foreign key counts that clients have pointed at it,
-** and, with `make`, it may be created. Statements compiled before mean what they meant. */
+/* For a table of ours whose name is SQLite's own: until it is left no foreign key counts that clients have pointed at
+** it, and, with `make`, it may be created. Statements compiled before mean what they meant. */
 int rq_enter_own_tables(sqlite3* db, int make);
 void rq_leave_own_tables(sqlite3* db, int before);
 

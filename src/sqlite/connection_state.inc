@@ -1,0 +1,89 @@
+/* State of a connection, its schema and its preupdate hook that SQLite's interface does not expose. */
+
+void rq_set_counters(sqlite3* db, sqlite3_int64 last_insert_rowid, sqlite3_int64 changes, sqlite3_int64 total_changes) {
+  db->lastRowid = last_insert_rowid;
+  db->nChange = changes;
+  db->nTotalChange = total_changes;
+}
+
+sqlite3_uint64 rq_schema_stamp(sqlite3* db) {
+  const Schema* schema = db->aDb[0].pSchema;
+  return (u64)(u32)schema->schema_cookie << 32 | (u32)schema->iGeneration;
+}
+
+sqlite3_int64 rq_schema_version(sqlite3* db) {
+  Btree* main = db->aDb[0].pBt;
+  u32 version = 0;
+  if (sqlite3BtreeTxnState(main) == SQLITE_TXN_NONE) return -1;
+  sqlite3BtreeGetMeta(main, BTREE_SCHEMA_VERSION, &version);
+  return version;
+}
+
+const char* const* rq_virtual_table(sqlite3* db, const char* name, int* count) {
+  const Table* table = sqlite3FindTable(db, name, "main");
+  if (!table || !IsVirtual(table)) return 0;
+  *count = table->u.vtab.nArg;
+  return (const char* const*)table->u.vtab.azArg;
+}
+
+int rq_is_module(sqlite3* db, const char* name) { return sqlite3HashFind(&db->aModule, name) != 0; }
+
+int rq_is_shadow_table_of(sqlite3* db, const char* owner, const char* name) {
+  Table* table = sqlite3FindTable(db, owner, "main");
+  return table && sqlite3IsShadowTableOf(db, table, name);
+}
+
+rq_changed rq_changed_table(sqlite3* db) {
+  const Table* table = db->pPreUpdate->pTab;
+  const rq_changed out = {table, table->nCol, HasRowid(table)};
+  return out;
+}
+
+const char* rq_changed_column(sqlite3* db, int column) {
+  const Column* of = &db->pPreUpdate->pTab->aCol[column];
+  return of->colFlags & COLFLAG_VIRTUAL ? 0 : of->zCnName;
+}
+
+static void check_schema(Parse* parse, int pragma, const char* schema) {
+  if (pragma == PragTyp_INDEX_INFO || pragma == PragTyp_INDEX_LIST || pragma == PragTyp_FOREIGN_KEY_LIST ||
+      pragma == PragTyp_FOREIGN_KEY_CHECK)
+    sqlite3CodeVerifyNamedSchema(parse, schema);
+}
+
+/* Savepoints of statements come behind those that were opened by SQL. Full-text tables write when one is opened, before
+** it is: that stays when the statement is undone. */
+int rq_takes_notes(sqlite3* db) { return sqlite3BtreePager(db->aDb[0].pBt)->nSavepoint > db->nSavepoint; }
+
+int rq_keeps_its_work(sqlite3_stmt* statement) { return ((const Vdbe*)statement)->errorAction == OE_Fail; }
+
+void rq_keep_row_ids(sqlite3* db, int on) {
+  if (on)
+    db->mDbFlags |= DBFLAG_VacuumInto;
+  else
+    db->mDbFlags &= ~(u32)DBFLAG_VacuumInto;
+}
+
+int rq_foreign_keys_violated(sqlite3* db) { return db->nDeferredCons + db->nDeferredImmCons != 0; }
+
+void rq_defer_foreign_keys(sqlite3* db) { db->flags |= SQLITE_DeferFKs; }
+
+int rq_end_deferral(sqlite3* db) {
+  const int was_on = (db->flags & SQLITE_DeferFKs) != 0;
+  db->flags &= ~(u64)SQLITE_DeferFKs;
+  db->nDeferredCons = 0;
+  db->nDeferredImmCons = 0;
+  return was_on;
+}
+
+#define RQ_OWN_TABLES (SQLITE_WriteSchema | SQLITE_ForeignKeys)
+
+int rq_enter_own_tables(sqlite3* db, int make) {
+  const int before = (int)(db->flags & RQ_OWN_TABLES);
+  db->flags &= ~(u64)RQ_OWN_TABLES;
+  if (make) db->flags |= SQLITE_WriteSchema;
+  return before;
+}
+
+void rq_leave_own_tables(sqlite3* db, int before) {
+  db->flags = (db->flags & ~(u64)RQ_OWN_TABLES) | (u64)before;
+}

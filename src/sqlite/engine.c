@@ -1,0 +1,103 @@
+/* SQLite with our changes, as one translation unit (README.md). The patches make sqlite3.c call the hooks declared
+** here. The files included after it define them and engine.h, and use SQLite's private declarations. */
+
+#define SQLITE_EXTRA_INIT rq_engine_init
+
+struct Parse;
+struct Table;
+struct WhereClause;
+struct WhereLoop;
+struct sqlite3;
+struct sqlite3_api_routines;
+
+static void draw_rowid(int bytes, void* out);
+static void draw_name(int bytes, void* out);
+static void note_place(const char* function);
+static int place_of_name(int* names, const char* name, int bytes);
+static void check_schema(struct Parse* parse, int pragma, const char* schema);
+static const struct sqlite3_api_routines* api_of_extensions(const struct sqlite3_api_routines* api);
+void rq_set_case_sensitive_like(struct sqlite3* db, int on);
+/* Wrapped functions that SQLite has no prototype for. */
+static void whereLoopOutputAdjust(struct WhereClause* where, struct WhereLoop* way, short rows);
+static int viewGetColumnNames(struct Parse* parse, struct Table* view);
+
+/* Mathematical functions come from src/raft/engine/src/math.rs. */
+#define SQLITE_ENABLE_MATH_FUNCTIONS 1
+#define _GNU_SOURCE 1 /* as sqlite3.c has them, for the headers */
+#define _FILE_OFFSET_BITS 64
+#include <math.h> /* before its names mean ours */
+#define RQ_MATH(F) double F(double);
+#define RQ_MATH2(F) double F(double, double);
+RQ_MATH(rq_math_acos) RQ_MATH(rq_math_acosh) RQ_MATH(rq_math_asin) RQ_MATH(rq_math_asinh) RQ_MATH(rq_math_atan)
+RQ_MATH(rq_math_atanh) RQ_MATH(rq_math_ceil) RQ_MATH(rq_math_cos) RQ_MATH(rq_math_cosh) RQ_MATH(rq_math_exp)
+RQ_MATH(rq_math_floor) RQ_MATH(rq_math_log) RQ_MATH(rq_math_log10) RQ_MATH(rq_math_log2) RQ_MATH(rq_math_sin)
+RQ_MATH(rq_math_sinh) RQ_MATH(rq_math_sqrt) RQ_MATH(rq_math_tan)
+RQ_MATH(rq_math_tanh) RQ_MATH(rq_math_trunc) RQ_MATH2(rq_math_atan2) RQ_MATH2(rq_math_fmod) RQ_MATH2(rq_math_pow)
+static double machine_log(double x) { return log(x); }
+static double log_by_rules(double x);
+#define acos rq_math_acos
+#define acosh rq_math_acosh
+#define asin rq_math_asin
+#define asinh rq_math_asinh
+#define atan rq_math_atan
+#define atan2 rq_math_atan2
+#define atanh rq_math_atanh
+#define ceil rq_math_ceil
+#define cos rq_math_cos
+#define cosh rq_math_cosh
+#define exp rq_math_exp
+#define floor rq_math_floor
+#define fmod rq_math_fmod
+#define log log_by_rules
+#define log10 rq_math_log10
+#define log2 rq_math_log2
+#define pow rq_math_pow
+#define sin rq_math_sin
+#define sinh rq_math_sinh
+#define sqrt rq_math_sqrt
+#define tan rq_math_tan
+#define tanh rq_math_tanh
+#define trunc rq_math_trunc
+
+#include "patched_sqlite3.c"
+
+#undef log
+
+#include "engine.h" /* after sqlite3.c, which brings its own sqlite3.h */
+
+/* Later files use earlier ones. */
+#include "random.inc"
+#include "connection_state.inc"
+#include "snapshot.inc"
+#include "extensions.inc"
+#include "first_rules.inc"
+#include "compile_time.inc"
+#include "full_text.inc"
+#include "statements.inc"
+#include "faults.inc"
+#include "searches.inc"
+#include "read_locks.inc"
+
+static void take_the_place(const char* name, int arguments, void (*ours)(sqlite3_context*, int, sqlite3_value**)) {
+  FuncDef* function = original_sqlite3FunctionSearch(SQLITE_FUNC_HASH(name[0], sqlite3Strlen30(name)), name);
+  while (function && function->nArg != arguments) function = function->pNext;
+  if (function) function->xSFunc = ours;
+}
+
+/* SQLite calls it once, when it has set itself up. */
+int rq_engine_init(const char* unused) {
+  (void)unused;
+  next_log = sqlite3GlobalConfig.xLog;
+  sqlite3GlobalConfig.xLog = note_fault;
+  take_the_place("instr", 2, quick_instr);
+  take_the_place("replace", 3, quick_replace);
+  take_the_place("like", 2, bounded_like);
+  take_the_place("like", 3, bounded_like);
+  take_the_place("glob", 2, bounded_like);
+  take_the_place("json_patch", 2, bounded_patch);
+  take_the_place("jsonb_patch", 2, bounded_patch);
+  take_the_place("trim", 2, bounded_trim);
+  take_the_place("ltrim", 2, bounded_trim);
+  take_the_place("rtrim", 2, bounded_trim);
+  return SQLITE_OK;
+}
