@@ -172,8 +172,11 @@ void OpenTransaction::commit_nothing() {
 bool OpenTransaction::begin_request() {
   if (rows_ && call_->request.statements().empty()) return then(&OpenTransaction::read_on);
   rows_.reset();
-  if (kind_ == Opens::Immediate && !turn_) return take_turn();
-  return then(&OpenTransaction::next_statement);
+  if (kind_ != Opens::Immediate || turn_) return then(&OpenTransaction::next_statement);
+  // It waits for the WAL now rather than with the write lock, which the open transactions may need in order to end.
+  return wait(&OpenTransaction::take_turn, [this] {
+    ground_.wal_limit.admit(WalLimit::Reader::Transaction, [self = shared_from_this()] { self->answered(); });
+  });
 }
 
 bool OpenTransaction::next_statement() {
@@ -226,14 +229,17 @@ bool OpenTransaction::take_connection() {
     return give_up(std::move(error));
   }
   step_ = &OpenTransaction::begin_reading;
-  if (here_ && ground_.admits()) {
+  if (here_ && ground_.wal_limit.admits(WalLimit::Reader::Transaction)) {
     if (Result<sql::PinnedRead> pinned = ground_.pool.pin()) {
       first_reader_ = std::make_shared<sql::PinnedRead>(*std::move(pinned));
       return true;
     }
   }
   here_ = false;
-  ground_.admit([self = shared_from_this()] { self->ask_connection(); });
+  if (turn_)
+    ask_connection();
+  else
+    ground_.wal_limit.admit(WalLimit::Reader::Transaction, [self = shared_from_this()] { self->ask_connection(); });
   return false;
 }
 

@@ -34,6 +34,7 @@
 #include "sql/statements.h"
 #include "transaction/transaction_options.h"
 #include "transaction/views.h"
+#include "transaction/wal_limit.h"
 
 namespace rq::transaction {
 
@@ -77,6 +78,7 @@ struct TransactionGround {
   sql::ReadPool& pool;
   Gate& gate;
   Views& views;
+  WalLimit& wal_limit;
   const Clock& clock;
   sql::EncoderChoice encoders;
   Rng& rng;  // thread-safe
@@ -88,8 +90,6 @@ struct TransactionGround {
   std::function<std::optional<Error>()> refuses_turns;   // why nobody may begin to write now
   std::function<std::optional<Error>()> refuses_writes;  // or put anything into the log
   std::function<void(std::function<void()>)> soon;       // runs it on a thread that may be held up for a moment
-  std::function<bool()> admits;                          // whether a state of the database may be held fast now
-  std::function<void(std::function<void()>)> admit;      // runs it when that may be
   std::function<void(pb::Request unit, SteadyTime begun, std::shared_ptr<executor::SqlWaiter> waiter)> propose;
   std::function<void(const TransactionCall& call, const command::Outcome& outcome)> ran;
 };

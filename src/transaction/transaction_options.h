@@ -18,7 +18,8 @@ struct TransactionOptions {
   std::chrono::nanoseconds turn = std::chrono::seconds(5);  // that one may keep others from writing, once they wait
   std::uint64_t changed_bytes = std::uint64_t{1} << 30;     // that one may have changed
   std::size_t open_max = 128;                               // each takes a read connection while it has read something
-  std::uint64_t wal_bytes = 256u << 20;                     // beyond it no state is held fast any more, for a while
+  std::uint64_t wal_bytes = 256u << 20;                     // beyond it new readers wait for a restart (wal_limit.h)
+  std::chrono::nanoseconds wal_patience = std::chrono::seconds(5);  // a reader that takes longer is not waited for
 };
 
 }  // namespace rq::transaction

@@ -1,6 +1,5 @@
 // Invariants, under mutex_
 //   1. Who is in open_ is told of his end once, and leaves it then.
-//   2. held_ is empty while held_since_ is the epoch.
 #include "transaction/transactions.h"
 
 #include <algorithm>
@@ -18,12 +17,8 @@ namespace {
 constexpr auto kEndedKept = std::chrono::minutes(5);
 constexpr std::size_t kEndedMax = 20'000;
 constexpr std::chrono::milliseconds kViewsKept{10'000};
-constexpr std::chrono::milliseconds kLookMin{250};   // while a transaction is open
 constexpr std::chrono::seconds kHandOverLasts{1};    // without others that write
 constexpr std::chrono::milliseconds kQuietLook{10};  // while a hand-over waits for the end of a turn
-// While SQLite's WAL is too large new states wait. Those that are held end after the first of these, at the latest;
-// then the WAL can begin anew. When it doesn't, somebody else holds it: no use in trying again soon.
-constexpr std::chrono::seconds kHoldersLast{5}, kHeldLongest{7}, kHoldPause{60};
 
 constexpr std::string_view kUnknown =
     "the transaction isn't known here: it has ended, the leader has changed, or it is another user's; nothing more of "
@@ -55,10 +50,18 @@ class Question final : public executor::SqlWaiter {
 Transactions::Transactions(const TransactionOptions& options, Surroundings around)
     : options_(options), around_(std::move(around)),
       views_({.clock = &around_.clock, .changed_bytes_max = options.changed_bytes, .encoders = around_.encoders}),
+      wal_limit_(options.wal_bytes, options.wal_patience,
+                 [this](const std::function<void()>& done) {
+                   around_.replica.on_apply_thread([checkpoint = around_.checkpoint, done] {
+                     if (checkpoint) (void)checkpoint();  // the executor's own next attempt logs an error
+                     done();
+                   });
+                 }),
       ground_{.replica = around_.replica,
               .pool = around_.pool,
               .gate = around_.gate,
               .views = views_,
+              .wal_limit = wal_limit_,
               .clock = around_.clock,
               .encoders = around_.encoders,
               .rng = rng_,
@@ -70,8 +73,6 @@ Transactions::Transactions(const TransactionOptions& options, Surroundings aroun
               .refuses_turns = [this] { return refuses_turns(); },
               .refuses_writes = around_.refuses_writes,
               .soon = [this](std::function<void()> work) { do_soon(std::move(work)); },
-              .admits = [this] { return admits(); },
-              .admit = [this](std::function<void()> work) { admit(std::move(work)); },
               .propose = around_.propose,
               .ran = around_.ran},
       thread_([this] { keep_running("transactions", [this] { loop(); }); }) {}
@@ -124,10 +125,6 @@ void Transactions::open(const std::shared_ptr<TransactionCall>& call, const std:
       refusal = Error{Errc::Busy, "too many transactions are open"};
     else if (ended_.contains(key) || !open_.emplace(key, transaction).second)
       refusal = Error{Errc::TransactionLost, std::string(kUnknown)};  // it came twice
-    if (std::exchange(dozes_, false)) {
-      look_ = true;
-      changed_.notify_all();
-    }
   }
   if (refusal) return call->finished(fail(*std::move(refusal)));
   ++counts_.opened;
@@ -218,13 +215,12 @@ void Transactions::stop() {
   }
   end_all({Errc::TransactionLost, "the leader is being stopped: the transaction was rolled back, run it again"});
   thread_.join();
+  wal_limit_.stop();
   // What was to be done soon is done here: whoever comes later does it himself.
   std::vector<std::function<void()>> rest;
   {
     const std::lock_guard lock(mutex_);
     rest.swap(soon_);
-    std::ranges::move(held_, std::back_inserter(rest));
-    held_.clear();
     if (hand_over_) rest.push_back(std::exchange(hand_over_, nullptr));
   }
   for (const auto& work : rest) work();
@@ -261,11 +257,7 @@ void Transactions::loop() {
     for (const auto& work : soon) work();
     const SteadyTime next = look();
     lock.lock();
-    const auto woken = [this] { return stopping_ || look_ || !soon_.empty(); };
-    if (next == SteadyTime::max())
-      changed_.wait(lock, woken);
-    else
-      changed_.wait_until(lock, next, woken);
+    changed_.wait_until(lock, next, [this] { return stopping_ || look_ || !soon_.empty(); });
   }
 }
 
@@ -274,12 +266,10 @@ SteadyTime Transactions::look() {
   const SteadyTime now = around_.clock.now();
   SteadyTime next = around_.gate.next_deadline();
   std::vector<std::shared_ptr<OpenTransaction>> late, in_time;
-  bool any = false, handing_over = false;
+  bool handing_over = false;
   {
     const std::lock_guard lock(mutex_);
     handing_over = hand_over_ != nullptr;
-    any = !open_.empty() || held_since_ != SteadyTime();
-    dozes_ = !any && !handing_over;
     for (const auto& [key, transaction] : open_) {
       const SteadyTime end = transaction->until();
       (end <= now ? late : in_time).push_back(transaction);
@@ -288,54 +278,29 @@ SteadyTime Transactions::look() {
   }
   for (const auto& transaction : late) transaction->end({Errc::TransactionTimeout, kTooLong});
   for (const auto& transaction : in_time) transaction->end_if_revoked();
-  look_at_wal(now);
+  next = std::min(next, now + look_at_wal(now, in_time));
   look_at_hand_over(now);
   views_.drop_unused(now - kViewsKept);
   around_.pool.drop_unused(now - kViewsKept);
-  return std::min(next, now + (handing_over ? kQuietLook : any ? kLookMin : kViewsKept));
+  return handing_over ? std::min(next, now + kQuietLook) : next;
 }
 
 // ---- the WAL
 
-bool Transactions::admits() const {
-  const std::lock_guard lock(mutex_);
-  return held_since_ == SteadyTime();
-}
-
-void Transactions::admit(std::function<void()> work) {
-  {
-    const std::lock_guard lock(mutex_);
-    if (held_since_ != SteadyTime() && !stopping_) {
-      held_.push_back(std::move(work));
-      return;
-    }
-  }
-  work();
-}
-
-void Transactions::look_at_wal(SteadyTime now) {
-  const bool too_large = around_.wal_bytes() > options_.wal_bytes;
-  std::vector<std::shared_ptr<OpenTransaction>> ended;
-  std::vector<std::function<void()>> admitted;
-  {
-    const std::lock_guard lock(mutex_);
-    std::vector<std::shared_ptr<OpenTransaction>> reading;
-    for (const auto& [key, transaction] : open_)
-      if (transaction->reads()) reading.push_back(transaction);
-    if (held_since_ == SteadyTime()) {
-      if (too_large && !reading.empty() && now >= hold_again_) held_since_ = now;
-    } else if (!too_large || reading.empty() || now - held_since_ > kHeldLongest) {
-      held_since_ = {};
-      if (too_large) hold_again_ = now + kHoldPause;
-      admitted.swap(held_);
-    } else if (now - held_since_ > kHoldersLast) {
-      ended.swap(reading);
-    }
-  }
-  for (const auto& transaction : ended)
+// Returns when to look again: within a quarter of a second.
+std::chrono::nanoseconds Transactions::look_at_wal(SteadyTime now,
+                                                   const std::vector<std::shared_ptr<OpenTransaction>>& open) {
+  const WalLimit::Verdict verdict = wal_limit_.look({.now = now,
+                                                     .wal_bytes = around_.wal_bytes(),
+                                                     .transactions_read = std::ranges::any_of(open, &OpenTransaction::reads),
+                                                     .oldest_read = around_.pool.stats().oldest_use});
+  for (const auto& transaction : open) {
+    if (!verdict.roll_back_long_transactions || !transaction->reads()) continue;
+    if (now - transaction->opened() < options_.wal_patience) continue;
     transaction->end({Errc::TransactionTimeout,
                       "the transaction was rolled back: the database's write-ahead log had grown too large behind it"});
-  for (const auto& work : admitted) work();
+  }
+  return verdict.look_again;
 }
 
 Transactions::Stats Transactions::stats() const {

@@ -8,7 +8,8 @@
 //
 // What became of a COMMIT whose answer was lost stands in the log itself: ask() has it said there, for good.
 //
-// Threads: all functions from any. Own thread `transactions`: deadlines, of the gate too, and what ends views.
+// Threads: all functions from any. Own thread `transactions`: deadlines, of the gate too, the WAL's size, and what ends
+// views.
 #pragma once
 
 #include <condition_variable>
@@ -39,6 +40,7 @@ class Transactions {
     std::function<std::optional<Error>()> refuses;  // why nothing is served here
     std::function<std::optional<Error>()> refuses_writes;
     std::function<std::uint64_t()> wal_bytes;
+    std::function<Result<>()> checkpoint = {};  // called on the apply thread
     std::function<void(pb::Request request, SteadyTime begun, std::shared_ptr<executor::SqlWaiter> waiter)> propose;
     std::function<void(const TransactionCall& call, const command::Outcome& outcome)> ran;
   };
@@ -47,6 +49,8 @@ class Transactions {
 
   // Errors: as SqlReply::failure in session/backend.h says, and Errc::NotLeader, LeaderNotFound: nothing happened here.
   void run(std::shared_ptr<TransactionCall> call);
+
+  WalLimit& wal_limit() { return wal_limit_; }  // for readers other than transactions, on any node
 
   void leadership_ended();  // ends all
   // Before this node hands its leadership over: runs `then` as soon as no transaction writes, or that long from now.
@@ -77,9 +81,7 @@ class Transactions {
   void do_soon(std::function<void()> work);
   void loop();
   SteadyTime look();  // does what is due; the value: when it has to look again
-  void look_at_wal(SteadyTime now);
-  bool admits() const;
-  void admit(std::function<void()> work);
+  std::chrono::nanoseconds look_at_wal(SteadyTime now, const std::vector<std::shared_ptr<OpenTransaction>>& open);
   std::optional<Error> refuses_turns();
   void look_at_hand_over(SteadyTime now);
 
@@ -87,6 +89,7 @@ class Transactions {
   const Surroundings around_;
   SystemRng rng_;
   Views views_;
+  WalLimit wal_limit_;
   TransactionCounts counts_;
   const TransactionGround ground_;
 
@@ -96,14 +99,10 @@ class Transactions {
   std::unordered_map<std::string, Ended> ended_;
   std::deque<std::pair<SteadyTime, std::string>> ended_order_;
   std::vector<std::function<void()>> soon_;
-  // While the WAL is too large: since when new states wait, and who waits. Epoch: none does.
-  SteadyTime held_since_{}, hold_again_{};
-  std::vector<std::function<void()>> held_;
   // A hand-over of leadership that waits, and until when no turn is given.
   std::function<void()> hand_over_;
   SteadyTime hand_over_at_{}, no_turns_until_{};
   bool stopping_ = false, look_ = false;
-  bool dozes_ = false;  // the thread looks seldom, since nothing is open
   std::thread thread_;
 };
 
