@@ -33,7 +33,8 @@ constexpr std::int64_t kRandomBlobMax = sql::kLengthMax;
 Result<std::unique_ptr<Writer>> Writer::open(const WriterOptions& options, ledger::WriterVfs& vfs,
                                              const ledger::Registers& registers) {
   sql::use_utc_everywhere();
-  std::unique_ptr<Writer> writer(new Writer(vfs));
+  // The apply thread never waits for a reader.
+  std::unique_ptr<Writer> writer(new Writer(vfs, options.journal != nullptr ? RQ_COMPILE_AT_ONCE : RQ_COMPILE_IN_TURN));
   sql::OpenOptions open;
   open.path = options.path;
   open.vfs = vfs.name();
@@ -237,6 +238,8 @@ void Writer::apply_settings(const ledger::Registers& to) {
   settings_ = to;
   guard_.set_rules(apply_rules(to));
   capture_.set_rules(apply_rules(to));
+  rq_limit_compile_memory(connection_->handle(),
+                          apply_rules(to) >= kSessions ? compile_limit_ : RQ_COMPILE_UNLIMITED);
   if (const bool on = apply_rules(to) >= kSessions; on != connection_->additions().offered())
     connection_->additions().offer(on);
   if (capture_.switch_to(is_captured(to))) connection_->clear_cache();

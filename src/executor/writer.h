@@ -29,7 +29,7 @@ struct WriterOptions {
   std::size_t statements_cached = 512;
   std::int64_t cache_kib = 64 * 1024;
   std::uint32_t spill_pages = 8192;
-  journal::Files* journal = nullptr;  // null: changed rows go nowhere
+  journal::Files* journal = nullptr;  // null: a private view, whose changed rows go nowhere
 };
 
 class Writer {
@@ -113,7 +113,7 @@ class Writer {
     Control open, release, rollback_to;
   };
 
-  explicit Writer(ledger::WriterVfs& vfs) : vfs_(vfs) {}
+  Writer(ledger::WriterVfs& vfs, int compile_limit) : vfs_(vfs), compile_limit_(compile_limit) {}
   Result<> configure(const WriterOptions& options);
   Result<Control> prepare_control(const std::string& sql);
   Result<> prepare_savepoint();
@@ -125,6 +125,7 @@ class Writer {
   static void draw_rowid(void* self, int bytes, void* out);
 
   ledger::WriterVfs& vfs_;
+  const int compile_limit_;  // for rq_limit_compile_memory(), once the apply rules have one
   Guard guard_;
   RandomStream random_;
   Capture capture_;

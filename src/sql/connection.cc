@@ -51,7 +51,7 @@ struct Connection::Cache {
     return found->second;
   }
   void keep(CachedStatement* entry) {
-    if (count_max == 0 || by_text.contains(entry->text)) return;
+    if (count_max == 0 || entry->bytes > bytes_max || by_text.contains(entry->text)) return;
     order.push_front(entry);
     entry->place = order.begin();
     entry->kept = true;
@@ -193,6 +193,8 @@ Result<std::unique_ptr<Connection>> Connection::open(Purpose purpose, const Open
 Result<> Connection::configure(Purpose purpose, const OpenOptions& options) {
   sqlite3_db_config(db_, SQLITE_DBCONFIG_LOOKASIDE, nullptr, options.lookaside_slot_bytes, options.lookaside_slots);
   sqlite3_limit(db_, SQLITE_LIMIT_LENGTH, kLengthMax);
+  // A write must not be refused where an earlier version accepted it: the executor decides by the apply rules.
+  if (purpose == Purpose::Writer) rq_limit_compile_memory(db_, RQ_COMPILE_UNLIMITED);
   sqlite3_busy_timeout(db_, options.busy_timeout_ms);
   sqlite3_db_config(db_, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 0, nullptr);
   sqlite3_db_config(db_, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
@@ -369,6 +371,8 @@ void Connection::disarm() {
   if (armed_here == this) armed_here = nullptr;
   sqlite3_progress_handler(db_, 0, nullptr, nullptr);
 }
+
+Stop Connection::stopped() const { return stop_ == Stop::None && rq_short_compile_exceeded() != 0 ? Stop::Steps : stop_; }
 
 std::string_view Connection::running_text() {
   if (armed_here == nullptr) return {};

@@ -172,7 +172,7 @@ class Connection {
   void disarm();
   // What this thread is running, on a connection that is armed: for messages from within SQLite. Empty: nothing.
   static std::string_view running_text();
-  Stop stopped() const { return stop_; }          // why, since the last arm()
+  Stop stopped() const;  // why, since the last arm(). Steps also if this thread's ShortCompiles was exceeded
   std::uint64_t steps() const { return steps_; }  // in units of kBudgetGrain, since the last arm()
 
   void interrupt() { sqlite3_interrupt(db_); }  // any thread

@@ -3,6 +3,7 @@
 ** access path is weighed by, and window functions. The count is the same on all nodes. */
 
 enum { kWorkMax = 1 << 25, kCopyWork = 2000, kConstantsCompared = 500 };
+enum { kBytesPerWork = 8 };  /* for the short limit: copying as many bytes takes about as long */
 
 static _Thread_local struct {
   Parse* parse;                     /* of the statement that is being compiled */
@@ -19,7 +20,7 @@ int sqlite3RunParser(Parse* parse, const char* sql) {
   meter.work = 0;
   meter.names = 0;
   meter.names_end = 2;
-  const int rc = original_sqlite3RunParser(parse, sql);
+  const int rc = run_parser_charged(parse, sql);
   sqlite3_free(meter.names);
   meter = outer;
   return rc;
@@ -28,7 +29,7 @@ int sqlite3RunParser(Parse* parse, const char* sql) {
 static int too_complex(u32 work) {
   if (!meter.parse || first_rules) return 0;
   if (meter.work <= kWorkMax) meter.work += work;
-  if (meter.work <= kWorkMax) return 0;
+  if (meter.work <= kWorkMax && !(charges.db && exceeds_short_limit((i64)work * kBytesPerWork))) return 0;
   if (!meter.parse->nErr) sqlite3ErrorMsg(meter.parse, "statement too complex: it would take too long to compile");
   return 1;
 }
@@ -73,7 +74,7 @@ With* sqlite3WithAdd(Parse* parse, With* with, Cte* cte) {
 }
 
 int sqlite3SrcItemAttachSubquery(Parse* parse, SrcItem* item, Select* select, int copy) {
-  if (!copy || !too_complex(kCopyWork)) return original_sqlite3SrcItemAttachSubquery(parse, item, select, copy);
+  if (!copy || !too_complex(kCopyWork)) return attach_subquery_charged(parse, item, select, copy);
   /* SQLite goes on to the end of the FROM clauses before it minds the error: without the copies of copies that is
   ** soon. */
   select = sqlite3SelectNew(parse, sqlite3ExprListAppend(parse, 0, sqlite3PExpr(parse, TK_NULL, 0, 0)),
@@ -99,7 +100,7 @@ int sqlite3WindowRewrite(Parse* parse, Select* select) {
 static int viewGetColumnNames(Parse* parse, Table* view) {
   const u32 work = meter.work;
   meter.work = 0;
-  const int rc = original_viewGetColumnNames(parse, view);
+  const int rc = name_columns_charged(parse, view);
   if (meter.work <= kWorkMax) meter.work = work;
   return rc;
 }

@@ -3,8 +3,11 @@
 
 #define SQLITE_EXTRA_INIT rq_engine_init
 
+struct ExprList;
+struct FKey;
 struct Parse;
 struct Table;
+struct Vdbe;
 struct WhereClause;
 struct WhereLoop;
 struct sqlite3;
@@ -17,9 +20,18 @@ static int place_of_name(int* names, const char* name, int bytes);
 static void check_schema(struct Parse* parse, int pragma, const char* schema);
 static const struct sqlite3_api_routines* api_of_extensions(const struct sqlite3_api_routines* api);
 void rq_set_case_sensitive_like(struct sqlite3* db, int on);
+static void charge_expr(struct sqlite3* db, const char* token);
+static void charge_token(struct sqlite3* db, int bytes);
+static void charge_items(struct sqlite3* db, int count);
+static void charge_name(struct sqlite3* db, const char* name);
+static void charge_selects(struct sqlite3* db, int count);
+static void charge_column(struct sqlite3* db, const char* name);
+static void charge_instruction(struct Vdbe* vdbe);
 /* Wrapped functions that SQLite has no prototype for. */
 static void whereLoopOutputAdjust(struct WhereClause* where, struct WhereLoop* way, short rows);
 static int viewGetColumnNames(struct Parse* parse, struct Table* view);
+static struct Trigger* fkActionTrigger(struct Parse* parse, struct Table* table, struct FKey* key,
+                                       struct ExprList* changes);
 
 /* Mathematical functions come from src/raft/engine/src/math.rs. */
 #define SQLITE_ENABLE_MATH_FUNCTIONS 1
@@ -71,6 +83,7 @@ static double log_by_rules(double x);
 #include "snapshot.inc"
 #include "extensions.inc"
 #include "first_rules.inc"
+#include "compile_memory.inc"
 #include "compile_time.inc"
 #include "full_text.inc"
 #include "statements.inc"
@@ -81,7 +94,8 @@ static double log_by_rules(double x);
 static void take_the_place(const char* name, int arguments, void (*ours)(sqlite3_context*, int, sqlite3_value**)) {
   FuncDef* function = original_sqlite3FunctionSearch(SQLITE_FUNC_HASH(name[0], sqlite3Strlen30(name)), name);
   while (function && function->nArg != arguments) function = function->pNext;
-  if (function) function->xSFunc = ours;
+  if (!function) abort(); /* a new SQLite has renamed it */
+  function->xSFunc = ours;
 }
 
 /* SQLite calls it once, when it has set itself up. */
@@ -99,5 +113,9 @@ int rq_engine_init(const char* unused) {
   take_the_place("trim", 2, bounded_trim);
   take_the_place("ltrim", 2, bounded_trim);
   take_the_place("rtrim", 2, bounded_trim);
+  take_the_place("sqlite_rename_column", 9, rename_column_charged);
+  take_the_place("sqlite_rename_table", 7, rename_table_charged);
+  take_the_place("sqlite_rename_test", 7, rename_test_charged);
+  take_the_place("sqlite_rename_quotefix", 2, rename_quotefix_charged);
   return SQLITE_OK;
 }

@@ -15,8 +15,8 @@
 ** 7. Mathematical functions, and the rank of full-text search, are stored or indexed by statements: they come in
 ** software, equal to the last bit on all nodes.
 ** 8. What takes time with the square of a statement's length, or doubles with each view, ends with an error and not
-** after minutes: nothing interrupts SQLite while it compiles, and all nodes would be busy with it. The measure is the
-** same on all nodes.
+** after minutes: nothing interrupts SQLite while it compiles, and all nodes would be busy with it. The same goes for what
+** would exhaust their memory. The measures are the same on all nodes.
 ** 9. Extensions are loaded so that their symbols don't meet; random numbers that they draw from SQLite in a write are
 ** the same on all nodes; and it can be told whether a statement calls a function of theirs that isn't deterministic.
 ** 10. The preupdate hook doesn't tell what the columns are called, nor what becomes of the rows that it told of.
@@ -155,6 +155,18 @@ int rq_is_shadow_table_of(sqlite3* db, const char* owner, const char* name);
 ** they can't set marks of their own, so that one that reads for long may hold up checkpoints a little earlier. For a
 ** process whose database nobody else writes. Before the first connection; a second call does nothing. */
 void rq_keep_read_locks(void);
+
+/* How much memory one statement of a connection may take to compile (compile_memory.inc). A statement that exceeds it
+** fails with SQLITE_ERROR. Call it between statements. */
+#define RQ_COMPILE_IN_TURN 0 /* the default: limited, and only one thread at a time goes beyond a few MiB */
+#define RQ_COMPILE_AT_ONCE 1 /* the same limit, without waiting for other threads */
+#define RQ_COMPILE_UNLIMITED 2
+void rq_limit_compile_memory(sqlite3* db, int limit);
+
+/* A further limit, on all that this thread compiles between the two calls. They do not nest. See sql::ShortCompiles. */
+void rq_begin_short_compiles(sqlite3_int64 bytes);
+void rq_end_short_compiles(void);
+int rq_short_compile_exceeded(void);
 
 /* Entries of the log from before points 7 and 8 know no mathematical functions, rank by the logarithm of the
 ** machine's library, and are compiled however long it takes: on, for the statements of this thread. */
