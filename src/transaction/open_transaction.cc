@@ -57,9 +57,9 @@ bool is_commit(const pb::Request& request) {
 // Of one statement while it runs.
 class OpenTransaction::Cancellation final : public sql::Cancellation {
  public:
-  Cancellation(const OpenTransaction& transaction, const TransactionCall& call)
+  Cancellation(const OpenTransaction& transaction, TransactionCall& call)
       : transaction_(transaction), call_(call),
-        running_(transaction.ground_.statements, call.request, call.user, call.begun, true) {}
+        running_(transaction.ground_.statements, call.request, call.user, call.begun, true, &call.progress) {}
   bool canceled() const override { return running_.canceled() || call_.canceled() || transaction_.is_over(); }
 
  private:
@@ -89,7 +89,7 @@ class OpenTransaction::Commit final : public executor::SqlWaiter {
 
 OpenTransaction::OpenTransaction(const TransactionGround& ground, const TransactionCall& first,
                                  std::function<void(const std::optional<Error>&)> over)
-    : ground_(ground), kind_(first.opens), key_(first.ticket.key(first.user)), opened_(first.begun),
+    : ground_(ground), kind_(first.opens), key_(first.ticket.key(first.user)), user_(first.user), opened_(first.begun),
       leadership_timeout_(first.leadership_timeout), told_over_(std::move(over)), begun_with_(first.counters),
       begun_anew_(opened_.time_since_epoch().count()), counters_(first.counters) {}
 
@@ -145,6 +145,8 @@ void OpenTransaction::run(std::shared_ptr<TransactionCall> call) {
       refusal = Error{Errc::Busy, "another request of this transaction is under way"};
     else
       call_ = call;
+    if (!refusal && !call->request.statements().empty())
+      last_sql_.assign(call->request.statements().rbegin()->sql(), 0, sql::Statements::kRawBytes);
   }
   if (refusal) {
     call->open = refusal->code == Errc::Busy;
@@ -281,6 +283,7 @@ bool OpenTransaction::read() {
   }
   if (in_pieces) statement_.set_render(command::with_all_rows(render));
   command::Outcome outcome;
+  call_->progress.begin(at_, outcome, ground_.clock.now());
   {
     std::optional<Cancellation> cancellation;
     if (!here_) cancellation.emplace(*this, *call_);
@@ -288,8 +291,9 @@ bool OpenTransaction::read() {
                                           .cancellation = here_ ? nullptr : &*cancellation,
                                           .keep_transaction = true,
                                           .counters = counters_};
-    if (reader.run(statement_, outcome, options) == sql::Reader::Ran::Exceeded)
-      return elsewhere(&OpenTransaction::read);
+    const sql::Reader::Ran ran = reader.run(statement_, outcome, options);
+    call_->progress.end(outcome, ground_.clock.now());
+    if (ran == sql::Reader::Ran::Exceeded) return elsewhere(&OpenTransaction::read);
   }
   // It may have met pages that were lost meanwhile.
   if (std::optional<Error> refusal = ground_.refuses()) return give_up(*std::move(refusal));
@@ -304,14 +308,16 @@ bool OpenTransaction::read_on() {
   const pb::Request& request = call_->request;
   begun_anew_ = ground_.clock.now().time_since_epoch().count();
   sql::ResultWriter writer = results();
+  call_->progress.begin(at_, outcome_, ground_.clock.now());
   const Result<bool> more = [&] {
     const Cancellation cancellation(*this, *call_);
     return rows_->next(writer, cancellation);
   }();
   const int code = more ? SQLITE_OK : sql::last_failure(reader_->reader().connection(), false).code;
   if (!more || !*more) rows_.reset();
-  if (std::optional<Error> refusal = ground_.refuses()) return give_up(*std::move(refusal));
   if (!more) writer.error(more.error(), sql::ResultWriter::Failed::Read, {.code = code});
+  call_->progress.end(outcome_, ground_.clock.now());
+  if (std::optional<Error> refusal = ground_.refuses()) return give_up(*std::move(refusal));
   at_ = request.statements_size();
   return then(&OpenTransaction::next_statement);
 }
@@ -477,11 +483,14 @@ bool OpenTransaction::execute() {
   uses_.add(std::exchange(use_, {}));
   const executor::PrivateView::Context context{.wall_ms = unix_ms(ground_.clock.wall()),
                                                .seed = random_bytes16(ground_.rng)};
+  const command::Outcome none;
+  call_->progress.begin(at_, none, ground_.clock.now());
   Result<executor::PrivateView::Ran> ran = [&] {
     const Cancellation cancellation(*this, *call_);
     return view_->run(std::move(statement_), context,
                       {.deadline = opened_ + ground_.limits.total, .cancellation = &cancellation}, sets_);
   }();
+  call_->progress.end(ran ? ran->outcome : none, ground_.clock.now());
   if (!ran && ground_.clock.now() >= opened_ + ground_.limits.total)
     return give_up({Errc::TransactionTimeout, std::string(kTooLong)});
   if (!ran) return give_up(ran.error());
@@ -594,6 +603,7 @@ void OpenTransaction::answer_failure(Error why) {
   // What became of a COMMIT with an open fate is asked for in the log.
   const bool open_fate = why.code == Errc::LeadershipLost;
   if (told_over_) std::exchange(told_over_, nullptr)(open_fate ? std::nullopt : std::optional(why));
+  ground_.ran(*call, {.error = why.text()});
   call->finished(fail(std::move(why)));
 }
 
@@ -636,18 +646,35 @@ bool OpenTransaction::give_up(Error why) {
   return false;
 }
 
-void OpenTransaction::end(Error why) {
+bool OpenTransaction::end(Error why) {
   {
     const std::lock_guard lock(mutex_);
-    if (over_ || committing_) return;
+    if (over_ || committing_) return false;
     over_ = why;
     over_now_ = true;
-    if (call_) return;  // who is on it sees it
+    if (call_) return true;  // who is on it sees it
   }
   ++(why.code == Errc::TransactionTimeout ? ground_.counts.timed_out : ground_.counts.lost);
   leave_turn();
   if (told_over_) std::exchange(told_over_, nullptr)(why);
   ground_.soon([self = shared_from_this()] { self->release(); });
+  return true;
+}
+
+TransactionFacts OpenTransaction::facts() const {
+  using State = TransactionFacts::State;
+  TransactionFacts facts{.key = key_, .user = user_, .age = ground_.clock.now() - opened_};
+  facts.holds_write_lock = has_turn();
+  const std::lock_guard lock(mutex_);
+  facts.sql = last_sql_;
+  if (call_) {
+    const int at = call_->progress.statement();
+    if (at < call_->request.statements_size())
+      facts.sql = call_->request.statements(at).sql().substr(0, sql::Statements::kRawBytes);
+    facts.state = call_->progress.running_since() ? State::Running : State::Waiting;
+  }
+  if (committing_) facts.state = State::Committing;
+  return facts;
 }
 
 void OpenTransaction::end_if_revoked() {
@@ -686,7 +713,10 @@ void OpenTransaction::answer_error(std::string_view text, int code) {
 }
 
 bool OpenTransaction::fail_statement(std::string_view text, int code) {
+  const SteadyTime now = ground_.clock.now();
+  call_->progress.begin(at_, outcome_, now);
   answer_error(text, code);
+  call_->progress.end(outcome_, now);
   ++at_;
   if (call_->request.transaction()) at_ = call_->request.statements_size();
   return then(&OpenTransaction::next_statement);

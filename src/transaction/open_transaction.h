@@ -60,6 +60,7 @@ class TransactionCall {
   std::chrono::nanoseconds leadership_timeout = std::chrono::seconds(10);  // to learn whether this node still leads
   command::Counters counters;  // in: with which it begins; out: behind the last statement
   bool open = false;           // out: it goes on with the next request
+  command::Progress progress;  // out
 };
 
 inline constexpr const char* kTooLong = "the transaction was open for too long and was rolled back";
@@ -70,6 +71,16 @@ bool is_commit(const pb::Request& request);
 struct TransactionCounts {
   std::atomic<std::int64_t> opened{0}, committed{0}, rolled_back{0}, timed_out{0}, lost{0}, busy{0}, moved{0},
       refused{0};  // refused: tells of a bug in the gate
+};
+
+// An open transaction as operators see it.
+struct TransactionFacts {
+  enum class State : std::uint8_t { Idle, Running, Waiting, Committing };
+  std::string key, user;
+  std::string sql;  // the beginning of its current or last statement, with its values
+  State state = State::Idle;
+  std::chrono::nanoseconds age{0};
+  bool holds_write_lock = false;
 };
 
 // What transactions stand on; outlives them.
@@ -104,8 +115,9 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
 
   // Errc::Busy: another request is under way.
   void run(std::shared_ptr<TransactionCall> call);
-  // Rolls it back, unless its COMMIT is on its way. Doesn't wait.
-  void end(Error why);
+  // Rolls it back, unless its COMMIT is on its way. Doesn't wait. False: it had ended, or is being committed.
+  bool end(Error why);
+  TransactionFacts facts() const;
   // Ends it if its owner has lost the access that one of its requests needed. run() checks this, too.
   void end_if_revoked();
   bool is_committing() const {
@@ -178,7 +190,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
 
   const TransactionGround& ground_;
   const Opens kind_;
-  const std::string key_;
+  const std::string key_, user_;
   const SteadyTime opened_;
   const std::chrono::nanoseconds leadership_timeout_;
   std::function<void(const std::optional<Error>&)> told_over_;
@@ -187,7 +199,8 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   // Whether this node led at a moment since the transaction began.
   enum class Leadership : std::uint8_t { Open, Asked, Awaited, Known };
 
-  mutable std::mutex mutex_;               // guards these five
+  mutable std::mutex mutex_;               // guards these six
+  std::string last_sql_;                   // for facts()
   std::shared_ptr<TransactionCall> call_;  // under way; null: it is idle
   std::optional<Error> over_;              // it was ended, and why
   bool committing_ = false;                // or it is past that

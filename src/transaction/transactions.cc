@@ -303,6 +303,26 @@ std::chrono::nanoseconds Transactions::look_at_wal(SteadyTime now,
   return verdict.look_again;
 }
 
+std::vector<TransactionFacts> Transactions::list() const {
+  std::vector<std::shared_ptr<OpenTransaction>> all;
+  {
+    const std::lock_guard lock(mutex_);
+    for (const auto& [key, transaction] : open_) all.push_back(transaction);
+  }
+  std::vector<TransactionFacts> facts;
+  for (const auto& transaction : all) facts.push_back(transaction->facts());
+  return facts;
+}
+
+bool Transactions::cancel(const std::string& key) {
+  std::shared_ptr<OpenTransaction> transaction;
+  {
+    const std::lock_guard lock(mutex_);
+    if (const auto found = open_.find(key); found != open_.end()) transaction = found->second;
+  }
+  return transaction && transaction->end({Errc::TransactionLost, "the transaction was canceled and rolled back"});
+}
+
 Transactions::Stats Transactions::stats() const {
   Stats stats{.opened = counts_.opened,
               .committed = counts_.committed,

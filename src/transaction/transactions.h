@@ -66,6 +66,9 @@ class Transactions {
     Gate::Stats gate;
   };
   Stats stats() const;
+  std::vector<TransactionFacts> list() const;
+  // Rolls back the transaction with this TransactionFacts::key. False: it has ended, or is being committed.
+  bool cancel(const std::string& key);
 
  private:
   struct Ended {
