@@ -29,6 +29,7 @@ constexpr std::string_view kChanged =
 constexpr std::string_view kClientGone = "the transaction was rolled back: its client has gone";
 constexpr std::string_view kRevoked =
     "the transaction was rolled back: its user logged out, or the user's password or permissions changed";
+constexpr std::string_view kWriteTimeout = "the transaction was rolled back: a statement exceeded -write-timeout";
 constexpr std::string_view kTooMuch = "the transaction has too many statements: commit it, or roll it back";
 
 constexpr std::size_t kRefreshTextsMax = 32;  // each is run again
@@ -480,6 +481,9 @@ Result<bool> OpenTransaction::move_view(Schema schema) {
 }
 
 bool OpenTransaction::execute() {
+  const SteadyTime end = opened_ + ground_.limits.total;
+  const bool limited = ground_.write_timeout.count() > 0 && !use_.written.empty();
+  const SteadyTime deadline = limited ? std::min(end, ground_.clock.now() + ground_.write_timeout) : end;
   uses_.add(std::exchange(use_, {}));
   const executor::PrivateView::Context context{.wall_ms = unix_ms(ground_.clock.wall()),
                                                .seed = random_bytes16(ground_.rng)};
@@ -487,12 +491,11 @@ bool OpenTransaction::execute() {
   call_->progress.begin(at_, none, ground_.clock.now());
   Result<executor::PrivateView::Ran> ran = [&] {
     const Cancellation cancellation(*this, *call_);
-    return view_->run(std::move(statement_), context,
-                      {.deadline = opened_ + ground_.limits.total, .cancellation = &cancellation}, sets_);
+    return view_->run(std::move(statement_), context, {.deadline = deadline, .cancellation = &cancellation}, sets_);
   }();
   call_->progress.end(ran ? ran->outcome : none, ground_.clock.now());
-  if (!ran && ground_.clock.now() >= opened_ + ground_.limits.total)
-    return give_up({Errc::TransactionTimeout, std::string(kTooLong)});
+  if (!ran && ground_.clock.now() >= deadline)
+    return give_up({Errc::TransactionTimeout, std::string(deadline == end ? kTooLong : kWriteTimeout)});
   if (!ran) return give_up(ran.error());
   // It may have met pages that were lost meanwhile.
   if (std::optional<Error> refusal = ground_.refuses()) return give_up(*std::move(refusal));

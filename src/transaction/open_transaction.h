@@ -96,6 +96,7 @@ struct TransactionGround {
   sql::Statements& statements;
   TransactionCounts& counts;
   const TransactionLimits& limits;
+  std::chrono::nanoseconds write_timeout;
   std::function<ledger::Registers()> settings;
   std::function<std::optional<Error>()> refuses;         // why nothing is served here
   std::function<std::optional<Error>()> refuses_turns;   // why nobody may begin to write now

@@ -20,6 +20,7 @@ struct TransactionOptions {
   std::size_t open_max = 128;                               // each takes a read connection while it has read something
   std::uint64_t wal_bytes = 256u << 20;                     // beyond it new readers wait for a restart (wal_limit.h)
   std::chrono::nanoseconds wal_patience = std::chrono::seconds(5);  // a reader that takes longer is not waited for
+  std::chrono::nanoseconds write_timeout{0};                        // -write-timeout, of one statement; 0: none
 };
 
 }  // namespace rq::transaction

@@ -68,6 +68,7 @@ Transactions::Transactions(const TransactionOptions& options, Surroundings aroun
               .statements = around_.statements,
               .counts = counts_,
               .limits = options_.limits,
+              .write_timeout = options_.write_timeout,
               .settings = around_.settings,
               .refuses = around_.refuses,
               .refuses_turns = [this] { return refuses_turns(); },

@@ -80,7 +80,8 @@ WalLimit::Verdict WalLimit::look(const Facts& facts) {
       too_large_since_ = SteadyTime::max();
     }
   }
-  const auto idle_gap = facts.wal_bytes > bytes_ / 4 && facts.oldest_read != SteadyTime::max() ? kWhileLarge : kWhileSmall;
+  const auto idle_gap = facts.wal_bytes > bytes_ / 4 && facts.oldest_read != SteadyTime::max() ? kWhileLarge
+                                                                                               : kWhileSmall;
   return {.look_again = stage == Stage::Nobody ? idle_gap : kWhileHolding,
           .roll_back_long_transactions = too_large_since_ <= facts.now - patience_};
 }
