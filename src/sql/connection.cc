@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "sql/additions.h"
+#include "sql/heap_meter.h"
 
 namespace rq::sql {
 
@@ -161,6 +162,9 @@ Errc errc_of(int code) {
 }
 
 Error Connection::error(int code) const {
+  if ((code & 0xff) == SQLITE_NOMEM || code == SQLITE_IOERR_NOMEM) {
+    if (std::string refusal = HeapMeter::refusal(); !refusal.empty()) return {errc_of(code), std::move(refusal)};
+  }
   const char* text = sqlite3_errmsg(db_);
   return {errc_of(code), text == nullptr ? sqlite3_errstr(code) : text};
 }
