@@ -376,7 +376,9 @@ void Connection::disarm() {
   sqlite3_progress_handler(db_, 0, nullptr, nullptr);
 }
 
-Stop Connection::stopped() const { return stop_ == Stop::None && rq_short_compile_exceeded() != 0 ? Stop::Steps : stop_; }
+Stop Connection::stopped() const {
+  return stop_ == Stop::None && rq_short_compile_exceeded() != 0 ? Stop::Steps : stop_;
+}
 
 std::string_view Connection::running_text() {
   if (armed_here == nullptr) return {};

@@ -15,8 +15,8 @@
 ** 7. Mathematical functions, and the rank of full-text search, are stored or indexed by statements: they come in
 ** software, equal to the last bit on all nodes.
 ** 8. What takes time with the square of a statement's length, or doubles with each view, ends with an error and not
-** after minutes: nothing interrupts SQLite while it compiles, and all nodes would be busy with it. The same goes for what
-** would exhaust their memory. The measures are the same on all nodes.
+** after minutes: nothing interrupts SQLite while it compiles, and all nodes would be busy with it. The same goes for
+** what would exhaust their memory. The measures are the same on all nodes.
 ** 9. Extensions are loaded so that their symbols don't meet; random numbers that they draw from SQLite in a write are
 ** the same on all nodes; and it can be told whether a statement calls a function of theirs that isn't deterministic.
 ** 10. The preupdate hook doesn't tell what the columns are called, nor what becomes of the rows that it told of.

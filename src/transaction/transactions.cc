@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/contain.h"
+#include "base/memory_budget.h"
 #include "base/thread_name.h"
 #include "command/unit.h"
 #include "sql/result_writer.h"
@@ -49,7 +50,10 @@ class Question final : public executor::SqlWaiter {
 
 Transactions::Transactions(const TransactionOptions& options, Surroundings around)
     : options_(options), around_(std::move(around)),
-      views_({.clock = &around_.clock, .changed_bytes_max = options.changed_bytes, .encoders = around_.encoders}),
+      views_({.clock = &around_.clock,
+              .cache_kib = static_cast<std::int64_t>(process_budget().scaled(4U << 20, 1024) >> 10),
+              .changed_bytes_max = options.changed_bytes,
+              .encoders = around_.encoders}),
       wal_limit_(options.wal_bytes, options.wal_patience,
                  [this](const std::function<void()>& done) {
                    around_.replica.on_apply_thread([checkpoint = around_.checkpoint, done] {
@@ -291,10 +295,11 @@ SteadyTime Transactions::look() {
 // Returns when to look again: within a quarter of a second.
 std::chrono::nanoseconds Transactions::look_at_wal(SteadyTime now,
                                                    const std::vector<std::shared_ptr<OpenTransaction>>& open) {
-  const WalLimit::Verdict verdict = wal_limit_.look({.now = now,
-                                                     .wal_bytes = around_.wal_bytes(),
-                                                     .transactions_read = std::ranges::any_of(open, &OpenTransaction::reads),
-                                                     .oldest_read = around_.pool.stats().oldest_use});
+  const WalLimit::Verdict verdict =
+      wal_limit_.look({.now = now,
+                       .wal_bytes = around_.wal_bytes(),
+                       .transactions_read = std::ranges::any_of(open, &OpenTransaction::reads),
+                       .oldest_read = around_.pool.stats().oldest_use});
   for (const auto& transaction : open) {
     if (!verdict.roll_back_long_transactions || !transaction->reads()) continue;
     if (now - transaction->opened() < options_.wal_patience) continue;
