@@ -5,12 +5,14 @@
 #include <ctime>
 
 #include "base/address.h"
+#include "web/retry_after.h"
 
 namespace rq::shell {
 namespace {
 
 constexpr int kRedirectsMax = 21;
 constexpr std::chrono::seconds kListening{25};
+constexpr std::chrono::seconds kRetryPausesMax{30};  // of one request, together
 
 bool is_redirect(int status) { return status == 301 || status == 302 || status == 307 || status == 308; }
 
@@ -114,6 +116,22 @@ Result<web::Response> Client::follow(web::Endpoint to, web::Request request, con
   return fail(Errc::Unreachable, first.name() + ": too many redirects");
 }
 
+// A node sends 503 with Retry-After only for a request that it has not run.
+Result<web::Response> Client::retry_while_busy(const web::Request& request, const web::Limits& limits,
+                                               const web::BodySink& sink) {
+  for (std::chrono::seconds left = kRetryPausesMax;;) {
+    RQ_TRY(web::Response response, follow(current(), request, limits, sink));
+    if (response.status != 503) return response;
+    const std::chrono::seconds wait = web::retry_after(response, SystemClock().wall());
+    if (wait.count() == 0 || wait > left) return response;
+    if (left == kRetryPausesMax)
+      settings_.log("host '" + current().name() + "' is busy, retrying for up to " + std::to_string(left.count()) +
+                    " s");
+    left -= wait;
+    if (!pause(wait)) return response;
+  }
+}
+
 Result<web::Response> Client::send(web::Request request, Patience patience, const web::BodySink& sink) {
   request.target = settings_.prefix + request.target;
   const bool repeatable = request.repeatable || request.method == "GET";
@@ -126,7 +144,7 @@ Result<web::Response> Client::send(web::Request request, Patience patience, cons
         delivered = true;
         return sink(piece, total);
       };
-    auto response = follow(current(), request, limits_for(patience), watched);
+    auto response = retry_while_busy(request, limits_for(patience), watched);
     if (response) {
       if (tried > 0) settings_.log("continuing with host '" + current().name() + "'");
       return response;

@@ -24,7 +24,7 @@ class Client {
   enum class Patience { Whole, WhileBytesMove, Listening, Endless };
 
   // Targets have no leading slash ("db/query?q=..."). The error Unreachable: no host took it. Timeout and Closed say in
-  // their detail that the request may have been done.
+  // their detail that the request may have been done. A 503 with Retry-After is retried for up to 30 s.
   Result<web::Response> send(web::Request request, Patience patience = Patience::Whole, const web::BodySink& sink = {});
 
   // One host, the target as it is (with the slash); no failover. For what concerns that very node.
@@ -41,6 +41,8 @@ class Client {
   Result<web::Endpoint> endpoint_of(std::string_view url) const;
 
  private:
+  Result<web::Response> retry_while_busy(const web::Request& request, const web::Limits& limits,
+                                         const web::BodySink& sink);
   Result<web::Response> follow(web::Endpoint to, web::Request request, const web::Limits& limits,
                                const web::BodySink& sink);
   Result<web::Response> exchange(const web::Endpoint& to, const web::Request& request, const web::Limits& limits,

@@ -74,6 +74,44 @@ class Scripts(ShellTest):
         self.assertEqual((code, out), (2, ""))
         self.assertIn("503 Service Unavailable: leader not found", error)
 
+    def test_a_request_that_a_busy_node_refused_is_retried(self):
+        def busy_once(handler, request):
+            if len(server.requests) == 1:
+                return handler.give(503, b"not enough memory", **{"Retry-After": "1"})
+            handler.give(200, json.dumps(ONE).encode())
+
+        server = self.server({"/db/request": busy_once})
+        code, out, error = self.shell(server.port, "-e", "INSERT INTO t VALUES(1) RETURNING 1")
+        self.assertEqual((code, out, len(server.requests)), (0, TABLE_OF_ONE, 2))
+        self.assertEqual(server.requests[0].body, server.requests[1].body)
+        self.assertIn("is busy, retrying", error)
+        for headers in ({}, {"Retry-After": "3600"}):
+            server.requests.clear()
+            server.routes["/db/request"] = lambda h, r, headers=headers: h.give(503, b"not now", **headers)
+            code, out, error = self.shell(server.port, "-e", "INSERT INTO t VALUES(1)")
+            self.assertEqual((code, out, len(server.requests)), (2, "", 1))
+            self.assertIn("not now", error)
+
+    def test_a_response_that_is_cut_off_is_an_error(self):
+        whole = json.dumps(ONE).encode()
+        for rest in (
+            b"Transfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n" % (len(whole), whole),  # only the last chunk is missing
+            b"Content-Length: %d\r\n\r\n%s" % (len(whole), whole[:-4]),
+            b"Connection: close\r\n\r\n" + whole[:-4],
+        ):
+
+            def cut(handler, request, rest=rest):
+                handler.wfile.write(b"HTTP/1.1 200 OK\r\n" + rest)
+                handler.hang_up()
+
+            for route in ("/db/request", "/db/session"):
+                server = self.server({route: cut})
+                for sql in ("SELECT 1", "INSERT INTO t VALUES(1) RETURNING 1"):
+                    server.requests.clear()
+                    code, out, error = self.shell(server.port, "-e", sql)
+                    self.assertEqual((code != 0, out, len(server.requests)), (True, "", 1), (rest, route, sql))
+                    self.assertIn("ERR!", error)
+
     def test_bail_stops_at_the_first_error(self):
         server = self.server({"/db/request": {"results": [{"error": "wrong"}]}})
         self.assertEqual(self.shell(server.port, "-e", "SELECT 1; SELECT 2", "-e", "SELECT 3")[0], 1)

@@ -148,7 +148,7 @@ async function request(path, { method = "GET", json, body, headers = {}, signal,
   if (method !== "GET" && session.csrf) all["X-Rqlite-Csrf"] = session.csrf;
   if (json !== undefined) all["Content-Type"] = "application/json";
   try {
-    const answer = await fetch(new URL(path, globalThis.document?.baseURI), {
+    const answer = await fetchWhenReady(new URL(path, globalThis.document?.baseURI), {
       method,
       headers: all,
       body: json === undefined ? body : JSON.stringify(json),
@@ -163,6 +163,26 @@ async function request(path, { method = "GET", json, body, headers = {}, signal,
     throw new ApiError(`No answer from ${session.node || "this node"}. It may be stopped or out of reach.`, 0);
   } finally {
     clearTimeout(timer);
+  }
+}
+
+const kRetrySecondsMax = 20; // all pauses of one request together
+
+/**
+ * Retries after a 503 with Retry-After, which a node sends only for a request that it has not run.
+ * @param {URL} url @param {RequestInit & {signal: AbortSignal}} init
+ */
+async function fetchWhenReady(url, init) {
+  for (let left = kRetrySecondsMax; ; ) {
+    const response = await fetch(url, init);
+    const seconds = response.status === 503 ? Number(response.headers.get("Retry-After")) : 0;
+    if (!(seconds > 0 && seconds <= left)) return response;
+    left -= seconds;
+    await response.body?.cancel();
+    await new Promise((resolve) => {
+      setTimeout(resolve, seconds * 1000);
+      init.signal.addEventListener("abort", resolve); // the next fetch then throws
+    });
   }
 }
 

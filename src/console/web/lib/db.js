@@ -66,7 +66,11 @@ export async function post(url, statements, { signal, onrows, onprogress }) {
   reader.onrows = onrows ?? null;
   const pieces = answer.body?.pipeThrough(new TextDecoderStream()).getReader();
   let size = 0;
-  for (let piece = await pieces?.read(); piece && !piece.done; piece = await pieces?.read()) {
+  const read = () =>
+    pieces?.read().catch((error) => {
+      throw signal?.aborted ? error : cutOff();
+    });
+  for (let piece = await read(); piece && !piece.done; piece = await read()) {
     size += piece.value.length;
     reader.add(piece.value);
     onprogress?.(size);
@@ -116,6 +120,8 @@ function finish(reader) {
   try {
     return reader.end();
   } catch {
-    throw new ApiError("The answer was cut off: the connection ended before its last row.", 0);
+    throw cutOff();
   }
 }
+
+const cutOff = () => new ApiError("The answer was cut off: the connection ended before its last row.", 0);
