@@ -27,10 +27,14 @@ struct Rope::Block {
 namespace {
 
 constexpr std::size_t kSharedMin = 16U << 10;  // append() copies smaller ranges of memory
+constexpr std::size_t kSmallPieceBytes = 32U << 10;  // of a source, when memory is short
 
 class RopeSource final : public ByteSource, public std::enable_shared_from_this<RopeSource> {
  public:
-  RopeSource(Rope rope, Rope::Filter filter) : rope_(std::move(rope)), filter_(std::move(filter)) {}
+  RopeSource(Rope rope, Rope::Filter filter) : rope_(std::move(rope)), filter_(std::move(filter)) {
+    // Its reader has one piece on its way and one waiting.
+    if (reserved_.try_resize(2 * std::min(Rope::kPieceBytes, rope_.size()))) piece_bytes_ = Rope::kPieceBytes;
+  }
 
   void next(std::function<void(Result<Piece>)> done) override {
     post_spill_io([self = shared_from_this(), done = std::move(done)] { done(self->read()); });
@@ -38,7 +42,7 @@ class RopeSource final : public ByteSource, public std::enable_shared_from_this<
 
  private:
   Result<Piece> read() {
-    const std::size_t size = std::min(Rope::kPieceBytes, rope_.size() - position_);
+    const std::size_t size = std::min(piece_bytes_, rope_.size() - position_);
     RQ_TRY(std::string bytes, rope_.read(position_, size));
     position_ += size;
     Piece piece{.last = position_ == rope_.size()};
@@ -51,6 +55,8 @@ class RopeSource final : public ByteSource, public std::enable_shared_from_this<
 
   const Rope rope_;
   const Rope::Filter filter_;
+  MemoryBudget::Reservation reserved_{process_budget(), MemoryBudget::Use::Buffer};
+  std::size_t piece_bytes_ = kSmallPieceBytes;
   std::size_t position_ = 0;
 };
 
@@ -220,7 +226,9 @@ std::string Rope::to_string() && {
 }
 
 std::shared_ptr<ByteSource> Rope::source(Filter filter) const {
-  return std::make_shared<RopeSource>(*this, std::move(filter));
+  Rope copy = *this;
+  copy.seal_tail();  // so that the budget knows of it while a slow client reads
+  return std::make_shared<RopeSource>(std::move(copy), std::move(filter));
 }
 
 }  // namespace rq

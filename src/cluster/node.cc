@@ -255,6 +255,8 @@ void Node::add_sql_calls(store::Store& store) {
                              .counter = peer_counter,
                              .may = may_send,
                              .serve = [this, &store](pb::SqlRequest& message, PeerDoor::Responder responder) {
+                               if (const Result<> room = reserve_for(message.request(), *responder); !room)
+                                 return responder->reply(fail(room.error()));
                                auto job = std::make_shared<PeerJob>(
                                    Requester{std::move(responder), message.fetches() ? &relay_ : nullptr});
                                job->request.Swap(message.mutable_request());

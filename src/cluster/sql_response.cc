@@ -90,6 +90,13 @@ Result<command::Outcome> from_message(pb::SqlOutcome&& message) {
   return outcome;
 }
 
+Result<> reserve_for(const pb::Request& request, transport::Responder& responder) {
+  std::size_t items = 0;
+  for (const pb::Statement& statement : request.statements())
+    items += 1 + static_cast<std::size_t>(statement.parameters_size());
+  return responder.reserve_for(items);
+}
+
 void gather_and_send(const PeerDoor::Responder& responder, std::uint32_t render, command::Outcome&& outcome,
                      std::function<void(command::Outcome&&)> send) {
   post_spill_io([responder, render, outcome = std::move(outcome), send = std::move(send)]() mutable {

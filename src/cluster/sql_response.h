@@ -27,11 +27,17 @@ void put_outcome(const pb::Request& request, command::Outcome&& outcome, Respons
     response.set_body(command::render_body(outcome, request.render()));
 }
 
+// Up to this size a result in memory travels in the response, which saves round trips.
+inline constexpr std::size_t kInlineResultMax = 2U << 20;
+
 // The node that forwarded a request.
 struct Requester {
   PeerDoor::Responder responder;
   ResultRelay* relay = nullptr;  // null: an older version, which takes any result in one message
 };
+
+// Reserves memory for a forwarded request until it is answered. Errors: MemoryBudget::refuse().
+Result<> reserve_for(const pb::Request& request, transport::Responder& responder);
 
 // Calls `send` on a spill thread with all results of `outcome` in memory, or else responds with Errc::TooLarge.
 void gather_and_send(const PeerDoor::Responder& responder, std::uint32_t render, command::Outcome&& outcome,
@@ -41,7 +47,7 @@ void gather_and_send(const PeerDoor::Responder& responder, std::uint32_t render,
 template <class Response>
 void send_outcome(const Requester& to, const pb::Request& request, command::Outcome&& outcome, Response response) {
   command::report_lost_results(outcome);
-  if (outcome.spilled.is_small()) {
+  if (outcome.spilled.size() <= kInlineResultMax && outcome.spilled.in_memory()) {
     (void)command::gather_results(outcome);  // in memory: it cannot fail
     put_outcome(request, std::move(outcome), response);
   } else if (to.relay != nullptr) {

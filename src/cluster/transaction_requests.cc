@@ -81,6 +81,8 @@ void TransactionRequests::serve(pb::TransactionRequest& message, PeerDoor::Respo
   const std::optional<command::Ticket> ticket = command::Ticket::parse(message.ticket());
   if (!ticket || message.opens() > static_cast<std::uint32_t>(Opens::ReadOnly))
     return responder->reply(fail(Errc::BadRequest, "unreadable request"));
+  if (const Result<> room = reserve_for(message.request(), *responder); !room)
+    return responder->reply(fail(room.error()));
   auto call = std::make_shared<Served>(Requester{std::move(responder), message.fetches() ? &relay_ : nullptr});
   call->request.Swap(message.mutable_request());
   call->ticket = *ticket;

@@ -17,6 +17,7 @@
 #include "executor/settings.h"
 #include "executor/unit_steps.h"
 #include "executor/writer.h"
+#include "sql/heap_meter.h"
 #include "sql/view_vfs.h"
 
 namespace rq::executor {
@@ -195,6 +196,7 @@ Result<PrivateView::Ran> SqlPrivateView::run(Past& past, const Limits& limits) {
   writer_->set_time(past.context.wall_ms);
   steps_.begin_request(past.context.wall_ms, past.context.seed, past.setting);
   Ran ran;
+  const sql::HeapMeter meter;
   const Result<RequestRun::End> done =
       RequestRun(entry, 0, past.request, ran.outcome, RequestRun::Answer::Render).run();
   statistics_ = statistics_ || entry.statistics;

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/contain.h"
+#include "sql/heap_meter.h"
 #include "sql/parameters.h"
 #include "sql/result_writer.h"
 #include "sql/short_reads.h"
@@ -210,6 +211,7 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
       if (whole) (void)contained("read", [this] { reader.reset(); });
     }
   } const end{*this, !options.keep_transaction};
+  const HeapMeter meter;
   Ran ran = Ran::Done;
   const bool transaction = request.transaction() && !options.keep_transaction;
   if (transaction) (void)connection_->run("BEGIN");

@@ -10,6 +10,7 @@
 #include "base/spill.h"
 #include "command/render.h"
 #include "sql/code_names.h"
+#include "sql/heap_meter.h"
 
 namespace rq::sql {
 
@@ -48,7 +49,8 @@ Effect effect_of(const Statement& statement, const command::Counters& counters) 
 bool is_error(int code) { return code != SQLITE_OK && code != SQLITE_ROW && code != SQLITE_DONE; }
 
 tl::unexpected<Error> step_failed(const Statement& statement, int code) {
-  return fail(errc_of(code), sqlite3_errmsg(sqlite3_db_handle(statement.handle())));
+  const std::string refusal = (code & 0xff) == SQLITE_NOMEM ? HeapMeter::refusal() : std::string();
+  return fail(errc_of(code), refusal.empty() ? sqlite3_errmsg(sqlite3_db_handle(statement.handle())) : refusal);
 }
 
 // Moves Outcome::results to the end of Outcome::spilled.

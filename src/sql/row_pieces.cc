@@ -2,6 +2,7 @@
 
 #include <engine.h>
 
+#include "sql/heap_meter.h"
 #include "sql/parameters.h"
 #include "sql/result_writer.h"
 
@@ -21,6 +22,7 @@ Result<std::unique_ptr<RowPieces>> RowPieces::begin(Reader& reader, const pb::St
 }
 
 Result<bool> RowPieces::next(ResultWriter& writer, const Cancellation& cancellation) {
+  const HeapMeter meter;
   connection_.arm({.cancellation = &cancellation});
   Result<bool> more = writer.piece(statement_, code_);
   connection_.disarm();

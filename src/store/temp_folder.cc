@@ -4,7 +4,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <cstdlib>
 #include <utility>
+
+#include "base/spill.h"
 
 namespace rq::store {
 namespace {
@@ -36,6 +39,12 @@ Result<> set_temp_folder(io::Disk& disk, const std::string& data_dir, const char
   if (copy == nullptr) return fail(Errc::Internal, "out of memory");
   sqlite3_free(std::exchange(sqlite3_temp_directory, copy));
   return {};
+}
+
+void spill_into_temp_folder(const char* test_chunk) {
+  const std::size_t chunk = test_chunk == nullptr ? 0 : std::strtoul(test_chunk, nullptr, 10);
+  configure_spills(chunk == 0 ? SpillOptions{.directory = sqlite3_temp_directory}
+                              : SpillOptions::eager(sqlite3_temp_directory, chunk));
 }
 
 }  // namespace rq::store

@@ -18,5 +18,8 @@ inline constexpr const char* kTempFolder = "sqlite-temp";  // in the data direct
 // Makes and empties the folder and names it to SQLite. `elsewhere`, the environment's SQLITE_TMPDIR as users of SQLite
 // know it, is taken instead unless it is null or empty; Errc::BadRequest when it is no folder that can be written.
 Result<> set_temp_folder(io::Disk& disk, const std::string& data_dir, const char* elsewhere);
+// After that: lets large results spill into the same directory. `test_chunk`, unless it is null, is a number of bytes
+// for SpillOptions::eager().
+void spill_into_temp_folder(const char* test_chunk);
 
 }  // namespace rq::store
