@@ -4,6 +4,7 @@ x-node: &node
   image: rqlite:10.0.0          # packaging/docker/Dockerfile
   command:
     - -bootstrap-expect=3
+    - -write-timeout=30s
     - -disco-mode=dns
     - '-disco-config={"name":"rqlite-nodes"}'
   networks: {default: {aliases: [rqlite-nodes]}}

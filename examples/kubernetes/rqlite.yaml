@@ -59,6 +59,7 @@ spec:
         - name: rqlite
           image: rqlite:10.0.0
           args:
+            - -write-timeout=30s
             - -http-adv-addr=$(POD).rqlite-nodes:4001
             - -raft-adv-addr=$(POD).rqlite-nodes:4002
             - -node-id=$(POD)

@@ -32,7 +32,7 @@ trap 'exit 0' INT TERM
 for n in 1 2 3; do
   http=$((first + 2 * (n - 1)))
   "$rqlited" -node-id "n$n" -http-addr "127.0.0.1:$http" -raft-addr "127.0.0.1:$((http + 1))" \
-    -bootstrap-expect 3 -join "$others" \
+    -bootstrap-expect 3 -join "$others" -write-timeout 30s \
     -http-cert "$tls/127.0.0.1.pem" -http-key "$tls/127.0.0.1.key" \
     -node-cert "$tls/127.0.0.1.pem" -node-key "$tls/127.0.0.1.key" -node-ca-cert "$tls/ca.pem" -node-verify-client \
     -auth "$folder/users.json" -join-as nodes "$folder/n$n" > "$folder/n$n.log" 2>&1 &

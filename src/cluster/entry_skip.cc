@@ -2,9 +2,23 @@
 
 #include "base/log.h"
 #include "cluster/peer_call.h"
+#include "replica/holds.h"
 #include "store/recover.h"
 
 namespace rq::cluster {
+namespace {
+
+constexpr auto kAskEvery = std::chrono::seconds(1);
+
+// If the leader has refused for good, this node must apply the entry like the others.
+void note_response(store::Store& store, Index index, const Result<>& response) {
+  if (response) return;
+  const Errc code = response.error().code;
+  if (code == Errc::BadRequest || code == Errc::Unsupported) store.replica().holds().defer(Index{});
+  log::warn("store", "the entry is not skipped, index=" + std::to_string(index.value) + ": " + response.error().text());
+}
+
+}  // namespace
 
 EntrySkip::EntrySkip(const View& view, store::Store& store, transport::Transport& transport, PeerDoor& door,
                      const Clock& clock)
@@ -15,23 +29,33 @@ EntrySkip::EntrySkip(const View& view, store::Store& store, transport::Transport
                                  return responder->reply(fail(Errc::BadRequest, "unreadable request"));
                                answer(responder, store_.propose_skip(Index{message.index()}));
                              }});
+  const Result<Index> index = store::asked_to_skip(store_.disk(), store_.data_dir());
+  if (!index) log::warn("store", index.error().text());
+  index_ = index.value_or(Index{});
 }
 
 void EntrySkip::look() {
-  if (!store_.replica().apply_error()) return;
-  const Result<Index> index = store::asked_to_skip(store_.disk(), store_.data_dir());
-  if (!index) return log::warn("store", index.error().text());
-  if (!*index || store_.replica().applied() >= *index) return;
-  log::info("store", "asking the cluster to pass over the entry at index " + std::to_string(index->value));
+  if (!index_ || clock_.now() < ask_again_) return;
+  replica::Replica& replica = store_.replica();
+  if (replica.applied() >= index_) {
+    // After a loss of power the entry may be applied again, and must then not be skipped if it was not this time.
+    if (const Result<> removed = store_.disk().remove(store::skip_path(store_.data_dir())); !removed)
+      log::warn("store", "could not remove the request to skip an entry: " + removed.error().text());
+    index_ = {};
+    return;
+  }
   const std::optional<View::Leader> leader = view_.leader();
-  if (!leader) return;
-  if (leader->self) return (void)store_.propose_skip(*index);  // it isn't applied here
+  if (!leader || (!replica.apply_error() && !replica.holds().defers(index_))) return;
+  ask_again_ = clock_.now() + kAskEvery;
+  log::info("store", "asking the cluster to pass over the entry at index " + std::to_string(index_.value));
+  if (leader->self) return note_response(store_, index_, store_.propose_skip(index_));
   pb::SkipRequest request;
   fill(*request.mutable_reader(), view_);
-  request.set_index(index->value);
+  request.set_index(index_.value);
   transport_.call(leader->member.raft_addr, transport::CallType::Skip, request.SerializeAsString(),
-                  clock_.now() + kMembershipTimeout, [](const Result<std::string>& response) {
-                    if (!response) log::warn("store", "the entry is not passed over: " + response.error().text());
+                  clock_.now() + kMembershipTimeout,
+                  [&store = store_, index = index_](const Result<std::string>& response) {
+                    note_response(store, index, response ? Result<>() : fail(response.error()));
                   });
 }
 

@@ -1,8 +1,8 @@
-// EntrySkip: an entry of the log that can't be applied and that the operator wants to be passed over: `rqlited recover
-// -skip` (docs/operations.md#a-node-does-not-come-back). The node where he said so tells the leader, who puts it into
-// the log.
+// EntrySkip: an entry of the log that can't be applied or never ends, and that the operator wants skipped:
+// `rqlited recover -skip` (docs/recovery.md). The node on which that was run asks the leader, which puts its decision
+// into the log.
 //
-// Threads: look() on the cluster thread, every few seconds, until the entry is behind this node.
+// Threads: look() on the cluster thread, until this node has passed the entry.
 #pragma once
 
 #include "cluster/peer_door.h"
@@ -22,6 +22,8 @@ class EntrySkip {
   store::Store& store_;
   transport::Transport& transport_;
   const Clock& clock_;
+  Index index_;  // 0: nothing is to be skipped
+  SteadyTime ask_again_;
 };
 
 }  // namespace rq::cluster

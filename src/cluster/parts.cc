@@ -42,9 +42,9 @@ void Node::Parts::look() {
   reaper.look();
   capture_switch.look();
   journal.look();
+  entry_skip.look();
   if (clock.now() < tidy_at) return;
   images->tidy();
-  entry_skip.look();
   tidy_at = clock.now() + kTidyEvery;
 }
 

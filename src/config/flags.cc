@@ -113,6 +113,8 @@ void declare(FlagSet& flags, Options& o) {
   flags.text("log-format", o.log_format, "Form of log lines: text or json");
   flags.duration("scrub-int", o.scrub_int,
                  "Period between comparisons of the nodes' whole databases. Set to 0 to disable");
+  flags.duration("write-timeout", o.write_timeout,
+                 "Stop a write request that runs longer than this and blocks other writes. Set to 0 for no limit");
   flags.duration("slow-query-log", o.slow_query_log,
                  "Log requests that take at least this long, with their query plan. Set to 0 to disable");
 }

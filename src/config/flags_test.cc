@@ -148,7 +148,8 @@ TEST(Flags, KnowEveryFlagOfTheReference) {
                                "-write-queue-batch-size int",
                                "-write-queue-capacity int",
                                "-write-queue-timeout duration",
-                               "-write-queue-tx"};
+                               "-write-queue-tx",
+                               "-write-timeout duration"};
   std::size_t at = 0;  // and in this order
   for (const char* line : lines) {
     const std::size_t found = usage.find(std::string("\n  ") + line + "\n    \t", at);
@@ -385,6 +386,7 @@ TEST(Flags, TakeWhatTellsOperatorsMore) {
   EXPECT_EQ(options.slow_query_log, std::chrono::milliseconds(100));
   expect_fatal({
       {{"-log-level", "loud", "d"}, "-log-level must be one of debug, info, warn, error, or off"},
+      {{"-write-timeout", "-1s", "d"}, "-write-timeout must not be negative"},
       {{"-slow-query-log", "-1s", "d"}, "-slow-query-log must not be negative"},
       {{"-log-format", "xml", "d"}, "-log-format must be one of text, or json"},
       {{"-trace-profile", "f", "d"},

@@ -169,7 +169,7 @@ Problem check_limits(const Options& o) {
         std::pair("-bootstrap-expect-timeout", o.bootstrap_expect_timeout),
         std::pair("-cluster-connect-timeout", o.cluster_connect_timeout),
         std::pair("-write-queue-timeout", o.write_queue_timeout), std::pair("-tx-timeout", o.tx_timeout),
-        std::pair("-tx-turn-timeout", o.tx_turn_timeout),
+        std::pair("-tx-turn-timeout", o.tx_turn_timeout), std::pair("-write-timeout", o.write_timeout),
         std::pair("-raft-heartbeat-timeout", o.raft_heartbeat_timeout),
         std::pair("-raft-election-timeout", o.raft_election_timeout)})
     if (value > kLongest) return std::string(name) + " must be at most " + go_duration_text(kLongest);
@@ -212,6 +212,7 @@ Problem check_observability(const Options& o) {
   if (o.scrub_int.count() < 0) return "-scrub-int must not be negative";
   if (o.snap_transport_rate != 0 && o.snap_transport_rate < kTransportRateMin)
     return "-snap-transport-rate must be 0, or at least " + std::to_string(kTransportRateMin) + " bytes a second";
+  if (o.write_timeout.count() < 0) return "-write-timeout must not be negative";
   if (o.slow_query_log.count() < 0) return "-slow-query-log must not be negative";
   if (!o.trace_profile.empty())
     return "-trace-profile is not supported: there is no execution tracer. Use -cpu-profile, or GET "

@@ -21,20 +21,22 @@ constexpr int kUndoneMax = 1000;
 
 }  // namespace
 
-Result<> SqlExecutor::run_entry(const raft::Group& group, Work todo) {
+Result<> SqlExecutor::run_entry(const raft::Group& group, Work todo, SupervisedRun& supervised) {
   Position next = position_;
   next.index = group.index;
   next.term = group.term;
+  if (!supervised.stops().empty()) ++next.stopped_entries;
   shim_->set_time(group.wall_ms);
   writer_->random().set_seed(group.seed);
   if (todo == Work::Load) return run_load(next, group.wall_ms);
   const Writer::Draws draws(*writer_);
   const Capture::Entry captured(writer_->capture());
-  return todo == Work::Vacuum ? run_vacuum(group, next) : run_transaction(group, next);
+  return todo == Work::Vacuum ? run_vacuum(group, next) : run_transaction(group, next, supervised);
 }
 
-EntryRun SqlExecutor::entry_run() {
-  EntryRun run{*writer_, *options_.clock, options_.steps_max, &interruption_, options_.encoders};
+EntryRun SqlExecutor::entry_run(SupervisedRun& supervised) {
+  EntryRun run{*writer_, *options_.clock, options_.steps_max, &supervised, options_.encoders};
+  run.supervised = &supervised;
   run.stored_bytes_max = options_.once.answer_bytes;
   return run;
 }
@@ -43,11 +45,12 @@ bool SqlExecutor::listens(const raft::Group& group, std::size_t proposal) const 
   return !group.waiters.empty() && group.waiters[proposal] != nullptr;
 }
 
-Result<> SqlExecutor::run_transaction(const raft::Group& group, Position& next) {
-  EntryRun run = entry_run();
+Result<> SqlExecutor::run_transaction(const raft::Group& group, Position& next, SupervisedRun& supervised) {
+  EntryRun run = entry_run(supervised);
   shim_->take_error();  // of a checkpoint since the last entry: no matter of this one
   once_refused_.clear();
   for (;;) {
+    if (supervised.canceled()) return give_up(position_, {Errc::Canceled, {}});
     journal_.open_record(group.index, group.wall_ms);
     if (auto begun = begin_once(group); !begun) return give_up(position_, begun.error());
     if (auto begun = writer_->begin(); !begun) return give_up(position_, begun.error());
@@ -55,6 +58,8 @@ Result<> SqlExecutor::run_transaction(const raft::Group& group, Position& next) 
     if (whole && *whole) whole = write_once();
     if (whole && *whole) {
       if (auto device = shim_->take_error()) return give_up(position_, *device);  // SQLite may have swallowed it
+      if (auto released = await_release(group.index, supervised); !released)
+        return give_up(position_, released.error());
       const Result<> done = commit(next);
       if (done) break;
       whole = fail(done.error());
@@ -62,6 +67,8 @@ Result<> SqlExecutor::run_transaction(const raft::Group& group, Position& next) 
     if (!whole && (Writer::of_device(whole.error()) || whole.error().code == Errc::Canceled))
       return give_up(position_, whole.error());
     if (!whole && (std::exchange(run.end_each_proposal, true) || proposals_.size() == 1)) {
+      if (auto released = await_release(group.index, supervised); !released)
+        return give_up(position_, released.error());
       return refuse_group(group, next, whole.error());
     }
     // SQLite rolled back all of it: run again without the pieces that brought it about.
@@ -72,6 +79,18 @@ Result<> SqlExecutor::run_transaction(const raft::Group& group, Position& next) 
   // it may have written anything into the schema
   if (std::ranges::any_of(proposals_, [](const auto* p) { return p->request().load(); })) once_.reset();
   return {};
+}
+
+// The transaction stays open meanwhile. Errc::Canceled: it must not commit.
+Result<> SqlExecutor::await_release(Index index, SupervisedRun& supervised) {
+  using Verdict = raft::Supervisor::Verdict;
+  Verdict verdict = supervised.finish();
+  if (verdict == Verdict::Wait) {
+    RQ_CHECK(attempt_->withdraw(index));  // a crash while it waits is not the entry's fault
+    for (; verdict == Verdict::Wait; verdict = supervised.finish()) supervised.wait();
+    RQ_CHECK(attempt_->begin(index));
+  }
+  return verdict == Verdict::Commit ? Result<>() : fail(Errc::Canceled);
 }
 
 // --- requests that are done once
@@ -146,6 +165,7 @@ Result<bool> SqlExecutor::run_request(const raft::Group& group, EntryRun& run, s
     return true;
   }
   const pb::Request& request = proposals_[place]->request();
+  run.progress = listens(group, place) ? static_cast<SqlWaiter&>(*group.waiters[place]).reports_to() : nullptr;
   const bool timed = (request.render() & command::kTimings) != 0;
   const SteadyTime start = timed ? options_.clock->now() : SteadyTime();
   using Answer = RequestRun::Answer;
@@ -184,8 +204,13 @@ Result<RequestRun::End> SqlExecutor::run_unit(const raft::Group& group, EntryRun
     outcome.error = forgotten ? command::kForgotten : command::kNeverDone;
     return RequestRun::End::Done;
   }
-  const ledger::Registers before = writer_->registers();
   const auto number = static_cast<std::uint32_t>(place);
+  if (const raft::Stop* stop = run.supervised->stop_in(number)) {
+    outcome.error = stopped_text(stop->reason);
+    outcome.error_code = SQLITE_INTERRUPT;
+    return RequestRun::End::Done;
+  }
+  const ledger::Registers before = writer_->registers();
   const Result<RequestRun::End> end = RequestRun(run, number, request, outcome, RequestRun::Answer::Discard).run();
   shim_->set_time(group.wall_ms);
   writer_->random().set_seed(group.seed);

@@ -146,6 +146,13 @@ SqlExecutor::Work SqlExecutor::work() const {
   return alone ? Work::Vacuum : Work::Transaction;
 }
 
+raft::Run::Kind SqlExecutor::kind_of(Work work, bool passed_over) const {
+  using Kind = raft::Run::Kind;
+  // Proposal.skip_index takes effect without a release.
+  if (passed_over || apply_rules(position_.registers) < kStoppableWrites) return Kind::OlderCluster;
+  return work == Work::Transaction ? Kind::Stoppable : Kind::CommitsItself;
+}
+
 // An exchange of the file failed half-way, and readers were let in again since: it may be finished now.
 Result<> SqlExecutor::attach_again() {
   return alone([this] { return attach(); });
@@ -184,14 +191,23 @@ Result<> SqlExecutor::apply(const raft::Group& group) {
     return {};
   }
   RQ_CHECK(decode(group));
-  const bool passed_over = skips_.erase(group.index) != 0;
-  const Work todo = passed_over ? Work::None : work();
-  if (todo == Work::None) {
-    for (command::Outcome& outcome : outcomes_) outcome = {};
+  bool passed_over = skips_.erase(group.index) != 0;
+  const Work todo = work();
+  SupervisedRun supervised(group.supervisor, proposals_, interruption_);
+  const bool may_begin = todo == Work::None || supervised.begin(kind_of(todo, passed_over), group.index, group.term);
+  passed_over |= supervised.skipped();
+  if (todo == Work::None || passed_over) {
+    for (command::Outcome& outcome : outcomes_) {
+      outcome = {};
+      if (supervised.skipped()) outcome.error = stopped_text(raft::Stop::Reason::Skip);
+    }
+    if (supervised.skipped())
+      log::warn("executor", "skipped a log entry for recover -skip, index=" + std::to_string(group.index.value));
     const bool suspected = attempt_->suspected(group.index);
     Position next = position_;
     next.index = group.index;
     next.term = group.term;
+    if (!supervised.stops().empty()) ++next.stopped_entries;
     const pb::ProofMark mark = !passed_over && proposals_.size() == 1 ? proposals_[0]->proof() : pb::ProofMark();
     const pb::JournalMark about_journal = !passed_over && proposals_.size() == 1 ? proposals_[0]->journal()
                                                                                  : pb::JournalMark();
@@ -230,12 +246,14 @@ Result<> SqlExecutor::apply(const raft::Group& group) {
       return fail(Errc::Unsupported,
                   "entry " + std::to_string(group.index.value) + " was never survived, it is not begun again");
     }
+    if (!may_begin) return fail(Errc::Canceled);
     begun_ = group.index.value;
     RQ_CHECK(attempt_->begin(group.index));
-    if (auto done = run_entry(group, todo); !done) {
+    if (auto done = run_entry(group, todo, supervised); !done) {
       if (auto withdrawn = attempt_->withdraw(group.index); !withdrawn)
         log::warn("executor", "apply.attempt: " + withdrawn.error().text());
-      return done;
+      // SQLite and its modules report an interrupt in many ways.
+      return supervised.canceled() ? fail(Errc::Canceled) : done;
     }
     // Its success is told to the next start, however soon that comes.
     if (attempt_->suspected(group.index)) {
@@ -350,14 +368,17 @@ void SqlExecutor::idle() {
   if (shim_->wal_bytes() > options_.wal_bytes_soft) checkpoint_if_due();
 }
 
-Result<std::uint32_t> SqlExecutor::dry_run(const pb::Request& request, SteadyTime deadline, raft::Supervisor*) {
+Result<std::uint32_t> SqlExecutor::dry_run(const pb::Request& request, SteadyTime deadline,
+                                           raft::Supervisor* supervisor) {
   if (!writer_) return fail(Errc::NotOpen);
   if (interruption_.canceled()) return fail(Errc::Canceled);
   if (options_.clock->now() >= deadline) return fail(Errc::DeadlineExceeded);
   shim_->set_time(unix_ms(options_.clock->wall()));
   writer_->random().set_seed({});
   const Writer::Draws draws(*writer_);
-  EntryRun run = entry_run();
+  SupervisedRun supervised(supervisor, request, interruption_);
+  supervised.begin(raft::Run::Kind::Trial, {}, {});
+  EntryRun run = entry_run(supervised);
   run.deadline = deadline;
   run.dry = true;
   RQ_CHECK(writer_->begin());
@@ -369,6 +390,7 @@ Result<std::uint32_t> SqlExecutor::dry_run(const pb::Request& request, SteadyTim
   writer_->restore(position_.registers);
   if (run.statistics) writer_->reload_schema();
   auto device = shim_->take_error();
+  if (supervised.canceled()) return fail(Errc::Canceled);
   if (!end) return fail(end.error());
   if (device) return fail(*device);
   return request_run.timed_out();

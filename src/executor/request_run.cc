@@ -17,6 +17,7 @@
 #include "command/render.h"
 #include "command/unit.h"
 #include "executor/settings.h"
+#include "executor/supervised_run.h"
 #include "sql/additions.h"
 #include "sql/statement_facts.h"
 
@@ -100,6 +101,8 @@ Result<RequestRun::End> RequestRun::run() {
     if (request_.timed_out_unit() != 0 && number_ >= request_.timed_out_unit()) {
       RQ_CHECK(timed_out_element(text));
       failed = true;
+    } else if (answer_if_stopped(text)) {
+      failed = true;
     } else {
       if (unit_) begin_step(request_.unit().steps(i));
       RQ_TRY(const Went went, run_text(text));
@@ -161,6 +164,18 @@ void RequestRun::tell_left_open() {
   command::truncate(outcome_, unsettled_.begin);
   failure_ = {};
   for (; unsettled_.texts > 0; --unsettled_.texts) answer_error({Errc::OpenTransaction, {}}, false);
+}
+
+// A statement that the entry's release lists fails without even being compiled.
+bool RequestRun::answer_if_stopped(const std::string& text) {
+  const raft::Stop* stop = entry_.supervised != nullptr ? entry_.supervised->enter({proposal_, number_ - 1}) : nullptr;
+  const std::string_view error = stop != nullptr ? stopped_text(stop->reason) : rest_stopped_;
+  if (error.empty()) return false;
+  // If it would have begun a transaction, the statements after it must not commit one by one instead.
+  if ((sql::examine(text) & sql::kTransactionControl) != 0) rest_stopped_ = error;
+  failure_ = {.code = SQLITE_INTERRUPT};
+  answer_error({Errc::Sql, std::string(error)}, false);
+  return true;
 }
 
 Result<> RequestRun::timed_out_element(const std::string& text) {
@@ -462,6 +477,7 @@ Result<> RequestRun::step(Piece& piece) {
 Result<> RequestRun::step_statement(Piece& piece) {
   sql::Connection& connection = writer_.connection();
   connection.arm({entry_.deadline, entry_.steps_max, entry_.cancellation});
+  const SupervisedRun::Interruptible interruptible(entry_.supervised, connection);
   const Guard::Inside inside(writer_.guard());
   const bool shows_pragmas = session_ && !is_execute();
   const bool returns = !piece.reads && ((piece.marks & Guard::kPragma) == 0 || shows_pragmas) &&

@@ -31,6 +31,8 @@
 
 namespace rq::executor {
 
+class SupervisedRun;
+
 // A piece that SQLite undid, and what it had answered.
 struct UndonePiece {
   command::Outcome element;  // at most one
@@ -60,6 +62,7 @@ struct EntryRun {
   bool end_each_proposal = false;
   std::map<std::uint32_t, command::StatementError> refused;
   std::size_t stored_bytes_max = 0;  // OnceLimits::answer_bytes
+  SupervisedRun* supervised = nullptr;    // null in a private view
   command::Progress* progress = nullptr;  // of the request that runs; null: nobody wants to know
 };
 
@@ -128,6 +131,7 @@ class RequestRun {
   Result<> finish(bool failed);
   void tell_left_open();
   Result<> end_failed_block(std::string_view rest);
+  bool answer_if_stopped(const std::string& text);
   Result<> timed_out_element(const std::string& text);
   void answer(const Piece& piece);
   void answer_error(const Error& error, bool read);
@@ -163,6 +167,7 @@ class RequestRun {
   std::uint32_t piece_ = 0;   // of the request, from 0
   std::uint32_t piece_of_text_ = 0;
   std::uint32_t timed_out_ = 0;
+  std::string_view rest_stopped_;  // the error of all remaining statements; empty: they run
   command::Mark text_begin_;    // where the element of the text under way goes
   bool text_reads_ = false;     // it begins with a statement that reads, such as BEGIN: /db/request shows rows
   bool text_begins_ = false;    // it has opened the user's transaction

@@ -26,6 +26,7 @@
 #include "executor/held_images.h"
 #include "executor/once.h"
 #include "executor/request_run.h"
+#include "executor/supervised_run.h"
 #include "executor/writer.h"
 #include "journal/files.h"
 #include "ledger/recovery.h"
@@ -104,13 +105,15 @@ class SqlExecutor final : public Executor {
   Result<bool> holds(Index index);
   Result<> decode(const raft::Group& group);
   Work work() const;
-  Result<> run_entry(const raft::Group& group, Work work);
+  raft::Run::Kind kind_of(Work work, bool passed_over) const;
+  Result<> run_entry(const raft::Group& group, Work work, SupervisedRun& supervised);
   Result<bool> run_requests(const raft::Group& group, EntryRun& run);
   Result<bool> run_request(const raft::Group& group, EntryRun& run, std::size_t place);
   bool done_once(const pb::Proposal& proposal) const;
   Result<> begin_once(const raft::Group& group);
   Result<bool> write_once();
-  Result<> run_transaction(const raft::Group& group, Position& next);
+  Result<> run_transaction(const raft::Group& group, Position& next, SupervisedRun& supervised);
+  Result<> await_release(Index index, SupervisedRun& supervised);
   Result<RequestRun::End> run_load_text(EntryRun& run, std::uint32_t number, const pb::Request& request,
                                         command::Outcome& outcome, RequestRun::Answer answer);
   Result<RequestRun::End> run_unit(const raft::Group& group, EntryRun& run, std::size_t place);
@@ -141,7 +144,7 @@ class SqlExecutor final : public Executor {
   void answer(const raft::Group& group);
   void checkpoint_if_due();
   void note_pass(const Checkpointer::Progress& progress, SteadyTime now);
-  EntryRun entry_run();
+  EntryRun entry_run(SupervisedRun& supervised);
 
   const Options options_;
   Listener nobody_;  // when the options name no listener

@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "replica/group.h"
+#include "replica/holds.h"
 #include "replica/snapshot_data.h"
 
 namespace rq::replica {
@@ -31,6 +32,7 @@ Driver::Driver(MakeEngine make_engine, RaftId self, const Timing& timing, const 
                Outputs& outputs)
     : make_engine_(std::move(make_engine)), engine_(make_engine_()), self_(self), timing_(timing), limits_(limits),
       clock_(clock), rng_(rng), outputs_(outputs), feeding_(self, outputs), reads_(limits.reads_waiting),
+      holds_(std::make_shared<Holds>(Holds::Options{self, limits.hold_after, limits.write_timeout})),
       now_(clock.now()), next_tick_(now_ + timing.tick) {}
 
 // What the state machine has applied was committed, whatever the last hard state on disk says.
@@ -48,11 +50,15 @@ Result<DriverStart> prepare_start(RaftId self, wal::Recovered&& recovered, Membe
   start.handed_over = in.hard_state.commit;
   const auto conf = std::ranges::upper_bound(in.conf_entries, in.membership.index);
   if (conf != in.conf_entries.end()) start.handed_over = std::min(start.handed_over, Index{conf->value - 1});
-  for (Index next = start.handed_over.next(); next <= in.last;) {
+  // Holds may stand anywhere after the entry that they concern, so all are needed before the first one is applied.
+  for (Index next = std::min(start.handed_over.next(), std::max(machine_applied.next(), in.first)); next <= in.last;) {
     RQ_TRY(std::vector<raft::Entry> entries, log.read(next, in.last, kStartReadBytes));
     RQ_ASSERT(!entries.empty());
     next = entries.back().index.next();
-    std::ranges::move(entries, std::back_inserter(start.entries));
+    for (raft::Entry& entry : entries) {
+      if (entry.index > machine_applied && is_hold_entry(entry)) start.holds.push_back(entry);
+      if (entry.index > start.handed_over) start.entries.push_back(std::move(entry));
+    }
   }
   return start;
 }
@@ -74,6 +80,7 @@ Result<> Driver::start(DriverStart start) {
       .term_starts = start.log.term_starts,
       .entries = std::move(start.entries),
   };
+  RQ_CHECK(holds_->start(start.holds, start.handed_over));
   RQ_CHECK(engine_->start(std::move(state)));
   started_ = true;
   outputs_.membership(record_, conf_, conf_index_);
@@ -187,6 +194,29 @@ void Driver::propose_group() {
   if (index) uncommitted_.push_back(std::move(entry));
 }
 
+// Holds and releases go straight to the engine: neither waiting writes nor limits on new ones may delay them.
+void Driver::run_holds(bool tick) {
+  if (broken_ || (!tick && !holds_->busy())) return;
+  if (tick) holds_->tick(now_);
+  if (leads()) {
+    holds_->decide(conf_, [this](const HoldEntry& entry) -> Result<Index> {
+      if (disk_full_) return fail(Errc::NoSpace);
+      return engine_->propose(encode(entry));
+    });
+    return carry_out();
+  }
+  if (!tick || !engine_->leader()) return;
+  std::vector<raft::Message> messages;
+  for (const Holds::Report& report : holds_->reports())
+    messages.push_back({.type = raft::MessageType::HoldReport,
+                        .from = self_,
+                        .to = engine_->leader(),
+                        .term = engine_->term(),
+                        .index = report.index,
+                        .reject = report.applied});
+  send(std::move(messages));
+}
+
 // What finds no place in the log in time had no effect: its client is told so.
 void Driver::expire_waiting(SteadyTime now) {
   while (!waiting_.empty() && waiting_.front().begun != SteadyTime() &&
@@ -274,6 +304,9 @@ void Driver::carry_out(raft::Ready&& ready) {
   // What is sent first costs nothing: the leader's own sync and its followers' run side by side.
   send(std::move(ready.messages));
   last_ready_ = ready.number;
+  holds_->set_leader_term(leads() ? engine_->term() : Term{});
+  if (ready.snapshot) holds_->log_replaced(ready.snapshot->index);
+  if (const Result<> noted = holds_->appended(ready.entries); !noted) return check(noted);
   PersistItem item{.ready_number = ready.number,
                    .engine = engine_number_,
                    .entries = std::move(ready.entries),
@@ -329,6 +362,7 @@ void Driver::note_persisted(std::uint64_t ready_number) {
 
 void Driver::hand_over(std::vector<raft::Entry>&& committed) {
   if (committed.empty()) return;
+  holds_->committed(committed.back().index);
   std::vector<ApplyItem> items;
   items.reserve(committed.size());
   for (raft::Entry& entry : committed) {
@@ -555,6 +589,11 @@ void Driver::step(std::vector<raft::Message>&& messages) {
       if (stood_down_) hear_leader(message);
       continue;
     }
+    if (message.type == raft::MessageType::HoldReport) {
+      if (message.term == holds_->leader_term() && conf_.contains(message.from))
+        holds_->heard(message.from, {message.index, message.reject});
+      continue;
+    }
     note_contact(message, now_);
     check(engine_->step(std::move(message)));
   }
@@ -742,7 +781,8 @@ void Driver::run(SteadyTime now) {
   now_ = now;
   if (broken_) return stand_still(now);
   // After a long pause (a stopped process) one tick is enough: the others would only hurry an election.
-  if (now >= next_tick_) {
+  const bool tick = now >= next_tick_;
+  if (tick) {
     on_tick(now);
     next_tick_ = now + timing_.tick;
   }
@@ -753,6 +793,7 @@ void Driver::run(SteadyTime now) {
   advance_conf_waits(now);
   advance_transfer(now);
   carry_out();
+  run_holds(tick);
   propose_groups();
   reads_.issue(*engine_, leads(), now);
   carry_out();
@@ -768,6 +809,7 @@ void Driver::stand_still(SteadyTime now) {
   fail_all(*broken_);
   const bool alone = conf_.voters == std::vector{self_} && conf_.voters_outgoing.empty();
   if (alone || std::exchange(stood_down_, true)) return;
+  holds_->set_leader_term({});
   call_successor();
   last_role_ = raft::Role::Follower;
   if (last_leader_ == self_) last_leader_ = {};

@@ -5,6 +5,8 @@
 
 #include <cstring>
 
+#include "replica/hold_entry.h"
+
 namespace rq::replica {
 namespace {
 
@@ -65,7 +67,7 @@ std::string GroupWriter::seal(std::int64_t wall_ms, std::uint64_t seed_high, std
 
 Result<GroupView> read_group(std::string_view payload) {
   GroupView view;
-  if (payload.empty()) return view;
+  if (payload.empty() || is_hold_entry(payload)) return view;
   if (payload.size() > INT32_MAX) return fail(Errc::TooLarge, "group entry above 2 GiB");
   CodedInputStream in(reinterpret_cast<const std::uint8_t*>(payload.data()), static_cast<int>(payload.size()));
   std::uint32_t version = 0;

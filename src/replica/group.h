@@ -33,7 +33,7 @@ class GroupWriter {
 };
 
 // Errc::Corrupt, Errc::Unsupported (a later version's entry). An empty payload (a new leader's own entry) has no
-// proposals.
+// proposals, nor has a hold or a release.
 Result<GroupView> read_group(std::string_view payload);
 
 }  // namespace rq::replica

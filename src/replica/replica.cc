@@ -11,9 +11,11 @@
 #include "base/assert.h"
 #include "base/contain.h"
 #include "base/log.h"
+#include "base/memory_budget.h"
 #include "base/this_process.h"
 #include "base/thread_name.h"
 #include "replica/group.h"
+#include "replica/holds.h"
 #include "replica/snapshot_data.h"
 
 namespace rq::replica {
@@ -65,7 +67,7 @@ class Replica::Shell final : public Outputs {
     for (ApplyItem& item : items) {
       const std::size_t bytes = item.entry.payload ? item.entry.payload->size() : 0;
       const bool far_behind = replica_.apply_bytes_.load(std::memory_order_relaxed) >
-                              replica_.options_.apply_queue_bytes;
+                              process_budget().scaled(replica_.options_.apply_queue_bytes, 32);
       if (far_behind && item.waiters.empty())
         item.entry.payload = nullptr;  // read again when its turn comes
       else
@@ -90,11 +92,16 @@ class Replica::Shell final : public Outputs {
   void release_snapshot(std::uint64_t id) override { replica_.machine_.release(id); }
 
   void reads(Index index, std::vector<TimedRead>&& reads) override {
-    for (auto& [done, deadline] : reads)
-      replica_.wait_applied(index, deadline, [index, done = std::move(done)](const Result<Index>& result) {
+    const Holds& holds = replica_.holds();
+    const Term term = holds.leader_term();
+    for (auto& [done, deadline] : reads) {
+      auto applied = [&holds, term, index, done = std::move(done)](const Result<Index>& result) {
+        if (result && (!term || holds.leader_term() != term)) return done(fail(Errc::NotLeader));
         if (result || result.error().code != Errc::Timeout) return done(result);
         done(fail(Errc::Timeout, "index " + std::to_string(index.value) + std::string(kNotApplied)));
-      });
+      };
+      replica_.wait_applied(index, deadline, std::move(applied));
+    }
   }
 
   void fetch(const raft::FetchRequest& request) override { replica_.fetch_inbox_.post(raft::FetchRequest(request)); }
@@ -130,6 +137,103 @@ class Replica::Shell final : public Outputs {
   Replica& replica_;
 };
 
+// The apply thread's side of Holds: adds the waiting, and what must go on meanwhile.
+class Replica::Supervision final : public raft::Supervisor {
+ public:
+  explicit Supervision(Replica& replica) : replica_(replica), holds_(replica.holds()) {}
+
+  // One attempt at the entry. nullopt: nothing went wrong, but it must be made again.
+  std::optional<Result<>> apply(const raft::Entry& entry, std::span<std::shared_ptr<raft::Waiter>> waiters) {
+    const Holds::Admission admission = holds_.admit(entry.index);
+    term_ = entry.term;
+    waiters_ = waiters;
+    fail_doubtful(term_, waiters_);
+    again_ = must_wait_ = admission == Holds::Admission::Wait;
+    std::optional<Result<>> result;
+    if (admission == Holds::Admission::Apply) result = replica_.try_apply(entry, waiters);
+    if (admission == Holds::Admission::Diverged) {
+      const std::string why = "this node applied a write that the cluster stopped while it could not reach this node";
+      replica_.machine_.diverged(why);
+      result = fail(Errc::Corrupt, why);
+    }
+    if (must_wait_) wait();
+    waiters_ = {};
+    const bool canceled = result && !*result && result->error().code == Errc::Canceled;
+    return again_ && canceled ? std::nullopt : result;
+  }
+
+  std::optional<raft::Stops> begin(raft::Run& run, raft::Run::Kind kind, Index index, Term term) override {
+    std::optional<raft::Stops> stops = holds_.begin(run, kind, index, term);
+    again_ = must_wait_ = !stops;
+    return stops;
+  }
+
+  bool abandoned() override {
+    if (++polls_ % kPollsPerLook == 0 && holds_.busy() && replica_.clock_.now() >= look_at_) {
+      look_at_ = replica_.clock_.now() + kRetryPause;
+      serve_snapshots();
+    }
+    return holds_.abandoned();
+  }
+
+  Verdict finish() override {
+    const Verdict verdict = holds_.finish();
+    fail_doubtful(term_, waiters_);
+    if (verdict != Verdict::Wait) return verdict;
+    if (!std::exchange(announced_, true)) replica_.raft_inbox_.post(Work([](Driver&) {}));  // a leader releases it now
+    if (!replica_.stopping_.load()) return verdict;
+    again_ = true;
+    return Verdict::Abandon;
+  }
+
+  // A committed release arrives in the inbox, like any entry.
+  void wait() override {
+    std::vector<ApplyInput> taken;
+    replica_.apply_inbox_.take(taken, replica_.clock_.now() + kRetryPause / 10);
+    const bool due = replica_.clock_.now() >= look_at_;
+    std::ranges::move(taken, std::back_inserter(replica_.behind_));
+    if (!due) return;
+    look_at_ = replica_.clock_.now() + kRetryPause;
+    serve_snapshots();
+    for (ApplyInput& input : replica_.behind_)
+      if (auto* item = std::get_if<ApplyItem>(&input)) fail_doubtful(item->entry.term, item->waiters);
+  }
+
+  void end() override {
+    again_ |= holds_.abandoned();
+    announced_ = false;
+    holds_.end();
+  }
+
+ private:
+  static constexpr unsigned kPollsPerLook = 64;
+
+  void fail_doubtful(Term term, std::span<std::shared_ptr<raft::Waiter>> waiters) const {
+    if (holds_.may_acknowledge(term)) return;
+    for (auto& waiter : waiters)
+      if (const auto told = std::exchange(waiter, nullptr)) told->failed({Errc::LeadershipLost, {}});
+  }
+
+  // The majority that must commit the release may include a member that needs a snapshot first.
+  void serve_snapshots() {
+    std::vector<ApplyInput> taken;
+    replica_.apply_inbox_.try_take(taken);
+    std::ranges::move(taken, std::back_inserter(replica_.behind_));
+    std::erase_if(replica_.behind_, [](ApplyInput& input) {
+      auto* work = std::get_if<ApplyWork>(&input);
+      return work != nullptr && work->at_rest && (work->run(), true);
+    });
+  }
+
+  Replica& replica_;
+  Holds& holds_;
+  Term term_;  // of the entry, with its waiters
+  std::span<std::shared_ptr<raft::Waiter>> waiters_;
+  bool again_ = false, must_wait_ = false, announced_ = false;
+  unsigned polls_ = 0;
+  SteadyTime look_at_;
+};
+
 Replica::Replica(const Options& options, Clock& clock, Rng& rng, raft::StateMachine& machine, Events& events)
     : options_(options), may_stay_awake_(processors() >= 2), clock_(clock), machine_(machine), events_(events),
       shell_(std::make_unique<Shell>(*this)) {
@@ -138,8 +242,11 @@ Replica::Replica(const Options& options, Clock& clock, Rng& rng, raft::StateMach
                                .retry_ticks = options.timing.retry_ticks,
                                .heartbeat_ticks = options.timing.heartbeat_ticks,
                                .seed = rng.next()};
+  // A follower with a slow disk buffers that many messages of up to 1 MiB.
+  engine_options.max_inflight_messages = process_budget().scaled(engine_options.max_inflight_messages << 20, 8) >> 20;
   const auto make_engine = [engine_options] { return raft::make_raft_engine(engine_options); };
   driver_ = std::make_unique<Driver>(make_engine, options.self, options.timing, options.limits, clock, rng, *shell_);
+  supervision_ = std::make_shared<Supervision>(*this);
 }
 
 Replica::~Replica() { stop(); }
@@ -214,6 +321,7 @@ Result<> Replica::bootstrap(MembershipRecord record, raft::ConfState conf) {
 
 Result<> Replica::start() {
   applied_.store(machine_.applied_index().value);
+  holds().applied(machine_.applied_index(), machine_.stopped_entries());
   DriverStart stored = std::exchange(start_, {});
   RQ_TRY(DriverStart start, prepare_start(options_.self, std::move(stored.log), std::move(stored.record),
                                           machine_.applied_index(), *log_));
@@ -226,8 +334,8 @@ Result<> Replica::start() {
   commit_.store(start.log.hard_state.commit.value);
   threads_.emplace_back([this] { run_or_crash("wal", [this] { run_wal(); }); });
   threads_.emplace_back([this] { run_or_crash("fetch", [this] { run_fetch(); }); });
+  RQ_CHECK(driver_->start(std::move(start)));  // before apply: it learns which entries are held
   threads_.emplace_back([this] { run_or_crash("apply", [this] { run_apply(); }); });
-  RQ_CHECK(driver_->start(std::move(start)));
   publish();
   threads_.emplace_back([this] { run_or_crash("raft", [this] { run_raft(); }); });
   return {};
@@ -657,7 +765,9 @@ void Replica::apply_range(ReplayRange range) {
 void Replica::apply_entry(const raft::Entry& entry, std::span<std::shared_ptr<raft::Waiter>> waiters) {
   bool stalled = false;
   while (!stopping_.load(std::memory_order_relaxed) && !covered(entry.index)) {
-    const Result<> result = try_apply(entry, waiters);
+    const std::optional<Result<>> attempt = supervision_->apply(entry, waiters);
+    if (!attempt) continue;
+    const Result<>& result = *attempt;
     if (result) {
       if (stalled) unstall(entry.index);
       return set_applied(entry.index, entry.term);
@@ -868,7 +978,7 @@ Result<> Replica::withhold_log_before(Index first) {
 }
 
 Result<> Replica::try_apply(const raft::Entry& entry, std::span<const std::shared_ptr<raft::Waiter>> waiters) {
-  if (entry.type == raft::EntryType::ConfChange || entry.payload->empty())
+  if (entry.type == raft::EntryType::ConfChange || entry.payload->empty() || is_hold_entry(entry))
     return machine_.skip(entry.index, entry.term);
   RQ_TRY(const GroupView view, read_group(*entry.payload));
   RQ_ASSERT(waiters.empty() || waiters.size() == view.proposals.size());
@@ -878,7 +988,8 @@ Result<> Replica::try_apply(const raft::Entry& entry, std::span<const std::share
                                           .wall_ms = view.wall_ms,
                                           .seed = view.seed,
                                           .proposals = view.proposals,
-                                          .waiters = waiters});
+                                          .waiters = waiters,
+                                          .supervisor = supervision_.get()});
   const auto took = clock_.now() - begun;
   driver_->stats().apply.record(took);
   driver_->stats().last_apply_us.set(std::chrono::duration_cast<std::chrono::microseconds>(took).count());
@@ -888,6 +999,7 @@ Result<> Replica::try_apply(const raft::Entry& entry, std::span<const std::share
 
 void Replica::set_applied(Index index, Term term) {
   RQ_ASSERT(index.value >= applied_.load(std::memory_order_relaxed));
+  holds().applied(index, machine_.stopped_entries());
   applied_term_.store(term.value, std::memory_order_relaxed);
   applied_.store(index.value);
   if (anybody_waits_.load()) release_waits(false);
@@ -918,8 +1030,9 @@ void Replica::release_waits(bool all) {
   }
 }
 
-std::optional<RunningEntry> Replica::running_entry() const { return std::nullopt; }
-Result<> Replica::cancel_running(std::uint64_t) { return fail(Errc::NotFound, "the statement is no longer running"); }
+std::optional<RunningEntry> Replica::running_entry() const { return holds().running(); }
+Result<> Replica::cancel_running(std::uint64_t id) { return holds().cancel(id); }
+raft::Supervisor& Replica::supervisor() const { return *supervision_; }
 
 std::optional<Error> Replica::apply_error() const {
   const std::lock_guard lock(mutex_);

@@ -10,13 +10,16 @@
 #include "base/log.h"
 #include "command/counters.h"
 #include "executor/settings.h"
+#include "executor/supervised_run.h"
 #include "ledger/effect.h"
 #include "replica/group.h"
+#include "replica/holds.h"
 #include "sql/short_reads.h"
 #include "sql/soundness.h"
 #include "sql/statement_facts.h"
 #include "store/disk_watch.h"
 #include "store/quarantine.h"
+#include "store/recover.h"
 #include "transaction/transactions.h"
 #include "wal/log.h"
 
@@ -41,6 +44,12 @@ std::string proposal_bytes(const pb::Request& request) {
   out = CodedOutputStream::WriteVarint64ToArray(size, out);
   request.SerializeWithCachedSizesToArray(out);
   return bytes;
+}
+
+// For SqlJob::read_term. On a node that is not the leader: a term that it never leads.
+Term read_term_of(const replica::Replica& replica) {
+  const Term term = replica.holds().leader_term();
+  return term ? term : Term{UINT64_MAX};
 }
 
 }  // namespace
@@ -95,6 +104,10 @@ class Store::ObservedExecutor final : public raft::StateMachine {
     return {};
   }
   bool look_ahead(const raft::Group& later, Index stuck) override { return executor_.look_ahead(later, stuck); }
+  std::uint16_t stopped_entries() const override { return executor_.stopped_entries(); }
+  void diverged(const std::string& why) override {
+    store_.integrity_->quarantine(why, store_.integrity_->state_number());
+  }
 
  private:
   // Beyond the entry: an exchange of the database that had failed half-way was finished with it.
@@ -328,6 +341,7 @@ Result<> Store::start() {
   const executor::Status status = executor_->status();
   integrity_->applied(status.applied, status.chain);
   integrity_->start(*replica_);  // first: a state that is given up is not gone on with
+  if (const Result<Index> skip = asked_to_skip(disk_, options_.data_dir)) replica_->holds().defer(*skip);
   RQ_CHECK(replica_->start());
   keeper_->start();
   return {};
@@ -388,6 +402,10 @@ Result<> Store::propose_skip(Index index) {
   if (replica_->applied() >= index)
     return fail(Errc::BadRequest, "the leader has applied and answered entry " + std::to_string(index.value) +
                                       ": it can't be passed over any more");
+  const Result<> asked = replica_->holds().skip(index);
+  if (asked || asked.error().code != Errc::Unsupported) return asked;
+  // Without a release, the skip takes effect only on nodes where the entry fails.
+  if (!replica_->apply_error() && executor::apply_rules(settings()) >= executor::kStoppableWrites) return asked;
   pb::Proposal proposal;
   proposal.set_skip_index(index.value);
   replica_->propose({.bytes = proposal.SerializeAsString(), .alone = true, .waiter = nullptr});
@@ -440,6 +458,7 @@ void Store::rebuild_indexes(Index loaded, std::function<void(Result<Index>)> don
     pb::Proposal proposal;
     pb::Request& request = *proposal.mutable_request();
     request.set_kind(pb::Request::EXECUTE);
+    request.set_load(true);  // exempt from -write-timeout
     for (const std::string& name : *names) {
       std::string quoted = "REINDEX \"";
       for (const char c : name) quoted.append(c == '"' ? 2 : 1, c);
@@ -712,7 +731,13 @@ void Store::decide_timeout_then_write(const std::shared_ptr<SqlJob>& job) {
   const SteadyTime deadline = clock_.now() + std::chrono::nanoseconds(job->request.db_timeout_ns());
   replica_->on_apply_thread(
       [this, job, deadline] {
-        const Result<std::uint32_t> decision = executor_->dry_run(job->request, deadline);
+        const std::chrono::nanoseconds limit = options_.limits.write_timeout;
+        const bool limited = limit.count() > 0 && !job->request.load();
+        const Result<std::uint32_t> decision = executor_->dry_run(
+            job->request, limited ? std::min(deadline, clock_.now() + limit) : deadline, &replica_->supervisor());
+        if (!decision && decision.error().code == Errc::Canceled && replica_->holds().abandoned())
+          return job->finish(command::Outcome{.error = std::string(executor::stopped_text(raft::Stop::Reason::Cancel)),
+                                              .error_code = SQLITE_INTERRUPT});
         if (!decision) return job->finish(fail(decision.error()));
         job->request.set_timed_out_unit(*decision);
         propose(job);
@@ -868,6 +893,7 @@ void Store::read_weak(const std::shared_ptr<SqlJob>& job) {
 void Store::read_linearizable(const std::shared_ptr<SqlJob>& job) {
   if (!replica_->is_leader()) return job->finish(fail(no_leader_here()));
   const SteadyTime deadline = clock_.now() + job->linearizable_timeout;
+  job->read_term = read_term_of(*replica_);
   list(*job, Waits::Apply);
   replica_->read_index(
       [this, job](const Result<Index>& index) {
@@ -883,6 +909,8 @@ void Store::read_linearizable(const std::shared_ptr<SqlJob>& job) {
 
 // Asked behind the read: it may have met pages that were lost meanwhile.
 void Store::answer_read(SqlJob& job, command::Outcome&& outcome) {
+  if (const Term term = std::exchange(job.read_term, {}); term && term != replica_->holds().leader_term())
+    return job.finish(fail(no_leader_here()));
   if (std::optional<Error> refusal = serves_nothing()) return job.finish(fail(*std::move(refusal)));
   job.finish(std::move(outcome));
 }
@@ -970,6 +998,7 @@ void Store::strong_reads(Index index, std::span<executor::StrongRead> reads) {
           // A PRAGMA or a COMMIT would be felt by those behind it: it runs alone, on a state at least as new.
           if (job->alone || reader.classify(job->request) == sql::Access::Writes) {
             job->read_index = index;
+            job->read_term = read_term_of(*replica_);
             read_in_pool(job);
             continue;
           }

@@ -15,7 +15,8 @@ namespace rq::app {
 namespace {
 
 constexpr const char* kUsage =
-    "rqlited recover helps when the other nodes are lost for good, or when an entry of the log can't be applied.\n"
+    "rqlited recover helps when the other nodes are lost for good, or when an entry of the log can't be applied\n"
+    "or never ends.\n"
     "Usage: rqlited recover [flags] <data directory>\n"
     "\n"
     "The node must be stopped. Without flags it shows how far the node is: of several survivors the one with the "

@@ -1,0 +1,98 @@
+#include "executor/supervised_run.h"
+
+#include <algorithm>
+
+#include "sql/without_values.h"
+
+namespace rq::executor {
+namespace {
+
+constexpr std::size_t kDescriptionMax = 1000;
+
+}  // namespace
+
+std::string_view stopped_text(raft::Stop::Reason reason) {
+  switch (reason) {
+    case raft::Stop::Reason::Cancel:
+      return "statement canceled by an operator; it had no effect";
+    case raft::Stop::Reason::Timeout:
+      return "statement stopped because its request exceeded -write-timeout; it had no effect";
+    case raft::Stop::Reason::Skip:
+      return "request discarded by an operator with recover -skip; it had no effect";
+  }
+  return {};
+}
+
+SupervisedRun::~SupervisedRun() {
+  if (begun_) supervisor_->end();
+}
+
+bool SupervisedRun::begin(Kind kind, Index index, Term term) {
+  if (supervisor_ == nullptr) return true;
+  std::optional<raft::Stops> stops = supervisor_->begin(*this, kind, index, term);
+  if (!stops) return false;
+  stops_ = *std::move(stops);
+  stoppable_ = kind == Kind::Stoppable;
+  begun_ = true;
+  return true;
+}
+
+raft::Supervisor::Verdict SupervisedRun::finish() {
+  using Verdict = raft::Supervisor::Verdict;
+  const Verdict verdict = stoppable_ ? supervisor_->finish() : Verdict::Commit;
+  return verdict == Verdict::Wait && shutdown_.canceled() ? Verdict::Abandon : verdict;
+}
+
+const raft::Stop* SupervisedRun::enter(raft::StatementId statement) {
+  statement_.store(std::uint64_t{statement.proposal} << 32 | statement.statement, std::memory_order_relaxed);
+  const auto found = std::ranges::find_if(stops_, [statement](const raft::Stop& stop) {
+    return stop.statement == statement ||
+           (stop.rest && stop.statement.proposal == statement.proposal && stop.statement < statement);
+  });
+  return found == stops_.end() ? nullptr : &*found;
+}
+
+const raft::Stop* SupervisedRun::stop_in(std::uint32_t proposal) const {
+  const auto found = std::ranges::find(stops_, proposal,
+                                       [](const raft::Stop& stop) { return stop.statement.proposal; });
+  return found == stops_.end() ? nullptr : &*found;
+}
+
+raft::Run::Progress SupervisedRun::progress() const {
+  const std::uint64_t packed = statement_.load(std::memory_order_relaxed);
+  const raft::StatementId statement{static_cast<std::uint32_t>(packed >> 32), static_cast<std::uint32_t>(packed)};
+  const pb::Request& running = request(statement.proposal);
+  return {.statement = statement,
+          .batch = running.once().batch() != 0,
+          .timed = !running.load() && running.maintenance() == 0};
+}
+
+std::string SupervisedRun::describe(raft::StatementId statement) const {
+  if (dry_run_ == nullptr && proposals_[statement.proposal]->has_load_image()) return "(load of a database file)";
+  const auto& statements = request(statement.proposal).statements();
+  const auto number = static_cast<int>(statement.statement);
+  return number < statements.size() ? sql::without_values(statements[number].sql(), kDescriptionMax) : "";
+}
+
+// The progress handler runs once in hundreds of steps, which takes long if each step is costly. SQLite checks this flag
+// in every loop, and clears it when the next statement begins.
+void SupervisedRun::interrupt() {
+  sql::Connection* const connection = interruptible_.exchange(nullptr);
+  if (connection == nullptr) return;
+  sqlite3_interrupt(connection->handle());
+  interruptible_.store(connection);
+}
+
+SupervisedRun::Interruptible::Interruptible(SupervisedRun* run, sql::Connection& connection)
+    : run_(run), connection_(&connection) {
+  if (run_ != nullptr) run_->interruptible_.store(connection_, std::memory_order_release);
+}
+
+SupervisedRun::Interruptible::~Interruptible() {
+  if (run_ == nullptr) return;
+  while (run_->interruptible_.exchange(nullptr) == nullptr) {
+    // interrupt() has the connection for a few instructions
+  }
+}
+
+}  // namespace rq::executor

@@ -1,0 +1,48 @@
+#include "replica/hold_entry.h"
+
+#include "command/command.pb.h"
+
+namespace rq::replica {
+
+using Reason = raft::Stop::Reason;
+static_assert(static_cast<int>(Reason::Cancel) == pb::Hold::Stop::CANCEL);
+static_assert(static_cast<int>(Reason::Timeout) == pb::Hold::Stop::TIMEOUT);
+static_assert(static_cast<int>(Reason::Skip) == pb::Hold::Stop::SKIP);
+
+std::string encode(const HoldEntry& entry) {
+  pb::GroupEntry group;
+  pb::Hold& hold = *group.mutable_hold();
+  hold.set_index(entry.index.value);
+  hold.set_release(entry.release);
+  hold.set_for_skip(entry.for_skip);
+  hold.set_stopped_entries(entry.stopped_entries);
+  for (const raft::Stop& stop : entry.stops) {
+    pb::Hold::Stop& out = *hold.add_stops();
+    out.set_proposal(stop.statement.proposal);
+    out.set_statement(stop.statement.statement);
+    out.set_reason(static_cast<pb::Hold::Stop::Reason>(stop.reason));
+    out.set_rest(stop.rest);
+  }
+  return group.SerializeAsString();
+}
+
+Result<HoldEntry> decode_hold_entry(std::string_view payload) {
+  pb::GroupEntry group;
+  if (!group.ParseFromArray(payload.data(), static_cast<int>(payload.size())) || group.hold().index() == 0)
+    return fail(Errc::Corrupt, "unreadable hold entry");
+  const pb::Hold& hold = group.hold();
+  HoldEntry entry{.index = Index{hold.index()},
+                  .release = hold.release(),
+                  .for_skip = hold.for_skip(),
+                  .stopped_entries = static_cast<std::uint16_t>(hold.stopped_entries())};
+  for (const pb::Hold::Stop& stop : hold.stops()) {
+    if (!pb::Hold::Stop::Reason_IsValid(stop.reason()))
+      return fail(Errc::Unsupported, "a hold entry requires a newer version; upgrade rqlited");
+    entry.stops.push_back({.statement = {stop.proposal(), stop.statement()},
+                           .reason = static_cast<Reason>(stop.reason()),
+                           .rest = stop.rest()});
+  }
+  return entry;
+}
+
+}  // namespace rq::replica
