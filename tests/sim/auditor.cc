@@ -152,7 +152,7 @@ void Auditor::check(Node& node) {
 
 void Auditor::differs(Node& node, const std::string& why) {
   const bool judged = shared_.is(Mutant::None) || shared_.is(Mutant::IgnoreGap);
-  if (!node.rotten_database() && !trusted_ && judged)
+  if (!node.rotten_database() && !trusted_ && judged && !node.unconfirmed())
     world_.violated(node.name() + " is taken for odd and is sound: " + why);
   if (!node.leads()) {
     node.book().forget_agreed();

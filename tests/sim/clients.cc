@@ -86,6 +86,7 @@ void Clients::set_up(std::function<void()> done) {
                          std::to_string(kColdRows) +
                          ") INSERT OR IGNORE INTO cold SELECT i, hex(randomblob(100)) FROM n");
   }
+  if (shared_.long_writes != nullptr) statements.push_back("CREATE TABLE IF NOT EXISTS slow(id INTEGER)");
   if (shared_.settings.noise)
     statements.insert(statements.end(), executor::test::kSchema.begin(), executor::test::kSchema.end());
   ask(request_of(pb::Request::EXECUTE, statements), Call::Way::Log,

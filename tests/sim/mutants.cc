@@ -84,6 +84,13 @@ constexpr Row kRows[] = {
     {Mutant::CloseGapAtOnce, "close-gap-at-once", "the chains restart as soon as the engines are equal"},
     {Mutant::CloseGapUnconfirmed, "close-unconfirmed", "a member closes its gap though its file was not compared"},
     {Mutant::SkipIntegrityCheck, "skip-integrity-check", "every file passes as the baseline"},
+    {Mutant::StopWithoutReports, "stop-without-reports", "the leader stops a write without hearing from a majority"},
+    {Mutant::StopWhatWasApplied, "stop-what-was-applied", "a member that has applied a write reports that it holds it"},
+    {Mutant::IgnoreMissedStop, "ignore-missed-stop", "a member that has applied a stopped write continues"},
+    {Mutant::ForgetHoldsAtStart, "forget-holds", "a start does not look for holds in the log"},
+    {Mutant::HoldOlderTerm, "hold-older-term", "a leader holds entries of earlier terms like its own"},
+    {Mutant::AnswerAfterHold, "answer-after-hold", "a leader that was deposed during a hold still acknowledges writes"},
+    {Mutant::ReadAfterHold, "read-after-hold", "a deposed leader serves the reads that waited for apply"},
 };
 
 // An engine with one bug around it; everything else passes through.
@@ -303,6 +310,7 @@ class LazyFile final : public WrappedFile {
 }  // namespace
 
 std::uint64_t first_seed(Mutant mutant) {
+  if (mutant >= Mutant::StopWithoutReports) return kHoldSeeds;
   if (mutant >= Mutant::IgnoreGap) return kUpgradeSeeds;
   if (mutant >= Mutant::ConfirmEarly) return kEighthGeneration;
   if (mutant >= Mutant::IgnoreOneTable) return kSeventhGeneration;

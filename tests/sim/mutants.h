@@ -94,6 +94,14 @@ enum class Mutant : std::uint8_t {
   CloseGapAtOnce,
   CloseGapUnconfirmed,
   SkipIntegrityCheck,
+  // long writes
+  StopWithoutReports,
+  StopWhatWasApplied,
+  IgnoreMissedStop,
+  ForgetHoldsAtStart,
+  HoldOlderTerm,
+  AnswerAfterHold,
+  ReadAfterHold,
 };
 
 std::string_view name_of(Mutant mutant);

@@ -4,9 +4,12 @@
 #include <cmath>
 
 #include "executor/attempt.h"
+#include "executor/supervised_run.h"
 #include "ledger/effect.h"
 #include "replica/group.h"
+#include "replica/hold_entry.h"
 #include "sim/engine_version.h"
+#include "sim/long_writes.h"
 #include "sql/image_reader.h"
 #include "store/quarantine.h"
 #include "transport/codec.h"
@@ -15,7 +18,7 @@ namespace rq::sim {
 namespace {
 
 const std::string kDir = "/data", kLogDir = "/data/raft";
-constexpr Instant kRetry = milliseconds(200);
+constexpr Instant kRetry = milliseconds(200), kPollRun = milliseconds(8);
 constexpr cluster::ProofTiming kProofTiming{.scrub_interval = milliseconds(1200),
                                             .contradiction_after = milliseconds(1500),
                                             .propose_pause = milliseconds(1200),
@@ -35,7 +38,9 @@ class HashedAnswer final : public executor::SqlWaiter {
   explicit HashedAnswer(std::shared_ptr<executor::SqlWaiter> real) : real_(std::move(real)) {}
   void applied(command::Outcome&& outcome) override {
     hash = hash_of(outcome.error, hash_of(outcome.results));
-    if (real_) real_->applied(std::move(outcome));
+    if (!real_) return;
+    if (outcome.error == executor::stopped_text(raft::Stop::Reason::Skip)) return real_->failed({Errc::Busy, {}});
+    real_->applied(std::move(outcome));
   }
   void failed(const Error& error) override {
     hash = hash_of(error.text());
@@ -244,6 +249,7 @@ Node::Boot Node::boot() {
     return refused({Errc::Corrupt, "the log begins behind what the database has"});
   auto start = replica::prepare_start(raft_id_, std::move(recovered), std::move(record), applied, *log_);
   if (!start) return refused(start.error());
+  if (shared_.is(Mutant::ForgetHoldsAtStart)) start->holds.clear();
   handed_over_ = start->handed_over;
   if (has_state && applied.next() <= start->handed_over) {
     apply_queue_.emplace_back(std::in_place_type<Replay>, applied.next(), start->handed_over);
@@ -265,6 +271,7 @@ Node::Boot Node::boot() {
     alone.members.put(member());
     found_cluster(alone, {.voters = {raft_id_}});
   }
+  begin_supervision();
   begin_gate();
   own_term_start_ = Index{UINT64_MAX};
   begin_sender();
@@ -425,6 +432,7 @@ void Node::end_process(test::MemoryDisk::Loss loss, bool noticed) {
   rotten_held_.clear();
   held_an_image_ = false;
   driver_.reset();
+  supervision_.reset();
   reader_.reset();
   changes_.reset();
   executor_.reset();
@@ -494,6 +502,7 @@ void Node::run_raft() {
     work();
     if (!up()) return;
   }
+  if (shared_.is(Mutant::StopWithoutReports)) forge_reports();
   driver_->run(clock_.now());
   raft_passed_ = clock_.now();
   if (const Result<> sound = driver_->check_invariants(); !sound)
@@ -518,6 +527,7 @@ void Node::watch(const raft::Message& message) {
 void Node::send(std::vector<raft::Message>&& messages) {
   for (raft::Message& message : messages) {
     watch(message);
+    if (shared_.is(Mutant::StopWhatWasApplied) && message.type == raft::MessageType::HoldReport) message.reject = false;
     Node* target = shared_.at_address(address_of(message.to));
     if (target == nullptr || target->raft_id() != message.to) continue;
     world_.trace(static_cast<std::uint64_t>(message.type) << 56 ^ message.to.value << 40 ^ message.term.value << 20 ^
@@ -654,6 +664,8 @@ void Node::tell_persisted(const std::vector<replica::PersistItem>& items) {
 
 void Node::persist(replica::PersistItem&& item) {
   if (log_broken_) return;
+  if (shared_.long_writes != nullptr && leads())
+    for (const raft::Entry& entry : item.entries) shared_.long_writes->proposed(*this, entry);
   if (shared_.is(Mutant::AckBeforeSync)) tell_persisted({item});
   wal_queue_.push_back(std::move(item));
   begin_write();
@@ -745,6 +757,7 @@ void Node::fetch(const raft::FetchRequest& request) {
 void Node::apply(std::vector<replica::ApplyItem>&& items) {
   for (replica::ApplyItem& item : items) {
     shared_.found(shared_.checks.committed(item.entry));
+    if (shared_.long_writes != nullptr) shared_.long_writes->committed(item.entry);
     handed_over_ = item.entry.index;
     if (item.waiters.empty() && apply_queue_.size() > own_.apply_queue_entries) item.entry.payload = nullptr;
     apply_queue_.emplace_back(std::move(item));
@@ -792,6 +805,7 @@ void Node::run_apply() {
         else
           result = fail(read.error());
       }
+      fail_doubtful(*item);
       if (result && due) result = apply_entry(item->entry, item->waiters);
       if (!result) return apply_failed(result.error(), item->waiters);
       if (!due)
@@ -808,6 +822,7 @@ void Node::run_apply() {
         }
         if (!read) return apply_failed(read.error(), nobody);
         shared_.found(shared_.checks.committed(read->front()));
+        if (shared_.long_writes != nullptr) shared_.long_writes->committed(read->front());
         if (const Result<> done = apply_entry(read->front(), {}); !done) return apply_failed(done.error(), nobody);
         if (next < replay->last) continue;
       }
@@ -835,7 +850,9 @@ Result<> Node::apply_entry(const raft::Entry& entry, const std::vector<std::shar
                     std::to_string(applied().value));
     return fail(Errc::Internal);
   }
+  RQ_CHECK(admit(entry.index));
   const bool skips = entry.type == raft::EntryType::ConfChange || entry.payload->empty() ||
+                     replica::is_hold_entry(entry) ||
                      (shared_.is(Mutant::SkipApply) && slot_ == 1 && entry.index.value % 11 == 0);
   RQ_CHECK(skips ? executor_->skip(entry.index, entry.term) : apply_group(entry, waiters));
   applied_until(entry.index);
@@ -890,11 +907,13 @@ Result<> Node::apply_group(const raft::Entry& entry, const std::vector<std::shar
                           .wall_ms = view.wall_ms,
                           .seed = seed,
                           .proposals = view.proposals,
-                          .waiters = answers};
+                          .waiters = answers,
+                          .supervisor = supervisor()};
   const auto is_lethal = [](std::string_view one) { return one.find(kLethal) != std::string_view::npos; };
   const bool lethal = shared_.settings.poison.count() > 0 && std::ranges::any_of(group.proposals, is_lethal);
   RQ_CHECK(lethal ? apply_lethal(group) : executor_->apply(group));
   keys_begun_.clear();
+  if (shared_.long_writes != nullptr) shared_.long_writes->applied(*this);
   if (!judged(entry.index)) return {};
   std::uint64_t hash = 14695981039346656037u;
   for (const auto& answer : answers) hash = (hash ^ static_cast<HashedAnswer&>(*answer).hash) * 1099511628211u;
@@ -905,6 +924,7 @@ Result<> Node::apply_group(const raft::Entry& entry, const std::vector<std::shar
 
 // Nothing of the entry took effect; it is tried again until it works.
 void Node::apply_failed(const Error& error, std::vector<std::shared_ptr<raft::Waiter>>& waiters) {
+  if (error.code == Errc::Canceled) return begin_apply(kPollRun);  // it is running, or waits for a release
   // Killed again and again in one entry: it looks like poison, and the operator knows whether it is.
   const Index next = applied().next();
   if (const journal::Held held = executor_->journal().held(); held.on && held.newest >= next)
@@ -939,6 +959,7 @@ void Node::apply_failed(const Error& error, std::vector<std::shared_ptr<raft::Wa
 }
 
 void Node::applied_until(Index index) {
+  end_supervised(index);
   if (std::exchange(apply_error_, std::nullopt)) {
     world_.note(node_id_ + " applies again");
     input([this] { driver_->apply_stalled(false); });
@@ -964,7 +985,7 @@ void Node::reads(Index index, std::vector<replica::TimedRead>&& reads) {
     if (applied() >= index || shared_.is(Mutant::ReadBeforeApplied))
       done(index);
     else
-      reads_waiting_.emplace_back(index, std::move(done));
+      reads_waiting_.emplace_back(index, while_leading(std::move(done)));
   }
 }
 

@@ -36,6 +36,7 @@
 
 namespace rq::sim {
 
+class LongWrites;
 class Node;
 class Receiver;
 
@@ -60,6 +61,7 @@ struct Shared {
   std::map<std::string, Index> keys_done;                     // which entry did what is done once, for mutants
   std::map<std::string, std::string> keys_asked, keys_known;  // DecideEarly: key as it is logged <-> the client's
   Receiver* receiver = nullptr;                               // of the changes that are delivered
+  LongWrites* long_writes = nullptr;                          // null: the seed has none
   std::function<void(Node&)> died;                            // of one; told to the operator
 
   bool is(Mutant wanted) const { return mutant == wanted; }
@@ -220,7 +222,10 @@ class Node final : public replica::Outputs {
     if (std::exchange(rotten_since_, std::nullopt)) judged_from_ = scrubbed;
   }
   // Behind a failed sync the disk may have dropped what the database wrote: the product shows nobody a row of it.
-  bool judged(Index index) const { return !rotten_database() && !executor_->stopped() && index > judged_from_; }
+  bool judged(Index index) {
+    return !rotten_database() && !executor_->stopped() && index > judged_from_ && !unconfirmed();
+  }
+  bool unconfirmed();  // it has applied a long write that may yet be stopped, or was
   unsigned images_taken = 0;
   bool member_wanted = true;                               // part of the cluster, as far as the operator knows
   bool waits_for_disk() const { return waits_for_disk_; }  // at a start
@@ -264,6 +269,7 @@ class Node final : public replica::Outputs {
   using FetchSlot = std::unique_ptr<Fetch> Node::*;
   struct Gated;
   class Sender;
+  class Supervision;
   class BesideExecutor;  // reads the database, and hears what entries did
   struct Adoption {
     raft::MachineSnapshot snapshot;
@@ -335,6 +341,13 @@ class Node final : public replica::Outputs {
   Result<> take_snapshot(const raft::SnapshotDescriptor& descriptor);
   Result<> finish_staged_snapshot(Index at);
   void strong_reads(std::span<executor::StrongRead> reads);
+  void begin_supervision();
+  raft::Supervisor* supervisor() const;
+  Result<> admit(Index index);
+  void fail_doubtful(replica::ApplyItem& item);
+  replica::ReadDone while_leading(replica::ReadDone done);
+  void end_supervised(Index index);
+  void forge_reports();
   void begin_gate();
   void end_gate();
   void let_go();
@@ -374,6 +387,7 @@ class Node final : public replica::Outputs {
   std::shared_ptr<Gated> gated_;
   std::vector<std::weak_ptr<Connected>> connected_;
   std::shared_ptr<Sender> sender_;
+  std::shared_ptr<Supervision> supervision_;
   ledger::Registers settings_;
   std::uint64_t life_ = 0;
 

@@ -6,6 +6,7 @@
 
 #include "sim/auditor.h"
 #include "sim/clients.h"
+#include "sim/long_writes.h"
 #include "sim/nemesis.h"
 #include "sim/receiver.h"
 #include "sim/transaction_clients.h"
@@ -76,7 +77,9 @@ class Run {
                                              .network = network_,
                                              .mutant = options.mutant,
                                              .cluster_id = options.seed | 1},
-        receiver_(shared_), clients_(shared_), transactions_(shared_, clients_), nemesis_(shared_), auditor_(shared_) {
+        receiver_(shared_), clients_(shared_), transactions_(shared_, clients_), nemesis_(shared_), auditor_(shared_),
+        long_writes_(shared_) {
+    if (settings_.long_writes.count() > 0) shared_.long_writes = &long_writes_;
     shared_.receiver = &receiver_;
   }
 
@@ -131,6 +134,7 @@ class Run {
     world_.note("the cluster works");
     clients_.start();
     if (settings_.transactions) transactions_.start();
+    if (shared_.long_writes != nullptr) long_writes_.start();
     if (world_.seed >= kSecondGeneration) auditor_.begin();
     nemesis_.begin();
     world_.run_until(world_.now() + settings_.storm);
@@ -204,6 +208,7 @@ class Run {
   void check_histories() {
     clients_.check(*members().front());
     if (settings_.transactions && !over()) transactions_.check(*members().front());
+    if (shared_.long_writes != nullptr && !over()) long_writes_.check(*members().front());
     if (settings_.delivery && !over()) receiver_.check(*members().front());
   }
 
@@ -243,6 +248,7 @@ class Run {
   TransactionClients transactions_;
   Nemesis nemesis_;
   Auditor auditor_;
+  LongWrites long_writes_;
 };
 
 }  // namespace

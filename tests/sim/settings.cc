@@ -31,6 +31,22 @@ void draw_sizes(Settings& s, test::SeededRng& rng) {
   s.apply_queue_entries = pick<std::size_t>(rng, {3, 1000});
 }
 
+void draw_long_writes(Settings& s, test::SeededRng& rng) {
+  s.long_writes = milliseconds(pick(rng, {2000, 3000}));
+  s.limits.hold_after = milliseconds(pick(rng, {20, 100, 250}));
+  s.limits.write_timeout = milliseconds(pick(rng, {0, 100, 400}));
+  s.storm = seconds(25);
+  s.think = milliseconds(60);
+  s.sessions = true;
+  s.disks_only = false;
+  s.poison = Instant{0};
+  // The protocol is tested by what happens to leaders and links during a hold, and that needs a cluster that works.
+  for (Instant* mean : {&s.crash, &s.crash_in_call, &s.full_disk, &s.io_error, &s.outage, &s.rot_database})
+    *mean *= pick(rng, {0, 0, 1, 3});
+  for (Instant* mean : {&s.partition, &s.transfer, &s.false_death, &s.pause}) *mean *= pick(rng, {0, 1, 3});
+  s.membership = milliseconds(pick(rng, {0, 0, 1500}));
+}
+
 }  // namespace
 
 Settings Settings::draw(std::uint64_t seed) {
@@ -110,6 +126,7 @@ Settings Settings::draw(std::uint64_t seed) {
   s.delivery_batch = pick<std::size_t>(rng, {1, 3, 10});
   s.delivery_interval = milliseconds(pick(rng, {100, 300, 1000}));
   s.sessions = seed >= kNinthGeneration;
+  if (seed >= kHoldSeeds && seed < kHoldSeedsEnd) draw_long_writes(s, rng);
   if (seed < kUpgradeSeeds || seed >= kUpgradeSeedsEnd) return s;
   fault(s.upgrade, 1, {200, 600, 1500});
   s.check_delay = milliseconds(pick(rng, {10, 300, 2000}));
@@ -157,7 +174,8 @@ std::string Settings::text() const {
                                                     {"outage", outage},
                                                     {"capture-switch", capture_switch},
                                                     {"rot-journal", rot_journal},
-                                                    {"upgrade", upgrade}};
+                                                    {"upgrade", upgrade},
+                                                    {"long-writes", long_writes}};
   for (const auto& [name, mean] : faults)
     if (mean.count() > 0) out += " " + std::string(name);
   if (drop_permille) out += " drop";

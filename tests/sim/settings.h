@@ -19,6 +19,8 @@ inline constexpr std::uint64_t kSeventhGeneration = 1u << 27;  // and transactio
 inline constexpr std::uint64_t kEighthGeneration = 1u << 28;   // and changes that are delivered
 // Only the seeds of this range upgrade SQLite, so that the higher ones in seeds.txt keep their runs.
 inline constexpr std::uint64_t kUpgradeSeeds = 1u << 29, kUpgradeSeedsEnd = 1u << 30;
+// Likewise for long writes that are held and stopped.
+inline constexpr std::uint64_t kHoldSeeds = 1u << 30, kHoldSeedsEnd = 1u << 31;
 inline constexpr std::uint64_t kNinthGeneration = 20'812'000'000;  // and requests of sessions; --fresh draws these
 
 struct Settings {
@@ -67,6 +69,7 @@ struct Settings {
   Instant delivery_interval = seconds(1);  // between two positions in the log
   Instant upgrade{0};                      // a node restarts with another version of SQLite
   Instant check_delay{0};                  // of an integrity check
+  Instant long_writes{0};                  // mean time between two of them
   // no other faults than outages and crashes: then it is timed how soon the cluster serves again
   bool disks_only = false;
   unsigned drop_permille = 0, duplicate_permille = 0, straggle_permille = 0;  // of messages

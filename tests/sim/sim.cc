@@ -169,7 +169,8 @@ constexpr std::string_view kUsage =
     "Seeds from 1048576 on draw faults of the database file, too; from 8388608 on outages of disks,\n"
     "from 16777216 on writes that are done once, from 67108864 on the journal of changes, from 134217728 on\n"
     "transactions that clients hold open, from 268435456 on changes that are delivered. Seeds from 536870912 to\n"
-    "1073741823 add rolling upgrades of SQLite. Seeds from 20812000000 on add requests of sessions.\n";
+    "1073741823 add rolling upgrades of SQLite, those from 1073741824 to 2147483647 long writes that are stopped.\n"
+    "Seeds from 20812000000 on add requests of sessions.\n";
 
 int usage(std::FILE* where, int code) { return std::fputs(kUsage.data(), where), code; }
 
