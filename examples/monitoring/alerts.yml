@@ -14,6 +14,11 @@ groups:
         expr: rqlite_raft_healthy == 0
         annotations:
           summary: "Raft or the apply of its entries is stopped on {{ $labels.instance }}: see /status and the log"
+      - alert: RqliteApplyStalled       # raise the threshold above your longest intended write
+        expr: rqlite_raft_apply_running_seconds > 5
+        for: 15s
+        annotations:
+          summary: "a write has blocked all others on {{ $labels.instance }} for {{ $value | humanizeDuration }}: see /activity"
       - alert: RqliteMemberUnreachable
         expr: rqlite_raft_peer_reachable == 0
         for: 1m

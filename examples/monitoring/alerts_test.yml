@@ -34,3 +34,15 @@ tests:
         exp_alerts:
           - exp_labels: {job: rqlite}
             exp_annotations: {summary: "every backup since the nodes started has failed: see /status?key=auto_backups"}
+  - name: a write of 10 s on one node, an endless one on another
+    interval: 5s
+    input_series:
+      - {series: 'rqlite_raft_apply_running_seconds{job="rqlite", instance="a"}', values: 0x10 5 10 0x30}
+      - {series: 'rqlite_raft_apply_running_seconds{job="rqlite", instance="b"}', values: 0+5x24 0x20}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: RqliteApplyStalled
+        exp_alerts:
+          - exp_labels: {job: rqlite, instance: b}
+            exp_annotations: {summary: "a write has blocked all others on b for 2m 0s: see /activity"}
+      - {eval_time: 3m, alertname: RqliteApplyStalled}

@@ -72,6 +72,7 @@ class Doctor {
                             const std::string& host, bool verified_by_ca);
   void look_at_cluster();
   Result<web::Response> get(const std::string& url, std::chrono::milliseconds timeout);
+  void look_at_apply(const std::string& apply_json);
   void look_at_members(const std::string& nodes_json);
   void compare_clocks(const std::string& peer, const std::string& date);
 
@@ -291,6 +292,20 @@ Result<web::Response> Doctor::get(const std::string& url, std::chrono::milliseco
   return http_.exchange(to.to, {.target = to.target}, {.whole = timeout});
 }
 
+void Doctor::look_at_apply(const std::string& apply_json) {
+  rapidjson::Document apply;
+  apply.Parse<rapidjson::kParseIterativeFlag>(apply_json.data(), apply_json.size());
+  if (apply.HasParseError() || !apply.IsObject() || !apply.HasMember("stalled") || !apply["stalled"].IsTrue()) return;
+  const auto text = [&apply](const char* name) -> std::string {
+    if (!apply.HasMember(name)) return "";
+    if (apply[name].IsUint64()) return std::to_string(apply[name].GetUint64());
+    return apply[name].IsString() ? apply[name].GetString() : "";
+  };
+  tell(Level::Bad,
+       "a write has blocked all others for " + text("elapsed") + ", index " + text("index") + ": " + text("statement"),
+       "if it is a mistake, find its ID with .activity in the shell and stop it with .cancel ID; otherwise wait");
+}
+
 void Doctor::look_at_members(const std::string& nodes_json) {
   rapidjson::Document document;
   document.Parse<rapidjson::kParseIterativeFlag>(nodes_json.data(), nodes_json.size());
@@ -363,6 +378,8 @@ void Doctor::look_at_cluster() {
     tell(Level::Bad, "the node is not ready: " + ready->body.substr(ready->body.rfind('\n') + 1),
          "see the lines below, and the node's log");
   if (ready->status == 200) tell(Level::Ok, "the node is ready");
+  if (const Result<web::Response> apply = get(url + "/status?key=store.apply", 2 * kProbeTime))
+    look_at_apply(apply->body);
   const Result<web::Response> nodes = get(url + "/nodes?nonvoters&timeout=2s", 2 * kProbeTime);
   if (nodes && nodes->status == 401)
     return tell(Level::Warning, "the node wants credentials for /nodes",

@@ -10,6 +10,8 @@
 #include <chrono>
 #include <vector>
 
+#include "base/memory_budget.h"
+#include "base/spill.h"
 #include "base/this_process.h"
 #include "ops/certificates.h"
 #include "ops/counters.h"
@@ -53,6 +55,21 @@ void put_process(Exposition& out, const MetricsSources& sources) {
   rlimit limit{};
   ::getrlimit(RLIMIT_NOFILE, &limit);
   out.gauge("process_max_fds", "Limit of open file descriptors.", static_cast<std::uint64_t>(limit.rlim_cur));
+}
+
+void put_memory(Exposition& out) {
+  const MemoryBudget::Stats stats = process_budget().stats();
+  out.gauge("rqlite_memory_limit_bytes", "Memory that the process may use.", std::uint64_t{stats.limit});
+  out.gauge("rqlite_memory_budget_bytes", "The part of it for requests and results.", std::uint64_t{stats.capacity});
+  out.gauge("rqlite_memory_reserved_bytes", "The part of the budget that is in use.");
+  out.sample(std::uint64_t{stats.work}, {{"use", "work"}});
+  out.sample(std::uint64_t{stats.buffers}, {{"use", "buffer"}});
+  out.gauge("rqlite_memory_waiting_requests", "Requests that wait for memory.", std::uint64_t{stats.waiting});
+  out.counter("rqlite_memory_waits_total", "Requests that had to wait for memory.", stats.waits);
+  out.counter("rqlite_memory_refusals_total", "Requests that were refused for lack of memory.", stats.refusals);
+  const SpillUsage spilled = spill_usage();
+  out.gauge("rqlite_spill_files", "Temporary files that hold large results.", static_cast<std::uint64_t>(spilled.files));
+  out.gauge("rqlite_spill_bytes", "Their size.", static_cast<std::uint64_t>(spilled.bytes));
 }
 
 void put_http(Exposition& out, const MetricsSources& sources) {
@@ -123,6 +140,9 @@ void put_raft(Exposition& out, const MetricsSources& sources, const store::Store
             replica.commit().value - std::min(replica.commit(), replica.applied()).value);
   out.gauge("rqlite_raft_fsm_pending", "Committed entries that wait for the apply thread.",
             std::uint64_t{replica.apply_pending()});
+  const std::optional<replica::RunningEntry> applying = replica.running_entry();
+  out.gauge("rqlite_raft_apply_running_seconds", "How long the entry on the apply thread has been running; 0: none is.",
+            applying ? seconds(applying->elapsed) : 0.0);
   out.gauge("rqlite_raft_queued_bytes", "Leader: bytes of writes that wait for the log or for their commit.",
             std::uint64_t{view.queued_bytes});
   if (const auto contact = replica.leader_contact(); contact && !leads)
@@ -298,6 +318,7 @@ void add_metrics_page(const MetricsSources& sources) {
 std::string metrics_text(const MetricsSources& sources, const std::optional<replica::View>& view) {
   Exposition out;
   put_process(out, sources);
+  put_memory(out);
   put_http(out, sources);
   const store::Store* store = sources.node.store_if_open();
   out.gauge("rqlite_store_open", "Whether the store is open.", std::uint64_t{store != nullptr});

@@ -5,6 +5,7 @@
 #include <filesystem>
 
 #include "base/go_text.h"
+#include "base/memory_budget.h"
 #include "cluster/client_transfers.h"
 #include "ops/status.h"
 #include "transaction/transactions.h"
@@ -233,6 +234,31 @@ void put_transactions(JsonTree& tree, const transaction::Transactions& transacti
   tree["refused"] = stats.refused;
 }
 
+// Beyond rqlite v10: the entry that all later writes wait for.
+void put_apply(JsonTree& tree, const replica::Replica& replica) {
+  constexpr auto kStalled = std::chrono::seconds(5);
+  const std::optional<replica::RunningEntry> entry = replica.running_entry();
+  tree["stalled"] = entry && entry->elapsed >= kStalled;
+  if (!entry || entry->elapsed.count() == 0) return;
+  tree["index"] = entry->index.value;
+  tree["statement"] = entry->statement;
+  tree["elapsed"] = duration(std::chrono::floor<std::chrono::milliseconds>(entry->elapsed));
+  tree["held"] = entry->held;
+  tree["waiting"] = entry->waiting;
+}
+
+void put_memory(JsonTree& tree) {
+  const MemoryBudget::Stats stats = process_budget().stats();
+  tree["limit"] = std::uint64_t{stats.limit};
+  tree["capacity"] = std::uint64_t{stats.capacity};
+  tree["work"] = std::uint64_t{stats.work};
+  tree["buffers"] = std::uint64_t{stats.buffers};
+  tree["peak"] = std::uint64_t{stats.peak};
+  tree["waiting"] = std::uint64_t{stats.waiting};
+  tree["waits"] = stats.waits;
+  tree["refusals"] = stats.refusals;
+}
+
 // Beyond rqlite v10: which changes this node holds (journal/journal.h).
 void put_journal(JsonTree& tree, const cluster::Node& node) {
   const auto journal = node.journal();
@@ -311,6 +337,7 @@ void put_store(JsonTree& tree, const config::Options& options, const cluster::No
   if (const auto images = node.images()) {
     if (const std::string fetches = fetches_list(*images); fetches != "[]") tree["fetches"].set_raw(fetches);
   }
+  put_apply(tree["apply"], replica);
   put_integrity(tree["integrity"], store);
   put_transactions(tree["transactions"], store.transactions());
   if (const auto error = replica.apply_error()) tree["apply_error"] = error->text();
@@ -381,6 +408,7 @@ void put_peers(JsonTree& tree, const cluster::Node& node) {
 
 void put_node(JsonTree& tree, const config::Options& options, const cluster::Node& node) {
   put_peers(tree["http"]["cluster"], node);
+  put_memory(tree["memory"]);
   const store::Store* store = node.store_if_open();
   if (store == nullptr) {
     tree["store"]["open"] = false;
