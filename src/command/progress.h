@@ -57,14 +57,19 @@ class Progress {
     return since == kIdle ? std::nullopt : std::optional(since);
   }
 
-  // Only this statement is affected, not those after it.
+  // Only this statement is affected, not those after it; kAll: the running one and all after it.
+  static constexpr int kAll = -1;
   void cancel(int statement) { canceled_.store(statement, std::memory_order_relaxed); }
-  bool canceled() const { return canceled_.load(std::memory_order_relaxed) == statement(); }
+  bool canceled() const {
+    const int which = canceled_.load(std::memory_order_relaxed);
+    return which == kAll || which == statement();
+  }
 
  private:
+  static constexpr int kNone = -2;
   static constexpr SteadyTime kIdle = SteadyTime::max();
 
-  std::atomic<int> statement_{0}, canceled_{-1};
+  std::atomic<int> statement_{0}, canceled_{kNone};
   std::atomic<SteadyTime> since_{kIdle};
   std::size_t elements_ = 0;  // of the outcome when the statement began
   Cost first_;                // most requests have one statement: no allocation

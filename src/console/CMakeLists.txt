@@ -1,5 +1,5 @@
-component(console DEPS base io text command raft sql auth http replica store transport cluster LIBS rq_console_pb dep_zlib
-  TEST_DEPS test_support)
+component(console DEPS base io text command raft sql auth http replica store transport cluster transaction
+  LIBS rq_console_pb dep_zlib TEST_DEPS test_support)
 messages(rq_console_pb console.proto rq_cluster_pb)
 
 # The page: packed, and embedded as it is.

@@ -3,146 +3,160 @@
 #include <rapidjson/document.h>
 
 #include <algorithm>
-#include <charconv>
 
+#include "base/contain.h"
 #include "base/go_text.h"
+#include "base/log.h"
+#include "console/activity_json.h"
 #include "console/sign_in.h"
 
 namespace rq::console {
 namespace {
 
-constexpr std::size_t kStatements = 200, kRunning = 200;  // of each node
+constexpr auto kResponseTime = std::chrono::seconds(3);  // of a member
+constexpr std::string_view kNoStore = "Cache-Control: no-store\r\n";
 
-std::uint64_t microseconds(std::chrono::nanoseconds time) { return static_cast<std::uint64_t>(time.count() / 1000); }
-
-std::string_view kind_of(pb::Request::Kind kind) {
-  switch (kind) {
-    case pb::Request::EXECUTE:
-      return "execute";
-    case pb::Request::QUERY:
-      return "query";
-    default:
-      return "request";
-  }
+pb::LookRequest request_for(pb::LookRequest::Part part) {
+  pb::LookRequest request;
+  request.set_statements(true);
+  request.set_part(part);
+  return request;
 }
 
-void append_text(std::string& out, std::string_view name, std::string_view text) {
-  out.append(out.back() == '{' ? "\"" : ",\"").append(name).append("\":");
-  append_json_string(out, text);
-}
-void append_number(std::string& out, std::string_view name, std::uint64_t number) {
-  out.append(out.back() == '{' ? "\"" : ",\"").append(name).append("\":").append(std::to_string(number));
-}
-
-void append_statement(std::string& out, const std::string& node, const pb::StatementTimes& statement) {
-  out += out.back() == '[' ? "{" : ",{";
-  append_text(out, "text", statement.text());
-  append_text(out, "kind", statement.kind());
-  append_text(out, "node", node);
-  append_number(out, "calls", statement.calls());
-  append_number(out, "errors", statement.errors());
-  append_number(out, "rows", statement.rows());
-  append_number(out, "mean_us", statement.mean_us());
-  append_number(out, "p95_us", statement.p95_us());
-  append_number(out, "max_us", statement.max_us());
-  out += '}';
+// Empty: the body has none.
+std::string id_in(const std::string& body) {
+  rapidjson::Document document;
+  document.Parse<rapidjson::kParseIterativeFlag>(body.data(), body.size());
+  if (document.HasParseError() || !document.IsObject()) return {};
+  const auto id = document.FindMember("id");
+  if (id == document.MemberEnd() || !id->value.IsString()) return {};
+  return {id->value.GetString(), id->value.GetStringLength()};
 }
 
-void append_running(std::string& out, const std::string& node, const pb::Running& running) {
-  out += out.back() == '[' ? "{" : ",{";
-  append_text(out, "id", running.id());
-  append_text(out, "node", node);
-  append_text(out, "text", running.text());
-  if (!running.user().empty()) append_text(out, "user", running.user());
-  append_number(out, "since_ms", running.since_ms());
-  out += running.can_cancel() ? ",\"can_cancel\":true}" : ",\"can_cancel\":false}";
+// The members that did not respond, and may know an ID.
+std::string silent_in(const std::vector<Answer>& answers) {
+  std::string names;
+  for (const Answer& answer : answers)
+    if (!answer.said && answer.said.error().code != Errc::Unsupported)
+      names += (names.empty() ? "" : ", ") + answer.member.node_id;
+  return names;
 }
 
 }  // namespace
 
-Activity::Activity(cluster::Node& node, http::Api& api, Live& live) : node_(node), api_(api), live_(live) {
-  live.tell_also([this](const pb::LookRequest& request, pb::LookResponse& out) { tell(request, out); });
-  api.add({"/console/api/statements", http::Match::Exact, {"GET"}, {"ui", "status"}, [this](http::Call& call) {
-             show(call);
+struct Activity::Cancel {
+  std::shared_ptr<http::Exchange> exchange;
+  std::string id, user;
+  bool of_console = false;  // every failure is 404
+};
+
+Activity::Activity(cluster::Node& node, http::Api& api, Members& members, Rng& rng)
+    : node_(node), api_(api), members_(members), local_(rng) {
+  members.serve_activity([this](const pb::LookRequest& request, const Members::Reply& reply) { serve(request, reply); });
+  api.add({"/activity", http::Match::Exact, {"GET"}, {"status"}, [this](http::Call& call) {
+             if (!refuses(call)) show(call, pb::LookRequest::RUNNING, activity_json);
            }});
-  api.add({"/console/api/cancel", http::Match::Exact, {"POST"}, {"ui", "status", "execute"}, [this](http::Call& call) {
-             cancel(call);
+  api.add({"/activity/top", http::Match::Exact, {"GET"}, {"status"}, [this](http::Call& call) {
+             const std::int64_t rows = call.target.parameters.max_rows;
+             const auto render = [rows](const std::vector<Answer>& answers) {
+               return top_json(answers, rows > 0 ? static_cast<std::size_t>(rows) : SIZE_MAX);
+             };
+             if (!refuses(call)) show(call, pb::LookRequest::TOTALS, render);
+           }});
+  api.add({"/activity/cancel", http::Match::Exact, {"POST"}, {"status", "execute"}, [this](http::Call& call) {
+             if (!refuses(call)) cancel(call, false);
            }});
 }
 
-// The id of a running request is NODE/NUMBER.
-void Activity::tell(const pb::LookRequest& request, pb::LookResponse& out) const {
+void Activity::add_console_routes() {
+  api_.add({"/console/api/statements", http::Match::Exact, {"GET"}, {"ui", "status"}, [this](http::Call& call) {
+              show(call, pb::LookRequest::BOTH, console_json);
+            }});
+  api_.add({"/console/api/cancel", http::Match::Exact, {"POST"}, {"ui", "status", "execute"}, [this](http::Call& call) {
+              cancel(call, true);
+            }});
+}
+
+void Activity::serve(const pb::LookRequest& request, const Members::Reply& reply) {
   store::Store* const store = node_.store_if_open();
-  if (store == nullptr) return;
-  sql::Statements& statements = store->statements();
-  const std::string prefix = node_.identity().node_id + "/";
-  if (request.cancel().starts_with(prefix)) {
-    std::uint64_t number = 0;
-    const std::string_view text = std::string_view(request.cancel()).substr(prefix.size());
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-    out.set_canceled(error == std::errc() && end == text.data() + text.size() && statements.cancel({number, 0}));
+  if (store == nullptr) return reply(fail(Errc::NotOpen));
+  if (!request.cancel().empty()) {
+    pb::LookResponse out;
+    local_.cancel(*store, request.cancel(), out);
+    return reply(std::move(out));
   }
-  if (!request.statements()) return;
-  out.set_statements_since_ms(unix_ms(statements.since()));
-  for (const sql::Statements::Use& use : statements.uses(store->redactor())) {
-    if (static_cast<std::size_t>(out.statements_size()) >= kStatements) break;
-    pb::StatementTimes& told = *out.add_statements();
-    told.set_text(use.text);
-    told.set_kind(std::string(kind_of(use.kind)));
-    told.set_calls(use.calls);
-    told.set_errors(use.errors);
-    told.set_rows(use.rows);
-    told.set_mean_us(microseconds(use.sum) / std::max<std::uint64_t>(use.calls, 1));
-    told.set_max_us(microseconds(use.longest));
-    // A bucket's upper bound may lie beyond what was seen.
-    told.set_p95_us(std::min(use.times.quantile(0.95) / 1000, told.max_us()));
-  }
-  for (const sql::Statements::Seen& seen : statements.running(kRunning, store->redactor()).seen) {
-    if (static_cast<std::size_t>(out.running_size()) >= kRunning) break;
-    pb::Running& told = *out.add_running();
-    told.set_id(prefix + std::to_string(seen.id.request));
-    told.set_text(seen.text);
-    told.set_user(seen.user);
-    told.set_since_ms(microseconds(seen.time) / 1000);
-    told.set_can_cancel(seen.can_cancel);
-  }
+  const bool posted = workers_.post([this, store, request, reply] {
+    pb::LookResponse out;
+    if (!contained("activity", [&] { local_.report(*store, request, out); })) return reply(fail(Errc::Internal));
+    reply(std::move(out));
+  });
+  if (!posted) reply(fail(Errc::Busy, "the node is stopping, or too many requests for its activity are waiting"));
 }
 
-void Activity::show(http::Call& call) {
-  pb::LookRequest request;
-  request.set_statements(true);
-  live_.ask_all_for(call, request, [this](http::Exchange& exchange, std::vector<Answer> answers) {
-    std::int64_t since = 0;
-    std::string statements = "[", running = "[";
-    for (const Answer& answer : answers) {
-      if (!answer.said) continue;
-      const std::int64_t own = answer.said->statements_since_ms();
-      if (own > 0) since = since == 0 ? own : std::min(since, own);
-      for (const auto& one : answer.said->statements()) append_statement(statements, answer.member.node_id, one);
-      for (const auto& one : answer.said->running()) append_running(running, answer.member.node_id, one);
-    }
-    api_.respond(
-        exchange, 200, http::kJson,
-        "{\"since\":" + std::to_string(since) + ",\"statements\":" + statements + "],\"running\":" + running + "]}\n",
-        "Cache-Control: no-store\r\n");
-  });
+// An empty list would claim that nothing runs.
+bool Activity::refuses(const http::Call& call) const {
+  if (node_.store_if_open() != nullptr && !node_.view().members().empty()) return false;
+  respond_error(api_, *call.exchange, 503, "this node is starting or has not joined a cluster; retry, or use another");
+  return true;
 }
 
-void Activity::cancel(http::Call& call) {
-  rapidjson::Document document;
-  const std::string& body = call.exchange->request.body;
-  document.Parse<rapidjson::kParseIterativeFlag>(body.data(), body.size());
-  const bool named = !document.HasParseError() && document.IsObject() && document.HasMember("id") &&
-                     document["id"].IsString();
-  if (!named) return respond_error(api_, *call.exchange, 400, "which one? {\"id\":\"...\"}");
+void Activity::show(const http::Call& call, pb::LookRequest::Part part, Render render) {
+  members_.ask_all(request_for(part), kResponseTime,
+                   [this, exchange = call.exchange, pretty = call.target.parameters.pretty,
+                    render = std::move(render)](const std::vector<Answer>& answers) {
+                     const std::string body = render(answers);
+                     api_.respond(*exchange, 200, http::kJson, (pretty ? pretty_json(body) : body) + "\n", kNoStore);
+                   });
+}
+
+void Activity::cancel(const http::Call& call, bool of_console) {
+  Cancel cancel{call.exchange, id_in(call.exchange->request.body), call.credentials.username, of_console};
+  if (cancel.id.empty())
+    return respond_error(api_, *call.exchange, 400, R"(the body must be {"id":"ID"}, with an ID from GET /activity)");
+  const bool of_earlier_release = cancel.id.find('/') != std::string::npos;
+  if (of_earlier_release && !of_console) return cancel_on_earlier_release(std::move(cancel));
+  send(cancel);
+}
+
+// Such a member numbers its requests from the same start after each restart, so the ID must still be in its list.
+void Activity::cancel_on_earlier_release(Cancel cancel) {
+  members_.ask_all(request_for(pb::LookRequest::RUNNING), kResponseTime,
+                   [this, cancel = std::move(cancel)](const std::vector<Answer>& answers) mutable {
+                     for (const Answer& answer : answers) {
+                       if (!answer.said) continue;
+                       for (const pb::Running& running : answer.said->running()) {
+                         if (id_of(*answer.said, running) != cancel.id) continue;
+                         cancel.id = running.id();
+                         return send(cancel);
+                       }
+                     }
+                     respond(cancel, answers);
+                   });
+}
+
+void Activity::send(const Cancel& cancel) {
   pb::LookRequest request;
-  request.set_cancel(document["id"].GetString(), document["id"].GetStringLength());
-  live_.ask_all_for(call, request, [this](http::Exchange& exchange, std::vector<Answer> answers) {
-    const bool done = std::ranges::any_of(answers,
-                                          [](const Answer& answer) { return answer.said && answer.said->canceled(); });
-    if (!done) return respond_error(api_, exchange, 404, "it has ended already, or can't be stopped");
-    api_.respond(exchange, 200, http::kJson, "{\"canceled\":true}\n", "Cache-Control: no-store\r\n");
-  });
+  request.set_cancel(cancel.id);
+  members_.ask_all(
+      request, kResponseTime, [this, cancel](const std::vector<Answer>& answers) { respond(cancel, answers); },
+      [](const pb::LookResponse& said) { return said.owns_id() || said.canceled(); });
+}
+
+void Activity::respond(const Cancel& cancel, const std::vector<Answer>& answers) const {
+  const auto owner = std::ranges::find_if(
+      answers, [](const Answer& answer) { return answer.said && (answer.said->owns_id() || answer.said->canceled()); });
+  const auto refuse = [&](int status, const std::string& why) {
+    respond_error(api_, *cancel.exchange, cancel.of_console ? 404 : status, why);
+  };
+  if (owner != answers.end() && owner->said->canceled()) {
+    log::info("activity", "canceled on request, id=" + cancel.id + " node=" + owner->member.node_id +
+                              (cancel.user.empty() ? "" : " user=" + cancel.user));
+    return api_.respond(*cancel.exchange, 200, http::kJson, "{\"canceled\":true}\n", kNoStore);
+  }
+  if (owner != answers.end() && !owner->said->cannot_cancel().empty()) return refuse(409, owner->said->cannot_cancel());
+  if (const std::string silent = silent_in(answers); owner == answers.end() && !silent.empty())
+    return refuse(503, "the ID may belong to a node that did not respond (" + silent + "); retry");
+  refuse(404, "no running statement or open transaction has this ID; it may have ended already");
 }
 
 }  // namespace rq::console

@@ -1,27 +1,42 @@
-// Activity: which statements took most on all nodes, which run now, and how to stop one (/console/api/statements,
-// cancel).
+// Activity: the routes that list running statements and open transactions of all members, cancel one, and show which
+// statements took most (docs/reference/http.md#activity). They do not depend on the console, which uses them.
 //
-// Must outlive the Api's server.
+// Threads: own thread `activity-0`, on which this node writes its report. Must outlive the Api's server.
 #pragma once
 
+#include <string>
+
+#include "base/workers.h"
 #include "cluster/node.h"
-#include "console/live.h"
+#include "console/local_activity.h"
+#include "console/members.h"
 #include "http/api.h"
 
 namespace rq::console {
 
 class Activity {
  public:
-  Activity(cluster::Node& node, http::Api& api, Live& live);  // adds the routes, and what this node tells others
+  Activity(cluster::Node& node, http::Api& api, Members& members, Rng& rng);  // adds the routes
+  void add_console_routes();  // /console/api/statements and cancel, of earlier releases
+  void stop() { workers_.stop(); }
 
  private:
-  void tell(const pb::LookRequest& request, pb::LookResponse& out) const;
-  void show(http::Call& call);
-  void cancel(http::Call& call);
+  using Render = std::function<std::string(const std::vector<Answer>&)>;
+  struct Cancel;
+
+  void serve(const pb::LookRequest& request, const Members::Reply& reply);
+  bool refuses(const http::Call& call) const;
+  void show(const http::Call& call, pb::LookRequest::Part part, Render render);
+  void cancel(const http::Call& call, bool of_console);
+  void cancel_on_earlier_release(Cancel cancel);
+  void send(const Cancel& cancel);
+  void respond(const Cancel& cancel, const std::vector<Answer>& answers) const;
 
   cluster::Node& node_;
   http::Api& api_;
-  Live& live_;
+  Members& members_;
+  const LocalActivity local_;
+  Workers workers_{"activity", 1, 100};
 };
 
 }  // namespace rq::console

@@ -62,18 +62,16 @@ struct Live::Heard {
   std::size_t waiting = 0;  // for answers of this round
 };
 
-Live::Live(cluster::Node& node, http::Api& api, const http::Server& server, Workers& workers, WallTime started)
-    : node_(node), api_(api), workers_(workers), started_(started),
+Live::Live(cluster::Node& node, Members& members, http::Api& api, const http::Server& server, Workers& workers,
+           WallTime started)
+    : node_(node), members_(members), api_(api), workers_(workers), started_(started),
       events_(node.identity().node_id, node.clock(), [] {}), sampler_(node, api, server), observer_(node, events_),
       heard_(std::make_shared<Heard>()) {
   log::watch(
       [this](log::Level at, std::string_view component, std::string_view text) { events_.read(at, component, text); });
   events_.add("start", node.identity().node_id + " started, version " + node.identity().version);
-  node.door().add<pb::LookRequest>(
-      {.type = CallType::Console, .serve = [this](pb::LookRequest& request, const auto& responder) {
-         answer_with_files(request,
-                           [responder](const pb::LookResponse& said) { responder->reply(said.SerializeAsString()); });
-       }});
+  members.serve_console(
+      [this](const pb::LookRequest& request, const Members::Reply& reply) { answer_with_files(request, reply); });
   const auto add = [&api](const char* path, http::Handler handler) {
     api.add({path, http::Match::Exact, {"GET"}, {kLook, kStatus}, std::move(handler)});
   };
@@ -312,64 +310,14 @@ void Live::answer_with_files(const pb::LookRequest& request, std::function<void(
   });
 }
 
-void Live::ask_all(const pb::LookRequest& request, std::chrono::nanoseconds within,
-                   std::function<void(std::vector<Answer>)> done) {
-  struct Round {
-    std::mutex mutex;  // guards the others
-    std::vector<Answer> answers;
-    std::size_t waiting = 0;
-    std::function<void(std::vector<Answer>)> done;
-  };
-  const auto round = std::make_shared<Round>();
-  round->done = std::move(done);
-  const raft::ConfState conf = node_.view().conf();
-  for (const replica::Member& member : node_.view().members())
-    round->answers.push_back({.member = member, .voter = conf.is_voter(member.raft_id)});
-  round->waiting = round->answers.size() + 1;  // one for this function
-  const auto heard = [round](std::size_t at, Result<pb::LookResponse> said, std::uint32_t took_us) {
-    {
-      const std::lock_guard lock(round->mutex);
-      if (at < round->answers.size()) {
-        round->answers[at].said = std::move(said);
-        round->answers[at].took_us = took_us;
-      }
-      if (--round->waiting > 0) return;
-    }
-    round->done(std::move(round->answers));
-  };
-  pb::LookRequest sent = request;
-  cluster::fill(*sent.mutable_reader(), node_.view());
-  const std::string payload = sent.SerializeAsString();
-  const SteadyTime begun = node_.clock().now();
-  std::vector<std::string> addresses;
-  for (const Answer& answer : round->answers)
-    addresses.push_back(answer.member.raft_id == node_.identity().raft_id ? "" : answer.member.raft_addr);
-  for (std::size_t i = 0; i < addresses.size(); ++i) {
-    if (addresses[i].empty()) {
-      answer_with_files(request, [heard, i](pb::LookResponse said) { heard(i, std::move(said), 0); });
-      continue;
-    }
-    node_.transport().call(
-        addresses[i], CallType::Console, payload, begun + within,
-        [heard, i, begun, &clock = node_.clock()](const Result<std::string>& got) {
-          const auto took = std::chrono::duration_cast<std::chrono::microseconds>(clock.now() - begun).count();
-          pb::LookResponse said;
-          if (!got) return heard(i, fail(got.error()), 0);
-          if (!said.ParseFromString(*got)) return heard(i, fail(Errc::Corrupt, "unreadable"), 0);
-          heard(i, std::move(said), static_cast<std::uint32_t>(took));
-        });
-  }
-  heard(SIZE_MAX, fail(Errc::Timeout), 0);
-}
-
 void Live::ask_all_for(const http::Call& call, const pb::LookRequest& request,
                        std::function<void(http::Exchange&, std::vector<Answer>)> answer) {
-  ask_all(request, kHistoryTime,
-          [this, exchange = call.exchange, answer = std::move(answer)](std::vector<Answer> answers) {
-            const auto holder = std::make_shared<std::vector<Answer>>(std::move(answers));
-            const bool posted = workers_.post([exchange, answer, holder] { answer(*exchange, std::move(*holder)); });
-            if (!posted) respond_error(api_, *exchange, 503, "this node is too busy");
-          });
+  members_.ask_all(
+      request, kHistoryTime, [this, exchange = call.exchange, answer = std::move(answer)](std::vector<Answer> answers) {
+        const auto holder = std::make_shared<std::vector<Answer>>(std::move(answers));
+        const bool posted = workers_.post([exchange, answer, holder] { answer(*exchange, std::move(*holder)); });
+        if (!posted) respond_error(api_, *exchange, 503, "this node is too busy");
+      });
 }
 
 void Live::listen(http::Call& call) {

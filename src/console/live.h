@@ -23,6 +23,7 @@
 #include "cluster/node.h"
 #include "console/audience.h"
 #include "console/event_log.h"
+#include "console/members.h"
 #include "console/observer.h"
 #include "console/sampler.h"
 #include "console/state.h"
@@ -30,19 +31,12 @@
 
 namespace rq::console {
 
-// What one member said, or why it didn't.
-struct Answer {
-  replica::Member member;
-  bool voter = false;
-  Result<pb::LookResponse> said = fail(Errc::Timeout);
-  std::uint32_t took_us = 0;  // 0: this node
-};
-
 class Live {
  public:
   static constexpr std::size_t kSamples = 900;
 
-  Live(cluster::Node& node, http::Api& api, const http::Server& server, Workers& workers, WallTime started);
+  Live(cluster::Node& node, Members& members, http::Api& api, const http::Server& server, Workers& workers,
+       WallTime started);
   ~Live() { stop(); }
   void stop();
 
@@ -54,10 +48,9 @@ class Live {
   void tell_later(std::function<void(const pb::LookRequest&, Done)> teller) { teller_of_files_ = std::move(teller); }
   // Calls `chore` on the thread `console`: soon, then every half minute. One chore.
   void now_and_then(std::function<void()> chore);
-  // `done` is called once, on any thread, when all have answered or their time is over. By node id.
-  void ask_all(const pb::LookRequest& request, std::chrono::nanoseconds within,
-               std::function<void(std::vector<Answer>)> done);
-  // The same for a handler: on a thread of the workers, where it may take its time. Answers 503 if there is none.
+  Members& members() { return members_; }
+  // Members::ask_all() for a handler: on a thread of the workers, where it may take its time. Answers 503 if there is
+  // none.
   void ask_all_for(const http::Call& call, const pb::LookRequest& request,
                    std::function<void(http::Exchange&, std::vector<Answer>)> answer);
   EventLog& events() { return events_; }
@@ -80,6 +73,7 @@ class Live {
   void show_events(http::Call& call);
 
   cluster::Node& node_;
+  Members& members_;
   http::Api& api_;
   Workers& workers_;
   const WallTime started_;

@@ -45,7 +45,7 @@ void Logouts::exchange(std::chrono::nanoseconds within, std::function<void()> do
   pb::LookRequest request;
   request.set_logouts(true);
   put(sessions_.ended(), *request.mutable_ended());
-  live_.ask_all(request, within, [this, done = std::move(done)](const std::vector<Answer>& answers) {
+  live_.members().ask_all(request, within, [this, done = std::move(done)](const std::vector<Answer>& answers) {
     for (const Answer& answer : answers)
       if (answer.said) learn(answer.said->ended());
     done();

@@ -152,6 +152,7 @@ void Sampler::put_raft(pb::Sample& out, store::Store& store) {
   }
   const auto sealed = store.last_appended();
   if (out.applied() < out.commit() && sealed) out.set_apply_lag_ms(in_ms(node_.clock().wall() - *sealed));
+  if (const auto entry = replica.running_entry()) out.set_applying_ms(in_ms(entry->elapsed));
   if (!leads) return;
   for (const raft::PeerStatus& peer : view.peers) {
     pb::Sample::Peer& told = *out.add_peers();

@@ -11,6 +11,7 @@ namespace rq::console {
 namespace {
 
 constexpr std::uint32_t kSilentMs = 2000;  // a member that was heard last so long ago isn't there
+constexpr std::uint32_t kApplyingMs = 1000;  // a shorter entry is not worth a field
 
 // Writes the elements of a list.
 class List {
@@ -167,6 +168,7 @@ void Writer::put_sample(Object& out, const pb::Sample& sample) const {
   out.number("commit", sample.commit());
   out.number("applied", sample.applied());
   out.number("durable", sample.durable());
+  if (sample.applying_ms() >= kApplyingMs) out.number("applying_ms", sample.applying_ms());
   if (sample.has_contact()) out.number("contact_ms", sample.contact_ms());
   out.number("db_bytes", sample.db_bytes());
   out.number("wal_bytes", sample.wal_bytes());

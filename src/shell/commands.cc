@@ -26,11 +26,13 @@ const std::vector<Session::Command>& Session::commands() {
   static const std::vector<std::string> kOnOff{"on", "off"};
   static const std::vector<std::string> kFile{"FILE"};
   static const std::vector<Command> kCommands{
+      {".activity", "", "Show running statements and open transactions of all nodes", &Session::run_activity, {}, true},
       {".backup", "FILE", "Write database backup to FILE", &Session::run_backup, kFile},
       {".bail", "[on|off]", "Show setting, or stop scripts at the first error", &Session::run_bail, kOnOff, true},
       {".blobarray", "[on|off]", "Show setting, or set BLOB data display as byte arrays", &Session::run_blobarray,
        kOnOff},
       {".boot", "FILE", "Boot the node using a SQLite file read from FILE", &Session::run_boot, kFile},
+      {".cancel", "ID", "Stop a statement or transaction that .activity shows", &Session::run_cancel, {}, true},
       {".changes", "[on|off]", "Show setting, or set display of last insert ID after writes", &Session::run_changes,
        kOnOff},
       {".cluster", "", "Show all nodes with role, applied index, lag and latency", &Session::run_cluster, {}, true},
@@ -103,6 +105,7 @@ const std::vector<Session::Command>& Session::commands() {
       {".sysdump", "FILE", "Dump system diagnostics to FILE", &Session::run_sysdump, kFile},
       {".tables", "", "List names of tables", &Session::run_tables},
       {".timer", "[on|off]", "Show setting, or set query timings on or off", &Session::run_timer, kOnOff},
+      {".top", "[N]", "Show the N statements that took the most time (default 20)", &Session::run_top, {}, true},
       {".watch",
        "[TABLE...]",
        "Show which rows change, as it happens, until Ctrl-C",

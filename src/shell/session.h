@@ -173,6 +173,12 @@ class Session {
   void run_timer(const std::string& argument);
   // watch_command.cc
   void run_watch(const std::string& argument);
+  // activity_commands.cc
+  std::optional<Json> request_activity(web::Request request);
+  void note_incomplete(const Json& nodes);
+  void run_activity(const std::string& argument);
+  void run_cancel(const std::string& argument);
+  void run_top(const std::string& argument);
   // cluster_commands.cc
   void run_cluster(const std::string& argument);
   void run_sysdump(const std::string& argument);

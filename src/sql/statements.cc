@@ -184,7 +184,7 @@ Statements::Listing Statements::running(std::size_t count_max, const Redactor& r
     const SteadyTime now = clock_.now();
     std::vector<std::pair<Seen, const Running*>> all;  // thousands may wait: texts are copied only for the first
     for (const Running* one = list.newest; one != nullptr; one = one->older_) {
-      if (one->progress_ == nullptr || one->request_.statements().empty()) continue;
+      if (one->request_.statements().empty()) continue;
       const std::optional<SteadyTime> since = one->progress_->running_since();
       all.emplace_back(Seen{.id = {one->number_, one->progress_->statement()},
                             .statements = one->request_.statements_size(),
@@ -209,15 +209,16 @@ Statements::Listing Statements::running(std::size_t count_max, const Redactor& r
   return out;
 }
 
-bool Statements::cancel(Id id) {
+Result<> Statements::cancel(Id id) {
   List& list = running_[id.request % kPlaces];
   const std::lock_guard lock(list.mutex);
   const Running* one = list.newest;
   while (one != nullptr && one->number_ != id.request) one = one->older_;
-  if (one == nullptr || !one->can_cancel_ || one->progress_ == nullptr) return false;
-  if (one->progress_->statement() != id.statement) return false;
+  if (one == nullptr || (id.statement != command::Progress::kAll && id.statement != one->progress_->statement()))
+    return fail(Errc::NotFound);
+  if (!one->can_cancel_) return fail(Errc::Unsupported, kCannotCancel);
   one->progress_->cancel(id.statement);
-  return true;
+  return {};
 }
 
 }  // namespace rq::sql

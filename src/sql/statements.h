@@ -19,6 +19,7 @@
 
 #include "base/clock.h"
 #include "base/histogram.h"
+#include "base/result.h"
 #include "command/command.pb.h"
 #include "command/outcome.h"
 #include "command/progress.h"
@@ -59,7 +60,7 @@ class Statements {
   // A statement of a request. No two requests of a process have the same number.
   struct Id {
     std::uint64_t request = 0;
-    int statement = 0;
+    int statement = 0;  // for cancel() also command::Progress::kAll
     bool operator==(const Id&) const = default;
   };
 
@@ -72,10 +73,10 @@ class Statements {
   class Running {
    public:
     Running(Statements& all, const pb::Request& request, std::string_view user, SteadyTime begun, bool can_cancel,
-            command::Progress* progress = nullptr);
+            command::Progress* progress);
     ~Running();
     Running(const Running&) = delete;
-    bool canceled() const { return progress_ != nullptr && progress_->canceled(); }
+    bool canceled() const { return progress_->canceled(); }
     void waits_for(Waits what) { waits_.store(what, std::memory_order_relaxed); }
     bool can_cancel() const { return can_cancel_; }
 
@@ -104,7 +105,10 @@ class Statements {
     std::size_t omitted = 0;
   };
   Listing running(std::size_t count_max, const Redactor& redact) const;
-  bool cancel(Id id);  // false: that statement has ended, or cannot be canceled
+  // Errc::NotFound: that statement has ended. Errc::Unsupported: it is a write.
+  Result<> cancel(Id id);
+  static constexpr const char* kCannotCancel =
+      "a write can be canceled only while it is applied, with the ID that it is listed under then";
 
  private:
   struct Place;

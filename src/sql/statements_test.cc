@@ -121,6 +121,8 @@ TEST_F(StatementsTest, AnIdCancelsOnlyTheStatementThatItWasListedFor) {
     EXPECT_EQ(running()[0].text, "SELECT second");
     EXPECT_FALSE(statements_.cancel(first));
     EXPECT_FALSE(read.canceled());
+    EXPECT_TRUE(statements_.cancel({first.request, command::Progress::kAll}));
+    EXPECT_TRUE(read.canceled());
   }
   EXPECT_TRUE(running().empty());
   command::Progress progress;

@@ -257,8 +257,8 @@ void Store::open_transactions() {
   const auto ran = [this](const transaction::TransactionCall& call, const command::Outcome& outcome) {
     const std::chrono::nanoseconds took = clock_.now() - call.begun;
     count(call.request);
-    statements_.ran(call.request, {}, outcome, took);
-    slow_log_.took(call.request, {}, took, "transaction");
+    statements_.ran(call.request, call.progress, outcome, took);
+    slow_log_.took(call.request, call.progress, took, "transaction");
   };
   transactions_ = std::make_unique<transaction::Transactions>(
       options_.transactions,

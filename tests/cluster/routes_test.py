@@ -26,6 +26,9 @@ WRITE = "CREATE TABLE IF NOT EXISTS visited(v)"
 # By the path under which it is registered: the requests for a route, as (method, rest of the target, body).
 REQUESTS = {
     "/": [("GET", "", None)],
+    "/activity": [("GET", "", None)],
+    "/activity/cancel": [("POST", "", {"id": "1"}), ("POST", "", {"id": "n1/1@1"})],
+    "/activity/top": [("GET", "", None)],
     "/boot": [("POST", "", "no database")],
     "/console/": [("GET", "", None)],
     "/console/api/cancel": [("POST", "", {"id": "1"})],

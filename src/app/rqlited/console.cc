@@ -1,5 +1,5 @@
 // /console/: the page in a browser on which one sees the cluster and works with the data, and the routes that only it
-// asks (docs/reference/http.md#console).
+// asks (docs/reference/http.md#console). Also /activity, which shares its RPC and stays when the console is disabled.
 #include "console/assets.h"
 
 #include <optional>
@@ -15,6 +15,7 @@
 #include "console/check.h"
 #include "console/live.h"
 #include "console/logouts.h"
+#include "console/members.h"
 #include "console/sign_in.h"
 #include "console/support.h"
 
@@ -33,6 +34,9 @@ class Console final : public Part {
   Result<> prepare(io::Disk& disk) override { return disk_ = &disk, Result<>(); }
 
   void start(const Surroundings& around) override {
+    SystemRng rng;
+    members_.emplace(around.node);
+    activity_.emplace(around.node, around.api, *members_, rng);
     if (off_) return;
     add_console_settings(around, *disk_);
     add_plain_page(around);
@@ -42,7 +46,7 @@ class Console final : public Part {
     if (authority != nullptr)
       auth::Sessions::of(*authority)
           .allow(around.clock, [&view = around.node.view()] { return view.keys().session_key; });
-    live_.emplace(around.node, around.api, around.server, around.workers, around.started);
+    live_.emplace(around.node, *members_, around.api, around.server, around.workers, around.started);
     if (authority != nullptr)
       logouts_.emplace(auth::Sessions::of(*authority), *live_, *disk_, around.workers,
                        around.options.data_dir + "/console-logouts");
@@ -51,7 +55,7 @@ class Console final : public Part {
                                             .https = !around.options.http_cert.empty(),
                                             .read_only = read_only_},
                      around.api, around.clock, logouts_ ? &*logouts_ : nullptr);
-    activity_.emplace(around.node, around.api, *live_);
+    activity_->add_console_routes();
     support_.emplace(around.node, around.api, *live_);
     check_.emplace(around.node, around.api, around.workers);
     const auto file = [&api = around.api](http::Call& call) {
@@ -66,12 +70,14 @@ class Console final : public Part {
 
   void stop() override {
     if (live_) live_->stop();
+    if (activity_) activity_->stop();
   }
 
  private:
   bool off_ = false, read_only_ = false;
   io::Disk* disk_ = nullptr;
   // Until the end: nodes that ask late still find them.
+  std::optional<console::Members> members_;
   std::optional<console::Live> live_;
   std::optional<console::Logouts> logouts_;
   std::optional<console::SignIn> sign_in_;

@@ -1,0 +1,94 @@
+#include "console/members.h"
+
+#include <memory>
+#include <mutex>
+#include <string>
+
+#include "cluster/peer_call.h"
+
+namespace rq::console {
+namespace {
+
+using transport::CallType;
+
+// The responses to one request.
+class Round {
+ public:
+  Round(std::vector<Answer> answers, std::function<void(std::vector<Answer>)> done,
+        std::function<bool(const pb::LookResponse&)> suffices)
+      : done_(std::move(done)), suffices_(std::move(suffices)), answers_(std::move(answers)),
+        waiting_(answers_.size()) {}
+
+  void heard(std::size_t member, Result<pb::LookResponse> said, std::uint32_t took_us) {
+    {
+      const std::lock_guard lock(mutex_);
+      if (waiting_ == 0) return;
+      waiting_ = said && suffices_ && suffices_(*said) ? 0 : waiting_ - 1;
+      answers_[member].said = std::move(said);
+      answers_[member].took_us = took_us;
+      if (waiting_ > 0) return;
+    }
+    done_(std::move(answers_));
+  }
+
+ private:
+  const std::function<void(std::vector<Answer>)> done_;
+  const std::function<bool(const pb::LookResponse&)> suffices_;
+  std::mutex mutex_;  // guards all below
+  std::vector<Answer> answers_;
+  std::size_t waiting_;
+};
+
+Result<pb::LookResponse> response_in(const Result<std::string>& payload) {
+  RQ_CHECK(payload);
+  pb::LookResponse said;
+  if (!said.ParseFromString(*payload)) return fail(Errc::Corrupt, "unreadable");
+  return said;
+}
+
+}  // namespace
+
+Members::Members(cluster::Node& node) : node_(node) {
+  node.door().add<pb::LookRequest>(
+      {.type = CallType::Console, .serve = [this](pb::LookRequest& request, const auto& responder) {
+         serve(request, [responder](const Result<pb::LookResponse>& said) {
+           responder->reply(said ? Result<std::string>(said->SerializeAsString()) : fail(said.error()));
+         });
+       }});
+}
+
+void Members::serve(const pb::LookRequest& request, Reply reply) const {
+  const Server& server = request.statements() || !request.cancel().empty() ? activity_ : console_;
+  if (!server) return reply(fail(Errc::Unsupported));
+  server(request, std::move(reply));
+}
+
+void Members::ask_all(const pb::LookRequest& request, std::chrono::nanoseconds within,
+                      std::function<void(std::vector<Answer>)> done,
+                      std::function<bool(const pb::LookResponse&)> suffices) {
+  const std::vector<replica::Member> members = node_.view().members();
+  if (members.empty()) return done({});
+  const raft::ConfState conf = node_.view().conf();
+  std::vector<Answer> answers;
+  answers.reserve(members.size());
+  for (const replica::Member& member : members)
+    answers.push_back({.member = member, .voter = conf.is_voter(member.raft_id)});
+  const auto round = std::make_shared<Round>(std::move(answers), std::move(done), std::move(suffices));
+  pb::LookRequest sent = request;
+  cluster::fill(*sent.mutable_reader(), node_.view());
+  const std::string payload = sent.SerializeAsString();
+  const SteadyTime begun = node_.clock().now();
+  for (std::size_t i = 0; i < members.size(); ++i) {
+    if (members[i].raft_id == node_.identity().raft_id) {
+      serve(request, [round, i](Result<pb::LookResponse> said) { round->heard(i, std::move(said), 0); });
+      continue;
+    }
+    node_.transport().call(members[i].raft_addr, CallType::Console, payload, begun + within,
+                           [round, i, begun, &clock = node_.clock()](const Result<std::string>& got) {
+                             const auto took = (clock.now() - begun) / std::chrono::microseconds(1);
+                             round->heard(i, response_in(got), got ? static_cast<std::uint32_t>(took) : 0);
+                           });
+  }
+}
+
+}  // namespace rq::console

@@ -1,0 +1,113 @@
+// .activity, .cancel and .top (docs/reference/http.md#activity).
+#include <algorithm>
+#include <charconv>
+
+#include "base/go_text.h"
+#include "shell/session.h"
+
+namespace rq::shell {
+namespace {
+
+constexpr std::size_t kTopRows = 20;
+constexpr std::size_t kColumnBytes = 120;  // of a statement, in the modes that align columns
+
+Json sql_of(const Json& row, Mode mode) {
+  const std::string& sql = row["sql"].text();
+  if (sql.size() <= kColumnBytes || (mode != Mode::Column && mode != Mode::Box && mode != Mode::Table))
+    return row["sql"];
+  std::size_t size = kColumnBytes;
+  while (size > 0 && (static_cast<unsigned char>(sql[size]) & 0xc0U) == 0x80) --size;  // UTF-8
+  return Json::string(sql.substr(0, size) + "...");
+}
+
+// A whole number divided by 1000, with three decimals.
+Json thousandths(const Json& number) {
+  std::string digits = number.text();
+  digits.insert(0, 4 - std::min<std::size_t>(digits.size(), 4), '0');
+  return Json::number(digits.insert(digits.size() - 3, "."));
+}
+
+std::string state_of(const Json& statement) {
+  std::string waits_for = statement["waits_for"].text();
+  std::ranges::replace(waits_for, '_', ' ');
+  if (!waits_for.empty()) return "waiting for " + waits_for;
+  return statement.has("index") ? "applying entry " + statement["index"].text() : "running";
+}
+
+}  // namespace
+
+// Errors of these routes have a reason in JSON. A server without them responds 404 with none.
+std::optional<Json> Session::request_activity(web::Request request) {
+  const bool cancels = request.method == "POST";
+  const Result<web::Response> response = client_.send(std::move(request));
+  if (!response) return error(response.error()), std::nullopt;
+  Result<Json> json = Json::parse(response->body);
+  if (json && response->status == 200) return *std::move(json);
+  if (response->status == 401)
+    error(cancels ? "unauthorized: this needs the permissions status and execute"
+                  : "unauthorized: this needs the permission status",
+          2);
+  else if (json && json->has("error"))
+    error((*json)["error"].text(), response->status == 503 ? 2 : 1);
+  else if (response->status == 404)
+    error("this node runs a release without this command; connect to an upgraded node", 2);
+  else
+    error(status_problem(*response, StatusForm::WithBody), 2);
+  return std::nullopt;
+}
+
+void Session::note_incomplete(const Json& nodes) {
+  for (const Json& node : nodes.elements()) {
+    const std::string name = "node " + node["id"].text();
+    if (node.has("error")) note(name + " is missing: " + node["error"].text());
+    if (node.has("warning")) note(name + ": " + node["warning"].text());
+    if (node.has("omitted")) note(name + " has " + node["omitted"].text() + " more that are not shown");
+  }
+}
+
+void Session::run_activity(const std::string& argument) {
+  if (!argument.empty()) return error(".activity takes no argument; to stop a statement, use .cancel ID");
+  const std::optional<Json> json = request_activity({.method = "GET", .target = "activity"});
+  if (!json) return;
+  Rows rows{.columns = {"id", "node", "user", "state", "seconds", "sql"}};
+  const auto add = [&](const Json& row, std::string state) {
+    rows.values.push_back({row["id"], row["node"], Json::string(row["user"].text()), Json::string(std::move(state)),
+                           thousandths(row["elapsed_ms"]), sql_of(row, settings_.render.mode)});
+  };
+  for (const Json& statement : (*json)["statements"].elements()) add(statement, state_of(statement));
+  for (const Json& open : (*json)["transactions"].elements())
+    add(open, open["state"].text() + " transaction" + (open["write_lock"].truth() ? ", holds write lock" : ""));
+  show_rows(rows);
+  note_incomplete((*json)["nodes"]);
+}
+
+void Session::run_cancel(const std::string& argument) {
+  const std::vector<std::string> words = argument_words(argument);
+  if (words.size() != 1) return error("please specify one ID to cancel; .activity lists them");
+  web::Request request{.method = "POST", .target = "activity/cancel"};
+  request.headers.emplace_back("Content-Type", "application/json");
+  request.body = "{\"id\":";
+  append_json_string(request.body, words[0].ends_with(';') ? words[0].substr(0, words[0].size() - 1) : words[0]);
+  request.body += '}';
+  if (request_activity(std::move(request))) print("canceled\n");
+}
+
+void Session::run_top(const std::string& argument) {
+  std::size_t count = kTopRows;
+  if (!argument.empty()) {
+    const auto [end, problem] = std::from_chars(argument.data(), argument.data() + argument.size(), count);
+    if (problem != std::errc() || end != argument.data() + argument.size() || count == 0)
+      return error("invalid number of statements '" + argument + "'. Use a positive integer");
+  }
+  const std::optional<Json> json = request_activity(
+      {.method = "GET", .target = "activity/top?max_rows=" + std::to_string(std::min<std::size_t>(count, INT32_MAX))});
+  if (!json) return;
+  Rows rows{.columns = {"total_ms", "calls", "mean_ms", "max_ms", "rows", "errors", "sql"}};
+  for (const Json& row : (*json)["statements"].elements())
+    rows.values.push_back({thousandths(row["total_us"]), row["calls"], thousandths(row["mean_us"]),
+                           thousandths(row["max_us"]), row["rows"], row["errors"], sql_of(row, settings_.render.mode)});
+  show_rows(rows);
+  note_incomplete((*json)["nodes"]);
+}
+
+}  // namespace rq::shell
