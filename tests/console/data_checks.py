@@ -440,6 +440,30 @@ def test_what_runs_is_seen_and_stopped(console):
     assert ended and "error" in str(ended[0]), ended
 
 
+def test_a_write_that_blocks_the_cluster_is_seen_and_stopped(console):
+    node, browser = console.node, console.browser
+    node.execute("CREATE TABLE t(a)")
+    runaway = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) INSERT INTO t SELECT i FROM n WHERE i < 0"
+    ended = []
+    thread = threading.Thread(target=lambda: ended.append(node.json("POST", "/db/execute?timeout=2m", [runaway], 120)))
+    thread.start()
+    browser.open(node, "#/cluster")
+    browser.wait(".summary .badge", "Writes blocked")
+    browser.click("Show the statement")
+    browser.wait("[aria-label='Running now'] tbody", "applying entry")
+    browser.click("Cancel", "[aria-label='Running now']")
+    thread.join(30)
+    assert ended and "error" in ended[0]["results"][0], ended
+
+    node.json("POST", "/db/request?tx=begin", ["SELECT a FROM t"])
+    browser.wait("[aria-label='Open transactions'] tbody", "SELECT a FROM t")
+    browser.click("Cancel", "[aria-label='Open transactions']")
+    browser.wait("[aria-label='Open transactions'] tbody", "No transaction is open")
+    browser.open(node, "#/cluster")
+    browser.wait(".summary .badge", "Healthy")
+    assert not browser.complaints()
+
+
 def test_a_cancelled_read_ends_where_it_runs(console):
     browser, node = console.browser, console.cluster.followers()[0]  # the leader reads for it
     browser.open(node, "#/query?" + urlencode({"sql": ENDLESS}, quote_via=quote))

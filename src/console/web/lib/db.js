@@ -1,8 +1,7 @@
 // SQL on this node's API, with exact values (lib/json64.js), however long the answer.
 import { AnswerReader } from "./answer.js";
-import { ApiError, api, can, inPlainWords, session } from "./api.js";
+import { ApiError, api, can, inPlainWords } from "./api.js";
 import { stringify } from "./json64.js";
-import { tokens } from "./sql.js";
 
 /** @typedef {import("./json64.js").Value} Value */
 /** @typedef {string | [string, ...(Value | Record<string, Value>)[]]} Statement  with its parameters */
@@ -78,25 +77,6 @@ export async function post(url, statements, { signal, onrows, onprogress }) {
   const done = finish(reader);
   if (done.error) throw new ApiError(inPlainWords(done.error), 200);
   return { ...done, took: (performance.now() - begun) / 1000, ticket: answer.headers.get("X-Rqlite-Transaction") };
-}
-
-/**
- * Stops what was asked for `age` milliseconds ago and is no longer waited for. The node that was asked notices by itself;
- * the leader that reads for it doesn't.
- * @param {string} sql  the first statement @param {number} age
- */
-export async function stopReading(sql, age) {
-  const words = (/** @type {string} */ text) =>
-    [...tokens(text)].flatMap((token) => (token.kind === "word" ? token.text : [])).join(" ");
-  const { running } = await api.get("api/statements");
-  const found = running.find(
-    (/** @type {import("../pages/queries.js").Running} */ one) =>
-      one.can_cancel &&
-      (one.user ?? session.user) === session.user &&
-      Math.abs(one.since_ms - age) < 1000 &&
-      words(sql).startsWith(words(one.text)), // long ones are cut, values left out
-  );
-  if (found) await api.post("api/cancel", { id: found.id });
 }
 
 // Statistics drop comments, so an unused common table expression marks a query.

@@ -19,6 +19,7 @@ import { checkSession, session } from "./api.js";
  * @property {number} [commit]
  * @property {number} [applied]
  * @property {number} [durable]
+ * @property {number} [applying_ms]  how long the entry on its apply thread has been running, from a second on
  * @property {number} [lag]
  * @property {number} [lag_ms]
  * @property {number} [contact_ms]

@@ -26,6 +26,7 @@ export function show(view) {
 
   const badge = el("span", { class: "badge big", text: "…" });
   const quorumLine = el("span", { class: "quorum" });
+  const stalled = el("a", { href: "#/queries", text: "Show the statement", hidden: true });
   const storyLine = el("p", { class: "story", text: "Asking the nodes…" });
   const stage = el("div", { class: "stage" }, picture.root);
   stage.style.minHeight = `${heightFor(3)}px`;
@@ -67,7 +68,7 @@ export function show(view) {
   });
 
   view.root.append(
-    el("div", { class: "summary" }, badge, quorumLine, storyLine),
+    el("div", { class: "summary" }, badge, quorumLine, stalled, storyLine),
     el(
       "div",
       { class: "live" },
@@ -91,6 +92,7 @@ export function show(view) {
     badge.className = `badge big ${health.kind}`;
     setText(badge, health.word);
     setText(quorumLine, health.text);
+    stalled.hidden = !health.stalled || looking !== null;
     const text = story(state, past.leadsSince(state));
     setText(storyLine, looking === null ? text : `At ${clock(state.at)}: ${text}`);
     const recent = past.states.some(

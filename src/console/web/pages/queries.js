@@ -1,4 +1,4 @@
-// Which statements take the time of the cluster, and which run now.
+// Which statements take the time of the cluster, which run now, and which transactions are open.
 import { api, can, inWords, isAbort } from "../lib/api.js";
 import { isOwn } from "../lib/db.js";
 import { notify } from "../lib/dialog.js";
@@ -7,18 +7,32 @@ import { clock } from "../lib/format.js";
 import { inTime } from "../lib/results.js";
 
 /**
- * @typedef {object} Use  of one text on one node
- * @property {string} text
- * @property {string} kind
+ * @typedef {object} Use  of one text on all nodes
+ * @property {string} sql
  * @property {number} calls
  * @property {number} errors
+ * @property {number} total_us
  * @property {number} mean_us
  * @property {number} max_us
  * @property {number} p95_us
  * @property {number} rows
- * @property {string} node
  *
- * @typedef {{id: string, node: string, text: string, since_ms: number, user?: string, can_cancel?: boolean}} Running
+ * @typedef {object} Running  a statement, or a transaction with its current or last one
+ * @property {string} id
+ * @property {string} node
+ * @property {string} [user]
+ * @property {string} sql
+ * @property {string} state
+ * @property {number} elapsed_ms
+ * @property {string} [waits_for]
+ * @property {number} [index]
+ * @property {boolean} [can_cancel]
+ * @property {string} [cannot_cancel]
+ * @property {boolean} [write_lock]
+ *
+ * @typedef {{id: string, error?: string, warning?: string, omitted?: number}} Member
+ * @typedef {{statements: Running[], transactions: Running[], nodes: Member[]}} Activity
+ * @typedef {{since: number, statements: Use[]}} Top
  */
 
 const kTimeoutMs = 10_000;
@@ -26,7 +40,7 @@ const kMomentMs = 100; // what ends sooner would only flicker
 
 /** @type {Record<string, {title: string, of: (use: Use) => number, show: (value: number) => string}>} */
 const kColumns = {
-  total: { title: "Total", of: (use) => use.mean_us * use.calls, show: (us) => inTime(us / 1e6) },
+  total: { title: "Total", of: (use) => use.total_us, show: (us) => inTime(us / 1e6) },
   calls: { title: "Calls", of: (use) => use.calls, show: (n) => n.toLocaleString("en") },
   mean: { title: "Mean", of: (use) => use.mean_us, show: (us) => inTime(us / 1e6) },
   p95: { title: "95 %", of: (use) => use.p95_us, show: (us) => inTime(us / 1e6) },
@@ -39,17 +53,18 @@ const kColumns = {
 export async function show(view) {
   let order = view.query.get("sort") ?? "total";
   if (!(order in kColumns)) order = "total";
-  /** @type {{since: number, statements: Use[], running: Running[]}} */
-  let state = await api.get("api/statements", { signal: view.signal });
+  /** @returns {Promise<[Activity, Top]>} */
+  const load = () => {
+    const options = { signal: view.signal, timeout: kTimeoutMs };
+    return Promise.all([api.get("../activity", options), api.get("../activity/top", options)]);
+  };
+  let [activity, top] = await load();
 
-  const running = el("tbody");
+  const running = new Lines("Nothing that takes longer than a moment.", (one) => cancel(one));
+  const transactions = new Lines("No transaction is open.", (one) => cancel(one));
   const uses = el("tbody");
   const since = el("p", { class: "muted" });
-  const logged = el("p", {
-    class: "muted",
-    hidden: true,
-    text: "What is in the log can't be cancelled: all nodes carry it out, so that they stay the same. It ends by itself, or with an error.",
-  });
+  const incomplete = el("p", { class: "muted", role: "status" });
   const search = el("input", {
     type: "search",
     placeholder: "Search",
@@ -78,6 +93,16 @@ export async function show(view) {
       { class: "scroll", tabIndex: 0 },
       el("table", { class: "statements" }, el("thead", {}, el("tr", {}, head)), body),
     );
+  const panel = (/** @type {string} */ title, /** @type {string} */ first, /** @type {Lines} */ lines) =>
+    el(
+      "section",
+      { class: "panel running", "aria-label": title },
+      el("header", {}, el("h2", { text: title })),
+      table(
+        [first, "Node", "User", "State", "For", ""].map((text) => el("th", { text, class: text === "For" ? "n" : "" })),
+        lines.body,
+      ),
+    );
   view.actions.append(
     search,
     el(
@@ -89,16 +114,9 @@ export async function show(view) {
   );
   view.root.append(
     lost,
-    el(
-      "section",
-      { class: "panel", "aria-label": "Running now" },
-      el("header", {}, el("h2", { text: "Running now" })),
-      table(
-        ["Statement", "Node", "User", "For", ""].map((text) => el("th", { text, class: text === "For" ? "n" : "" })),
-        running,
-      ),
-      logged,
-    ),
+    incomplete,
+    panel("Running now", "Statement", running),
+    panel("Open transactions", "Latest statement", transactions),
     el(
       "section",
       { class: "panel", "aria-label": "Slow and frequent" },
@@ -106,51 +124,18 @@ export async function show(view) {
       table([el("th", { text: "Statement" }), ...heads], uses),
     ),
   );
-  const open = (/** @type {string} */ text) =>
-    el("a", {
-      href: `#/query?${new URLSearchParams({ sql: text })}`,
-      class: "sql",
-      title: text,
-      text: text.replace(/\s+/g, " ").slice(0, 400),
-    });
 
-  /** Lines stay while their statement runs, so that a button doesn't go under the mouse. @type {Map<string, HTMLElement>} */
-  let lines = new Map();
-  const lineOf = (/** @type {Running} */ one) =>
-    el(
-      "tr",
-      {},
-      el("td", {}, open(one.text)),
-      el("td", { text: one.node }),
-      el("td", { text: one.user ?? "–" }),
-      el("td", { class: "n for" }),
-      el(
-        "td",
-        {},
-        one.can_cancel === false
-          ? el("span", { class: "muted", text: "in the log" })
-          : can("execute") &&
-              el("button", { type: "button", class: "danger", text: "Cancel", onclick: () => cancel(one) }),
-      ),
-    );
-  const none = el("tr", {}, el("td", { class: "muted", colSpan: 5, text: "Nothing that takes longer than a moment." }));
   const drawRunning = () => {
-    const long = state.running.filter((one) => one.since_ms >= kMomentMs);
-    const now = new Map(long.map((one) => [one.id, lines.get(one.id) ?? lineOf(one)]));
-    for (const { id, since_ms } of long) {
-      const time = now.get(id)?.querySelector(".for");
-      if (time) setText(time, inTime(since_ms / 1000));
-    }
-    const same = now.size === lines.size && [...now.keys()].every((id) => lines.has(id));
-    if (!same || now.size === 0) running.replaceChildren(...(now.size > 0 ? now.values() : [none]));
-    lines = now;
-    logged.hidden = long.every((one) => one.can_cancel !== false);
+    running.draw(activity.statements.filter((one) => one.elapsed_ms >= kMomentMs));
+    transactions.draw(activity.transactions);
+    setText(incomplete, activity.nodes.flatMap(gaps).join(" "));
+    incomplete.hidden = !incomplete.textContent;
   };
   const drawUses = () => {
     const words = search.value.toLowerCase().split(/\s+/);
     const column = /** @type {(typeof kColumns)[string]} */ (kColumns[order]);
-    const all = merge(state.statements).filter((use) => own.checked || !isOwn(use.text));
-    const found = all.filter((use) => words.every((word) => use.text.toLowerCase().includes(word)));
+    const all = top.statements.filter((use) => own.checked || !isOwn(use.sql));
+    const found = all.filter((use) => words.every((word) => use.sql.toLowerCase().includes(word)));
     found.sort((a, b) => column.of(b) - column.of(a));
     for (const head of heads) {
       if (head.dataset.key === order) head.setAttribute("aria-sort", "descending");
@@ -160,7 +145,7 @@ export async function show(view) {
       el(
         "tr",
         {},
-        el("td", {}, open(use.text)),
+        el("td", {}, open(use.sql)),
         Object.values(kColumns).map((one) => el("td", { class: "n", text: one.show(one.of(use)) })),
       ),
     );
@@ -177,11 +162,11 @@ export async function show(view) {
         ),
       );
     uses.replaceChildren(...rows);
-    since.textContent = state.since ? `since ${new Date(state.since).toLocaleString()}, values left out` : "";
+    since.textContent = top.since ? `since ${new Date(top.since).toLocaleString()}, values left out` : "";
   };
   const cancel = async (/** @type {Running} */ one) => {
     try {
-      await api.post("api/cancel", { id: one.id });
+      await api.post("../activity/cancel", { id: one.id });
       notify("Cancelled");
     } catch (error) {
       notify(inWords(error), "bad");
@@ -190,7 +175,7 @@ export async function show(view) {
   };
   const update = async () => {
     try {
-      state = await api.get("api/statements", { signal: view.signal, timeout: kTimeoutMs });
+      [activity, top] = await load();
       heard = Date.now();
       lost.hidden = true;
     } catch (error) {
@@ -209,23 +194,70 @@ export async function show(view) {
   view.signal.addEventListener("abort", () => clearInterval(timer));
 }
 
-/** One line for a text, whichever nodes ran it. @param {Use[]} all */
-function merge(all) {
-  /** @type {Map<string, Use>} */
-  const texts = new Map();
-  for (const use of all) {
-    const one = texts.get(use.text);
-    if (!one) {
-      texts.set(use.text, { ...use });
-      continue;
-    }
-    const calls = one.calls + use.calls;
-    one.mean_us = (one.mean_us * one.calls + use.mean_us * use.calls) / Math.max(calls, 1);
-    one.calls = calls;
-    one.errors += use.errors;
-    one.rows += use.rows;
-    one.max_us = Math.max(one.max_us, use.max_us);
-    one.p95_us = Math.max(one.p95_us, use.p95_us);
+/** @param {string} text */
+function open(text) {
+  const href = `#/query?${new URLSearchParams({ sql: text })}`;
+  return el("a", { href, class: "sql", title: text, text: text.slice(0, 400) });
+}
+
+/** What the lists lack of this node. @param {Member} node */
+function gaps({ id, error, warning, omitted }) {
+  if (error) return [`Node ${id} is missing: ${error}.`];
+  return [warning && `Node ${id}: ${warning}.`, omitted && `Node ${id} has ${omitted} more.`].filter(Boolean);
+}
+
+/** @param {Running} one */
+function stateOf(one) {
+  if (one.waits_for) return `waiting for ${one.waits_for.replace("_", " ")}`;
+  if (one.index) return `applying entry ${one.index}`;
+  return one.write_lock ? `${one.state}, holds write lock` : one.state;
+}
+
+/** Rows of statements or transactions. A row stays while its ID does, so that no button moves under the mouse. */
+class Lines {
+  body = el("tbody");
+  /** @type {Map<string, HTMLElement>} */
+  #lines = new Map();
+  #none;
+  #cancel;
+
+  /** @param {string} none  shown when there is no row @param {(one: Running) => void} cancel */
+  constructor(none, cancel) {
+    this.#none = el("tr", {}, el("td", { class: "muted", colSpan: 6, text: none }));
+    this.#cancel = cancel;
   }
-  return [...texts.values()];
+
+  /** @param {Running[]} all */
+  draw(all) {
+    const lines = new Map(all.map((one) => [one.id, this.#update(this.#lines.get(one.id) ?? this.#line(one), one)]));
+    const same = lines.size === this.#lines.size && [...lines.keys()].every((id) => this.#lines.has(id));
+    if (!same || lines.size === 0) this.body.replaceChildren(...(lines.size > 0 ? lines.values() : [this.#none]));
+    this.#lines = lines;
+  }
+
+  /** @param {Running} one */
+  #line(one) {
+    const button = el("button", { type: "button", class: "danger", text: "Cancel", onclick: () => this.#cancel(one) });
+    return el(
+      "tr",
+      {},
+      el("td"),
+      el("td", { text: one.node }),
+      el("td", { text: one.user ?? "–" }),
+      el("td"),
+      el("td", { class: "n" }),
+      el("td", {}, can("execute") && button),
+    );
+  }
+
+  /** @param {HTMLElement} line @param {Running} one */
+  #update(line, one) {
+    const [sql, , , state, time] = line.children;
+    if (sql.querySelector("a")?.title !== one.sql) sql.replaceChildren(one.sql ? open(one.sql) : "–");
+    setText(state, stateOf(one));
+    setText(time, inTime(one.elapsed_ms / 1000));
+    const button = line.querySelector("button");
+    if (button) Object.assign(button, { disabled: one.can_cancel === false, title: one.cannot_cancel ?? "" });
+    return line;
+  }
 }

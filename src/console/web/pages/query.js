@@ -1,6 +1,5 @@
 // SQL: tabs with an editor, parameters and results. Each tab is one session (lib/session.js).
 import { can, inWords, isAbort, sessionEvents } from "../lib/api.js";
-import { stopReading } from "../lib/db.js";
 import { ask, notify } from "../lib/dialog.js";
 import { Editor } from "../lib/editor.js";
 import { el } from "../lib/el.js";
@@ -344,10 +343,8 @@ class QueryPage {
         ? inWords(error)
         : statements.every((one) => reads(one.text))
           ? "Cancelled."
-          : "Cancelled. But a write that has begun goes on to its end, on all nodes: look whether it was done.";
+          : "Cancelled. But a write that has begun keeps running: check whether it was done, or stop it on the Queries page.";
       output.replaceChildren(el("p", { class: "error", role: "alert", text }));
-      if (isAbort(error) && can("status") && can("execute"))
-        stopReading(statements[0]?.text ?? "", Date.now() - begun).catch(() => {}); // it has ended by itself
     }
     clearInterval(ticking);
     live.stop = null;

@@ -8,6 +8,7 @@ import { count, duration, list, plural } from "../../lib/format.js";
 // Below these a follower counts as up to date: heartbeats and a busy leader's newest entries are always under way.
 const kLagMs = 1000;
 const kContactMs = 1500;
+const kStalledMs = 5000; // of one write on the apply thread
 const kCloseMs = 300; // what is under way: no words change for it every second
 
 /** @param {NodeState} node @returns {Health} */
@@ -75,9 +76,9 @@ export function story(state, since) {
 }
 
 /**
- * Whether the cluster stands the loss of more nodes.
+ * Whether the cluster takes writes, and stands the loss of more nodes.
  * @param {ClusterState} state
- * @returns {{kind: "good" | "warn" | "bad", word: string, text: string}}
+ * @returns {{kind: "good" | "warn" | "bad", word: string, text: string, stalled?: boolean}}
  */
 export function quorum(state) {
   const { voters, up, tolerates } = state.quorum;
@@ -97,6 +98,16 @@ export function quorum(state) {
       word: "Election",
       text: `${who}: they are electing a leader; until then writes may fail with 503.`,
     };
+  const stalled = state.nodes.filter((node) => (node.applying_ms ?? 0) >= kStalledMs);
+  const leader = stalled.find((node) => node.id === state.leader);
+  if (leader) {
+    const text = `${who}. One write has been running for ${duration(leader.applying_ms)}, and all others wait for it.`;
+    return { kind: "bad", word: "Writes blocked", text, stalled: true };
+  }
+  if (stalled.length > 0) {
+    const text = `${who}. One write has been running on ${list(stalled.map((node) => node.id))} for over 5 s.`;
+    return { kind: "warn", word: "Apply stalled", text, stalled: true };
+  }
   if (up < voters) {
     const more = tolerates > 0 ? `tolerates ${plural(tolerates, "more failure")}` : "tolerates no more failure";
     return { kind: "warn", word: "Degraded", text: `${who}, ${more}.` };
