@@ -5,6 +5,7 @@
 #include "backup/upload.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "transaction/transactions.h"
 
 namespace rq::cluster {
 namespace {
@@ -122,7 +123,10 @@ std::shared_ptr<void> ClientTransfers::take_place(const std::shared_ptr<std::ato
 void ClientTransfers::backup(const http::BackupQuery& query, Opened done) {
   std::shared_ptr<void> place = take_place(backups_, kBackupsMax);
   if (!place) return done(fail(Errc::Busy, "too many backups at a time"));
-  const bool posted = workers_.post([this, query = query_of(query), done, place] {
+  transaction::WalLimit& wal_limit = store_.transactions().wal_limit();
+  const auto open = [this, &wal_limit, query = query_of(query), done, place] {
+    const auto held = std::make_shared<std::vector<std::shared_ptr<void>>>(1, place);
+    if (!query.vacuum) held->push_back(wal_limit.track(clock_.now()));  // a vacuumed backup is streamed from a copy
     const backup::Database database{
         .path = store_.data_dir() + "/db.sqlite", .staging_dir = staging_dir_, .disk = &disk_, .clock = &clock_};
     Result<std::unique_ptr<backup::Source>> source = fail(Errc::NotOpen);
@@ -133,9 +137,11 @@ void ClientTransfers::backup(const http::BackupQuery& query, Opened done) {
       const std::lock_guard lock(mutex_);
       last_backup_ = clock_.wall();
     }
-    done(std::make_shared<Placed>(backup::stream(*std::move(source), workers_), place));
+    done(std::make_shared<Placed>(backup::stream(*std::move(source), workers_), held));
+  };
+  wal_limit.admit(transaction::WalLimit::Reader::Other, [this, open, done] {
+    if (!workers_.post(open)) done(fail(Errc::NotOpen));
   });
-  if (!posted) done(fail(Errc::NotOpen));
 }
 
 Result<std::shared_ptr<http::UploadWriter>> ClientTransfers::begin_upload(const http::UploadOptions& options) {

@@ -166,5 +166,95 @@ TEST_F(CompileTest, StatementsThatWouldCompileForMinutesAreRefused) {
             std::string::npos);
 }
 
+bool too_large(const std::string& response) { return response.find("too much memory to compile") != std::string::npos; }
+
+// `pattern` nested in itself at its `@`.
+std::string nested(int depth, const std::string& pattern, std::string inner) {
+  for (int i = 0; i < depth; ++i) inner = std::string(pattern).replace(pattern.find('@'), 1, inner);
+  return inner;
+}
+
+// Each query uses the one before it twice, so inlining them copies `first` 2^steps times.
+std::string doubling(int steps, const std::string& first = "a", const std::string& hint = "") {
+  const auto step = [&](const std::string& i) {
+    return "c" + std::to_string(std::stoi(i) + 1) + "(a) AS " + hint + "(SELECT a+a FROM c" + i + ")";
+  };
+  return "WITH c0(a) AS (SELECT " + first + " FROM t)," + joined(steps, ",", step) + " SELECT a FROM c" +
+         std::to_string(steps);
+}
+
+std::string literal(std::size_t bytes) { return "'" + std::string(bytes, 'x') + "'"; }
+
+// A long literal makes each copy large, so that the limit is reached quickly.
+TEST_F(CompileTest, WhateverDoublesAnExpressionIsRefused) {
+  const std::string leaf = "a||" + literal(4000);
+  const std::string aliases = nested(24, "(SELECT @ AS x FROM t WHERE x>0 ORDER BY x)", leaf);
+  const auto generated = [](const std::string& i) {
+    return "c" + std::to_string(std::stoi(i) + 1) + " AS (c" + i + "+c" + i + ")";
+  };
+  run(execute({"CREATE TABLE t(a)", "CREATE TABLE u(a)", "CREATE VIEW v AS " + doubling(24, leaf),
+               "CREATE TRIGGER r AFTER INSERT ON u BEGIN SELECT * FROM v; END", "CREATE VIEW w AS SELECT " + aliases}));
+  const std::string refused[] = {
+      "INSERT INTO t " + doubling(24),
+      "INSERT INTO t SELECT * FROM v",
+      "INSERT INTO u VALUES(1)",
+      "CREATE TABLE n AS SELECT * FROM " + nested(24, "(SELECT a+a AS a FROM @)", "(SELECT " + leaf + " AS a FROM t)"),
+      "UPDATE t SET a=" + aliases,
+      "UPDATE t SET a=" + nested(24, "(SELECT sum(a) OVER (PARTITION BY @) FROM t)", leaf),
+      "DELETE FROM t WHERE " + nested(24, "(SELECT DISTINCT @ FROM t ORDER BY 1)", leaf),
+      "CREATE TABLE g(a, c0 AS (" + leaf + ")," + joined(24, ",", generated) + ")",
+      "ALTER TABLE t RENAME COLUMN a TO b",  // resolves the view `w` while it runs
+  };
+  for (const std::string& statement : refused) {
+    const std::string response = run(execute({"INSERT INTO t VALUES(1)", statement, "INSERT INTO t VALUES(2)"}));
+    EXPECT_TRUE(too_large(response)) << statement.substr(0, 60) << ": " << response.substr(0, 200);
+  }
+  EXPECT_EQ(rows("SELECT count(*) FROM t"), std::to_string(2 * std::size(refused)) + "\n");
+  EXPECT_EQ(rows("SELECT group_concat(name) FROM sqlite_schema"), "t,u,v,r,w\n");
+  // What the message recommends.
+  EXPECT_EQ(value("(" + doubling(24, "a", "MATERIALIZED") + ")"), "16777216");
+}
+
+TEST_F(CompileTest, MemoryInProportionToTheTextIsAllowed) {
+  run(execute({"CREATE TABLE t(a)", "INSERT INTO t VALUES(1)"}));
+  EXPECT_EQ(value("(" + doubling(2, "length(" + literal(20'000'000) + ")") + ")"), "80000000");
+}
+
+TEST_F(CompileTest, EarlierRulesHaveNoMemoryLimit) {
+  close();
+  Rig old;
+  old.options().apply_rules = 5;
+  old.open();
+  const pb::Request request = execute({"CREATE TABLE t(a)", "INSERT INTO t " + doubling(11, "a||" + literal(80'000))});
+  EXPECT_EQ(old.run(request).find("error"), std::string::npos);
+  open();
+  EXPECT_TRUE(too_large(run(request)));
+}
+
+// A restarted node compiles more than the others: the schema, the columns of views, the actions of foreign keys, the
+// statements of virtual tables. Finds the exact limit on a warm node, and expects the same of a cold one.
+TEST_F(CompileTest, TheMemoryLimitIsTheSameOnColdAndWarmNodes) {
+  run(execute({"PRAGMA foreign_keys=ON"}));
+  run(execute({"CREATE TABLE t(a PRIMARY KEY)", "CREATE TABLE child(a REFERENCES t ON DELETE CASCADE)",
+               "CREATE VIEW v AS SELECT * FROM t", "CREATE VIRTUAL TABLE f USING fts5(x)", "ANALYZE"}));
+  const auto refused = [&](std::size_t bytes) {
+    const std::string response = run(execute({"DELETE FROM t WHERE a IN (" + doubling(6, "a||" + literal(bytes)) +
+                                              ") AND a IN (SELECT a FROM v, f('x'), json_each('[]'))"}));
+    EXPECT_EQ(response.find("error") != std::string::npos, too_large(response)) << response;
+    return too_large(response);
+  };
+  std::size_t fits = 1, too_long = 1u << 22;
+  ASSERT_FALSE(refused(fits));
+  ASSERT_TRUE(refused(too_long));
+  while (too_long - fits > 1) {
+    const std::size_t middle = (fits + too_long) / 2;
+    (refused(middle) ? too_long : fits) = middle;
+  }
+  reopen();
+  EXPECT_FALSE(refused(fits));
+  reopen();
+  EXPECT_TRUE(refused(too_long));
+}
+
 }  // namespace
 }  // namespace rq::executor

@@ -4,10 +4,14 @@
 
 #include "sql/alter_column.h"
 #include "sql/connection.h"
+#include "sql/short_reads.h"
 #include "sql/statement_facts.h"
 
 namespace rq::sql {
 namespace {
+
+// Enough to parse any text to its end. What SQLite does beyond that finds no syntax errors.
+constexpr std::size_t kParserBytesPerByte = 256;
 
 // Some act when they are compiled, on the whole process: temp_store_directory.
 class NoPragmas final : public Authorizer {
@@ -47,6 +51,7 @@ std::optional<std::string> syntax_error(std::string_view text) {
   StatementScanner scanner(text);
   for (StatementFacts facts; scanner.next(facts);) {
     if (parse_alter_column(facts.text)) continue;
+    const ShortCompiles limit(ShortCompiles::kBytes + kParserBytesPerByte * facts.text.size());
     std::string_view rest;
     std::string error = compile(db, facts.text, rest);
     for (const char* syntax : {"syntax error", "incomplete input", "unrecognized token"})

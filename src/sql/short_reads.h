@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 
 namespace rq::sql {
 
@@ -24,5 +25,14 @@ class ShortCompiles {
   ShortCompiles& operator=(const ShortCompiles&) = delete;
   static bool exceeded() { return rq_short_compile_exceeded() != 0; }  // false on a thread that has none
 };
+
+// The result of `work` under a ShortCompiles; nullopt if that was exceeded.
+template <class Work>
+auto with_short_compiles(Work work) -> std::optional<decltype(work())> {
+  const ShortCompiles limit;
+  auto result = work();
+  if (ShortCompiles::exceeded()) return std::nullopt;
+  return result;
+}
 
 }  // namespace rq::sql

@@ -9,6 +9,7 @@
 #include <span>
 #include <utility>
 
+#include "sql/short_reads.h"
 #include "sql/statement_facts.h"
 
 namespace rq::sql {
@@ -175,6 +176,7 @@ TableUse TableUses::of(std::string_view sql) {
   if (sql.size() > kTextBytesMax) return find(connection_, sql, place_);
   if (const auto known = known_.find(std::string(sql)); known != known_.end()) return known->second;
   TableUse use = find(connection_, sql, place_);
+  if (ShortCompiles::exceeded()) return use;  // says nothing about the text
   if (known_.size() >= kTextsMax) known_.clear();
   known_.emplace(sql, use);
   return use;

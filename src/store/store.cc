@@ -260,6 +260,13 @@ void Store::open_transactions() {
     statements_.ran(call.request, call.progress, outcome, took);
     slow_log_.took(call.request, call.progress, took, "transaction");
   };
+  const auto checkpoint = [this] {
+    // The executor has given up waiting for inline reads by now, and one of them would prevent the WAL's restart.
+    (void)connections_->drain(std::chrono::milliseconds(20));
+    Result<> done = executor_->checkpoint();
+    connections_->admit();
+    return done;
+  };
   transactions_ = std::make_unique<transaction::Transactions>(
       options_.transactions,
       transaction::Transactions::Surroundings{.replica = *replica_,
@@ -272,6 +279,7 @@ void Store::open_transactions() {
                                  .refuses = [this] { return serves_nothing(); },
                                  .refuses_writes = [this] { return integrity_->writes_refused(); },
                                  .wal_bytes = [this] { return executor_->status().wal_bytes; },
+                                 .checkpoint = checkpoint,
                                  .propose = propose,
                                  .ran = ran});
 }
@@ -697,8 +705,10 @@ void Store::propose(const std::shared_ptr<SqlJob>& job) {
 // Somebody has the turn to write.
 void Store::find_tables(const std::shared_ptr<SqlJob>& job) {
   const transaction::Gate::Mark compiled = gate_.mark();
-  if (job->request.ByteSizeLong() <= sql::kShortBytes)
-    return wait_at_gate(job, connections_->tables_of(job->request), compiled);
+  if (job->request.ByteSizeLong() <= sql::kShortBytes) {
+    if (const auto uses = sql::with_short_compiles([&] { return connections_->tables_of(job->request); }))
+      return wait_at_gate(job, *uses, compiled);
+  }
   const Result<> queued = connections_->pool().submit([this, job, compiled](sql::Reader* reader, const Error*) {
     const bool begun = reader != nullptr && reader->begin_snapshot();
     const sql::TableUse uses = begun ? sql::TableUses(reader->connection(), sql::TableUses::Place::Log).of(job->request)
@@ -850,7 +860,7 @@ void Store::classify_then_run(const std::shared_ptr<SqlJob>& job) {
   {
     const ReadConnections::Inline reader(*connections_, job->net_thread);
     if (reader.get() != nullptr && !reader.get()->known_long(job->request))
-      access = reader.get()->classify(job->request);
+      access = sql::with_short_compiles([&] { return reader.get()->classify(job->request); });
   }
   if (access) return run_classified(job, *access == sql::Access::Reads);
   list(*job, Waits::Connection, true);  // it may be a write
@@ -929,11 +939,13 @@ void Store::read_now(const std::shared_ptr<SqlJob>& job) {
     sql::Reader* reader = borrowed.get();
     if (reader == nullptr || reader->known_long(job->request)) return read_in_pool(job);
     job->progress.begin(0, outcome, job->listed ? clock_.now() : job->begun);  // not listed: it has not waited
-    const sql::Reader::Ran ran = reader->run(
-        job->request, outcome, {.max_steps = sql::kShortSteps, .counters = job->counters, .progress = &job->progress});
+    const std::optional<sql::Reader::Ran> ran = sql::with_short_compiles([&] {
+      return reader->run(job->request, outcome,
+                         {.max_steps = sql::kShortSteps, .counters = job->counters, .progress = &job->progress});
+    });
     const SteadyTime now = clock_.now();
     job->progress.end(outcome, now);
-    if (ran == sql::Reader::Ran::Exceeded) return read_in_pool(job);
+    if (ran != sql::Reader::Ran::Done) return read_in_pool(job);
     outcome.elapsed = now - job->begun;
   }
   note_time(*job, outcome.elapsed, &read_times_.inline_reads, "net", outcome);
@@ -970,11 +982,16 @@ void Store::run_read(SqlJob& job, sql::Reader& reader, bool pinned, Index index)
 
 void Store::read_in_pool(const std::shared_ptr<SqlJob>& job) {
   list(*job, Waits::Connection);
-  const Result<> queued = connections_->pool().submit([this, job](sql::Reader* reader, const Error* error) {
-    if (error != nullptr) return not_opened(*job, *error);
-    run_read(*job, *reader, false, job->read_index);
-  });
-  if (!queued) job->finish(fail(queued.error()));
+  const auto submit = [this, job] {
+    const Result<> queued = connections_->pool().submit([this, job](sql::Reader* reader, const Error* error) {
+      if (error != nullptr) return not_opened(*job, *error);
+      run_read(*job, *reader, false, job->read_index);
+    });
+    if (!queued) job->finish(fail(queued.error()));
+  };
+  transaction::WalLimit& wal_limit = transactions_->wal_limit();
+  if (wal_limit.admits(transaction::WalLimit::Reader::Other)) return submit();
+  wal_limit.admit(transaction::WalLimit::Reader::Other, submit);
 }
 
 // On the apply thread, right after the commit of their entry: the state that they must see is held fast, the reads
@@ -985,6 +1002,13 @@ void Store::strong_reads(Index index, std::span<executor::StrongRead> reads) {
     jobs.push_back(std::static_pointer_cast<SqlJob>(read.waiter));
     if (!jobs.back()->request.has_session()) jobs.back()->counters = read.counters;
     list(*jobs.back(), Waits::Connection);
+  }
+  if (!transactions_->wal_limit().admits(transaction::WalLimit::Reader::Other)) {
+    for (const auto& job : jobs) {  // they wait for the WAL's restart, and see a state at least as new
+      job->read_index = index;
+      read_in_pool(job);
+    }
+    return;
   }
   const auto fail_all = [&](const Error& error) {
     for (const auto& job : jobs) job->finish(fail(error));

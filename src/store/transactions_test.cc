@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <cstdlib>
 #include <future>
 #include <random>
 #include <thread>
@@ -39,6 +40,14 @@ class Call final : public transaction::TransactionCall {
   std::promise<Answer> told;
 };
 
+class Job final : public SqlJob {
+ public:
+  void finished(Result<command::Outcome>&& result) override {
+    told.set_value(result ? result->results + result->error : "error: " + result.error().text());
+  }
+  std::promise<std::string> told;
+};
+
 class TransactionsTest : public test::OneStore {
  protected:
   std::future<Answer> send(const command::Ticket& ticket, const std::vector<std::string>& texts,
@@ -54,7 +63,103 @@ class TransactionsTest : public test::OneStore {
     texts.emplace_back("COMMIT");
     return send(ticket(), texts, Opens::Deferred).get();
   }
+  // Outside of any transaction.
+  std::string ask(pb::Request::Kind kind, pb::Request::Level level, const std::string& sql, int net_thread = -1) {
+    const auto job = std::make_shared<Job>();
+    job->begun = clock_.now();
+    job->net_thread = net_thread;
+    job->request.set_kind(kind);
+    job->request.set_level(level);
+    job->request.add_statements()->set_sql(sql);
+    store_->run(job);
+    return job->told.get_future().get();
+  }
 };
+
+// Readers of one kind, or of all kinds, always overlap beside a writer. The WAL must restart again and again, nothing
+// may fail, and every snapshot must show the same total while money is transferred. RQ_SEED varies the run.
+class OverlappingReadersTest : public TransactionsTest, public ::testing::WithParamInterface<std::string_view> {
+ protected:
+  static constexpr const char* kTotal = "SELECT sum(n) AS total FROM account";
+
+  static void expect_total(const std::string& results) {
+    EXPECT_NE(results.find(R"("values":[[100]])"), std::string::npos) << results;
+  }
+  void read_in_transaction(Opens opens, std::minstd_rand& random) {
+    const command::Ticket mine = ticket();
+    const std::string blob = "SELECT length(v) FROM blob";
+    const Answer first = send(mine, {kTotal, blob}, opens).get();
+    std::this_thread::sleep_for(60ms + std::chrono::milliseconds(random() % 40));
+    EXPECT_EQ(send(mine, {kTotal, blob}).get().results, first.results);
+    expect_total(first.results);
+    EXPECT_FALSE(send(mine, {"COMMIT"}).get().error);
+  }
+  void transfer() {
+    const command::Ticket mine = ticket();
+    const Answer taken = send(mine, {"UPDATE account SET n = n - 1 WHERE id = 1"}, Opens::Immediate).get();
+    EXPECT_EQ(taken.results.find("error"), std::string::npos) << taken.results;
+    std::this_thread::sleep_for(5ms);
+    const Answer given = send(mine, {"UPDATE account SET n = n + 1 WHERE id = 2", kTotal, "COMMIT"}).get();
+    expect_total(given.results);
+    if (!given.error) ++transfers_;
+  }
+  void query(pb::Request::Level level) {
+    expect_total(ask(pb::Request::QUERY, level,
+                     std::string(kTotal) + " WHERE (WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c "
+                                           "LIMIT 150000) SELECT count(*) FROM c)"));
+  }
+  void read_once(std::minstd_rand& random) {
+    static constexpr std::string_view kKinds[] = {"deferred", "readonly", "pool", "strong", "immediate", "inline"};
+    const std::string_view kind = GetParam() == "all" ? kKinds[random() % std::size(kKinds)] : GetParam();
+    if (kind == "deferred" || kind == "readonly")
+      read_in_transaction(kind == "deferred" ? Opens::Deferred : Opens::ReadOnly, random);
+    else if (kind == "immediate")
+      transfer();
+    else if (kind == "inline")
+      expect_total(ask(pb::Request::QUERY, pb::Request::NONE, kTotal, 0));
+    else
+      query(kind == "pool" ? pb::Request::NONE : pb::Request::STRONG);
+  }
+
+  std::atomic<int> transfers_ = 0;
+};
+
+TEST_P(OverlappingReadersTest, TheWalStaysNearItsLimit) {
+  constexpr std::uint64_t kLimit = 1u << 20;
+  constexpr int kWrites = 120, kWriteBytes = 100'000;
+  open({.turn = 60s, .wal_bytes = kLimit, .wal_patience = 60s});
+  ASSERT_FALSE(run({"CREATE TABLE account(id, n)", "INSERT INTO account VALUES(1, 100), (2, 0)", "CREATE TABLE blob(v)",
+                    "INSERT INTO blob VALUES(0)"})
+                   .error);
+  const char* const seed = std::getenv("RQ_SEED");
+  std::atomic<int> reads = 0;
+  std::vector<std::jthread> clients;
+  for (int client = 1; client <= 4; ++client) {
+    clients.emplace_back([&, client](const std::stop_token& stop) {
+      std::minstd_rand random(static_cast<unsigned>(client + (seed != nullptr ? 100 * std::atoi(seed) : 0)));
+      for (; !stop.stop_requested(); ++reads) read_once(random);
+    });
+  }
+  // At most 2 writes for each read that ends, so that the bound does not depend on the machine's speed.
+  std::uint64_t largest = 0;
+  for (int i = 0, seen = 0; i < kWrites; ++i) {
+    while (i % 2 == 0 && seen == reads) std::this_thread::sleep_for(1ms);
+    if (i % 2 == 0) seen = reads;
+    const std::string results = ask(pb::Request::EXECUTE, pb::Request::WEAK,
+                                    "UPDATE blob SET v = randomblob(" + std::to_string(kWriteBytes + i) + ")");
+    ASSERT_EQ(results.find("error"), std::string::npos) << results;
+    largest = std::max(largest, store_->executor().status().wal_bytes);
+  }
+  clients.clear();
+  EXPECT_LT(largest, kWrites * kWriteBytes / 2);
+  EXPECT_NE(run({"SELECT n FROM account WHERE id = 2"}).results.find("[[" + std::to_string(transfers_) + "]]"),
+            std::string::npos);
+  EXPECT_EQ(store_->transactions().stats().refused, 0);
+  std::printf("largest WAL %.1f MiB, %d reads\n", static_cast<double>(largest) / (1 << 20), reads.load());
+}
+
+INSTANTIATE_TEST_SUITE_P(Kinds, OverlappingReadersTest, ::testing::Values("readonly", "pool", "strong", "all"),
+                         [](const auto& kind) { return std::string(kind.param); });
 
 // Whoever holds an old state fast keeps SQLite's WAL from beginning anew.
 TEST_F(TransactionsTest, ATooLargeWalEndsThoseThatHoldStates) {
@@ -71,6 +176,15 @@ TEST_F(TransactionsTest, ATooLargeWalEndsThoseThatHoldStates) {
   const Answer ended = send(old, {"SELECT 1"}).get();
   ASSERT_TRUE(ended.error);
   EXPECT_EQ(ended.error->code, Errc::TransactionTimeout);
+}
+
+TEST_F(TransactionsTest, AWriteThatExceedsTheWriteTimeoutEndsItsTransaction) {
+  open({.write_timeout = 200ms});
+  const std::string endless = "WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c) SELECT max(i) FROM c";
+  const Answer stopped = send(ticket(), {"CREATE TABLE t AS " + endless}, Opens::Deferred).get();
+  ASSERT_TRUE(stopped.error) << stopped.results;
+  EXPECT_EQ(stopped.error->detail, "the transaction was rolled back: a statement exceeded -write-timeout");
+  EXPECT_FALSE(stopped.open);
 }
 
 // Times so short that transactions end at any moment of their lives: each request is answered, once, the sums are

@@ -271,11 +271,16 @@ bool OpenTransaction::read() {
   sql::Reader& reader = reader_->reader();
   take_statement();
   const bool plain = request.kind() != pb::Request::EXECUTE && !text.describe() && sql::examine(text.sql()) == 0;
-  if (!plain || reader.classify(statement_) != sql::Access::Reads) return elsewhere(&OpenTransaction::begin_view);
+  if (!plain) return elsewhere(&OpenTransaction::begin_view);
+  if (here_ && reader.known_long(statement_)) return elsewhere(&OpenTransaction::read);
+  const auto classify = [&] { return reader.classify(statement_); };
+  const std::optional<sql::Access> access = here_ ? sql::with_short_compiles(classify) : classify();
+  if (!access) return elsewhere(&OpenTransaction::read);
+  if (*access != sql::Access::Reads) return elsewhere(&OpenTransaction::begin_view);
   has_read_ = true;
   const std::uint32_t render = request.render();
   const bool in_pieces = command::max_rows_of(render) != 0 && results().format().encoder->has_cursors();
-  if (here_ && (in_pieces || reader.known_long(statement_))) return elsewhere(&OpenTransaction::read);
+  if (here_ && in_pieces) return elsewhere(&OpenTransaction::read);
   if (in_pieces && at_ + 1 == request.statements_size()) {
     if (auto rows = sql::RowPieces::begin(reader, text, counters_)) {
       rows_ = *std::move(rows);
@@ -292,9 +297,10 @@ bool OpenTransaction::read() {
                                           .cancellation = here_ ? nullptr : &*cancellation,
                                           .keep_transaction = true,
                                           .counters = counters_};
-    const sql::Reader::Ran ran = reader.run(statement_, outcome, options);
+    const auto run = [&] { return reader.run(statement_, outcome, options); };
+    const std::optional<sql::Reader::Ran> ran = here_ ? sql::with_short_compiles(run) : run();
     call_->progress.end(outcome, ground_.clock.now());
-    if (ran == sql::Reader::Ran::Exceeded) return elsewhere(&OpenTransaction::read);
+    if (ran != sql::Reader::Ran::Done) return elsewhere(&OpenTransaction::read);
   }
   // It may have met pages that were lost meanwhile.
   if (std::optional<Error> refusal = ground_.refuses()) return give_up(*std::move(refusal));
@@ -494,12 +500,13 @@ bool OpenTransaction::execute() {
     return view_->run(std::move(statement_), context, {.deadline = deadline, .cancellation = &cancellation}, sets_);
   }();
   call_->progress.end(ran ? ran->outcome : none, ground_.clock.now());
-  if (!ran && ground_.clock.now() >= deadline)
-    return give_up({Errc::TransactionTimeout, std::string(deadline == end ? kTooLong : kWriteTimeout)});
+  using Went = executor::PrivateView::Went;
+  if (deadline < end && (!ran || ran->went == Went::Lost) && ground_.clock.now() >= deadline)
+    return give_up({Errc::TransactionTimeout, std::string(kWriteTimeout)});
+  if (!ran && ground_.clock.now() >= end) return give_up({Errc::TransactionTimeout, std::string(kTooLong)});
   if (!ran) return give_up(ran.error());
   // It may have met pages that were lost meanwhile.
   if (std::optional<Error> refusal = ground_.refuses()) return give_up(*std::move(refusal));
-  using Went = executor::PrivateView::Went;
   counters_ = view_->counters();
   if (ran->went == Went::Commit) {
     commit_element_ = std::move(ran->outcome);
@@ -552,7 +559,8 @@ void OpenTransaction::committed(const command::Outcome& outcome) {
     return answer_failure({Errc::TransactionLost, outcome.error});
   } else {
     ++(fate == command::Fate::Refused ? ground_.counts.refused : ground_.counts.lost);
-    answer_error(outcome.error, fate == command::Fate::Refused ? SQLITE_BUSY : SQLITE_FULL);
+    const int code = fate == command::Fate::Refused ? SQLITE_BUSY : SQLITE_FULL;
+    answer_error(outcome.error, outcome.error_code == SQLITE_INTERRUPT ? SQLITE_INTERRUPT : code);
   }
   refuse_rest();
   answer();

@@ -57,7 +57,7 @@ Transactions::Transactions(const TransactionOptions& options, Surroundings aroun
       wal_limit_(options.wal_bytes, options.wal_patience,
                  [this](const std::function<void()>& done) {
                    around_.replica.on_apply_thread([checkpoint = around_.checkpoint, done] {
-                     if (checkpoint) (void)checkpoint();  // the executor's own next attempt logs an error
+                     (void)checkpoint();  // the executor's own next attempt logs an error
                      done();
                    });
                  }),
