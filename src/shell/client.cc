@@ -12,7 +12,7 @@ namespace {
 
 constexpr int kRedirectsMax = 21;
 constexpr std::chrono::seconds kListening{25};
-constexpr std::chrono::seconds kRetryPausesMax{30};  // of one request, together
+constexpr std::chrono::seconds kRetryTime{30};
 
 bool is_redirect(int status) { return status == 301 || status == 302 || status == 307 || status == 308; }
 
@@ -119,15 +119,14 @@ Result<web::Response> Client::follow(web::Endpoint to, web::Request request, con
 // A node sends 503 with Retry-After only for a request that it has not run.
 Result<web::Response> Client::retry_while_busy(const web::Request& request, const web::Limits& limits,
                                                const web::BodySink& sink) {
-  for (std::chrono::seconds left = kRetryPausesMax;;) {
+  const SystemClock clock;
+  const SteadyTime deadline = clock.now() + kRetryTime;
+  for (bool first = true;; first = false) {
     RQ_TRY(web::Response response, follow(current(), request, limits, sink));
     if (response.status != 503) return response;
-    const std::chrono::seconds wait = web::retry_after(response, SystemClock().wall());
-    if (wait.count() == 0 || wait > left) return response;
-    if (left == kRetryPausesMax)
-      settings_.log("host '" + current().name() + "' is busy, retrying for up to " + std::to_string(left.count()) +
-                    " s");
-    left -= wait;
+    const std::chrono::seconds wait = web::retry_after(response, clock.wall());
+    if (wait.count() == 0 || wait > kRetryTime || clock.now() + wait > deadline) return response;
+    if (first) settings_.log("host '" + current().name() + "' is busy, retrying");
     if (!pause(wait)) return response;
   }
 }

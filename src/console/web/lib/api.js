@@ -166,21 +166,20 @@ async function request(path, { method = "GET", json, body, headers = {}, signal,
   }
 }
 
-const kRetrySecondsMax = 20; // all pauses of one request together
+const kRetryTime = 20_000;
 
 /**
  * Retries after a 503 with Retry-After, which a node sends only for a request that it has not run.
  * @param {URL} url @param {RequestInit & {signal: AbortSignal}} init
  */
 async function fetchWhenReady(url, init) {
-  for (let left = kRetrySecondsMax; ; ) {
+  for (const deadline = performance.now() + kRetryTime; ; ) {
     const response = await fetch(url, init);
-    const seconds = response.status === 503 ? Number(response.headers.get("Retry-After")) : 0;
-    if (!(seconds > 0 && seconds <= left)) return response;
-    left -= seconds;
+    const pause = response.status === 503 ? 1000 * Number(response.headers.get("Retry-After")) : 0;
+    if (!(pause > 0 && performance.now() + pause <= deadline)) return response;
     await response.body?.cancel();
     await new Promise((resolve) => {
-      setTimeout(resolve, seconds * 1000);
+      setTimeout(resolve, pause);
       init.signal.addEventListener("abort", resolve); // the next fetch then throws
     });
   }
