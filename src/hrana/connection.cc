@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "base/letters.h"
+#include "base/spill.h"
 #include "hrana/cursor.h"
 
 namespace rq::hrana {
@@ -21,8 +22,6 @@ using Type = Message::Type;
 
 constexpr std::array kSubprotocols = {Subprotocol{"hrana3", 3}, Subprotocol{"hrana2", 2}, Subprotocol{"hrana1", 1}};
 constexpr std::size_t kFetchBytes = std::size_t{1} << 20;  // a fetch ends with the entry that exceeds this
-// Ends the body of a cursor over HTTP. WebSocket clients reject it.
-constexpr std::string_view kHttpTrailer = R"({"type":"replication_index")";
 
 std::string begin_response(const Message& request, std::string_view type) {
   return R"({"type":")" + std::string(type) + R"(","request_id":)" + std::to_string(request.request_id.value_or(0));
@@ -30,19 +29,19 @@ std::string begin_response(const Message& request, std::string_view type) {
 
 std::string begin_ok(const Message& request) { return begin_response(request, "response_ok") + R"(,"response":)"; }
 
-std::string ok(const Message& request, std::string_view type) {
-  return begin_ok(request) + R"({"type":")" + std::string(type) + R"("}})";
+Rope ok(const Message& request, std::string_view type) {
+  return Rope(begin_ok(request) + R"({"type":")" + std::string(type) + R"("}})");
 }
 
-std::string failure(const Message& request, std::string_view error) {
-  return begin_response(request, "response_error").append(R"(,"error":)").append(error).append("}");
+Rope failure(const Message& request, std::string_view error) {
+  return Rope(begin_response(request, "response_error").append(R"(,"error":)").append(error).append("}"));
 }
 
-std::string failure(const Message& request, const std::string& text, std::string_view code) {
+Rope failure(const Message& request, const std::string& text, std::string_view code) {
   return failure(request, error_json(text, code));
 }
 
-std::string cursor_not_open(const Message& request) {
+Rope cursor_not_open(const Message& request) {
   return failure(request, "cursor " + std::to_string(request.cursor_id) + " is not open", "CURSOR_NOT_OPEN");
 }
 
@@ -66,22 +65,23 @@ std::optional<Subprotocol> choose_subprotocol(std::string_view offered) {
 
 bool Connection::wants_message() const {
   const SocketBudget::Limits& limits = context_.budget.limits;
-  return !authenticating_ && requests_ < limits.requests && request_bytes_ < limits.request_bytes;
+  return !authenticating_ && !short_of_memory_ && requests_ < limits.requests && request_bytes_ < limits.request_bytes;
 }
 
-void Connection::receive(std::string&& text) {
+void Connection::receive(std::string&& text, MemoryBudget::Reservation memory) {
   Result<Message> message = parse_message(text);
   if (!message) return socket_->close(CloseCode::ProtocolError, message.error().text());
   if (message->type == Type::Hello) return hello(message->token);
   if (!identity_) return socket_->close(CloseCode::ProtocolError, "the first message must be a hello");
   if (still_authorized(identity_.get()))
-    dispatch({.message = *std::move(message), .bytes = text.size(), .identity = identity_});
+    dispatch(
+        {.message = *std::move(message), .bytes = text.size(), .identity = identity_, .memory = std::move(memory)});
 }
 
 void Connection::closed() {
   *closed_ = true;
   if (identity_) --context_.budget.connections;
-  for (const auto& [id, sql] : std::exchange(texts_, {})) context_.budget.text_bytes -= sql.size();
+  context_.budget.text_bytes -= std::exchange(texts_, {}).bytes();
   for (const auto& [id, lane] : streams_) lane->cursor.reset();
   close_all_streams();
   drained();
@@ -183,19 +183,19 @@ void Connection::store_sql(Message& message) {
   if (texts_.contains(*sql.id))
     return socket_->close(CloseCode::ProtocolError, "sql_id " + std::to_string(*sql.id) + " is already in use");
   const SocketBudget::Limits& limits = context_.budget.limits;
-  if (sql.text->size() > kTextBytesMax || texts_.size() >= limits.texts ||
+  if (!texts_.has_room(*sql.id, *sql.text) ||
       !reserve(context_.budget.text_bytes, sql.text->size(), limits.all_text_bytes))
     return socket_->send(failure(message,
-                                 "too much stored SQL (" + std::to_string(limits.texts) + " texts of " +
+                                 "too much stored SQL (" + std::to_string(kTextsMax) + " texts of " +
                                      std::to_string(kTextBytesMax) + " bytes per connection, " +
                                      std::to_string(limits.all_text_bytes) + " bytes per node); send it inline",
                                  "SQL_STORE_TOO_LARGE"));
-  texts_.emplace(*sql.id, *std::move(sql.text));
+  texts_.put(*sql.id, *std::move(sql.text));
   socket_->send(ok(message, "store_sql"));
 }
 
 void Connection::close_sql(const Message& message) {
-  if (const auto entry = texts_.extract(*message.request.sql.id)) context_.budget.text_bytes -= entry.mapped().size();
+  context_.budget.text_bytes -= texts_.erase(*message.request.sql.id);
   socket_->send(ok(message, "close_sql"));
 }
 
@@ -205,9 +205,7 @@ void Connection::route_to_stream(Job&& job) {
   if (found == streams_.end())
     return socket_->send(
         failure(message, "stream " + std::to_string(message.stream_id) + " is not open", "STREAM_NOT_OPEN"));
-  if (!expand_stored_sql(job))
-    return socket_->send(
-        failure(message, "the request is too large with the stored SQL that it uses; split it", "SQLITE_TOOBIG"));
+  if (const auto refusal = expand_stored_sql(job)) return socket_->send(failure(message, *refusal));
   const LanePtr& lane = found->second;
   if (message.type == Type::OpenCursor) {
     if (lane->cursor_id || !cursors_.emplace(message.cursor_id, lane).second)
@@ -230,19 +228,17 @@ void Connection::route_to_cursor(Job&& job) {
   enqueue(lane, std::move(job));
 }
 
-// Done on arrival, because the client may close an ID, or reuse it, before the request runs. An unknown ID stays, and
-// fails its statement.
-bool Connection::expand_stored_sql(Job& job) const {
-  const auto expand = [&](Sql& sql) {
-    const auto found = sql.id ? texts_.find(*sql.id) : texts_.end();
-    if (found == texts_.end()) return true;
-    sql = {.text = found->second};
-    job.bytes += found->second.size();
-    return job.bytes <= context_.budget.limits.expanded_bytes;
-  };
-  Request& request = job.message.request;
-  return expand(request.sql) &&
-         std::ranges::all_of(request.steps, [&](Step& step) { return expand(step.statement.sql); });
+// Done on arrival, because the client may close an ID, or reuse it, before the request runs. Returns the error object
+// if the request would be too large.
+std::optional<std::string> Connection::expand_stored_sql(Job& job) const {
+  const std::size_t stored = texts_.bytes_used_by(job.message.request);
+  if (stored == 0) return std::nullopt;
+  job.bytes += stored;
+  if (job.bytes > context_.budget.limits.expanded_bytes)
+    return error_json("the request is too large with the stored SQL that it uses; split it", "SQLITE_TOOBIG");
+  std::optional<std::string> refusal = reserve_for_stored_sql(job.memory, job.bytes);
+  if (!refusal) texts_.expand(job.message.request);
+  return refusal;
 }
 
 // ---- jobs, in the order of their stream
@@ -250,8 +246,14 @@ bool Connection::expand_stored_sql(Job& job) const {
 void Connection::enqueue(const LanePtr& lane, Job&& job) {
   ++requests_;
   request_bytes_ += job.bytes;
+  if (job.memory.bytes() == 0) small_job_bytes_ += job.bytes;
+  charge_jobs();
   lane->jobs.push_back(std::move(job));
   if (lane->jobs.size() == 1) start_next(lane);
+}
+
+void Connection::charge_jobs() {
+  short_of_memory_ = !small_jobs_.try_resize(small_job_bytes_ - small_job_bytes_ % kUnreservedBytes);
 }
 
 void Connection::drained() {
@@ -298,7 +300,7 @@ void Connection::run(const LanePtr& lane) {
       });
 }
 
-std::string Connection::response_to(Lane& lane, Conversation::Ended&& ended) const {
+Rope Connection::response_to(Lane& lane, Conversation::Ended&& ended) const {
   const Job& job = lane.jobs.front();
   if (*closed_) return {};
   if (job.message.type == Type::CloseStream) return ok(job.message, "close_stream");
@@ -307,59 +309,98 @@ std::string Connection::response_to(Lane& lane, Conversation::Ended&& ended) con
   if (ended.lost) return failure(job.message, json_of(*ended.lost));
   const Answer& answer = ended.answers.front();
   if (job.message.type == Type::OpenCursor) {
+    lane.cursor = std::make_unique<Cursor>();
+    Rope entries;
+    append_cursor_entries(entries, answer.outcomes);
     if (ended.rest)
-      lane.cursor = Cursor{.more = cursor_rows(context_.backend, caller_for(job), *std::move(ended.rest))};
+      lane.cursor->more = cursor_rows(context_.backend, caller_for(job), *std::move(ended.rest), /*trailer=*/{});
+    else if (entries.is_small())
+      lane.cursor->set_lines(rows_to_lines(std::move(entries).to_string()));
     else
-      lane.cursor = Cursor{.lines = cursor_lines(answer.outcomes)};
+      lane.cursor->more = entries.source(RowsToLines());
     return ok(job.message, "open_cursor");
   }
   if (const std::string* const error = error_of(answer)) return failure(job.message, *error);
-  std::string response = begin_ok(job.message);
+  Rope response(begin_ok(job.message));
   append_response(response, answer);
-  response += '}';
+  response.append("}");
   return response;
+}
+
+// ---- cursors
+
+void Connection::Cursor::set_lines(std::string&& next) {
+  lines = std::move(next);
+  at = 0;
+  memory.force_resize(lines.size() > kUnreservedBytes ? lines.size() : 0);
+}
+
+bool Connection::Cursor::collect(std::uint32_t max_count) {
+  while (within_entry || (count < max_count && entries.size() < kFetchBytes)) {
+    if (at == lines.size()) return !more;
+    if (!within_entry && count++ > 0) entries.append(",");
+    const std::size_t end = std::min(lines.find('\n', at), lines.size());
+    entries.append(std::string_view(lines).substr(at, end - at));
+    within_entry = end == lines.size();
+    at = within_entry ? end : end + 1;
+  }
+  return true;
 }
 
 void Connection::fetch(const LanePtr& lane) {
   const Message& message = lane->jobs.front().message;
   if (!lane->cursor) return finish(lane, cursor_not_open(message));
   Cursor& cursor = *lane->cursor;
-  if (cursor.at == cursor.lines.size() && cursor.more) return refill(lane);
-  std::string entries;
-  for (std::uint32_t count = 0; cursor.at < cursor.lines.size();) {
-    const std::string_view line(cursor.lines.data() + cursor.at, cursor.lines.find('\n', cursor.at) - cursor.at);
-    if (!line.starts_with(kHttpTrailer)) {
-      if (count == message.max_count || entries.size() >= kFetchBytes) break;
-      entries.append(count++ == 0 ? "" : ",").append(line);
-    }
-    cursor.at += line.size() + 1;
-  }
+  if (!cursor.collect(message.max_count))
+    return cursor.entries.size() < kFetchBytes ? refill(lane) : spill_entries(lane);
   const bool done = cursor.at == cursor.lines.size() && !cursor.more;
-  finish(lane, begin_ok(message) + R"({"type":"fetch_cursor","entries":[)" + entries + R"(],"done":)" +
-                   (done ? "true" : "false") + "}}");
+  Rope response(begin_ok(message) + R"({"type":"fetch_cursor","entries":[)");
+  response.append(std::exchange(cursor.entries, {}));
+  response.append(done ? R"(],"done":true}})" : R"(],"done":false}})");
+  cursor.count = 0;
+  finish(lane, std::move(response));
 }
 
 void Connection::refill(const LanePtr& lane) {
+  if (!lane->cursor) return fetch(lane);
   lane->cursor->more->next([self = shared_from_this(), lane](Result<Piece> piece) {
     self->socket_->post([self, lane, piece = std::move(piece)]() mutable {
-      if (!piece) {
-        lane->cursor.reset();
-        return self->finish(lane, failure(lane->jobs.front().message, json_of(piece.error())));
+      if (!piece) return self->fail_cursor(lane, piece.error());
+      if (lane->cursor) {
+        lane->cursor->set_lines(std::move(piece->bytes));
+        if (piece->last) lane->cursor->more.reset();
       }
-      if (lane->cursor)
-        *lane->cursor = {.lines = std::move(piece->bytes), .more = piece->last ? nullptr : lane->cursor->more};
       self->fetch(lane);
     });
   });
 }
 
+// One row can be larger than memory allows.
+void Connection::spill_entries(const LanePtr& lane) {
+  post_spill_io([self = shared_from_this(), lane, entries = std::move(lane->cursor->entries)]() mutable {
+    const Result<> stored = entries.store(std::string_view());  // it takes what was appended before
+    self->socket_->post([self, lane, stored, entries = std::move(entries)]() mutable {
+      if (!stored) return self->fail_cursor(lane, stored.error());
+      if (lane->cursor) lane->cursor->entries = std::move(entries);
+      self->refill(lane);
+    });
+  });
+}
+
+void Connection::fail_cursor(const LanePtr& lane, const Error& why) {
+  lane->cursor.reset();
+  finish(lane, failure(lane->jobs.front().message, json_of(why)));
+}
+
 // Ends the first job. An empty response is not sent.
-void Connection::finish(const LanePtr& lane, std::string&& response) {
+void Connection::finish(const LanePtr& lane, Rope&& response) {
   const Job& job = lane->jobs.front();
   if (!response.empty() && job.message.request_id && still_authorized(job.identity.get()))
     socket_->send(std::move(response));
   --requests_;
   request_bytes_ -= job.bytes;
+  if (job.memory.bytes() == 0) small_job_bytes_ -= job.bytes;
+  charge_jobs();
   lane->jobs.pop_front();
   if (!lane->jobs.empty()) start_next(lane);
   socket_->resume();

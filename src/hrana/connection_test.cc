@@ -18,7 +18,7 @@ class HeldBackend final : public session::Backend {
 
 class FakeSocket final : public http::WebSocket {
  public:
-  void send(std::string&& message) override { sent += message; }
+  void send(Rope&& message) override { sent += std::move(message).to_string(); }
   bool congested() const override { return false; }
   void resume() override {}
   void close(http::CloseCode code, std::string_view) override {
@@ -39,7 +39,7 @@ class HranaConnection : public ::testing::Test {
     };
     auto connection = std::make_shared<Connection>(
         Connection::Context{.backend = backend_, .budget = budget_, .authenticate = authenticate}, socket_);
-    connection->receive(R"({"type":"hello"})");
+    connection->receive(R"({"type":"hello"})", {});
     EXPECT_FALSE(connection->wants_message());
     greeting_ = output();
     return connection;
@@ -50,7 +50,7 @@ class HranaConnection : public ::testing::Test {
     return std::exchange(socket_->sent, {});
   }
   std::string request(Connection& connection, const std::string& type, const std::string& fields) {
-    connection.receive(R"({"type":"request","request_id":1,"request":{"type":")" + type + "\"," + fields + "}}");
+    connection.receive(R"({"type":"request","request_id":1,"request":{"type":")" + type + "\"," + fields + "}}", {});
     return output();
   }
   std::string open(Connection& connection, int stream) {
@@ -109,7 +109,7 @@ TEST_F(HranaConnection, SendsNothingAndRunsNothingAfterRevocation) {
 }
 
 TEST_F(HranaConnection, ConnectionsShareTheNodesLimitsAndReturnWhatTheyHeld) {
-  budget_.limits = {.streams = 2, .texts = 2, .all_connections = 2, .all_streams = 3, .all_text_bytes = 10};
+  budget_.limits = {.streams = 2, .all_connections = 2, .all_streams = 3, .all_text_bytes = 10};
   const auto first = connect(), second = connect(), third = connect();
   EXPECT_TRUE(has(greeting_, "hello_error") && has(greeting_, "closed 1013")) << greeting_;
   EXPECT_FALSE(has(open(*first, 1) + open(*first, 2) + open(*second, 1), "error"));
@@ -118,13 +118,39 @@ TEST_F(HranaConnection, ConnectionsShareTheNodesLimitsAndReturnWhatTheyHeld) {
   EXPECT_TRUE(has(request(*second, "close_stream", R"("stream_id":1)"), "response_ok"));
   EXPECT_TRUE(has(open(*first, 3), "too many open streams"));
   EXPECT_FALSE(has(store(*first, 1, "1234") + store(*first, 2, "5678"), "error"));
-  EXPECT_TRUE(has(store(*first, 3, "9"), "SQL_STORE_TOO_LARGE"));
+  EXPECT_TRUE(has(store(*first, 3, "901"), "SQL_STORE_TOO_LARGE"));
   EXPECT_TRUE(has(store(*second, 1, "901"), "SQL_STORE_TOO_LARGE"));
   request(*first, "close_sql", R"("sql_id":1)");
   EXPECT_TRUE(has(store(*second, 1, "901"), "response_ok"));
   for (const auto& connection : {first, second, third}) connection->closed();
   EXPECT_EQ(output(), "");
   EXPECT_EQ(budget_.connections + budget_.streams + budget_.text_bytes, 0U);
+}
+
+TEST_F(HranaConnection, StoresALimitedNumberOfTexts) {
+  const auto connection = connect();
+  for (int id = 0; id < static_cast<int>(kTextsMax); ++id) ASSERT_TRUE(has(store(*connection, id, "x"), "response_ok"));
+  EXPECT_TRUE(has(store(*connection, -1, "x"), "SQL_STORE_TOO_LARGE"));
+}
+
+TEST_F(HranaConnection, QueuedRequestsCountAgainstTheMemoryBudget) {
+  const auto connection = connect();
+  open(*connection, 1);
+  const std::string sql = "SELECT 1 --" + std::string(kUnreservedBytes * 2 / 3, ' ');
+  execute(*connection, sql);
+  execute(*connection, sql);
+  EXPECT_EQ(process_budget().stats().buffers, kUnreservedBytes);
+  MemoryBudget::Reservation others(process_budget(), MemoryBudget::Use::Buffer);
+  others.force_resize(process_budget().stats().capacity);
+  EXPECT_TRUE(connection->wants_message());
+  execute(*connection, sql);
+  EXPECT_FALSE(connection->wants_message());
+  fail_call();
+  EXPECT_TRUE(connection->wants_message());
+  fail_call();
+  fail_call();
+  others.release();
+  EXPECT_EQ(process_budget().stats().buffers, 0U);
 }
 
 TEST_F(HranaConnection, StoredSqlCannotMakeARequestLargerThanItsLimit) {

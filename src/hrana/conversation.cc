@@ -3,6 +3,7 @@
 //   2. Between start() and done_ either one thread runs the conversation, or the session is waiting for the node.
 #include "hrana/conversation.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "command/render.h"
@@ -58,11 +59,11 @@ Outcome outcome_of(session::Outcome&& executed, bool want_rows) {
   return {.went = Went::Well, .executed = std::move(executed), .rows = want_rows ? WantRows::Yes : WantRows::No};
 }
 
-void append_statement_result(std::string& out, const Outcome& outcome) {
+void append_statement_result(Rope& out, const Outcome& outcome) {
   if (outcome.executed.bytes)
-    out += result_json(*outcome.executed.bytes, outcome.executed.result, outcome.rows);
+    append_result(out, *outcome.executed.bytes, outcome.executed.result, outcome.rows);
   else
-    out += kNoResult;
+    out.append(kNoResult);
 }
 
 session::Client client_of(Caller&& caller) {
@@ -79,6 +80,14 @@ session::Client client_of(Caller&& caller) {
 
 std::string json_of(const Error& error) { return error_json(error.text(), session::code_name(error.code)); }
 
+std::optional<std::string> reserve_for_stored_sql(MemoryBudget::Reservation& memory, std::size_t bytes) {
+  if (bytes <= kUnreservedBytes) return std::nullopt;
+  if (memory.bytes() == 0) memory = {process_budget(), MemoryBudget::Use::Work};
+  if (memory.try_resize(std::max(memory.bytes(), request_cost(bytes)))) return std::nullopt;
+  const Error error = process_budget().refuse(request_cost(bytes));
+  return error_json(error.text(), error.code == Errc::Busy ? "SQLITE_BUSY" : "SQLITE_TOOBIG");
+}
+
 // ---- responses
 
 const std::string* error_of(const Answer& answer) {
@@ -86,33 +95,36 @@ const std::string* error_of(const Answer& answer) {
   return failed ? &answer.outcomes.front().json : nullptr;
 }
 
-void append_result(std::string& out, const Answer& answer) {
+void append_result(Rope& out, const Answer& answer) {
   if (answer.type != Request::Type::Batch) return append_statement_result(out, answer.outcomes.front());
-  out += "{\"step_results\":[";
+  out.append("{\"step_results\":[");
   for (const Outcome& step : answer.outcomes) {
-    if (&step != &answer.outcomes.front()) out += ',';
+    if (&step != &answer.outcomes.front()) out.append(",");
     if (step.went == Went::Well)
       append_statement_result(out, step);
     else
-      out += "null";
+      out.append("null");
   }
-  out += "],\"step_errors\":[";
+  out.append("],\"step_errors\":[");
   for (const Outcome& step : answer.outcomes) {
-    if (&step != &answer.outcomes.front()) out += ',';
-    out += step.went == Went::Failed ? std::string_view(step.json) : "null";
+    if (&step != &answer.outcomes.front()) out.append(",");
+    out.append(step.went == Went::Failed ? std::string_view(step.json) : "null");
   }
-  out += "]}";
+  out.append("]}");
 }
 
-void append_response(std::string& out, const Answer& answer) {
-  out.append("{\"type\":\"").append(name_of(answer.type)).append("\"");
+void append_response(Rope& out, const Answer& answer) {
+  out.append("{\"type\":\"");
+  out.append(name_of(answer.type));
+  out.append("\"");
   if (has_steps(answer.type) || answer.type == Request::Type::Describe) {
-    out += ",\"result\":";
+    out.append(",\"result\":");
     append_result(out, answer);
   } else if (answer.type == Request::Type::GetAutocommit) {
-    out.append(",\"is_autocommit\":").append(answer.outcomes.front().json);
+    out.append(",\"is_autocommit\":");
+    out.append(answer.outcomes.front().json);
   }
-  out += '}';
+  out.append("}");
 }
 
 // ---- from request to request
@@ -134,8 +146,19 @@ void Conversation::start(session::Backend& backend, Caller caller, Stream&& stre
 void Conversation::go_on() {
   while (at_ < requests_.size() && !ended_.lost)
     if (advance() == Progress::Waiting) return;
+  if (session_.lost_results()) report_lost_results();
   ended_.stream.session = std::move(session_.state());
   std::exchange(done_, nullptr)(std::move(ended_));
+}
+
+void Conversation::report_lost_results() {
+  for (Answer& answer : ended_.answers) {
+    if (answer.type == Request::Type::Sequence) continue;  // its response has no results
+    for (Outcome& outcome : answer.outcomes) {
+      session::report_if_lost(outcome.executed);
+      if (outcome.executed.failed()) outcome = outcome_of(std::move(outcome.executed), /*want_rows=*/false);
+    }
+  }
 }
 
 session::Session::Resume Conversation::resume() {
@@ -154,6 +177,10 @@ void Conversation::begin_request() {
   begun_ = true;
   ended_.answers.push_back({.type = current().type, .outcomes = {}});
   texts_.clear();
+  if (const auto refusal = reserve_for_stored_sql(memory_, stream().texts.bytes_used_by(current()))) {
+    outcomes().resize(has_steps(current().type) ? current().steps.size() : 1, {.went = Went::Failed, .json = *refusal});
+    return;
+  }
   for (Step& step : current().steps) {
     Text& text = texts_.emplace_back(examined(step.statement.sql));
     if (!text.refusal.empty()) continue;
@@ -212,26 +239,18 @@ Conversation::Progress Conversation::failed(std::string error) {
 
 // ---- stored texts
 
-// Without data: there is none of this number.
-std::string_view Conversation::text_of(const Sql& sql) const {
-  if (sql.text) return *sql.text;
-  const auto at = stream().texts.find(*sql.id);
-  return at == stream().texts.end() ? std::string_view() : std::string_view(at->second);
-}
-
 Text Conversation::examined(const Sql& sql) const {
-  const std::string_view text = text_of(sql);
-  return text.data() != nullptr ? examine(text) : Text{.refusal = std::string(kNotStored)};
+  const std::string* const text = stream().texts.text_of(sql);
+  return text != nullptr ? examine(*text) : Text{.refusal = std::string(kNotStored)};
 }
 
 Conversation::Progress Conversation::store_sql() {
   Sql& sql = current().sql;
-  auto& texts = stream().texts;
-  if (sql.text->size() > kTextBytesMax || (texts.size() >= kTextsMax && !texts.contains(*sql.id)))
+  if (!stream().texts.has_room(*sql.id, *sql.text))
     return failed(error_json("a stream keeps " + std::to_string(kTextsMax) + " SQL texts of " +
                                  std::to_string(kTextBytesMax) + " bytes at most",
                              "SQL_STORE_TOO_LARGE"));
-  texts[*sql.id] = *std::move(sql.text);
+  stream().texts.put(*sql.id, *std::move(sql.text));
   return well();
 }
 
@@ -256,11 +275,11 @@ Conversation::Progress Conversation::run_steps() {
 }
 
 Conversation::Progress Conversation::run_script() {
-  const std::string_view script = text_of(current().sql);
-  if (script.data() == nullptr) return failed(std::string(kNotStored));
+  const std::string* const script = stream().texts.text_of(current().sql);
+  if (script == nullptr) return failed(std::string(kNotStored));
   const bool closes = at_ + 1 < requests_.size() && requests_[at_ + 1].type == Request::Type::Close;
   session::Nesting nesting;
-  statements_ = closes ? session::split_merging_inserts(script, nesting) : session::split(script);
+  statements_ = closes ? session::split_merging_inserts(*script, nesting) : session::split(*script);
   return called(session_.run(statements_, command::kHrana, closes ? OnError::Rollback : OnError::Stop, resume()));
 }
 

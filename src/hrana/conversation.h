@@ -8,24 +8,25 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "base/memory_budget.h"
+#include "base/rope.h"
 #include "hrana/protocol.h"
 #include "hrana/results.h"
 #include "hrana/steps.h"
+#include "hrana/stored_sql.h"
 #include "session/session.h"
 
 namespace rq::hrana {
 
 struct Stream {
-  std::map<std::int32_t, std::string> texts;
+  StoredSql texts;
   session::State session;
 };
-inline constexpr std::size_t kTextsMax = 1000, kTextBytesMax = 1u << 20;  // of one stream, each
 
 // With one request: as long as the most patient clients wait.
 inline constexpr auto kPatience = std::chrono::minutes(5);
@@ -44,6 +45,9 @@ struct Caller {
 // Why the node didn't run something, as clients read it.
 std::string json_of(const Error& error);
 
+// Makes `memory` cover a request that has `bytes` of SQL with its stored texts. Returns the error object if it cannot.
+std::optional<std::string> reserve_for_stored_sql(MemoryBudget::Reservation& memory, std::size_t bytes);
+
 // What a request came to. Execute, Batch: one outcome for each step; others: one.
 struct Answer {
   Request::Type type;
@@ -53,8 +57,8 @@ struct Answer {
 // The error object of a request that failed, or null. A batch has the errors of its steps in its result.
 const std::string* error_of(const Answer& answer);
 // Of a request that did not fail: {"type":..,"result":..}, or the value of "result" alone.
-void append_response(std::string& out, const Answer& answer);
-void append_result(std::string& out, const Answer& answer);
+void append_response(Rope& out, const Answer& answer);
+void append_result(Rope& out, const Answer& answer);
 
 class Conversation : public std::enable_shared_from_this<Conversation> {
  public:
@@ -89,8 +93,8 @@ class Conversation : public std::enable_shared_from_this<Conversation> {
   session::Session::Resume resume();
   Progress called(Progress progress);
   void take_report();
+  void report_lost_results();
 
-  std::string_view text_of(const Sql& sql) const;
   Text examined(const Sql& sql) const;
   Progress well(std::string json = {});
   Progress failed(std::string error);
@@ -108,6 +112,7 @@ class Conversation : public std::enable_shared_from_this<Conversation> {
   std::size_t at_ = 0;                          // the request in progress
   bool begun_ = false;                          // it has its answer
   std::vector<Text> texts_;                     // of its steps
+  MemoryBudget::Reservation memory_;            // for the stored SQL that it uses
   Chain chain_;                                 // the steps that the session is running
   std::vector<session::Statement> statements_;  // what the session is running
 };

@@ -11,24 +11,17 @@ namespace {
 using session::SqlTransaction;
 using Went = Outcome::Went;
 
-// Newer drivers take a body without a last line of its own for a broken one.
-constexpr std::string_view kLastLine = "{\"type\":\"replication_index\",\"replication_index\":null}\n";
-
-void append_error(std::string& out, std::size_t step, std::string_view error) {
-  out += "{\"type\":\"step_error\",\"step\":" + std::to_string(step) + ",\"error\":";
-  out.append(error).append("}\n");
-}
-
 // The rows of one read, in a transaction that only reads.
 class Rows final : public ByteSource {
  public:
-  Rows(session::Backend& backend, const Caller& caller, pb::Request&& read)
-      : state_(std::make_shared<State>(backend, caller, std::move(read))) {}
+  Rows(session::Backend& backend, const Caller& caller, pb::Request&& read, std::string_view trailer)
+      : state_(std::make_shared<State>(backend, caller, std::move(read), trailer)) {}
   ~Rows() override {
     state_->left = true;
     if (!state_->asks) end(state_);
   }
   void next(std::function<void(Result<Piece>)> done) override {
+    if (state_->lines) return deliver(state_, std::move(done));
     pb::Request request = state_->begun ? pb::Request() : state_->read;
     request.set_render(kInPieces);
     ask(state_, std::move(request), state_->begun ? state_->ticket : std::string(SqlTransaction::kReadOnly),
@@ -38,13 +31,17 @@ class Rows final : public ByteSource {
  private:
   // Between next() and its answer it belongs to the answer.
   struct State {
-    State(session::Backend& backend_of, const Caller& caller_of, pb::Request&& read_of)
-        : backend(backend_of), caller(caller_of), read(std::move(read_of)) {}
+    State(session::Backend& backend_of, const Caller& caller_of, pb::Request&& read_of, std::string_view trailer_of)
+        : backend(backend_of), caller(caller_of), read(std::move(read_of)), trailer(trailer_of) {}
     session::Backend& backend;
     const Caller caller;
     const pb::Request read;
+    const std::string trailer;
+    std::shared_ptr<ByteSource> lines;  // the rest of the last reply; null: all of it was delivered
+
     std::string ticket;              // of the transaction, while it is open
     bool begun = false;              // the columns are on their way
+    bool more = false;               // another reply follows the last one
     std::atomic<bool> asks = false;  // an answer is due
     std::atomic<bool> left = false;  // nobody wants the rest
   };
@@ -64,10 +61,10 @@ class Rows final : public ByteSource {
           ask(state, std::move(whole), {}, std::move(done));
         });
       state_->ticket = std::move(reply.transaction.ticket);
-      Piece piece = piece_of(*state_, std::move(reply));
+      state_->lines = entries_of(*state_, std::move(reply)).source(RowsToLines());
       state_->asks = false;
       if (state_->left) end(state_);
-      done_(std::move(piece));
+      deliver(state_, std::move(done_));
     }
     bool canceled() const override { return state_->left; }
 
@@ -100,22 +97,31 @@ class Rows final : public ByteSource {
     });
   }
 
-  static Piece piece_of(State& state, session::SqlReply&& reply) {
-    Piece piece{.last = true};
-    const auto broken = [&piece](std::string_view error) {
-      piece.bytes.append("{\"type\":\"error\",\"error\":").append(error).append("}\n");
-      return std::move(piece);
-    };
+  static void deliver(const std::shared_ptr<State>& state, std::function<void(Result<Piece>)> done) {
+    const std::shared_ptr<ByteSource> lines = state->lines;
+    lines->next([state, done = std::move(done)](Result<Piece> piece) {
+      if (piece && piece->last) {
+        state->lines.reset();
+        piece->last = !state->more;
+      }
+      done(std::move(piece));
+    });
+  }
+
+  static Rope entries_of(State& state, session::SqlReply&& reply) {
+    state.more = false;
+    const auto broken = [](const std::string& error) { return Rope(R"({"type":"error","error":)" + error + "}\n"); };
     if (reply.failure) return broken(json_of(*reply.failure));
-    const command::Outcome outcome = reply.rendered.empty() ? std::move(reply.outcome)
-                                                            : read_legacy_reply(reply.rendered);
+    command::Outcome outcome = reply.rendered.empty() ? std::move(reply.outcome) : read_legacy_reply(reply.rendered);
     if (!outcome.error.empty() || outcome.statements.empty())
       return broken(error_json(command::StatementError{.code = outcome.error_code, .message = outcome.error}));
     const command::StatementResult& result = outcome.statements.back();  // the session's settings come first
-    append_cursor_lines(piece.bytes, outcome.results, result, {.continued = std::exchange(state.begun, true)});
-    piece.last = !result.more;
-    if (piece.last) piece.bytes += kLastLine;
-    return piece;
+    Rope entries;
+    append_cursor_step(entries, command::take_results(outcome), result,
+                       {.continued = std::exchange(state.begun, true)});
+    state.more = result.more;
+    if (!state.more) entries.append(state.trailer);
+    return entries;
   }
 
   const std::shared_ptr<State> state_;
@@ -123,20 +129,21 @@ class Rows final : public ByteSource {
 
 }  // namespace
 
-std::string cursor_lines(const std::vector<Outcome>& steps) {
-  std::string out;
+void append_cursor_entries(Rope& out, const std::vector<Outcome>& steps) {
+  const Rope none;
   for (std::size_t i = 0; i < steps.size(); ++i) {
-    if (steps[i].went == Went::Failed) append_error(out, i, steps[i].json);
-    if (steps[i].went != Went::Well) continue;
     const session::Outcome& executed = steps[i].executed;
-    append_cursor_lines(out, executed.bytes ? *executed.bytes : std::string_view(), executed.result,
-                        {.step = i, .rows = steps[i].rows});
+    if (steps[i].went == Went::Failed)
+      out.append(R"({"type":"step_error","step":)" + std::to_string(i) + R"(,"error":)" + steps[i].json + "}\n");
+    if (steps[i].went == Went::Well)
+      append_cursor_step(out, executed.bytes ? *executed.bytes : none, executed.result,
+                         {.step = i, .rows = steps[i].rows});
   }
-  return out.append(kLastLine);
 }
 
-std::shared_ptr<ByteSource> cursor_rows(session::Backend& backend, const Caller& caller, pb::Request read) {
-  return std::make_shared<Rows>(backend, caller, std::move(read));
+std::shared_ptr<ByteSource> cursor_rows(session::Backend& backend, const Caller& caller, pb::Request read,
+                                        std::string_view trailer) {
+  return std::make_shared<Rows>(backend, caller, std::move(read), trailer);
 }
 
 }  // namespace rq::hrana

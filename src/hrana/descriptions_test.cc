@@ -6,6 +6,7 @@
 
 #include <cstdlib>
 #include <random>
+#include <sstream>
 
 #include "command/render.h"
 #include "executor/test_rig.h"
@@ -46,6 +47,7 @@ constexpr std::array kStatements = {
     "DELETE FROM f WHERE rowid > #",
     "SELECT * FROM t WHERE a > #",
     "SELECT a AS \"error\", '{\"error\":' AS more FROM t",
+    "SELECT '\\', '\\\"]', char(10) || ']', a FROM t",
     "SELECT json(iif(a = #, '{', '1')) FROM t",
     "SELECT missing FROM t",
     "SELEC #",
@@ -87,9 +89,19 @@ void expect_hrana_element(const Outcome& outcome, const StatementResult& stateme
   EXPECT_EQ(rowid.IsNull() ? "" : rowid.GetString(), statement.rowid ? std::to_string(*statement.rowid) : "");
   EXPECT_TRUE(statement.columns.size == 0 ? element["cols"].Empty()
                                           : holds(outcome, statement.columns, element["cols"]));
-  ASSERT_EQ(element["rows"].Size(), statement.rows.size());
-  for (rapidjson::SizeType i = 0; i < element["rows"].Size(); ++i)
-    EXPECT_TRUE(holds(outcome, statement.rows[i], element["rows"][i]));
+  const std::string rows = outcome.results.substr(statement.all_rows.begin, statement.all_rows.size);
+  std::string lines;
+  RowsToLines filter;
+  for (const char byte : rows) filter({&byte, 1}, lines);
+  EXPECT_EQ(lines, rows_to_lines(rows));
+  EXPECT_EQ(lines, rows_to_lines(lines));
+  std::istringstream stream(lines);
+  std::string line;
+  for (const rapidjson::Value& row : element["rows"].GetArray()) {
+    ASSERT_TRUE(std::getline(stream, line));
+    EXPECT_TRUE(row == parse(line)["row"]) << line;
+  }
+  EXPECT_FALSE(std::getline(stream, line));
 }
 
 void expect_bytes_as_described(const Outcome& outcome, bool hrana) {

@@ -114,11 +114,17 @@ TEST_F(HranaResults, AResultCanBeWrittenWithoutRowsOrAsCursorLines) {
   const command::Outcome outcome = in_session({"DELETE FROM t", "INSERT INTO t VALUES(1,2),(3,4) RETURNING a", "x"});
   ASSERT_EQ(outcome.statements.size(), 3u);
   const std::string columns = R"([{"name":"a","decltype":"INTEGER"}])";
-  EXPECT_EQ(result_json(outcome.results, outcome.statements[0], WantRows::No), changed(0, "null"));
-  EXPECT_EQ(result_json(outcome.results, outcome.statements[1], WantRows::No),
-            "{\"cols\":" + columns + ",\"rows\":[]" + counts(2, "\"3\""));
-  std::string lines;
-  for (std::size_t i = 0; i < 3; ++i) append_cursor_lines(lines, outcome.results, outcome.statements[i], {.step = i});
+  const Rope results(outcome.results);
+  const auto without_rows = [&](std::size_t i) {
+    Rope out;
+    append_result(out, results, outcome.statements[i], WantRows::No);
+    return std::move(out).to_string();
+  };
+  EXPECT_EQ(without_rows(0), changed(0, "null"));
+  EXPECT_EQ(without_rows(1), "{\"cols\":" + columns + ",\"rows\":[]" + counts(2, "\"3\""));
+  Rope entries;
+  for (std::size_t i = 0; i < 3; ++i) append_cursor_step(entries, results, outcome.statements[i], {.step = i});
+  const std::string lines = rows_to_lines(std::move(entries).to_string());
   EXPECT_EQ(lines, R"({"type":"step_begin","step":0,"cols":[]}
 {"type":"step_end","affected_row_count":0,"last_insert_rowid":null}
 {"type":"step_begin","step":1,"cols":)" +
@@ -134,8 +140,8 @@ TEST_F(HranaResults, AResultCanBeWrittenWithoutRowsOrAsCursorLines) {
 TEST_F(HranaResults, ASessionSeesTheRowsOfPragmas) {
   const auto value = [this](const std::string& sql) {
     const command::Outcome outcome = in_session({sql});
-    const std::vector<command::Span>& rows = outcome.statements.at(0).rows;
-    return rows.size() == 1 ? outcome.results.substr(rows[0].begin, rows[0].size) : outcome.results;
+    const command::Span rows = outcome.statements.at(0).all_rows;
+    return rows.size != 0 ? outcome.results.substr(rows.begin, rows.size) : outcome.results;
   };
   EXPECT_EQ(value("PRAGMA journal_mode"), R"([{"type":"text","value":"wal"}])");
   EXPECT_EQ(value("PRAGMA max_page_count=5000"), R"([{"type":"integer","value":"5000"}])");
@@ -169,7 +175,9 @@ TEST_F(HranaResults, ALegacyReplyMayHoldInfinityOrBeUnreadable) {
   const std::string results = ask(R"(SELECT 9e999, -9e999, '"value":1e999')");
   const command::Outcome outcome = read_legacy_reply(command::render_body({.results = results}, 0));
   EXPECT_EQ(outcome.results, results);
-  EXPECT_EQ(outcome.statements.at(0).rows.size(), 1u);
+  const command::Span rows = outcome.statements.at(0).all_rows;
+  EXPECT_TRUE(results.substr(rows.begin, rows.size).starts_with(R"([{"type":"float","value":1e999},)"));
+  EXPECT_TRUE(results.substr(rows.begin + rows.size).starts_with(R"(],"affected_row_count")"));
   EXPECT_EQ(read_legacy_reply(R"({"results":[],"error":"FOREIGN KEY constraint failed"})").error_code,
             SQLITE_CONSTRAINT_FOREIGNKEY);
   for (const char* const body : {"", "[]", R"({"results":[{"cols":[)", R"({"results":[{}]}x)"})

@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::string_view kHead = "{\"results\":[";
 
-// Depth 1 is the body, 2 "results", 3 an element, 4 its "cols", "rows" or "error", 5 a row.
+// Depth 1 is the body, 2 "results", 3 an element, 4 its "cols", "rows" or "error".
 class Describer : public rapidjson::BaseReaderHandler<rapidjson::UTF8<>, Describer> {
  public:
   Describer(const rapidjson::StringStream& stream, command::Outcome& outcome) : stream_(stream), outcome_(outcome) {}
@@ -56,7 +56,7 @@ class Describer : public rapidjson::BaseReaderHandler<rapidjson::UTF8<>, Describ
     const std::size_t depth = depth_--;
     if (depth >= begins_.size()) return true;
     const command::Span span{begins_[depth], position() - begins_[depth]};
-    if (depth == 5 && keys_[3] == "rows") statement_.rows.push_back(span);
+    if (depth == 4 && keys_[3] == "rows") statement_.all_rows = {span.begin + 1, span.size - 2};
     if (depth == 4 && keys_[3] == "cols") statement_.columns = span;
     if (depth == 3) {
       statement_.encoded = span;
@@ -79,8 +79,8 @@ class Describer : public rapidjson::BaseReaderHandler<rapidjson::UTF8<>, Describ
   command::Outcome& outcome_;
   command::StatementResult statement_;
   std::size_t depth_ = 0;
-  std::array<std::string, 6> keys_;      // the last one at each depth
-  std::array<std::size_t, 6> begins_{};  // of the open value at each depth
+  std::array<std::string, 5> keys_;      // the last one at each depth
+  std::array<std::size_t, 5> begins_{};  // of the open value at each depth
 };
 
 }  // namespace

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/rope.h"
 #include "command/render.h"
 #include "session/backend.h"
 
@@ -16,19 +17,35 @@ namespace rq::hrana {
 // {"message":..,"code":..,"extended_code":..}, worded as libSQL's server words it.
 std::string error_json(const command::StatementError& error);
 
-// The result of a statement that succeeded. `results` is the Outcome::results that `statement` describes.
+// Appends the result of a statement that succeeded. `results` has the bytes that `statement` describes.
 enum class WantRows : std::uint8_t { No, Yes };
-std::string result_json(std::string_view results, const command::StatementResult& statement, WantRows rows);
+void append_result(Rope& out, const Rope& results, const command::StatementResult& statement, WantRows rows);
 
-// Appends the lines of a cursor for one step: step_error, or step_begin, the rows and step_end. For a result that comes
-// in pieces, step_end is left out while `statement.more`, and step_begin if `continued`.
+// Appends the entries of a cursor for one step: step_error, or step_begin, the rows and step_end. For a result that
+// comes in pieces, step_end is left out while `statement.more`, and step_begin if `continued`.
+//
+// Each entry is a line, except for the rows. They may be on disk, so they stay the list that they are in the result.
 struct CursorStep {
   std::size_t step = 0;
   WantRows rows = WantRows::Yes;
   bool continued = false;
 };
-void append_cursor_lines(std::string& out, std::string_view results, const command::StatementResult& statement,
-                         const CursorStep& step);
+void append_cursor_step(Rope& out, const Rope& results, const command::StatementResult& statement,
+                        const CursorStep& step);
+
+// A Rope::Filter that makes a line of each of those rows, and copies all other lines.
+class RowsToLines {
+ public:
+  void operator()(std::string_view in, std::string& out);
+
+ private:
+  // Copies up to the end of the line or row, and returns the number of bytes read.
+  std::size_t copy_line(std::string_view in, std::string& out);
+  std::size_t copy_row(std::string_view in, std::string& out);
+
+  enum class Place : std::uint8_t { Between, Line, Row, String, Escape } place_ = Place::Between;
+};
+std::string rows_to_lines(std::string_view entries);
 
 // The described outcome of SqlReply::rendered, as a leader of an earlier release returns it for this format. It has
 // no counters. A body that cannot be read becomes a top-level error.

@@ -18,14 +18,18 @@ constexpr std::string_view kBadRequest = "HRANA_PROTO_ERROR", kExpired = "STREAM
 constexpr std::string_view kNoAnswer =
     "the node that keeps this stream was lost before it answered: roll the transaction back, and run it again";
 
-void append_answer(std::string& out, const Answer& answer) {
-  if (const std::string* const error = error_of(answer)) {
-    out.append("{\"type\":\"error\",\"error\":").append(*error).append("}");
-    return;
-  }
-  out += "{\"type\":\"ok\",\"response\":";
+std::string no_answer(const std::string& why) {
+  if (why.empty()) return std::string(kNoAnswer);
+  return "the request was executed, but its results could not be delivered: " + why +
+         "; roll the transaction back, and run it again";
+}
+
+void append_answer(Rope& out, const Answer& answer) {
+  if (const std::string* const error = error_of(answer))
+    return out.append("{\"type\":\"error\",\"error\":" + *error + "}");
+  out.append("{\"type\":\"ok\",\"response\":");
   append_response(out, answer);
-  out += '}';
+  out.append("}");
 }
 
 std::string baton_member(const std::string& baton) {
@@ -33,12 +37,12 @@ std::string baton_member(const std::string& baton) {
 }
 
 Reply pipeline_reply(const std::vector<Answer>& answers, const std::string& baton) {
-  Reply out{.body = baton_member(baton) + ",\"results\":["};
+  Reply out{.body = Rope(baton_member(baton) + ",\"results\":[")};
   for (const Answer& answer : answers) {
-    if (&answer != &answers.front()) out.body += ',';
+    if (&answer != &answers.front()) out.body.append(",");
     append_answer(out.body, answer);
   }
-  out.body += "]}";
+  out.body.append("]}");
   return out;
 }
 
@@ -46,14 +50,19 @@ Reply reply_of(Form form, const Conversation::Ended& ended, const std::string& b
   switch (form) {
     case Form::Pipeline:
       return pipeline_reply(ended.answers, baton);
-    case Form::Cursor:
-      return {.lines = true, .body = baton_member(baton) + "}\n" + cursor_lines(ended.answers.front().outcomes)};
+    case Form::Cursor: {
+      Reply out{.lines = true, .body = Rope(baton_member(baton) + "}\n")};
+      append_cursor_entries(out.body, ended.answers.front().outcomes);
+      out.body.append(kCursorTrailer);
+      return out;
+    }
     case Form::Execute:
     case Form::Batch: {
-      if (const std::string* const error = error_of(ended.answers.front())) return {.status = 400, .body = *error};
-      Reply out{.body = "{\"result\":"};
+      if (const std::string* const error = error_of(ended.answers.front()))
+        return {.status = 400, .body = Rope(*error)};
+      Reply out{.body = Rope("{\"result\":")};
       append_result(out.body, ended.answers.front());
-      out.body += '}';
+      out.body.append("}");
       return out;
     }
   }
@@ -85,17 +94,18 @@ Ends ends_of(const Body& body) {
 }  // namespace
 
 Reply refusal(int status, std::string_view message, std::string_view code) {
-  Reply out{.status = status, .body = error_json(message, code)};
-  out.body.pop_back();
-  out.body += ",\"error\":";  // the Go client reads this one
-  append_json_string(out.body, message);
-  out.body += '}';
-  return out;
+  std::string body = error_json(message, code);
+  body.pop_back();
+  body += ",\"error\":";  // the Go client reads this one
+  append_json_string(body, message);
+  return {.status = status, .body = Rope(body + '}')};
 }
 
 void Service::answer(Question question, Done done, Way way) {
-  std::string text = question.body;  // parsing changes it
-  Result<Body> body = parse(text, question.form);
+  Result<Body> body = [&question] {
+    std::string text = question.body;  // parsing changes it
+    return parse(text, question.form);
+  }();
   if (!body) return done(refusal(400, body.error().text(), kBadRequest));
   std::optional<pb::Baton> baton;
   if (!body->baton.empty()) {
@@ -107,15 +117,17 @@ void Service::answer(Question question, Done done, Way way) {
     if (!baton) return done(refusal(400, "the baton is none of this cluster's", kBadRequest));
   }
   const bool kept = baton && (baton->bound() || !baton->transaction().empty());
-  if (!kept || way == Way::Here || RaftId{baton->node()} == around_.self)
+  if (!kept || way == Way::Here || RaftId{baton->node()} == around_.self) {
+    std::string().swap(question.body);
     return run(question, *std::move(body), baton, done);
+  }
   const auto asked = std::make_shared<const Question>(std::move(question));
   around_.pass_on(
       RaftId{baton->node()}, *asked,
       [this, asked, body = std::make_shared<Body>(*std::move(body)), baton, done = std::move(done)](PassedOn&& there) {
         if (there.reply) return done(*std::move(there.reply));
         // What became of a COMMIT can be asked for anywhere.
-        if (there.open && ends_of(*body) == Ends::No) return done(refusal(503, kNoAnswer, kUnknown));
+        if (there.open && ends_of(*body) == Ends::No) return done(refusal(503, no_answer(there.why), kUnknown));
         asked->caller.on_net_thread([=, this] { run(*asked, std::move(*body), baton, done); });
       });
 }
@@ -156,8 +168,8 @@ void Service::run(const Question& question, Body&& body, const std::optional<pb:
         }
         if (ended.rest)
           return done({.lines = true,
-                       .body = baton_member(next) + "}\n",
-                       .more = cursor_rows(around_.backend, caller, *std::move(ended.rest))});
+                       .body = Rope(baton_member(next) + "}\n"),
+                       .more = cursor_rows(around_.backend, caller, *std::move(ended.rest), kCursorTrailer)});
         done(ended.lost ? lost(*ended.lost) : reply_of(form, ended, next));
       });
 }

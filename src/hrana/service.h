@@ -12,6 +12,7 @@
 
 #include "base/byte_source.h"
 #include "base/clock.h"
+#include "base/rope.h"
 #include "base/types.h"
 #include "hrana/baton.h"
 #include "hrana/conversation.h"
@@ -29,8 +30,8 @@ struct Question {
 
 struct Reply {
   int status = 200;
-  bool lines = false;  // the body isn't one JSON text but one a line
-  std::string body;
+  bool lines = false;  // the body has the entries of a cursor, to be read through RowsToLines
+  Rope body;
   std::shared_ptr<ByteSource> more = {};  // what follows `body`; null: nothing
 };
 using Done = std::function<void(Reply&&)>;
@@ -38,6 +39,7 @@ using Done = std::function<void(Reply&&)>;
 struct PassedOn {
   std::optional<Reply> reply;  // nullopt: that node gave none
   bool open = false;           // and may have done something
+  std::string why = {};        // it responded, but its results could not be fetched
 };
 
 // The body of all that isn't 200.

@@ -4,6 +4,9 @@
 #include <gtest/gtest.h>
 
 #include <deque>
+#include <future>
+
+#include "base/spill.h"
 
 namespace rq::hrana {
 namespace {
@@ -54,6 +57,14 @@ class Node final : public session::Backend {
   bool supports_sessions() const override { return true; }
 };
 
+// A Reply as its client reads it.
+struct Received {
+  int status = 0;
+  bool lines = false;
+  std::string body;
+  std::shared_ptr<ByteSource> more;
+};
+
 class HranaService : public ::testing::Test {
  protected:
   Service::Around around(Node& node, Clock& clock, Rng& rng, std::uint64_t self,
@@ -65,20 +76,23 @@ class HranaService : public ::testing::Test {
             .keys = [this] { return keys_; },
             .pass_on = std::move(pass_on)};
   }
-  Reply ask(Service& service, Form form, std::string body, const std::string& user = "") {
-    Reply out{.status = 0};
+  Received ask(Service& service, Form form, std::string body, const std::string& user = "") {
+    Received out;
     Question question{.form = form, .body = std::move(body), .caller = {}};
     question.caller.credentials.username = user;
     question.caller.on_net_thread = [](const std::function<void()>& work) { work(); };
     question.caller.version = version_;
     question.caller.gone = [this] { return gone_; };
     question.caller.takes_pieces = form == Form::Cursor;
-    service.answer(std::move(question), [&](Reply&& reply) { out = std::move(reply); });
+    service.answer(std::move(question), [&](Reply&& reply) {
+      const std::string bytes = std::move(reply.body).to_string();
+      out = {reply.status, reply.lines, reply.lines ? rows_to_lines(bytes) : bytes, std::move(reply.more)};
+    });
     return out;
   }
   // The answer to requests on the stream that `baton_` is of.
   std::string ask(const std::string& requests, int status = 200) {
-    const Reply reply = ask(
+    const Received reply = ask(
         service_, Form::Pipeline,
         R"({"baton":)" + (baton_.empty() ? "null" : '"' + baton_ + '"') + R"(,"requests":[)" + requests + "]}");
     EXPECT_EQ(reply.status, status) << reply.body;
@@ -361,7 +375,7 @@ TEST_F(HranaService, AnotherNodeGoesOnWhereThisOneIsGone) {
   open_ = false;
   baton_.clear();
   ask(R"({"type":"store_sql","sql_id":3,"sql":"a"})");
-  const Reply reply = there(execute("d"));
+  const Received reply = there(execute("d"));
   EXPECT_EQ(reply.status, 400);
   EXPECT_NE(reply.body.find("STREAM_EXPIRED"), std::string::npos);
 }
@@ -385,7 +399,7 @@ TEST_F(HranaService, BatonsOfThePreviousKeyAreAcceptedUntilTheirStreamsExpire) {
 }
 
 TEST_F(HranaService, ACursorHasALineForEachRow) {
-  const Reply reply = ask(
+  const Received reply = ask(
       service_, Form::Cursor,
       R"({"batch":{"steps":[)" + step("SELECT") + "," + step("bad") + "," + step("a", ok(1)) + "," + step("a") + "]}}");
   EXPECT_TRUE(reply.lines);
@@ -420,19 +434,20 @@ session::SqlReply piece(const std::string& value, bool more, const std::string& 
   reply.transaction.ticket = ticket;
   return reply;
 }
+Piece next_of(ByteSource& source) {
+  const auto promise = std::make_shared<std::promise<Piece>>();
+  source.next([promise](Result<Piece> piece) { promise->set_value(*std::move(piece)); });
+  return promise->get_future().get();
+}
 std::string all_of(ByteSource& source) {
   std::string out;
-  for (bool last = false; !last;)
-    source.next([&](Result<Piece> piece) {
-      out += piece->bytes;
-      last = piece->last;
-    });
+  for (Piece piece; !piece.last; out += piece.bytes) piece = next_of(source);
   return out;
 }
 
 TEST_F(HranaService, RowsOfALongReadGoOutAsTheyAreRead) {
   node_.next = {piece("old", true, ""), piece("1", true, "tx"), piece("2", true, "tx"), piece("3", false, "tx")};
-  Reply reply = ask(service_, Form::Cursor, R"({"batch":{"steps":[)" + step("SELECT") + "]}}");
+  Received reply = ask(service_, Form::Cursor, R"({"batch":{"steps":[)" + step("SELECT") + "]}}");
   EXPECT_EQ(reply.body.find('\n'), reply.body.size() - 1);
   ASSERT_TRUE(reply.more);
   EXPECT_EQ(all_of(*reply.more), R"({"type":"step_begin","step":0,"cols":[{"name":"a","decltype":null}]})"
@@ -455,8 +470,8 @@ TEST_F(HranaService, ALongReadEndsEarly) {
   const std::string question = R"({"batch":{"steps":[)" + step("SELECT") + "]}}";
   // The client has gone.
   node_.next = {piece("old", true, ""), piece("1", true, "tx")};
-  Reply reply = ask(service_, Form::Cursor, question);
-  reply.more->next([](const Result<Piece>& piece) { EXPECT_FALSE(piece->last); });
+  Received reply = ask(service_, Form::Cursor, question);
+  EXPECT_FALSE(next_of(*reply.more).last);
   reply.more.reset();
   EXPECT_EQ(node_.asked.back(), "tx:Q COMMIT");
   // The transaction has ended.
@@ -473,10 +488,32 @@ TEST_F(HranaService, ALongReadEndsEarly) {
   EXPECT_EQ(node_.asked, (Asked{"Q SELECT", "readonly:Q SELECT", "Q SELECT"}));
 }
 
+TEST_F(HranaService, AResultWithoutRoomInMemoryOrOnDiskBecomesTheErrorOfItsStatement) {
+  configure_spills({.directory = "/dev/null", .chunk_bytes = 1000, .memory_bytes = 0, .head_bytes = 0});
+  MemoryBudget::Reservation others(process_budget(), MemoryBudget::Use::Buffer);
+  others.force_resize(process_budget().stats().capacity);
+  node_.next = {piece(std::string(Rope::kPieceBytes, 'x'), false, ""), piece(std::string(2000, 'y'), false, "")};
+  std::promise<Reply> reply;
+  const std::string requests = execute("SELECT") + "," + execute("SELECT") + "," + execute("a");
+  service_.answer({.body = R"({"requests":[)" + requests + "]}",
+                   .caller = {.on_net_thread = [](const std::function<void()>& work) { work(); }}},
+                  [&](Reply&& given) { reply.set_value(std::move(given)); });
+  const Rope body = reply.get_future().get().body;
+  configure_spills({});
+  ASSERT_TRUE(body.intact());
+  const std::string text = body.read(0, body.size()).value_or("");
+  const std::string rest = text.substr(text.find(R"({"type":"error")"));
+  EXPECT_GT(text.size() - rest.size(), Rope::kPieceBytes);
+  EXPECT_NE(rest.find("was executed, but its results could not be delivered"), std::string::npos) << rest;
+  EXPECT_TRUE(rest.ends_with(R"("code":"RESPONSE_TOO_LARGE"}},{"type":"ok","response":{"type":"execute","result":)" +
+                             std::string(kInserted) + "}}]}"))
+      << rest;
+}
+
 TEST_F(HranaService, VersionOneHasNoStreams) {
   EXPECT_EQ(ask(service_, Form::Execute, R"({"stmt":{"sql":"a"}})").body,
             "{\"result\":" + std::string(kInserted) + "}");
-  const Reply failed = ask(service_, Form::Execute, R"({"stmt":{"sql":"bad"}})");
+  const Received failed = ask(service_, Form::Execute, R"({"stmt":{"sql":"bad"}})");
   EXPECT_EQ(failed.status, 400);
   EXPECT_EQ(failed.body, kError);
   EXPECT_EQ(ask(service_, Form::Batch, R"({"batch":{"steps":[)" + step("bad") + "]}}").body,

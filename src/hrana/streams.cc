@@ -7,12 +7,6 @@
 namespace rq::hrana {
 namespace {
 
-std::size_t bytes_of(const Stream& stream) {
-  std::size_t bytes = 0;
-  for (const auto& [id, text] : stream.texts) bytes += text.size();
-  return bytes;
-}
-
 Stream stream_of(const pb::Baton& baton) {
   Stream stream{.session = session::load(baton)};
   if (baton.undone() && baton.aborted().empty()) {
@@ -83,7 +77,7 @@ pb::Baton Streams::give_back(const Taken& taken, Stream&& stream, const std::str
   record.busy = false;
   record.committed = commits;
   text_bytes_ -= record.text_bytes;
-  record.text_bytes = bytes_of(stream);
+  record.text_bytes = stream.texts.bytes();
   text_bytes_ += record.text_bytes;
   record.stream = std::move(stream);
   make_room();

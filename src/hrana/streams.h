@@ -13,6 +13,7 @@
 #include <unordered_map>
 
 #include "base/clock.h"
+#include "base/memory_budget.h"
 #include "base/result.h"
 #include "base/types.h"
 #include "hrana/baton.pb.h"
@@ -24,7 +25,7 @@ class Streams {
  public:
   struct Limits {
     std::size_t count = 100'000;
-    std::size_t text_bytes = 256u << 20;  // of what clients stored
+    std::size_t text_bytes = process_budget().scaled(256u << 20, 32);  // of what clients stored
     std::chrono::nanoseconds idle = std::chrono::hours(6);
   };
   // A stream on loan for one request.

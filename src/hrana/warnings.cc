@@ -51,7 +51,7 @@ class Warnings::Check final : public session::SqlCall {
   bool canceled() const override { return false; }
   // A check that failed is repeated with a later write.
   void done(session::SqlReply&& reply) override {
-    if (reply.outcome.statements.empty() || reply.outcome.statements.front().rows.empty()) return;
+    if (reply.outcome.statements.empty() || reply.outcome.statements.front().all_rows.size == 0) return;
     if (warnings_.claim(warnings_.next_foreign_key_warning_, kRepeatAfter))
       log::warn("libsql",
                 "a libSQL client writes with foreign keys not enforced: unlike in libSQL, references are not checked "

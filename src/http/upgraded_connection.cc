@@ -1,8 +1,9 @@
 // Invariants
 //   1. At most one read and one write (a message or the close frame) of Beast's stream are in progress, and each keeps
-//      this object alive.
+//      this object alive. Fetching the next fragment counts as writing.
 //   2. Once closing_since_ is set, the handler receives no message and send() queues none.
 //   3. The handler's closed() is called exactly once, and never from within a call that the handler made.
+//   4. While admitting_, nothing is read, and large_ may be in use by a spill thread.
 #include "http/upgraded_connection.h"
 
 #include <poll.h>
@@ -12,6 +13,8 @@
 #include <optional>
 #include <utility>
 
+#include "base/log.h"
+#include "base/spill.h"
 #include "http/server_parts.h"
 
 #pragma GCC diagnostic push
@@ -29,7 +32,7 @@ namespace websocket = beast::websocket;
 
 constexpr std::size_t kReadMin = 4096, kReadMax = std::size_t{256} * 1024, kWriteMax = std::size_t{64} * 1024;
 // Messages up to this size are allowed before authentication, and do not count toward Limits::collected_bytes.
-constexpr std::size_t kSmallMessage = std::size_t{64} * 1024;
+constexpr std::size_t kSmallMessage = kUnreservedBytes;
 constexpr std::size_t kCongestedBytes = std::size_t{1} << 20;
 constexpr std::size_t kReasonMax = 123;  // RFC 6455 section 5.5
 constexpr auto kCloseTime = std::chrono::seconds(1);
@@ -118,7 +121,8 @@ class WebSocketConnection final : public UpgradedConnection,
  public:
   WebSocketConnection(std::shared_ptr<Http1Connection> connection, Stream& stream, std::string received)
       : connection_(std::move(connection)), server_(connection_->owner().server), stream_(stream),
-        socket_(*connection_, stream, std::move(received)) {}
+        socket_(*connection_, stream, std::move(received)),
+        queue_memory_(*server_.limits().budget, MemoryBudget::Use::Buffer) {}
 
   void start(const Request& request, Upgrade upgrade);
 
@@ -128,10 +132,11 @@ class WebSocketConnection final : public UpgradedConnection,
   void disconnected() override {
     begin_closing();
     discharge();
+    waiter_ = {};
   }
 
   // WebSocket
-  void send(std::string&& message) override;
+  void send(Rope&& message) override;
   bool congested() const override { return queued_bytes_ >= kCongestedBytes; }
   void resume() override { read(); }
   void close(CloseCode code, std::string_view reason) override;
@@ -139,12 +144,26 @@ class WebSocketConnection final : public UpgradedConnection,
   void post(std::function<void()> work) override;
 
  private:
+  struct Outgoing {
+    std::size_t size = 0;
+    std::string bytes;                      // a small message, or the fragment that is being sent
+    std::shared_ptr<ByteSource> fragments;  // null: it is small
+  };
+
   void read();
   void on_read(const error_code& error, std::size_t size);
+  void on_large_read();
+  void wait_for_memory();
+  void deliver_large();
+  void refuse(const Error& why);
+  void off_thread(std::function<Result<>()> work, void (WebSocketConnection::*then)());
+  std::size_t large_cost() const { return request_cost(received_); }
   bool charge();
   void discharge() { server_.collected.fetch_sub(std::exchange(charged_, 0), std::memory_order_relaxed); }
   void write();
-  void on_written(const error_code& error);
+  void write_fragment(Result<Piece>&& piece);
+  void on_written(const error_code& error, bool message_done);
+  void charge_queue() { queue_memory_.force_resize(small_bytes_ - small_bytes_ % kUnreservedBytes); }
   void begin_closing();
   void ping();
   bool client_hung_up();
@@ -155,15 +174,20 @@ class WebSocketConnection final : public UpgradedConnection,
   Stream& stream_;
   websocket::stream<Wire, false> socket_;
   std::shared_ptr<WebSocketHandler> handler_;  // null during the handshake and after closed()
-  std::string message_;                        // its first received_ bytes have arrived
-  std::size_t received_ = 0, charged_ = 0;
-  std::deque<std::string> queue_;  // while writing_, the front is being sent
-  std::size_t queued_bytes_ = 0;
+  // The message that is arriving has received_ bytes so far: those of large_, then the first filled_ of message_.
+  Rope large_;
+  std::string message_;
+  std::size_t received_ = 0, filled_ = 0, charged_ = 0;
+  MemoryBudget::Waiter waiter_;
+  MemoryBudget::Reservation message_memory_;
+  std::deque<Outgoing> queue_;                          // while writing_, the front is being sent
+  std::size_t queued_bytes_ = 0, small_bytes_ = 0;      // of all messages; of the small ones
+  MemoryBudget::Reservation queue_memory_;              // for the small ones: ropes account for themselves
   std::optional<websocket::close_reason> close_frame_;  // to be sent after queue_
   std::optional<SteadyTime> closing_since_;
   const SteadyTime opened_ = steady_now();
   SteadyTime pinged_ = opened_;
-  bool reading_ = false, writing_ = false, pinging_ = false;
+  bool reading_ = false, admitting_ = false, writing_ = false, pinging_ = false;
 };
 
 void WebSocketConnection::start(const Request& request, Upgrade upgrade) {
@@ -190,13 +214,13 @@ void WebSocketConnection::start(const Request& request, Upgrade upgrade) {
 // ---- reading
 
 void WebSocketConnection::read() {
-  if (reading_ || closing_since_ || !handler_ || server_.stopping()) return;
+  if (reading_ || admitting_ || closing_since_ || !handler_ || server_.stopping()) return;
   if (received_ == 0 && (congested() || !handler_->wants_message())) return;
   reading_ = true;
   socket_.read_message_max(handler_->authenticated() ? server_.limits().body_bytes : kSmallMessage);
-  message_.resize(std::max(message_.size(), received_ + std::clamp(received_, kReadMin, kReadMax)));
+  message_.resize(std::max(message_.size(), filled_ + std::clamp(received_, kReadMin, kReadMax)));
   socket_.async_read_some(
-      net::buffer(message_.data() + received_, message_.size() - received_),
+      net::buffer(message_.data() + filled_, message_.size() - filled_),
       [self = shared_from_this()](const error_code& error, std::size_t size) { self->on_read(error, size); });
 }
 
@@ -207,13 +231,70 @@ void WebSocketConnection::on_read(const error_code& error, std::size_t size) {
   if (error || closing_since_) return connection_->close();
   if (!socket_.got_text()) return close(CloseCode::UnsupportedData, "only text messages are supported");
   received_ += size;
-  if (!charge()) return close(CloseCode::TryAgainLater, "too many large requests are being received; retry later");
+  filled_ += size;
+  if (received_ > kSmallMessage) return on_large_read();
   if (socket_.is_message_done() && !server_.stopping()) {
-    message_.resize(std::exchange(received_, 0));
-    discharge();
-    handler_->receive(std::exchange(message_, {}));
+    message_.resize(filled_);
+    received_ = filled_ = 0;
+    handler_->receive(std::exchange(message_, {}), {});
   }
   read();
+}
+
+// As with an HTTP body, only a complete message waits for the memory to run it, so incomplete ones cannot deadlock.
+void WebSocketConnection::on_large_read() {
+  if (!charge()) return close(CloseCode::TryAgainLater, "too many large requests are being received; retry later");
+  MemoryBudget& budget = *server_.limits().budget;
+  if (large_cost() > budget.largest()) return refuse(budget.refuse(large_cost()));
+  const bool complete = socket_.is_message_done();
+  if (!complete && filled_ < kReadMax) return read();
+  message_.resize(std::exchange(filled_, 0));
+  off_thread([this, chunk = std::exchange(message_, {})] { return large_.store(chunk); },
+             complete ? &WebSocketConnection::wait_for_memory : &WebSocketConnection::read);
+}
+
+void WebSocketConnection::wait_for_memory() {
+  admitting_ = true;
+  const auto granted = [self = shared_from_this()](Result<MemoryBudget::Reservation> result) {
+    self->post([self, memory = std::make_shared<Result<MemoryBudget::Reservation>>(std::move(result))] {
+      if (self->closing_since_) return;
+      if (!*memory) return self->refuse(memory->error());
+      self->message_memory_ = *std::move(*memory);
+      self->off_thread(
+          [self]() -> Result<> {
+            RQ_TRY(self->message_, std::exchange(self->large_, {}).read(0, self->received_));
+            return {};
+          },
+          &WebSocketConnection::deliver_large);
+    });
+  };
+  const Limits& limits = server_.limits();
+  waiter_ = limits.budget->wait(large_cost(), steady_now() + limits.memory_wait, granted);
+}
+
+void WebSocketConnection::deliver_large() {
+  if (server_.stopping()) return;
+  received_ = 0;
+  discharge();
+  handler_->receive(std::exchange(message_, {}), std::move(message_memory_));
+  read();
+}
+
+// The message has not been parsed, so there is no request to respond to.
+void WebSocketConnection::refuse(const Error& why) {
+  close(why.code == Errc::TooLarge ? CloseCode::MessageTooBig : CloseCode::TryAgainLater, why.text());
+}
+
+// Runs `work` on a spill thread, and then `then` on the net thread unless the socket is closing.
+void WebSocketConnection::off_thread(std::function<Result<>()> work, void (WebSocketConnection::*then)()) {
+  admitting_ = true;
+  post_spill_io([self = shared_from_this(), work = std::move(work), then] {
+    self->post([self, done = work(), then] {
+      self->admitting_ = false;
+      if (!done) self->refuse(done.error());
+      if (!self->closing_since_) (self.get()->*then)();
+    });
+  });
 }
 
 // False: the large requests of all connections together exceed their limit.
@@ -226,30 +307,60 @@ bool WebSocketConnection::charge() {
 
 // ---- writing
 
-void WebSocketConnection::send(std::string&& message) {
+void WebSocketConnection::send(Rope&& message) {
   if (closing_since_) return;
-  queued_bytes_ += message.size();
-  queue_.push_back(std::move(message));
+  Outgoing& outgoing = queue_.emplace_back(Outgoing{.size = message.size()});
+  queued_bytes_ += outgoing.size;
+  if (message.is_small()) {
+    outgoing.bytes = std::move(message).to_string();
+    small_bytes_ += outgoing.size;
+    charge_queue();
+  } else {
+    outgoing.fragments = message.source();
+  }
   write();
 }
 
 void WebSocketConnection::write() {
   if (writing_ || connection_->closed()) return;
   writing_ = !queue_.empty() || close_frame_;
+  if (!queue_.empty() && queue_.front().fragments)
+    return queue_.front().fragments->next([self = shared_from_this()](Result<Piece> piece) {
+      self->post([self, piece = std::move(piece)]() mutable { self->write_fragment(std::move(piece)); });
+    });
   if (!queue_.empty())
     return socket_.async_write(
-        net::buffer(queue_.front()),
-        [self = shared_from_this()](const error_code& error, std::size_t) { self->on_written(error); });
+        net::buffer(queue_.front().bytes),
+        [self = shared_from_this()](const error_code& error, std::size_t) { self->on_written(error, true); });
   if (close_frame_)
     socket_.async_close(*close_frame_, [self = shared_from_this()](const error_code&) { self->connection_->close(); });
 }
 
-void WebSocketConnection::on_written(const error_code& error) {
+void WebSocketConnection::write_fragment(Result<Piece>&& piece) {
+  if (connection_->closed()) return;
+  if (!piece) {
+    log::error("http", "a WebSocket message was cut off: " + piece.error().text());
+    close(CloseCode::InternalError, "a response was cut off: " + piece.error().text());
+    queue_.clear();  // only a close frame may follow an unfinished message
+    writing_ = false;
+    return write();
+  }
+  queue_.front().bytes = std::move(piece->bytes);
+  socket_.async_write_some(piece->last, net::buffer(queue_.front().bytes),
+                           [self = shared_from_this(), last = piece->last](const error_code& error, std::size_t) {
+                             self->on_written(error, last);
+                           });
+}
+
+void WebSocketConnection::on_written(const error_code& error, bool message_done) {
   connection_->owner().serve(connection_.get());
   writing_ = false;
   if (error) return connection_->close();
+  if (!message_done) return write();
   const bool was_congested = congested();
-  queued_bytes_ -= queue_.front().size();
+  queued_bytes_ -= queue_.front().size;
+  if (!queue_.front().fragments) small_bytes_ -= queue_.front().size;
+  charge_queue();
   queue_.pop_front();
   write();
   if (!was_congested || congested() || closing_since_) return;
@@ -278,7 +389,7 @@ void WebSocketConnection::close(CloseCode code, std::string_view reason) {
 }
 
 void WebSocketConnection::abort(CloseCode code, std::string_view reason) {
-  if (!queue_.empty()) return connection_->reset();  // a close frame cannot interrupt a message
+  if (!queue_.empty()) return connection_->reset();  // a close frame cannot interrupt a frame
   close(code, reason);
 }
 

@@ -4,6 +4,8 @@
 // client and disconnects one that stays silent, stalls within a message or does not read. When the server stops, it
 // reads no more messages, waits for the handler to finish its requests, and closes with CloseCode::GoingAway.
 //
+// Memory: large messages of either direction are kept in ropes, which spill, and count against the memory budget.
+//
 // Threads: everything is called on the connection's net thread, except WebSocket::post(). No WebSocket method calls the
 // handler back before it returns.
 #pragma once
@@ -14,6 +16,10 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
+
+#include "base/memory_budget.h"
+#include "base/rope.h"
 
 namespace rq::http {
 
@@ -22,14 +28,18 @@ enum class CloseCode : std::uint16_t {
   ProtocolError = 1002,
   UnsupportedData = 1003,
   PolicyViolation = 1008,
+  MessageTooBig = 1009,
+  InternalError = 1011,
   TryAgainLater = 1013,
 };
 
 class WebSocket {
  public:
   virtual ~WebSocket() = default;
-  // Queues a message. Does nothing once the socket is closing.
-  virtual void send(std::string&& message) = 0;
+  // Queues a message. Does nothing once the socket is closing. A large one is sent in fragments as the client reads
+  // them. If the rope cannot be read, the socket closes with CloseCode::InternalError instead of the final fragment.
+  virtual void send(Rope&& message) = 0;
+  void send(std::string&& message) { send(Rope(std::move(message))); }
   // The client reads more slowly than messages are queued. WebSocketHandler::drained() reports the end of that.
   virtual bool congested() const = 0;
   // Continues reading, after WebSocketHandler::wants_message() has become true again.
@@ -45,7 +55,8 @@ class WebSocket {
 class WebSocketHandler {
  public:
   virtual ~WebSocketHandler() = default;
-  virtual void receive(std::string&& message) = 0;
+  // `memory`: the request_cost() of a large message, to be kept until the request has run.
+  virtual void receive(std::string&& message, MemoryBudget::Reservation memory) = 0;
   // False: the socket is not read, so that TCP flow control slows the client down.
   virtual bool wants_message() const = 0;
   // Until then messages must be small, Limits::header_time applies, and the server may close the socket to make room.

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <atomic>
 #include <new>
 #include <thread>
@@ -28,12 +29,14 @@ std::string frame(std::string_view text, std::size_t size = 0) {
   return out.append(4, '\0').append(text);
 }
 
-// Echoes. "login" authenticates, "flood" sends more than any buffer holds, "pause" stops the reading.
+// Echoes. "login" authenticates, "flood" sends more than any buffer holds, "pause" stops the reading,
+// "lose" sends a message whose end cannot be read.
 class Echo final : public WebSocketHandler {
  public:
   Echo(std::shared_ptr<WebSocket> socket, std::atomic<int>& closings)
       : socket_(std::move(socket)), closings_(closings) {}
-  void receive(std::string&& message) override {
+  void receive(std::string&& message, MemoryBudget::Reservation /*memory*/) override {
+    if (message == "lose") return send_what_is_lost();
     if (message == "throw") throw std::bad_alloc();
     authenticated_ = authenticated_ || message == "login";
     paused_ = message == "pause";
@@ -47,6 +50,13 @@ class Echo final : public WebSocketHandler {
   void closed() override { ++closings_; }
 
  private:
+  void send_what_is_lost() {
+    Rope message(std::string(Rope::kPieceBytes, 'x'));
+    message.add_lost(1, {Errc::Io, "disk failure"});
+    socket_->send(std::move(message));
+    socket_->send("later");
+  }
+
   const std::shared_ptr<WebSocket> socket_;
   std::atomic<int>& closings_;
   bool authenticated_ = false, paused_ = false;
@@ -75,13 +85,17 @@ class WebSocketServer : public ::testing::Test, public Service {
     client.send(std::string(kHandshake) + frame(first));
     EXPECT_TRUE(gets(client, "<" + first + ">"));
   }
-  bool closings_reach(int count) {
+  static bool becomes(const std::function<bool()>& condition) {
     const auto deadline = std::chrono::steady_clock::now() + 10s;
-    while (closings_ < count && std::chrono::steady_clock::now() < deadline) std::this_thread::sleep_for(1ms);
-    return closings_ == count;
+    while (!condition() && std::chrono::steady_clock::now() < deadline) std::this_thread::sleep_for(1ms);
+    return condition();
+  }
+  bool closings_reach(int count) {
+    return becomes([&] { return closings_ >= count; }) && closings_ == count;
   }
 
   std::atomic<int> closings_{0};
+  MemoryBudget budget_{std::size_t{16} << 20};
   std::unique_ptr<Server> server_;
   int port_ = 0;
 };
@@ -129,6 +143,59 @@ TEST_F(WebSocketServer, LargeMessagesShareTheLimitOfLargeRequests) {
     while (server_->connections() > 0) std::this_thread::sleep_for(1ms);
     closings_ = 0;
   }
+}
+
+TEST_F(WebSocketServer, ALargeMessageWaitsForMemory) {
+  Limits limits;
+  limits.budget = &budget_;
+  start(limits);
+  MemoryBudget::Reservation others(budget_, MemoryBudget::Use::Work);
+  ASSERT_TRUE(others.try_resize(budget_.largest()));
+  Client large(port_), small(port_), oversized(port_);
+  for (Client* client : {&large, &small, &oversized}) dial(*client);
+  large.send(frame(std::string(700'000, 'z') + "y") + frame("next"));
+  ASSERT_TRUE(becomes([this] { return budget_.stats().waiting == 1; }));
+  small.send(frame("small"));
+  EXPECT_TRUE(gets(small, "<small>"));
+  oversized.send(frame(std::string(budget_.largest() / 5, 'x')));
+  EXPECT_TRUE(gets(oversized, "\x03\xf1request is too large for the memory"));  // close code 1009
+  others.release();
+  const std::string got = large.read_until("<next>");
+  EXPECT_EQ(std::ranges::count(got, 'z'), 700'000);
+  EXPECT_LT(got.find("zy>"), got.find("<next>"));
+  EXPECT_EQ(budget_.stats().work, 0U);
+}
+
+TEST_F(WebSocketServer, ALargeMessageThatGetsNoMemoryClosesItsSocket) {
+  Limits limits;
+  limits.budget = &budget_;
+  limits.memory_wait = 0ms;
+  start(limits);
+  MemoryBudget::Reservation others(budget_, MemoryBudget::Use::Work);
+  ASSERT_TRUE(others.try_resize(budget_.largest()));
+  Client client(port_);
+  dial(client);
+  client.send(frame(std::string(700'000, 'x')));
+  ASSERT_TRUE(becomes([this] {
+    budget_.expire(std::chrono::steady_clock::now());
+    return closings_ == 1;
+  }));
+  EXPECT_TRUE(gets(client, "\x03\xf5not enough memory"));  // close code 1013
+}
+
+TEST_F(WebSocketServer, AMessageThatCannotBeReadToItsEndIsNeverFinished) {
+  start({});
+  Client client(port_);
+  dial(client);
+  client.send(frame("lose"));
+  const std::string got = client.read_until("disk failure");
+  ASSERT_GT(got.size(), Rope::kPieceBytes + 12);
+  EXPECT_EQ(got[0], '\x01');  // a text frame without FIN, whose header has 10 bytes
+  const std::string rest = got.substr(10 + Rope::kPieceBytes);
+  EXPECT_EQ(rest[0], '\x88');  // a close frame
+  EXPECT_EQ(rest.substr(2),
+            "\x03\xf3"
+            "a response was cut off: disk failure");  // code 1011
 }
 
 TEST_F(WebSocketServer, OnlyAnUnauthenticatedSocketIsClosedToMakeRoom) {

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "base/assert.h"
+#include "base/spill.h"
 #include "command/counters.h"
 
 namespace rq::session {
@@ -18,6 +19,8 @@ namespace {
 
 using Mode = Step::Mode;
 using sql::Verb;
+
+constexpr std::size_t kTinyResult = 256;  // bytes: less than the Outcome that refers to it
 
 Outcome error_outcome(int code, std::string message) {
   return {.result = {.error = command::StatementError{.code = code, .message = std::move(message)}}};
@@ -28,8 +31,7 @@ bool stops(const command::StatementResult& result) { return result.error && !res
 
 // The outcomes of a step's own statements, up to the first error. An error in a setting, or of the request as a whole,
 // becomes the error of the statement that was due.
-std::vector<Outcome> outcomes_of(command::Outcome&& reply, std::size_t settings) {
-  const auto bytes = std::make_shared<const std::string>(std::move(reply.results));
+std::vector<Outcome> outcomes_of(command::Outcome&& reply, const std::shared_ptr<Rope>& bytes, std::size_t settings) {
   std::vector<Outcome> outcomes;
   for (std::size_t i = 0; i < reply.statements.size(); ++i) {
     const bool failed = stops(reply.statements[i]);
@@ -88,6 +90,14 @@ std::string_view code_name(Errc code) {
     default:
       return "SQLITE_ERROR";
   }
+}
+
+void report_if_lost(Outcome& outcome) {
+  if (!outcome.bytes) return;
+  command::Outcome own{.statements = {outcome.result}};
+  own.spilled.append(*outcome.bytes, outcome.result.encoded.begin, outcome.result.encoded.size);
+  command::report_lost_results(own);
+  outcome.result = std::move(own.statements.front());
 }
 
 class Session::Call final : public SqlCall {
@@ -203,6 +213,43 @@ Session::Progress Session::send() {
 
 void Session::received(SqlReply&& reply) {
   reply_ = std::move(reply);
+  const command::Outcome& outcome = reply_.outcome;
+  const std::size_t size = outcome.results.size() + reply_.rendered.size();
+  const bool first = !results_ && reply_.rendered.empty();
+  const bool small = size <= kTinyResult || (!lost_results_ && appended_ + size < spill_options().chunk_bytes);
+  if (first || (small && outcome.spilled.empty())) {
+    keep_results(Keep::InMemory);
+    return reply_ready();
+  }
+  post_spill_io([this, owner = resume_] {
+    keep_results(Keep::MayBlock);
+    reply_ready();
+  });
+}
+
+// Moves the bytes of reply_ to the end of results_.
+void Session::keep_results(Keep keep) {
+  command::Outcome& outcome = reply_.outcome;
+  if (!reply_.rendered.empty() && client_.read_legacy)
+    outcome = client_.read_legacy(std::exchange(reply_.rendered, {}));
+  Rope bytes = command::take_results(outcome);
+  if (!results_) {
+    results_ = std::make_shared<Rope>(std::move(bytes));
+    return;
+  }
+  for (command::StatementResult& statement : outcome.statements)
+    for (command::Span* span : {&statement.encoded, &statement.columns, &statement.all_rows})
+      span->begin += results_->size();
+  if (keep == Keep::InMemory) {
+    appended_ += bytes.size();
+    results_->append(bytes);
+  } else {
+    appended_ = 0;
+    lost_results_ = !results_->store(bytes);
+  }
+}
+
+void Session::reply_ready() {
   if (!meeting_.is_second()) return;
   client_.on_net_thread([this, resume = resume_] {
     take_reply();
@@ -218,12 +265,7 @@ void Session::received(SqlReply&& reply) {
 void Session::record(Outcome&& outcome) {
   const Statement& statement = rest().front();
   const bool was_open = state_.nesting.open();
-  if (outcome.failed()) {
-    const bool unavailable = outcome.failure && outcome.failure->code != Errc::DisallowedPragma &&
-                             state_.aborted.empty();
-    stopped_ = stopped_ || on_error_ != OnError::Continue || unavailable;
-    rolls_back_ = on_error_ == OnError::Rollback && began_;
-  } else if (task_ == Task::Run) {
+  if (task_ == Task::Run && !outcome.failure && !stops(outcome.result)) {
     // In a transaction SQLite ignores foreign_keys, and the transaction itself keeps defer_foreign_keys.
     const bool of_transaction = sql::same_name(statement.facts.pragma_name, "foreign_keys") ||
                                 sql::same_name(statement.facts.pragma_name, "defer_foreign_keys");
@@ -231,6 +273,12 @@ void Session::record(Outcome&& outcome) {
     state_.nesting.apply(statement);
     if (was_open != state_.nesting.open()) began_ = !was_open;
     if (was_open && !state_.nesting.open()) state_.end_transaction();
+  }
+  if (outcome.failed()) {
+    const bool unavailable = outcome.failure && outcome.failure->code != Errc::DisallowedPragma &&
+                             state_.aborted.empty();
+    stopped_ = stopped_ || on_error_ != OnError::Continue || unavailable;
+    rolls_back_ = on_error_ == OnError::Rollback && began_;
   }
   report_.outcomes.push_back(std::move(outcome));
 }
@@ -255,13 +303,10 @@ void Session::take_reply() {
   }
   if (step_.count == 0) return state_.end_transaction();  // nobody else has the ticket: at worst it times out
   if (reply.failure) return take_failure(*reply.failure);
-  if (!reply.rendered.empty()) {
-    if (!client_.read_legacy) return take_failure({Errc::Internal, "the leader's response has no statement results"});
-    reply.outcome = client_.read_legacy(reply.rendered);
-  }
+  if (!reply.rendered.empty()) return take_failure({Errc::Internal, "the leader's response has no statement results"});
   report_.raft_index = std::max(report_.raft_index, reply.outcome.raft_index);
   const std::optional<command::Counters> counters = reply.outcome.counters;
-  std::vector<Outcome> outcomes = outcomes_of(std::move(reply.outcome), step_.settings);
+  std::vector<Outcome> outcomes = outcomes_of(std::move(reply.outcome), results_, step_.settings);
   if (step_.may_write && !outcomes.empty() && tried_to_write(outcomes.back().result)) {
     retry_ = Retry::AsWrite;
     return;

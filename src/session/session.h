@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "base/meeting.h"
+#include "base/rope.h"
 #include "session/backend.h"
 #include "session/plan.h"
 #include "session/script.h"
@@ -49,11 +50,15 @@ struct Client {
 struct Outcome {
   std::optional<Error> failure;     // the node did not run it, or its fate is unknown (Errc::LeadershipLost)
   command::StatementResult result;  // otherwise
-  // What the spans in `result` refer to. Null if the session answered by itself: no rows, or result.error.
-  std::shared_ptr<const std::string> bytes;
+  // What the spans in `result` refer to: all results of the session, so read it only between the session's calls. Null
+  // if the session answered by itself: no rows, or result.error.
+  std::shared_ptr<const Rope> bytes;
 
   [[nodiscard]] bool failed() const { return failure || result.error; }
 };
+
+// Turns the outcome into an error if its bytes were lost (Session::lost_results()).
+void report_if_lost(Outcome& outcome);
 
 // The code that clients get for Outcome::failure. SQLITE_BUSY: nothing was done, and the client may retry.
 std::string_view code_name(Errc code);
@@ -89,6 +94,8 @@ class Session {
   Progress close(Resume resume);
   // Of the call that finished last.
   Report take_report() { return std::exchange(report_, {}); }
+  // Neither memory nor disk had room for some results, which may be those of earlier calls.
+  [[nodiscard]] bool lost_results() const { return lost_results_; }
 
   // The request for a query that needs nothing but a read-only transaction, so that its rows can be fetched in parts.
   [[nodiscard]] std::optional<pb::Request> streamable(const Statement& statement, std::uint32_t format) const;
@@ -98,6 +105,7 @@ class Session {
  private:
   class Call;
   enum class Task : std::uint8_t { Run, Describe, Check, Close };
+  enum class Keep : std::uint8_t { InMemory, MayBlock };
 
   Progress start(Task task, std::span<const Statement> statements, std::uint32_t format, OnError on_error,
                  Resume resume);
@@ -107,6 +115,8 @@ class Session {
   [[nodiscard]] pb::Request request_of(Step& step, std::uint32_t format) const;
   Progress send();
   void received(SqlReply&& reply);
+  void keep_results(Keep keep);
+  void reply_ready();
 
   void answer_locally();
   void take_reply();
@@ -124,6 +134,11 @@ class Session {
   Backend& backend_;
   const Client client_;
   State state_;
+
+  // The results of all requests. In one rope, many of them need no more memory or files than a single large one.
+  std::shared_ptr<Rope> results_;
+  std::size_t appended_ = 0;  // bytes, since Rope::store() last had the chance to spill
+  bool lost_results_ = false;
 
   // The call in progress.
   Task task_ = Task::Run;

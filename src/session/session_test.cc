@@ -20,6 +20,7 @@ class FakeNode final : public Backend {
   Requests asked;  // [ticket:]KIND[T] sql;sql
   std::deque<Errc> failures;
   bool current = true;
+  bool loses_results = false;
   bool later = false;  // hold the next reply back in `held`
   std::function<void()> held;
 
@@ -52,6 +53,7 @@ class FakeNode final : public Backend {
       if (sql == "bad" || sql == "undo") result.error = {.code = SQLITE_CONSTRAINT, .message = "violated"};
       if (sql == "SELECT write()" && !call.request.session().writes()) result.error = {.code = SQLITE_READONLY};
       if (result.error) break;
+      if (loses_results) result.error = {.code = command::kResultTooLarge, .took_effect = true};
     }
     return reply;
   }
@@ -193,6 +195,17 @@ TEST_F(SessionTest, ARollbackByAStatementIsAnAbortForClientsThatCannotSeeIt) {
   client.sees_autocommit = false;
   EXPECT_EQ(run("BEGIN; undo; a", OnError::Continue), ".ea");
   EXPECT_NE(state.aborted.find("violated"), std::string::npos);
+}
+
+TEST_F(SessionTest, FollowsStatementsThatRanButLostTheirResults) {
+  run("BEGIN");
+  node.loses_results = true;
+  EXPECT_EQ(run("a; SAVEPOINT s"), "ee");
+  EXPECT_EQ(run("RELEASE s"), "e");
+  EXPECT_EQ(run("COMMIT"), "e");
+  EXPECT_FALSE(state.nesting.open());
+  EXPECT_FALSE(report.rolled_back);
+  EXPECT_EQ(asked(), (Requests{"deferred:RT", "tx:RT a;SAVEPOINT s", "tx:RT RELEASE s", "tx:R COMMIT"}));
 }
 
 TEST_F(SessionTest, AnOlderClusterKeepsTheCountersApart) {

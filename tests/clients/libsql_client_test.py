@@ -48,6 +48,7 @@ def over_web_socket(address):
     for flow in (execute_and_types, batch, errors):
         flow("ws://" + address)
     with client("ws://" + address) as c:
+        assert c.execute("SELECT hex(zeroblob(1000000))").rows[0][0] == "0" * 2_000_000  # in fragments
         with c.transaction() as tx:
             tx.execute("DELETE FROM b")
             assert c.execute("SELECT count(*) FROM b").rows[0][0] == 1

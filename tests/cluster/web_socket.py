@@ -8,6 +8,7 @@ import socket
 import ssl
 import struct
 import time
+from collections.abc import Iterator
 from typing import Any
 
 CONTINUATION, TEXT, BINARY, CLOSE, PING, PONG = 0, 1, 2, 8, 9, 10
@@ -88,8 +89,12 @@ class WebSocket:
         return data
 
     def receive(self) -> Json:
-        """The next message. Answers pings. Raises Closed at the end."""
-        message, deadline = b"", time.monotonic() + TIMEOUT
+        parsed: Json = json.loads(b"".join(self.fragments()))
+        return parsed
+
+    def fragments(self) -> Iterator[bytes]:
+        """Those of the next message. Answers pings. Raises Closed at the end."""
+        deadline = time.monotonic() + TIMEOUT
         while time.monotonic() < deadline:
             first, size = self.read(2)
             if size >= 126:
@@ -101,10 +106,10 @@ class WebSocket:
             if opcode == PING:
                 self.socket.sendall(frame(PONG, payload))
             elif opcode in (TEXT, CONTINUATION):
-                message += payload
+                yield payload
                 if first & 0x80:
-                    parsed: Json = json.loads(message)
-                    return parsed
+                    return
+                deadline = time.monotonic() + TIMEOUT
         raise TimeoutError("the server sent only pings")
 
     def close(self) -> None:

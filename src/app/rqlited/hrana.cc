@@ -10,12 +10,16 @@
 #include "app/rqlited/part.h"
 #include "app/rqlited/version.h"
 #include "auth/revocation.h"
+#include "base/memory_budget.h"
+#include "base/spill.h"
 #include "cluster/peer_call.h"
+#include "cluster/result_relay.h"
 #include "cluster/sql_permission.h"
 #include "hrana/connection.h"
 #include "hrana/service.h"
 #include "hrana/warnings.h"
 #include "session/permission.h"
+#include "transport/frames.h"
 
 namespace rq::app {
 namespace {
@@ -53,6 +57,20 @@ hrana::BatonKeys baton_keys(const cluster::View& view) {
 
 bool may_use_sql(const auth::Caller& caller) { return caller.may("query") || caller.may("execute"); }
 
+// Responds to another node with the body in the message. Blocks unless the body is small.
+void reply_inline(const cluster::PeerDoor::Responder& responder, pb::HranaResponse response,
+                  const hrana::Reply& reply) {
+  constexpr std::size_t kCopies = 4;  // the body, its lines, the message, its frames
+  const std::size_t size = reply.body.size();
+  MemoryBudget::Reservation memory(process_budget(), MemoryBudget::Use::Work);
+  if (size > transport::kMessageMax || (size > Rope::kPieceBytes && !memory.try_resize(kCopies * size)))
+    return responder->reply(fail(Errc::TooLarge, "the response is too large for a node of an earlier release"));
+  Result<std::string> body = reply.body.read(0, size);
+  if (!body) return responder->reply(std::move(body));
+  response.set_body(reply.lines ? hrana::rows_to_lines(*body) : *std::move(body));
+  responder->reply(response.SerializeAsString());
+}
+
 class Hrana final : public Part {
  public:
   void start(const Surroundings& around) override {
@@ -67,7 +85,10 @@ class Hrana final : public Part {
                                .pass_on = [this](RaftId node, const hrana::Question& question,
                                                  auto done) { pass_on(node, question, std::move(done)); }});
     const auto refuse = [this](http::Exchange& exchange, int status, std::string_view why) {
-      respond(exchange, hrana::refusal(status, why, status == 401 ? "UNAUTHORIZED" : "REFUSED"));
+      const bool busy = status == 503;
+      const std::string_view code = busy ? "SQLITE_BUSY" : status == 401 ? "UNAUTHORIZED" : "REFUSED";
+      around_->api.respond(exchange, status, kJson, hrana::refusal(status, why, code).body.to_string(),
+                           busy ? http::kRetryAfter : "");
     };
     for (const Path& path : kPaths)
       around.api.add({std::string(path.path),
@@ -109,11 +130,7 @@ class Hrana final : public Part {
   }
 
  private:
-  void respond(http::Exchange& exchange, hrana::Reply&& reply) const {
-    if (reply.more)
-      return around_->api.respond_in_pieces(exchange, kLines, std::move(reply.body), std::move(reply.more));
-    around_->api.respond(exchange, reply.status, reply.lines ? kLines : kJson, std::move(reply.body));
-  }
+  void respond(const std::shared_ptr<http::Exchange>& exchange, hrana::Reply&& reply) const;
   bool admit(http::Exchange& exchange);
   void upgrade(http::Exchange& exchange);
   void authenticate(const std::string& token, bool cross_site, std::function<void(Result<hrana::Identity>)> done) const;
@@ -121,6 +138,7 @@ class Hrana final : public Part {
   void ask_as(const http::Call& call, const Path& path, pb::Request::Kind kind);
   void pass_on(RaftId node, const hrana::Question& question, std::function<void(hrana::PassedOn&&)> done);
   void serve(pb::HranaRequest& message, const cluster::PeerDoor::Responder& responder);
+  void reply_to_peer(const cluster::PeerDoor::Responder& responder, bool fetches, hrana::Reply&& reply);
 
   std::optional<Surroundings> around_;
   SystemRng rng_;
@@ -130,12 +148,23 @@ class Hrana final : public Part {
   std::atomic<unsigned> next_thread_{0};  // for what other nodes pass on
 };
 
+void Hrana::respond(const std::shared_ptr<http::Exchange>& exchange, hrana::Reply&& reply) const {
+  const http::Api& api = around_->api;
+  if (!reply.lines) return api.respond(exchange, reply.status, kJson, std::move(reply.body), http::Indent::No);
+  if (reply.more)
+    return api.respond_in_pieces(*exchange, kLines, std::move(reply.body).to_string(), std::move(reply.more));
+  if (!reply.body.is_small())
+    return api.respond_in_pieces(*exchange, kLines, {}, reply.body.source(hrana::RowsToLines()));
+  api.respond(*exchange, reply.status, kLines, hrana::rows_to_lines(std::move(reply.body).to_string()));
+}
+
 // False: the node cannot serve libSQL clients yet, and has responded.
 bool Hrana::admit(http::Exchange& exchange) {
   warnings_->note_namespace(exchange.request.rare().libsql_namespace);
   const store::Store* const store = around_->node.store_if_open();
   if (store != nullptr && store->does_transactions()) return true;
-  respond(exchange, hrana::refusal(503, store != nullptr ? kNotYet : "store not open", "SQLITE_BUSY"));
+  const std::string_view why = store != nullptr ? kNotYet : "store not open";
+  around_->api.respond(exchange, 503, kJson, hrana::refusal(503, why, "SQLITE_BUSY").body.to_string());
   return false;
 }
 
@@ -199,7 +228,7 @@ void Hrana::ask_as(const http::Call& call, const Path& path, pb::Request::Kind k
                        .version = path.version,
                        .takes_pieces = path.form == Form::Cursor};
   service_->answer({.form = path.form, .body = std::move(exchange->request.body), .caller = std::move(caller)},
-                   [this, exchange](hrana::Reply&& reply) { respond(*exchange, std::move(reply)); });
+                   [this, exchange](hrana::Reply&& reply) { respond(exchange, std::move(reply)); });
 }
 
 void Hrana::pass_on(RaftId node, const hrana::Question& question, std::function<void(hrana::PassedOn&&)> done) {
@@ -213,17 +242,21 @@ void Hrana::pass_on(RaftId node, const hrana::Question& question, std::function<
   message.set_version(static_cast<std::uint32_t>(question.caller.version));
   message.set_kind(static_cast<std::uint32_t>(question.caller.kind));
   message.set_body(question.body);
+  message.set_fetches(true);
   around_->node.transport().call(
       address, CallType::Hrana, message.SerializeAsString(),
       {.deadline = around_->clock.now() + hrana::kPatience, .canceled = question.caller.gone},
-      [done = std::move(done)](const Result<std::string>& answer) {
+      [this, address, gone = question.caller.gone, done = std::move(done)](const Result<std::string>& answer) {
         const bool untouched = !answer &&
                                (answer.error().code == Errc::Unreachable || answer.error().code == Errc::NotOpen);
         pb::HranaResponse response;
         if (!answer || !response.ParseFromString(*answer)) return done({.reply = {}, .open = !untouched});
-        done({.reply = hrana::Reply{.status = static_cast<int>(response.status()),
-                                    .lines = response.lines(),
-                                    .body = std::move(*response.mutable_body())}});
+        const auto with_body = [status = response.status(), lines = response.lines(), done](Result<Rope> body) {
+          if (body) return done({.reply = hrana::Reply{static_cast<int>(status), lines, *std::move(body)}});
+          done({.reply = {}, .open = true, .why = body.error().text()});
+        };
+        if (!response.has_held()) return with_body(Rope(std::move(*response.mutable_body())));
+        around_->node.relay().fetch(address, response.held(), gone, with_body);
       });
 }
 
@@ -244,15 +277,22 @@ void Hrana::serve(pb::HranaRequest& message, const cluster::PeerDoor::Responder&
                                       .on_net_thread = on_net_thread,
                                       .gone = [responder] { return responder->canceled(); },
                                       .version = static_cast<int>(message.version())}};
-  on_net_thread([this, question = std::move(question), responder]() mutable {
-    service_->answer_here(std::move(question), [responder](hrana::Reply&& reply) {
-      pb::HranaResponse response;
-      response.set_status(static_cast<std::uint32_t>(reply.status));
-      response.set_lines(reply.lines);
-      response.set_body(std::move(reply.body));
-      responder->reply(response.SerializeAsString());
+  on_net_thread([this, question = std::move(question), responder, fetches = message.fetches()]() mutable {
+    service_->answer_here(std::move(question), [this, responder, fetches](hrana::Reply&& reply) {
+      reply_to_peer(responder, fetches, std::move(reply));
     });
   });
+}
+
+void Hrana::reply_to_peer(const cluster::PeerDoor::Responder& responder, bool fetches, hrana::Reply&& reply) {
+  pb::HranaResponse response;
+  response.set_status(static_cast<std::uint32_t>(reply.status));
+  response.set_lines(reply.lines);
+  if (reply.body.is_small()) return reply_inline(responder, std::move(response), reply);
+  if (!fetches)
+    return post_spill_io([responder, response, reply = std::move(reply)] { reply_inline(responder, response, reply); });
+  *response.mutable_held() = around_->node.relay().hold(std::move(reply.body));
+  responder->reply(response.SerializeAsString());
 }
 
 }  // namespace

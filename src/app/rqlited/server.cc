@@ -15,6 +15,7 @@
 #include "base/address.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/spill.h"
 #include "extensions/folder.h"
 #include "hrana/encoder.h"
 #include "import/placement.h"
@@ -108,6 +109,7 @@ Result<> Server::prepare_directory() {
   RQ_TRY(to_import_, settle_imports(disk_, options_.data_dir, metrics_));
   old_files_ = disk_.exists(options_.data_dir + "/" + import::kSetAside).value_or(false);
   RQ_CHECK(store::set_temp_folder(disk_, options_.data_dir, std::getenv("SQLITE_TMPDIR")));
+  store::spill_into_temp_folder(std::getenv("RQLITE_TEST_SPILL_CHUNK"));
   RQ_CHECK(extensions::prepare(
       disk_, {.data_dir = options_.data_dir, .paths = options_.extensions, .trusted = options_.extensions_trust}));
   RQ_TRY(const bool there, disk_.exists(node_file));
@@ -348,6 +350,7 @@ int Server::stop(Stop how) {
   node_->close();
   transport_->stop();
   if (store_) store_->stop();
+  wait_for_spill_io();
   for (const auto& part : std::views::reverse(parts_)) part->finish();
   log::info("store", "store closed with node ID " + options_.node_id);
   log::info("rqlited", "rqlite server stopped");

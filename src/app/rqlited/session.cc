@@ -96,18 +96,14 @@ std::string_view code_of(const session::Outcome& outcome) {
   return code == Errc::DisallowedPragma ? "SQLITE_AUTH" : session::code_name(code);
 }
 
-void append_result(std::string& out, const session::Outcome& outcome) {
-  if (outcome.bytes) {
-    out.append(*outcome.bytes, outcome.result.encoded.begin, outcome.result.encoded.size);
-    return;
-  }
-  out += '{';
-  if (outcome.failed()) {
-    out += R"("error":)";
-    append_json_string(out, outcome.failure ? outcome.failure->text()
+void append_result(Rope& out, const session::Outcome& outcome) {
+  const command::Span encoded = outcome.result.encoded;
+  if (encoded.size != 0) return out.append(*outcome.bytes, encoded.begin, encoded.size);
+  if (!outcome.failed()) return out.append("{}");
+  std::string error = R"({"error":)";
+  append_json_string(error, outcome.failure ? outcome.failure->text()
                                             : outcome.result.error.value_or(command::StatementError()).message);
-  }
-  out += '}';
+  out.append(error += '}');
 }
 
 // One HTTP request: runs its statements, closes the session if asked to, and responds.
@@ -166,28 +162,39 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     return session::code_name(failure.code) == "SQLITE_BUSY" ? 503 : 0;
   }
 
+  // Clients retry after Retry-After by themselves. That must not prolong a wait for a lock, or a doomed transaction.
+  [[nodiscard]] bool may_lack_memory(const Error& failure) const {
+    return failure.code == Errc::Busy && exchange_->memory.bytes() != 0 && first_ticket_.empty();
+  }
+
   void respond() {
     if (!report_.outcomes.empty()) {
       const std::optional<Error>& failure = report_.outcomes.front().failure;
-      if (const int status = failure ? refusal_status(*failure) : 0; status != 0)
+      if (const int status = failure ? refusal_status(*failure) : 0; status != 0) {
+        if (may_lack_memory(*failure)) return around_.api.respond_busy(*exchange_, failure->text());
         return around_.api.respond_error(*exchange_, status, failure->text());
+      }
     }
-    std::string body = R"({"results":[)";
+    if (session_.lost_results()) std::ranges::for_each(report_.outcomes, session::report_if_lost);
+    Rope body;
+    body.append(R"({"results":[)");
     std::string statements;
     for (std::size_t i = 0; i < report_.outcomes.size(); ++i) {
       const session::Outcome& outcome = report_.outcomes[i];
       const bool added = script_.origins[i].text < 0;
       if (!outcome.failed() && (added || (parameters_.brief && outcome.result.columns.size == 0))) continue;
       if (!statements.empty()) {
-        body += ',';
+        body.append(",");
         statements += ',';
       }
       append_result(body, outcome);
       append_origin(statements, i);
     }
-    body.append(R"(],"statements":[)").append(statements).append("]");
-    append_state(body);
-    around_.api.respond(*exchange_, 200, http::kJson, parameters_.pretty ? pretty_json(body) : std::move(body));
+    body.append(R"(],"statements":[)");
+    append_state(statements += ']');
+    body.append(statements);
+    around_.api.respond(exchange_, 200, http::kJson, std::move(body),
+                        parameters_.pretty ? http::Indent::Json : http::Indent::No);
   }
 
   void append_origin(std::string& out, std::size_t i) const {

@@ -35,6 +35,16 @@ const flows = {
     assert.deepStrictEqual(new Uint8Array(row[3]), blob)
   },
 
+  async largeResult (url) { // spilled to disk, and sent in chunks or fragments
+    if (process.env.RQ_RECORDS) return // too large for a recording
+    const sql = 'WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10000) SELECT i, hex(zeroblob(1000)) FROM n'
+    const client = open(url)
+    for (const { rows } of [await client.execute(sql), ...await client.batch([sql, sql], 'read')]) {
+      assert.strictEqual(rows.length, 10000)
+      assert(rows.every((row, i) => row[0] === i + 1 && row[1].length === 2000))
+    }
+  },
+
   async batch (url) {
     const client = open(url)
     const results = await client.batch(['DROP TABLE IF EXISTS b', 'CREATE TABLE b(id INTEGER PRIMARY KEY, v)',
