@@ -831,8 +831,9 @@ sql::Redactor Store::redactor() const {
     sql::Shape shape = sql::shape_of(sql, kBytes);
     if (!shape.undecided) return std::move(shape.text);
     std::string text = sql::without_values(shape.text, kBytes);
-    (void)connections_->look(
-        [&](sql::Connection& connection) { text = sql::without_values(shape.text, kBytes, connection, clock_, deadline); });
+    (void)connections_->look([&](sql::Connection& connection) {
+      text = sql::without_values(shape.text, kBytes, connection, clock_, deadline);
+    });
     return text;
   };
 }
