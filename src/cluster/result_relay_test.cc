@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "base/memory_budget.h"
 #include "base/spill.h"
 #include "cluster/membership.h"
 #include "cluster/sql_response.h"
@@ -115,6 +116,23 @@ TEST_F(ResultRelays, RangesOutsideTheResultAreRefused) {
     request.set_size(size);
     EXPECT_EQ(serve(request.SerializeAsString()).error().code, Errc::BadRequest);
   }
+}
+
+TEST(FetchedResults, AnOlderFollowerGetsTheWholeBodyIfMemoryAllows) {
+  const auto body = [] {
+    const auto responder = std::make_shared<NotedAnswer>();
+    command::Outcome outcome{.results = "2", .spilled = Rope(std::string(kInlineResultMax + 1, '1'))};
+    send_outcome({responder, nullptr}, {}, std::move(outcome), pb::SqlResponse());
+    wait_for_spill_io();
+    pb::SqlResponse response;
+    EXPECT_TRUE(response.ParseFromString(responder->answer.value_or("").value_or("")));
+    return response.body();
+  };
+  EXPECT_TRUE(body() == "{\"results\":[" + std::string(kInlineResultMax + 1, '1') + "2]}");
+  const std::size_t limit = process_budget().stats().limit;
+  process_budget().set_limit(kInlineResultMax);
+  EXPECT_TRUE(body().starts_with(R"({"results":[],"error":"the request was executed, but)"));
+  process_budget().set_limit(limit);
 }
 
 TEST(FetchedResults, AFailureSaysThatTheStatementsHaveRun) {

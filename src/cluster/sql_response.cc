@@ -10,6 +10,8 @@ namespace {
 using command::Span;
 
 constexpr std::size_t kMessageMax = 512U << 20;  // of the transport
+constexpr std::string_view kNoMemory =
+    "the leader has too little memory to send them to a node of an older version; send such requests to the leader";
 
 void put_statement(const command::StatementResult& statement, pb::SqlOutcome::Statement& message) {
   const auto add = [&message](Span span) {
@@ -103,11 +105,12 @@ void gather_and_send(const PeerDoor::Responder& responder, std::uint32_t render,
     // The results, the body, the message and its frames. Indentation typically triples all but the first.
     const std::size_t copies = (render & command::kPretty) != 0 ? 10 : 4;
     const std::size_t size = command::results_size(outcome);
-    MemoryBudget::Reservation memory(process_budget(), MemoryBudget::Use::Work);
-    if (size > kMessageMax || !memory.try_resize(copies * size))
+    if (size > kMessageMax)
       return responder->reply(fail(Errc::TooLarge, "the answer is too large to be passed on: ask the leader itself"));
-    if (const Result<> gathered = command::gather_results(outcome); !gathered)
-      command::replace_lost_results(outcome, gathered.error());
+    MemoryBudget::Reservation memory(process_budget(), MemoryBudget::Use::Work);
+    const Result<> gathered = memory.try_resize(copies * size) ? command::gather_results(outcome)
+                                                               : fail(Errc::TooLarge, std::string(kNoMemory));
+    if (!gathered) command::replace_lost_results(outcome, gathered.error());
     send(std::move(outcome));
   });
 }

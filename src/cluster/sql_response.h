@@ -39,7 +39,8 @@ struct Requester {
 // Reserves memory for a forwarded request until it is answered. Errors: MemoryBudget::refuse().
 Result<> reserve_for(const pb::Request& request, transport::Responder& responder);
 
-// Calls `send` on a spill thread with all results of `outcome` in memory, or else responds with Errc::TooLarge.
+// Calls `send` on a spill thread with all results of `outcome` in memory, or replaced by an error. Responds with
+// Errc::TooLarge instead if they exceed the size of a message.
 void gather_and_send(const PeerDoor::Responder& responder, std::uint32_t render, command::Outcome&& outcome,
                      std::function<void(command::Outcome&&)> send);
 

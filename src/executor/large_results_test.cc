@@ -5,6 +5,7 @@
 #include "base/spill.h"
 #include "command/render.h"
 #include "executor/settings.h"
+#include "executor/test_node.h"
 #include "executor/test_workload.h"
 
 namespace rq::executor {
@@ -198,6 +199,30 @@ TEST(LargeResults, ANodeWithoutTheClientNeedsNoDisk) {
     EXPECT_EQ(spill_usage().files, 0U);  // the executor keeps its last outcomes
     configure_spills({});
   }
+}
+
+// The first row is in a spill file, and more than a block of the digest follows it.
+TEST(LargeResults, ATransactionMovesToANewSnapshotOnlyIfItsSpilledRowsAreTheSame) {
+  test::Node node;
+  test::Node other;
+  for (test::Node* const one : {&node, &other}) {
+    one->open();
+    one->rig().apply({execute({"CREATE TABLE t(v)", "INSERT INTO t VALUES(1), (hex(zeroblob(200000)))"})});
+  }
+  node.begin();
+  {
+    const Conditions conditions(Kind::Spills, 1000);
+    EXPECT_FALSE(node.run(mixed({"SELECT v FROM t"})).outcome.spilled.in_memory());
+  }
+  other.begin();
+  EXPECT_EQ(other.view().repeat(node.view(), {}), true);
+  other.end();
+  other.rig().apply({execute({"UPDATE t SET v = 2 WHERE v = 1"})});
+  other.begin();
+  const Conditions conditions(Kind::Spills, 1000);
+  EXPECT_EQ(other.view().repeat(node.view(), {}), false);
+  other.end();
+  node.end();
 }
 
 }  // namespace

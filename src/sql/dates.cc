@@ -147,4 +147,9 @@ Result<> append_date(std::string& out, std::string_view text) {
   return {};
 }
 
+bool is_date(std::string_view text) {
+  Date date;
+  return parse(text, date);
+}
+
 }  // namespace rq::sql

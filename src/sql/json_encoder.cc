@@ -183,9 +183,12 @@ class JsonRows final : public RowEncoder {
       case SQLITE_FLOAT:
         append_json_double(out, sqlite3_column_double(statement_, column.index));
         return {};
-      case SQLITE_TEXT:
-        if (column.show == Show::Date) return append_date(out, text_of(statement_, column.index));
-        return output.json_string(text_of(statement_, column.index));
+      case SQLITE_TEXT: {
+        const std::string_view text = text_of(statement_, column.index);
+        // append_date() takes any text, but would encode a huge one in one piece.
+        if (column.show == Show::Date && (text.size() <= 64 || is_date(text))) return append_date(out, text);
+        return output.json_string(text);
+      }
       case SQLITE_BLOB:
         return blob(output, column, bytes_of(statement_, column.index));
       default:

@@ -266,6 +266,19 @@ TEST_F(ReaderTest, GivesALongStatementUpAndRemembersIt) {
   EXPECT_TRUE(reader->known_long(request({"SELECT 1", "SELECT '" + std::string(100'000, 'x') + "'"})));
 }
 
+TEST_F(ReaderTest, AShortRunGivesUpOnALargeResult) {
+  const pb::Request large = request({"SELECT 1", "SELECT hex(zeroblob(600000))"});
+  EXPECT_EQ(reader->run(large, outcome, {.max_steps = 1000}), Reader::Ran::Exceeded);
+  EXPECT_EQ(outcome.results, "");
+  EXPECT_GT(ask(large).size(), 1'200'000u);
+}
+
+TEST_F(ReaderTest, LongTextsInADateColumnAreDatesOrStrings) {
+  write("UPDATE t SET born = iif(id = 1, '2020-01-02 03:04:05.', 'x') || hex(zeroblob(50))");
+  const std::string expected = "[[\"2020-01-02T03:04:05Z\"],[\"x" + std::string(100, '0') + "\"]]";
+  EXPECT_NE(ask(request({"SELECT born FROM t"})).find(expected), std::string::npos);
+}
+
 TEST_F(ReaderTest, EndsWhenItIsCanceled) {
   struct Always final : Cancellation {
     bool canceled() const override { return true; }
