@@ -20,9 +20,7 @@ void put_statement(const command::StatementResult& statement, pb::SqlOutcome::St
   };
   add(statement.encoded);
   add(statement.columns);
-  for (const Span row : statement.rows) add(row);
-  message.set_rows_begin(statement.all_rows.begin);
-  message.set_rows_size(statement.all_rows.size);
+  add(statement.all_rows);
   message.set_affected(statement.affected);
   message.set_inserts(statement.rowid.has_value());
   message.set_rowid(statement.rowid.value_or(0));
@@ -41,16 +39,16 @@ bool contains(Span outer, Span inner) {
 }
 
 std::optional<command::StatementResult> statement_in(const pb::SqlOutcome::Statement& message, Span results) {
-  if (message.spans_size() < 4 || message.spans_size() % 2 != 0) return std::nullopt;
+  if (message.spans_size() != 6) return std::nullopt;
   const auto span = [&message](int i) { return Span{message.spans(2 * i), message.spans(2 * i + 1)}; };
-  command::StatementResult statement{
-      .encoded = span(0), .affected = message.affected(), .more = message.more(), .columns = span(1)};
+  command::StatementResult statement{.encoded = span(0),
+                                     .affected = message.affected(),
+                                     .more = message.more(),
+                                     .columns = span(1),
+                                     .all_rows = span(2)};
   if (!contains(results, statement.encoded)) return std::nullopt;
-  if (!contains(statement.columns.size == 0 ? results : statement.encoded, statement.columns)) return std::nullopt;
-  for (int i = 2; i < message.spans_size() / 2; ++i)
-    if (!contains(statement.encoded, statement.rows.emplace_back(span(i)))) return std::nullopt;
-  statement.all_rows = {message.rows_begin(), message.rows_size()};
-  if (!contains(statement.all_rows.size == 0 ? results : statement.encoded, statement.all_rows)) return std::nullopt;
+  for (const Span part : {statement.columns, statement.all_rows})
+    if (!contains(part.size == 0 ? results : statement.encoded, part)) return std::nullopt;
   if (message.inserts()) statement.rowid = message.rowid();
   if (const pb::SqlOutcome::Error& error = message.error(); message.has_error())
     statement.error = command::StatementError{.code = error.code(),

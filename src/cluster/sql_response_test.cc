@@ -12,7 +12,7 @@ command::Outcome example() {
                            .counters = command::Counters{-1, 2, 3}};
   command::add_description(
       outcome,
-      {.encoded = {0, 29}, .affected = 2, .rowid = 0, .more = true, .columns = {8, 3}, .rows = {{20, 3}, {24, 3}}});
+      {.encoded = {0, 29}, .affected = 2, .rowid = 0, .more = true, .columns = {8, 3}, .all_rows = {20, 7}});
   command::add_description(outcome,
                            {.encoded = {30, 14}, .error = command::StatementError{2067, true, "no", 4, 0, true}});
   return outcome;
@@ -50,7 +50,7 @@ TEST(SqlResponse, ASessionGetsTheDescribedOutcome) {
   const command::StatementResult& first = outcome.statements[0];
   EXPECT_TRUE(!first.error && first.affected == 2 && first.rowid == 0 && first.more);
   EXPECT_EQ(outcome.results.substr(first.columns.begin, first.columns.size), "[1]");
-  EXPECT_EQ(outcome.results.substr(first.rows.at(1).begin, first.rows.at(1).size), "[3]");
+  EXPECT_EQ(outcome.results.substr(first.all_rows.begin, first.all_rows.size), "[2],[3]");
   const command::StatementResult& second = outcome.statements[1];
   EXPECT_EQ(outcome.results.substr(second.encoded.begin, second.encoded.size), R"({"error":"no"})");
   const command::StatementError error = second.error.value_or(command::StatementError());
@@ -59,7 +59,7 @@ TEST(SqlResponse, ASessionGetsTheDescribedOutcome) {
 }
 
 TEST(SqlResponse, RangesOutsideTheResultsAreRefused) {
-  for (int i = 0; i < 8; ++i) {
+  for (int i = 0; i < 6; ++i) {
     for (const std::uint64_t wrong : {std::uint64_t{45}, UINT64_MAX}) {
       pb::SqlOutcome message = to_message(example());
       message.mutable_statements(0)->set_spans(i, wrong);

@@ -76,7 +76,6 @@ void replace_lost_results(Outcome& outcome, const Error& why) {
   if (outcome.statements.empty() && outcome.error.empty()) outcome.error = message;
   for (StatementResult& statement : outcome.statements) {
     statement.encoded = statement.columns = statement.all_rows = {};
-    statement.rows.clear();
     statement.more = false;
     if (!statement.error) statement.error = {.code = kResultTooLarge, .message = message, .took_effect = true};
   }
@@ -112,7 +111,6 @@ void append(Outcome& outcome, const Outcome& from, Mark begin, Mark end) {
     relocate(statement.encoded);
     relocate(statement.columns);
     relocate(statement.all_rows);
-    for (Span& row : statement.rows) relocate(row);
   }
 }
 

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <utility>
-#include <vector>
 
 #include "base/go_text.h"
 #include "base/spill.h"
@@ -192,14 +191,10 @@ Result<bool> ResultWriter::write_rows(Statement& statement, int& code, const Sto
   RowOutput output(outcome_, format_.limits);
   const std::size_t rows_begin = size();
   const std::size_t piece_end = cursors ? rows_begin + kPieceBytes : SIZE_MAX;
-  const bool keeps_spans = cursors && format_.describes;
-  std::vector<command::Span> spans;
   std::uint64_t count = 0;
   for (; code == SQLITE_ROW; ++count, code = statement.step()) {
     if (max_rows != 0 && (count >= max_rows || size() >= piece_end)) break;
-    const std::size_t row_begin = size() + (count == 0 ? 0 : 1);
     if (const Result<> row = encoder.row(output); !row) return undo(fail(row.error()));
-    if (keeps_spans) spans.push_back({row_begin, size() - row_begin});
   }
   const auto all_rows = cursors && count != 0 ? command::Span{rows_begin, size() - rows_begin} : command::Span();
   const bool more = code == SQLITE_ROW;
@@ -215,7 +210,6 @@ Result<bool> ResultWriter::write_rows(Statement& statement, int& code, const Sto
     described->more = more;
     described->columns = columns;
     described->all_rows = all_rows;
-    described->rows = std::move(spans);
   }
   return more;
 }
