@@ -65,7 +65,8 @@ WalLimit::Verdict WalLimit::look(const Facts& facts) {
   }
   if (facts.wal_bytes > std::max(bytes_, retry_bytes_)) too_large_since_ = std::min(too_large_since_, facts.now);
 
-  const Stage stage = next_stage(facts, std::min(facts.oldest_read, oldest_tracked()));
+  const SteadyTime oldest = std::min(facts.oldest_read, oldest_tracked());
+  const Stage stage = next_stage(facts, oldest);
   if (stage != stage_) {
     enter(stage);
     if (stage == Stage::Transactions) {
@@ -80,8 +81,7 @@ WalLimit::Verdict WalLimit::look(const Facts& facts) {
       too_large_since_ = SteadyTime::max();
     }
   }
-  const auto idle_gap = facts.wal_bytes > bytes_ / 4 && facts.oldest_read != SteadyTime::max() ? kWhileLarge
-                                                                                               : kWhileSmall;
+  const auto idle_gap = facts.wal_bytes > bytes_ / 4 && oldest != SteadyTime::max() ? kWhileLarge : kWhileSmall;
   return {.look_again = stage == Stage::Nobody ? idle_gap : kWhileHolding,
           .roll_back_long_transactions = too_large_since_ <= facts.now - patience_};
 }
