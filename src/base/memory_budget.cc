@@ -1,7 +1,9 @@
-// Invariants, in eighths of the capacity
-//   1. large_ <= 6 and small_ + large_ <= 7; buffers_ <= 1 but for force_resize().
+// Invariants, in shares
+//   1. large_ <= 9, or <= 12 if it is a single reservation; small_ + large_ <= max(9, large_) + 1; buffers_ <= 1 but
+//   for
+//      force_resize().
 //   2. The first waiter of each queue does not fit: whoever frees memory or removes a waiter calls admit().
-//   3. While a large reservation waits, small ones do not grow beyond their own eighth.
+//   3. While a large reservation waits, small ones do not grow beyond their own share.
 //   4. Callbacks are called and destroyed without the lock.
 #include "base/memory_budget.h"
 
@@ -14,10 +16,11 @@
 namespace rq {
 namespace {
 
-constexpr std::size_t kLargeEighths = 6, kWorkEighths = 7;
-constexpr std::size_t kSmallPerEighth = 4;  // the largest small reservation fits into an eighth so many times
+constexpr std::size_t kShares = 16, kLargeShares = 9, kSingleShares = 12, kBudgetShares = kSingleShares + 2;
+constexpr std::size_t kBaseBytes = std::size_t{56} << 20;  // code and caches, which even the smallest node needs
+constexpr std::size_t kSmallPerShare = 4;  // the largest small reservation fits into a share so many times
 constexpr unsigned kOvertakesMax = 8;
-constexpr std::size_t kCopiesOfBody = 6, kBytesPerItem = 400;
+constexpr std::size_t kCopiesOfBody = 5, kBytesPerItem = 320;  // measured: docs/limits.md#memory
 
 std::string mebibytes(std::size_t bytes) { return std::to_string(bytes >> 20) + " MiB"; }
 
@@ -66,22 +69,26 @@ MemoryBudget::Waiter::~Waiter() {
 
 void MemoryBudget::set_limit(std::size_t limit) {
   limit_ = limit;
-  eighth_ = limit / 4 * 3 / 8;
+  eighth_ = std::min(limit / kShares, (limit - std::min(kBaseBytes, limit / 2)) / kBudgetShares);
 }
 
-std::size_t MemoryBudget::largest() const { return kLargeEighths * eighth_; }
+std::size_t MemoryBudget::largest() const { return kSingleShares * eighth_; }
 
 std::size_t MemoryBudget::scaled(std::size_t usual, std::size_t fraction) const {
   return std::min(usual, limit_ / fraction);
 }
 
-bool MemoryBudget::is_small(std::size_t bytes) const { return bytes <= eighth_ / kSmallPerEighth; }
+bool MemoryBudget::is_small(std::size_t bytes) const { return bytes <= eighth_ / kSmallPerShare; }
 
 // Whether a reservation of Use::Work may grow from one size to the other.
 bool MemoryBudget::fits(std::size_t from, std::size_t to) const {
-  if (to > largest() || small_ + large_ - from + to > kWorkEighths * eighth_) return false;
-  if (is_small(to)) return large_queue_.empty() || small_ - from + to <= eighth_;
-  return large_ - (is_small(from) ? 0 : from) + to <= largest();
+  if (to > largest()) return false;
+  const std::size_t small = small_ - (is_small(from) ? from : 0);
+  const std::size_t large = large_ - (is_small(from) ? 0 : from);
+  if (is_small(to))
+    return small + to <= eighth_ || (large_queue_.empty() && small + to + large <= (kLargeShares + 1) * eighth_);
+  if (large == 0 && small <= eighth_) return true;
+  return large + to + std::max(small, eighth_) <= (kLargeShares + 1) * eighth_;
 }
 
 // A running statement cannot wait, and should not fail only because something is queued. What is large already may
@@ -98,7 +105,7 @@ void MemoryBudget::account(std::size_t from, std::size_t to) {
   (is_small(from) ? small_ : large_) -= from;
   (is_small(to) ? small_ : large_) += to;
   RQ_ASSERT(large_ <= largest());
-  RQ_ASSERT(small_ + large_ <= kWorkEighths * eighth_);
+  RQ_ASSERT(small_ + large_ <= largest() + eighth_);
   peak_ = std::max(peak_, small_ + large_ + buffers_);
 }
 
@@ -196,7 +203,7 @@ Error MemoryBudget::refuse(std::size_t bytes) {
 MemoryBudget::Stats MemoryBudget::stats() const {
   const std::lock_guard lock(mutex_);
   return {.limit = limit_,
-          .capacity = 8 * eighth_,
+          .capacity = kBudgetShares * eighth_,
           .work = small_ + large_,
           .buffers = buffers_,
           .peak = peak_,

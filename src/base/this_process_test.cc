@@ -51,6 +51,26 @@ TEST_F(ThisProcessTest, NothingToReadIsNoQuota) {
   EXPECT_GT(processors(), 0);
 }
 
+TEST_F(ThisProcessTest, TheLowestMemoryLimitOfVersion2Counts) {
+  EXPECT_EQ(memory_quota("0::/a/b\n", top_), UINT64_MAX);
+  write("a/b/memory.max", "max\n");
+  write("a/b/memory.high", "max\n");
+  write("a/b/memory.stat", "anon 4096\n");
+  write("a/memory.max", "536870912\n");
+  write("other/memory.max", "4096\n");
+  EXPECT_EQ(memory_quota("0::/a/b\n", top_), 536870912U);
+  write("a/b/memory.high", "268435456\n");
+  EXPECT_EQ(memory_quota("0::/a/b\n", top_), 268435456U);
+}
+
+TEST_F(ThisProcessTest, AContainerOfVersion1FindsTheMemoryLimitOfAHiddenParent) {
+  const std::string groups = "5:memory:/pod/container\n4:cpu,cpuacct:/\n0::/\n";
+  write("memory/memory.limit_in_bytes", "1073741824\n");
+  EXPECT_EQ(memory_quota(groups, top_), 1073741824U);
+  write("memory/memory.stat", "cache 0\nhierarchical_memory_limit 536870912\nhierarchical_memsw_limit 4096\n");
+  EXPECT_EQ(memory_quota(groups, top_), 536870912U);
+}
+
 TEST(Memory, ShowsWhatIsTaken) {
   const Memory before = memory_in_use();
   const std::string taken(32u << 20, 'x');

@@ -157,7 +157,7 @@ TEST_F(WebSocketServer, ALargeMessageWaitsForMemory) {
   ASSERT_TRUE(becomes([this] { return budget_.stats().waiting == 1; }));
   small.send(frame("small"));
   EXPECT_TRUE(gets(small, "<small>"));
-  oversized.send(frame(std::string(budget_.largest() / 5, 'x')));
+  oversized.send(frame(std::string(budget_.largest() / 4, 'x')));
   EXPECT_TRUE(gets(oversized, "\x03\xf1request is too large for the memory"));  // close code 1009
   others.release();
   const std::string got = large.read_until("<next>");
