@@ -1,5 +1,7 @@
 #include "transport/codec.h"
 
+#include <google/protobuf/io/coded_stream.h>
+
 #include <array>
 
 #include "transport/wire.pb.h"
@@ -105,10 +107,26 @@ bool known(std::uint32_t type) {
   return false;
 }
 
-}  // namespace
+// What precedes the bytes of a length-delimited field. Protobuf accepts fields in any order, so it can be appended.
+std::string field_header(int number, std::size_t size) {
+  using google::protobuf::io::CodedOutputStream;
+  std::array<std::uint8_t, 16> bytes{};
+  std::uint8_t* end = CodedOutputStream::WriteTagToArray(static_cast<std::uint32_t>(number) << 3 | 2, bytes.data());
+  end = CodedOutputStream::WriteVarint64ToArray(size, end);
+  return {bytes.data(), end};
+}
 
-std::string encode(const raft::Message& message) {
-  wire::Message out;
+std::shared_ptr<const std::string> part(std::string bytes) {
+  return std::make_shared<const std::string>(std::move(bytes));
+}
+
+void fill_without_payload(wire::Entry& out, const raft::Entry& entry) {
+  out.set_type(static_cast<std::uint32_t>(entry.type));
+  out.set_term(entry.term.value);
+  out.set_index(entry.index.value);
+}
+
+void fill_without_entries(wire::Message& out, const raft::Message& message) {
   out.set_type(static_cast<std::uint32_t>(message.type));
   out.set_from(message.from.value);
   out.set_to(message.to.value);
@@ -122,15 +140,35 @@ std::string encode(const raft::Message& message) {
   out.set_request_snapshot(message.request_snapshot.value);
   out.set_priority(message.priority);
   out.set_context(message.context);
+  if (message.snapshot) fill(*out.mutable_snapshot(), *message.snapshot);
+}
+
+}  // namespace
+
+std::string encode(const raft::Message& message) {
+  wire::Message out;
+  fill_without_entries(out, message);
   for (const raft::Entry& entry : message.entries) {
     wire::Entry& one = *out.add_entries();
-    one.set_type(static_cast<std::uint32_t>(entry.type));
-    one.set_term(entry.term.value);
-    one.set_index(entry.index.value);
+    fill_without_payload(one, entry);
     one.set_payload(*entry.payload);
   }
-  if (message.snapshot) fill(*out.mutable_snapshot(), *message.snapshot);
   return out.SerializeAsString();
+}
+
+Parts encode_parts(const raft::Message& message) {
+  wire::Message out;
+  fill_without_entries(out, message);
+  Parts parts{part(out.SerializeAsString())};
+  for (const raft::Entry& entry : message.entries) {
+    wire::Entry one;
+    fill_without_payload(one, entry);
+    const std::size_t size = entry.payload->size();
+    const std::string head = one.SerializeAsString() + field_header(wire::Entry::kPayloadFieldNumber, size);
+    parts.push_back(part(field_header(wire::Message::kEntriesFieldNumber, head.size() + size) + head));
+    parts.push_back(entry.payload);
+  }
+  return parts;
 }
 
 Result<raft::Message> decode_message(std::string_view bytes) {
@@ -198,6 +236,12 @@ std::string encode(CallRequest&& request) {
   return out.SerializeAsString();
 }
 
+Parts encode_parts(CallRequest&& request) {
+  const std::string head = encode(CallRequest{request.type, request.remaining_ms, {}}) +
+                           field_header(wire::CallRequest::kPayloadFieldNumber, request.payload.size());
+  return {part(head), part(std::move(request.payload))};
+}
+
 Result<CallRequest> decode_request(std::string_view bytes) {
   wire::CallRequest in;
   if (!parse(in, bytes)) return fail(Errc::Corrupt, "unreadable call");
@@ -214,6 +258,11 @@ std::string encode_response(const Result<std::string>& result) {
     out.set_detail(result.error().detail);
   }
   return out.SerializeAsString();
+}
+
+Parts encode_response_parts(std::string&& payload) {
+  const std::string head = field_header(wire::CallResponse::kPayloadFieldNumber, payload.size());
+  return {part(head), part(std::move(payload))};
 }
 
 Result<std::string> decode_response(std::string_view bytes) {

@@ -6,6 +6,7 @@
 
 #include "base/result.h"
 #include "raft/engine.h"
+#include "transport/frames.h"
 #include "transport/transport.h"
 
 namespace rq::transport {
@@ -34,5 +35,10 @@ Result<CallRequest> decode_request(std::string_view bytes);
 
 std::string encode_response(const Result<std::string>& result);
 Result<std::string> decode_response(std::string_view bytes);
+
+// The same messages without a copy of their payloads.
+Parts encode_parts(const raft::Message& message);
+Parts encode_parts(CallRequest&& request);
+Parts encode_response_parts(std::string&& payload);
 
 }  // namespace rq::transport

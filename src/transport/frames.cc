@@ -28,6 +28,14 @@ bool known(std::uint8_t type) {
 
 constexpr std::size_t kStreamsMax = 1024;
 
+void put_header(char* header, FrameType type, std::uint32_t stream, std::string_view payload, bool more) {
+  put_u32(header, static_cast<std::uint32_t>(payload.size()));
+  header[8] = static_cast<char>(type);
+  header[9] = more ? kMore : 0;
+  put_u32(header + 12, stream);
+  put_u32(header + 4, crc32c(payload, crc32c({header + 8, kFrameHeaderBytes - 8})));
+}
+
 }  // namespace
 
 void append_frames(std::string& out, FrameType type, std::uint32_t stream, std::string_view payload) {
@@ -35,13 +43,46 @@ void append_frames(std::string& out, FrameType type, std::uint32_t stream, std::
     const std::string_view part = payload.substr(0, kFramePayloadMax);
     payload.remove_prefix(part.size());
     char header[kFrameHeaderBytes] = {};
-    put_u32(header, static_cast<std::uint32_t>(part.size()));
-    header[8] = static_cast<char>(type);
-    header[9] = payload.empty() ? 0 : kMore;
-    put_u32(header + 12, stream);
-    put_u32(header + 4, crc32c(part, crc32c({header + 8, kFrameHeaderBytes - 8})));
+    put_header(header, type, stream, part, !payload.empty());
     out.append(header, sizeof header).append(part);
   } while (!payload.empty());
+}
+
+LargeMessage::LargeMessage(FrameType type, std::uint32_t stream, Parts parts)
+    : type_(type), stream_(stream), parts_(std::move(parts)) {
+  for (const auto& part : parts_) left_ += part->size();
+}
+
+std::string LargeMessage::next_frame() {
+  const std::size_t size = kFrameHeaderBytes + std::min(left_, kFramePayloadMax);
+  std::string frame;
+  frame.reserve(size);
+  frame.resize(kFrameHeaderBytes);
+  while (frame.size() < size) {
+    const std::string_view bytes = std::string_view(*parts_[part_]).substr(offset_, size - frame.size());
+    frame += bytes;
+    left_ -= bytes.size();
+    offset_ += bytes.size();
+    if (offset_ < parts_[part_]->size()) break;
+    parts_[part_++].reset();
+    offset_ = 0;
+  }
+  put_header(frame.data(), type_, stream_, std::string_view(frame).substr(kFrameHeaderBytes), left_ != 0);
+  return frame;
+}
+
+void FrameReader::append(MessageFrame& message, std::string_view payload) {
+  const std::size_t size = message.dropped + message.payload.size() + payload.size();
+  if (budget_ != nullptr && size > kUnreservedBytes) {
+    if (message.memory.bytes() == 0) message.memory = {*budget_, MemoryBudget::Use::Work};
+    if (message.dropped != 0 || !message.memory.try_resize(request_cost(size))) {
+      std::string().swap(message.payload);
+      message.memory.release();
+      message.dropped = size;
+      return;
+    }
+  }
+  message.payload.append(payload);
 }
 
 Result<std::optional<MessageFrame>> FrameReader::next(std::string_view& in) {
@@ -82,13 +123,13 @@ Result<std::optional<MessageFrame>> FrameReader::next(std::string_view& in) {
     const auto begun = streams_.find(stream);
     if (begun != streams_.end()) {
       if (begun->second.type != message.type) return fail(Errc::Corrupt, "frames of one stream with two types");
-      message.payload = std::move(begun->second.payload);
+      message = std::move(begun->second);
       streams_bytes_ -= message.payload.size();
       streams_.erase(begun);
     }
-    if (message.payload.size() + payload.size() + streams_bytes_ > message_max_)
+    if (message.dropped + message.payload.size() + payload.size() + streams_bytes_ > message_max_)
       return fail(Errc::TooLarge, "message above the limit");
-    message.payload.append(payload);
+    append(message, payload);
     if (direct)
       in.remove_prefix(size);
     else

@@ -144,8 +144,40 @@ bool Link::hold(std::size_t bytes) {
   return owner_.held <= kHeldMax || held_ <= kHeldFree;
 }
 
-bool Link::write_some(const std::lock_guard<std::mutex>&) {
-  while (out_at_ < out_.size()) {
+std::size_t Link::framed(const std::lock_guard<std::mutex>&) const {
+  std::size_t bytes = out_.size() - out_at_ + before_handshake_.size();
+  for (const Later& later : later_) bytes += later.frames.size();
+  return bytes;
+}
+
+std::size_t Link::unframed(const std::lock_guard<std::mutex>&) const {
+  std::size_t bytes = 0;
+  for (const Later& later : later_) bytes += later.message.left();
+  return bytes;
+}
+
+// All of out_ was sent: replaces it with what comes next. False: there is nothing.
+bool Link::refill(const std::lock_guard<std::mutex>&) {
+  while (!later_.empty()) {
+    Later& next = later_.front();
+    const bool sent = next.message.left() == 0;
+    std::string bytes = sent ? std::move(next.frames) : next.message.next_frame();
+    if (sent) later_.pop_front();
+    if (bytes.empty()) continue;
+    if (session_ && !session_->send(bytes)) {
+      later_.clear();
+      ::shutdown(socket_.native_handle(), SHUT_RDWR);  // the reader ends the link
+      return false;
+    }
+    out_ = session_ ? std::exchange(session_->out(), {}) : std::move(bytes);
+    out_at_ = 0;
+    return true;
+  }
+  return false;
+}
+
+bool Link::write_some(const std::lock_guard<std::mutex>& lock) {
+  while (out_at_ < out_.size() || refill(lock)) {
     const ssize_t sent = ::send(socket_.native_handle(), out_.data() + out_at_, out_.size() - out_at_,
                                 MSG_NOSIGNAL | MSG_DONTWAIT);
     if (sent < 0 && errno == EINTR) continue;
@@ -162,10 +194,12 @@ bool Link::write_some(const std::lock_guard<std::mutex>&) {
 
 bool Link::send(std::string&& bytes, std::size_t limit) {
   const std::lock_guard lock(mutex_);
-  const std::size_t waiting = out_.size() - out_at_ + before_handshake_.size();
+  const std::size_t waiting = framed(lock);
   const std::size_t most = waiting == 0 ? kMessageMax : limit;  // one message always fits
   if (closed_ || waiting + bytes.size() > most + kFramePayloadMax) return false;
-  if (!session_) {
+  if (!later_.empty()) {
+    later_.back().frames += bytes;
+  } else if (!session_) {
     queue(std::move(bytes), lock);
   } else if (!session_->established()) {
     before_handshake_ += bytes;
@@ -177,9 +211,24 @@ bool Link::send(std::string&& bytes, std::size_t limit) {
   return true;
 }
 
+bool Link::send(LargeMessage&& message, std::size_t limit) {
+  const std::lock_guard lock(mutex_);
+  const std::size_t waiting = later_.empty() ? 0 : unframed(lock) - later_.front().message.left();
+  if (closed_ || waiting > limit || message.left() > kMessageMax) return false;
+  if (session_ && !session_->established()) {
+    while (message.left() != 0) before_handshake_ += message.next_frame();
+    return true;
+  }
+  later_.push_back({std::move(message), {}});
+  queue({}, lock);
+  return true;
+}
+
 // Bytes as they go over the wire: at once where nothing waits.
 void Link::queue(std::string&& bytes, const std::lock_guard<std::mutex>& lock) {
   const bool nothing_waits = out_.empty();
+  // A peer that never quite catches up must not make the buffer grow.
+  if (out_at_ > kKeptBuffer && out_at_ > out_.size() / 2) out_.erase(0, std::exchange(out_at_, 0));
   if (nothing_waits)
     out_ = std::move(bytes);
   else
@@ -205,6 +254,7 @@ void Link::close() {
     const std::lock_guard lock(mutex_);
     if (closed_) return;
     closed_ = true;
+    later_.clear();
     if (session_ && session_->established() && out_.empty()) {
       session_->finish();
       out_ = std::exchange(session_->out(), {});

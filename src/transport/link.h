@@ -13,6 +13,7 @@
 #pragma GCC diagnostic pop
 
 #include <atomic>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -58,10 +59,12 @@ class Link : public std::enable_shared_from_this<Link> {
   // Any thread. Sends at once where nothing waits; false: closed, or more than `limit` bytes would wait
   // behind others.
   bool send(std::string&& bytes, std::size_t limit);
+  // The same; only large messages that are not being sent yet count toward `limit`, without this one.
+  bool send(LargeMessage&& message, std::size_t limit);
   void close();  // peer thread; the owner hears nothing of it
   std::size_t queued() const {
     const std::lock_guard lock(mutex_);
-    return out_.size() - out_at_ + before_handshake_.size();
+    return framed(lock) + unframed(lock);
   }
   Socket& socket() { return socket_; }
   const std::string& remote() const { return remote_; }
@@ -91,6 +94,9 @@ class Link : public std::enable_shared_from_this<Link> {
   void end(const error_code& error, const std::string& why);
   bool hold(std::size_t bytes);
   bool write_some(const std::lock_guard<std::mutex>&);
+  bool refill(const std::lock_guard<std::mutex>&);
+  std::size_t framed(const std::lock_guard<std::mutex>&) const;    // bytes that wait as frames
+  std::size_t unframed(const std::lock_guard<std::mutex>&) const;  // and in large messages
 
   LinkOwner& owner_;
   Socket socket_;
@@ -103,6 +109,11 @@ class Link : public std::enable_shared_from_this<Link> {
   std::string before_handshake_;  // plain text that waits for the end of the handshake
   std::string out_;
   std::size_t out_at_ = 0;
+  struct Later {
+    LargeMessage message;
+    std::string frames;  // of the messages that follow it, not encrypted yet
+  };
+  std::deque<Later> later_;  // follows out_
   bool waiting_writable_ = false;
   bool closed_ = false;
 };

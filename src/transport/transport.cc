@@ -60,6 +60,22 @@ bool leads(raft::MessageType type) {
          type == raft::MessageType::Snapshot;
 }
 
+bool send_request(Link& link, std::uint32_t stream, CallRequest&& request) {
+  if (request.payload.size() > kFramePayloadMax)
+    return link.send(LargeMessage(FrameType::Request, stream, encode_parts(std::move(request))), kMessageMax);
+  std::string bytes;
+  append_frames(bytes, FrameType::Request, stream, encode(std::move(request)));
+  return link.send(std::move(bytes), kMessageMax);
+}
+
+bool send_response(Link& link, std::uint32_t stream, Result<std::string>&& result, std::size_t limit) {
+  if (result && result->size() > kFramePayloadMax)
+    return link.send(LargeMessage(FrameType::Response, stream, encode_response_parts(*std::move(result))), limit);
+  std::string bytes;
+  append_frames(bytes, FrameType::Response, stream, encode_response(result));
+  return link.send(std::move(bytes), limit);
+}
+
 class TransportImpl final : public Transport, public LinkOwner, public std::enable_shared_from_this<TransportImpl> {
  public:
   TransportImpl(const Options& options, Metrics& metrics) : options_(options), metrics_(metrics), context_(1) {}
@@ -732,6 +748,9 @@ void TransportImpl::raft_link_ended(RaftId id) {
 }
 
 bool TransportImpl::send_on(Link& link, const raft::Message& message) {
+  const auto is_large = [](const raft::Entry& entry) { return entry.payload->size() > kFramePayloadMax; };
+  if (std::ranges::any_of(message.entries, is_large))
+    return link.send(LargeMessage(FrameType::Raft, 1, encode_parts(message)), options_.raft_queue_bytes_max);
   std::string bytes;
   const std::string payload = encode(message);
   bytes.reserve(payload.size() + (payload.size() / kFramePayloadMax + 1) * kFrameHeaderBytes);
@@ -863,12 +882,9 @@ void TransportImpl::send_call(std::uint32_t id, const std::shared_ptr<Link>& lin
       std::chrono::duration_cast<Milliseconds>(call.patience.deadline - std::chrono::steady_clock::now()).count();
   if (left <= 0) return finish_call(id, fail(Errc::Timeout, "i/o timeout"));
   const bool keep = call.type == CallType::NodeMeta;  // may be sent again on a fresh connection
-  std::string payload = keep ? call.payload : std::move(call.payload);
-  std::string bytes;
-  append_frames(bytes, FrameType::Request, id,
-                encode(CallRequest{call.type, static_cast<std::uint64_t>(left), std::move(payload)}));
+  CallRequest request{call.type, static_cast<std::uint64_t>(left), keep ? call.payload : std::move(call.payload)};
   call.link = link;
-  if (!link->send(std::move(bytes), kMessageMax)) finish_call(id, fail(Errc::Busy, "too much waits for " + call.addr));
+  if (!send_request(*link, id, std::move(request))) finish_call(id, fail(Errc::Busy, "too much waits for " + call.addr));
 }
 
 void TransportImpl::call_link_ended(const std::string& addr, const std::shared_ptr<Link>& link,
@@ -909,9 +925,7 @@ void TransportImpl::finish_call(std::uint32_t id, Result<std::string> result) {
 void TransportImpl::tell_abandoned(std::uint32_t id) {
   const std::shared_ptr<Link> link = calls_.at(id).link;
   if (!link) return;  // not sent yet
-  std::string bytes;
-  append_frames(bytes, FrameType::Request, id, encode(CallRequest{CallType::Abandon, 1, {}}));
-  link->send(std::move(bytes), kMessageMax);
+  send_request(*link, id, {CallType::Abandon, 1, {}});
 }
 
 void TransportImpl::abandon_call(std::uint32_t id, Error why) {
@@ -947,8 +961,9 @@ std::vector<Transport::PoolStats> TransportImpl::pool_stats() const {
 class TransportImpl::CallResponder final : public Responder {
  public:
   CallResponder(std::shared_ptr<std::atomic<std::size_t>> served, const std::shared_ptr<Link>& link,
-                std::uint32_t stream)
-      : served_(std::move(served)), serving_(link->serving), link_(link), remote_(link->remote()), stream_(stream) {
+                std::uint32_t stream, MemoryBudget& budget, MemoryBudget::Reservation memory)
+      : served_(std::move(served)), serving_(link->serving), link_(link), remote_(link->remote()), stream_(stream),
+        budget_(budget), memory_(std::move(memory)) {
     serving_->fetch_add(1);
     // Those that were answered are swept out when they are the most of them.
     if (link->abandoned.size() > 2 * static_cast<std::size_t>(serving_->load()) + 64)
@@ -963,15 +978,15 @@ class TransportImpl::CallResponder final : public Responder {
     served_->fetch_sub(1);
     serving_->fetch_sub(1);
     const std::shared_ptr<Link> link = link_.lock();
-    if (!link) return;
-    std::string bytes;
-    append_frames(bytes, FrameType::Response, stream_, encode_response(result));
-    if (link->send(std::move(bytes), kMessageMax)) return;
-    bytes.clear();
-    append_frames(
-        bytes, FrameType::Response, stream_,
-        encode_response(fail(Errc::TooLarge, "the answer is too large to be passed on: ask the leader itself")));
-    link->send(std::move(bytes), 2 * kMessageMax);
+    memory_.release();  // first: the caller may send its next large request as soon as it has the response
+    if (!link || send_response(*link, stream_, std::move(result), kMessageMax)) return;
+    send_response(*link, stream_, fail(Errc::TooLarge, "the answer is too large to be passed on: ask the leader itself"),
+                  2 * kMessageMax);
+  }
+  Result<> reserve_for(std::size_t items) override {
+    const std::size_t needed = memory_.bytes() + request_cost(0, items);
+    if (memory_.bytes() == 0 || memory_.try_resize(needed)) return {};
+    return fail(budget_.refuse(needed));
   }
   std::string peer() const override { return remote_; }
   bool canceled() const override { return abandoned_->load(std::memory_order_relaxed) || link_.expired(); }
@@ -983,6 +998,8 @@ class TransportImpl::CallResponder final : public Responder {
   const std::weak_ptr<Link> link_;
   const std::string remote_;
   const std::uint32_t stream_;
+  MemoryBudget& budget_;
+  MemoryBudget::Reservation memory_;
   bool answered_ = false;
 };
 
@@ -990,6 +1007,7 @@ void TransportImpl::serve_calls(const std::shared_ptr<Link>& link) {
   std::weak_ptr<Link> weak = link;
   link->on_batch_end = [] {};  // also marks it as past its hello
   link->may_idle_out = true;
+  link->reader.charge_to(*options_.budget);
   link->next_on_frame = [this, weak](MessageFrame&& frame) {
     auto here = weak.lock();
     return here && on_request(here, std::move(frame));
@@ -998,7 +1016,10 @@ void TransportImpl::serve_calls(const std::shared_ptr<Link>& link) {
 
 bool TransportImpl::on_request(const std::shared_ptr<Link>& link, MessageFrame&& frame) {
   if (frame.type != FrameType::Request) return false;
+  if (frame.dropped != 0)
+    return send_response(*link, frame.stream, fail(options_.budget->refuse(request_cost(frame.dropped))), kMessageMax);
   Result<CallRequest> request = decode_request(frame.payload);
+  std::string().swap(frame.payload);
   if (!request) {
     complain(link->remote(), request.error().text());
     return false;
@@ -1009,7 +1030,8 @@ bool TransportImpl::on_request(const std::shared_ptr<Link>& link, MessageFrame&&
     return true;
   }
   const std::size_t served = calls_served_->fetch_add(1);
-  auto responder = std::make_shared<CallResponder>(calls_served_, link, frame.stream);
+  auto responder = std::make_shared<CallResponder>(calls_served_, link, frame.stream, *options_.budget,
+                                                   std::move(frame.memory));
   if (served >= kCallsServedMax)
     responder->reply(fail(Errc::Busy, "too many requests of peers"));
   else if (request->remaining_ms == 0)

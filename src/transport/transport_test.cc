@@ -16,6 +16,7 @@
 #include <thread>
 
 #include "tls/test_certificates.h"
+#include "transport/codec.h"
 
 namespace rq::transport {
 namespace {
@@ -287,6 +288,46 @@ TEST_P(TransportTest, CarriesLargeMessages) {
   a.transport->send({large});
   ASSERT_TRUE(b.wait([&] { return !b.messages.empty() && b.messages.back().term == Term{3}; }));
   EXPECT_EQ(b.messages.back().entries[0].payload->size(), 50'000'000u);
+}
+
+TEST_P(TransportTest, KeepsTheOrderOfLargeEntriesAndSmallMessages) {
+  connect();
+  std::vector<raft::Message> sent;
+  for (std::uint64_t i = 1; i <= 12; ++i) {
+    raft::Message& message = sent.emplace_back(heartbeat(1, 2, 2, i, i));
+    if (i % 3 == 0) continue;
+    message.type = raft::MessageType::Append;
+    for (const std::size_t size : {std::size_t{0}, kFramePayloadMax + i * 100'000, std::size_t{5}}) {
+      std::string payload(size, '\0');
+      for (std::size_t at = 0; at < size; ++at) payload[at] = static_cast<char>(at % 251 + i);
+      message.entries.push_back({.term = Term{2},
+                                 .index = Index{i + 1 + message.entries.size()},
+                                 .payload = std::make_shared<const std::string>(std::move(payload))});
+    }
+  }
+  a.transport->send(std::vector(sent));
+  ASSERT_TRUE(b.wait([&] { return !b.messages.empty() && b.messages.back().index.value == sent.size(); }));
+  std::erase_if(b.messages, [](const raft::Message& message) { return message.term != Term{2}; });
+  ASSERT_EQ(b.messages.size(), sent.size());
+  for (std::size_t i = 0; i < sent.size(); ++i) EXPECT_TRUE(encode(b.messages[i]) == encode(sent[i])) << i;
+}
+
+TEST_P(TransportTest, RefusesLargeCallsThatTheBudgetHasNoRoomFor) {
+  MemoryBudget budget(112U << 20);
+  Options small = options();
+  small.budget = &budget;
+  Side c;
+  c.start(3, metrics, 15309, small);
+  const std::string large(3U << 20, 'x');
+  EXPECT_TRUE(call(a, c.addr, large).value() == "echo " + large);
+  EXPECT_GE(budget.stats().peak, request_cost(large.size()));
+  EXPECT_EQ(call(a, c.addr, std::string(16U << 20, 'x')).error().code, Errc::TooLarge);
+  MemoryBudget::Reservation others(budget, MemoryBudget::Use::Work);
+  ASSERT_TRUE(others.try_resize(budget.largest() * 3 / 4 - request_cost(large.size() / 2)));
+  EXPECT_EQ(call(a, c.addr, large).error().code, Errc::Busy);
+  EXPECT_EQ(call(a, c.addr, "x").value(), "echo x");
+  EXPECT_EQ(budget.stats().work, others.bytes());
+  c.transport->stop();
 }
 
 TEST_P(TransportTest, AnswersCalls) {
