@@ -81,16 +81,46 @@ Result<> Upload::decide(bool at_end) {
 
 Result<> Upload::take_text(std::string_view bytes, bool last) {
   if (head_.size() < kLooksBytes) head_ += bytes.substr(0, kLooksBytes - head_.size());
-  const text::Sink keep = [this](std::string_view utf8) -> Result<> {
-    if (sql_.size() + utf8.size() > options_.sql_bytes_max)
-      return fail(Errc::TooLarge, "SQL text is longer than " + std::to_string(options_.sql_bytes_max >> 20) +
-                                      " MiB: load an SQLite file instead, or split the text");
-    sql_ += utf8;
-    return {};
-  };
+  const text::Sink keep = [this](std::string_view utf8) { return keep_text(utf8); };
   const Result<> taken = last ? decoder_->end(keep) : decoder_->add(bytes, keep);
   if (taken || taken.error().code != Errc::BadRequest) return taken;
   return fail(Errc::Sql, looks_encrypted(head_) ? std::string(kNoDatabase) : taken.error().detail);
+}
+
+Result<> Upload::keep_text(std::string_view utf8) {
+  const std::size_t size = bytes_ + sql_.size() + utf8.size();
+  if (size > options_.sql_bytes_max)
+    return fail(Errc::TooLarge, "SQL text is longer than " + std::to_string(options_.sql_bytes_max >> 20) +
+                                    " MiB: load an SQLite file instead, or split the text");
+  if (request_cost(size) > options_.budget->largest()) return fail(options_.budget->refuse(request_cost(size)));
+  sql_ += utf8;
+  // While a string grows, it and its successor of twice the size exist together.
+  if (sql_.size() <= kUnreservedBytes || (!file_ && buffer_.try_resize(3 * sql_.capacity()))) return {};
+  if (!file_) {
+    RQ_TRY(file_, options_.disk->open(unfinished_path(), io::OpenMode::CreateNew));
+  }
+  RQ_CHECK(file_->write_at(bytes_, sql_));
+  bytes_ += sql_.size();
+  std::string().swap(sql_);
+  buffer_.release();
+  return {};
+}
+
+Result<Received> Upload::finish_text() {
+  RQ_CHECK(take_text({}, true));
+  const std::size_t size = bytes_ + sql_.size();
+  Received received{.memory = {*options_.budget, MemoryBudget::Use::Work}};
+  if (size > kUnreservedBytes && !received.memory.try_resize(request_cost(size)))
+    return fail(options_.budget->refuse(request_cost(size)));
+  if (file_) {
+    RQ_CHECK(file_->write_at(bytes_, sql_));
+    RQ_TRY(sql_, file_->read_at(0, size));
+    if (sql_.size() != size) return fail(Errc::Io, "read " + unfinished_path() + ": the file is shorter than written");
+  }
+  text::end_comments(sql_);
+  received.sql = std::move(sql_);
+  buffer_.release();
+  return received;
 }
 
 // The file is in DELETE mode until it is checked, so that SQLite makes no files beside it; what counts is the WAL-mode
@@ -124,10 +154,7 @@ Result<Received> Upload::finish() {
   RQ_CHECK(outer_.end([&](std::string_view once) { return inner_.add(once, to_take); }));
   RQ_CHECK(inner_.end(to_take));
   if (kind_ == Kind::Unknown) RQ_CHECK(decide(true));
-  if (kind_ == Kind::Image) return finish_image();
-  RQ_CHECK(take_text({}, true));
-  text::end_comments(sql_);
-  return Received{.sql = std::move(sql_)};
+  return kind_ == Kind::Image ? finish_image() : finish_text();
 }
 
 Result<Received> Upload::finish_image() {

@@ -8,6 +8,9 @@
 // from any. Blocks on the disk. Errors of write() and finish(): Errc::Corrupt "invalid SQLite data...", BadRequest
 // (damaged gzip), Sql (no text in its encoding; says where), TooLarge (text; says what to do), Truncated "EOF"
 // (images_only: less than 32 bytes), NoSpace, Io, Canceled. After an error it is over.
+//
+// Text that the memory budget has no buffer space for waits in the staging folder. finish() reserves its
+// request_cost(), or fails with Errc::Busy.
 #pragma once
 
 #include <atomic>
@@ -18,6 +21,7 @@
 
 #include "base/clock.h"
 #include "base/digest.h"
+#include "base/memory_budget.h"
 #include "io/disk.h"
 #include "sql/connection.h"
 #include "text/decoder.h"
@@ -31,6 +35,7 @@ struct Received {
   std::string name;  // of the image's file in the staging folder; its reader owns it from now on
   std::uint64_t bytes = 0;
   std::string digest;  // rq::Digest of it
+  MemoryBudget::Reservation memory = {};  // for `sql`
 };
 
 struct UploadOptions {
@@ -41,6 +46,7 @@ struct UploadOptions {
   std::string encoding;      // of a text, as text::Decoder knows it; empty: what its bytes say
   bool images_only = false;  // text is refused
   std::size_t sql_bytes_max = 128u << 20;
+  MemoryBudget* budget = &process_budget();
 };
 
 // Files begin with it while they are incomplete: what a crash left of them may be removed when no Upload is alive.
@@ -61,6 +67,8 @@ class Upload final : private sql::Cancellation {
   Result<> take(std::string_view bytes);
   Result<> decide(bool at_end);
   Result<> take_text(std::string_view bytes, bool last);
+  Result<> keep_text(std::string_view utf8);
+  Result<Received> finish_text();
   Result<> append_to_image(std::string_view bytes);
   Result<Received> finish_image();
   std::string unfinished_path() const {
@@ -72,7 +80,8 @@ class Upload final : private sql::Cancellation {
   std::unique_ptr<text::Decoder> decoder_;
   enum class Kind : unsigned char { Unknown, Image, Sql } kind_ = Kind::Unknown;
   std::string head_;  // until the kind is known; then the header of an image, or how a text begins
-  std::string sql_;
+  std::string sql_;   // what follows the text in the file, if there is one
+  MemoryBudget::Reservation buffer_{*options_.budget, MemoryBudget::Use::Buffer};  // for sql_
   std::unique_ptr<io::File> file_;
   std::uint64_t bytes_ = 0;               // in the file
   std::uint64_t bytes_max_ = UINT64_MAX;  // what comes behind isn't the database's

@@ -205,6 +205,23 @@ TEST_F(UploadTest, WhatTakesOnlyImagesSaysWhyAsSoonAsItKnows) {
   EXPECT_TRUE(send(image()));
 }
 
+TEST_F(UploadTest, KeepsTextWithinTheMemoryBudget) {
+  MemoryBudget budget(28U << 20);
+  options_.budget = &budget;
+  std::string text;
+  for (int i = 0; text.size() < 1U << 20; ++i) text += "SELECT " + std::to_string(i) + ";\n";
+  {
+    const Result<Received> received = send(gzip(text));
+    ASSERT_TRUE(received);
+    EXPECT_TRUE(received->sql == text);
+    EXPECT_EQ(budget.stats().work, request_cost(text.size()));
+    EXPECT_EQ(send(text).error().code, Errc::Busy);
+  }
+  EXPECT_EQ(send(gzip(text + text + text + text)).error().code, Errc::TooLarge);
+  EXPECT_TRUE(files().empty());
+  EXPECT_EQ(budget.stats().work + budget.stats().buffers, 0U);
+}
+
 TEST_F(UploadTest, LeavesNothingWhenItIsDroppedOrCanceled) {
   const std::string sent = image();
   {

@@ -61,6 +61,7 @@ class ClientTransfers::Writer final : public http::UploadWriter {
       Result<backup::Received> received = incoming->upload.finish();
       if (!received) return done(fail(received.error()));
       http::Upload upload{.is_image = received->is_image, .sql = std::move(received->sql)};
+      upload.memory = std::move(received->memory);
       upload.image.set_name(received->name);
       upload.image.set_size(received->bytes);
       upload.image.set_digest(received->digest);

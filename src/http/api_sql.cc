@@ -79,6 +79,7 @@ void Api::sql_answered(const std::shared_ptr<Exchange>& holder, std::uint32_t re
       return respond(exchange, 301, kJson, {}, location_of(reply.redirect_to, path, raw_query));
     const int status = status_of(error.code);
     if (error.code == Errc::LeaderNotFound) metrics_.counter("http", "leader_not_found").add();
+    if (error.code == Errc::Busy) return respond_busy(exchange, error.text());
     if (status != 200) return respond_error(exchange, status, error.text());
     return respond(exchange, 200, type,
                    command::render_body({.error = error.text(), .elapsed = reply.outcome.elapsed}, render));
@@ -114,13 +115,16 @@ void Api::run_sql(Call& call, pb::Request::Kind kind) {
   request.set_kind(kind);
   sql->transaction.ticket = parameters.tx;
   const bool may_be_empty = !parameters.tx.empty();  // what opens a transaction, or only shows that it is open
+  const std::size_t bytes_max = kind == pb::Request::EXECUTE ? kWriteBytesMax : SIZE_MAX;
   if (exchange.request.method == "GET") {
     if (parameters.q) request.add_statements()->set_sql(*parameters.q);
   } else if (kind != pb::Request::REQUEST && is_plain_text(exchange.request.content_type)) {
+    if (exchange.request.body.size() > bytes_max) return respond_error(exchange, 413, write_too_large().text());
     if (!exchange.request.body.empty()) request.add_statements()->set_sql(std::move(exchange.request.body));
   } else if (!may_be_empty || !exchange.request.body.empty()) {
-    const Result<std::size_t> elements = parse_statements(exchange.request.body, request);
-    if (!elements) return respond_error(exchange, 400, elements.error().text());
+    const Result<std::size_t> elements = parse_statements(exchange.request.body, request, bytes_max);
+    std::string().swap(exchange.request.body);
+    if (!elements) return respond_error(exchange, status_of(elements.error().code), elements.error().text());
     if (*elements == 0 && !may_be_empty) return respond_error(exchange, 400, "no statements");
   }
   counts_.statements[kind]->add(request.statements_size());
@@ -212,7 +216,8 @@ void Api::put_into_queue(const std::shared_ptr<Exchange>& exchange, const std::s
     waiting->done = nullptr;
     return;
   }
-  const Result<std::int64_t> sequence = queue_.add(waiting->statements, waiting->credentials, waiting->done);
+  const Result<std::int64_t> sequence = queue_.add(waiting->statements, waiting->credentials, waiting->done,
+                                                   &exchange->memory);
   if (sequence) {
     waiting->done = nullptr;  // the queue has it now; it holds `waiting`
     if (waiting->accepted) waiting->accepted(*sequence);
@@ -221,7 +226,9 @@ void Api::put_into_queue(const std::shared_ptr<Exchange>& exchange, const std::s
   if (sequence.error().code == Errc::Busy && clock_.now() < waiting->until && !exchange->client_gone())
     return exchange->after(kQueueRetry, [this, exchange, waiting] { put_into_queue(exchange, waiting); });
   waiting->done = nullptr;  // it holds itself
-  if (!waiting->answered.exchange(true)) respond_error(*exchange, 503, sequence.error().text());
+  if (waiting->answered.exchange(true)) return;
+  if (sequence.error().code == Errc::Busy) return respond_busy(*exchange, sequence.error().text());
+  respond_error(*exchange, 503, sequence.error().text());
 }
 
 }  // namespace rq::http

@@ -186,6 +186,7 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
     upload_->finish([self = shared_from_this()](Result<Upload> upload) {
       if (!upload) return self->refuse(upload.error());
       if (upload->is_image) return self->load(upload->image);
+      self->exchange().memory = std::move(upload->memory);
       self->run(std::move(upload->sql));
     });
   }
@@ -220,6 +221,8 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
         return api_.respond(exchange(), 200, kPlainText, command::render_body({.error = error.text()}, render()));
       case Errc::TooLarge:
         return api_.respond_error(exchange(), 413, error.text());
+      case Errc::Busy:
+        return api_.respond_busy(exchange(), error.text());
       default:
         return api_.respond_error(exchange(), 500, error.text());
     }
@@ -305,7 +308,8 @@ std::shared_ptr<BodySink> Api::replace(Call& call, bool boot) {
   const Error& error = upload.error();
   if (error.code == Errc::NotOpen)
     return respond_error(*call.exchange, boot ? 503 : 500, boot ? error.text() : "store not ready"), nullptr;
-  return respond_error(*call.exchange, error.code == Errc::Busy ? 503 : 500, error.text()), nullptr;
+  if (error.code == Errc::Busy) return respond_busy(*call.exchange, error.text()), nullptr;
+  return respond_error(*call.exchange, 500, error.text()), nullptr;
 }
 
 }  // namespace rq::http

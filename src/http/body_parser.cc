@@ -61,17 +61,19 @@ bool blob_text(std::string_view text, std::string& out) {
   text = text.substr(2, text.size() - 3);
   if (text.size() % 2 != 0 || !std::ranges::all_of(text, is_hex)) return false;
   out.clear();
+  out.reserve(text.size() / 2);
   for (std::size_t i = 0; i < text.size(); i += 2)
     out += static_cast<char>(hex_value(text[i]) * 16 + hex_value(text[i + 1]));
   return true;
 }
 
-enum class Defect { None, NotJson, NotRequest, Number, Type };
+enum class Defect { None, NotJson, NotRequest, Number, Type, TooLarge };
 
 // Told of the JSON text by RapidJSON; false ends the reading. Where it stands in the array decides what is allowed.
 class Handler {
  public:
-  Handler(pb::Request& request, bool keep_empty) : request_(request), keep_empty_(keep_empty) {}
+  Handler(pb::Request& request, bool keep_empty, std::size_t bytes_max)
+      : request_(request), keep_empty_(keep_empty), bytes_left_(bytes_max) {}
 
   bool Null() {
     return value(
@@ -185,7 +187,18 @@ class Handler {
     return true;
   }
 
+  // Before a string is copied. One that may be a BLOB in hexadecimal counts half, so that no valid request is refused.
+  bool has_room_for(std::string_view text) {
+    const std::size_t start = text.find_first_not_of(" \t\n\r\v\f");
+    const bool hex = parameters_began_ && start != std::string_view::npos && text.substr(start + 1).starts_with('\'');
+    const std::size_t bytes = hex ? text.size() / 2 : text.size();
+    if (bytes > bytes_left_) defect_ = Defect::TooLarge;
+    bytes_left_ -= bytes;
+    return defect_ == Defect::None;
+  }
+
   bool string(std::string_view text) {
+    if (!has_room_for(text)) return false;
     if (depth_ == 1) {
       statement_ = request_.add_statements();
       statement_->set_sql(clean(text));
@@ -241,6 +254,7 @@ class Handler {
 
   pb::Request& request_;
   const bool keep_empty_;
+  std::size_t bytes_left_;
   pb::Statement* statement_ = nullptr;
   std::size_t elements_ = 0;
   int depth_ = 0;
@@ -291,10 +305,10 @@ std::string number_at(const std::string& body, std::size_t at) {
   return body.substr(begin, end - begin);
 }
 
-Result<std::size_t> parse(std::string& body, pb::Request& request, bool keep_empty) {
+Result<std::size_t> parse(std::string& body, pb::Request& request, bool keep_empty, std::size_t bytes_max) {
   using namespace rapidjson;
   if (body.find("\\u") != std::string::npos || body.find("\\U") != std::string::npos) mend_surrogates(body);
-  Handler handler(request, keep_empty);
+  Handler handler(request, keep_empty, bytes_max);
   Reader reader;
   InsituStringStream stream(body.data());
   constexpr unsigned kFlags = kParseInsituFlag | kParseNumbersAsStringsFlag | kParseStopWhenDoneFlag |
@@ -311,6 +325,8 @@ Result<std::size_t> parse(std::string& body, pb::Request& request, bool keep_emp
       return fail(Errc::BadRequest, "invalid number " + handler.detail());
     case Defect::Type:
       return fail(Errc::BadRequest, "unsupported type " + handler.detail());
+    case Defect::TooLarge:
+      return fail(write_too_large());
     case Defect::None:
     case Defect::NotJson:
       break;
@@ -320,7 +336,13 @@ Result<std::size_t> parse(std::string& body, pb::Request& request, bool keep_emp
 
 }  // namespace
 
-Result<std::size_t> parse_statements(std::string& body, pb::Request& request) { return parse(body, request, false); }
-Result<std::size_t> parse_all_statements(std::string& body, pb::Request& request) { return parse(body, request, true); }
+Error write_too_large() { return {Errc::TooLarge, "request is larger than an entry of the log may be"}; }
+
+Result<std::size_t> parse_statements(std::string& body, pb::Request& request, std::size_t bytes_max) {
+  return parse(body, request, false, bytes_max);
+}
+Result<std::size_t> parse_all_statements(std::string& body, pb::Request& request) {
+  return parse(body, request, true, SIZE_MAX);
+}
 
 }  // namespace rq::http

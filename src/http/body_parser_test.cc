@@ -17,6 +17,16 @@ pb::Request good(std::string body) {
   return request;
 }
 
+TEST(BodyParser, RefusesAnOversizedWriteBeforeItCopiesIt) {
+  const std::string body = R"(["12345", ["12345", "x'0001020304050607'", "1234567890"]])";  // 5 + 5 + 9 + 10
+  pb::Request fits, oversized;
+  std::string copy = body;
+  EXPECT_TRUE(parse_statements(copy, fits, 29));
+  copy = body;
+  EXPECT_EQ(parse_statements(copy, oversized, 28).error(), write_too_large());
+  EXPECT_EQ(oversized.statements(1).parameters_size(), 1);
+}
+
 TEST(BodyParser, ReadsStatementsAndParameters) {
   const pb::Request request = good(
       R"(["SELECT 1", ["SELECT ?,?,?,?,?,?", 1, 1.5, true, null, "text", "x'00fF'"], ["S", [1,2,255], []]] trailing)");

@@ -81,6 +81,7 @@ void NetThread::schedule_sweep() {
     update_date();
     drain();  // who handed in may have failed to post
     const SteadyTime now = std::chrono::steady_clock::now();
+    if (number == 0) server.limits().budget->expire(now);
     std::vector<std::shared_ptr<Http1Connection>> list;  // closing one changes the set
     for (Http1Connection* connection : connections) list.push_back(connection->shared_from_this());
     for (const auto& connection : list) connection->sweep(now, server.stopping());

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "http/large_body.h"
 #include "http/server_parts.h"
 
 namespace rq::http {
@@ -11,14 +12,15 @@ namespace beast_http = boost::beast::http;
 namespace {
 constexpr std::size_t kReadSmall = 4096;
 constexpr std::size_t kReadLarge = 256 * 1024;
-constexpr std::size_t kHeldBack = 64 * 1024;      // of requests that wait for their turn
-constexpr std::size_t kSmallRequest = 64 * 1024;  // what is within it is not counted in Limits::collected_bytes
+constexpr std::size_t kHeldBack = 64 * 1024;  // of requests that wait for their turn
 }  // namespace
 
 void RequestReader::read() {
   if (reading_ || connection_.closed() || finished_ || half_closed_ || sink_busy_) return;
   if (end_ - begin_ >= kHeldBack && must_wait()) return;
-  const std::size_t chunk = parser_->is_header_done() ? kReadLarge : kReadSmall;
+  // The buffer grows with what the client sends, not with what it announces.
+  const std::size_t chunk = parser_->is_header_done() ? std::clamp(16 * last_size_, kReadSmall, kReadLarge)
+                                                      : kReadSmall;
   if (begin_ > 0) {
     buffer_.erase(0, begin_);
     end_ -= begin_;
@@ -33,6 +35,7 @@ void RequestReader::read() {
 
 void RequestReader::arrived(std::size_t size) {
   end_ += size;
+  last_size_ = size;
   last_read_ = std::chrono::steady_clock::now();
 }
 
@@ -85,7 +88,7 @@ bool RequestReader::step() {
   error_code error;
   const std::size_t used = parser_->take(bytes(), error);
   begin_ += used;
-  if (!apart_ && !charge(used)) {
+  if (!incoming_ && !charge_head(used)) {
     refuse(503, "503 Service Unavailable: too many large requests");
     return false;
   }
@@ -123,6 +126,9 @@ bool RequestReader::open_request() {
   if (exchange->request.websocket && exchange->request.method == "GET") exchange->keep_alive = false;
   const bool waits = !parser_->is_done() && parser_->expects_continue();
   sink_ = owner_.server.service().open(exchange);
+  if (const std::uint64_t length = parser_->content_length().value_or(0);
+      length > kUnreservedBytes && length <= limits_.body_bytes && !sink_ && !exchange->responded)
+    collect_large(exchange, length);
   apart_ = sink_ || exchange->responded;
   if (apart_) exchanges_.push_back(exchange);
   if (exchange->responded && waits) {  // the body may never come: whatever comes next can't be told from it
@@ -135,14 +141,26 @@ bool RequestReader::open_request() {
   return true;
 }
 
+void RequestReader::collect_large(const std::shared_ptr<HttpExchange>& exchange, std::size_t announced) {
+  large_ = true;
+  sink_ = collect_large_body(owner_.server, exchange, announced);
+}
+
 // What was parsed of the body. False: the connection ends.
 bool RequestReader::take_body() {
   std::string& body = parser_->body();
-  if (!apart_) {
-    const auto length = parser_->content_length();
-    if (std::max<std::uint64_t>(body.size(), length ? *length : 0) <= limits_.body_bytes) return true;
-    refuse(413, "413 Request Entity Too Large");
-    return false;
+  if (!apart_ || large_) {
+    if (std::max<std::uint64_t>(collected_ + body.size(), parser_->content_length().value_or(0)) > limits_.body_bytes) {
+      refuse(413, "413 Request Entity Too Large");
+      return false;
+    }
+    if (!large_) {
+      if (body.size() <= kUnreservedBytes) return true;
+      apart_ = true;
+      exchanges_.push_back(incoming_);
+      collect_large(incoming_, 0);
+    }
+    collected_ += body.size();
   }
   if (incoming_->responded) sink_.reset();
   std::string piece = std::exchange(body, {});
@@ -191,7 +209,8 @@ void RequestReader::next_request() {
   in_request_ = false;
   apart_ = false;
   continue_due_ = false;
-  thrown_away_ = 0;
+  large_ = false;
+  thrown_away_ = collected_ = 0;
   discharge();
 }
 
@@ -224,21 +243,21 @@ void RequestReader::refuse(int status, std::string_view text) {
   exchange->connection = connection_.shared_from_this();
   exchange->keep_alive = false;
   exchange->answer = Response{.status = status, .headers = std::string(kPlainText), .body = std::string(text)};
+  if (status == 503) exchange->answer->headers += kRetryAfter;
   exchanges_.push_back(std::move(exchange));
 }
 
-// Notes that more of a request is held here. False: all of them together are too large.
-bool RequestReader::charge(std::size_t bytes) {
-  received_ += bytes;
-  if (received_ <= kSmallRequest) return true;
-  const std::size_t more = received_ - kSmallRequest - charged_;
-  charged_ += more;
-  return owner_.server.collected.fetch_add(more, std::memory_order_relaxed) + more <= limits_.collected_bytes;
+// Reserves memory for a large head while it arrives. False: there is none.
+bool RequestReader::charge_head(std::size_t used) {
+  head_bytes_ += used;
+  if (parser_->is_header_done()) return true;
+  const std::size_t held = head_bytes_ + (end_ - begin_);
+  return held <= kUnreservedBytes || head_memory_.try_resize(held);
 }
 
 void RequestReader::discharge() {
-  received_ = 0;
-  if (charged_ > 0) owner_.server.collected.fetch_sub(std::exchange(charged_, 0), std::memory_order_relaxed);
+  head_bytes_ = 0;
+  head_memory_.release();
 }
 
 void RequestReader::drop() {

@@ -79,7 +79,8 @@ class RequestReader {
   void finish_request();
   void refuse(const boost::system::error_code& error);
   void refuse(int status, std::string_view text);
-  bool charge(std::size_t bytes);
+  bool charge_head(std::size_t used);
+  void collect_large(const std::shared_ptr<HttpExchange>& exchange, std::size_t announced);
 
   Http1Connection& connection_;
   NetThread& owner_;
@@ -92,7 +93,10 @@ class RequestReader {
   std::shared_ptr<HttpExchange> incoming_;  // its head is parsed, its body not yet
   std::shared_ptr<BodySink> sink_;          // of incoming_
   std::size_t thrown_away_ = 0;
-  std::size_t received_ = 0, charged_ = 0;  // of the request that is coming in; in server.collected of it
+  std::size_t head_bytes_ = 0, collected_ = 0;  // of the request that is coming in: its head, and its large body
+  std::size_t last_size_ = 0;                   // of a read
+  MemoryBudget::Reservation head_memory_{*limits_.budget, MemoryBudget::Use::Work};
+  bool large_ = false;                      // sink_ collects the body (large_body.h)
   bool apart_ = false;                      // the body of incoming_ is not collected: it goes to the sink, or nowhere
   bool sink_busy_ = false, continue_due_ = false, in_request_ = false;
   bool reading_ = false, half_closed_ = false, finished_ = false, refused_ = false;

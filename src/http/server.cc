@@ -4,6 +4,7 @@
 #include <thread>
 
 #include "base/address.h"
+#include "base/spill.h"
 #include "http/server_parts.h"
 #include "net/names.h"
 
@@ -166,6 +167,7 @@ void ServerImpl::stop() {
   if (std::exchange(stopped_, true)) return;
   if (service_ == nullptr) return;
   stopping_.store(true);
+  limits_.budget->expire(SteadyTime::max());
   net::post(threads_[0]->context, [this] {
     for (auto& door : doors_) {
       error_code ignored;
@@ -193,6 +195,8 @@ void ServerImpl::stop() {
     });
   for (auto& thread : threads_)
     if (thread->thread.joinable()) thread->thread.join();
+  limits_.budget->expire(SteadyTime::max());  // no callback may outlive the threads that it posts to
+  wait_for_spill_io();
 }
 
 Result<std::unique_ptr<Server>> Server::listen(const std::string& addr, unsigned net_threads, const Limits& limits,

@@ -1,0 +1,37 @@
+// Collects a large request body within the memory budget, then passes the request to Service::handle().
+//
+// While the body arrives it is kept in memory if the budget has buffer space, and in a spill file otherwise. Only a
+// complete body waits for the memory that executing it takes (request_cost()). So half-received bodies cannot deadlock,
+// and a client that stalls delays nobody. A request that cannot have its memory goes to Service::reject() instead.
+//
+// Used on the connection's net thread; the file is written and read by the spill threads. Private to the server.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <string_view>
+
+#include "http/server.h"
+
+namespace rq::http {
+
+class ServerImpl;
+
+// `announced`: the Content-Length; 0 for a chunked body. Null: the request was rejected already.
+std::shared_ptr<BodySink> collect_large_body(ServerImpl& server, const std::shared_ptr<Exchange>& exchange,
+                                             std::size_t announced);
+
+// Estimates how many statements and parameters a JSON body has, since each takes far more memory than its text.
+class ItemCounter {
+ public:
+  void add(std::string_view piece);
+  std::size_t items() const { return items_; }
+
+ private:
+  enum class Place : unsigned char { Start, Structure, String, Escape, NotJson } place_ = Place::Start;
+  bool in_blob_ = false;  // a parameter that is an array of bytes, which counts once
+  std::ptrdiff_t depth_ = 0;
+  std::size_t items_ = 0;
+};
+
+}  // namespace rq::http
