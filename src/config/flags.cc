@@ -108,6 +108,8 @@ void declare(FlagSet& flags, Options& o) {
   flags.integer("tx-max-statements", o.tx_max_statements, "Number of statements in an open transaction");
   flags.unsigned_integer("tx-max-size", o.tx_max_size, "Bytes of the statements in an open transaction");
   flags.unsigned_integer("tx-max-changes", o.tx_max_changes, "Bytes that an open transaction may change");
+  flags.size("memory-limit", o.memory_limit,
+             "Memory that this node may use, such as 2GiB. If not set, the limit of its container or machine");
   flags.text("trace-profile", o.trace_profile, "Not supported: there is no execution tracer; see -cpu-profile");
   flags.text("log-level", o.log_level, "Minimum level of log lines: debug, info, warn, error or off");
   flags.text("log-format", o.log_format, "Form of log lines: text or json");

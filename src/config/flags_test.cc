@@ -34,6 +34,16 @@ void expect_fatal(const std::vector<Refusal>& cases) {
     EXPECT_EQ(refused(arguments), (Exit{1, std::string("fatal: ") + text + "\n"}));
 }
 
+TEST(Flags, TakeTheMemoryLimitInTheUsualUnits) {
+  for (const char* size : {"536870912", "512MiB", "512Mi", "512m", "512 MiB", "0.5G", "524288k"})
+    EXPECT_EQ(accepted({"-memory-limit", size, "/data"}).memory_limit, 512U << 20) << size;
+  EXPECT_EQ(accepted({"-memory-limit", "1.5GB", "/data"}).memory_limit, 1'500'000'000U);
+  for (const char* size : {"", "-1G", "1Gx", "50%", "1,5G", "nan", "inf", "9999999T"})
+    EXPECT_EQ(refused({"-memory-limit", size, "/data"}).code, 2) << size;
+  expect_fatal({{{"-memory-limit", "512", "/data"},
+                 "-memory-limit must be at least 64MiB; a number without a unit means bytes"}});
+}
+
 TEST(Flags, HaveTheDefaultsOfTheReference) {
   const Options options = accepted({"/data"});
   EXPECT_EQ(options.http_addr, "localhost:4001");
@@ -102,6 +112,7 @@ TEST(Flags, KnowEveryFlagOfTheReference) {
                                "-join-interval duration",
                                "-log-format string",
                                "-log-level string",
+                               "-memory-limit size",
                                "-node-ca-cert string",
                                "-node-cert string",
                                "-node-id string",

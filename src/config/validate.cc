@@ -175,6 +175,8 @@ Problem check_limits(const Options& o) {
     if (value > kLongest) return std::string(name) + " must be at most " + go_duration_text(kLongest);
   if (o.tx_timeout.count() <= 0) return "-tx-timeout must be positive";
   if (o.tx_turn_timeout.count() <= 0) return "-tx-turn-timeout must be positive";
+  if (o.memory_limit != 0 && o.memory_limit < 64u << 20)
+    return "-memory-limit must be at least 64MiB; a number without a unit means bytes";
   if (o.tx_max_size == 0) return "-tx-max-size must be positive";
   if (o.tx_max_changes == 0) return "-tx-max-changes must be positive";
   return std::nullopt;

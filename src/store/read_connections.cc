@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <thread>
 
+#include "base/memory_budget.h"
+
 namespace rq::store {
 namespace {
 
@@ -19,12 +21,14 @@ class OnlyLooks final : public sql::Authorizer {
 }  // namespace
 
 Result<> ReadConnections::connect() {
-  const sql::ReaderOptions reader{.path = options_.path,
-                                  .clock = options_.clock,
-                                  .settings = &settings_,
-                                  .on_damage = options_.on_damage,
-                                  .on_io_error = options_.on_io_error,
-                                  .encoders = options_.encoders};
+  sql::ReaderOptions reader{.path = options_.path,
+                            .clock = options_.clock,
+                            .settings = &settings_,
+                            .on_damage = options_.on_damage,
+                            .on_io_error = options_.on_io_error,
+                            .encoders = options_.encoders};
+  reader.statement_memory = std::make_shared<sql::StatementMemory>(
+      process_budget().scaled(reader.statement_memory->bytes_max, 32));
   const unsigned cores = std::max(1u, std::thread::hardware_concurrency());
   pool_ = std::make_unique<sql::ReadPool>(sql::ReadPool::Options{
       .reader = reader, .connections_max = options_.pool_max, .threads_max = std::max(4u, 2 * cores)});

@@ -16,6 +16,7 @@
 #include "app/rqlited/part.h"
 #include "base/go_text.h"
 #include "base/letters.h"
+#include "base/memory_budget.h"
 #include "changes/feed.h"
 
 namespace rq::app {
@@ -161,6 +162,8 @@ std::shared_ptr<changes::Feed> Changes::feed_of(journal::Journal& journal) {
   const std::lock_guard lock(mutex_);
   if (feed_ || stopping_) return stopping_ ? nullptr : feed_;
   changes::FeedOptions options{.id_end = id_end()};
+  for (std::size_t* bytes : {&options.round_bytes, &options.kept_bytes}) *bytes = process_budget().scaled(*bytes, 32);
+  options.own_bytes = process_budget().scaled(options.own_bytes, 16);
   return feed_ = std::make_shared<changes::Feed>(journal, around_->clock, std::move(options));
 }
 

@@ -3,8 +3,12 @@
 #include <malloc.h>
 
 #include <algorithm>
+#include <string>
+#include <thread>
 #include <utility>
 
+#include "base/log.h"
+#include "base/memory_budget.h"
 #include "base/this_process.h"
 
 namespace rq::app {
@@ -13,6 +17,11 @@ namespace {
 constexpr auto kEvery = std::chrono::seconds(2);
 constexpr std::size_t kWorthIt = 32u << 20;
 
+constexpr std::size_t kMappedFromMin = 2u << 20, kMappedFromMax = 32u << 20;  // above a group entry; glibc's maximum
+constexpr unsigned kFixedThreads = 20;  // about, in addition to the read and net threads
+
+std::string mebibytes(std::uint64_t bytes) { return std::to_string(bytes >> 20) + " MiB"; }
+
 std::size_t resident_idle() {
   const struct mallinfo2 heap = ::mallinfo2();
   const std::size_t own = memory_in_use().own;
@@ -20,6 +29,23 @@ std::size_t resident_idle() {
 }
 
 }  // namespace
+
+void set_memory_limit(std::uint64_t configured) {
+  const unsigned cores = std::thread::hardware_concurrency();
+  const MemoryLimit system = memory_limit(kFixedThreads + std::max(4U, 2 * cores) + cores / 2);
+  const MemoryLimit limit = configured == 0 ? system : MemoryLimit{configured, "-memory-limit"};
+  MemoryBudget& budget = process_budget();
+  budget.set_limit(limit.bytes);
+  // By default glibc learns to keep freed blocks of up to 32 MiB, which the budget takes for available.
+  const auto mapped_from = static_cast<int>(std::max(kMappedFromMin, budget.scaled(kMappedFromMax, 256)));
+  ::mallopt(M_MMAP_THRESHOLD, mapped_from);
+  ::mallopt(M_TRIM_THRESHOLD, 2 * mapped_from);
+  log::info("rqlited", "memory limit is " + mebibytes(limit.bytes) + " (" + limit.source + "), one request may use " +
+                           mebibytes(budget.largest()));
+  if (limit.bytes > system.bytes)
+    log::warn("rqlited", "-memory-limit exceeds the " + mebibytes(system.bytes) + " that the system allows (" +
+                             system.source + "); large requests can make this node run out of memory");
+}
 
 void Heap::look(SteadyTime now) {
   if (now < next_) return;

@@ -4,10 +4,15 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 
 #include "base/clock.h"
 
 namespace rq::app {
+
+// Sets the limit of the memory budget and logs it. Call it before the node starts. `configured`: 0 for the limit that
+// the system imposes.
+void set_memory_limit(std::uint64_t configured);
 
 class Heap {
  public:

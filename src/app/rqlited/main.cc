@@ -18,6 +18,7 @@
 #include "base/thread_name.h"
 #include "config/flags.h"
 #include "ops/fatal_signals.h"
+#include "sql/heap_meter.h"
 
 namespace rq::app {
 
@@ -52,6 +53,7 @@ void raise_file_limit() {
 int main(int argc, char** argv) {
   // for no PRAGMA either: src/sql/reader.h
   ::sqlite3_config(SQLITE_CONFIG_MMAP_SIZE, sqlite3_int64{0}, sqlite3_int64{0});
+  sql::HeapMeter::install();
   ::setenv("TZ", "UTC", 1);  // stored times are UTC whatever the machine says (SQL's localtime too)
   ::mallopt(M_ARENA_MAX, 2);
   ops::report_fatal_signals();

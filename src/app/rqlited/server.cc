@@ -18,6 +18,7 @@
 #include "base/spill.h"
 #include "extensions/folder.h"
 #include "hrana/encoder.h"
+#include "http/body_parser.h"
 #include "import/placement.h"
 #include "ops/status.h"
 #include "store/recover.h"
@@ -26,6 +27,8 @@
 
 namespace rq::app {
 namespace {
+
+static_assert(http::kWriteBytesMax == replica::Limits().proposal_bytes);
 
 constexpr std::string_view kBanner =
     "            _ _ _\n"
@@ -142,7 +145,8 @@ void Server::listen_to_nodes(bool talks_to_peers) {
        .self = identity_.raft_id,
        .connect_timeout = std::chrono::duration_cast<std::chrono::milliseconds>(options_.cluster_connect_timeout),
        .tls_server = node_tls_.server,
-       .tls_client = node_tls_.client},
+       .tls_client = node_tls_.client,
+       .raft_queue_bytes_max = process_budget().scaled(transport::Options().raft_queue_bytes_max, 32)},
       metrics_);
   if (!transport) die(transport.error().text());
   transport_ = *std::move(transport);
@@ -287,7 +291,8 @@ Result<> Server::open_store() {
       .data_dir = options_.data_dir,
       .self = identity_.raft_id,
       .timing = timing_of(options_),
-      .limits = {.enqueue_time = options_.raft_apply_timeout.count() > 0 ? options_.raft_apply_timeout
+      .limits = {.queue_bytes = process_budget().scaled(replica::Limits().queue_bytes, 8),
+                 .enqueue_time = options_.raft_apply_timeout.count() > 0 ? options_.raft_apply_timeout
                                                                          : config::Duration::max(),
                  .write_timeout = options_.write_timeout},
       .foreign_keys = options_.fk,

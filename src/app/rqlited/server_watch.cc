@@ -45,6 +45,7 @@ void Server::on_hangup() {
 
 int Server::run() {
   say_what_starts();
+  set_memory_limit(options_.memory_limit);
   prepare_parts();
   if (legacy_) metrics_.counter("store", "num_disk_failures").add(legacy_->disk_failures);
   signals_.start([this] { on_stop_signal(); }, [this] { on_hangup(); });

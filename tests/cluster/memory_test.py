@@ -1,0 +1,173 @@
+#!/usr/bin/env python3
+"""The memory budget, judged by the peak resident size that the kernel reports for real nodes. With RQ_MEMORY_SCALE=4
+the limit and the requests are four times as large."""
+
+import concurrent.futures
+import gzip
+import http.client
+import json
+import os
+import re
+import time
+
+import harness
+from harness import Cluster, Skip, wait_for
+
+MIB = 1 << 20
+SCALE = int(os.environ.get("RQ_MEMORY_SCALE", "1"))
+LIMIT = 128 * MIB * SCALE
+LARGE = 4 * MIB * SCALE
+CLIENTS = 20
+
+
+def limited(nodes):
+    with open(harness.BINARY, "rb") as program:
+        if re.search(rb"__[at]san_init", program.read()):
+            raise Skip("a sanitizer multiplies the memory of the process")
+    # A busy disk may take longer than the default lease to sync a large entry.
+    timeouts = [f"-raft-{name}-timeout=6s" for name in ("heartbeat", "election", "leader-lease")]
+    return Cluster(nodes, ["-memory-limit", str(LIMIT), *timeouts])
+
+
+def peak(node):
+    with open(f"/proc/{node.process.pid}/status") as status:
+        return int(re.search(r"VmHWM:\s*(\d+)", status.read())[1]) * 1024
+
+
+def post(node, path, body, content_type="application/json"):
+    connection = http.client.HTTPConnection(node.host, node.http, timeout=120)
+    try:
+        connection.request("POST", path, body, {"Content-Type": content_type})
+        response = connection.getresponse()
+        return response.status, response.getheader("Retry-After"), response.read().decode()
+    except OSError as error:  # wait_for() would take it for a node that is still starting
+        raise AssertionError(f"{path}: no response") from error
+    finally:
+        connection.close()
+
+
+def post_until_accepted(node, path, make_body):
+    def accepted():
+        status, retry_after, text = post(node, path, make_body())
+        if status == 503:
+            assert retry_after == "1", (path, text)
+            return False
+        assert status == 200, (path, status, text[:300])
+        if path == "/v2/pipeline" and "SQLITE_BUSY" in text:  # the leader has refused what a follower sent
+            return False
+        assert '"error"' not in text, (path, text[:300])
+        return True
+
+    wait_for(accepted, path + " accepted", 100, 0.1)
+
+
+def at_once(work, meanwhile):
+    with concurrent.futures.ThreadPoolExecutor(CLIENTS) as pool:
+        futures = [pool.submit(work, number) for number in range(CLIENTS)]
+        while concurrent.futures.wait(futures, 0.05).not_done:
+            meanwhile()
+        return [future.result() for future in futures]
+
+
+def assert_within_limit(cluster):
+    for node in cluster.nodes:
+        wait_for(lambda node=node: node.status()["memory"]["work"] == 0, "all memory is returned")
+        memory = node.status()["memory"]
+        print(f"     {node.id}: peak {peak(node) // MIB} of {LIMIT // MIB} MiB resident, {memory}")
+        assert peak(node) < LIMIT
+        assert node.log().count("rqlited starting") == 1
+
+
+def test_twenty_large_writes_on_every_route_are_each_applied_once():
+    value = "v" * LARGE
+    insert = "INSERT INTO t VALUES(?, length(?))"
+
+    def write(number):
+        node = cluster.nodes[number % 3]
+        statements = json.dumps([[insert, number, value]]).encode()
+        arguments = [{"type": "integer", "value": str(number)}, {"type": "text", "value": value}]
+        pipeline = {"requests": [{"type": "execute", "stmt": {"sql": insert, "args": arguments}}, {"type": "close"}]}
+        dump = f"INSERT INTO t VALUES({number}, {LARGE});\n" + "-- a comment that gzip makes short\n" * (LARGE // 35)
+        routes = [
+            ("/db/execute", lambda: statements),
+            ("/db/execute", lambda: (statements[at : at + 50_000] for at in range(0, len(statements), 50_000))),
+            ("/db/request", lambda: statements),
+            ("/db/execute?queue&wait&timeout=100s", lambda: statements),
+            ("/db/session", lambda: statements),
+            ("/v2/pipeline", lambda: json.dumps(pipeline)),
+            ("/db/load", lambda: gzip.compress(dump.encode(), 1)),
+        ]
+        post_until_accepted(node, *routes[number % len(routes)])
+
+    def small_requests():
+        for node in cluster.nodes:
+            node.execute("INSERT INTO small VALUES(1)")
+            assert node.ready()
+
+    with limited(3) as cluster:
+        leader = cluster.start().leader()
+        leader.execute("CREATE TABLE t(client, length)", "CREATE TABLE small(a)")
+        at_once(write, small_requests)
+        assert leader.rows("SELECT * FROM t ORDER BY client") == [[number, LARGE] for number in range(CLIENTS)]
+        cluster.wait_equal_index()
+        assert_within_limit(cluster)
+
+
+def test_the_largest_write_succeeds_and_a_larger_one_gets_413():
+    with limited(3) as cluster:
+        leader = cluster.start().leader()
+        leader.execute("CREATE TABLE t(a)")
+        largest = leader.status()["memory"]["capacity"] // 6
+        for node in (leader, cluster.followers()[0]):
+            node.execute(["INSERT INTO t VALUES(?)", "v" * largest], timeout=120)
+            for statement in (["INSERT INTO t VALUES(?)", "v" * 2 * largest], ["SELECT 1"] + [0] * (largest // 8)):
+                status, retry_after, text = post(node, "/db/execute", json.dumps([statement]))
+                assert (status, retry_after) == (413, None) and "too large for the memory" in text, (status, text)
+        assert leader.rows("SELECT length(a) FROM t") == [[largest]] * 2
+        cluster.wait_equal_index()
+        assert_within_limit(cluster)
+
+
+def test_reads_that_need_too_much_memory_fail_alone():
+    numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {}) "
+    too_much = [
+        "SELECT length(group_concat(a.v)) FROM s a, s b",
+        "SELECT length(json_group_array(a.v)) FROM s a, s b",
+        "SELECT zeroblob(250000000) || zeroblob(1), zeroblob(250000000) || zeroblob(2)",
+        "SELECT zeroblob(250000000), zeroblob(250000001)",
+        "SELECT length(printf('%.*c', 250000000, 'x') || 'y')",
+    ]
+    on_disk = [
+        f"SELECT count(*) FROM (SELECT a.v, b.rowid FROM s a, s b WHERE b.rowid <= {20 * SCALE} ORDER BY random())",
+        f"SELECT count(DISTINCT a.v || b.rowid) FROM s a, s b WHERE b.rowid <= {5 * SCALE}",
+    ]
+
+    def read(number):
+        sql = (too_much + on_disk)[number % 7]
+        path = "/db/query" if number % 3 else "/db/request?tx=begin"
+        status, _, text = post(node, path, json.dumps([sql]))
+        assert ("error" in text) == (sql in too_much), (sql, status, text[:300])
+        assert sql in on_disk or re.search("out of memory: |too big", text), (sql, status, text[:300])
+
+    with limited(1) as cluster:
+        node = cluster.start().leader()
+        node.execute("CREATE TABLE w(a)", "CREATE TABLE s(v)")
+        node.execute(numbers.format(1000) + "INSERT INTO s SELECT hex(randomblob(1000)) FROM n")
+        # The writer needs more than a reader may use without asking the budget.
+        at_once(read, lambda: node.execute("INSERT INTO w VALUES(length(hex(zeroblob(3000000))))"))
+        assert node.rows("SELECT DISTINCT a FROM w") == [[6_000_000]]
+        assert_within_limit(cluster)
+
+
+def test_the_limit_follows_rlimit_data():
+    with limited(1) as cluster:
+        node = cluster.nodes[0]
+        node.args = []
+        limit = (1024 + 24 * os.cpu_count()) * MIB
+        node.start(prefix=["prlimit", f"--data={limit}"]).wait_ready()
+        assert limit // 4 <= node.status()["memory"]["limit"] < limit
+        assert re.search(r"memory limit is \d+ MiB \(RLIMIT_DATA", node.log())
+
+
+if __name__ == "__main__":
+    harness.run_tests("memory", globals())
