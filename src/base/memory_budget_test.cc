@@ -68,6 +68,22 @@ TEST(MemoryBudget, LeavesMoreOfASmallLimitUnused) {
   EXPECT_EQ(MemoryBudget(196U << 20).stats().capacity, 140U << 20);
 }
 
+TEST(MemoryBudget, StatementsThatAlwaysOverlapDoNotStarveAWaiter) {
+  MemoryBudget budget(kLimit);
+  Reservation running(budget, Use::Work);
+  ASSERT_TRUE(running.try_resize(kShare));
+  const Request waiting(budget, kLargest);
+  int overtakes = 0;
+  for (; overtakes < 100; ++overtakes) {
+    Reservation next(budget, Use::Work);
+    if (!next.try_resize(kShare)) break;
+    running = std::move(next);
+  }
+  EXPECT_EQ(overtakes, 8);
+  running.release();
+  EXPECT_TRUE(waiting.granted());
+}
+
 TEST(MemoryBudget, TellsBusyFromTooLarge) {
   MemoryBudget budget(kLimit);
   const SteadyTime deadline(std::chrono::seconds(10));
