@@ -18,7 +18,8 @@ groups:
         expr: rqlite_raft_apply_running_seconds > 5
         for: 15s
         annotations:
-          summary: "a write has blocked all others on {{ $labels.instance }} for {{ $value | humanizeDuration }}: see /activity"
+          summary: >-
+            a write has blocked all others on {{ $labels.instance }} for {{ $value | humanizeDuration }}: see /activity
       - alert: RqliteMemberUnreachable
         expr: rqlite_raft_peer_reachable == 0
         for: 1m

@@ -52,7 +52,8 @@ struct Activity::Cancel {
 
 Activity::Activity(cluster::Node& node, http::Api& api, Members& members, Rng& rng)
     : node_(node), api_(api), members_(members), local_(rng) {
-  members.serve_activity([this](const pb::LookRequest& request, const Members::Reply& reply) { serve(request, reply); });
+  members.serve_activity(
+      [this](const pb::LookRequest& request, const Members::Reply& reply) { serve(request, reply); });
   api.add({"/activity", http::Match::Exact, {"GET"}, {"status"}, [this](http::Call& call) {
              if (!refuses(call)) show(call, pb::LookRequest::RUNNING, activity_json);
            }});

@@ -21,7 +21,9 @@ class Object {
     append_json_string(raw(name, {}).out_, value);
     return *this;
   }
-  Object& text_if_any(std::string_view name, std::string_view value) { return value.empty() ? *this : text(name, value); }
+  Object& text_if_any(std::string_view name, std::string_view value) {
+    return value.empty() ? *this : text(name, value);
+  }
   Object& number(std::string_view name, std::uint64_t value) { return raw(name, std::to_string(value)); }
   Object& number_if_any(std::string_view name, std::uint64_t value) { return value == 0 ? *this : number(name, value); }
   Object& flag(std::string_view name, bool value) { return raw(name, value ? "true" : "false"); }
@@ -54,8 +56,9 @@ std::string nodes_json(const std::vector<Answer>& answers) {
     if (!answer.said)
       node.text("error", why_silent(answer.said.error()));
     else if (!answer.said->complete())
-      node.text("warning", "it runs an earlier release, which reports no transactions and no waiting reads, and "
-                           "divides the time of a request equally among its statements");
+      node.text("warning",
+                "it runs an earlier release, which reports no transactions and no waiting reads, and "
+                "divides the time of a request equally among its statements");
     if (answer.said) node.number_if_any("omitted", answer.said->omitted());
     nodes.add(node);
   }
@@ -85,7 +88,8 @@ std::vector<Row> running_of(const std::vector<Answer>& answers) {
       if (answer.said->leads() && running.index() != 0) on_leader.insert(running.index());
     }
   }
-  std::erase_if(rows, [&](const Row& row) { return !row.first->said->leads() && on_leader.contains(row.second->index()); });
+  std::erase_if(rows,
+                [&](const Row& row) { return !row.first->said->leads() && on_leader.contains(row.second->index()); });
   std::ranges::stable_sort(rows, std::ranges::greater(), [](const Row& row) {
     return std::pair(row.second->waits_for().empty(), row.second->since_ms());
   });

@@ -147,7 +147,7 @@ TEST_F(BeforeOpen, StatusHasWhatIsKnown) {
     }
     depth += c == '{' ? 1 : c == '}' ? -1 : 0;
   }
-  EXPECT_EQ(members, (std::vector<std::string>{"build", "http", "node", "os", "runtime", "store"}));
+  EXPECT_EQ(members, (std::vector<std::string>{"build", "http", "memory", "node", "os", "runtime", "store"}));
   EXPECT_EQ(ask("GET", "/status?key=store"), (Answer{200, "{\"open\":false}"}));
 }
 

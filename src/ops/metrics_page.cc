@@ -68,8 +68,8 @@ void put_memory(Exposition& out) {
   out.counter("rqlite_memory_waits_total", "Requests that had to wait for memory.", stats.waits);
   out.counter("rqlite_memory_refusals_total", "Requests that were refused for lack of memory.", stats.refusals);
   const SpillUsage spilled = spill_usage();
-  out.gauge("rqlite_spill_files", "Temporary files that hold large results.", static_cast<std::uint64_t>(spilled.files));
-  out.gauge("rqlite_spill_bytes", "Their size.", static_cast<std::uint64_t>(spilled.bytes));
+  out.gauge("rqlite_spill_files", "Temporary files that hold large results.", std::uint64_t{spilled.files});
+  out.gauge("rqlite_spill_bytes", "Their size.", std::uint64_t{spilled.bytes});
 }
 
 void put_http(Exposition& out, const MetricsSources& sources) {

@@ -10,12 +10,14 @@
 
 #include "base/letters.h"
 #include "sql/connection.h"
+#include "sql/short_reads.h"
 
 namespace rq::sql {
 namespace {
 
 constexpr std::size_t kCompiledMax = 4096;  // bytes of a text, without its literals, that the compiler is asked about
-constexpr std::size_t kNameMax = 130;       // a longer token in double quotes is taken for a value
+constexpr std::size_t kCompileBytes = 8U << 20U;  // of memory: the text may be that of a runaway compilation
+constexpr std::size_t kNameMax = 130;             // a longer token in double quotes is taken for a value
 
 enum class Kind : std::uint8_t {
   Word,
@@ -269,7 +271,7 @@ class Judge final : private Authorizer {
 
  private:
   struct Verdict {
-    bool compiles = false, refused = false;  // neither: the time is over, or the database could not be read
+    bool compiles = false, refused = false;  // neither: a limit was reached, or the database could not be read
     Token* missing = nullptr;                // undecided, and no column has its name
   };
 
@@ -295,7 +297,9 @@ class Judge final : private Authorizer {
       text += "` ";
     }
     columns_.clear();
+    const ShortCompiles limit(kCompileBytes);
     const Result<Statement> compiled = connection_.prepare(text, Connection::Reuse::Fresh);
+    if (ShortCompiles::exceeded()) return {};
     if (compiled) return {.compiles = true};
     Verdict verdict{.refused = compiled.error().code == Errc::Sql && connection_.last_code() == SQLITE_ERROR};
     const int at = sqlite3_error_offset(connection_.handle());

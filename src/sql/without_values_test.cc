@@ -46,7 +46,8 @@ TEST(WithoutValues, KeepsQuotedNamesWhereNoValueCanStand) {
       {R"(INSERT INTO "t"("a","b") VALUES("x","y"))", R"(INSERT INTO "t"("a","b") VALUES(?,?))"},
       {R"(INSERT INTO t("x","y"))", "INSERT INTO t(?,?)"},
       {R"(INSERT INTO VALUES("x") SELECT)", "INSERT INTO VALUES(?) SELECT"},
-      {R"(CREATE TABLE IF NOT EXISTS "t"("a" DEFAULT "x", "b"))", R"(CREATE TABLE IF NOT EXISTS "t"("a" DEFAULT ?, "b"))"},
+      {R"(CREATE TABLE IF NOT EXISTS "t"("a" DEFAULT "x", "b"))",
+       R"(CREATE TABLE IF NOT EXISTS "t"("a" DEFAULT ?, "b"))"},
       {R"(SELECT 1 IS DISTINCT FROM "x")", "SELECT ? IS DISTINCT FROM ?"},
       {"SELECT ARRAY['x'], [\"y\"], `z", "SELECT ARRAY?, ?, ?"},
   };
@@ -104,7 +105,9 @@ class QuotedNames : public ::testing::Test {
     }
     return out;
   }
-  static bool leaks(const std::string& text) { return text.find("secret") != text.npos || text.find("77") != text.npos; }
+  static bool leaks(const std::string& text) {
+    return text.find("secret") != text.npos || text.find("77") != text.npos;
+  }
 
   const SystemClock clock_;
   const test::Database db_;
@@ -112,10 +115,17 @@ class QuotedNames : public ::testing::Test {
 
 // RQ_ROUNDS makes the search longer.
 TEST_F(QuotedNames, EveryNameIsShownAndNoPlantedValue) {
-  const std::vector<std::string> values = {
-      "\"secret\"",          "\"secret\"",     "\"a \"\"secret\"\". (\"", "\"it's; a `secret`\"", "\"secret\n--\"",
-      "'secret'",            "'\"secret''.'",  "/* \"secret\". */ 77",    "77.5e+77",             "x'7777'",
-      "\"" + std::string(5000, '7') + "\""};
+  const std::vector<std::string> values = {"\"secret\"",
+                                           "\"secret\"",
+                                           "\"a \"\"secret\"\". (\"",
+                                           "\"it's; a `secret`\"",
+                                           "\"secret\n--\"",
+                                           "'secret'",
+                                           "'\"secret''.'",
+                                           "/* \"secret\". */ 77",
+                                           "77.5e+77",
+                                           "x'7777'",
+                                           "\"" + std::string(5000, '7') + "\""};
   const char* const rounds = std::getenv("RQ_ROUNDS");
   for (int seed = 0; seed < (rounds == nullptr ? 2000 : std::atoi(rounds)); ++seed) {
     std::mt19937 random(static_cast<unsigned>(seed));
@@ -151,6 +161,15 @@ TEST_F(QuotedNames, WhatSqliteLoadsAsAStringIsHiddenWhereverItStands) {
     }
   }
   EXPECT_GT(strings, 40);
+}
+
+TEST_F(QuotedNames, AStatementThatIsCostlyToCompileIsNotJudged) {
+  std::string sql = "WITH c0(x) AS (SELECT total FROM orders)";
+  for (int i = 1; i <= 16; ++i)
+    sql += ", c" + std::to_string(i) + "(x) AS (SELECT x + x FROM c" + std::to_string(i - 1) + ")";
+  EXPECT_TRUE(shown(sql + R"( SELECT "x" FROM c2)").ends_with(R"(SELECT "x" FROM c2)"));
+  EXPECT_TRUE(shown(sql + R"( SELECT "x" FROM c16)").ends_with("SELECT ? FROM c16"));
+  EXPECT_EQ(db_.rows(sql + R"( SELECT "x" FROM c16)"), "");
 }
 
 TEST_F(QuotedNames, AnyBytesGiveOneLineWithinTheLimit) {

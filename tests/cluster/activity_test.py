@@ -45,7 +45,7 @@ def listed(node, word, kind="statements"):
     return [one for one in node.json("GET", "/activity")[kind] if word in one["sql"]]
 
 
-def find(node, word, kind="statements", **fields):
+def find(node, word, kind="statements", /, **fields):
     def matches():
         return [one for one in listed(node, word, kind) if fields.items() <= one.items()]
 
@@ -106,7 +106,7 @@ def test_malformed_requests_are_refused():
     response = start(node, "/db/query", endless("bystander"))
     id_ = find(node, "bystander")["id"]
     process = id_.split("-")[0] + "-"
-    for wrong in (id_ + ".0", id_ + ".2", id_ + ".", id_ + "x", id_ + ".-1", process, process + "r", process + "t", "x"):
+    for wrong in [id_ + end for end in (".0", ".2", ".", "x", ".-1")] + [process, process + "r", process + "t", "x"]:
         assert cancel(node, wrong)[0] == 404, wrong
     for body in ("", "{}", '{"id":""}', '{"id":1}', "[]", id_):
         assert node.request("POST", "/activity/cancel", body)[0] == 400, body
@@ -194,7 +194,7 @@ def test_every_front_end_is_counted_exactly_once():
     assert [row["sql"] for row in rows] == list(totals)[:3]
 
 
-def test_a_runaway_write_is_seen_and_stopped_while_every_read_pool_is_full():
+def test_a_runaway_write_is_seen_and_stopped_while_the_read_pool_is_full():
     cluster = shared_cluster()
     leader, (asked, watching) = cluster.leader(), cluster.followers()
     runaway = NUMBERS + """INSERT INTO "orders" SELECT i, "secret" FROM n WHERE i < 0"""
@@ -206,15 +206,16 @@ def test_a_runaway_write_is_seen_and_stopped_while_every_read_pool_is_full():
         wait_for(lambda node=node: node.status("store.apply")["stalled"], "a stalled apply", pause=0.1)
         apply = node.status("store.apply")
         assert apply["index"] == node.applied() + 1 and 'INTO "orders" SELECT i, ? FROM' in apply["statement"], apply
-    [metric] = [line for line in asked.request("GET", "/metrics")[1].splitlines() if line.startswith("rqlite_raft_apply_ru")]
-    assert float(metric.split()[1]) >= 5, metric
+    metrics = dict(line.rsplit(" ", 1) for line in asked.request("GET", "/metrics")[1].splitlines())
+    assert float(metrics["rqlite_raft_apply_running_seconds"]) >= 5
     doctor = [BINARY, "doctor", "-node-id", asked.id, "-http-addr", asked.http_addr, "-raft-addr", asked.raft_addr]
     said = subprocess.run([*doctor, asked.dir], capture_output=True, text=True, timeout=60, check=False)
     assert said.returncode == 1 and "a write has blocked all others for" in said.stdout and "RECURSIVE" in said.stdout
 
     threads = max(4, 2 * os.cpu_count())
     reads = [start(leader, "/db/query?level=none", endless("reader")) for _ in range(threads + 1)]
-    wait_for(lambda: [one["state"] for one in listed(watching, "reader")] == ["running"] * threads + ["waiting"], "reads")
+    states = ["running"] * threads + ["waiting"]
+    wait_for(lambda: [one["state"] for one in listed(watching, "reader")] == states, "a full pool", pause=0.02)
     queued = find(watching, "reader", waits_for="read_pool")
     [row] = [row for row in shell(watching, ".activity")[1] if "INSERT" in row["sql"]]
     assert (row["node"], row["state"]) == (leader.id, f"applying entry {apply['index']}"), row
@@ -275,7 +276,8 @@ def test_permissions():
         [one] = wait_for(statements, "the read")
         assert one["user"] == "app", one
         for headers in ({}, as_user("app")):
-            assert [node.request("GET", path, headers=headers)[0] for path in ("/activity", "/activity/top")] == [401] * 2
+            for path in ("/activity", "/activity/top"):
+                assert node.request("GET", path, headers=headers)[0] == 401
         assert [cancel(node, one["id"], as_user(name))[0] for name in ("app", "monitor", "dba")] == [401, 401, 200]
         assert "interrupted" in response.result()[1]
         assert f"canceled on request, id={one['id']} node=n1 user=dba" in node.log()
@@ -309,5 +311,5 @@ def test_members_of_an_earlier_release():
 
 
 if __name__ == "__main__":
-    with resources:
+    with contextlib.closing(resources):
         run_tests("activity", globals())

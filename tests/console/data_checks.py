@@ -443,7 +443,7 @@ def test_what_runs_is_seen_and_stopped(console):
 def test_a_write_that_blocks_the_cluster_is_seen_and_stopped(console):
     node, browser = console.node, console.browser
     node.execute("CREATE TABLE t(a)")
-    runaway = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) INSERT INTO t SELECT i FROM n WHERE i < 0"
+    runaway = "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) INSERT INTO t SELECT i FROM n WHERE i < 0"
     ended = []
     thread = threading.Thread(target=lambda: ended.append(node.json("POST", "/db/execute?timeout=2m", [runaway], 120)))
     thread.start()
