@@ -26,7 +26,7 @@ clients = concurrent.futures.ThreadPoolExecutor(1024)
 
 @functools.cache
 def shared_cluster():
-    cluster = resources.enter_context(Cluster(3, ["-http-no-console"])).start()
+    cluster = resources.enter_context(Cluster(3, ["-http-no-console", "-slow-query-log", "1s"])).start()
     for node in cluster.nodes:
         wait_for(lambda node=node: node.request("POST", "/v2/pipeline", {"requests": []})[0] == 200, "sessions")
     cluster.leader().execute('CREATE TABLE "orders"("id", "total")')
@@ -233,6 +233,7 @@ def test_a_runaway_write_is_seen_and_stopped_while_the_read_pool_is_full():
     # The write that only waited is not blamed.
     totals = top(watching)
     assert totals[row["sql"]]["max_us"] > 4e6 > totals["DELETE FROM orders WHERE id = ?"]["max_us"], totals
+    wait_for(lambda: 'statements=2 sql="WITH RECURSIVE' in leader.log(), "the slow log to name the slower one first")
     for node in cluster.nodes:
         wait_for(lambda node=node: not node.status("store.apply")["stalled"], "apply to continue")
         assert "secret" not in node.log()
