@@ -15,6 +15,7 @@
 
 #include "base/log.h"
 #include "base/spill.h"
+#include "http/large_body.h"
 #include "http/server_parts.h"
 
 #pragma GCC diagnostic push
@@ -157,7 +158,7 @@ class WebSocketConnection final : public UpgradedConnection,
   void deliver_large();
   void refuse(const Error& why);
   void off_thread(std::function<Result<>()> work, void (WebSocketConnection::*then)());
-  std::size_t large_cost() const { return request_cost(received_); }
+  std::size_t large_cost() const { return request_cost(received_, items_.items()); }
   bool charge();
   void discharge() { server_.collected.fetch_sub(std::exchange(charged_, 0), std::memory_order_relaxed); }
   void write();
@@ -178,6 +179,7 @@ class WebSocketConnection final : public UpgradedConnection,
   Rope large_;
   std::string message_;
   std::size_t received_ = 0, filled_ = 0, charged_ = 0;
+  ItemCounter items_;
   MemoryBudget::Waiter waiter_;
   MemoryBudget::Reservation message_memory_;
   std::deque<Outgoing> queue_;                          // while writing_, the front is being sent
@@ -249,8 +251,12 @@ void WebSocketConnection::on_large_read() {
   const bool complete = socket_.is_message_done();
   if (!complete && filled_ < kReadMax) return read();
   message_.resize(std::exchange(filled_, 0));
-  off_thread([this, chunk = std::exchange(message_, {})] { return large_.store(chunk); },
-             complete ? &WebSocketConnection::wait_for_memory : &WebSocketConnection::read);
+  off_thread(
+      [this, chunk = std::exchange(message_, {})] {
+        items_.add(chunk);
+        return large_.store(chunk);
+      },
+      complete ? &WebSocketConnection::wait_for_memory : &WebSocketConnection::read);
 }
 
 void WebSocketConnection::wait_for_memory() {
@@ -275,6 +281,7 @@ void WebSocketConnection::wait_for_memory() {
 void WebSocketConnection::deliver_large() {
   if (server_.stopping()) return;
   received_ = 0;
+  items_ = {};
   discharge();
   handler_->receive(std::exchange(message_, {}), std::move(message_memory_));
   read();

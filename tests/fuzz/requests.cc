@@ -26,16 +26,21 @@ void http_target(std::string_view input) {
 }
 
 void http_body(std::string_view input) {
-  for (const auto parse : {http::parse_statements, http::parse_all_statements}) {
+  for (const bool all : {false, true}) {
     std::string body(input);
     pb::Request request;
-    const Result<std::size_t> elements = parse(body, request);
+    const Result<std::size_t> elements = all ? http::parse_all_statements(body, request)
+                                             : http::parse_statements(body, request);
     if (elements) RQ_ASSERT(static_cast<std::size_t>(request.statements_size()) <= *elements);
   }
 }
 
 void hrana_body(std::string_view input) {
   (void)hrana::open_baton(input, 1);
+  std::string lines;
+  hrana::RowsToLines filter;
+  for (const char byte : input) filter({&byte, 1}, lines);
+  RQ_ASSERT(lines == hrana::rows_to_lines(input));
   for (const auto form : {hrana::Form::Pipeline, hrana::Form::Cursor, hrana::Form::Execute, hrana::Form::Batch}) {
     std::string text(input);
     const Result<hrana::Body> body = hrana::parse(text, form);
