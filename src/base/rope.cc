@@ -26,7 +26,7 @@ struct Rope::Block {
 
 namespace {
 
-constexpr std::size_t kSharedMin = 16U << 10;  // append() copies smaller ranges of memory
+constexpr std::size_t kSharedMin = 16U << 10;        // append() copies smaller ranges of memory
 constexpr std::size_t kSmallPieceBytes = 32U << 10;  // of a source, when memory is short
 
 class RopeSource final : public ByteSource, public std::enable_shared_from_this<RopeSource> {

@@ -30,9 +30,7 @@ struct SpillOptions {
   std::optional<std::uint64_t> reserve_bytes;  // default: a tenth of the disk, but between 128 MiB and 1 GiB
 
   // For tests: results spill from their first byte, `chunk` bytes at a time.
-  static SpillOptions eager(std::string directory, std::size_t chunk) {
-    return {std::move(directory), chunk, 0, 0, 0};
-  }
+  static SpillOptions eager(std::string directory, std::size_t chunk) { return {std::move(directory), chunk, 0, 0, 0}; }
 };
 
 // Call it while no other thread works on a result.

@@ -60,10 +60,9 @@ void send_outcome(const Requester& to, const pb::Request& request, command::Outc
     pb::Request form;
     form.set_render(request.render());
     if (request.has_session()) form.mutable_session();
-    return gather_and_send(to.responder, form.render(), std::move(outcome),
-                           [to, form, response](command::Outcome&& gathered) {
-                             send_outcome(to, form, std::move(gathered), response);
-                           });
+    return gather_and_send(
+        to.responder, form.render(), std::move(outcome),
+        [to, form, response](command::Outcome&& gathered) { send_outcome(to, form, std::move(gathered), response); });
   }
   to.responder->reply(response.SerializeAsString());
 }

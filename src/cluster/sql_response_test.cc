@@ -11,8 +11,7 @@ command::Outcome example() {
                            .elapsed = std::chrono::nanoseconds(5),
                            .counters = command::Counters{-1, 2, 3}};
   command::add_description(
-      outcome,
-      {.encoded = {0, 29}, .affected = 2, .rowid = 0, .more = true, .columns = {8, 3}, .all_rows = {20, 7}});
+      outcome, {.encoded = {0, 29}, .affected = 2, .rowid = 0, .more = true, .columns = {8, 3}, .all_rows = {20, 7}});
   command::add_description(outcome,
                            {.encoded = {30, 14}, .error = command::StatementError{2067, true, "no", 4, 0, true}});
   return outcome;

@@ -1,5 +1,6 @@
 // Spilling changes no response, and what is stored does not depend on a node's memory, its disk or its clients.
 #include <array>
+#include <sstream>
 
 #include "base/memory_budget.h"
 #include "base/spill.h"
@@ -43,9 +44,10 @@ pb::Request wide_table(test::Workload& workload) {
   std::string hex;
   for (int i = 0; i < 16; ++i) {
     hex += kCharacters.at(workload.below(kCharacters.size()));
-    const std::string day = i == 12 ? "1 << 60" : "0";
-    request.add_statements()->set_sql("INSERT INTO wide VALUES(" + std::to_string(i) + ", CAST(x'" + hex +
-                                      "' AS TEXT), x'" + hex + "', " + day + ")");
+    std::ostringstream sql;
+    sql << "INSERT INTO wide VALUES(" << i << ", CAST(x'" << hex << "' AS TEXT), x'" << hex << "', "
+        << (i == 12 ? "1 << 60" : "0") << ")";
+    request.add_statements()->set_sql(sql.str());
   }
   return request;
 }
