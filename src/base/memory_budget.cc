@@ -1,7 +1,6 @@
 // Invariants, in shares
-//   1. large_ <= 9, or <= 12 if it is a single reservation; small_ + large_ <= max(9, large_) + 1; buffers_ <= 1 but
-//   for
-//      force_resize().
+//   1. large_ <= 9, or <= 12 if it is a single reservation; small_ + large_ <= max(9, large_) + 1; buffers_ <= 1,
+//      except for force_resize().
 //   2. The first waiter of each queue does not fit: whoever frees memory or removes a waiter calls admit().
 //   3. While a large reservation waits, small ones do not grow beyond their own share.
 //   4. Callbacks are called and destroyed without the lock.

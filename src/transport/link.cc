@@ -278,4 +278,20 @@ void Link::end(const error_code& error, const std::string& why) {
   if (told) told(error, why);
 }
 
+bool send_request(Link& link, std::uint32_t stream, CallRequest&& request) {
+  if (request.payload.size() > kFramePayloadMax)
+    return link.send(LargeMessage(FrameType::Request, stream, encode_parts(std::move(request))), kMessageMax);
+  std::string bytes;
+  append_frames(bytes, FrameType::Request, stream, encode(std::move(request)));
+  return link.send(std::move(bytes), kMessageMax);
+}
+
+bool send_response(Link& link, std::uint32_t stream, Result<std::string>&& result, std::size_t limit) {
+  if (result && result->size() > kFramePayloadMax)
+    return link.send(LargeMessage(FrameType::Response, stream, encode_response_parts(*std::move(result))), limit);
+  std::string bytes;
+  append_frames(bytes, FrameType::Response, stream, encode_response(result));
+  return link.send(std::move(bytes), limit);
+}
+
 }  // namespace rq::transport

@@ -22,6 +22,7 @@
 
 #include "base/clock.h"
 #include "tls/tls.h"
+#include "transport/codec.h"
 #include "transport/frames.h"
 
 namespace rq::transport {
@@ -117,5 +118,9 @@ class Link : public std::enable_shared_from_this<Link> {
   bool waiting_writable_ = false;
   bool closed_ = false;
 };
+
+// Link::send() for the two halves of a call. A large payload is not copied.
+bool send_request(Link& link, std::uint32_t stream, CallRequest&& request);
+bool send_response(Link& link, std::uint32_t stream, Result<std::string>&& result, std::size_t limit);
 
 }  // namespace rq::transport

@@ -60,22 +60,6 @@ bool leads(raft::MessageType type) {
          type == raft::MessageType::Snapshot;
 }
 
-bool send_request(Link& link, std::uint32_t stream, CallRequest&& request) {
-  if (request.payload.size() > kFramePayloadMax)
-    return link.send(LargeMessage(FrameType::Request, stream, encode_parts(std::move(request))), kMessageMax);
-  std::string bytes;
-  append_frames(bytes, FrameType::Request, stream, encode(std::move(request)));
-  return link.send(std::move(bytes), kMessageMax);
-}
-
-bool send_response(Link& link, std::uint32_t stream, Result<std::string>&& result, std::size_t limit) {
-  if (result && result->size() > kFramePayloadMax)
-    return link.send(LargeMessage(FrameType::Response, stream, encode_response_parts(*std::move(result))), limit);
-  std::string bytes;
-  append_frames(bytes, FrameType::Response, stream, encode_response(result));
-  return link.send(std::move(bytes), limit);
-}
-
 class TransportImpl final : public Transport, public LinkOwner, public std::enable_shared_from_this<TransportImpl> {
  public:
   TransportImpl(const Options& options, Metrics& metrics) : options_(options), metrics_(metrics), context_(1) {}
@@ -884,7 +868,8 @@ void TransportImpl::send_call(std::uint32_t id, const std::shared_ptr<Link>& lin
   const bool keep = call.type == CallType::NodeMeta;  // may be sent again on a fresh connection
   CallRequest request{call.type, static_cast<std::uint64_t>(left), keep ? call.payload : std::move(call.payload)};
   call.link = link;
-  if (!send_request(*link, id, std::move(request))) finish_call(id, fail(Errc::Busy, "too much waits for " + call.addr));
+  if (!send_request(*link, id, std::move(request)))
+    finish_call(id, fail(Errc::Busy, "too much waits for " + call.addr));
 }
 
 void TransportImpl::call_link_ended(const std::string& addr, const std::shared_ptr<Link>& link,
@@ -980,7 +965,8 @@ class TransportImpl::CallResponder final : public Responder {
     const std::shared_ptr<Link> link = link_.lock();
     memory_.release();  // first: the caller may send its next large request as soon as it has the response
     if (!link || send_response(*link, stream_, std::move(result), kMessageMax)) return;
-    send_response(*link, stream_, fail(Errc::TooLarge, "the answer is too large to be passed on: ask the leader itself"),
+    send_response(*link, stream_,
+                  fail(Errc::TooLarge, "the answer is too large to be passed on: ask the leader itself"),
                   2 * kMessageMax);
   }
   Result<> reserve_for(std::size_t items) override {

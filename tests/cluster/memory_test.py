@@ -8,7 +8,6 @@ import http.client
 import json
 import os
 import re
-import time
 
 import harness
 from harness import Cluster, Skip, wait_for
