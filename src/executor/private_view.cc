@@ -196,7 +196,7 @@ Result<PrivateView::Ran> SqlPrivateView::run(Past& past, const Limits& limits) {
   writer_->set_time(past.context.wall_ms);
   steps_.begin_request(past.context.wall_ms, past.context.seed, past.setting);
   Ran ran;
-  const sql::HeapMeter meter;
+  const sql::HeapMeter meter(past.request);
   const Result<RequestRun::End> done =
       RequestRun(entry, 0, past.request, ran.outcome, RequestRun::Answer::Render).run();
   statistics_ = statistics_ || entry.statistics;

@@ -1,5 +1,6 @@
 #include "sql/heap_meter.h"
 
+#include <google/protobuf/message_lite.h>
 #include <sqlite3.h>
 
 #include <algorithm>
@@ -11,13 +12,11 @@ namespace {
 
 constexpr std::size_t kFreeBytes = std::size_t{4} << 20;  // a page cache that fills up, and a small sort
 constexpr std::size_t kStepBytes = std::size_t{1} << 20;
+constexpr std::size_t kPrepaidCopies =
+    3;  // of the 5 in request_cost(); a statement that is not in the log needs no entry
 
 thread_local HeapMeter* current = nullptr;
 sqlite3_mem_methods plain;  // SQLite's own allocator
-
-std::size_t to_reserve(std::size_t used) {
-  return used <= kFreeBytes ? 0 : (used - kFreeBytes + kStepBytes - 1) / kStepBytes * kStepBytes;
-}
 
 }  // namespace
 
@@ -61,7 +60,8 @@ void HeapMeter::install() {
   RQ_ASSERT(sqlite3_config(SQLITE_CONFIG_MALLOC, &metered) == SQLITE_OK);
 }
 
-HeapMeter::HeapMeter(MemoryBudget& budget) : budget_(budget), reservation_(budget, MemoryBudget::Use::Work) {
+HeapMeter::HeapMeter(const google::protobuf::MessageLite& request, MemoryBudget& budget)
+    : request_(request), budget_(budget), reservation_(budget, MemoryBudget::Use::Work) {
   if (current == nullptr) current = this;
 }
 
@@ -69,6 +69,13 @@ HeapMeter::~HeapMeter() {
   if (current != this) return;
   current = nullptr;
   if (refused_ != 0) (void)budget_.refuse(refused_);
+}
+
+std::size_t HeapMeter::to_reserve(std::size_t used) {
+  if (used <= kFreeBytes) return 0;
+  if (!prepaid_) prepaid_ = kPrepaidCopies * request_.ByteSizeLong();
+  const std::size_t charged = used - std::min(used, kFreeBytes + *prepaid_);
+  return (charged + kStepBytes - 1) / kStepBytes * kStepBytes;
 }
 
 bool HeapMeter::add(std::size_t bytes) {

@@ -9,9 +9,14 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <string>
 
 #include "base/memory_budget.h"
+
+namespace google::protobuf {
+class MessageLite;
+}
 
 namespace rq::sql {
 
@@ -20,7 +25,8 @@ class HeapMeter {
   // Routes SQLite's allocations through the meters. Call it once, before any other use of SQLite.
   static void install();
 
-  explicit HeapMeter(MemoryBudget& budget = process_budget());
+  // `request` must outlive the meter. Its request_cost() already covers SQLite's copies of it, so those are free too.
+  explicit HeapMeter(const google::protobuf::MessageLite& request, MemoryBudget& budget = process_budget());
   ~HeapMeter();
   HeapMeter(const HeapMeter&) = delete;
   HeapMeter& operator=(const HeapMeter&) = delete;
@@ -33,6 +39,10 @@ class HeapMeter {
   bool add(std::size_t bytes);
   void remove(std::size_t bytes);
 
+  std::size_t to_reserve(std::size_t used);
+
+  const google::protobuf::MessageLite& request_;
+  std::optional<std::size_t> prepaid_;  // computed when it is first needed
   MemoryBudget& budget_;
   MemoryBudget::Reservation reservation_;
   std::size_t used_ = 0;     // allocated minus freed, but not below 0

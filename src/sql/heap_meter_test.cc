@@ -4,6 +4,7 @@
 
 #include <future>
 
+#include "command/command.pb.h"
 #include "sql/connection.h"
 
 namespace rq::sql {
@@ -23,13 +24,14 @@ class HeapMeters : public ::testing::Test {
     return connection_->number(sql.c_str());
   }
 
+  pb::Request request_;
   MemoryBudget budget_{112 * kMiB};
   std::unique_ptr<Connection> connection_ = *Connection::open(Purpose::Scratch, {});
 };
 
 TEST_F(HeapMeters, FailOnlyTheStatementThatNeedsTooMuch) {
   {
-    const HeapMeter meter(budget_);
+    const HeapMeter meter(request_, budget_);
     EXPECT_EQ(concatenate(1).value_or(0), 1);
     EXPECT_EQ(budget_.stats().peak, 0U);
     EXPECT_FALSE(concatenate(60));
@@ -43,10 +45,19 @@ TEST_F(HeapMeters, FailOnlyTheStatementThatNeedsTooMuch) {
   EXPECT_EQ(HeapMeter::refusal(), "");
 }
 
+TEST_F(HeapMeters, DoNotChargeALargeRequestTwice) {
+  request_.add_statements()->set_sql(std::string(9 * kMiB, ' '));
+  MemoryBudget::Reservation own(budget_, MemoryBudget::Use::Work);
+  ASSERT_TRUE(own.try_resize(request_cost(9 * kMiB)));
+  const HeapMeter meter(request_, budget_);
+  EXPECT_EQ(concatenate(12).value_or(0), 12);
+  EXPECT_FALSE(concatenate(40));
+}
+
 TEST_F(HeapMeters, LeaveOtherThreadsAloneWhenTheBudgetIsExhausted) {
   MemoryBudget::Reservation others(budget_, MemoryBudget::Use::Work);
   ASSERT_TRUE(others.try_resize(budget_.largest()));
-  const HeapMeter meter(budget_);
+  const HeapMeter meter(request_, budget_);
   EXPECT_FALSE(concatenate(10));
   EXPECT_NE(HeapMeter::refusal().find("retry later"), std::string::npos);
   EXPECT_EQ(concatenate(1).value_or(0), 1);

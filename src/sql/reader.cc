@@ -211,7 +211,7 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
       if (whole) (void)contained("read", [this] { reader.reset(); });
     }
   } const end{*this, !options.keep_transaction};
-  const HeapMeter meter;
+  const HeapMeter meter(request);
   Ran ran = Ran::Done;
   const bool transaction = request.transaction() && !options.keep_transaction;
   if (transaction) (void)connection_->run("BEGIN");

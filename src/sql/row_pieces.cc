@@ -22,7 +22,7 @@ Result<std::unique_ptr<RowPieces>> RowPieces::begin(Reader& reader, const pb::St
 }
 
 Result<bool> RowPieces::next(ResultWriter& writer, const Cancellation& cancellation) {
-  const HeapMeter meter;
+  const HeapMeter meter(text_);
   connection_.arm({.cancellation = &cancellation});
   Result<bool> more = writer.piece(statement_, code_);
   connection_.disarm();
