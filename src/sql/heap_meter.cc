@@ -1,6 +1,5 @@
 #include "sql/heap_meter.h"
 
-#include <google/protobuf/message_lite.h>
 #include <sqlite3.h>
 
 #include <algorithm>

@@ -8,15 +8,13 @@
 // Threads: created and destroyed on the same thread. A meter within another one has no effect.
 #pragma once
 
+#include <google/protobuf/message_lite.h>
+
 #include <cstddef>
 #include <optional>
 #include <string>
 
 #include "base/memory_budget.h"
-
-namespace google::protobuf {
-class MessageLite;
-}
 
 namespace rq::sql {
 
