@@ -5,6 +5,7 @@
 #include "backup/upload.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "replica/holds.h"
 #include "transaction/transactions.h"
 
 namespace rq::cluster {
@@ -122,6 +123,8 @@ std::shared_ptr<void> ClientTransfers::take_place(const std::shared_ptr<std::ato
 }
 
 void ClientTransfers::backup(const http::BackupQuery& query, Opened done) {
+  if (const replica::Holds& holds = store_.replica().holds(); holds.leader_term() && holds.in_doubt())
+    return done(fail(Errc::Busy, "the new leader has not yet confirmed its most recent writes; retry"));
   std::shared_ptr<void> place = take_place(backups_, kBackupsMax);
   if (!place) return done(fail(Errc::Busy, "too many backups at a time"));
   transaction::WalLimit& wal_limit = store_.transactions().wal_limit();

@@ -30,6 +30,11 @@ std::size_t add(const journal::Piece& piece, std::uint64_t offset, std::size_t r
 
 std::string JournalAnswers::to(const pb::ReadJournalRequest& request) {
   pb::ReadJournalResponse out;
+  // This member lags, or has applied a write that was stopped and does not know it yet. The reader will ask again.
+  if (static_cast<std::int16_t>(stopped_() - request.stopped_entries()) < 0) {
+    out.set_held(true);
+    return out.SerializeAsString();
+  }
   Place place = take_place(request);
   out.set_held(fill(place, request.offset(), Index{request.until()}, out));
   out.set_after(journal_.held().after.value);

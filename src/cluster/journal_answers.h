@@ -4,6 +4,7 @@
 // later it is looked for anew. One thread at a time; reads files.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -15,9 +16,13 @@
 
 namespace rq::cluster {
 
+// raft::StateMachine::stopped_entries() of this member; any thread.
+using StoppedEntries = std::function<std::uint16_t()>;
+
 class JournalAnswers {
  public:
-  JournalAnswers(journal::Journal& journal, const Clock& clock) : journal_(journal), clock_(clock) {}
+  JournalAnswers(journal::Journal& journal, const Clock& clock, StoppedEntries stopped)
+      : journal_(journal), clock_(clock), stopped_(std::move(stopped)) {}
   std::string to(const pb::ReadJournalRequest& request);  // a ReadJournalResponse
 
  private:
@@ -34,6 +39,7 @@ class JournalAnswers {
 
   journal::Journal& journal_;
   const Clock& clock_;
+  const StoppedEntries stopped_;
   std::vector<Place> places_;
 };
 

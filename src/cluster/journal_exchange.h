@@ -33,14 +33,15 @@ class JournalExchange final : public journal::Journal {
  public:
   // `own`: of this member.
   JournalExchange(const View& view, journal::Journal& own, transport::Transport& transport, PeerDoor& door,
-                  const Clock& clock)
-      : view_(view), own_(own), transport_(transport), clock_(clock), server_(own, clock, door) {}
+                  const Clock& clock, const StoppedEntries& stopped)
+      : view_(view), own_(own), transport_(transport), clock_(clock), stopped_(stopped),
+        server_(own, clock, door, stopped) {}
   void look();  // logs now and then that the journal is full
   void stop() { server_.stop(); }
 
   journal::Held held() const override;
   std::unique_ptr<journal::Reader> read(Index after) override {
-    return std::make_unique<JournalReader>(view_, own_, transport_, clock_, after);
+    return std::make_unique<JournalReader>(view_, own_, transport_, clock_, stopped_, after);
   }
 
  private:
@@ -48,6 +49,7 @@ class JournalExchange final : public journal::Journal {
   journal::Journal& own_;
   transport::Transport& transport_;
   const Clock& clock_;
+  const StoppedEntries stopped_;
   JournalServer server_;
   std::uint64_t dropped_told_ = 0;  // these two: cluster thread
   SteadyTime tell_again_;

@@ -47,7 +47,7 @@ class Network final : public CallsOnly {
 struct Node {
   Node(Network& network, std::uint64_t number, std::uint64_t of, const journal::FilesOptions& options, Index after)
       : scribe(options, after), membership(member(number), clock), door(membership, nullptr, metrics),
-        exchange(membership, scribe.journal(), network, door, clock) {
+        exchange(membership, scribe.journal(), network, door, clock, [this] { return stopped_entries.load(); }) {
     replica::MembershipRecord record{.cluster_id = 7};
     for (std::uint64_t i = 1; i <= of; ++i) record.members.put(member(i));
     membership.set(record, {});
@@ -59,6 +59,7 @@ struct Node {
     return {.raft_id = RaftId{number}, .node_id = id, .raft_addr = id + ":1"};
   }
 
+  std::atomic<std::uint16_t> stopped_entries{0};
   SystemClock clock;
   Metrics metrics;
   Scribe scribe;
@@ -152,6 +153,18 @@ TEST_F(JournalExchangeTest, SaysWhatNobodyHasAndGoesOnWhereTheFirstDoes) {
     EXPECT_TRUE(seen[0].starts_with("30.0 0 changes up to here are not held any more missing rows=0 ")) << seen[0];
     EXPECT_TRUE(seen[1].starts_with("31.0 ")) << seen[1];
   }
+}
+
+TEST_F(JournalExchangeTest, TakesNothingFromAMemberThatMissedAStoppedWrite) {
+  start({20, 1});
+  for (std::uint64_t i = 2; i < 30; ++i) write(i);
+  nodes[0]->stopped_entries = 1;
+  const auto reader = nodes[0]->exchange.read(Index{});
+  const Result<Piece> early = reader->next(100ms);
+  ASSERT_FALSE(early);
+  EXPECT_EQ(early.error().code, Errc::DeadlineExceeded);
+  nodes[1]->stopped_entries = 1;
+  EXPECT_EQ(read(*reader, 29), read(*nodes[1]->scribe.journal().read(Index{}), 29));
 }
 
 TEST_F(JournalExchangeTest, WaitsForAMemberThatIsAway) {

@@ -129,6 +129,7 @@ void JournalReader::ask(const replica::Member& member) {
   fill(*request.mutable_reader(), view_);
   request.set_after(after_.value);
   request.set_number(number_);
+  request.set_stopped_entries(stopped_());
   request.set_offset(part_.size());
   request.set_until((held.after > after_ ? held.after : held.newest).value);
   std::uint64_t number = 0;

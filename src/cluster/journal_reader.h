@@ -13,6 +13,7 @@
 
 #include "base/clock.h"
 #include "cluster/cluster.pb.h"
+#include "cluster/journal_answers.h"
 #include "cluster/view.h"
 #include "journal/journal.h"
 #include "transport/transport.h"
@@ -22,8 +23,8 @@ namespace rq::cluster {
 class JournalReader final : public journal::Reader {
  public:
   JournalReader(const View& view, journal::Journal& own, transport::Transport& transport, const Clock& clock,
-                Index after)
-      : view_(view), own_(own), transport_(transport), clock_(clock), after_(after) {}
+                StoppedEntries stopped, Index after)
+      : view_(view), own_(own), transport_(transport), clock_(clock), stopped_(std::move(stopped)), after_(after) {}
   Result<journal::Piece> next(std::chrono::milliseconds patience) override;
   void cancel() override;
 
@@ -63,6 +64,7 @@ class JournalReader final : public journal::Reader {
   journal::Journal& own_;
   transport::Transport& transport_;
   const Clock& clock_;
+  const StoppedEntries stopped_;
   const std::shared_ptr<Shared> shared_ = std::make_shared<Shared>();
 
   Index after_;               // the newest record that was read as a whole

@@ -7,8 +7,8 @@ constexpr std::size_t kWaitingMax = 64;
 
 }  // namespace
 
-JournalServer::JournalServer(journal::Journal& journal, const Clock& clock, PeerDoor& door)
-    : answers_(journal, clock), workers_("journal", 1, kWaitingMax) {
+JournalServer::JournalServer(journal::Journal& journal, const Clock& clock, PeerDoor& door, StoppedEntries stopped)
+    : answers_(journal, clock, std::move(stopped)), workers_("journal", 1, kWaitingMax) {
   door.add<pb::ReadJournalRequest>(
       {.type = transport::CallType::ReadJournal,
        .serve = [this](pb::ReadJournalRequest& message, const PeerDoor::Responder& responder) {

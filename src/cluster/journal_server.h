@@ -14,7 +14,7 @@ namespace rq::cluster {
 
 class JournalServer {
  public:
-  JournalServer(journal::Journal& journal, const Clock& clock, PeerDoor& door);
+  JournalServer(journal::Journal& journal, const Clock& clock, PeerDoor& door, StoppedEntries stopped);
   ~JournalServer() { stop(); }
   void stop() { workers_.stop(); }
 

@@ -1,5 +1,7 @@
 #include "cluster/parts.h"
 
+#include "replica/holds.h"
+
 #include "transaction/transactions.h"
 
 namespace rq::cluster {
@@ -28,7 +30,8 @@ Node::Parts::Parts(const PartsContext& c, const NodeOptions& options)
       secret_rollout(c.membership, c.store.replica(), c.transport, c.clock),
       entry_skip(c.membership, c.store, c.transport, c.door, c.clock),
       capture_switch(options.wants_changes, c.membership, c.store, c.transport, c.door, c.clock),
-      journal(c.membership, c.store.journal(), c.transport, c.door, c.clock),
+      journal(c.membership, c.store.journal(), c.transport, c.door, c.clock,
+              [&replica = c.store.replica()] { return replica.holds().stopped_entries(); }),
       transactions(c.membership, c.store, c.transport, c.door, c.relay, c.clock, c.metrics, c.try_later),
       tidy_at(c.clock.now() + kTidyEvery) {}
 

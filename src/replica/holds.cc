@@ -161,6 +161,17 @@ void Holds::applied(Index index, std::uint16_t stopped_entries) {
   reconcile();
 }
 
+bool Holds::in_doubt() const {
+  const std::lock_guard lock(mutex_);
+  const auto open = [this](const auto& item) { return item.first <= applied_ && !released(item.second); };
+  return diverged() || std::ranges::any_of(records_, open);
+}
+
+std::uint16_t Holds::stopped_entries() const {
+  const std::lock_guard lock(mutex_);
+  return stopped_entries_;
+}
+
 Holds::Current& Holds::turn_to(Index index) {
   if (!current_ || current_->index != index) current_ = Current{.index = index};
   return *current_;
@@ -393,7 +404,8 @@ void Holds::log_if_long() {
     return log::warn("apply", "a write has been pending for " + time + " and this node is waiting for the leader to " +
                                   "release it, index=" + number(current.index));
   }
-  const std::optional<Error> refusal = cannot_cancel();
+  std::optional<Error> refusal = cannot_cancel();
+  if (refusal && refusal->code == Errc::NotLeader) refusal.reset();  // any node passes a cancel on
   log::warn("apply", "a write has been running for " + time +
                          " and blocks all later writes, index=" + number(current.index) +
                          " statement=" + current.run->describe(current.run->progress().statement) + "; " +

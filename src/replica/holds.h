@@ -88,6 +88,9 @@ class Holds {
   // apply a write that is later stopped.
   Term leader_term() const { return Term{leader_term_.load()}; }
 
+  // This member applied an entry before it saw the hold, and no committed release has confirmed that.
+  bool in_doubt() const;
+  std::uint16_t stopped_entries() const;  // as of the last applied()
   std::optional<RunningEntry> running();
   Result<> cancel(std::uint64_t id);  // as Replica::cancel_running()
 

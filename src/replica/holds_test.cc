@@ -220,11 +220,13 @@ TEST_F(HoldsTest, AMemberThatAppliedEarlyWaitsAndThenDiverges) {
   holds.committed(last);
   EXPECT_TRUE(holds.reports().at(0).applied);
   EXPECT_EQ(holds.admit(last), Admission::Wait);
+  EXPECT_TRUE(holds.in_doubt());
   receive(stop);
   holds.committed(last);
   EXPECT_EQ(holds.admit(Index{13}), Admission::Diverged);
   holds.applied(Index{12}, 1);  // another member's state
   EXPECT_EQ(holds.admit(Index{13}), Admission::Apply);
+  EXPECT_FALSE(holds.in_doubt());
 }
 
 TEST_F(HoldsTest, ASnapshotEndsTheRunOfAnEntryThatItCovers) {

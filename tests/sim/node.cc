@@ -859,35 +859,6 @@ Result<> Node::apply_entry(const raft::Entry& entry, const std::vector<std::shar
   return {};
 }
 
-// For two mutants: the proposals as a node takes them that remembers too early, or not enough.
-std::vector<std::string> Node::forget_keys(const raft::Entry& entry, std::vector<std::string_view>& proposals) {
-  std::vector<std::string> changed;
-  const bool early = shared_.is(Mutant::RememberBeforeCommit), images = shared_.is(Mutant::ForgetKeysWithImage);
-  if (!early && !images && !shared_.is(Mutant::ForgetKeysAtStart) && !shared_.is(Mutant::DecideEarly)) return changed;
-  changed.reserve(proposals.size());
-  for (std::string_view& bytes : proposals) {
-    pb::Proposal proposal;
-    if (!proposal.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) || !proposal.request().has_once())
-      continue;
-    pb::Request& request = *proposal.mutable_request();
-    const std::string key = request.once().key();
-    if (early) {
-      if (keys_begun_.insert(key).second) continue;
-      request.clear_statements();
-    } else if (shared_.is(Mutant::DecideEarly)) {
-      if (const auto asked = shared_.keys_asked.find(key); asked != shared_.keys_asked.end())
-        shared_.keys_known.try_emplace(asked->second, key);
-      continue;
-    } else {
-      const Index first = shared_.keys_done.try_emplace(key, entry.index).first->second;
-      if (first > (images ? image_index_ : start_index_) || first == entry.index) continue;
-      request.mutable_once()->mutable_key()->front() ^= 1;
-    }
-    bytes = changed.emplace_back(proposal.SerializeAsString());
-  }
-  return changed;
-}
-
 Result<> Node::apply_group(const raft::Entry& entry, const std::vector<std::shared_ptr<raft::Waiter>>& waiters) {
   RQ_TRY(replica::GroupView view, replica::read_group(*entry.payload));
   std::string seed(view.seed);

@@ -6,6 +6,7 @@
 #include "cluster/journal_answers.h"
 #include "cluster/journal_reader.h"
 #include "cluster/test_peers.h"
+#include "replica/holds.h"
 #include "sim/node.h"
 #include "sim/receiver.h"
 
@@ -51,7 +52,8 @@ class Node::Sender final : public cluster::View, public cluster::CallsOnly {
   explicit Sender(Node& node)
       : node_(node), self_(node.member()), config_(config_of(node.shared_.settings)),
         form_{.render = {.tables = is_delivered}, .node_id = node.node_id_},
-        rules_(config_, form_, node.clock_, node.shared_.metrics), answers_(node.executor_->journal(), node.clock_) {
+        rules_(config_, form_, node.clock_, node.shared_.metrics),
+        answers_(node.executor_->journal(), node.clock_, stopped_entries()) {
     if (node.read_replica_) return;
     look();
     look_at_capture();
@@ -98,6 +100,9 @@ class Node::Sender final : public cluster::View, public cluster::CallsOnly {
   using Next = std::optional<Step>;  // none: it comes later
 
   journal::Journal& journal() const { return node_.executor_->journal(); }
+  cluster::StoppedEntries stopped_entries() const {
+    return [&node = node_] { return node.driver_->holds().stopped_entries(); };
+  }
   SteadyTime now() const { return node_.clock_.now(); }
   bool is(Mutant mutant) const { return node_.shared_.is(mutant); }
   // A stopped process does nothing.
@@ -148,7 +153,8 @@ class Node::Sender final : public cluster::View, public cluster::CallsOnly {
       read_at_ = now();
       reader_ = is(Mutant::OwnJournalOnly)
                     ? journal().read(read_to_)
-                    : std::make_unique<cluster::JournalReader>(*this, journal(), *this, node_.clock_, read_to_);
+                    : std::make_unique<cluster::JournalReader>(*this, journal(), *this, node_.clock_, stopped_entries(),
+                                                               read_to_);
     }
     return poll(now() + read.patience);
   }
