@@ -1,0 +1,282 @@
+#!/usr/bin/env python3
+"""Writes that run long or never end: -write-timeout, cancel and `recover -skip` stop them, and nothing else is lost.
+
+usage: runaway_test.py [NAME...]     (RQLITED: the binary; RQLITED_OLD: an earlier release;
+                                      RQ_LONG_SECONDS: how long the write that must succeed runs, 1 by default)
+"""
+
+import contextlib
+import json
+import os
+import re
+import signal
+import sqlite3
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "torture"))
+import harness
+import network
+from harness import BINARY, Cluster, assert_equal_databases, wait_for
+from snapshot_test import cut_all
+
+SERIES = "WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM g%s) "
+ENDLESS = SERIES % "" + "INSERT INTO t SELECT 'secret' FROM g WHERE i<10"
+COSTLY = SERIES % "" + "INSERT INTO t SELECT i FROM g WHERE length(hex(zeroblob(60000000+i)))=0"
+TIMED_OUT = "statement stopped because its request exceeded -write-timeout; it had no effect"
+CANCELED = "statement canceled by an operator; it had no effect"
+LATE_HOLD = ["-raft-heartbeat-timeout", "20s", "-raft-election-timeout", "20s"]  # a Raft tick of one second
+background = ThreadPoolExecutor(16)
+
+
+def slow(seconds, value):
+    """Inserts one row after about that long."""
+    with contextlib.closing(sqlite3.connect(":memory:")) as db:
+        begun = time.process_time()
+        db.execute(SERIES % " LIMIT 300000" + "SELECT count(*) FROM g").fetchall()
+        rows = int(300000 * seconds / (time.process_time() - begun))
+    return SERIES % f" LIMIT {rows}" + f"INSERT INTO t SELECT {value} FROM g WHERE i={rows}"
+
+
+def insert(value):
+    return f"INSERT INTO t VALUES({value})"
+
+
+def errors(node, statements, path="/db/execute", headers=None):
+    status, body = node.request("POST", path, statements, 120, headers)
+    assert status == 200, (status, body)
+    response = json.loads(body)
+    return response.get("error") or [result.get("error") for result in response["results"]]
+
+
+def values(node, level="linearizable"):
+    return [row[0] for row in node.rows("SELECT v FROM t ORDER BY rowid", level)]
+
+
+def running(node):
+    """The node's entry in /activity for a write that it is applying."""
+
+    def find():
+        listed = node.json("GET", "/activity")["statements"]
+        return next((s for s in listed if s["node"] == node.id and s["state"] == "running" and "g" in s["sql"]), None)
+
+    return wait_for(find, "a running write on " + node.id)
+
+
+def cancel(node, through=None):
+    return (through or node).request("POST", "/activity/cancel", {"id": running(node)["id"]})
+
+
+def wait_held(nodes, index):
+    """The hold is the entry after the write, if nothing else was written."""
+    for node in nodes:
+        wait_for(lambda n=node: n.status()["store"]["raft"]["commit_index"] > index, "the hold on " + node.id)
+
+
+@contextlib.contextmanager
+def cluster(size, args=()):
+    with Cluster(size, args) as c:
+        c.start().leader().execute("CREATE TABLE t(v)")
+        c.wait_equal_index()
+        yield c
+
+
+def test_timeout_stops_only_the_statement():
+    with cluster(3, ["-write-timeout", "400ms", "-watch"]) as c:
+        leader, follower = c.leader(), c.followers()[0]
+        key = {"Idempotency-Key": "k"}
+        for _ in range(2):
+            assert errors(follower, [insert(1), ENDLESS, insert(2)], headers=key) == [None, TIMED_OUT, None]
+        assert errors(leader, [insert(0), ENDLESS, insert(0)], "/db/request?transaction") == [None, TIMED_OUT]
+        assert errors(leader, ["BEGIN; " + ENDLESS, insert(0), "ROLLBACK"]) == [TIMED_OUT] * 3
+        assert errors(leader, [insert(0)] + [ENDLESS] * 50) == [TIMED_OUT] * 51
+        assert errors(leader, [COSTLY]) == [TIMED_OUT]
+        assert errors(leader, [ENDLESS], "/db/execute?db_timeout=1h") == ["execute timeout"]
+        for statement in (insert(3), ENDLESS, insert(4), ENDLESS, insert(5)):
+            follower.json("POST", "/db/execute?queue", [statement])
+        follower.json("POST", "/db/execute?queue&wait", [insert(6)])
+        assert values(leader) == [1, 2, 3, 4, 5, 6]
+        assert_equal_databases(c)
+        assert not any("secret" in node.log() or "quarantine" in node.log() for node in c.nodes)
+
+
+def test_timeout_in_transactions_and_libsql():
+    with cluster(1, ["-write-timeout", "300ms"]) as c:
+        node = c.leader()
+
+        def pipeline(*statements):
+            requests = [{"type": "execute", "stmt": {"sql": sql}} for sql in statements]
+            return node.json("POST", "/v2/pipeline", {"requests": requests})["results"]
+
+        assert TIMED_OUT in pipeline(ENDLESS)[0]["error"]["message"]
+        requests = [{"type": "execute", "stmt": {"sql": sql}} for sql in ("BEGIN", insert(0), ENDLESS)]
+        status, body = node.request("POST", "/v2/pipeline", {"requests": requests})
+        assert status == 400 and "-write-timeout" in body, (status, body)
+        # Each statement fits into the timeout, but COMMIT runs them all again.
+        results = pipeline("BEGIN", "SELECT count(*) FROM t", *[slow(0.02, 0)] * 50, "COMMIT")
+        assert "-write-timeout" in results[-1]["error"]["message"], results[-1]
+        status, body = node.request("POST", "/db/load", slow(0.6, 1), headers={"Content-Type": "text/plain"})
+        assert status == 200 and "error" not in body, body
+        assert values(node) == [1]
+
+
+def test_a_long_write_runs_once():
+    with cluster(3) as c:
+        leader = c.leader()
+        before = leader.applied()
+        write = background.submit(errors, leader, [slow(float(os.environ.get("RQ_LONG_SECONDS", "1")), 1)])
+        wait_held([leader], before + 1)
+        later = background.submit(errors, leader, [insert(2)])
+        assert (write.result(), later.result(), values(leader)) == ([None], [None], [1, 2])
+        assert leader.applied() == before + 4  # the two writes, a hold and a release
+        assert_equal_databases(c)
+
+
+def test_cancel_after_a_leader_change():
+    with cluster(3) as c:
+        old = c.leader()
+        index = old.applied() + 1
+        background.submit(errors, old, [insert(1), ENDLESS, insert(2)])
+        wait_held(c.nodes, index)
+        background.submit(errors, old, [ENDLESS])
+        wait_held(c.nodes, index + 1)
+        old.kill()
+        new, follower = c.leader(), c.followers()[0]
+        later = background.submit(errors, follower, [insert(3)])
+        first = running(new)["id"]
+        assert cancel(new, follower)[0] == 200
+        wait_for(lambda: running(new)["id"] != first and cancel(new)[0] == 200, "the second cancel")
+        assert later.result() == [None]
+        old.start().wait_ready()
+        assert values(new) == [1, 2, 3]
+        assert_equal_databases(c)
+        assert not any("quarantine" in node.log() for node in c.nodes)
+
+
+def test_restarts_of_a_single_node_during_a_hold():
+    with cluster(1) as c:
+        node = c.leader()
+        trial = background.submit(errors, node, [ENDLESS], "/db/execute?db_timeout=1h")
+        assert cancel(node)[0] == 200
+        assert trial.result() == CANCELED
+        index = node.applied() + 1
+        background.submit(errors, node, [insert(1), ENDLESS])
+        wait_held([node], index)
+        assert node.stop() == 0
+        running(node.start())
+        node.kill()
+        node.start(extra=["-write-timeout", "300ms"]).wait_ready()
+        write = background.submit(errors, node, [insert(2)])
+        assert (write.result(), values(node)) == ([None], [1, 2])
+
+
+def test_the_quorum_needs_a_snapshot_during_a_hold():
+    with cluster(3) as c:
+        leader, (stale, other) = c.leader(), c.followers()
+        stale.stop()
+        leader.execute("CREATE TABLE filler(v)")
+        cut_all(c, leader)
+        index = leader.applied() + 1
+        background.submit(errors, leader, [insert(-1), ENDLESS])
+        wait_held([leader], index)
+        other.kill()
+        stale.start()
+        wait_for(lambda: cancel(leader)[0] == 200, "the cancel")
+        wait_for(lambda: leader.execute(insert(-2)), "another write")
+        assert leader.rows("SELECT v FROM t WHERE v < 0") == [[-1], [-2]]
+        assert_equal_databases(c)
+
+
+def skip_a_write_without_a_hold(size):
+    with cluster(size, LATE_HOLD) as c:
+        leader = c.leader()
+        leader.execute(insert(1))
+        background.submit(errors, leader, [ENDLESS])
+        for node in c.nodes:
+            wait_for(lambda n=node: n.status()["store"]["raft"]["commit_index"] > n.applied(), "the commit")
+        for node in c.nodes:
+            node.kill()
+        for node in c.nodes:
+            node.args = ["-write-timeout", "100ms"]
+            node.start()
+        for node in c.nodes:
+            wait_for(lambda n=node: "raft" in n.status()["store"], "an open database")
+        status, body = cancel(c.leader())
+        assert status == 409, (status, body)
+        index = re.search(r"rqlited recover -skip (\d+) DIR", body)[1]
+        node = (c.followers() or c.nodes)[0]
+        node.stop()
+        subprocess.run([BINARY, "recover", "-skip", index, node.dir], check=True, capture_output=True)
+        node.start().wait_ready()
+        node.execute(insert(2))
+        assert values(node) == [1, 2]
+        assert_equal_databases(c)
+        wait_for(lambda: not os.path.exists(node.dir + "/raft/skip.json"), "the removal of the request")
+
+
+def test_skip_on_a_single_node():
+    skip_a_write_without_a_hold(1)
+
+
+def test_skip_interrupts_the_other_nodes():
+    skip_a_write_without_a_hold(3)
+
+
+def test_skip_of_an_acknowledged_write_is_refused():
+    with cluster(3) as c:
+        leader, follower = c.leader(), c.followers()[0]
+        follower.stop()
+        index = leader.json("POST", "/db/execute?raft_index", [insert(1)])["raft_index"]
+        subprocess.run([BINARY, "recover", "-skip", str(index), follower.dir], check=True, capture_output=True)
+        follower.start().wait_ready()
+        wait_for(lambda: values(follower, "none") == [1], "the write")
+
+
+def test_a_partitioned_node_that_applied_a_stopped_write_resynchronizes():
+    with contextlib.closing(network.Proxies()) as relays, Cluster(3, LATE_HOLD) as c:
+        for number, node in enumerate(c.nodes, 1):
+            node.number = number
+            relays.attach(node)
+            node.args += node.raft_args
+        leader = c.start().leader()
+        leader.execute("CREATE TABLE t(v)")
+        c.wait_equal_index()
+        partitioned, other = c.followers()
+        write = background.submit(errors, leader, [slow(4, 1)])
+        wait_for(lambda: partitioned.status()["store"]["raft"]["commit_index"] > partitioned.applied(), "the commit")
+        relays.cut(leader, partitioned)
+        assert cancel(leader)[0] == 200
+        assert write.result() == [CANCELED]
+        wait_for(lambda: values(partitioned, "none") == [1], "the stopped write on the partitioned node", 60)
+        partitioned.stop(signal.SIGKILL)  # it must find out even after a restart
+        relays.blocked.clear()
+        other.execute(insert(2))
+        partitioned.start()
+        wait_for(lambda: values(partitioned, "none") == [2] and "healed" in partitioned.log(), "the healing", 60)
+        assert "applied a write that the cluster stopped" in partitioned.log()
+        assert_equal_databases(c)
+
+
+def test_nothing_is_held_beside_an_earlier_release():
+    if not os.environ.get("RQLITED_OLD"):
+        raise harness.Skip("RQLITED_OLD names no earlier release")
+    with Cluster(3) as c:
+        for node in c.nodes:
+            node.binary = os.environ["RQLITED_OLD"]
+        c.start().leader().execute("CREATE TABLE t(v)")
+        new = c.followers()[0]
+        new.stop()
+        new.binary = BINARY
+        new.start(extra=["-write-timeout", "100ms"]).wait_ready()
+        wait_for(lambda: new.request("POST", "/leader?wait", {"id": new.id}) and c.leader() is new, "the transfer")
+        write = background.submit(errors, new, [slow(1.5, 1)])
+        status, body = cancel(new)
+        assert status == 409 and "upgraded" in body, (status, body)
+        assert (write.result(), values(new)) == ([None], [1])
+        assert_equal_databases(c)
+
+
+if __name__ == "__main__":
+    harness.run_tests("runaway", globals())
