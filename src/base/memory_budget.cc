@@ -68,16 +68,16 @@ MemoryBudget::Waiter::~Waiter() {
 
 void MemoryBudget::set_limit(std::size_t limit) {
   limit_ = limit;
-  eighth_ = std::min(limit / kShares, (limit - std::min(kBaseBytes, limit / 2)) / kBudgetShares);
+  share_ = std::min(limit / kShares, (limit - std::min(kBaseBytes, limit / 2)) / kBudgetShares);
 }
 
-std::size_t MemoryBudget::largest() const { return kSingleShares * eighth_; }
+std::size_t MemoryBudget::largest() const { return kSingleShares * share_; }
 
 std::size_t MemoryBudget::scaled(std::size_t usual, std::size_t fraction) const {
   return std::min(usual, limit_ / fraction);
 }
 
-bool MemoryBudget::is_small(std::size_t bytes) const { return bytes <= eighth_ / kSmallPerShare; }
+bool MemoryBudget::is_small(std::size_t bytes) const { return bytes <= share_ / kSmallPerShare; }
 
 // Whether a reservation of Use::Work may grow from one size to the other.
 bool MemoryBudget::fits(std::size_t from, std::size_t to) const {
@@ -85,9 +85,9 @@ bool MemoryBudget::fits(std::size_t from, std::size_t to) const {
   const std::size_t small = small_ - (is_small(from) ? from : 0);
   const std::size_t large = large_ - (is_small(from) ? 0 : from);
   if (is_small(to))
-    return small + to <= eighth_ || (large_queue_.empty() && small + to + large <= (kLargeShares + 1) * eighth_);
-  if (large == 0 && small <= eighth_) return true;
-  return large + to + std::max(small, eighth_) <= (kLargeShares + 1) * eighth_;
+    return small + to <= share_ || (large_queue_.empty() && small + to + large <= (kLargeShares + 1) * share_);
+  if (large == 0 && small <= share_) return true;
+  return large + to + std::max(small, share_) <= (kLargeShares + 1) * share_;
 }
 
 // A running statement cannot wait, and should not fail only because something is queued. What is large already may
@@ -104,14 +104,14 @@ void MemoryBudget::account(std::size_t from, std::size_t to) {
   (is_small(from) ? small_ : large_) -= from;
   (is_small(to) ? small_ : large_) += to;
   RQ_ASSERT(large_ <= largest());
-  RQ_ASSERT(small_ + large_ <= largest() + eighth_);
+  RQ_ASSERT(small_ + large_ <= largest() + share_);
   peak_ = std::max(peak_, small_ + large_ + buffers_);
 }
 
 bool MemoryBudget::resize(Use use, std::size_t from, std::size_t to, bool force) {
   std::unique_lock lock(mutex_);
   if (use == Use::Buffer) {
-    if (to > from && !force && (to > eighth_ || buffers_ - from + to > eighth_)) return false;
+    if (to > from && !force && (to > share_ || buffers_ - from + to > share_)) return false;
     buffers_ = buffers_ - from + to;
     peak_ = std::max(peak_, small_ + large_ + buffers_);
     return true;
@@ -202,7 +202,7 @@ Error MemoryBudget::refuse(std::size_t bytes) {
 MemoryBudget::Stats MemoryBudget::stats() const {
   const std::lock_guard lock(mutex_);
   return {.limit = limit_,
-          .capacity = kBudgetShares * eighth_,
+          .capacity = kBudgetShares * share_,
           .work = small_ + large_,
           .buffers = buffers_,
           .peak = peak_,

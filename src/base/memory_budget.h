@@ -3,11 +3,12 @@
 // It allocates nothing. Whoever is about to use much memory reserves it first, and the Reservation returns it. Anything
 // up to kUnreservedBytes is not worth reserving, so small requests never come here and never wait.
 //
-// The capacity is three quarters of the process's memory limit; the rest is for caches, the log and the writer.
-//   - Use::Buffer is for data that can go to disk instead (a result, a body that is still arriving). It gets an eighth
-//     of the capacity and never waits: spill when try_resize() fails.
-//   - Use::Work is for memory that a request cannot do without. It gets the rest, of which an eighth of the capacity is
-//     kept for small reservations, so that large ones do not starve them.
+// Shares of the process's memory limit (smaller below 448 MiB); the rest is for caches, the log and the writer:
+//   - 1/16 for Use::Buffer: data that can go to disk instead (a result, a body that is still arriving). It never waits;
+//     spill when try_resize() fails.
+//   - 1/16 for small reservations of Use::Work, the memory that a request cannot do without. They may borrow from the
+//     next share while nobody waits for it.
+//   - 9/16 for large reservations of Use::Work. One that is alone may have 12/16.
 // Waiters of each size class are served in order. A limited number of try_resize() calls may overtake a large one.
 // To rule out deadlock, never wait while holding Use::Work.
 //
@@ -119,8 +120,8 @@ class MemoryBudget {
   Queue admit();
   void grant(Queue admitted);
 
-  std::size_t limit_ = 0, eighth_ = 0;  // eighth_: of the capacity
-  mutable std::mutex mutex_;            // guards all below
+  std::size_t limit_ = 0, share_ = 0;
+  mutable std::mutex mutex_;  // guards all below
   std::size_t small_ = 0, large_ = 0, buffers_ = 0, peak_ = 0;
   Queue small_queue_, large_queue_;
   unsigned overtaken_ = 0;  // times, the first of large_queue_
