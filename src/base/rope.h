@@ -56,7 +56,7 @@ class Rope {
 
   // Rewrites a stream chunk by chunk, appending to `out`. It may keep state.
   using Filter = std::function<void(std::string_view in, std::string& out)>;
-  // The bytes in chunks of kPieceBytes, which are read, filtered and delivered on the spill threads.
+  // The bytes in chunks of up to kPieceBytes, which are read, filtered and delivered on the spill threads.
   std::shared_ptr<ByteSource> source(Filter filter = nullptr) const;
   static constexpr std::size_t kPieceBytes = 256U << 10;
 

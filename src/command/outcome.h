@@ -57,7 +57,6 @@ struct StatementResult {
   std::optional<std::int64_t> rowid;  // last_insert_rowid() after an INSERT
   bool more = false;                  // rows were left out (max_rows_of)
   Span columns;                       // the encoded column list
-  std::vector<Span> rows;             // each encoded row, if the format can send rows one by one
   Span all_rows;                      // the encoded rows and the commas between them, if the format has cursors
 };
 
