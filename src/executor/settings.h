@@ -59,7 +59,7 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //   5: the journal omits shadow tables and lists the tables that DDL changed (capture.h); pb::JournalMark.split; a
 //      cluster that is bootstrapped at this level has a `history` from the start (docs/cdc.md).
 //   6: pb::Request.session; the functions and statements of docs/sql.md; functions may run SQL; entries can be held,
-//      and their statements stopped (raft/supervisor.h).
+//      and their statements stopped (raft/supervisor.h); the memory for compiling a statement is limited.
 inline constexpr std::uint32_t kNewestApplyRules = 6;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
@@ -73,10 +73,12 @@ inline constexpr std::uint32_t kScopedSettings = 2;  // the first level where a 
 inline constexpr std::uint32_t kDoneOnce = 3;        // the first that knows sqlite_rq_once
 inline constexpr std::uint32_t kTransactions = 4;    // the first that knows pb::Request.unit
 inline constexpr std::uint32_t kExactCapture = 5;    // the first whose journal accounts for DDL
+inline constexpr std::uint32_t kSessions = 6;        // the first that knows pb::Request.session
+
 // The first where a response is stored as "done" also if its rows could not be encoded after they had become too long.
 inline constexpr std::uint32_t kBoundedResponses = 6;
-inline constexpr std::uint32_t kSessions = 6;        // the first that knows pb::Request.session
-inline constexpr std::uint32_t kStoppableWrites = 6;  // the first whose log may contain holds and releases
+inline constexpr std::uint32_t kCompileMemoryLimit = 6;  // the first that limits the memory for compiling
+inline constexpr std::uint32_t kStoppableWrites = 6;     // the first whose log may contain holds and releases
 
 // For connections that only read.
 sql::ConnectionSettings connection_settings(const ledger::Registers& registers);

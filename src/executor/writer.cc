@@ -239,7 +239,7 @@ void Writer::apply_settings(const ledger::Registers& to) {
   guard_.set_rules(apply_rules(to));
   capture_.set_rules(apply_rules(to));
   rq_limit_compile_memory(connection_->handle(),
-                          apply_rules(to) >= kSessions ? compile_limit_ : RQ_COMPILE_UNLIMITED);
+                          apply_rules(to) >= kCompileMemoryLimit ? compile_limit_ : RQ_COMPILE_UNLIMITED);
   if (const bool on = apply_rules(to) >= kSessions; on != connection_->additions().offered())
     connection_->additions().offer(on);
   if (capture_.switch_to(is_captured(to))) connection_->clear_cache();
