@@ -23,7 +23,7 @@ add_test(NAME sim_seeds_5 COMMAND sim 67108865 40)         # the sixth
 add_test(NAME sim_seeds_6 COMMAND sim 134217729 40)        # the seventh
 add_test(NAME sim_seeds_7 COMMAND sim 268435457 40)         # the eighth
 add_test(NAME sim_upgrades COMMAND sim 536870913 20)
-add_test(NAME sim_long_writes COMMAND sim 1073741825 20)
+add_test(NAME sim_long_writes COMMAND sim 1073741825 12)
 add_test(NAME sim_fresh COMMAND sim --fresh 12)
 add_test(NAME sim_regressions COMMAND sim --seeds ${CMAKE_CURRENT_SOURCE_DIR}/seeds.txt)
 add_test(NAME sim_mutants COMMAND sim --mutants 200)

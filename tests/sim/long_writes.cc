@@ -153,7 +153,7 @@ void LongWrites::committed(const raft::Entry& entry) {
   for (const std::uint64_t row : rows_stopped_by(entry)) {
     world_.note("the write of row " + std::to_string(row) + " is stopped by entry " +
                 std::to_string(entry.index.value));
-    stopped_.insert(row);
+    stopped_.emplace(row, entry.index);
     if (confirmed_.contains(row)) world_.violated("a write was stopped after a leader had served it");
   }
   const Result<replica::GroupView> group = replica::read_group(*entry.payload);
@@ -199,10 +199,12 @@ void LongWrites::proposed(Node& leader, const raft::Entry& entry) {
 }
 
 void LongWrites::applied(Node& node) {
-  if (!node.serves_weak() || node.driver().holds().leader_term() != node.driver().engine().term()) return;
+  const bool serves = node.serves_weak() && node.driver().holds().leader_term() == node.driver().engine().term();
   for (const std::uint64_t row : rows_of(node)) {
-    confirmed_.insert(row);
-    if (stopped_.contains(row)) world_.violated(node.name() + " is the leader and serves a write that was stopped");
+    if (serves) confirmed_.insert(row);
+    const auto stop = stopped_.find(row);
+    if (stop != stopped_.end() && (serves || node.applied() >= stop->second))
+      world_.violated(node.name() + " continues with a write that was stopped");
   }
 }
 

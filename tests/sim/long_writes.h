@@ -50,8 +50,9 @@ class LongWrites {
   Index seen_;
   std::map<Term, const Node*> holders_;  // leaders that have held an entry
   std::map<Index, std::vector<Statement>> entries_;
-  std::set<std::uint64_t> logged_, stopped_, confirmed_;  // rows of long statements
-  std::set<std::uint64_t> present_, absent_;              // rows, as clients were told
+  std::set<std::uint64_t> logged_, confirmed_;  // rows of long statements
+  std::map<std::uint64_t, Index> stopped_;      // such rows, and the release that stopped each
+  std::set<std::uint64_t> present_, absent_;    // rows, as clients were told
 };
 
 // Whether the statement is one that a stop makes fail.
