@@ -390,6 +390,7 @@ Result<std::uint32_t> SqlExecutor::dry_run(const pb::Request& request, SteadyTim
   writer_->restore(position_.registers);
   if (run.statistics) writer_->reload_schema();
   auto device = shim_->take_error();
+  if (supervised.out_of_memory()) return fail(Errc::TooLarge, std::string(stopped_text(raft::Stop::Reason::Memory)));
   if (supervised.canceled()) return fail(Errc::Canceled);
   if (!end) return fail(end.error());
   if (device) return fail(*device);

@@ -17,6 +17,8 @@ std::string_view stopped_text(raft::Stop::Reason reason) {
       return "statement canceled by an operator; it had no effect";
     case raft::Stop::Reason::Timeout:
       return "statement stopped because its request exceeded -write-timeout; it had no effect";
+    case raft::Stop::Reason::Memory:
+      return "statement stopped because it needs more memory than the leader has; it had no effect";
     case raft::Stop::Reason::Skip:
       return "request discarded by an operator with recover -skip; it had no effect";
   }
@@ -39,8 +41,17 @@ bool SupervisedRun::begin(Kind kind, Index index, Term term) {
 
 raft::Supervisor::Verdict SupervisedRun::finish() {
   using Verdict = raft::Supervisor::Verdict;
+  if (out_of_memory()) return Verdict::Abandon;
   const Verdict verdict = stoppable_ ? supervisor_->finish() : Verdict::Commit;
   return verdict == Verdict::Wait && shutdown_.canceled() ? Verdict::Abandon : verdict;
+}
+
+bool SupervisedRun::may_exceed_memory() {
+  if (memory_ == Memory::Enough) {
+    const bool may = dry_run_ == nullptr && (!stoppable_ || supervisor_->may_exceed_memory());
+    memory_ = may ? Memory::Exceeded : Memory::Refused;
+  }
+  return memory_ == Memory::Exceeded;
 }
 
 const raft::Stop* SupervisedRun::enter(raft::StatementId statement) {
@@ -85,7 +96,9 @@ void SupervisedRun::interrupt() {
 
 SupervisedRun::Interruptible::Interruptible(SupervisedRun* run, sql::Connection& connection)
     : run_(run), connection_(&connection) {
-  if (run_ != nullptr) run_->interruptible_.store(connection_, std::memory_order_release);
+  if (run_ == nullptr) return;
+  run_->interruptible_.store(connection_, std::memory_order_release);
+  meter_.emplace(*run_);
 }
 
 SupervisedRun::Interruptible::~Interruptible() {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <atomic>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -11,13 +12,14 @@
 #include "command/command.pb.h"
 #include "raft/supervisor.h"
 #include "sql/connection.h"
+#include "sql/heap_meter.h"
 
 namespace rq::executor {
 
 // The error of a statement that was stopped. It is stored with idempotency keys, so the wording must not change.
 std::string_view stopped_text(raft::Stop::Reason reason);
 
-class SupervisedRun final : public raft::Run, public sql::Cancellation {
+class SupervisedRun final : public raft::Run, public sql::Cancellation, public sql::HeapMeter::Arbiter {
  public:
   // `supervisor` may be null. The proposals stay unchanged while this lives. `shutdown` also cancels the run.
   SupervisedRun(raft::Supervisor* supervisor, std::span<const pb::Proposal* const> proposals,
@@ -39,8 +41,8 @@ class SupervisedRun final : public raft::Run, public sql::Cancellation {
   const raft::Stop* enter(raft::StatementId statement);
   const raft::Stop* stop_in(std::uint32_t proposal) const;
 
-  // While this lives, interrupt() reaches the connection. At other times it could hit a ROLLBACK or a PRAGMA, which
-  // must not fail.
+  // While this lives, interrupt() reaches the connection and its memory is metered. At other times that could hit a
+  // ROLLBACK or a PRAGMA, which must not fail.
   class Interruptible {
    public:
     Interruptible(SupervisedRun* run, sql::Connection& connection);  // `run` may be null
@@ -51,9 +53,14 @@ class SupervisedRun final : public raft::Run, public sql::Cancellation {
    private:
     SupervisedRun* const run_;
     sql::Connection* const connection_;
+    std::optional<sql::HeapMeter> meter_;
   };
 
-  bool canceled() const override { return shutdown_.canceled() || (begun_ && supervisor_->abandoned()); }
+  bool may_exceed_memory() override;
+  bool out_of_memory() const { return memory_ == Memory::Refused; }
+  bool canceled() const override {
+    return out_of_memory() || shutdown_.canceled() || (begun_ && supervisor_->abandoned());
+  }
   Progress progress() const override;
   std::string describe(raft::StatementId statement) const override;
   void interrupt() override;
@@ -68,6 +75,7 @@ class SupervisedRun final : public raft::Run, public sql::Cancellation {
   const pb::Request* const dry_run_ = nullptr;
   const sql::Cancellation& shutdown_;
   bool begun_ = false, stoppable_ = false;
+  enum class Memory : std::uint8_t { Enough, Exceeded, Refused } memory_ = Memory::Enough;
   raft::Stops stops_;
   std::atomic<std::uint64_t> statement_{0};               // proposal << 32 | statement
   std::atomic<sql::Connection*> interruptible_{nullptr};  // interrupt() borrows it by taking it out

@@ -25,7 +25,7 @@ struct StatementId {
 
 // A statement that fails without running.
 struct Stop {
-  enum class Reason : std::uint8_t { Cancel, Timeout, Skip };  // Skip: the whole entry has no effect
+  enum class Reason : std::uint8_t { Cancel, Timeout, Skip, Memory };  // Skip: the whole entry has no effect
   StatementId statement;
   Reason reason = Reason::Cancel;
   bool rest = false;  // so do the later statements of its request
@@ -66,6 +66,9 @@ class Supervisor {
   virtual bool abandoned() = 0;  // polled while statements run; cheap
   virtual Verdict finish() = 0;  // a stoppable run has reached its end
   virtual void wait() = 0;       // after Verdict::Wait; returns within milliseconds
+  // A stoppable run is about to use more memory than this node has. Blocks until the leader has had a chance to stop
+  // it. False: the run must not commit.
+  virtual bool may_exceed_memory() { return true; }
   virtual void end() = 0;
 
  protected:

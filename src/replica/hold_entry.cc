@@ -36,7 +36,7 @@ Result<HoldEntry> decode_hold_entry(std::string_view payload) {
                   .for_skip = hold.for_skip(),
                   .stopped_entries = static_cast<std::uint16_t>(hold.stopped_entries())};
   for (const pb::Hold::Stop& stop : hold.stops()) {
-    if (!pb::Hold::Stop::Reason_IsValid(stop.reason()))
+    if (static_cast<unsigned>(stop.reason()) > static_cast<unsigned>(Reason::Memory))
       return fail(Errc::Unsupported, "a hold entry requires a newer version; upgrade rqlited");
     entry.stops.push_back({.statement = {stop.proposal(), stop.statement()},
                            .reason = static_cast<Reason>(stop.reason()),

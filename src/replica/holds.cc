@@ -223,6 +223,19 @@ Verdict Holds::finish() {
   return Verdict::Commit;
 }
 
+Holds::Shortage Holds::short_of_memory() {
+  const std::lock_guard lock(mutex_);
+  RQ_ASSERT(current_ && current_->run != nullptr);
+  const Record* record = record_of(current_->index);
+  if (abandoned() || current_->commits || (record != nullptr && record->release_at)) return Shortage::Continue;
+  if (!leader_term()) return record != nullptr ? Shortage::AwaitDecision : Shortage::AwaitHold;
+  if (cannot_cancel()) return Shortage::Continue;
+  sample();
+  if (!current_->wanted) current_->wanted = stop_for(Reason::Memory);
+  reconcile();
+  return Shortage::AwaitDecision;
+}
+
 void Holds::end() {
   const std::lock_guard lock(mutex_);
   RQ_ASSERT(current_ && current_->run != nullptr);
@@ -326,7 +339,9 @@ void Holds::stop_if_wanted(const raft::ConfState& conf) {
   current.wanted.reset();
   current.decided.push_back(stop);
   const std::string what = stop.rest ? "a request" : "a statement";
-  const std::string why = stop.reason == Reason::Timeout ? " that exceeded -write-timeout" : " that was canceled";
+  const std::string why = stop.reason == Reason::Timeout  ? " that exceeded -write-timeout"
+                          : stop.reason == Reason::Memory ? " that needs too much memory"
+                                                          : " that was canceled";
   const std::string text = current.run != nullptr ? current.run->describe(stop.statement) : "";
   log::warn("apply", "stopping " + what + why + ", index=" + number(current.index) + " statement=" + text);
 }

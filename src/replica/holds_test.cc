@@ -153,6 +153,18 @@ TEST_F(HoldsTest, EachStatementOfABatchAndEachRequestHasItsOwnTime) {
   EXPECT_EQ(run_again(), (raft::Stops{{{1, 1}, Reason::Timeout}}));
 }
 
+TEST_F(HoldsTest, ARunThatIsShortOfMemoryWaitsOnlyWhileItCanBeStopped) {
+  begin();
+  EXPECT_EQ(holds.short_of_memory(), Holds::Shortage::AwaitHold);
+  lead(Term{3});
+  EXPECT_EQ(holds.short_of_memory(), Holds::Shortage::Continue);
+  receive(hold);
+  EXPECT_EQ(holds.short_of_memory(), Holds::Shortage::AwaitDecision);
+  pass(200ms);
+  EXPECT_EQ(holds.short_of_memory(), Holds::Shortage::Continue);
+  EXPECT_EQ(run_again(), (raft::Stops{{.reason = Reason::Memory}}));
+}
+
 TEST_F(HoldsTest, ALoadHasNoTimeout) {
   lead();
   at.timed = false;

@@ -17,6 +17,7 @@
 #include "replica/group.h"
 #include "replica/holds.h"
 #include "replica/snapshot_data.h"
+#include "replica/supervision.h"
 
 namespace rq::replica {
 namespace {
@@ -135,103 +136,6 @@ class Replica::Shell final : public Outputs {
   }
 
   Replica& replica_;
-};
-
-// The apply thread's side of Holds: adds the waiting, and what must go on meanwhile.
-class Replica::Supervision final : public raft::Supervisor {
- public:
-  explicit Supervision(Replica& replica) : replica_(replica), holds_(replica.holds()) {}
-
-  // One attempt at the entry. nullopt: nothing went wrong, but it must be made again.
-  std::optional<Result<>> apply(const raft::Entry& entry, std::span<std::shared_ptr<raft::Waiter>> waiters) {
-    const Holds::Admission admission = holds_.admit(entry.index);
-    term_ = entry.term;
-    waiters_ = waiters;
-    fail_doubtful(term_, waiters_);
-    again_ = must_wait_ = admission == Holds::Admission::Wait;
-    std::optional<Result<>> result;
-    if (admission == Holds::Admission::Apply) result = replica_.try_apply(entry, waiters);
-    if (admission == Holds::Admission::Diverged) {
-      const std::string why = "this node applied a write that the cluster stopped while it could not reach this node";
-      replica_.machine_.diverged(why);
-      result = fail(Errc::Corrupt, why);
-    }
-    if (must_wait_) wait();
-    waiters_ = {};
-    const bool canceled = result && !*result && result->error().code == Errc::Canceled;
-    return again_ && canceled ? std::nullopt : result;
-  }
-
-  std::optional<raft::Stops> begin(raft::Run& run, raft::Run::Kind kind, Index index, Term term) override {
-    std::optional<raft::Stops> stops = holds_.begin(run, kind, index, term);
-    again_ = must_wait_ = !stops;
-    return stops;
-  }
-
-  bool abandoned() override {
-    if (++polls_ % kPollsPerLook == 0 && holds_.busy() && replica_.clock_.now() >= look_at_) {
-      look_at_ = replica_.clock_.now() + kRetryPause;
-      serve_snapshots();
-    }
-    return holds_.abandoned();
-  }
-
-  Verdict finish() override {
-    const Verdict verdict = holds_.finish();
-    fail_doubtful(term_, waiters_);
-    if (verdict != Verdict::Wait) return verdict;
-    if (!std::exchange(announced_, true)) replica_.raft_inbox_.post(Work([](Driver&) {}));  // a leader releases it now
-    if (!replica_.stopping_.load()) return verdict;
-    again_ = true;
-    return Verdict::Abandon;
-  }
-
-  // A committed release arrives in the inbox, like any entry.
-  void wait() override {
-    std::vector<ApplyInput> taken;
-    replica_.apply_inbox_.take(taken, replica_.clock_.now() + kRetryPause / 10);
-    const bool due = replica_.clock_.now() >= look_at_;
-    std::ranges::move(taken, std::back_inserter(replica_.behind_));
-    if (!due) return;
-    look_at_ = replica_.clock_.now() + kRetryPause;
-    serve_snapshots();
-    for (ApplyInput& input : replica_.behind_)
-      if (auto* item = std::get_if<ApplyItem>(&input)) fail_doubtful(item->entry.term, item->waiters);
-  }
-
-  void end() override {
-    again_ |= holds_.abandoned();
-    announced_ = false;
-    holds_.end();
-  }
-
- private:
-  static constexpr unsigned kPollsPerLook = 64;
-
-  void fail_doubtful(Term term, std::span<std::shared_ptr<raft::Waiter>> waiters) const {
-    if (holds_.may_acknowledge(term)) return;
-    for (auto& waiter : waiters)
-      if (const auto told = std::exchange(waiter, nullptr)) told->failed({Errc::LeadershipLost, {}});
-  }
-
-  // The majority that must commit the release may include a member that needs a snapshot first.
-  void serve_snapshots() {
-    std::vector<ApplyInput> taken;
-    replica_.apply_inbox_.try_take(taken);
-    std::ranges::move(taken, std::back_inserter(replica_.behind_));
-    std::erase_if(replica_.behind_, [](ApplyInput& input) {
-      auto* work = std::get_if<ApplyWork>(&input);
-      return work != nullptr && work->at_rest && (work->run(), true);
-    });
-  }
-
-  Replica& replica_;
-  Holds& holds_;
-  Term term_;  // of the entry, with its waiters
-  std::span<std::shared_ptr<raft::Waiter>> waiters_;
-  bool again_ = false, must_wait_ = false, announced_ = false;
-  unsigned polls_ = 0;
-  SteadyTime look_at_;
 };
 
 Replica::Replica(const Options& options, Clock& clock, Rng& rng, raft::StateMachine& machine, Events& events)

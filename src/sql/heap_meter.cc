@@ -60,7 +60,11 @@ void HeapMeter::install() {
 }
 
 HeapMeter::HeapMeter(const google::protobuf::MessageLite& request, MemoryBudget& budget)
-    : request_(request), budget_(budget), reservation_(budget, MemoryBudget::Use::Work) {
+    : request_(&request), budget_(budget), reservation_(budget, MemoryBudget::Use::Work) {
+  if (current == nullptr) current = this;
+}
+
+HeapMeter::HeapMeter(Arbiter& arbiter, MemoryBudget& budget) : arbiter_(&arbiter), budget_(budget) {
   if (current == nullptr) current = this;
 }
 
@@ -71,13 +75,14 @@ HeapMeter::~HeapMeter() {
 }
 
 std::size_t HeapMeter::to_reserve(std::size_t used) {
-  if (used <= kFreeBytes) return 0;
-  if (!prepaid_) prepaid_ = kPrepaidCopies * request_.ByteSizeLong();
+  if (used <= kFreeBytes || arbiter_ != nullptr) return 0;
+  if (!prepaid_) prepaid_ = kPrepaidCopies * request_->ByteSizeLong();
   const std::size_t charged = used - std::min(used, kFreeBytes + *prepaid_);
   return (charged + kStepBytes - 1) / kStepBytes * kStepBytes;
 }
 
 bool HeapMeter::add(std::size_t bytes) {
+  if (arbiter_ != nullptr && used_ + bytes > budget_.largest() && !arbiter_->may_exceed_memory()) return false;
   const std::size_t needed = to_reserve(used_ + bytes);
   if (needed > reservation_.bytes() && !reservation_.try_resize(needed)) {
     refused_ = needed;

@@ -2,8 +2,8 @@
 //
 // An allocation that the budget refuses fails, so the statement ends with SQLITE_NOMEM. The first few MiB are free and
 // take no lock. Use a meter only around statements whose failure concerns one client: reads and private views. The
-// writer must never have one, because its results would then depend on the node's memory; nor may code that classifies
-// a write.
+// writer must use the second constructor only, because its results must not depend on the node's memory. Code that
+// classifies a write must have no meter.
 //
 // Threads: created and destroyed on the same thread. A meter within another one has no effect.
 #pragma once
@@ -25,6 +25,16 @@ class HeapMeter {
 
   // `request` must outlive the meter. Its request_cost() already covers SQLite's copies of it, so those are free too.
   explicit HeapMeter(const google::protobuf::MessageLite& request, MemoryBudget& budget = process_budget());
+  class Arbiter {
+   public:
+    // Called inside the allocator, so it must not use SQLite. May block. False: the allocation fails.
+    virtual bool may_exceed_memory() = 0;
+
+   protected:
+    ~Arbiter() = default;
+  };
+  // Reserves nothing, and asks `arbiter` about each allocation that takes the total above budget.largest().
+  explicit HeapMeter(Arbiter& arbiter, MemoryBudget& budget = process_budget());
   ~HeapMeter();
   HeapMeter(const HeapMeter&) = delete;
   HeapMeter& operator=(const HeapMeter&) = delete;
@@ -39,7 +49,8 @@ class HeapMeter {
 
   std::size_t to_reserve(std::size_t used);
 
-  const google::protobuf::MessageLite& request_;
+  const google::protobuf::MessageLite* const request_ = nullptr;  // either this or the arbiter
+  Arbiter* const arbiter_ = nullptr;
   std::optional<std::size_t> prepaid_;  // computed when it is first needed
   MemoryBudget& budget_;
   MemoryBudget::Reservation reservation_;

@@ -122,6 +122,27 @@ def test_timeout_in_transactions_and_libsql():
         assert values(node) == [1]
 
 
+def test_a_write_that_needs_too_much_memory_is_stopped():
+    def peak_mib(node):
+        with open(f"/proc/{node.process.pid}/status") as status:
+            return int(re.search(r"VmHWM:\s*(\d+)", status.read())[1]) >> 10
+
+    concats = ", ".join(f"length(group_concat(hex(zeroblob(50000)), '{n}'))" for n in range(3))
+    greedy = SERIES % " LIMIT 2000" + f"SELECT {concats} FROM g"  # 600 MB
+    write = SERIES % " LIMIT 2000" + f"INSERT INTO t SELECT max({concats}) FROM g"
+    stopped = "statement stopped because it needs more memory than the leader has; it had no effect"
+    with cluster(3, ["-memory-limit", "192MiB"]) as c:
+        follower = c.followers()[0]
+        assert errors(follower, [write]) == [stopped]
+        assert errors(follower, [greedy, insert(1)], "/db/request") == [stopped, None]
+        assert stopped in follower.request("POST", "/db/execute?db_timeout=1m", [write])[1]
+        follower.execute(insert(2))
+        assert values(follower) == [1, 2]
+        assert_equal_databases(c)
+        sanitized = "san" in os.path.relpath(BINARY, os.path.dirname(__file__))
+        assert sanitized or max(map(peak_mib, c.nodes)) < 250, [peak_mib(node) for node in c.nodes]
+
+
 def test_a_long_write_runs_once():
     with cluster(3) as c:
         leader = c.leader()
