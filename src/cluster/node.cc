@@ -180,10 +180,12 @@ void Node::stop_parking() {
 
 void Node::close() {
   std::vector<Parked> parked;
+  std::vector<std::function<void()>> retries;  // dropping one responds to its caller, which must still exist then
   {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
     parked.swap(parked_);
+    retries.swap(waiting_for_leader_);
     changed_.notify_all();
   }
   membership_.close();
@@ -341,6 +343,7 @@ void Node::park(const std::shared_ptr<session::SqlCall>& call, SteadyTime until,
 
 void Node::try_later(std::function<void()> work) {
   const std::lock_guard lock(mutex_);
+  if (stopping_) return;  // `work` is dropped after the lock
   waiting_for_leader_.push_back(std::move(work));
   changed_.notify_all();
 }
