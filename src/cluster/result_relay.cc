@@ -11,9 +11,32 @@ namespace {
 using transport::CallType;
 
 constexpr std::uint64_t kChunkMax = 512U << 10;
+constexpr std::uint64_t kChunkMin = 16U << 10;
+// Both nodes hold a few copies of each chunk in transit, so the fetches of this process share this many bytes.
+constexpr std::uint64_t kInTransit = 4U << 20;
 constexpr auto kChunkTimeout = std::chrono::seconds(10);
 // A change of the leader cancels all calls to the old one, which may well be able to deliver the rest.
 constexpr int kRetriesMax = 3;
+
+// Every fetch has a copy, so that use_count() tells how many there are.
+const std::shared_ptr<char>& fetch_token() {
+  static const auto kToken = std::make_shared<char>();
+  return kToken;
+}
+
+std::uint64_t chunk_size() {
+  return std::clamp(kInTransit / static_cast<std::uint64_t>(fetch_token().use_count()), kChunkMin, kChunkMax);
+}
+
+// A rope keeps all of its first chunk in memory, and a buffer of the size of its largest one.
+Result<> store_in_slices(Rope& rope, std::string_view bytes) {
+  while (!bytes.empty()) {
+    const std::string_view slice = bytes.substr(0, spill_options().chunk_bytes);
+    RQ_CHECK(rope.store(slice));
+    bytes.remove_prefix(slice.size());
+  }
+  return {};
+}
 
 }  // namespace
 
@@ -24,6 +47,7 @@ struct ResultRelay::Fetch {
   std::function<void(Result<Rope>)> done;
   Rope bytes;
   int retries = 0;
+  std::shared_ptr<char> token = fetch_token();
 };
 
 ResultRelay::ResultRelay(transport::Transport& transport, PeerDoor& door, const Clock& clock)
@@ -85,7 +109,7 @@ void ResultRelay::request_next(const std::shared_ptr<Fetch>& fetch) {
   pb::ReadResultRequest message;
   message.set_id(fetch->held.id());
   message.set_offset(fetch->bytes.size());
-  message.set_size(std::min(kChunkMax, fetch->held.size() - message.offset()));
+  message.set_size(std::min(chunk_size(), fetch->held.size() - message.offset()));
   transport_.call(fetch->addr, CallType::ReadResult, message.SerializeAsString(), clock_.now() + kChunkTimeout,
                   [this, fetch, size = message.size()](Result<std::string> chunk) {
                     if (stopped_) return fetch->done(fail(Errc::NotOpen));
@@ -96,7 +120,7 @@ void ResultRelay::request_next(const std::shared_ptr<Fetch>& fetch) {
 
 void ResultRelay::received(const std::shared_ptr<Fetch>& fetch, const Result<std::string>& chunk) {
   if (chunk) {
-    if (const Result<> stored = fetch->bytes.store(*chunk); !stored) return finish(*fetch, stored);
+    if (const Result<> stored = store_in_slices(fetch->bytes, *chunk); !stored) return finish(*fetch, stored);
   } else {
     const bool interrupted = chunk.error().code == Errc::Canceled || chunk.error().code == Errc::Closed;
     if (!interrupted || ++fetch->retries > kRetriesMax) return finish(*fetch, fail(chunk.error()));

@@ -28,7 +28,7 @@ void put_outcome(const pb::Request& request, command::Outcome&& outcome, Respons
 }
 
 // Up to this size a result in memory travels in the response, which saves round trips.
-inline constexpr std::size_t kInlineResultMax = 2U << 20;
+inline constexpr std::size_t kInlineResultMax = Rope::kPieceBytes / 2;
 
 // The node that forwarded a request.
 struct Requester {
