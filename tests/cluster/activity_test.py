@@ -249,6 +249,7 @@ def test_nodes_that_do_not_respond_are_named_and_no_id_survives_a_restart():
             assert len(ids) == 1 or cancel(watching, ids[0])[0] == 404
             if len(ids) == 2:
                 other.process.send_signal(signal.SIGSTOP)
+                os.waitpid(other.process.pid, os.WUNTRACED)  # its threads run on until the signal is handled
                 nodes = watching.json("GET", "/activity")["nodes"]
                 assert [node["responded"] for node in nodes] == [True, False] and "in time" in nodes[1]["error"], nodes
             other.kill()

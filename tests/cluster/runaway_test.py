@@ -60,7 +60,8 @@ def running(node):
 
     def find():
         listed = node.json("GET", "/activity")["statements"]
-        return next((s for s in listed if s["node"] == node.id and s["state"] == "running" and "g" in s["sql"]), None)
+        applied = (s for s in listed if s["node"] == node.id and "-w" in s["id"])  # at its start it has another ID
+        return next((s for s in applied if s["state"] == "running" and "g" in s["sql"]), None)
 
     return wait_for(find, "a running write on " + node.id)
 
@@ -268,7 +269,8 @@ def test_a_partitioned_node_that_applied_a_stopped_write_resynchronizes():
         write = background.submit(errors, leader, [slow(4, 1)])
         wait_for(lambda: partitioned.status()["store"]["raft"]["commit_index"] > partitioned.applied(), "the commit")
         relays.cut(leader, partitioned)
-        assert cancel(leader)[0] == 200
+        status, body = cancel(leader)
+        assert status == 200, body
         assert write.result() == [CANCELED]
         wait_for(lambda: values(partitioned, "none") == [1], "the stopped write on the partitioned node", 60)
         partitioned.stop(signal.SIGKILL)  # it must find out even after a restart
