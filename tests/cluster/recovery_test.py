@@ -314,7 +314,7 @@ def test_entry_that_nobody_survives_is_passed_over():
     with Cluster(1) as c:
         n = c.nodes[0]
         n.start().wait_ready()
-        n.execute("CREATE TABLE t(v)")
+        before = n.json("POST", "/db/execute?raft_index", ["CREATE TABLE t(v)"])["raft_index"]  # /status may lag
         heavy = (
             "WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM s LIMIT 400000000) INSERT INTO t "
             "SELECT max(i) FROM s"
@@ -334,7 +334,6 @@ def test_entry_that_nobody_survives_is_passed_over():
                 data = f.read(12)
             return int.from_bytes(data[:8], "little"), int.from_bytes(data[8:12], "little")
 
-        before = n.applied()
         wait_for(lambda: attempt()[0] > before, "the entry is begun")
         for deaths in (1, 2):
             n.kill()
