@@ -27,7 +27,8 @@ ENDLESS = SERIES % "" + "INSERT INTO t SELECT 'secret' FROM g WHERE i<10"
 COSTLY = SERIES % "" + "INSERT INTO t SELECT i FROM g WHERE length(hex(zeroblob(60000000+i)))=0"
 TIMED_OUT = "statement stopped because its request exceeded -write-timeout; it had no effect"
 CANCELED = "statement canceled by an operator; it had no effect"
-LATE_HOLD = ["-raft-heartbeat-timeout", "20s", "-raft-election-timeout", "20s"]  # a Raft tick of one second
+# A Raft tick of one second.
+LATE_HOLD = ["-raft-heartbeat-timeout", "20s", "-raft-election-timeout", "20s", "-raft-leader-lease-timeout", "20s"]
 background = ThreadPoolExecutor(16)
 
 
