@@ -338,7 +338,10 @@ const Route* Api::locate(const std::shared_ptr<Exchange>& exchange, Call& call) 
     return redirect_to_console(*exchange, path == "/console" ? 301 : 302), nullptr;
   }
   if (entry == nullptr) return respond(*exchange, 404, {}, {}), nullptr;
-  call = {.exchange = exchange, .target = *std::move(target), .credentials = {}};
+  call.exchange = exchange;
+  call.target = *std::move(target);
+  call.credentials = {};
+  call.session.reset();
   if (!web_socket) note_credentials(call);
   return &entry->route;
 }

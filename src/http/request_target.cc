@@ -23,6 +23,7 @@ int hex_value(char c) {
 }
 
 Result<std::string> percent_decode(std::string_view text, bool plus_is_space) {
+  if (std::ranges::none_of(text, [](char c) { return c == '%' || c == '+'; })) return std::string(text);
   std::string out;
   out.reserve(text.size());
   for (std::size_t i = 0; i < text.size(); ++i) {
@@ -171,15 +172,21 @@ Result<Target> parse_target(std::string_view text) {
     text = path == std::string_view::npos ? std::string_view("/") : text.substr(path);
   }
   const std::size_t question = text.find('?');
-  Target out;
+  Result<Target> result;  // the only value that is returned, so that it is not moved
+  Target& out = *result;
   out.raw_path = text.substr(0, question);
   out.raw_query = question == std::string_view::npos ? std::string_view() : text.substr(question + 1);
-  RQ_TRY(out.path, percent_decode(out.raw_path, false));
-  if (out.raw_query.empty()) return out;
+  Result<std::string> path = percent_decode(out.raw_path, false);
+  if (!path) {
+    result = fail(path.error());
+    return result;
+  }
+  out.path = *std::move(path);
+  if (out.raw_query.empty()) return result;
   const Result<Pairs> pairs = parse_query(out.raw_query);
   const Result<> read = pairs ? read_parameters(*pairs, out.parameters) : Result<>(fail(pairs.error()));
   if (!read) out.bad_parameters = read.error();
-  return out;
+  return result;
 }
 
 Result<Index> parse_index(std::string_view name, std::string_view text) {
