@@ -8,6 +8,7 @@ using Reason = raft::Stop::Reason;
 static_assert(static_cast<int>(Reason::Cancel) == pb::Hold::Stop::CANCEL);
 static_assert(static_cast<int>(Reason::Timeout) == pb::Hold::Stop::TIMEOUT);
 static_assert(static_cast<int>(Reason::Skip) == pb::Hold::Stop::SKIP);
+static_assert(static_cast<int>(Reason::Memory) == pb::Hold::Stop::MEMORY);
 
 std::string encode(const HoldEntry& entry) {
   pb::GroupEntry group;
