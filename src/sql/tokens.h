@@ -31,7 +31,7 @@ inline std::size_t skip_blank(std::string_view sql, std::size_t at) {
     if (is_space(sql[at]) || (sql[at] == '\v' && at > 0 && is_blank(sql[at - 1]))) {
       ++at;
     } else if (sql[at] != '\xef' && sql[at] != '-' && sql[at] != '/') {
-      return at;  // the usual case, without the comparisons below
+      return at;                                           // the usual case, without the comparisons below
     } else if (sql.compare(at, 3, "\xef\xbb\xbf") == 0) {  // a byte order mark, anywhere
       at += 3;
     } else if (sql.compare(at, 2, "--") == 0) {
