@@ -64,27 +64,29 @@ def not_removed(program, step, statement, result):
 
 
 DIFFERENCES = {
-    "A write [waits for the write lock](transactions.md) where SQLite fails with `SQLITE_BUSY`, and may succeed after "
-    "others have committed. A transaction that arrives complete waits before its first statement.": contends,
-    "The text of a statement decides whether it is a write. One that does not compile or changes nothing, and an "
-    "unknown PRAGMA, also wait for the lock. A read-only session refuses them all with `SQLITE_READONLY`, and leaves "
-    "`changes()` as it was.": refused_by_text,
-    "With the permission `execute` alone, a query counts as a write and may stop before its last row.": fails_unseen,
-    "A statement that stops with `FAIL` and also violates a foreign key is undone completely.": keeps_part,
-    "Outside a transaction, `defer_foreign_keys` may not end with the same statement as in SQLite.": ends_deferring,
-    "Reading any PRAGMA in a transaction starts its snapshot, as reading a table does.": early_snapshot,
-    "SQLite's own writes, for `VACUUM` or a full-text index, may not show in the counters, and `query_only` does "
-    "not make them fail.": writes_by_itself,
-    "Temporary tables and `ATTACH` are refused. PRAGMAs for caches, journals and locks have no effect.": not_removed,
-    "The conditional `ROLLBACK` at the end of a libSQL batch succeeds even if the transaction is over.": not_removed,
-    "A Hrana 2 client cannot see that an error rolled back its transaction, so that counts as an abort.": (
-        hidden_rollback
-    ),
-    "In a script of the [shell](shell.md), an error in a transaction rolls it back and skips the rest of it. A script "
-    "of nothing but settings changes those of the cluster.": only_settings,
-    "Requests with `tx=` have no session: outside the transaction they follow the rules of `/db/request`.": (
-        without_session
-    ),
+    "A write [waits for the write lock](transactions.md) where SQLite would fail with `SQLITE_BUSY`, and may succeed "
+    "after other transactions have committed. A transaction that is sent complete waits before its "
+    "first statement.": contends,
+    "A statement is classified as a write by its SQL text. A write that does not compile or changes nothing still "
+    "waits for the lock, and so does an unknown PRAGMA. A read-only session rejects all of these with "
+    "`SQLITE_READONLY` and leaves `changes()` unchanged.": refused_by_text,
+    "If the user has only the permission `execute`, a query counts as a write and may stop before its "
+    "last row.": fails_unseen,
+    "A statement that stops with `FAIL` and also violates a foreign key is rolled back completely.": keeps_part,
+    "Outside a transaction, `defer_foreign_keys` may be reset after a different statement than "
+    "in SQLite.": ends_deferring,
+    "Reading any PRAGMA in a transaction starts the transaction's snapshot, as reading a table does.": early_snapshot,
+    "SQLite's internal writes, for `VACUUM` or a full-text index, may not appear in the counters, and `query_only` "
+    "does not make them fail.": writes_by_itself,
+    "Temporary tables and `ATTACH` are rejected. PRAGMAs for caches, journals and locks have no effect.": not_removed,
+    "The conditional `ROLLBACK` at the end of a libSQL batch succeeds even if the transaction has "
+    "already ended.": not_removed,
+    "A Hrana 2 client cannot detect that an error rolled back its transaction, so the session treats that as "
+    "an abort.": hidden_rollback,
+    "In a [shell](shell.md) script, an error inside a transaction rolls it back and skips its remaining statements. A "
+    "script that contains only settings changes them for the whole cluster.": only_settings,
+    "Requests with `tx=` have no session. Outside the transaction, they follow the rules "
+    "of `/db/request`.": without_session,
 }
 
 
