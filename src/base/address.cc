@@ -37,7 +37,7 @@ Result<Address> parse_address(std::string_view text, std::optional<std::uint16_t
   const std::optional<AddressParts> parts = split_address(text);
   if (!parts)
     return fail(Errc::BadRequest,
-                text.find(']') == std::string_view::npos ? "missing ']' in address" : "wrong brackets in address");
+                text.find(']') == std::string_view::npos ? "missing ']' in address" : "misplaced brackets in address");
   const bool odd = std::ranges::any_of(
       parts->host, [](char c) { return static_cast<unsigned char>(c) <= ' ' || c == 0x7f || c == '/' || c == '@'; });
   if (odd) return fail(Errc::BadRequest, "invalid host in address");

@@ -35,7 +35,7 @@ TEST(Address, SaysWhatIsWrong) {
     EXPECT_EQ(taken(text, 80), "invalid host in address") << text;
   EXPECT_EQ(taken("[::1"), "missing ']' in address");
   for (const char* text : {"[::1]x:1", "a]:1", "a:[1]", "[[::1]]:1"})
-    EXPECT_EQ(taken(text), "wrong brackets in address") << text;
+    EXPECT_EQ(taken(text), "misplaced brackets in address") << text;
 }
 
 TEST(Address, TellsWhenBracketsWereForgotten) {

@@ -70,8 +70,9 @@ void set_crash_handler(std::function<void()> handler) { crash_handler() = std::m
 
 void take_as_crash(const char* where) noexcept {
   (void)contained(where, [where] {
-    log::error("rqlited", std::string("what thread ") + where +
-                              " was changing may be half done: this node begins anew, as after a crash");
+    log::error("rqlited",
+               std::string("thread ") + where +
+                   " failed and may have left its state inconsistent; restarting this node, as after a crash");
     if (crash_handler()) crash_handler()();
   });
   std::abort();

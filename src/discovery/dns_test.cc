@@ -41,7 +41,7 @@ TEST_F(Dns, FollowsTheAddressesOfAName) {
   EXPECT_NE(shown.find(R"("last_addresses":["127.0.0.4:4002"],"last_contact":"2)"), std::string::npos) << shown;
   dns.set("nodes.a.test", {.silent = true});
   EXPECT_EQ(names.look_up(patience(100ms)).error(),
-            (Error{Errc::Timeout, "nodes.a.test: the DNS servers don't answer"}));
+            (Error{Errc::Timeout, "nodes.a.test: the DNS servers did not respond"}));
   EXPECT_NE(status(names).find(R"("last_error":"nodes.a.test: the DNS servers don't answer")"), std::string::npos);
 }
 

@@ -196,7 +196,7 @@ TEST(CaptureTest, IsSwitchedByAnEntry) {
   rig.open();
   rig.apply({execute({"CREATE TABLE t(a)", "INSERT INTO t VALUES(1),(2)"})});
   EXPECT_FALSE(rig.executor().journal().held().on);
-  EXPECT_EQ(next(*rig.executor().journal().read(Index{})), "changes are not captured");
+  EXPECT_EQ(next(*rig.executor().journal().read(Index{})), "change capture is not enabled");
   for (const bool again : {false, true}) {  // a second time: nothing changes
     ASSERT_TRUE(rig.apply_entry(mark(rig.next(), 2), false));
     EXPECT_EQ(rig.executor().journal().held().after, Index{3}) << again;
@@ -210,7 +210,7 @@ TEST(CaptureTest, IsSwitchedByAnEntry) {
   const auto reader = rig.executor().journal().read(Index{4});
   for (const std::string expected : {"5 rows 2 schema", "6 rows 0", "7 rows 1"}) EXPECT_EQ(next(*reader), expected);
   ASSERT_TRUE(rig.apply_entry(mark(rig.next(), 1), false));
-  EXPECT_EQ(next(*reader), "changes are not captured");
+  EXPECT_EQ(next(*reader), "change capture is not enabled");
   EXPECT_TRUE(rig.disk().list("/data/journal")->empty());
   rig.apply({execute({"DELETE FROM u"})});
   rig.reopen();

@@ -24,7 +24,7 @@ Result<> write_again_once(File& file, std::uint64_t begin, std::uint64_t end) {
   constexpr std::uint64_t kPiece = 1u << 20;
   while (begin < end) {
     RQ_TRY(const std::string bytes, file.read_at(begin, static_cast<std::size_t>(std::min(kPiece, end - begin))));
-    if (bytes.empty()) return fail(Errc::Io, "a file ended while it was written again");
+    if (bytes.empty()) return fail(Errc::Io, "unexpected end of file while rewriting it");
     RQ_CHECK(file.write_at(begin, bytes));
     begin += bytes.size();
   }

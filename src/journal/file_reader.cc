@@ -20,10 +20,10 @@ void FileReader::cancel() {
 
 // The file that holds the record behind position_, from its beginning: the pieces before it are passed over.
 Result<> FileReader::find_place() {
-  if (!files_.on_) return fail(Errc::NotFound, "changes are not captured");
+  if (!files_.on_) return fail(Errc::NotFound, "change capture is not enabled");
   if (position_ < files_.after_locked()) {
     return fail(Errc::NotFound, "changes up to index " + std::to_string(files_.after_locked().value) +
-                                    " are not held here (any more)");
+                                    " are not in this node's change log");
   }
   const auto behind = std::upper_bound(files_.segments_.begin(), files_.segments_.end(), position_,
                                        [](Index index, const auto& segment) { return index < segment->after; });
@@ -67,10 +67,10 @@ Result<std::uint64_t> FileReader::wait(std::chrono::milliseconds patience) {
 
 Result<std::string_view> FileReader::read(std::uint64_t size, std::uint64_t end) {
   if (at_ < buffer_at_ || at_ + size > buffer_at_ + buffer_.size()) {
-    if (at_ + size > end) return fail(Errc::Corrupt, segment_->path + " is damaged");
+    if (at_ + size > end) return fail(Errc::Corrupt, segment_->path + " is corrupt");
     RQ_TRY(buffer_, segment_->file->read_at(at_, std::min(std::max(size, kBufferBytes), end - at_)));
     buffer_at_ = at_;
-    if (buffer_.size() < size) return fail(Errc::Corrupt, segment_->path + " ended early");
+    if (buffer_.size() < size) return fail(Errc::Corrupt, segment_->path + " is truncated");
   }
   return std::string_view(buffer_).substr(at_ - buffer_at_, size);
 }
@@ -82,10 +82,11 @@ Result<std::optional<Piece>> FileReader::read_piece(std::uint64_t end) {
   RQ_TRY(bytes, read(kPieceHeaderBytes + std::uint64_t{header.bytes}, end));
   const std::string_view payload = bytes.substr(kPieceHeaderBytes);
   if (!is_whole(bytes.substr(0, kPieceHeaderBytes), payload, chain_))
-    return fail(Errc::Corrupt, segment_->path + " is damaged at " + std::to_string(at_));
+    return fail(Errc::Corrupt, segment_->path + " is corrupt at byte " + std::to_string(at_));
   const bool known = header.index <= position_ || header.number < number_;
   if ((header.flags & flag::kNotKept) != 0 && !known)
-    return fail(Errc::NotFound, "the changes of index " + std::to_string(header.index.value) + " are too many");
+    return fail(Errc::NotFound,
+                "the changes of index " + std::to_string(header.index.value) + " were too large for the change log");
   std::optional<Piece> piece;
   if (!known) {
     piece.emplace();

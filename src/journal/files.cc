@@ -32,7 +32,7 @@ std::uint64_t readable_until(const io::File& file, std::uint64_t begin, std::uin
   return end;
 }
 
-Error stopped_error() { return {Errc::Io, "the journal stopped at a failed sync"}; }
+Error stopped_error() { return {Errc::Io, "the change log is not writable after a failed sync"}; }
 
 }  // namespace
 
@@ -97,7 +97,8 @@ Result<std::shared_ptr<Segment>> Files::open_segment(Index after, SegmentHeader&
   const auto bytes = segment->file->read_at(0, kSegmentHeaderBytes);
   if (!bytes) return fail(Errc::Corrupt, bytes.error().text());
   RQ_TRY(header, decode_segment_header(*bytes, segment->chain));
-  if (header.after != after) return fail(Errc::Corrupt, segment->path + " has the name of another file");
+  if (header.after != after)
+    return fail(Errc::Corrupt, segment->path + " has a header that does not match its file name");
   segment->after = after;
   segment->previous = header.previous;
   RQ_TRY(segment->bytes, segment->file->size());
@@ -228,7 +229,7 @@ bool Files::reaches(Index state) const {
 Result<> Files::stand_at(Index state) {
   const auto end = std::find_if(ends_.begin(), ends_.end(), [state](const End& e) { return e.index == state; });
   if (end == ends_.end()) {
-    log::info("journal", "it begins anew behind index " + std::to_string(state.value));
+    log::info("journal", "starting a new change log after index " + std::to_string(state.value));
     return begin(state, false);
   }
   found_.resize(end->segment + 1);
@@ -370,7 +371,7 @@ void Files::cut_back(const Mark& to) {
   Spilled& piece = pieces_[to.pieces];
   auto bytes = segments_.back()->file->read_at(piece.at + kPieceHeaderBytes, piece.bytes);
   if (!bytes || bytes->size() != piece.bytes) {
-    error_ = bytes ? Error{Errc::Io, "the journal ended early"} : bytes.error();
+    error_ = bytes ? Error{Errc::Io, "the change log is truncated"} : bytes.error();
     not_kept_ = true;
     return;
   }
@@ -474,7 +475,9 @@ void Files::publish() {
     if (not_kept_) missing_ = index_;
     if (waiting_ != 0) changed_.notify_all();
   }
-  if (not_kept_) log::warn("journal", "the rows of entry " + std::to_string(index_.value) + " are too many to be kept");
+  if (not_kept_)
+    log::warn("journal", "the changes of entry " + std::to_string(index_.value) +
+                             " are too large for the change log and were not recorded");
   end_ = next_at_;
   chain_ = next_chain_;
   if (bytes_ > bytes_max_) limit_size();
@@ -486,7 +489,7 @@ void Files::limit_size() {
   while (bytes_ > bytes_max_ && segments_.size() > 1 && segments_[1]->after.value <= settled_) {
     const std::shared_ptr<Segment> oldest = segments_.front();
     if (auto removed = options_.disk->remove(oldest->path); !removed) {
-      log::warn("journal", "the oldest changes can't be removed: " + removed.error().text());
+      log::warn("journal", "cannot remove the oldest changes from the change log: " + removed.error().text());
       return;
     }
     const std::lock_guard lock(mutex_);

@@ -185,7 +185,7 @@ std::string encode(const std::vector<Invalidation>& tables) {
 
 Result<> read_rows(std::string_view bytes, Piece& piece) {
   const auto damaged = [&piece] {
-    return fail(Errc::Corrupt, "the journal's record of index " + std::to_string(piece.index.value) + " is damaged");
+    return fail(Errc::Corrupt, "the change log record of index " + std::to_string(piece.index.value) + " is corrupt");
   };
   Source source(bytes);
   bool unknown = false;

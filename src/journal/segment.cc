@@ -54,11 +54,13 @@ std::array<char, kSegmentHeaderBytes> encode(const SegmentHeader& header) {
 
 Result<SegmentHeader> decode_segment_header(std::string_view bytes, std::uint32_t& chain_after) {
   if (bytes.size() < kSegmentHeaderBytes || std::memcmp(bytes.data() + 8, kMagic, sizeof kMagic) != 0)
-    return fail(Errc::Corrupt, "not a file of the journal");
+    return fail(Errc::Corrupt, "not a change log file");
   bytes = bytes.substr(0, kSegmentHeaderBytes);
   chain_after = get<std::uint32_t>(bytes, 0);
-  if (chain_after != crc32c(bytes.substr(4))) return fail(Errc::Corrupt, "checksum of a file of the journal");
-  if (get<std::uint32_t>(bytes, 4) != kFormatVersion) return fail(Errc::Unsupported, "journal of a later version");
+  if (chain_after != crc32c(bytes.substr(4)))
+    return fail(Errc::Corrupt, "a change log file has a wrong header checksum");
+  if (get<std::uint32_t>(bytes, 4) != kFormatVersion)
+    return fail(Errc::Unsupported, "the change log was written by a newer version; upgrade rqlited");
   return SegmentHeader{.after = Index{get<std::uint64_t>(bytes, 16)},
                        .previous = Index{get<std::uint64_t>(bytes, 24)},
                        .chain = get<std::uint32_t>(bytes, 48),

@@ -139,10 +139,10 @@ Result<std::uint64_t> Effect::chain(const Position& after, std::uint32_t pages, 
       return at != written.end() && at->page == page && at->frame != 0 ? &*at : nullptr;
     };
     const auto take_out = [](Written& one) { one.hash = one.frame = 0; };
-    if (!read(written.front().frame, content)) return fail(Errc::Io, "a frame of the transaction can't be read back");
+    if (!read(written.front().frame, content)) return fail(Errc::Io, "cannot read a WAL frame of the transaction");
     std::uint32_t number = first_trunk(content);
     for (Written* trunk = find(number); trunk && number > 1; trunk = find(number)) {
-      if (!read(trunk->frame, content)) return fail(Errc::Io, "a frame of the transaction can't be read back");
+      if (!read(trunk->frame, content)) return fail(Errc::Io, "cannot read a WAL frame of the transaction");
       const Trunk list = parse_trunk(content);
       take_out(*trunk);
       sum += trunk_hash(number, list);

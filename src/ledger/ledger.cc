@@ -72,14 +72,18 @@ std::array<char, kLineBytes> encode(const Line& line) {
 }
 
 Result<Line> decode(std::string_view bytes) {
-  if (bytes.size() != kLineBytes) return fail(Errc::Corrupt, "ledger line cut short");
+  if (bytes.size() != kLineBytes) return fail(Errc::Corrupt, "db.ledger has a truncated record");
   if (get<std::uint32_t>(bytes, 0) != crc32c(bytes.substr(4)) || std::memcmp(bytes.data() + 96, kMagic, 8) != 0) {
-    return fail(Errc::Corrupt, "ledger line checksum");
+    return fail(Errc::Corrupt, "db.ledger has a record with a wrong checksum");
   }
   if (const auto version = get<std::uint8_t>(bytes, 5); version < kLineVersion || version > kLineVersionOfExtensions)
-    return fail(Errc::Unsupported, "ledger line version");
+    return fail(
+        Errc::Unsupported,
+        "db.ledger has an unsupported format version; start the newer rqlited that last used this data directory");
   const auto kind = get<std::uint8_t>(bytes, 4);
-  if (kind < 1 || kind > 3) return fail(Errc::Unsupported, "ledger line kind");
+  if (kind < 1 || kind > 3)
+    return fail(Errc::Unsupported,
+                "db.ledger has an unsupported record type; start the newer rqlited that last used this data directory");
   Line line;
   line.kind = static_cast<Line::Kind>(kind);
   line.salts = {get<std::uint32_t>(bytes, 8), get<std::uint32_t>(bytes, 12)};
@@ -110,7 +114,8 @@ Result<Contents> read(io::Disk& disk, const std::string& path) {
   RQ_TRY(std::string bytes, file->read_at(0, kReadChunk));
   Contents contents;
   RQ_TRY(contents.epoch, decode(std::string_view(bytes).substr(0, kLineBytes)));
-  if (contents.epoch.kind != Line::Kind::Epoch) return fail(Errc::Corrupt, "ledger doesn't begin with an epoch");
+  if (contents.epoch.kind != Line::Kind::Epoch)
+    return fail(Errc::Corrupt, "db.ledger does not begin with an epoch record");
   std::uint32_t durable = 0;
   std::size_t in_piece = kLineBytes;
   for (std::uint64_t piece = 0; in_piece + kLineBytes <= bytes.size();) {
@@ -179,7 +184,7 @@ Result<> Ledger::replace_file(Salts salts, const Position& base, const CommitFra
 
 Result<> Ledger::begin_epoch(Salts salts) {
   const std::lock_guard lock(mutex_);
-  if (failed_) return fail(Errc::Io, "ledger stopped after a failed sync");
+  if (failed_) return fail(Errc::Io, "db.ledger is not writable after a failed sync");
   if (salts == salts_) return {};
   RQ_CHECK(sync_journal());  // the base is what recovery never goes behind
   const Position base = position_;
@@ -187,7 +192,7 @@ Result<> Ledger::begin_epoch(Salts salts) {
 }
 
 Result<> Ledger::write_line(std::uint64_t offset, const Line& line) {
-  if (failed_) return fail(Errc::Io, "ledger stopped after a failed sync");
+  if (failed_) return fail(Errc::Io, "db.ledger is not writable after a failed sync");
   ++writes_;
   return file_->write_at(offset, text(encode(line)));
 }
@@ -279,7 +284,7 @@ Result<SyncPoint> Ledger::sync() {
 }
 
 Result<> Ledger::sync_file(std::unique_lock<std::mutex>& lock) {
-  if (failed_) return fail(Errc::Io, "ledger stopped after a failed sync");
+  if (failed_) return fail(Errc::Io, "db.ledger is not writable after a failed sync");
   if (writes_synced_ == writes_) return {};
   const std::shared_ptr<io::File> file = file_;
   const std::uint64_t covered = writes_;
@@ -288,7 +293,7 @@ Result<> Ledger::sync_file(std::unique_lock<std::mutex>& lock) {
   {
     // One at a time: of a failed write only one caller hears.
     const std::lock_guard one(sync_mutex_);
-    synced = sync_failed_ ? fail(Errc::Io, "ledger stopped after a failed sync") : file->sync();
+    synced = sync_failed_ ? fail(Errc::Io, "db.ledger is not writable after a failed sync") : file->sync();
     sync_failed_ = !synced;
   }
   lock.lock();

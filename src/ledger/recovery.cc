@@ -65,7 +65,8 @@ Result<std::unique_ptr<Ledger>> create(io::Disk& disk, const Paths& paths, const
   if (exists) {
     RQ_TRY(const auto file, disk.open(paths.database, io::OpenMode::ReadOnly));
     RQ_TRY(const std::uint64_t size, file->size());
-    if (size > kPageBytes) return fail(Errc::Corrupt, paths.database + " has data but no ledger beside it");
+    if (size > kPageBytes)
+      return fail(Errc::Corrupt, paths.database + " has data, but db.ledger is missing from its directory");
   }
   RQ_CHECK(create_database(disk, paths));
   if (journal != nullptr)
@@ -170,7 +171,7 @@ Result<> finish_install(io::Disk& disk, const Paths& paths) {
   RQ_TRY(const bool begun, disk.exists(paths.install));
   if (!begun) return {};
   RQ_TRY(const std::string bytes, io::read_file(disk, paths.install, 64u << 10));
-  if (bytes.size() < kLineBytes) return fail(Errc::Corrupt, paths.install + " is too short");
+  if (bytes.size() < kLineBytes) return fail(Errc::Corrupt, paths.install + " is truncated");
   RQ_TRY(const Line line, decode(std::string_view(bytes).substr(0, kLineBytes)));
   const std::string image = bytes.substr(kLineBytes);
   RQ_CHECK(remove_if_there(disk, paths.wal));
@@ -180,7 +181,8 @@ Result<> finish_install(io::Disk& disk, const Paths& paths) {
   if (auto renamed = disk.rename(image, paths.database); !renamed && renamed.error().code != Errc::NotFound)
     return renamed;
   RQ_TRY(const bool there, disk.exists(paths.database));
-  if (!there) return fail(Errc::Corrupt, "the image " + image + " that " + paths.install + " names is gone");
+  if (!there)
+    return fail(Errc::Corrupt, "the database file " + image + " that " + paths.install + " refers to is missing");
   RQ_CHECK(disk.sync_dir(paths.dir));
   RQ_TRY(const auto ledger, Ledger::create(disk, paths.ledger, {}, line.position, {}, line.position));
   RQ_CHECK(disk.remove(paths.install));
@@ -196,7 +198,7 @@ Result<> check_database(io::Disk& disk, const std::string& path) {
   RQ_TRY(const std::string head, file->read_at(0, kHeaderBytes));
   if (head.size() < kHeaderBytes || !head.starts_with(kMagic) || head[kVersionsAt] != 2 || head[kVersionsAt + 1] != 2)
     return fail(Errc::Corrupt,
-                path + " is not a database in WAL mode: another program changed it, or the disk lost it");
+                path + " is not a database in WAL mode: another program changed it, or the disk lost data");
   return {};
 }
 
@@ -218,7 +220,7 @@ Result<std::unique_ptr<Ledger>> recover(io::Disk& disk, const Paths& paths, cons
   }
   if (!contents) return fail(contents.error());
   RQ_TRY(const bool database_there, disk.exists(paths.database));
-  if (!database_there) return fail(Errc::Corrupt, paths.database + " is missing beside its ledger");
+  if (!database_there) return fail(Errc::Corrupt, paths.database + " is missing, although db.ledger exists");
   RQ_CHECK(check_database(disk, paths.database));
 
   RQ_TRY(const bool wal_there, disk.exists(paths.wal));
@@ -235,8 +237,9 @@ Result<std::unique_ptr<Ledger>> recover(io::Disk& disk, const Paths& paths, cons
   if (journal != nullptr) RQ_CHECK(look_into(*journal, *contents, durable));
   const State state = choose(*contents, wal, journal, durable);
   if (state.frame.number < durable.frames) {
-    return fail(Errc::Corrupt,
-                paths.wal + " ends before what was synced: another program changed it, or the disk lost it");
+    return fail(
+        Errc::Corrupt,
+        paths.wal + " is shorter than when it was last synced: another program changed it, or the disk lost data");
   }
   // Pages of the database that a checkpoint moved and the disk lost are in the WAL, and are moved again, since its
   // index is void. An error that tells of them is heard here, or the next checkpoint would take it for its own.

@@ -26,7 +26,7 @@ constexpr std::size_t kWriteBytesMax = 0x1f000;           // SQLite's unix VFS d
 constexpr std::int64_t kJulianEpochMs = 210866760000000;  // 1970-01-01 in SQLite's Julian milliseconds
 constexpr int kWriteLock = 0;                             // slots of the WAL's shm locks (fileformat2/walformat)
 constexpr int kCheckpointLock = 1;
-constexpr const char* kStopped = "the database's WAL stopped at a failed sync";
+constexpr const char* kStopped = "the database's WAL is not writable after a failed sync";
 
 class Shim;
 
@@ -403,7 +403,7 @@ int Shim::frame_header_write(ShimFile* file, std::string_view bytes, std::uint64
     const int rc = note(file->base->pMethods->xRead(file->base, head, sizeof head, 0), "read");
     if (rc != SQLITE_OK) return rc;
     const auto header = parse_wal_header({head, sizeof head});
-    if (!header) return note(Error{Errc::Corrupt, "the WAL's header is damaged"});
+    if (!header) return note(Error{Errc::Corrupt, "the WAL header is corrupt"});
     page_bytes_ = header->page_bytes;
     wal_kept_ = at;
   }
@@ -576,7 +576,7 @@ Result<> Shim::check_index() {
   const auto newest = *reinterpret_cast<const std::uint32_t volatile*>(static_cast<const char volatile*>(index) +
                                                                        kMaxFrameAt);
   if (newest != ledger_->newest_frame().number)
-    return fail(Errc::Corrupt, "another program wrote to the database while it was opened");
+    return fail(Errc::Corrupt, "another program wrote to the database while this node was opening it");
   return {};
 }
 

@@ -142,10 +142,10 @@ void take_services(void* to, int status, int, unsigned char* bytes, int size) {
 
 // Why there is nothing in an answer.
 Error problem_of(int status) {
-  if (status == ARES_ETIMEOUT || status == ARES_ECANCELLED) return {Errc::Timeout, "the DNS servers don't answer"};
+  if (status == ARES_ETIMEOUT || status == ARES_ECANCELLED) return {Errc::Timeout, "the DNS servers did not respond"};
   if (status == ARES_SUCCESS || status == ARES_ENODATA || status == ARES_ENOTFOUND || status == ARES_EBADNAME)
     return {Errc::NotFound, "no such host"};
-  return {Errc::Unreachable, std::string("the DNS servers can't tell: ") + ares_strerror(status)};
+  return {Errc::Unreachable, std::string("DNS lookup failed: ") + ares_strerror(status)};
 }
 
 class Servers {
@@ -172,10 +172,11 @@ Result<> Servers::open() {
   options.tries = kServerTries;
   if (const int code = ares_init_options(&channel_, &options, ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES);
       code != ARES_SUCCESS)
-    return fail(Errc::Unreachable, std::string("the resolver can't start: ") + ares_strerror(code));
+    return fail(Errc::Unreachable, std::string("cannot initialize the DNS resolver: ") + ares_strerror(code));
   const char* servers = std::getenv("RQLITE_DNS_SERVERS");
   if (servers != nullptr && *servers != '\0' && ares_set_servers_ports_csv(channel_, servers) != ARES_SUCCESS)
-    return fail(Errc::Unreachable, "RQLITE_DNS_SERVERS is no list of addresses: " + std::string(servers));
+    return fail(Errc::Unreachable,
+                "RQLITE_DNS_SERVERS must be a comma-separated list of IP addresses: " + std::string(servers));
   return {};
 }
 

@@ -85,7 +85,7 @@ TEST_F(Names, EndsWhenTheTimeIsOverOrNobodyWaitsAnyMore) {
   dns.set("silent.a.test", {.silent = true});
   const Result<Texts> late = addresses_of("silent.a.test", patience(200ms));
   ASSERT_FALSE(late);
-  EXPECT_EQ(late.error(), (Error{Errc::Timeout, "the DNS servers don't answer"}));
+  EXPECT_EQ(late.error(), (Error{Errc::Timeout, "the DNS servers did not respond"}));
   std::atomic<bool> canceled{false};
   std::thread canceling([&] {
     while (!dns.asked().contains("never.a.test")) std::this_thread::sleep_for(1ms);
@@ -114,13 +114,13 @@ TEST_F(Names, ReadsServices) {
   EXPECT_EQ(services_of("empty.a.test", patience()).error(), (Error{Errc::NotFound, "no such host"}));
   EXPECT_EQ(services_of("nobody.a.test", patience()).error(), (Error{Errc::NotFound, "no such host"}));
   EXPECT_EQ(services_of("silent.a.test", patience(100ms)).error(),
-            (Error{Errc::Timeout, "the DNS servers don't answer"}));
+            (Error{Errc::Timeout, "the DNS servers did not respond"}));
 }
 
 TEST_F(Names, SaysWhenTheListOfServersIsWrong) {
   const std::string good = std::getenv("RQLITE_DNS_SERVERS");
   ::setenv("RQLITE_DNS_SERVERS", "not an address", 1);
-  EXPECT_EQ(of("a.b.test"), Texts{"RQLITE_DNS_SERVERS is no list of addresses: not an address"});
+  EXPECT_EQ(of("a.b.test"), Texts{"RQLITE_DNS_SERVERS must be a comma-separated list of IP addresses: not an address"});
   ::setenv("RQLITE_DNS_SERVERS", good.c_str(), 1);
 }
 

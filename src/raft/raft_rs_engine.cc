@@ -175,7 +175,8 @@ Result<> RaftRsEngine::check(rq_code code) const {
     case RQ_NOT_LEADER:
       return fail(Errc::NotLeader);
     case RQ_BUSY:
-      return fail(Errc::Busy, "too much waits in the log, or another membership change does");
+      return fail(Errc::Busy,
+                  "too many uncommitted log entries, or another membership change is in progress; retry later");
     case RQ_TRANSFER:
       return fail(Errc::TransferInProgress);
     case RQ_BAD_REQUEST:

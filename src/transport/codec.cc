@@ -173,7 +173,7 @@ Parts encode_parts(const raft::Message& message) {
 
 Result<raft::Message> decode_message(std::string_view bytes) {
   wire::Message in;
-  if (!parse(in, bytes)) return fail(Errc::Corrupt, "unreadable raft message");
+  if (!parse(in, bytes)) return fail(Errc::Corrupt, "malformed Raft message");
   if (!known(in.type())) return fail(Errc::Unsupported, "raft message of type " + std::to_string(in.type()));
   raft::Message out{.type = static_cast<raft::MessageType>(in.type()),
                     .from = RaftId{in.from()},
@@ -221,8 +221,9 @@ std::string encode(const Hello& hello) {
 
 Result<Hello> decode_hello(std::string_view bytes) {
   wire::Hello in;
-  if (!parse(in, bytes)) return fail(Errc::Corrupt, "unreadable hello");
-  if (in.version() != kVersion) return fail(Errc::Unsupported, "peer speaks version " + std::to_string(in.version()));
+  if (!parse(in, bytes)) return fail(Errc::Corrupt, "malformed handshake");
+  if (in.version() != kVersion)
+    return fail(Errc::Unsupported, "unsupported protocol version " + std::to_string(in.version()));
   if (in.channel() != 1 && in.channel() != 2) return fail(Errc::Unsupported, "unknown channel");
   return Hello{static_cast<Channel>(in.channel()), in.cluster_id(), RaftId{in.from()}, RaftId{in.to()},
                std::move(*in.mutable_from_addr()), in.peer_key()};
@@ -244,7 +245,7 @@ Parts encode_parts(CallRequest&& request) {
 
 Result<CallRequest> decode_request(std::string_view bytes) {
   wire::CallRequest in;
-  if (!parse(in, bytes)) return fail(Errc::Corrupt, "unreadable call");
+  if (!parse(in, bytes)) return fail(Errc::Corrupt, "malformed RPC request");
   if (in.type() > UINT8_MAX) return fail(Errc::Unsupported, "call of type " + std::to_string(in.type()));
   return CallRequest{static_cast<CallType>(in.type()), in.remaining_ms(), std::move(*in.mutable_payload())};
 }
@@ -267,7 +268,7 @@ Parts encode_response_parts(std::string&& payload) {
 
 Result<std::string> decode_response(std::string_view bytes) {
   wire::CallResponse in;
-  if (!parse(in, bytes)) return fail(Errc::Corrupt, "unreadable answer");
+  if (!parse(in, bytes)) return fail(Errc::Corrupt, "malformed RPC response");
   if (in.error() == 0) return std::move(*in.mutable_payload());
   const Errc code = in.error() <= kErrors.size() ? kErrors[in.error() - 1] : Errc::Internal;
   return fail(code, std::move(*in.mutable_detail()));

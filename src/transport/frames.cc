@@ -105,7 +105,7 @@ Result<std::optional<MessageFrame>> FrameReader::next(std::string_view& in) {
     }
     const std::uint32_t length = get_u32(frame.data());
     const auto type = static_cast<std::uint8_t>(frame[8]);
-    if (!known(type) || frame[10] != 0 || frame[11] != 0) return fail(Errc::Corrupt, "not a frame");
+    if (!known(type) || frame[10] != 0 || frame[11] != 0) return fail(Errc::Corrupt, "invalid frame header");
     if (length > kFramePayloadMax || length > message_max_)
       return fail(Errc::TooLarge, "frame of " + std::to_string(length) + " bytes");
     const std::size_t size = kFrameHeaderBytes + length;
@@ -128,7 +128,7 @@ Result<std::optional<MessageFrame>> FrameReader::next(std::string_view& in) {
       streams_.erase(begun);
     }
     if (message.dropped + message.payload.size() + payload.size() + streams_bytes_ > message_max_)
-      return fail(Errc::TooLarge, "message above the limit");
+      return fail(Errc::TooLarge, "message exceeds the size limit");
     append(message, payload);
     if (direct)
       in.remove_prefix(size);

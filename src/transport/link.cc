@@ -130,7 +130,7 @@ void Link::on_read(const error_code& error, std::size_t size) {
   }
   if (on_batch_end) on_batch_end();
   if (going_on && !hold(reader.held())) {
-    owner_.complain(remote_, "too many large messages are coming in");
+    owner_.complain(remote_, "too many large messages are being received");
     going_on = false;
   }
   if (!going_on) return end(net::error::operation_aborted, "closed");

@@ -323,7 +323,7 @@ void TransportImpl::make_room() {
 bool TransportImpl::on_first_frame(const std::shared_ptr<Link>& link, MessageFrame&& frame) {
   if (frame.type != FrameType::Hello) {
     metrics_.counter("mux", "num_unregistered_handlers").add();
-    complain(link->remote(), "no hello");
+    complain(link->remote(), "it did not begin with a handshake");
     return false;
   }
   const Result<Hello> hello = decode_hello(frame.payload);
@@ -339,7 +339,8 @@ bool TransportImpl::on_first_frame(const std::shared_ptr<Link>& link, MessageFra
   const std::uint64_t cluster = cluster_id_.load();
   // A node that belongs to no cluster yet takes messages of whoever names its raft id: it has asked to be let in.
   if ((cluster != 0 && hello->cluster_id != cluster) || hello->to != options_.self || !hello->from) {
-    refuse(link, "another cluster or another member");
+    refuse(link,
+           "the connection is meant for another cluster or node; check that the Raft address has not been reused");
     return false;
   }
   if (!accepts(hello->peer_key)) {
@@ -349,8 +350,9 @@ bool TransportImpl::on_first_frame(const std::shared_ptr<Link>& link, MessageFra
     return false;
   }
   if (is_a_copy(*hello)) {
-    refuse(link, "this member is still connected from " + heard_at(hello->from) +
-                     ": was its data directory copied? If it has moved, this ends by itself");
+    refuse(link,
+           "this member is still connected from " + heard_at(hello->from) +
+               "; if its data directory was copied, stop the copy; if the node has moved, this resolves automatically");
     return false;
   }
   serve_raft(link, *hello);
@@ -391,7 +393,7 @@ void TransportImpl::tell_refused(const std::string& addr, const std::string& why
   const SteadyTime now = std::chrono::steady_clock::now();
   if (now - told_refused_ < std::chrono::seconds(10)) return;
   told_refused_ = now;
-  log::warn("mux", "node at " + addr + " refuses our connection: " + why);
+  log::warn("mux", "node at " + addr + " refused this node's connection: " + why);
 }
 
 // Also of connections that we opened: the other side's refusal may come after our part of the handshake.
@@ -436,7 +438,7 @@ void TransportImpl::serve_raft(const std::shared_ptr<Link>& link, const Hello& h
     if (!accepts(key)) return true;  // dropped: a member sends its second hello shortly, and Raft retries
     Result<raft::Message> message = decode_message(frame.payload);
     if (!message || message->from != from) {
-      complain(remote, message ? "message of another member" : message.error().text());
+      complain(remote, message ? "received a Raft message with a wrong sender or recipient" : message.error().text());
       return false;
     }
     // Who leads was let in again since: the entry that says so can't be had without answering.
@@ -869,7 +871,7 @@ void TransportImpl::send_call(std::uint32_t id, const std::shared_ptr<Link>& lin
   CallRequest request{call.type, static_cast<std::uint64_t>(left), keep ? call.payload : std::move(call.payload)};
   call.link = link;
   if (!send_request(*link, id, std::move(request)))
-    finish_call(id, fail(Errc::Busy, "too much waits for " + call.addr));
+    finish_call(id, fail(Errc::Busy, "too many requests are queued for " + call.addr));
 }
 
 void TransportImpl::call_link_ended(const std::string& addr, const std::shared_ptr<Link>& link,
@@ -966,7 +968,7 @@ class TransportImpl::CallResponder final : public Responder {
     memory_.release();  // first: the caller may send its next large request as soon as it has the response
     if (!link || send_response(*link, stream_, std::move(result), kMessageMax)) return;
     send_response(*link, stream_,
-                  fail(Errc::TooLarge, "the answer is too large to be passed on: ask the leader itself"),
+                  fail(Errc::TooLarge, "the response is too large to forward; send the request directly to the leader"),
                   2 * kMessageMax);
   }
   Result<> reserve_for(std::size_t items) override {
@@ -1019,7 +1021,7 @@ bool TransportImpl::on_request(const std::shared_ptr<Link>& link, MessageFrame&&
   auto responder = std::make_shared<CallResponder>(calls_served_, link, frame.stream, *options_.budget,
                                                    std::move(frame.memory));
   if (served >= kCallsServedMax)
-    responder->reply(fail(Errc::Busy, "too many requests of peers"));
+    responder->reply(fail(Errc::Busy, "too many requests from other nodes are in progress; retry later"));
   else if (request->remaining_ms == 0)
     responder->reply(fail(Errc::Timeout, "deadline passed before the request arrived"));
   else

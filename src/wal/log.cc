@@ -204,7 +204,8 @@ class DiskLog final : public Log {
   tl::unexpected<Error> stop(const Error& why);
   tl::unexpected<Error> damaged(const Segment& segment, std::uint64_t offset, std::string_view what) const {
     return fail(Errc::Corrupt,
-                "raft log " + segment.path + ": " + std::string(what) + " at byte " + std::to_string(offset));
+                "raft log " + segment.path + ": " + std::string(what) + " at byte " + std::to_string(offset) +
+                    "; if the other nodes have a quorum, move this data directory aside and restart with -join");
   }
 
   io::Disk& disk_;
@@ -240,7 +241,7 @@ Result<Recovered> DiskLog::recover() {
     RQ_TRY(segment.capacity, segment.file->size());
     RQ_TRY(const std::string head, segment.file->read_at(0, kSegmentHeaderBytes));
     const std::optional<SegmentHeader> header = SegmentHeader::decode(head);
-    if (!header) return damaged(segment, 0, "not a segment of this version");
+    if (!header) return damaged(segment, 0, "corrupt or unsupported segment header");
     segment.header = *header;
     segments_.push_back(std::move(segment));
   }
@@ -261,7 +262,7 @@ Result<Recovered> DiskLog::recover() {
   for (std::size_t i = 0; i < segments_.size(); ++i) {
     const bool newest = i + 1 == segments_.size();
     if (!newest && segments_[i + 1].header.sequence != segments_[i].header.sequence + 1)
-      return damaged(segments_[i + 1], 0, "the segment before it is missing");
+      return damaged(segments_[i + 1], 0, "the previous segment is missing");
     RQ_CHECK(replay(segments_[i], newest, cut_bytes));
     if (!newest && segments_[i].end != segments_[i + 1].header.previous_end)
       return damaged(segments_[i], segments_[i].end, "records are missing");
@@ -352,7 +353,7 @@ Result<> DiskLog::judge_end(Segment& segment, std::uint64_t& cut_bytes) {
     // Bytes of clients may look like headers of large records, all the way: then it can't be told in time.
     looked_at += record.payload.size();
     if (looked_at > kProofBytesMax)
-      return damaged(segment, offset, "bad record with much behind it that looks like records");
+      return damaged(segment, offset, "bad record, followed by data that looks like more records,");
   }
   // Never acknowledged. Nothing is written there again, or a part of it might fit behind that: the log goes on in a new
   // segment, which says where this one ends. Zeros in its place would have to be durable before they could be trusted.
@@ -542,7 +543,7 @@ Result<> DiskLog::append(const Batch& batch) {
   if (batch.membership) needed += record_bytes(encode(*batch.membership).size());
   for (const Entry& entry : batch.entries) {
     if (entry.payload->size() > options_.record_bytes_max)
-      return fail(Errc::TooLarge, "log entry above the record limit");
+      return fail(Errc::TooLarge, "the log entry exceeds the maximum record size");
     needed += record_bytes(entry.payload->size());
   }
   std::unique_lock lock(mutex_);
@@ -648,7 +649,7 @@ Result<std::vector<Entry>> DiskLog::read(Index first, Index last, std::size_t by
           break;
         }
         if (record.state != Parsed::State::Good)
-          return fail(Errc::Corrupt, "raft log: entry " + std::to_string(next.value) + " can't be read back, byte " +
+          return fail(Errc::Corrupt, "raft log: entry " + std::to_string(next.value) + " is corrupt at byte " +
                                          std::to_string(offset + used));
         used += static_cast<std::size_t>(record_bytes(record.header.length));
         if (record.header.type != RecordType::Entry || record.header.index != next) continue;
