@@ -132,7 +132,7 @@ Index SqlExecutor::durable_index() const {
 
 Result<raft::MachineSnapshot> SqlExecutor::snapshot() {
   if (!writer_) RQ_CHECK(attach_again());
-  if (stopped()) return fail(Errc::Io, "a sync of the database failed: what is read now may be old");
+  if (stopped()) return fail(Errc::Io, "a sync of the database failed, so reads could return stale data");
   RQ_TRY(auto reader, sql::ImageReader::open(paths_.database, options_.base_vfs, options_.clock));
   raft::MachineSnapshot snapshot{.index = position_.index,
                                  .term = position_.term,
@@ -194,11 +194,12 @@ Result<> SqlExecutor::run_load(Position& next, std::int64_t wall_ms) {
   const std::string path = staged_load_path(options_.dir, load.name());
   RQ_TRY(const bool there, options_.disk->exists(path));
   if (!there)
-    return fail(Errc::NotFound, "the image of entry " + std::to_string(next.index.value) + " is not on this node");
+    return fail(Errc::NotFound,
+                "the database file loaded by entry " + std::to_string(next.index.value) + " is not on this node");
   const Result<std::string> digest = digest_of(*options_.disk, path, load.size());
   if (!digest) return fail(digest.error());
   if (*digest != load.digest())
-    return fail(Errc::NotFound, path + " is not what entry " + std::to_string(next.index.value) + " means");
+    return fail(Errc::NotFound, path + " is not the file that entry " + std::to_string(next.index.value) + " loads");
   next.registers.last_insert_rowid = next.registers.changes = next.registers.total_changes = 0;
   next.chain = ledger::chain_of_replacement(next, load.digest());
   if (journal_.on()) {

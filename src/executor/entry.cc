@@ -217,8 +217,8 @@ Result<RequestRun::End> SqlExecutor::run_unit(const raft::Group& group, EntryRun
   writer_->set_counters(before.last_insert_rowid, before.changes, before.total_changes);
   if (outcome.error == command::kRefused) {
     units_refused_.fetch_add(1, std::memory_order_relaxed);
-    log::warn("executor",
-              "a transaction met another state than it had seen, index=" + std::to_string(group.index.value));
+    log::warn("executor", "rejected a transaction because the database changed after it ran, index=" +
+                              std::to_string(group.index.value));
   }
   return end;
 }

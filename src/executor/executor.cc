@@ -23,9 +23,9 @@ Result<> require_known_rules(const Position& position) {
   RQ_CHECK(sql::find_extensions(position.registers.extensions));
   const std::uint32_t level = apply_rules(position.registers);
   if (level <= kNewestApplyRules) return {};
-  return fail(Errc::Unsupported, "the database stands under apply rules " + std::to_string(level) +
-                                     ", this version knows " + std::to_string(kNewestApplyRules) +
-                                     ": start a newer one");
+  return fail(Errc::Unsupported, "the database requires feature version " + std::to_string(level) +
+                                     ", but this rqlited supports up to " + std::to_string(kNewestApplyRules) +
+                                     "; upgrade rqlited");
 }
 
 // --- opening and closing
@@ -81,7 +81,9 @@ Result<> SqlExecutor::try_attach() {
     learn_poison();
     if (poison_index_ != 0) {
       log::error("executor",
-                 "three starts died of an entry, it is not begun again: index=" + std::to_string(poison_index_));
+                 "crashed 3 times while applying a log entry, not retrying, index=" + std::to_string(poison_index_) +
+                     "; to skip it, stop this node, run `rqlited recover -skip " + std::to_string(poison_index_) +
+                     " DIR` and start it again");
     }
   }
   applied_.store(position_.index.value, std::memory_order_release);
@@ -120,10 +122,12 @@ Result<> SqlExecutor::decode(const raft::Group& group) {
   for (const std::string_view bytes : group.proposals) {
     auto* proposal = google::protobuf::Arena::CreateMessage<pb::Proposal>(&arena_);
     if (!proposal->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
-      return fail(Errc::Corrupt, "entry " + std::to_string(group.index.value) + " holds a proposal that can't be read");
+      return fail(Errc::Corrupt,
+                  "entry " + std::to_string(group.index.value) + " is corrupt: cannot decode one of its requests");
     }
     if (proposal->kind_case() == pb::Proposal::KIND_NOT_SET || proposal->apply_rules() > kNewestApplyRules) {
-      return fail(Errc::Unsupported, "entry " + std::to_string(group.index.value) + " needs a newer version");
+      return fail(Errc::Unsupported,
+                  "entry " + std::to_string(group.index.value) + " needs a newer version; upgrade rqlited");
     }
     proposals_.push_back(proposal);
   }
@@ -169,7 +173,7 @@ Result<> SqlExecutor::exchange_extensions(const Position& next) {
   });
   RQ_CHECK(attached);
   log::info("executor",
-            "entries behind index " + std::to_string(next.index.value) + " are applied with other SQLite extensions");
+            "entries after index " + std::to_string(next.index.value) + " are applied with the new SQLite extensions");
   return {};
 }
 
@@ -223,8 +227,8 @@ Result<> SqlExecutor::apply(const raft::Group& group) {
       writer_->restore(next.registers);
       // SQLite remembers what it found out about views and functions by the rules of before
       writer_->reload_schema();
-      log::info("executor", "entries behind index " + std::to_string(group.index.value) + " are applied by rules " +
-                                std::to_string(proposals_[0]->apply_rules()));
+      log::info("executor", "entries after index " + std::to_string(group.index.value) +
+                                " are applied with feature version " + std::to_string(proposals_[0]->apply_rules()));
     }
     if (!passed_over && proposals_.size() == 1 && proposals_[0]->kind_case() == pb::Proposal::kExtensions &&
         proposals_[0]->extensions() != next.registers.extensions) {
@@ -244,7 +248,8 @@ Result<> SqlExecutor::apply(const raft::Group& group) {
   } else {
     if (poison_index_ == group.index.value) {
       return fail(Errc::Unsupported,
-                  "entry " + std::to_string(group.index.value) + " was never survived, it is not begun again");
+                  "entry " + std::to_string(group.index.value) +
+                      " crashed this node 3 times and is not retried; to skip it, use rqlited recover -skip");
     }
     if (!may_begin) return fail(Errc::Canceled);
     begun_ = group.index.value;
@@ -297,7 +302,7 @@ void SqlExecutor::end_capture() {
     done = journal_.end();
   else
     journal_.suspend();
-  if (!done) log::warn("executor", "the journal's files stay until the next start: " + done.error().text());
+  if (!done) log::warn("executor", "cannot remove the change log files until the next restart: " + done.error().text());
 }
 
 // A journal that stopped is a failed disk: the process begins anew.
@@ -439,8 +444,8 @@ bool SqlExecutor::look_ahead(const raft::Group& later, Index stuck) {
     pb::Proposal proposal;
     if (!proposal.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) || proposal.skip_index() != stuck.value)
       continue;
-    log::warn("executor", "entry " + std::to_string(stuck.value) + " is passed over, as entry " +
-                              std::to_string(later.index.value) + " says");
+    log::warn("executor", "entry " + std::to_string(stuck.value) + " is skipped, as entry " +
+                              std::to_string(later.index.value) + " requests");
     allow_skip(stuck);
     return true;
   }

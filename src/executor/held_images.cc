@@ -7,7 +7,7 @@
 namespace rq::executor {
 namespace {
 
-constexpr const char* kNotHeld = "the snapshot is not held any more";
+constexpr const char* kNotHeld = "the snapshot is no longer pinned";
 
 // Far from that of any other start.
 std::uint64_t random_start() {

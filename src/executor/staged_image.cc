@@ -16,7 +16,7 @@ Result<std::string> digest_of(io::Disk& disk, const std::string& path, std::uint
   Digest digest;
   for (std::uint64_t at = 0; at < bytes;) {
     RQ_TRY(const std::string piece, file->read_at(at, kDigestPiece));
-    if (piece.empty()) return fail(Errc::Io, path + " ended early");
+    if (piece.empty()) return fail(Errc::Io, path + " is truncated");
     digest.add(piece);
     at += piece.size();
   }

@@ -128,10 +128,12 @@ void Driver::propose(Proposal&& proposal) {
   if (disk_full_) return refuse(proposal, {Errc::NoSpace, {}});
   if (machine_failed_) return refuse(proposal, unless_alone(*machine_failed_));
   if (proposal.bytes.size() > limits_.proposal_bytes)
-    return refuse(proposal, {Errc::TooLarge, "request is larger than an entry of the log may be"});
+    return refuse(
+        proposal,
+        {Errc::TooLarge, "the request exceeds the maximum size of a Raft log entry; split it into smaller requests"});
   if (transfer_ && transfer_->started) return refuse(proposal, {Errc::TransferInProgress, {}});
   if (queued_bytes_ > limits_.queue_bytes || waiting_.size() >= limits_.queue_requests)
-    return refuse(proposal, {Errc::Busy, "too many requests wait for the log"});
+    return refuse(proposal, {Errc::Busy, "too many writes are waiting for the Raft log; retry later"});
   queued_bytes_ += proposal.bytes.size();
   pace_.arrived();
   waiting_.push_back(std::move(proposal));
@@ -236,7 +238,7 @@ void Driver::tell_uncommitted(SteadyTime now) {
     if (now - group.proposed < kCommitPatience) return;
     for (auto& waiter : group.waiters)
       if (const auto told = std::exchange(waiter, nullptr))
-        told->failed(committed_yet({Errc::Timeout, "no majority has written it yet"}));
+        told->failed(committed_yet({Errc::Timeout, "a quorum has not acknowledged it yet"}));
   }
 }
 
@@ -445,7 +447,7 @@ void Driver::set_secret(const ClusterSecret& secret, Index conf_index, SteadyTim
   if (record_.secret) return done({});
   const Member* self = record_.members.find(self_);
   if (self == nullptr || conf_index != conf_index_ || !conf_waits_.empty() || conf_.joint())
-    return done(fail(Errc::Busy, "the membership is changing"));
+    return done(fail(Errc::Busy, "another membership change is in progress; retry later"));
   change_membership({.steps = {{raft::ConfChangeType::AddVoter, self_}},
                      .context = secret_context(*self, record_.cluster_id, secret)},
                     deadline, std::move(done));
@@ -485,7 +487,7 @@ Result<> Driver::check_majority(const raft::ConfChange& change) const {
       who += (who.empty() ? "" : ", ") + member->node_id;
   return fail(Errc::BadRequest,
               "without " + who +
-                  " there would be no majority of voters that are heard: remove or restart the silent ones first");
+                  " the reachable voters would not form a quorum; restart or remove the unreachable voters first");
 }
 
 void Driver::advance_conf_waits(SteadyTime now) {
@@ -524,7 +526,8 @@ void Driver::promote_learners() {
     raft::ConfChange change{.steps = {{raft::ConfChangeType::AddVoter, peer.id}},
                             .context = conf_context(*member, record_.cluster_id)};
     if (engine_->propose_conf_change(change))
-      log::info("store", "node with ID " + member->node_id + ", at " + member->raft_addr + ", caught up, made voter");
+      log::info("store", "node with ID " + member->node_id + ", at " + member->raft_addr +
+                             ", caught up and was promoted to voter");
     return;
   }
 }
@@ -620,7 +623,7 @@ void Driver::unreachable(RaftId peer) {
 void Driver::peer_dead(RaftId peer) {
   unreachable(peer);
   if (broken_ || engine_->leader() != peer || peer == self_) return;
-  log::info("store", "the leader's process ended, electing another");
+  log::info("store", "the leader's process exited, starting an election");
   check(engine_->leader_died());
   if (!conf_.is_voter(self_)) return;
   std::vector<RaftId> voters = conf_.voters;
@@ -697,7 +700,7 @@ void Driver::check_lease(SteadyTime now) {
     return count > voters.size() / 2;
   };
   if (in_contact(conf_.voters) && in_contact(conf_.voters_outgoing)) return;
-  log::warn("store", "no contact with a majority for the leader lease, stepping down");
+  log::warn("store", "lost contact with a quorum of voters for longer than the leader lease, stepping down");
   check(engine_->leader_died());
 }
 

@@ -69,7 +69,7 @@ using ConfDone = std::function<void(Result<>)>;
 // What the clients of entries hear that are in the log when something stops their application: they may yet take
 // effect.
 inline Error committed_yet(const Error& why) {
-  return {why.code, "the write is in the log and may yet take effect: " + why.text()};
+  return {why.code, "the write is in the Raft log and may still take effect: " + why.text()};
 }
 
 struct DriverStart {

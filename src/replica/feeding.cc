@@ -92,7 +92,7 @@ void Feeding::made(const Facts& facts, Result<raft::MachineSnapshot>&& made) {
   making_ = false;
   if (!made) {
     make_again_ = facts.now + kMakePause;
-    return log::warn("store", "no snapshot for a member that needs one: " + made.error().text());
+    return log::warn("store", "cannot create a snapshot for a node that needs one: " + made.error().text());
   }
   if (!usable(facts, *made)) {  // apply hangs in front of a change of the membership
     make_again_ = facts.now + kMakePause;

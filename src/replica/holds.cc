@@ -441,7 +441,8 @@ std::optional<Error> Holds::cannot_cancel() const {
   if (current.run == nullptr || current.at_end || (record != nullptr && (record->release_at || record->for_skip)))
     return Error{Errc::NotFound, "the outcome of this write has already been decided"};
   if (record != nullptr && somebody_applied(record->reports))
-    return Error{Errc::Unsupported, "another node has already applied this write, so it will run to its end here too"};
+    return Error{Errc::Unsupported,
+                 "another node has already applied this write, so it must complete on this node too"};
   if (record != nullptr || may_hold()) return std::nullopt;
   return Error{
       Errc::Unsupported,

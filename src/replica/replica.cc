@@ -168,8 +168,8 @@ Result<std::unique_ptr<Replica>> Replica::open(const Options& options, io::Disk&
   }
   if (!replica->has_state_ && machine.applied_index() > Index{1})
     return fail(Errc::Corrupt, "the database has applied index " + std::to_string(machine.applied_index().value) +
-                                   ", but its log is gone from " + options.log_dir +
-                                   ": put it back, or start with an empty data directory");
+                                   ", but the Raft log is missing from " + options.log_dir +
+                                   "; restore the log files, or start with an empty data directory");
   if (replica->has_state_) {
     RQ_CHECK(replica->finish_staged_snapshot(disk));
     RQ_CHECK(replica->begin_as_founded(replica->start_.record));
@@ -181,7 +181,8 @@ Result<std::unique_ptr<Replica>> Replica::open(const Options& options, io::Disk&
   if (machine.applied_index() > std::max(replica->start_.log.last, replica->start_.log.snapshot.index) &&
       replica->has_state_)
     return fail(Errc::Corrupt, "the database has applied index " + std::to_string(machine.applied_index().value) +
-                                   ", but the log ends at " + std::to_string(replica->start_.log.last.value));
+                                   ", but the Raft log ends at index " +
+                                   std::to_string(replica->start_.log.last.value));
   return replica;
 }
 
@@ -193,7 +194,7 @@ Result<> Replica::begin_as_founded(const MembershipRecord& record) {
   machine_.release(own.id);
   if (own.data == record.base_machine) return {};
   RQ_CHECK(machine_.restore({.index = Index{1}, .term = Term{1}, .data = record.base_machine}, {}));
-  log::info("store", "took the settings over with which the cluster was founded");
+  log::info("store", "adopted the database settings that the cluster was bootstrapped with");
   return {};
 }
 
@@ -408,7 +409,7 @@ void Replica::snapshot_used(std::uint64_t id) {
 }
 
 void Replica::hold_state(std::function<void(Result<raft::MachineSnapshot>)> done) {
-  const Error waits{Errc::NotOpen, "this member waits for a state itself"};
+  const Error waits{Errc::NotOpen, "this node is itself waiting for a snapshot"};
   if (wants_state()) return done(fail(waits));  // the apply thread sits in that wait
   auto shared = std::make_shared<std::function<void(Result<raft::MachineSnapshot>)>>(std::move(done));
   ApplyInput input(ApplyWork{[this, shared, waits] {
@@ -518,7 +519,7 @@ bool Replica::write_out(std::vector<WalInput>& inputs) {
     result = append(inputs[i].item);
     while (!result && result.error().code == Errc::NoSpace && !inputs[i].done && !stopping_.load()) {
       if (!std::exchange(full, true)) {
-        log::error("store", "disk full, writes are refused until there is space: " + result.error().detail);
+        log::error("store", "disk full, writes are refused until space is freed: " + result.error().detail);
         raft_inbox_.post(RaftInput(DiskFull{true}));
       }
       result = write_urgent(inputs, i + 1);
@@ -530,7 +531,7 @@ bool Replica::write_out(std::vector<WalInput>& inputs) {
     sync |= inputs[i].item.must_sync;
   }
   if (full && result) {
-    log::info("store", "disk has space again, writes are taken");
+    log::info("store", "disk space is available again, accepting writes");
     raft_inbox_.post(RaftInput(DiskFull{false}));
   }
   const SteadyTime written = clock_.now();
@@ -546,8 +547,8 @@ bool Replica::write_out(std::vector<WalInput>& inputs) {
   }
   if (!result) {
     if (stopping_.load() && result.error().code == Errc::NoSpace) return false;
-    log::error("store",
-               "raft log stopped, this node takes no part until its process begins anew: " + result.error().text());
+    log::error("store", "cannot write the Raft log; this node does not participate in the cluster until it restarts: " +
+                            result.error().text());
     {
       const std::lock_guard lock(mutex_);
       log_failure_ = result.error();
@@ -652,7 +653,7 @@ void Replica::apply_range(ReplayRange range) {
       continue;
     }
     if (!entries) {
-      log::error("store", "could not read the log to apply it: " + entries.error().text());
+      log::error("store", "cannot read the Raft log entries to apply: " + entries.error().text());
       std::this_thread::sleep_for(kRetryPause);
       continue;
     }
@@ -699,7 +700,7 @@ void Replica::apply_entry(const raft::Entry& entry, std::span<std::shared_ptr<ra
 
 bool Replica::stall(bool already, Index index, const Error& error) {
   if (already) return true;
-  log::error("store", "apply stopped, index=" + std::to_string(index.value) + ": " + error.text());
+  log::error("store", "stopped applying log entries, index=" + std::to_string(index.value) + ": " + error.text());
   pause(error);
   return true;
 }
@@ -712,7 +713,7 @@ void Replica::pause(const Error& why) {
 }
 
 void Replica::unstall(Index index) {
-  log::info("store", "apply goes on, index=" + std::to_string(index.value));
+  log::info("store", "resumed applying log entries, index=" + std::to_string(index.value));
   raft_inbox_.post(Work([](Driver& driver) { driver.apply_stalled(false); }));
   apply_stopped_.store(false, std::memory_order_release);
   const std::lock_guard lock(mutex_);
@@ -813,10 +814,10 @@ bool Replica::take_adoption() {
   const bool forward = adoption->snapshot.index > applied() || (wants_state() && adoption->snapshot.index >= applied());
   if (!forward) return false;
   if (const Result<> restored = machine_.restore(adoption->snapshot, adoption->image); !restored) {
-    log::error("store", "the state of another member could not be installed: " + restored.error().text());
+    log::error("store", "cannot install the snapshot from another node: " + restored.error().text());
     return false;
   }
-  log::info("store", "installed the state of another member, index=" + std::to_string(adoption->snapshot.index.value));
+  log::info("store", "installed a snapshot from another node, index=" + std::to_string(adoption->snapshot.index.value));
   set_applied(adoption->snapshot.index, adoption->snapshot.term);
   return true;
 }
@@ -824,7 +825,7 @@ bool Replica::take_adoption() {
 // Nothing is applied until the machine has a state from which the log goes on.
 void Replica::wait_for_state(Index at_least, const std::function<bool()>& wanted) {
   wants_state_.store(true, std::memory_order_release);
-  const Error why{Errc::NotFound, "the state must come from another member"};
+  const Error why{Errc::NotFound, "waiting for a snapshot from another node"};
   if (wanted)
     pause(why);  // planned, so not logged as an error
   else
@@ -850,7 +851,7 @@ void Replica::replace_state(std::function<bool()> wanted) {
 void Replica::reinstall(std::string why, std::function<bool()> still) {
   on_apply_thread([this, why = std::move(why), still = std::move(still)] {
     if (!still()) return;
-    log::error("store", "giving up the state of this member, it comes from another: " + why);
+    log::error("store", "replacing this node's database with a snapshot from another node: " + why);
     disown_snapshots();
     wait_for_state(applied());
   });

@@ -216,7 +216,7 @@ Result<> Connection::configure(Purpose purpose, const OpenOptions& options) {
   if (purpose == Purpose::Reader) {
     if (const Result<> loaded = additions_->load_extensions(*extensions_); !loaded) {
       static std::atomic<bool> told{false};
-      if (!told.exchange(true)) log::warn("store", loaded.error().detail + " (where the database is only read)");
+      if (!told.exchange(true)) log::warn("store", loaded.error().detail + " (on a read-only connection)");
     }
     additions_->offer(true);
     return run(pragmas.c_str());

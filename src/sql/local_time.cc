@@ -24,7 +24,7 @@ void warn() {
   std::int64_t due = next_warning.load(std::memory_order_relaxed);
   if (now < due || !next_warning.compare_exchange_strong(due, now + kWarnEverySeconds)) return;
   const std::string statement = without_values(Connection::running_text(), kShownMax);
-  log::warn("sql", "a statement uses 'localtime' or 'utc', which change nothing: the time zone is UTC on all nodes" +
+  log::warn("sql", "a statement uses 'localtime' or 'utc', which have no effect: the time zone is UTC on all nodes" +
                        (statement.empty() ? "" : ": " + statement));
 }
 

@@ -130,7 +130,7 @@ Result<PinnedRead> ReadPool::pin(const PinnedRead* replaces) {
   std::unique_lock lock(mutex_);
   if (stopping_) return fail(Errc::NotOpen);
   if (!(replaces != nullptr ? has_connection() : free()))  // the apply thread waits for no reader
-    return fail(Errc::Busy, "all read connections are in use");
+    return fail(Errc::Busy, "all read connections are in use; retry later");
   RQ_TRY(std::unique_ptr<Reader> reader, take_reader(lock));
   lock.unlock();
   if (const Result<> begun = reader->begin_snapshot(); !begun) {

@@ -39,25 +39,31 @@ Result<std::vector<BrokenTable>> broken_keys(sql::Connection& connection) {
 void log_broken_keys(sql::ReadPool& pool, Clock& clock) {
   const Result<> queued = pool.submit([&clock](sql::Reader* reader, const Error* error) {
     if (error != nullptr)
-      return log::warn("store", "rows that break a foreign key were not looked for: " + error->text());
+      return log::warn("store",
+                       "cannot check for foreign key violations; run PRAGMA foreign_key_check: " + error->text());
     sql::Connection& connection = reader->connection();
     connection.arm({.deadline = clock.now() + kLookTime});
     const Result<std::vector<BrokenTable>> tables = broken_keys(connection);
     const bool all = connection.stopped() == sql::Stop::None;
     connection.disarm();
-    if (!tables) return log::warn("store", "rows that break a foreign key were not found: " + tables.error().text());
+    if (!tables)
+      return log::warn("store", "the check for foreign key violations failed; run PRAGMA foreign_key_check: " +
+                                    tables.error().text());
     for (std::size_t i = 0; i < tables->size() && i < kTablesNamed; ++i) {
       const BrokenTable& table = (*tables)[i];
       const std::string more = table.count > kRowsNamed ? " and others" : "";
-      log::warn("store", "table " + table.name + ": " + std::to_string(table.count) +
-                             " values that break a foreign key" +
-                             (table.rows.empty() ? "" : ", in the rows with the numbers (rowid) " + table.rows + more));
+      log::warn("store", "table " + table.name + ": " + std::to_string(table.count) + " foreign key violations" +
+                             (table.rows.empty() ? "" : ", at rowid " + table.rows + more));
     }
     if (tables->size() > kTablesNamed)
-      log::warn("store", std::to_string(tables->size() - kTablesNamed) + " more tables hold such rows");
-    if (!all) log::warn("store", "not all tables were looked at: PRAGMA foreign_key_check shows the rest");
+      log::warn("store", std::to_string(tables->size() - kTablesNamed) + " more tables have foreign key violations");
+    if (!all)
+      log::warn("store",
+                "the check for foreign key violations timed out; run PRAGMA foreign_key_check for the full list");
   });
-  if (!queued) log::warn("store", "rows that break a foreign key were not looked for: " + queued.error().text());
+  if (!queued)
+    log::warn("store",
+              "cannot check for foreign key violations; run PRAGMA foreign_key_check: " + queued.error().text());
 }
 
 }  // namespace rq::store

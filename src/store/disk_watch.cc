@@ -53,7 +53,7 @@ bool DiskWatch::works_again() {
   const Result<> tried = try_disk(disk_, dir_);
   if (tried) return true;
   if (const std::string why = tried.error().text(); why != said_) {
-    log::warn("store", "the disk doesn't take writes yet: " + why);
+    log::warn("store", "the disk is still not writable: " + why);
     said_ = why;
   }
   pause_ = std::min<std::chrono::milliseconds>(2 * pause_, kPauseMax);

@@ -14,17 +14,17 @@ void Integrity::start(replica::Replica& replica) {
     const std::lock_guard lock(mutex_);
     copy_of_ = *std::move(sources);
   } else {
-    log::warn("proof", "mark of a copy: " + sources.error().text());
+    log::warn("proof", "cannot read or remove the marker file of a copied database: " + sources.error().text());
   }
   const Result<std::optional<std::string>> mark = read_quarantine_mark(disk_, dir_);
-  if (!mark) return log::warn("proof", "quarantine mark: " + mark.error().text());
+  if (!mark) return log::warn("proof", "cannot read or remove the quarantine marker file: " + mark.error().text());
   if (!*mark) return;
   {
     const std::lock_guard lock(mutex_);
     reason_ = **mark;
   }
   quarantined_.store(true, std::memory_order_release);
-  log::error("proof", "this node is in quarantine since before its start: " + **mark);
+  log::error("proof", "this node is still quarantined after its restart: " + **mark);
   replica.reinstall(**mark, [this] { return quarantined(); });
 }
 
@@ -50,7 +50,7 @@ void Integrity::begin_copy(const CopyOrder& order) {
   log::info("upgrade", "copying the baseline database; the leader serves this node's requests meanwhile");
   replica->replace_state([this, replica] {
     if (replica->is_leader()) abandon_copy("the node became the leader");
-    if (quarantined()) abandon_copy("the node went into quarantine");
+    if (quarantined()) abandon_copy("the node was quarantined");
     return copying();
   });
 }
@@ -77,7 +77,7 @@ CopyReport Integrity::copy_report() const {
 
 void Integrity::suspect() {
   if (suspected_.exchange(true)) return;
-  log::error("proof", "a read found the database malformed: the nodes' databases will be compared");
+  log::error("proof", "a read found the database corrupt; requesting a consistency check of all nodes");
 }
 
 void Integrity::quarantine(const std::string& why, std::uint64_t state_number) {
@@ -88,9 +88,11 @@ void Integrity::quarantine(const std::string& why, std::uint64_t state_number) {
     quarantined_.store(true, std::memory_order_release);
   }
   metrics_.counter("proof", "num_quarantines").add();
-  log::error("proof", "this node serves nothing until it has another member's state: " + why);
+  log::error(
+      "proof",
+      "this node is quarantined and does not serve its database until it has resynchronized from another node: " + why);
   if (const Result<> marked = write_mark(); !marked)
-    log::error("proof", "quarantine mark, tried again until it is there: " + marked.error().text());
+    log::error("proof", "cannot write the quarantine marker file, retrying: " + marked.error().text());
   keep_evidence();
   replica_.load()->reinstall(why, [this] { return quarantined(); });
 }
@@ -108,16 +110,16 @@ bool Integrity::is_marked() { return !mark_lacks_.load(std::memory_order_acquire
 void Integrity::keep_evidence() {
   const Result<std::string> folder = store::keep_evidence(disk_, dir_, clock_.wall());
   if (folder) {
-    log::info("proof", "the evidence is kept, folder=" + *folder);
+    log::info("proof", "saved the database files for inspection, folder=" + *folder);
   } else {
-    log::error("proof", "the evidence could not be kept: " + folder.error().text());
+    log::error("proof", "cannot save the database files for inspection: " + folder.error().text());
   }
 }
 
 void Integrity::damaged(const std::string& why) {
   if (std::exchange(damaged_, true)) return;
   metrics_.counter("proof", "num_divergences").add();
-  log::error("proof", "the database is damaged: " + why);
+  log::error("proof", "the database is corrupt: " + why);
   keep_evidence();
 }
 
@@ -152,7 +154,7 @@ void Integrity::proven(std::uint64_t state_number) {
   if (copy_of_.empty() || state_number != state_number_) return;
   copy_of_.clear();
   if (const Result<> removed = write_copy_mark(disk_, dir_, {}); !removed)
-    log::warn("proof", "mark of a copy: " + removed.error().text());
+    log::warn("proof", "cannot read or remove the marker file of a copied database: " + removed.error().text());
 }
 
 void Integrity::exchanged(Index index, std::uint64_t chain) {
@@ -171,7 +173,7 @@ void Integrity::exchanged(Index index, std::uint64_t chain) {
   }
   const std::lock_guard marking(mark_mutex_);
   if (auto removed = remove_quarantine_mark(disk_, dir_); !removed)
-    log::error("proof", "quarantine mark: " + removed.error().text());
+    log::error("proof", "cannot read or remove the quarantine marker file: " + removed.error().text());
   if (!quarantined()) return;
   {
     const std::lock_guard lock(mutex_);
@@ -179,7 +181,8 @@ void Integrity::exchanged(Index index, std::uint64_t chain) {
   }
   quarantined_.store(false, std::memory_order_release);
   metrics_.counter("proof", "num_heals").add();
-  log::info("proof", "healed: the database is another member's now, index=" + std::to_string(index.value));
+  log::info("proof", "resynchronized: the database was replaced with a snapshot from another node, index=" +
+                         std::to_string(index.value));
 }
 
 std::optional<std::string> Integrity::quarantine_reason() const {

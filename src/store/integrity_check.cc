@@ -91,7 +91,7 @@ CheckReport IntegrityCheck::report() const {
 void IntegrityCheck::run() {
   name_this_thread("check");
   yield_to_requests();
-  Result<std::string> found = fail(Errc::Internal, "an exception ended it");
+  Result<std::string> found = fail(Errc::Internal, "unexpected exception");
   (void)contained("check", [&] { found = find_corruption(open_, {.cancellation = this}); });
   const std::string error = found ? *found : "the database cannot be read: " + found.error().text();
   if (!error.empty() && !canceled())

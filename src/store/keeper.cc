@@ -32,7 +32,9 @@ void Keeper::start() {
   // The database may have been rebuilt from the log since.
   log_first_ = std::min(log_first_, executor_.durable_index());
   if (const Result<> withheld = replica_.withhold_log_before(log_first_); !withheld)
-    log::warn("store", "entries before the last snapshot stay available to members: " + withheld.error().text());
+    log::warn("store",
+              "cannot compact the Raft log; entries before the last snapshot remain available to other nodes: " +
+                  withheld.error().text());
   unknown_before_ = executor_.applied_index() > Index{1};
   check_at_ = clock_.now() + jittered();
   thread_ = std::thread([this] { keep_running("snapshot", [this] { run(); }); });
@@ -102,7 +104,7 @@ void Keeper::work(std::vector<Request> requests) {
   }
   if (replica_.spare_wanted()) {
     if (const Result<> made = replica_.prepare_spare(); !made)
-      log::warn("store", "no log segment ahead: " + made.error().text());
+      log::warn("store", "cannot preallocate the next Raft log segment: " + made.error().text());
   }
   propose_maintenance();
 }

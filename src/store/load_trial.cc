@@ -59,7 +59,8 @@ void LoadTrial::begin(std::string proposal, std::function<void(Result<>)> done) 
       return;
     }
   }
-  done(stop_ ? fail(Errc::NotOpen) : fail(Errc::Busy, "too many loads that edit the schema at a time"));
+  done(stop_ ? fail(Errc::NotOpen)
+             : fail(Errc::Busy, "too many loads that edit the schema directly are in progress; retry later"));
 }
 
 void LoadTrial::stop() {
@@ -105,11 +106,12 @@ Result<> LoadTrial::judge(const std::string& proposal) {
   // What was there before isn't the text's fault.
   const Result<std::string> before = found && !found->empty() ? damage(*held, nullptr)
                                                               : Result<std::string>(std::string());
-  if (const Result<> cleared = clear(); !cleared) log::warn("store", "folder of a trial: " + cleared.error().text());
+  if (const Result<> cleared = clear(); !cleared)
+    log::warn("store", "cannot remove the temporary files of a trial load: " + cleared.error().text());
   if (!found) return fail(found.error());
   if (!before) return fail(before.error());
   if (found->empty() || !before->empty()) return {};
-  return fail(Errc::Sql, "the text leaves a damaged database: " + *found);
+  return fail(Errc::Sql, "the SQL was not loaded because it would corrupt the database: " + *found);
 }
 
 // Of the state behind the proposal, if there is one. Empty: none.

@@ -41,7 +41,8 @@ Result<std::optional<NodeFile>> read_node_file(io::Disk& disk, const std::string
   document.Parse(text.data(), text.size());
   if (document.HasParseError() || !document.IsObject()) return fail(Errc::Corrupt, path + " is not a JSON object");
   const auto format = document.FindMember("format");
-  if (format == document.MemberEnd() || !format->value.IsInt()) return fail(Errc::Corrupt, path + " has no format");
+  if (format == document.MemberEnd() || !format->value.IsInt())
+    return fail(Errc::Corrupt, path + " has no valid format field");
   if (format->value.GetInt() > kFormat)
     return fail(Errc::Unsupported,
                 path + " was written by a newer version (format " + std::to_string(format->value.GetInt()) + ")");

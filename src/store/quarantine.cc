@@ -76,7 +76,7 @@ Result<std::vector<RaftId>> read_copy_mark(io::Disk& disk, const std::string& di
     RaftId source;
     const auto [end, error] = std::from_chars(at, text_end, source.value);
     if (error != std::errc() || end == text_end || *end != '\n' || !source)
-      return fail(Errc::Corrupt, copy_path(dir) + " holds no Raft ids");
+      return fail(Errc::Corrupt, copy_path(dir) + " does not contain valid Raft IDs");
     sources.push_back(source);
     at = end + 1;
   }
@@ -93,7 +93,7 @@ Result<std::string> keep_file_before_upgrade(io::Disk& disk, const std::string& 
 
 Result<> trust_node(io::Disk& disk, const std::string& dir, const std::string& node_id) {
   RQ_TRY(const std::optional<NodeFile> node, read_node_file(disk, dir));
-  if (!node) return fail(Errc::NotFound, "no node in " + dir);
+  if (!node) return fail(Errc::NotFound, "no node data found in " + dir);
   if (node->node_id == node_id) return remove_quarantine_mark(disk, dir);
   return write_quarantine_mark(disk, dir, "the operator trusts node " + node_id);
 }

@@ -172,7 +172,7 @@ Result<std::vector<Peer>> parse_peers(std::string_view text) {
   document.Parse(text.data(), text.size());
   if (document.HasParseError()) return unreadable(json_problem(text, document));
   if (!document.IsArray() || document.Size() > kPeersMax)
-    return unreadable("a list of at most " + std::to_string(kPeersMax) + " members is expected");
+    return unreadable("an array of at most " + std::to_string(kPeersMax) + " members is expected");
   std::vector<Peer> peers;
   for (const rapidjson::Value& item : document.GetArray()) {
     if (!item.IsObject()) return unreadable("a member is not an object");
@@ -183,7 +183,7 @@ Result<std::vector<Peer>> parse_peers(std::string_view text) {
         if (!member.value.IsBool()) return unreadable("non_voter is not true or false");
         peer.non_voter = member.value.GetBool();
       } else if (name == "id" || name == "address") {
-        if (!member.value.IsString()) return unreadable(std::string(name) + " is not a text");
+        if (!member.value.IsString()) return unreadable(std::string(name) + " is not a string");
         (name == "id" ? peer.id : peer.address).assign(member.value.GetString(), member.value.GetStringLength());
       }
     }
@@ -345,7 +345,7 @@ Result<std::optional<LastRecovery>> last_recovery(io::Disk& disk, const std::str
   document.Parse(text->data(), text->size());
   if (!document.IsObject() || !document.HasMember("term") || !document["term"].IsUint64() ||
       !document.HasMember("peers"))
-    return fail(Errc::Corrupt, path + " can't be read");
+    return fail(Errc::Corrupt, path + " is corrupt");
   rapidjson::StringBuffer peers;
   rapidjson::Writer writer(peers);
   document["peers"].Accept(writer);

@@ -29,7 +29,7 @@ void Scrubber::begin(Index index) {
     if (busy_ || stop_ || !thread_.joinable()) return;
   }
   Result<raft::MachineSnapshot> held = machine_.snapshot();
-  if (!held) log::warn("scrub", "could not hold the database: " + held.error().text());
+  if (!held) log::warn("scrub", "cannot pin the database for a consistency check: " + held.error().text());
   const std::lock_guard lock(mutex_);
   if (!held) {
     state_ = {.index = index, .error = held.error().text(), .begun = clock_.wall()};
@@ -91,8 +91,8 @@ void Scrubber::scrub(const raft::MachineSnapshot& snapshot) {
       if (done && *done) state_.value = digest.value(), state_.exact = digest.exact_value();
     }
     if (!done)
-      return log::warn("scrub",
-                       "ended early, index=" + std::to_string(snapshot.index.value) + ": " + done.error().text());
+      return log::warn("scrub", "the consistency check did not complete, index=" +
+                                    std::to_string(snapshot.index.value) + ": " + done.error().text());
     if (*done) return;
     if (!pause_until(begun + due)) return;
   }

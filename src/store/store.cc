@@ -295,13 +295,13 @@ Result<> Store::open_executor() {
   if (!opened && opened.error().code == Errc::Corrupt) {
     RQ_TRY(const bool again, state_can_be_had_again());
     if (!again)
-      return fail(Errc::Corrupt, opened.error().detail +
-                                     "; no other member has this database: put the files back as they were, "
-                                     "or start with an empty data directory and load a backup (or this db.sqlite, once "
-                                     "you have looked at it)");
+      return fail(Errc::Corrupt,
+                  opened.error().detail +
+                      "; no other node has this database: restore the original files, or start with an empty data "
+                      "directory and load a backup (or this db.sqlite, after checking its integrity)");
     RQ_TRY(const std::string evidence, keep_evidence(disk_, options_.data_dir, clock_.wall()));
-    log::error("store", "the database can't be opened: " + opened.error().text() + "; it is kept in " + evidence +
-                            ", its state is taken from the others or the log");
+    log::error("store", "cannot open the database: " + opened.error().text() + "; its files are saved in " + evidence +
+                            ", and it will be rebuilt from the Raft log or another node");
     RQ_CHECK(executor::Executor::wipe(disk_, options_.data_dir));
     opened = executor::Executor::open(executor_options());
   }
@@ -408,8 +408,8 @@ class LoadWaiter final : public executor::SqlWaiter {
 
 Result<> Store::propose_skip(Index index) {
   if (replica_->applied() >= index)
-    return fail(Errc::BadRequest, "the leader has applied and answered entry " + std::to_string(index.value) +
-                                      ": it can't be passed over any more");
+    return fail(Errc::BadRequest, "the leader has already applied and acknowledged entry " +
+                                      std::to_string(index.value) + ", so it can no longer be skipped");
   const Result<> asked = replica_->holds().skip(index);
   if (asked || asked.error().code != Errc::Unsupported) return asked;
   // Without a release, the skip takes effect only on nodes where the entry fails.
@@ -472,7 +472,7 @@ void Store::rebuild_indexes(Index loaded, std::function<void(Result<Index>)> don
       for (const char c : name) quoted.append(c == '"' ? 2 : 1, c);
       request.add_statements()->set_sql(quoted + "\"");
     }
-    log::info("store", "indexes with mathematical functions are built anew, count=" + std::to_string(names->size()));
+    log::info("store", "rebuilding indexes that use math functions, count=" + std::to_string(names->size()));
     // The image is there in any case.
     propose_anything(proposal, std::make_shared<LoadWaiter>([done, loaded](const Result<Index>&) { done(loaded); }));
   });
@@ -489,7 +489,7 @@ void Store::propose_proof(const pb::ProofMark& mark, std::function<void(Result<I
 
 Result<> Store::can_capture() const {
   if (executor_->status().apply_rules >= executor::kCapturingRules) return {};
-  return fail(Errc::Unsupported, "a member of the cluster is too old to capture changes");
+  return fail(Errc::Unsupported, "a node runs a version that does not support change capture; upgrade all nodes");
 }
 
 void Store::propose_journal(const pb::JournalMark& mark, std::function<void(Result<Index>)> done) {
@@ -537,8 +537,9 @@ bool Store::ready() const {
 }
 
 std::optional<std::string> Store::disk_failure() {
-  if (const std::optional<Error> error = replica_->log_failure()) return "the log is stopped: " + error->text();
-  if (database_failed()) return "the database is stopped: it could not be synced";
+  if (const std::optional<Error> error = replica_->log_failure())
+    return "the Raft log is not writable: " + error->text();
+  if (database_failed()) return "the database could not be synced to disk";
   return std::nullopt;
 }
 
@@ -565,8 +566,8 @@ bool Store::give_up_database(const std::string& why) {
   const raft::ConfState conf = replica_->view().conf;
   if (conf.voters.size() + conf.learners.size() < 2) {
     log::error("store", "a part of the database is lost: " + why +
-                            "; no other member has it. What can still be read is served. Save that now (.dump of one "
-                            "table after the other), then load it, or your newest backup, into a node on another disk");
+                            "; no other node has a copy. The readable data is still served. Save it now (.dump, one "
+                            "table at a time), then load it or your newest backup into a node on another disk");
     return true;
   }
   if (replica_->is_leader() && conf.voters.size() > 1) {
@@ -602,8 +603,10 @@ std::optional<Error> Store::serves_nothing() {
   if (!stopped && !integrity_->quarantined() && !held_) return std::nullopt;
   if (another_leads()) return Error{Errc::NotLeader, {}};
   if (held_) return Error{Errc::NotReady, {}};
-  return Error{Errc::Busy, stopped ? "the disk failed under this node's database: it serves again when the disk does"
-                                   : "this node is in quarantine: its database differs from that of the others"};
+  return Error{Errc::Busy,
+               stopped ? "this node's disk has failed; use another node, or retry when the disk is writable again"
+                       : "this node is quarantined because its database is corrupt or has diverged; use another node, "
+                         "or retry after it has resynchronized"};
 }
 
 void Store::run(const std::shared_ptr<SqlJob>& job) {
@@ -790,8 +793,8 @@ Result<> Store::room_for_vacuum() const {
   const auto needed = static_cast<std::uint64_t>(copies * (facts.page_count - facts.freelist_count) * facts.page_size);
   RQ_TRY(const std::uint64_t free, disk_.free_bytes(options_.data_dir));
   if (free >= needed) return {};
-  return fail(Errc::NoSpace,
-              "VACUUM may need " + std::to_string(needed) + " bytes of disk, free are " + std::to_string(free));
+  return fail(Errc::NoSpace, "not enough disk space for VACUUM: up to " + std::to_string(needed) + " bytes required, " +
+                                 std::to_string(free) + " available");
 }
 
 void Store::count(const pb::Request& request) {

@@ -183,7 +183,9 @@ TEST_F(StoreTest, ATextThatWouldDamageTheSchemaIsTriedFirst) {
       {"DELETE FROM sqlite_schema WHERE name='a'", "malformed database schema"}};  // its index stays
   for (const auto& [sql, why] : cases) {
     const std::string answer = load("CREATE TABLE more(v);pragma WRITABLE_SCHEMA=ON;" + sql);
-    EXPECT_NE(answer.find("the text leaves a "), std::string::npos) << sql << ": " << answer;
+    EXPECT_TRUE(answer.find("the text leaves a ") != std::string::npos ||
+                answer.find("would corrupt the database") != std::string::npos)
+        << sql << ": " << answer;
     EXPECT_NE(answer.find(why), std::string::npos) << sql << ": " << answer;
     EXPECT_EQ(ask(pb::Request::QUERY, pb::Request::NONE, state), before) << sql;
   }

@@ -18,7 +18,7 @@ Result<> require_writable(const std::string& folder) {
   struct stat facts {};
   if (::stat(folder.c_str(), &facts) == 0 && S_ISDIR(facts.st_mode) && ::access(folder.c_str(), W_OK | X_OK) == 0)
     return {};
-  return fail(Errc::BadRequest, "SQLITE_TMPDIR is " + folder + ", which is no folder that can be written");
+  return fail(Errc::BadRequest, "SQLITE_TMPDIR is " + folder + ", which is not a writable directory");
 }
 
 Result<> make_empty(io::Disk& disk, const std::string& folder) {

@@ -181,14 +181,17 @@ void Gate::State::end_overdue(Gate& gate, Calls& calls) {
   if (holder != 0 && anybody_waits() && parties.at(holder).at == Party::At::Has &&
       (now - held_since >= limits.turn || held_back.size() > limits.held_back_max)) {
     ++stats.turns_lost;
-    lose(gate, {Errc::Timeout, "the transaction held up others for too long and was rolled back"}, calls);
+    lose(gate,
+         {Errc::Timeout,
+          "the transaction was rolled back: it held the write lock for too long while other writers were waiting"},
+         calls);
   }
   while (!queue.empty() && parties.at(queue.front()).until <= now) {
     Party& party = parties.at(queue.front());
     queue.pop_front();
     party.at = Party::At::Over;
     calls.push_back([taken = std::move(party.taken)] {
-      taken(fail(Errc::Busy, "other transactions are writing: this one waited too long for its turn"));
+      taken(fail(Errc::Busy, "timed out waiting for the write lock, which other transactions hold; retry later"));
     });
   }
 }
@@ -395,7 +398,8 @@ void Gate::Turn::hold(const sql::TableUse& uses, const std::optional<Mark>& view
   gate_.with_state([&](State& state, Calls& calls) {
     Party& party = state.parties.at(id_);
     if (party.at != Party::At::Has) {
-      calls.push_back([told = std::move(told)] { told(fail(Errc::Timeout, "the transaction has lost its turn")); });
+      calls.push_back(
+          [told = std::move(told)] { told(fail(Errc::Timeout, "the transaction no longer holds the write lock")); });
       return;
     }
     RQ_ASSERT(!party.hold);
@@ -407,7 +411,7 @@ void Gate::Turn::hold(const sql::TableUse& uses, const std::optional<Mark>& view
 Result<Gate::Pass> Gate::Turn::commit() {
   const std::lock_guard lock(gate_.state_->mutex);
   Party& party = gate_.state_->parties.at(id_);
-  if (party.at != Party::At::Has) return fail(Errc::Timeout, "the transaction has lost its turn");
+  if (party.at != Party::At::Has) return fail(Errc::Timeout, "the transaction no longer holds the write lock");
   RQ_ASSERT(!party.hold);
   party.at = Party::At::Commits;
   return Pass(&gate_, gate_.state_->name(sql::TableSet(party.held.written)));

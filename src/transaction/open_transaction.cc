@@ -20,13 +20,14 @@
 namespace rq::transaction {
 namespace {
 
-constexpr std::string_view kEnded = "the transaction has ended: this statement was not run";
+constexpr std::string_view kEnded = "the transaction has ended; this statement was not executed";
 constexpr std::string_view kBehindEnd =
-    "something stands behind the end of the transaction: nothing of this text was run";
+    "COMMIT or ROLLBACK must be the last statement in the SQL string; none of its statements were executed";
 constexpr std::string_view kReadOnly = "attempt to write a readonly database";
 constexpr std::string_view kChanged =
-    "database is locked: others have changed what this transaction has read; roll it back and run it again";
-constexpr std::string_view kClientGone = "the transaction was rolled back: its client has gone";
+    "database is locked: another write changed data that this transaction has read; roll back and retry the "
+    "transaction";
+constexpr std::string_view kClientGone = "the transaction was rolled back: its client disconnected";
 constexpr std::string_view kRevoked =
     "the transaction was rolled back: its user logged out, or the user's password or permissions changed";
 constexpr std::string_view kWriteTimeout = "the transaction was rolled back: a statement exceeded -write-timeout";
@@ -143,7 +144,7 @@ void OpenTransaction::run(std::shared_ptr<TransactionCall> call) {
     if (over_)
       refusal = over_;
     else if (call_ || committing_)
-      refusal = Error{Errc::Busy, "another request of this transaction is under way"};
+      refusal = Error{Errc::Busy, "another request of this transaction is in progress; wait for its response"};
     else
       call_ = call;
     if (!refusal && !call->request.statements().empty())
@@ -532,7 +533,7 @@ bool OpenTransaction::commit() {
     return end_here();
   }
   if (std::optional<Error> refusal = ground_.refuses_writes()) return give_up(*std::move(refusal));
-  if (!turn_) return give_up({Errc::Internal, "a transaction has written without its turn"});
+  if (!turn_) return give_up({Errc::Internal, "a transaction wrote without holding the write lock"});
   Result<Gate::Pass> pass = turn_->commit();
   if (!pass) return give_up({Errc::TransactionTimeout, pass.error().detail});
   pb::Request unit = view_->unit(term_, key_);

@@ -22,10 +22,11 @@ constexpr std::chrono::seconds kHandOverLasts{1};    // without others that writ
 constexpr std::chrono::milliseconds kQuietLook{10};  // while a hand-over waits for the end of a turn
 
 constexpr std::string_view kUnknown =
-    "the transaction isn't known here: it has ended, the leader has changed, or it is another user's; nothing more of "
-    "it was done";
+    "unknown transaction: it has ended, the leader has changed, or it belongs to another user; this request was not "
+    "executed";
 
-constexpr std::string_view kAnswerLost = "an answer of the transaction was lost on its way: it was rolled back";
+constexpr std::string_view kAnswerLost =
+    "the transaction was rolled back because a response was lost between nodes; retry the transaction";
 
 // What became of a transaction, asked in the log.
 class Question final : public executor::SqlWaiter {
@@ -127,7 +128,7 @@ void Transactions::open(const std::shared_ptr<TransactionCall>& call, const std:
     if (stopping_)
       refusal = Error{Errc::NotOpen, {}};
     else if (open_.size() >= options_.open_max)
-      refusal = Error{Errc::Busy, "too many transactions are open"};
+      refusal = Error{Errc::Busy, "too many transactions are open; retry later"};
     else if (ended_.contains(key) || !open_.emplace(key, transaction).second)
       refusal = Error{Errc::TransactionLost, std::string(kUnknown)};  // it came twice
   }
@@ -171,7 +172,8 @@ void Transactions::leadership_ended() {
     const std::lock_guard lock(mutex_);
     no_turns_until_ = {};
   }
-  end_all({Errc::TransactionLost, "the leader has changed: the transaction was rolled back, run it again"});
+  end_all(
+      {Errc::TransactionLost, "the transaction was rolled back because the leader has changed; retry the transaction"});
 }
 
 void Transactions::when_none_writes(std::chrono::nanoseconds within, std::function<void()> then) {
@@ -192,7 +194,7 @@ std::optional<Error> Transactions::refuses_turns() {
   if (std::optional<Error> refusal = around_.refuses_writes()) return refusal;
   const std::lock_guard lock(mutex_);
   if (no_turns_until_ == SteadyTime() || around_.clock.now() >= no_turns_until_) return std::nullopt;
-  return Error{Errc::Busy, "leadership is being handed over: run the transaction again"};
+  return Error{Errc::Busy, "a leadership transfer is in progress; retry the transaction"};
 }
 
 void Transactions::look_at_hand_over(SteadyTime now) {
@@ -218,7 +220,8 @@ void Transactions::stop() {
     if (std::exchange(stopping_, true)) return;
     changed_.notify_all();
   }
-  end_all({Errc::TransactionLost, "the leader is being stopped: the transaction was rolled back, run it again"});
+  end_all({Errc::TransactionLost,
+           "the transaction was rolled back because the leader is shutting down; retry the transaction"});
   thread_.join();
   wal_limit_.stop();
   // What was to be done soon is done here: whoever comes later does it himself.
@@ -304,7 +307,7 @@ std::chrono::nanoseconds Transactions::look_at_wal(SteadyTime now,
     if (!verdict.roll_back_long_transactions || !transaction->reads()) continue;
     if (now - transaction->opened() < options_.wal_patience) continue;
     transaction->end({Errc::TransactionTimeout,
-                      "the transaction was rolled back: the database's write-ahead log had grown too large behind it"});
+                      "the transaction was rolled back: the write-ahead log grew too large while it was open"});
   }
   return verdict.look_again;
 }

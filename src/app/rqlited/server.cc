@@ -61,7 +61,7 @@ Result<store::NodeFile> identity_of(io::Disk& disk, const config::Options& optio
   if (stored) {
     if (stored->node_id != options.node_id)
       log::warn("rqlited",
-                "data directory belongs to node " + stored->node_id + ", it goes on as node " + options.node_id);
+                "data directory belongs to node " + stored->node_id + ", continuing as node " + options.node_id);
     store::NodeFile node = *stored;
     node.node_id = options.node_id;
     return node;
@@ -253,7 +253,7 @@ Result<> Server::import() {
   const Result<> imported = import_it();
   if (imported) return {};
   if (imported.error().code == Errc::Canceled)
-    log::info("import", "stopped before its end, the next start begins again");
+    log::info("import", "the import was interrupted and will start over when this node restarts");
   return failed(std::string(kStoreFailed) + "import: ", imported.error());
 }
 
@@ -316,7 +316,7 @@ Result<> Server::open_store() {
       .encoders = hrana::choose_encoder};
   RQ_TRY(store_, store::Store::open(options, disk_, clock_, rng_, metrics_, *node_));
   if (const Result<> done = extensions::forget_earlier(disk_, options_.data_dir, sql::extensions_in_use()->id); !done)
-    log::warn("extensions", "those of earlier starts: " + done.error().text());
+    log::warn("extensions", "cannot remove unused extensions of earlier runs: " + done.error().text());
   return {};
 }
 
@@ -343,7 +343,7 @@ int Server::stop(Stop how) {
                                  [done](Result<> result) { done->set_value(std::move(result)); });
     });
     if (const Result<> moved = future.get(); !moved)
-      log::warn("rqlited", "leadership was not handed over: " + moved.error().text());
+      log::warn("rqlited", "leadership transfer failed: " + moved.error().text());
   }
   for (const auto& part : std::views::reverse(parts_)) part->stop();
   node_->stop_parking();

@@ -40,7 +40,7 @@ Result<> Server::join_recovered_cluster() {
                       .attempts = std::numeric_limits<int>::max(),
                       .interval = options_.join_interval}));
   if (!node_->view().wait_until(SteadyTime::max(), [this] { return store_->replica().applied() > Index{1}; }))
-    return fail(Errc::Canceled, "stopped while waiting for the data of the cluster");
+    return fail(Errc::Canceled, "stopped while waiting for the cluster's data");
   return store::retire_peers_file(disk_, options_.data_dir);
 }
 
@@ -165,8 +165,8 @@ Result<> Server::wait_for_data() {
   cluster::View& view = node_->view();
   const auto member = [&] { return view.has_leader() && view.conf().contains(identity_.raft_id); };
   while (!view.wait_until(clock_.now() + kTellAgain, member)) {
-    if (view.stopping()) return fail(Errc::Canceled, "stopped while waiting for the data of the cluster");
-    log::info("upgrade", "waiting for the data of the cluster: no leader among its members at " + names);
+    if (view.stopping()) return fail(Errc::Canceled, "stopped while waiting for the cluster's data");
+    log::info("upgrade", "waiting for the cluster's data: no leader among its nodes at " + names);
   }
   return {};
 }

@@ -87,7 +87,7 @@ void Server::leave_start() {
     (void)stop();
     code = 1;
   } else {
-    log::info("rqlited", "stopped during its start");
+    log::info("rqlited", "stopped during startup");
   }
   std::fflush(nullptr);
   ::_exit(code);
@@ -101,13 +101,13 @@ int Server::start_failed(const Error& error) {
   if (phase_ < Phase::Cluster && (!disk || !preexisting_)) die(error.detail);
   if (phase_ < Phase::Cluster) {
     if (const auto path = forbidden_path(options_.data_dir))
-      die(error.detail + " (no right to read and write " + *path + ")");
+      die(error.detail + " (no permission to read and write " + *path + ")");
     if (phase_ < Phase::Edges) {
       identity_.raft_id = RaftId{rng_.next() | 1};  // of no member: this process talks to no other node
       start_edges(false);
       phase_ = Phase::Edges;
     }
-    log::error("rqlited", error.detail + "; this member begins anew as soon as the disk takes writes");
+    log::error("rqlited", error.detail + "; this node will restart when the disk is writable again");
     node_->set_disk_failure(error.detail);
     return watch();
   }
@@ -130,16 +130,17 @@ int Server::watch() {
       const std::optional<std::string> failure = store_->disk_failure();
       if (!failure) {
         if (old_files_) tell_of_old_files();
-        if (node_->wants_new_start()) begin_anew("the cluster that this node was recovered into has gone on");
+        if (node_->wants_new_start())
+          begin_anew("the recovered cluster has advanced since this node applied the peers file");
         store_->look_after_reads([this] { return !stopping_ && !store_->disk_failure(); });
         continue;
       }
       failed = true;
-      log::error("rqlited", "the disk failed, this node begins anew as soon as it takes writes: " + *failure);
+      log::error("rqlited", "disk failure; this node will restart when the disk is writable again: " + *failure);
       metrics_.counter("store", "num_disk_failures").add();
       node_->set_disk_failure(*failure);
     }
-    if (marked && disk.works_again()) begin_anew("the disk takes writes");
+    if (marked && disk.works_again()) begin_anew("the disk is writable again");
   }
   return stop();
 }
@@ -148,7 +149,7 @@ int Server::watch() {
 void Server::tell_of_old_files() {
   if (!store_->replica().applied_term()) return;
   old_files_ = false;
-  log::info("import", "this node works without rqlite's files: " + options_.data_dir + "/" + import::kSetAside +
+  log::info("import", "this node no longer needs rqlite's files: " + options_.data_dir + "/" + import::kSetAside +
                           " may be removed");
 }
 
@@ -162,7 +163,7 @@ Legacy Server::next_legacy() {
 // Lets a new process take the place of this one. What was written and not synced may be lost, and only a start finds
 // out what the disk has.
 void Server::begin_anew(const char* why) {
-  log::info("rqlited", std::string(why) + ": a new process takes the place of this one");
+  log::info("rqlited", std::string(why) + "; restarting this node");
   const auto replace = [this] {
     signals_.replace([this] {
       Legacy next = next_legacy();
