@@ -50,7 +50,7 @@ void Announcer::tell(const std::string& addr, int redirects) {
                         !response.leader_addr().empty() && redirects > 0)
                       return tell(response.leader_addr(), redirects - 1);
                     if (!answer && answer.error().code == Errc::BadRequest) {
-                      log::warn("cluster", "the leader doesn't take our address over: " + answer.error().text());
+                      log::warn("cluster", "the leader did not update this node's address: " + answer.error().text());
                       refused_ = true;
                     }
                     busy_ = false;

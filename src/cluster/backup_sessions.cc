@@ -19,7 +19,8 @@ void BackupSessions::read(std::uint64_t id, std::uint64_t number, std::function<
       source = found->second.source;
     }
   }
-  if (!source) return done(fail(Errc::NotFound, "the backup is over: it was not read for too long"));
+  if (!source)
+    return done(fail(Errc::NotFound, "the backup expired because it was not read for too long; request it again"));
   source->next([this, id, done = std::move(done)](Result<Piece> piece) {
     note(id, piece);
     done(std::move(piece));

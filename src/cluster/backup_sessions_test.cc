@@ -47,7 +47,7 @@ class BackupSessionsTest : public ::testing::Test {
     });
     return out->substr(0, 24);
   }
-  static constexpr const char* kOver = "error the backup is over";
+  static constexpr const char* kOver = "error the backup expired";
 
   HandClock clock_;
   BackupSessions sessions_{clock_};

@@ -68,16 +68,16 @@ void CaptureSwitch::propose(CaptureRules::Switch to) {
   store_.propose_journal(mark, [this, on](const Result<Index>& done) {
     under_way_ = false;
     if (!done) return note_obstacle(done.error());
-    log::info("cluster", (on ? "changes are captured from now on, index=" : "nobody wants changes any more, index=") +
-                             std::to_string(done->value));
+    log::info("cluster",
+              (on ? "change capture enabled, index=" : "change capture disabled because no node needs it, index=") +
+                  std::to_string(done->value));
   });
 }
 
 // Unsupported: a version that can't, here as the leader, there, or somewhere in the cluster.
 void CaptureSwitch::note_obstacle(const Error& error) {
   if (error.code != Errc::Unsupported || told_.exchange(true)) return;
-  log::warn("cluster",
-            "changes are not captured yet: that begins by itself when all nodes of the cluster run this version");
+  log::warn("cluster", "change capture is not enabled yet; it starts automatically when all nodes have been upgraded");
 }
 
 }  // namespace rq::cluster

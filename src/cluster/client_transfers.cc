@@ -79,7 +79,9 @@ class ClientTransfers::Writer final : public http::UploadWriter {
 ClientTransfers::ClientTransfers(store::Store& store, PeerDoor& door, const Clock& clock, Metrics& metrics)
     : store_(store), clock_(clock), metrics_(metrics), disk_(store.disk()), staging_dir_(store.staging_dir()),
       sessions_(clock), workers_("backup", kWorkers) {
-  const auto warn = [](const Error& error) { log::warn("backup", "staging folder: " + error.text()); };
+  const auto warn = [](const Error& error) {
+    log::warn("backup", "cannot prepare the staging directory: " + error.text());
+  };
   const Result<std::vector<std::string>> names = disk_.list(staging_dir_);
   if (!names) warn(names.error());
   for (const std::string& name : names.value_or(std::vector<std::string>())) {
@@ -126,7 +128,7 @@ void ClientTransfers::backup(const http::BackupQuery& query, Opened done) {
   if (const replica::Holds& holds = store_.replica().holds(); holds.leader_term() && holds.in_doubt())
     return done(fail(Errc::Busy, "the new leader has not yet confirmed its most recent writes; retry"));
   std::shared_ptr<void> place = take_place(backups_, kBackupsMax);
-  if (!place) return done(fail(Errc::Busy, "too many backups at a time"));
+  if (!place) return done(fail(Errc::Busy, "too many backups are in progress; retry later"));
   transaction::WalLimit& wal_limit = store_.transactions().wal_limit();
   const auto open = [this, &wal_limit, query = query_of(query), done, place] {
     const auto held = std::make_shared<std::vector<std::shared_ptr<void>>>(1, place);
@@ -150,7 +152,7 @@ void ClientTransfers::backup(const http::BackupQuery& query, Opened done) {
 
 Result<std::shared_ptr<http::UploadWriter>> ClientTransfers::begin_upload(const http::UploadOptions& options) {
   std::shared_ptr<void> place = take_place(uploads_, kUploadsMax);
-  if (!place) return fail(Errc::Busy, "too many uploads at a time");
+  if (!place) return fail(Errc::Busy, "too many uploads are in progress; retry later");
   auto incoming = std::make_shared<Incoming>(backup::UploadOptions{.disk = &disk_,
                                                                    .clock = &clock_,
                                                                    .staging_dir = staging_dir_,
@@ -168,7 +170,7 @@ void ClientTransfers::discard(const std::string& name) {
   workers_.post([this, name] {
     const Result<> gone = disk_.remove(staging_dir_ + "/" + name);
     if (!gone && gone.error().code != Errc::NotFound)
-      log::warn("backup", "staged image was not removed: " + gone.error().text());
+      log::warn("backup", "cannot remove a staged database file: " + gone.error().text());
   });
 }
 
@@ -201,7 +203,8 @@ pb::BackupOpenRequest backup_message(const http::BackupQuery& query) {
 }
 
 void ClientTransfers::open_session(const pb::BackupOpenRequest& message, PeerDoor::Responder responder) {
-  if (message.format() > 2) return responder->reply(fail(Errc::Unsupported, "unknown format of a backup"));
+  if (message.format() > 2)
+    return responder->reply(fail(Errc::Unsupported, "unsupported backup format; upgrade all nodes"));
   http::BackupQuery query{.format = static_cast<http::BackupQuery::Format>(message.format()),
                           .vacuum = message.vacuum(),
                           .compress = message.compress()};
@@ -247,7 +250,8 @@ class RemoteBackup final : public ByteSource, public std::enable_shared_from_thi
                     [self = shared_from_this(), done = std::move(done)](const Result<std::string>& response) {
                       pb::BackupReadResponse answer;
                       if (!response) return done(fail(response.error()));
-                      if (!answer.ParseFromString(*response)) return done(fail(Errc::Corrupt, "unreadable answer"));
+                      if (!answer.ParseFromString(*response))
+                        return done(fail(Errc::Corrupt, "malformed RPC response"));
                       self->over_ = answer.last();
                       done(Piece{std::move(*answer.mutable_data()), answer.last()});
                     });
@@ -272,7 +276,7 @@ void open_remote_backup(transport::Transport& transport, const Clock& clock, con
                  [&transport, &clock, addr, timeout, done = std::move(done)](const Result<std::string>& response) {
                    pb::BackupOpenResponse answer;
                    if (!response) return done(fail(response.error()));
-                   if (!answer.ParseFromString(*response)) return done(fail(Errc::Corrupt, "unreadable answer"));
+                   if (!answer.ParseFromString(*response)) return done(fail(Errc::Corrupt, "malformed RPC response"));
                    done(std::make_shared<RemoteBackup>(transport, clock, addr, answer.id(), timeout));
                  });
 }

@@ -15,7 +15,7 @@ void note_response(store::Store& store, Index index, const Result<>& response) {
   if (response) return;
   const Errc code = response.error().code;
   if (code == Errc::BadRequest || code == Errc::Unsupported) store.replica().holds().defer(Index{});
-  log::warn("store", "the entry is not skipped, index=" + std::to_string(index.value) + ": " + response.error().text());
+  log::warn("store", "cannot skip log entry, index=" + std::to_string(index.value) + ": " + response.error().text());
 }
 
 }  // namespace
@@ -26,7 +26,7 @@ EntrySkip::EntrySkip(const View& view, store::Store& store, transport::Transport
   door.add<pb::SkipRequest>({.type = transport::CallType::Skip,
                              .serve = [this](pb::SkipRequest& message, const PeerDoor::Responder& responder) {
                                if (message.index() == 0)
-                                 return responder->reply(fail(Errc::BadRequest, "unreadable request"));
+                                 return responder->reply(fail(Errc::BadRequest, "malformed RPC request"));
                                answer(responder, store_.propose_skip(Index{message.index()}));
                              }});
   const Result<Index> index = store::asked_to_skip(store_.disk(), store_.data_dir());
@@ -47,7 +47,7 @@ void EntrySkip::look() {
   const std::optional<View::Leader> leader = view_.leader();
   if (!leader || (!replica.apply_error() && !replica.holds().defers(index_))) return;
   ask_again_ = clock_.now() + kAskEvery;
-  log::info("store", "asking the cluster to pass over the entry at index " + std::to_string(index_.value));
+  log::info("store", "requesting that the cluster skip the log entry at index " + std::to_string(index_.value));
   if (leader->self) return note_response(store_, index_, store_.propose_skip(index_));
   pb::SkipRequest request;
   fill(*request.mutable_reader(), view_);

@@ -23,7 +23,7 @@ class MakeTables final : public store::SqlJob {
   }
   void finished(Result<command::Outcome>&& result) override {
     if (!result) return done_(result.error().text());
-    done_(result->failed == 0 ? result->error : "a table can't be made");
+    done_(result->failed == 0 ? result->error : "cannot create a table");
   }
 
  private:
@@ -68,9 +68,8 @@ void ExtensionChange::look() {
   const sql::Extensions own = sql::own_extensions();
   if (own->id == in_use->id) return;
   if (view_.leads()) return ask_members();
-  tell("this node was started with other SQLite extensions than the cluster uses (" +
-       sql::extension_difference(*in_use, *own) +
-       "): it goes on with the cluster's, and all change when every node was started with the same new ones");
+  tell("this node's SQLite extensions differ from the cluster's (" + sql::extension_difference(*in_use, *own) +
+       "); it keeps using the cluster's until every node has been restarted with the same new extensions");
 }
 
 bool ExtensionChange::settled() const {
@@ -105,7 +104,7 @@ void ExtensionChange::heard(std::uint64_t round, const std::string& node_id, con
   pb::ExtensionsResponse response;
   std::string why;
   if (!answer || !response.ParseFromString(*answer))
-    why = answer ? "unreadable answer" : answer.error().text();
+    why = answer ? "malformed RPC response" : answer.error().text();
   else if (response.own().id() != sql::own_extensions()->id)
     why = sql::extension_difference(*sql::own_extensions(), extension_set(response.own()));
   Round whole;
@@ -121,13 +120,13 @@ void ExtensionChange::heard(std::uint64_t round, const std::string& node_id, con
 
 void ExtensionChange::conclude(const Round& round) {
   if (round.waits_for.empty()) {
-    log::info("cluster", "every node was started with the same new SQLite extensions: the cluster goes over to them");
+    log::info("cluster",
+              "every node was started with the same new SQLite extensions; the cluster is switching to them");
     return go_over();
   }
   std::string text;
   for (const auto& [id, why] : round.waits_for) text += (text.empty() ? "" : "; ") + id + ": " + why;
-  tell("the SQLite extensions that this node was started with aren't used yet, not every node has the same (" + text +
-       ")");
+  tell("this node's new SQLite extensions are not in use yet because not every node has them (" + text + ")");
 }
 
 void ExtensionChange::go_over() {
@@ -135,7 +134,7 @@ void ExtensionChange::go_over() {
   if (sql::own_extensions()->tables.empty()) return store_.propose_extensions(set);
   auto job = std::make_shared<MakeTables>(sql::own_extensions()->tables, [this, set](const std::string& error) {
     if (error.empty()) return store_.propose_extensions(set);
-    tell("the SQLite extensions that this node was started with need tables: " + error);
+    tell("cannot create the tables that this node's new SQLite extensions need: " + error);
   });
   job->begun = clock_.now();
   store_.run(job);
@@ -152,9 +151,9 @@ void ExtensionChange::ask_leader() {
                     if (!answer || !response.ParseFromString(*answer)) return;
                     const sql::ExtensionSet in_use = extension_set(response.in_use());
                     if (sql::find_extensions(in_use.id)) return;  // something else is missing
-                    tell("this node can't go on without the SQLite extensions that the cluster uses (" +
+                    tell("this node cannot continue without the SQLite extensions that the cluster uses (" +
                          sql::extension_difference(in_use, *sql::own_extensions()) +
-                         "): start it with the same -extensions-path as the others");
+                         "); restart it with the same -extensions-path as the other nodes");
                   });
 }
 

@@ -76,8 +76,7 @@ void ForeignKeys::answered(const Result<>& result) {
   }
   state_ = State::None;
   log::info("store",
-            "foreign keys were not enforced in this cluster: -fk has switched them on for all nodes; what breaks one "
-            "already stays as it is");
+            "-fk enabled foreign key enforcement on all nodes of this cluster; existing violations are left unchanged");
   store::log_broken_keys(store_.read_pool(), clock_);
 }
 

@@ -60,7 +60,8 @@ FoundingRules::Silence silence_of(const Error& error) {
 }
 
 std::string silence_text(const Error& error, bool anonymous) {
-  if (error.code == Errc::Unsupported) return "runs an older version, which founds no cluster with this one";
+  if (error.code == Errc::Unsupported)
+    return "runs an older version, which cannot bootstrap a cluster with this one; upgrade it";
   if (error.code == Errc::NotOpen) return "still starting";
   if (error.code == Errc::Unauthorized && anonymous) return "unauthorized (did you forget to set -join-as?)";
   const std::string text = error.text();  // dial tcp ADDRESS: connect: connection refused

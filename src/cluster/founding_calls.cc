@@ -19,7 +19,7 @@ void put(pb::Standing& out, const Standing& in) {
 Result<Standing> from(const pb::Standing& in) {
   RQ_TRY(replica::Member node, replica::decode_member(in.node().SerializeAsString()));
   if (!node.raft_id || node.node_id.empty() || node.raft_addr.empty())
-    return fail(Errc::BadRequest, "a node without id or address");
+    return fail(Errc::BadRequest, "a node has no ID or address");
   // Of a later version: it isn't known whether such a node could found a cluster.
   if (!pb::Standing::State_IsValid(in.state()) || in.state() == pb::Standing::UNKNOWN)
     return fail(Errc::Unsupported, "unknown state " + std::to_string(in.state()));
@@ -45,7 +45,8 @@ Result<Founding> from(const pb::FoundingClaim& in) {
   Founding out{.cluster_id = in.cluster_id(), .founder = RaftId{in.founder()}};
   for (const pb::Member& member : in.members())
     out.members.push_back({RaftId{member.raft_id()}, member.node_id(), member.raft_addr()});
-  if (const std::string fault = fault_of(out); !fault.empty()) return fail(Errc::BadRequest, "wrong claim: " + fault);
+  if (const std::string fault = fault_of(out); !fault.empty())
+    return fail(Errc::BadRequest, "invalid bootstrap request: " + fault);
   return out;
 }
 
@@ -89,7 +90,7 @@ std::string encode(const FoundingQuestion& question, const session::Credentials&
 Result<FoundingAnswer> decode_founding_answer(std::string_view bytes) {
   pb::FoundingResponse message;
   if (!message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
-    return fail(Errc::BadRequest, "unreadable answer");
+    return fail(Errc::BadRequest, "malformed RPC response");
   FoundingAnswer answer{.given_up = message.given_up(), .why = message.why()};
   RQ_TRY(answer.from, from(message.from()));
   if (pb::FoundingResponse::Verdict_IsValid(message.verdict()))

@@ -92,7 +92,8 @@ TEST_F(FoundingCallsTest, WrongClaimsAreRefusedAtTheDoor) {
   claim.founder = RaftId{3};
   const Result<FoundingAnswer> answer = ask({.from = kAsker, .claim = claim});
   ASSERT_FALSE(answer);
-  EXPECT_EQ(answer.error(), (Error{Errc::BadRequest, "wrong claim: its founder is no member"}));
+  EXPECT_EQ(answer.error(),
+            (Error{Errc::BadRequest, "invalid bootstrap request: the bootstrapping node is not a member"}));
   claim = kClaim;
   claim.members[0].node_id = std::string(64 * 1024, 'x');
   EXPECT_EQ(ask({.from = kAsker, .claim = claim}).error().code, Errc::TooLarge);

@@ -36,18 +36,18 @@ std::uint64_t hex_of(const rapidjson::Value& object, const char* name) {
 }
 
 tl::unexpected<Error> damaged(const std::string& path, const std::string& why) {
-  return fail(Errc::Corrupt, path + " is damaged, " + why + ": start the other nodes, then delete it");
+  return fail(Errc::Corrupt, path + " is corrupt (" + why + "); start the other nodes, then delete this file");
 }
 
 }  // namespace
 
 std::string fault_of(const Founding& founding) {
-  if (founding.cluster_id == 0) return "it names no cluster";
+  if (founding.cluster_id == 0) return "it has no cluster ID";
   for (const Founding::Member& member : founding.members)
     if (member.raft_id.value == 0 || member.node_id.empty() || member.raft_addr.empty())
       return "a member lacks raft_id, node_id or raft_addr";
   const auto is_founder = [&](const Founding::Member& member) { return member.raft_id == founding.founder; };
-  if (std::ranges::none_of(founding.members, is_founder)) return "its founder is no member";
+  if (std::ranges::none_of(founding.members, is_founder)) return "the bootstrapping node is not a member";
   return {};
 }
 
@@ -58,16 +58,16 @@ Result<std::optional<Founding>> read_founding(io::Disk& disk, const std::string&
   RQ_TRY(const std::string text, io::read_file(disk, path, kFileBytesMax));
   rapidjson::Document document;
   document.Parse(text.data(), text.size());
-  if (document.HasParseError() || !document.IsObject()) return damaged(path, "it is no JSON object");
+  if (document.HasParseError() || !document.IsObject()) return damaged(path, "it is not a JSON object");
   const rapidjson::Value* format = find(document, "format");
-  if (!format || !format->IsInt()) return damaged(path, "it has no format");
+  if (!format || !format->IsInt()) return damaged(path, "it has no valid format field");
   if (format->GetInt() != kFormat)
     return fail(Errc::Unsupported,
                 path + " was written by a newer version (format " + std::to_string(format->GetInt()) + ")");
   Founding founding{.cluster_id = hex_of(document, "cluster_id"), .founder = RaftId{hex_of(document, "founder")}};
   if (const rapidjson::Value* members = find(document, "members"); members && members->IsArray())
     for (const rapidjson::Value& member : members->GetArray()) {
-      if (!member.IsObject()) return damaged(path, "a member is no object");
+      if (!member.IsObject()) return damaged(path, "a member is not an object");
       founding.members.push_back({.raft_id = RaftId{hex_of(member, "raft_id")},
                                   .node_id = text_of(member, "node_id"),
                                   .raft_addr = text_of(member, "raft_addr")});

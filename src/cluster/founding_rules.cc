@@ -48,7 +48,7 @@ FoundingAnswer answer_of_bystander(const Standing& self, const FoundingQuestion&
   if (question.claim) {
     const bool own = question.claim->cluster_id == self.cluster_id;
     answer.verdict = own ? Verdict::Granted : Verdict::Refused;
-    if (!own) answer.why = self.cluster_id != 0 ? "belongs to a cluster" : "founds none";
+    if (!own) answer.why = self.cluster_id != 0 ? "belongs to a cluster" : "is not bootstrapping a cluster";
   }
   return answer;
 }
@@ -229,7 +229,8 @@ std::string FoundingRules::obstacle() const {
   for (const auto& [id, peer] : peers_) {
     if (peer.said.state != State::Member) continue;
     if (member != nullptr && member->has_leader && peer.said.has_leader && member->cluster_id != peer.said.cluster_id)
-      return member->node.node_id + " and " + peer.said.node.node_id + " belong to different clusters: name one only";
+      return member->node.node_id + " and " + peer.said.node.node_id +
+             " belong to different clusters; list the nodes of only one cluster";
     if (member == nullptr || peer.said.has_leader) member = &peer.said;
   }
   if (member != nullptr)
@@ -238,13 +239,13 @@ std::string FoundingRules::obstacle() const {
     if (place.silence == Silence::OlderNode) return "waiting for " + addr + ": " + place.why;
   for (const auto& [id, peer] : peers_)
     if (peer.said.node.raft_addr == settings_.self.raft_addr && fresh(peer))
-      return peer.said.node.node_id + " says that it is at " + settings_.self.raft_addr +
-             ", which is this node's address: give each its own -raft-adv-addr";
+      return peer.said.node.node_id + " advertises " + settings_.self.raft_addr +
+             ", which is this node's address; give each node its own -raft-adv-addr";
   const std::vector<replica::Member> free = free_nodes();
   const auto same = std::ranges::adjacent_find(free, {}, &replica::Member::node_id);
   if (same != free.end())
-    return "the nodes at " + same->raft_addr + " and " + std::next(same)->raft_addr + " are both called " +
-           same->node_id + ": give them different -node-id";
+    return "the nodes at " + same->raft_addr + " and " + std::next(same)->raft_addr + " both have the ID " +
+           same->node_id + "; give each node its own -node-id";
   if (const std::size_t there = nodes_there(); settings_.expect != 0 && 2 * settings_.expect <= there)
     return "-bootstrap-expect " + std::to_string(settings_.expect) + " is too small for " + std::to_string(there) +
            " nodes";
@@ -319,10 +320,10 @@ void FoundingRules::judge(const Founding& claim, FoundingAnswer& answer) {
 
 std::string FoundingRules::refusal(const Founding& claim) const {
   if (settings_.expect == 0) return "runs without -bootstrap-expect";
-  if (promise_ || claim_) return "takes part in another founding";
-  if (joining_) return "joins a cluster";
+  if (promise_ || claim_) return "is taking part in another bootstrap";
+  if (joining_) return "is joining a cluster";
   const auto is_self = [&](const Founding::Member& member) { return member.raft_id == settings_.self.raft_id; };
-  if (std::ranges::none_of(claim.members, is_self)) return "has another data directory by now";
+  if (std::ranges::none_of(claim.members, is_self)) return "now has a different data directory";
   if (claim.members.size() < settings_.expect)
     return "has -bootstrap-expect " + std::to_string(settings_.expect) + ", not " +
            std::to_string(claim.members.size());
@@ -387,7 +388,7 @@ std::string FoundingRules::waiting_for_founder() const {
   if (!is_emptied(*founder) || now_ - founder_heard_.value_or(now_) < kLost)
     return "waiting for " + place(founder->node_id, founder->raft_addr) + " to found the cluster" + silent_places();
   const std::string what = founder->node_id + " was to found the cluster and has lost its data directory: ";
-  if (!unheard.empty()) return what + "waiting for " + list(unheard) + ", who may have the cluster's data";
+  if (!unheard.empty()) return what + "waiting for " + list(unheard) + ", which may have the cluster's data";
   return what + "nothing is stored yet, so empty the data directories of " + list(others) + " and start them again";
 }
 
@@ -406,8 +407,9 @@ std::string FoundingRules::waiting() const {
     if (place.silence == Silence::Unclear) return "waiting for " + addr + ": " + place.why;
   if (!addresses_ || addresses_->empty())
     return "waiting for addresses of other nodes: " +
-           (unknown_why_.empty() ? "the name has none yet (on Kubernetes the service needs publishNotReadyAddresses)"
-                                 : unknown_why_);
+           (unknown_why_.empty()
+                ? "the DNS name has no records yet (on Kubernetes the service needs publishNotReadyAddresses)"
+                : unknown_why_);
   if (settings_.expect == 0) return "waiting for a cluster" + silent_places() + refused;
   std::vector<std::string> have;
   for (const replica::Member& member : free_nodes()) have.push_back(member.node_id);

@@ -199,8 +199,8 @@ TEST_F(FoundingRulesTest, SaysWhatToDoWhenTheFounderLostItsDisk) {
   now_ += 10s;
   is_there(node(2, 22));
   EXPECT_EQ(rules_->waiting(),
-            "n2 was to found the cluster and has lost its data directory: waiting for n3 (n3:4002), "
-            "who may have the cluster's data");
+            "n2 was to found the cluster and has lost its data directory: waiting for n3 (n3:4002), which may have the "
+            "cluster's data");
   const std::string advice =
       "n2 was to found the cluster and has lost its data directory: nothing is stored yet, so "
       "empty the data directories of ";
@@ -236,7 +236,7 @@ TEST_F(FoundingRulesTest, TwoNodesOfOneNameFoundNothing) {
   twin.raft_addr = "x:4002";
   is_there(twin);
   EXPECT_FALSE(claim());
-  EXPECT_EQ(rules_->waiting(), "the nodes at n2:4002 and x:4002 are both called n2: give them different -node-id");
+  EXPECT_EQ(rules_->waiting(), "the nodes at n2:4002 and x:4002 both have the ID n2; give each node its own -node-id");
 }
 
 TEST_F(FoundingRulesTest, TwoNodesAtOneAddressFoundNothing) {
@@ -246,8 +246,7 @@ TEST_F(FoundingRulesTest, TwoNodesAtOneAddressFoundNothing) {
   (void)rules_->asked(now_, {.from = {.node = twin}});
   EXPECT_FALSE(claim());
   EXPECT_EQ(rules_->waiting(),
-            "n2 says that it is at n1:4002, which is this node's address: give each its own "
-            "-raft-adv-addr");
+            "n2 advertises n1:4002, which is this node's address; give each node its own -raft-adv-addr");
 }
 
 TEST_F(FoundingRulesTest, JoinsNoneOfTwoClusters) {
@@ -256,7 +255,7 @@ TEST_F(FoundingRulesTest, JoinsNoneOfTwoClusters) {
   is_there(node(3), State::Member, 8, true);
   now_ += 1s;
   EXPECT_EQ(work().join, "");
-  EXPECT_EQ(rules_->waiting(), "n2 and n3 belong to different clusters: name one only");
+  EXPECT_EQ(rules_->waiting(), "n2 and n3 belong to different clusters; list the nodes of only one cluster");
   is_there(node(3), State::Member, 8, false);  // what is left of one that was recovered, for instance
   now_ += 1s;
   EXPECT_EQ(work().join, "n2:4002");

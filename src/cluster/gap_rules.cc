@@ -45,8 +45,9 @@ std::optional<GapPlan> wait_for_members(const GapFacts& facts, const Members& in
   for (const GapMember* m : involved) {
     if (m->copy.copying && m->responds) return step_of(Step::Copying, m->id);
     if (!m->responds) return step_of(Step::Wait, m->id, "it does not respond; start it or remove it");
-    if (m->engine != engine) return step_of(Step::Wait, m->id, "it runs another version of SQLite than the leader");
-    if (m->quarantined) return step_of(Step::Wait, m->id, "it is in quarantine");
+    if (m->engine != engine)
+      return step_of(Step::Wait, m->id, "it does not run the same version of SQLite as the leader");
+    if (m->quarantined) return step_of(Step::Wait, m->id, "it is quarantined");
   }
   return std::nullopt;
 }
@@ -128,7 +129,7 @@ GapPlan GapRules::decide(const GapFacts& facts) {
 GapPlan GapRules::make_equal(const GapFacts& facts, const Members& involved, Index scrub) {
   const GapMember& leader = leader_of(facts);
   if (trusted_ && hash_of(leader, scrub) != 0) return copy(leader, leader, involved, scrub);
-  if (facts.contradiction) return step_of(Step::Wait, {}, "the alarm must be resolved first");
+  if (facts.contradiction) return step_of(Step::Wait, {}, "the replica divergence must be resolved first");
   // After all checks have failed, the next scrub repeats them: the operator may have repaired the database.
   if (!check_number_ || (blocked_at_ && scrub > blocked_at_)) check_number_ = scrub;
   const GapMember* baseline = choose_baseline(facts, involved, scrub, check_number_);

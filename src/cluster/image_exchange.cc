@@ -59,7 +59,7 @@ ImageExchange::ImageExchange(const View& view, store::Store& store, transport::T
   door.add<pb::StageRequest>({.type = transport::CallType::Stage,
                               .serve = [this](pb::StageRequest& message, const PeerDoor::Responder& responder) {
                                 if (!is_staged_name(message.image().name()))
-                                  return responder->reply(fail(Errc::BadRequest, "unreadable request"));
+                                  return responder->reply(fail(Errc::BadRequest, "malformed RPC request"));
                                 stage_here(message.image(), message.source_addr(),
                                            [responder](const Result<>& result) { answer(responder, result); });
                               }});
@@ -105,7 +105,7 @@ void ImageExchange::receive(raft::Message&& snapshot) {
     return store_.replica().step(std::move(messages));
   }
   const replica::Member* source = data->record.members.find(data->source);
-  if (source == nullptr) return log::warn("store", "snapshot of an unknown member dropped");
+  if (source == nullptr) return log::warn("store", "ignored a snapshot from an unknown node");
   start_install(std::move(snapshot),
                 {.addr = source->raft_addr,
                  .image_id = data->machine.id,
@@ -133,7 +133,7 @@ void ImageExchange::start_install(raft::Message&& message, const ImageSource& so
   if (old) old->stop();  // outside the lock: its end takes it
   const std::string path = store_.replica().staged_image(index);
   if (const Result<> room = make_room(path, source.bytes); !room)
-    return log::error("store", "no snapshot is received: " + room.error().text());
+    return log::error("store", "cannot receive a snapshot: " + room.error().text());
   log::info("store", "receiving a snapshot from " + source.addr + ", index=" + std::to_string(index.value) +
                          " bytes=" + std::to_string(source.bytes));
   const std::lock_guard lock(mutex_);
@@ -163,8 +163,8 @@ Result<> ImageExchange::room_for(const std::string& path, std::uint64_t bytes) {
   if (const auto part = store_.disk().open(path + ".part", io::OpenMode::ReadOnly)) there = (*part)->size().value_or(0);
   RQ_TRY(const std::uint64_t free, store_.disk().free_bytes(store_.staging_dir()));
   if (free + there >= bytes) return {};
-  return fail(Errc::NoSpace,
-              "no space for an image of " + std::to_string(bytes) + " bytes, free=" + std::to_string(free + there));
+  return fail(Errc::NoSpace, "not enough disk space for a database file of " + std::to_string(bytes) +
+                                 " bytes, free=" + std::to_string(free + there));
 }
 
 // On the thread of the fetch.
@@ -178,7 +178,7 @@ void ImageExchange::installed(const Result<>& result) {
   if (!message) return;
   const std::string image = store_.replica().staged_image(message->snapshot->index);
   if (const Result<> noted = replica::Replica::write_staged_note(store_.disk(), image, *message->snapshot); !noted)
-    return log::warn("store", "snapshot not taken: " + noted.error().text());
+    return log::warn("store", "cannot accept the received snapshot: " + noted.error().text());
   metrics_.counter("store", "num_restores").add();
   std::vector<raft::Message> messages;
   messages.push_back(*std::move(message));
@@ -208,7 +208,7 @@ void ImageExchange::state_wanted() {
     }
     if (others.empty()) {
       state_again_ = clock_.now() + std::chrono::seconds(60);
-      return log::error("store", "there is no other member whose state could be fetched; restore a backup");
+      return log::error("store", "there is no other node to fetch a snapshot from; restore a backup");
     }
     source = *others[state_turn_++ % others.size()];
     asking_state_ = true;
@@ -257,9 +257,9 @@ void ImageExchange::fetch_state(const replica::Member& member, std::uint64_t pee
         if (self->stopped_) return;
         if (!response || !held.ParseFromString(*response)) {
           if (response || response.error().code != Errc::NotOpen) self->put_off_state();
-          failed(response ? Error{Errc::Corrupt, "unreadable response"} : response.error());
-          return log::warn("store",
-                           "no state from " + addr + ": " + (response ? "unreadable answer" : response.error().text()));
+          failed(response ? Error{Errc::Corrupt, "malformed RPC response"} : response.error());
+          return log::warn("store", "cannot get a snapshot from " + addr + ": " +
+                                        (response ? "malformed RPC response" : response.error().text()));
         }
         raft::MachineSnapshot snapshot{.index = Index{held.index()},
                                        .term = Term{held.term()},
@@ -276,9 +276,9 @@ void ImageExchange::fetch_state(const replica::Member& member, std::uint64_t pee
         if (const Result<> room = self->make_room(path, held.bytes()); !room) {
           self->put_off_state();
           failed(room.error());
-          return log::error("store", "the state of " + addr + " can't be fetched: " + room.error().text());
+          return log::error("store", "cannot fetch a snapshot from " + addr + ": " + room.error().text());
         }
-        log::info("store", "fetching the state of " + addr + ", index=" + std::to_string(held.index()) +
+        log::info("store", "fetching a snapshot from " + addr + ", index=" + std::to_string(held.index()) +
                                " bytes=" + std::to_string(held.bytes()));
         if (self->state_) self->state_->stop();  // over
         self->state_ = std::make_unique<ImageFetch>(
@@ -314,8 +314,9 @@ void ImageExchange::stage_here(const pb::LoadImage& image, const std::string& so
   if (const auto waiting = load_waiters_.find(image.name()); waiting != load_waiters_.end())
     return waiting->second.push_back(std::move(done));
   if (store_.disk().exists(path).value_or(false)) return done({});  // complete: it has this name only then
-  if (loads_.contains(image.name())) return done(fail(Errc::Timeout, "the last try is just ending"));
-  if (loads_.size() >= kLoadsMax) return done(fail(Errc::Busy, "other images are being loaded"));
+  if (loads_.contains(image.name())) return done(fail(Errc::Timeout, "the previous attempt is still being canceled"));
+  if (loads_.size() >= kLoadsMax)
+    return done(fail(Errc::Busy, "too many database files are being loaded; retry later"));
   if (const Result<> room = room_for(path, image.size()); !room) return done(fail(room.error()));
   load_waiters_[image.name()].push_back(std::move(done));
   ImageSource source{.addr = source_addr,
@@ -414,9 +415,10 @@ void ImageExchange::spread_one(const std::shared_ptr<Spread>& spread, RaftId mem
       if (!answer) why = answer.error();
   }
   if (!propose)
-    return done(fail(Errc::Unreachable, "the image could not be brought to a majority of the nodes: " + why.text()));
+    return done(fail(Errc::Unreachable, "cannot copy the database file to a quorum of nodes: " + why.text()));
   if (why.code != Errc::Internal || !why.detail.empty())
-    log::warn("store", "not all nodes have the image to be loaded, they will fetch the state behind it: " + why.text());
+    log::warn("store",
+              "some nodes did not receive the database file to load and will fetch a snapshot instead: " + why.text());
   store_.load_image(spread->image, std::move(done));
 }
 
@@ -449,7 +451,7 @@ void ImageExchange::tidy() {
       seen[name] = since;
       continue;
     }
-    log::info("store", "removing a left-over image: " + name);
+    log::info("store", "removing an unused staged database file: " + name);
     if (const Result<> removed = store_.disk().remove(store_.staging_dir() + "/" + name); !removed)
       log::warn("store", removed.error().text());
   }

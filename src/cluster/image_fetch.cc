@@ -38,15 +38,15 @@ void ImageFetch::run() {
   name_this_thread("image-fetch");
   yield_to_requests();
   const SteadyTime begun = clock_.now();
-  Result<> result = fail(Errc::Io, "an exception ended it");
+  Result<> result = fail(Errc::Io, "unexpected exception");
   (void)contained("image-fetch", [&] { result = fetch(); });
   file_.reset();
   const double seconds = std::chrono::duration<double>(clock_.now() - begun).count();
   if (result) {
-    log::info("store", "image of " + std::to_string(source_.bytes) + " bytes received from " + source_.addr + " in " +
-                           std::to_string(seconds) + "s");
+    log::info("store", "database file of " + std::to_string(source_.bytes) + " bytes received from " + source_.addr +
+                           " in " + std::to_string(seconds) + "s");
   } else if (result.error().code != Errc::Canceled) {
-    log::warn("store", "image from " + source_.addr + " not received: " + result.error().text());
+    log::warn("store", "the transfer of the database file from " + source_.addr + " failed: " + result.error().text());
   }
   done_(std::move(result));
   over_.store(true, std::memory_order_release);
@@ -111,24 +111,26 @@ std::optional<Result<std::string>> ImageFetch::wait_for(std::uint64_t offset) {
 
 Result<std::string> ImageFetch::unpack(std::uint64_t offset, const std::string& payload) const {
   pb::ReadImageResponse piece;
-  if (!piece.ParseFromString(payload)) return fail(Errc::Corrupt, "unreadable piece");
+  if (!piece.ParseFromString(payload)) return fail(Errc::Corrupt, "malformed chunk");
   const std::uint64_t expected = std::min<std::uint64_t>(kImagePieceBytes, source_.bytes - offset);
   std::string bytes;
   if (piece.zstd()) {
     bytes.resize(expected);
     const std::size_t size = ZSTD_decompress(bytes.data(), bytes.size(), piece.data().data(), piece.data().size());
-    if (ZSTD_isError(size) != 0 || size != expected) return fail(Errc::Corrupt, "a piece can't be unpacked");
+    if (ZSTD_isError(size) != 0 || size != expected) return fail(Errc::Corrupt, "cannot decompress a chunk");
   } else {
     bytes = std::move(*piece.mutable_data());
   }
   if (bytes.size() != expected || piece_checksum(bytes, offset) != piece.checksum())
-    return fail(Errc::Corrupt, "a piece at " + std::to_string(offset) + " has a wrong checksum or size");
+    return fail(Errc::Corrupt, "the chunk at byte " + std::to_string(offset) + " has a wrong checksum or size");
   return bytes;
 }
 
 Result<> ImageFetch::fetch() {
   RQ_TRY(std::uint64_t at, resume());
-  if (at > 0) log::info("store", "image from " + source_.addr + " goes on at byte " + std::to_string(at));
+  if (at > 0)
+    log::info("store",
+              "the transfer of the database file from " + source_.addr + " resumes at byte " + std::to_string(at));
   received_ = at;
   std::uint64_t asked = at, noted = at;
   SteadyTime progress = clock_.now(), paced_from = progress;
@@ -150,7 +152,7 @@ Result<> ImageFetch::fetch() {
       if (clock_.now() - progress >
           (code == Errc::Timeout ? std::max(options_.patience, 4 * options_.piece_time) : options_.patience)) {
         RQ_CHECK(note(at));  // the next try goes on from here
-        return fail(Errc::Timeout, "no piece came for a while: " + bytes.error().text());
+        return fail(Errc::Timeout, "timed out waiting for the next chunk: " + bytes.error().text());
       }
       if (!pause(kRetryPause)) return fail(Errc::Canceled);
       ask(at);
@@ -189,13 +191,13 @@ Result<> ImageFetch::check_whole() {
   Digest digest;
   for (std::uint64_t at = 0; at < source_.bytes;) {
     RQ_TRY(const std::string bytes, file_->read_at(at, kImagePieceBytes));
-    if (bytes.empty()) return fail(Errc::Io, path_ + ".part ended early");
+    if (bytes.empty()) return fail(Errc::Io, path_ + ".part is truncated");
     digest.add(bytes);
     at += bytes.size();
   }
   if (digest.value() == source_.digest) return {};
   RQ_CHECK(disk_.remove(note_path()));  // the next try begins at the start
-  return fail(Errc::Corrupt, "the image from " + source_.addr + " is not what was promised");
+  return fail(Errc::Corrupt, "the database file from " + source_.addr + " does not match its checksum");
 }
 
 }  // namespace rq::cluster

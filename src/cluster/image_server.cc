@@ -78,7 +78,7 @@ void ImageServer::read(pb::ReadImageRequest&& message, PeerDoor::Responder respo
       return;
     }
   }
-  responder->reply(fail(Errc::Busy, "too many wait for images"));
+  responder->reply(fail(Errc::Busy, "too many snapshot transfers are waiting"));
 }
 
 void ImageServer::hold_when_applied(const pb::HoldStateRequest& request, PeerDoor::Responder responder) {
@@ -137,7 +137,7 @@ void ImageServer::run() {
 
 Result<std::string> ImageServer::piece(const pb::ReadImageRequest& message) {
   if (message.size() == 0 || message.size() > kImagePieceBytes)
-    return fail(Errc::BadRequest, "a piece is 1 MiB at most");
+    return fail(Errc::BadRequest, "the chunk size must be between 1 byte and 1 MiB");
   std::string bytes;
   if (message.image_id() != 0) {
     RQ_TRY(bytes, store_.replica().machine().read_image(message.image_id(), message.offset(), message.size()));
@@ -152,7 +152,7 @@ Result<std::string> ImageServer::piece(const pb::ReadImageRequest& message) {
 }
 
 Result<std::string> ImageServer::staged_piece(const std::string& name, std::uint64_t offset, std::size_t size) {
-  if (!is_staged_name(name)) return fail(Errc::BadRequest, "not the name of an image");
+  if (!is_staged_name(name)) return fail(Errc::BadRequest, "invalid name of a staged database file");
   // The file may become the database. To close a descriptor of it then would drop the locks that SQLite has on it:
   // POSIX gives up all of a process at any close (sqlite.org/howtocorrupt.html, 2.2). So it is open only while none is
   // exchanged.

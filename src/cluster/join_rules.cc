@@ -43,8 +43,9 @@ Result<Admission> judge_join(const JoinFacts& facts) {
   // Two processes with one Raft id (a copied data directory) would vote twice.
   const std::string& elsewhere = facts.joiner.raft_id == facts.leader.raft_id ? facts.leader.raft_addr : facts.heard_at;
   if (!elsewhere.empty() && elsewhere != facts.joiner.raft_addr)
-    return fail(Errc::BadRequest, joiner_text(facts.joiner) + ", has the data of a node that is still connected from " +
-                                      elsewhere + ": stop that one if it runs; if it has moved, this ends by itself");
+    return fail(Errc::BadRequest,
+                joiner_text(facts.joiner) + ", has the data of a node that is still connected from " + elsewhere +
+                    "; stop that node if it is running; if it has moved, this resolves automatically");
   if (facts.lacks_secret)
     return fail(Errc::BadRequest, "node " + facts.joiner.node_id +
                                       " runs an older version that does not support this cluster's secret: upgrade it");
@@ -53,7 +54,7 @@ Result<Admission> judge_join(const JoinFacts& facts) {
   if (facts.members.find(facts.joiner.raft_id) == nullptr && !facts.other_extensions.empty())
     return fail(Errc::BadRequest,
                 "node " + facts.joiner.node_id +
-                    " was started with other SQLite extensions than this cluster uses: " + facts.other_extensions);
+                    " has SQLite extensions that differ from this cluster's: " + facts.other_extensions);
   return admission;
 }
 

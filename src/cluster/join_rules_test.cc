@@ -71,11 +71,10 @@ TEST(JudgeJoin, RefusesACopyOfANodeThatRunsElsewhere) {
   in.heard_at = "b:2";
   const Result<Admission> admission = judge_join(in);
   ASSERT_FALSE(admission);
-  EXPECT_EQ(
-      admission.error(),
-      (Error{Errc::BadRequest,
-             "node with ID n2, at moved:2, has the data of a node that is still connected from b:2: stop that one "
-             "if it runs; if it has moved, this ends by itself"}));
+  EXPECT_EQ(admission.error(),
+            (Error{Errc::BadRequest,
+                   "node with ID n2, at moved:2, has the data of a node that is still connected from b:2; stop that "
+                   "node if it is running; if it has moved, this resolves automatically"}));
   in.heard_at = "moved:2";
   EXPECT_TRUE(judge_join(in));
 }

@@ -42,7 +42,7 @@ struct Attempt : std::enable_shared_from_this<Attempt> {
   void answered(const Result<std::string>& answer) {
     if (!answer) return done(fail(answer.error()));
     pb::JoinResponse response;
-    if (!response.ParseFromString(*answer)) return done(fail(Errc::Internal, "unreadable answer"));
+    if (!response.ParseFromString(*answer)) return done(fail(Errc::Internal, "malformed RPC response"));
     if (response.joined()) return done(response.cluster_id());
     if (response.leader_addr().empty()) return done(fail(Errc::BadRequest, "no leader"));
     ask(response.leader_addr());
@@ -75,7 +75,9 @@ Result<> Joiner::join_through(const std::string& addr, std::chrono::nanoseconds 
   transport_.set_cluster_id(cluster_id);
   if (view_.wait_until(clock_.now() + kLeaderTimeout, [this] { return in_cluster(); })) return {};
   return view_.stopping() ? fail(Errc::Canceled, "the node is stopping")
-                          : fail(Errc::Timeout, "joined, but the leader was not heard of");
+                          : fail(Errc::Timeout,
+                                 "joined, but the leader did not contact this node; check that the other nodes can "
+                                 "reach its advertised Raft address");
 }
 
 Result<> Joiner::join(const JoinOptions& options) {
@@ -92,7 +94,7 @@ Result<> Joiner::join(const JoinOptions& options) {
                                     (hint ? " (did you forget to set -join-as?)" : ""));
     }
     if (in_cluster()) {  // a member that has found its leader needs no address to join through
-      log::info("cluster-join", "this node is a member already and has its leader, going on without joining");
+      log::info("cluster-join", "this node is already a member and has a leader, continuing without joining");
       return {};
     }
     if (attempt >= options.attempts) break;

@@ -22,8 +22,8 @@ void JournalExchange::look() {
   const journal::Held held = own_.held();
   const SteadyTime now = clock_.now();
   if (held.dropped == dropped_told_ || now < tell_again_) return;
-  log::warn("journal", "it is full, the oldest changes go: bytes=" + std::to_string(held.bytes) + " entries=" +
-                           std::to_string(held.dropped - dropped_told_) +
+  log::warn("journal", "the change log is full, dropping the oldest changes: bytes=" + std::to_string(held.bytes) +
+                           " entries=" + std::to_string(held.dropped - dropped_told_) +
                            " first_index=" + std::to_string(held.after.next().value));
   dropped_told_ = held.dropped;
   tell_again_ = now + kTellAgain;

@@ -173,7 +173,7 @@ void JournalReader::heard() {
   }
   if (source_ == member.raft_id) return;
   source_ = member.raft_id;
-  log::info("journal", "changes behind index " + text(after_) + " are read from node " + member.node_id + ": " +
+  log::info("journal", "changes after index " + text(after_) + " are read from node " + member.node_id + ": " +
                            search_->why.text());
 }
 
@@ -208,7 +208,7 @@ Result<std::optional<journal::Piece>> JournalReader::give_up() {
   part_.clear();
   if (!search.goes_on) return fail(search.why);
   log::info("journal", "changes from index " + text(after_.next()) + " to " + text(search.goes_on) +
-                           " are missing, no member has them any more");
+                           " are missing: no node retains them");
   number_ = 0;
   journal::Piece piece{.index = search.goes_on, .reset = "changes up to here are not held any more", .missing = true};
   return std::optional(std::move(piece));

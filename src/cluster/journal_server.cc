@@ -13,7 +13,7 @@ JournalServer::JournalServer(journal::Journal& journal, const Clock& clock, Peer
       {.type = transport::CallType::ReadJournal,
        .serve = [this](pb::ReadJournalRequest& message, const PeerDoor::Responder& responder) {
          const bool taken = workers_.post([this, message, responder] { responder->reply(answers_.to(message)); });
-         if (!taken) responder->reply(fail(Errc::Busy, "too many read the journal"));
+         if (!taken) responder->reply(fail(Errc::Busy, "too many reads of the change log are in progress"));
        }});
 }
 

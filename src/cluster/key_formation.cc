@@ -41,8 +41,8 @@ Result<KeyFormation::Turn> KeyFormation::turn() {
   const Result<std::optional<LeaderKey::Found>> key = key_.read(patience());
   if (!key) {
     if (key.error().code == Errc::Corrupt)
-      say("key " + key_.name() + " doesn't name a leader (" + key.error().detail +
-          "); if it is of no use: " + key_.removal_command());
+      say("key " + key_.name() + " does not name a leader (" + key.error().detail +
+          "); if nothing else uses the key, remove it: " + key_.removal_command());
     else if (key.error().code != Errc::Canceled)
       say("failed to get leader: " + key.error().text());
     return Turn::Wait;
@@ -61,7 +61,7 @@ Result<KeyFormation::Turn> KeyFormation::turn() {
 Result<KeyFormation::Turn> KeyFormation::create() {
   const replica::Member& self = view_.self();
   if (self.read_replica) {
-    say("waiting for a cluster: there is no key " + key_.name() + " yet, and a read replica founds none");
+    say("waiting for a cluster: there is no key " + key_.name() + " yet, and a read replica cannot bootstrap one");
     return Turn::Wait;
   }
   RQ_TRY(std::optional<Founding> promise, read_founding(disk_, data_dir_));
@@ -102,7 +102,7 @@ Result<KeyFormation::Turn> KeyFormation::join(const LeaderNote& leader) {
   }
   if (joined.error().code == Errc::Canceled) return Turn::Wait;
   say("failed to join cluster at " + leader.raft_addr + ": " + joined.error().text() +
-      (joined.error().code == Errc::Unauthorized ? " (does -join-as name a user who may join?)" : ""));
+      (joined.error().code == Errc::Unauthorized ? " (check that -join-as names a user with permission to join)" : ""));
   // whoever refuses isn't silent
   if (joined.error().code == Errc::BadRequest || joined.error().code == Errc::Unauthorized)
     silent_since_ = clock_.now();

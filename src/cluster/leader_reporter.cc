@@ -55,16 +55,16 @@ Result<> LeaderReporter::report() {
       written = key_.replace(note, key->version, patience);
       break;
     case KeyDuty::Leave:
-      return fail(Errc::AlreadyExists, "key " + key_.name() + " is of another cluster: it names " + key->note.node_id +
-                                           " at " + key->note.raft_addr + " (cluster " +
-                                           hex_text(key->note.cluster_id) + "), this one is " +
-                                           hex_text(note.cluster_id) +
-                                           ". Each cluster needs a -disco-key of its own; if the other is gone "
-                                           "for good: " +
-                                           key_.removal_command());
+      return fail(
+          Errc::AlreadyExists,
+          "key " + key_.name() + " is of another cluster: it names " + key->note.node_id + " at " +
+              key->note.raft_addr + " (cluster " + hex_text(key->note.cluster_id) + "), this one is " +
+              hex_text(note.cluster_id) +
+              ". Each cluster needs its own -disco-key; if the other cluster is permanently gone, remove the key: " +
+              key_.removal_command());
   }
   if (!written) return fail(written.error());
-  if (!*written) return fail(Errc::Busy, "key " + key_.name() + " was changed at the same time");
+  if (!*written) return fail(Errc::Busy, "key " + key_.name() + " was modified concurrently");
   log::info("disco", "updated Leader API address to " + note.api_url + " due to leadership change");
   return {};
 }

@@ -49,7 +49,10 @@ void LeaderTransfers::backup(const http::BackupQuery& query, const session::Rout
                              std::function<void(http::BackupReply&&)> done) {
   const std::optional<View::Leader> leader = view_.leader();
   if (query.here || (leader && leader->self)) {
-    if (store_.integrity().quarantined()) return done({.failure = Error{Errc::Busy, "this node is in quarantine"}});
+    if (store_.integrity().quarantined())
+      return done(
+          {.failure = Error{Errc::Busy,
+                            "this node is quarantined; use another node, or retry after it has resynchronized"}});
     return transfers_.backup(query, [done = std::move(done)](Result<std::shared_ptr<ByteSource>> source) {
       if (source) return done({.source = *std::move(source)});
       done({.failure = source.error()});
@@ -95,13 +98,14 @@ void LeaderTransfers::load(const pb::LoadImage& image, const session::Routing& r
                   [done, addr = leader->member.raft_addr](const Result<std::string>& response) {
                     pb::LoadResponse answer;
                     if (!response) return done(fail(response.error()), addr);
-                    if (!answer.ParseFromString(*response)) return done(fail(Errc::Corrupt, "unreadable answer"), addr);
+                    if (!answer.ParseFromString(*response))
+                      return done(fail(Errc::Corrupt, "malformed RPC response"), addr);
                     done(Index{answer.raft_index()}, addr);
                   });
 }
 
 void LeaderTransfers::serve_load(const pb::LoadRequest& message, PeerDoor::Responder responder) {
-  if (!is_staged_name(message.image().name())) return responder->reply(fail(Errc::BadRequest, "unreadable request"));
+  if (!is_staged_name(message.image().name())) return responder->reply(fail(Errc::BadRequest, "malformed RPC request"));
   if (const Result<> leads = check_leads(); !leads) return responder->reply(fail(leads.error()));
   images_.load(message.image(), message.source_addr(), RaftId{message.source()}, clock_.now() + kLoadTime,
                [responder = std::move(responder)](const Result<Index>& result) {

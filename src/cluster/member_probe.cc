@@ -92,7 +92,7 @@ class MemberProbe::Round : public std::enable_shared_from_this<Round> {
         finding.version = meta.version();
         finding.took = probe_.clock_.now() - begun;
       } else if (answer) {
-        finding.error = "unreadable answer";
+        finding.error = "malformed RPC response";
       } else {
         finding.error = no_answer_text(answer.error());
       }

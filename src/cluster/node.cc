@@ -20,7 +20,7 @@ namespace {
 using transport::CallType;
 
 constexpr std::string_view kNotYetOnce =
-    "no Idempotency-Key counts until all nodes of the cluster run this version; nothing was done";
+    "Idempotency-Key is not supported until all nodes have been upgraded; the request was not executed";
 constexpr auto kAnswerTime = std::chrono::milliseconds(500);
 
 replica::Member member_of(const Identity& identity) {
@@ -307,7 +307,7 @@ void Node::forwarded(const std::shared_ptr<session::SqlCall>& call, const std::s
     pb::SqlResponse message;
     session::SqlReply reply;
     if (!take_outcome(*response, message, reply))
-      return fail_call(*call, {Errc::Internal, "unreadable answer of the leader"});
+      return fail_call(*call, {Errc::Internal, "malformed response from the leader"});
     if (!message.top_level_error()) reply.served_by = leader_addr;
     if (!message.outcome().has_held()) return call->done(std::move(reply));
     return relay_.fetch(

@@ -11,7 +11,7 @@
 // user has sent it, by way of another node: `may` decides. With a `reader` it is for members of this cluster only. With
 // neither it is for whoever reaches the port.
 //
-// Refusals: Errc::BadRequest "unreadable request"; Unauthorized; NotOpen before open() and after close(); Unsupported
+// Refusals: Errc::BadRequest if it cannot be parsed; Unauthorized; NotOpen before open() and after close(); Unsupported
 // for a type that nobody added; Busy where too many passwords wait to be checked. Threads: add() from any, also while
 // calls come in; receive() on the transport's thread, or on `auth` behind a password whose hash had to be computed.
 // Handlers must not block. What a handler refers to must outlive the transport's work.
@@ -83,7 +83,7 @@ class PeerDoor {
   template <class Message>
   void serve(const Call<Message>& call, const std::string& payload, Responder responder) {
     Message message;
-    if (!message.ParseFromString(payload)) return responder->reply(fail(Errc::BadRequest, "unreadable request"));
+    if (!message.ParseFromString(payload)) return responder->reply(fail(Errc::BadRequest, "malformed RPC request"));
     std::optional<auth::Caller> caller;
     if constexpr (kOfUser<Message>) {
       if (authority_ != nullptr) caller = identify(message.credentials(), call.type, payload, responder);

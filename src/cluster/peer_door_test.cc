@@ -157,7 +157,7 @@ TEST_F(PeerDoorTest, WhatCantBeReadIsRefusedAndNotCounted) {
   PeerDoor door(membership_, &users_, metrics_);
   add_remove(door);
   door.open();
-  EXPECT_EQ(refusal(call(door, CallType::RemoveNode, "\xff")), (Error{Errc::BadRequest, "unreadable request"}));
+  EXPECT_EQ(refusal(call(door, CallType::RemoveNode, "\xff")), (Error{Errc::BadRequest, "malformed RPC request"}));
   EXPECT_EQ(removals_counted(), 0);
 }
 

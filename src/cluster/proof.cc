@@ -161,7 +161,7 @@ ProofAnswer Proof::own_answer(const std::vector<Index>& indexes) const {
 
 void Proof::serve(const pb::ProofRequest& request, const PeerDoor::Responder& responder) {
   if (request.indexes_size() > static_cast<int>(kIndexesMax))
-    return responder->reply(fail(Errc::BadRequest, "unreadable request"));
+    return responder->reply(fail(Errc::BadRequest, "malformed RPC request"));
   std::vector<Index> indexes;
   for (const std::uint64_t index : request.indexes()) indexes.emplace_back(index);
   // What somebody else than our leader takes for agreed is no news, and its orders do not count.
@@ -211,7 +211,7 @@ void Proof::hand_over(std::string why) {
     const std::lock_guard lock(mutex_);
     to = book_.successor(conf);
   }
-  log::error("proof", "this node leads and is wrong, it hands leadership over: " + why);
+  log::error("proof", "this node's database has diverged, transferring leadership: " + why);
   transfer(to);
 }
 
@@ -225,7 +225,7 @@ bool Proof::may_hand_over() {
 
 void Proof::transfer(RaftId to) {
   store_.replica().transfer(to, clock_.now() + kHandOverPause, [](const Result<>& result) {
-    if (!result) log::warn("proof", "leadership was not handed over: " + result.error().text());
+    if (!result) log::warn("proof", "leadership transfer failed: " + result.error().text());
   });
 }
 
@@ -347,7 +347,7 @@ void Proof::go_over_to_new_rules() {
     level = book_.apply_rules_due(members, store_.executor().status().apply_rules, clock_.now());
   }
   if (!level) return;
-  log::info("proof", "every member knows apply rules " + std::to_string(*level) + ": the cluster goes over to them");
+  log::info("proof", "all nodes support feature version " + std::to_string(*level) + "; enabling it for the cluster");
   store_.propose_apply_rules(*level);
 }
 
@@ -376,7 +376,7 @@ void Proof::operate(const pb::ProofOperation& operation, std::function<void(Resu
 Result<> Proof::worth_trust() {
   const Result<std::string> damage = store_.find_damage(clock_.now() + kLookTime);
   if (!damage && damage.error().code == Errc::Timeout) return {};
-  if (!damage) return fail(Errc::BadRequest, "its database can't be read: " + damage.error().text());
+  if (!damage) return fail(Errc::BadRequest, "its database cannot be read: " + damage.error().text());
   return damage->empty() ? Result<>() : fail(Errc::BadRequest, "its database is malformed: " + *damage);
 }
 
@@ -391,13 +391,13 @@ void Proof::take_trust() {
   if (!leads) return trust->done(fail(Errc::NotLeader));
   if (const Result<> worth = worth_trust(); !worth)
     return trust->done(
-        fail(Errc::BadRequest, "node " + view_.self().node_id + " can't be trusted: " + worth.error().text()));
+        fail(Errc::BadRequest, "node " + view_.self().node_id + " cannot be trusted: " + worth.error().text()));
   {
     const std::lock_guard lock(mutex_);
     book_.trust(clock_.now());
     note_alarm();
   }
-  log::warn("proof", "the operator trusts this node: its state counts as agreed");
+  log::warn("proof", "an operator marked this node as trusted; nodes that differ will resynchronize from its database");
   std::string json = "{\"trusted\":";
   append_json_string(json, view_.self().node_id);
   trust->done(json + "}");
@@ -407,7 +407,7 @@ void Proof::trust(const std::string& node_id, const pb::Credentials& credentials
                   std::function<void(Result<std::string>)> done) {
   if (node_id == view_.self().node_id) {
     const std::lock_guard lock(mutex_);
-    if (stop_ || trust_) return done(fail(Errc::Busy, "the node is stopping, or about to be trusted already"));
+    if (stop_ || trust_) return done(fail(Errc::Busy, "the node is stopping, or another trust request is in progress"));
     trust_ = {clock_.now() + kCallTimeout / 2, std::move(done)};
     wake_ = true;
     return changed_.notify_all();
@@ -416,13 +416,15 @@ void Proof::trust(const std::string& node_id, const pb::Credentials& credentials
     if (member.node_id != node_id) continue;
     if (!view_.leads()) return done(fail(Errc::NotLeader));
     if (!view_.conf().is_voter(member.raft_id))
-      return done(fail(Errc::BadRequest,
-                       node_id + " is a read replica and can't lead: stop all nodes, then `rqlited recover -trust " +
-                           node_id + " DIR` on each"));
+      return done(fail(
+          Errc::BadRequest,
+          node_id +
+              " is a read replica and cannot become the leader; stop all nodes, then run `rqlited recover -trust " +
+              node_id + " DIR` on each"));
     store_.replica().transfer(
         member.raft_id, clock_.now() + kCallTimeout,
         [this, member, credentials, done = std::move(done)](const Result<>& moved) {
-          if (!moved) return done(fail(Errc::BadRequest, "leadership was not handed over: " + moved.error().text()));
+          if (!moved) return done(fail(Errc::BadRequest, "leadership transfer failed: " + moved.error().text()));
           pb::ProofOperation operation;
           operation.set_kind(pb::ProofOperation::TRUST);
           operation.set_node_id(member.node_id);
@@ -440,7 +442,7 @@ void Proof::operate_at(const std::string& addr, const pb::ProofOperation& operat
                   [done = std::move(done)](const Result<std::string>& answer) {
                     if (!answer) return done(fail(answer.error()));
                     pb::ProofOperationResponse response;
-                    if (!response.ParseFromString(*answer)) return done(fail(Errc::Internal, "unreadable answer"));
+                    if (!response.ParseFromString(*answer)) return done(fail(Errc::Internal, "malformed RPC response"));
                     done(response.json());
                   });
 }

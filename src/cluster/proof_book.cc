@@ -157,8 +157,8 @@ bool ProofBook::settle(Subject& subject, Index index, const ProofVerdict& verdic
   bool found = false;
   for (const RaftId member : verdict.odd) {
     if (std::exchange(last_[member].*subject.odd, true)) continue;
-    log::error("proof", std::string(subject.what) + " differ, index=" + std::to_string(index.value) +
-                            " member=" + hex_text(member.value) + " is in the minority");
+    log::error("proof", std::string(subject.what) + " differ between nodes (replica divergence), index=" +
+                            std::to_string(index.value) + " member=" + hex_text(member.value) + " is in the minority");
     found = true;
   }
   if (verdict.agreed && subject.contradiction) {
@@ -168,8 +168,9 @@ bool ProofBook::settle(Subject& subject, Index index, const ProofVerdict& verdic
   }
   if (!verdict.contradiction || subject.contradiction || trusted || !(verdict.complete || old)) return found;
   subject.contradiction =
-      std::string("the ") + subject.what + " of the nodes differ at index " + std::to_string(index.value) +
-      " and none has a majority: writes are refused until the operator trusts a node (POST /db/proof?trust=NODE)";
+      std::string("replica divergence: the ") + subject.what + " of the nodes differ at index " +
+      std::to_string(index.value) +
+      " and none has a majority; writes are refused until you choose the node to keep with POST /db/proof?trust=NODE";
   metrics_.counter("proof", "num_contradictions").add();
   log::error("proof", *subject.contradiction);
   return found;
@@ -248,8 +249,8 @@ std::optional<pb::ProofMark> ProofBook::written_over_due(SteadyTime now) {
   const std::uint64_t hash = scrub_question_.reports.begin()->second.value;
   if (hash == 0) return std::nullopt;  // they are in a gap by now
   begin_again_ = now + timing_.propose_pause;
-  log::info("proof", "the effect chains differ, but a scrub found the databases equal at index " +
-                         std::to_string(scrub_question_.index.value) + ": all begin them anew");
+  log::info("proof", "the write checksums differ, but a full comparison found the databases equal at index " +
+                         std::to_string(scrub_question_.index.value) + "; resetting the checksums on all nodes");
   pb::ProofMark mark;
   mark.set_begin_chain(true);
   mark.set_scrub(true);  // whatever the chains don't cover is compared at that index

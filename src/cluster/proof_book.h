@@ -173,8 +173,8 @@ class ProofBook {
   std::deque<Question> questions_;
   Question scrub_question_;
   ProofCopies scrubbed_copies_;  // those of the last scrub that was proposed for copies
-  Subject chains_{.what = "effect chains", .odd = &Last::odd_chain, .contradiction = {}};
-  Subject databases_{.what = "hashes of the databases", .odd = &Last::odd_database, .contradiction = {}};
+  Subject chains_{.what = "write checksums", .odd = &Last::odd_chain, .contradiction = {}};
+  Subject databases_{.what = "database hashes", .odd = &Last::odd_database, .contradiction = {}};
   SteadyTime scrub_again_, trusted_until_, begin_again_, suspicion_again_, copy_scrub_again_, rules_again_;
 };
 

@@ -83,7 +83,7 @@ TEST_F(ProofBookTest, AFollowerHearsWhatIsAgreed) {
 TEST_F(ProofBookTest, NobodyCanTellIsAnAlarmUntilAMajorityAgrees) {
   round(chain(10, 5), chain(10, 6), chain(10, 7));
   ASSERT_TRUE(book.alarm());
-  EXPECT_NE(book.alarm()->find("the effect chains of the nodes differ at index 10"), std::string::npos);
+  EXPECT_NE(book.alarm()->find("the write checksums of the nodes differ at index 10"), std::string::npos);
   round(chain(11, 8), chain(11, 8), chain(11, 8));
   EXPECT_FALSE(book.alarm());
 }
@@ -104,7 +104,7 @@ TEST_F(ProofBookTest, WhoDoesNotAnswerIsWaitedForBeforeTheAlarm) {
 TEST_F(ProofBookTest, DatabasesAndChainsHaveAlarmsOfTheirOwn) {
   round(scrub(10, 5), scrub(10, 6), scrub(10, 7));
   ASSERT_TRUE(book.alarm());
-  EXPECT_NE(book.alarm()->find("the hashes of the databases"), std::string::npos);
+  EXPECT_NE(book.alarm()->find("the database hashes"), std::string::npos);
   round(scrub(10, 5), scrub(10, 6), scrub(10, 7));  // the chains agree all the time
   EXPECT_TRUE(book.alarm());
   round(scrub(12, 5), scrub(12, 5), scrub(12, 5));

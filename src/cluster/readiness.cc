@@ -13,7 +13,8 @@ void Readiness::answer(const http::ReadyQuery& query, const View::Leader& leader
   transport_.call(leader.member.raft_addr, transport::CallType::NodeMeta, pb::NodeMetaRequest().SerializeAsString(),
                   deadline, [this, sync = query.sync, deadline, reply = std::move(reply)](Result<std::string> answer) {
                     pb::NodeMetaResponse meta;
-                    if (answer && !meta.ParseFromString(*answer)) answer = fail(Errc::Internal, "unreadable answer");
+                    if (answer && !meta.ParseFromString(*answer))
+                      answer = fail(Errc::Internal, "malformed RPC response");
                     if (answer) return check_here(sync, deadline, meta.commit_index(), reply);
                     reply(text_reply(503, "[+]node ok\n[+]leader not contactable: " + no_answer_text(answer.error())));
                   });

@@ -69,7 +69,7 @@ Result<RecoveryReport> decode(const Result<std::string>& response, const std::st
     return fail(Errc::Unreachable, response.error().code == Errc::NotOpen ? "starting" : response.error().text());
   pb::RecoveryResponse in;
   if (!in.ParseFromString(*response) || !pb::RecoveryResponse::Stage_IsValid(in.stage()))
-    return fail(Errc::Corrupt, "unreadable response");
+    return fail(Errc::Corrupt, "malformed RPC response");
   if (in.stage() != pb::RecoveryResponse::OLDER_VERSION && in.node_id() != node_id)
     return fail(Errc::BadRequest, "the node at its address has the ID " + in.node_id());
   RecoveryReport report{.stage = static_cast<Stage>(in.stage()),
@@ -202,8 +202,9 @@ Result<Recovery::End> Recovery::carry_out(const RecoveryStep& step) {
     case RecoveryStep::Kind::Apply:
       RQ_CHECK(store::settle_at(disk_, data_dir_, state_->peers, step.number));
       if (state_->applied)
-        log::warn("recovery", "another node knows that this peers file was used before, recovery=" +
-                                  std::to_string(step.number) + ": the next start of this node takes that over");
+        log::warn("recovery",
+                  "another node reports that this peers file was used before, recovery=" + std::to_string(step.number) +
+                      "; this node adopts that recovery number when it restarts");
       return End::Restart;
     case RecoveryStep::Kind::ApplyEmpty:
       log::warn("recovery", "all nodes in the peers file are empty, starting with an empty database");

@@ -35,10 +35,10 @@ void RecoveryNumbers::take_over(const store::LastRecovery& mine, std::uint32_t n
   if (mine.settled(store_.replica().view().last_term) || wants_new_start_.exchange(true)) return;
   if (const Result<> noted = store::settle_at(store_.disk(), store_.data_dir(), mine.peers, number); !noted) {
     wants_new_start_ = false;
-    return log::warn("store", "the recovery's number can't be noted: " + noted.error().text());
+    return log::warn("store", "cannot save the recovery number: " + noted.error().text());
   }
-  log::warn("store", "node " + from + " knows that this peers file was used before, recovery=" +
-                         std::to_string(number) + ": the next start of this node takes that over");
+  log::warn("store", "node " + from + " reports that this peers file was used before, recovery=" +
+                         std::to_string(number) + "; this node adopts that recovery number when it restarts");
 }
 
 }  // namespace rq::cluster

@@ -104,7 +104,8 @@ void gather_and_send(const PeerDoor::Responder& responder, std::uint32_t render,
     const std::size_t copies = (render & command::kPretty) != 0 ? 10 : 4;
     const std::size_t size = command::results_size(outcome);
     if (size > kMessageMax)
-      return responder->reply(fail(Errc::TooLarge, "the answer is too large to be passed on: ask the leader itself"));
+      return responder->reply(
+          fail(Errc::TooLarge, "the response is too large to forward; send the request directly to the leader"));
     MemoryBudget::Reservation memory(process_budget(), MemoryBudget::Use::Work);
     const Result<> gathered = memory.try_resize(copies * size) ? command::gather_results(outcome)
                                                                : fail(Errc::TooLarge, std::string(kNoMemory));

@@ -22,10 +22,11 @@ using transport::CallType;
 using Opens = TransactionCall::Opens;
 
 constexpr std::string_view kNotYet =
-    "transactions over several requests need all nodes of the cluster to run this version; nothing was done";
-constexpr std::string_view kNoTicket = "tx is neither begin, deferred, immediate, exclusive or readonly, nor a ticket";
-constexpr std::string_view kOnlyReads = "tx=immediate keeps others from writing: open it on /db/execute or /db/request";
-constexpr std::string_view kNobodyKnows = "an answer of the transaction was lost on its way: run it again";
+    "interactive transactions are not supported until all nodes have been upgraded; the request was not executed";
+constexpr std::string_view kNoTicket = "tx must be begin, deferred, immediate, exclusive, readonly or a transaction ID";
+constexpr std::string_view kOnlyReads =
+    "tx=immediate takes the write lock; open the transaction on /db/execute or /db/request";
+constexpr std::string_view kNobodyKnows = "a response of the transaction was lost between nodes; retry the transaction";
 
 std::optional<Opens> opens_of(std::string_view word) {
   if (word == Transaction::kBegin || word == Transaction::kDeferred) return Opens::Deferred;
@@ -80,7 +81,7 @@ std::function<bool()> TransactionRequests::revocation_check(const std::string& u
 void TransactionRequests::serve(pb::TransactionRequest& message, PeerDoor::Responder responder) {
   const std::optional<command::Ticket> ticket = command::Ticket::parse(message.ticket());
   if (!ticket || message.opens() > static_cast<std::uint32_t>(Opens::ReadOnly))
-    return responder->reply(fail(Errc::BadRequest, "unreadable request"));
+    return responder->reply(fail(Errc::BadRequest, "malformed RPC request"));
   if (const Result<> room = reserve_for(message.request(), *responder); !room)
     return responder->reply(fail(room.error()));
   auto call = std::make_shared<Served>(Requester{std::move(responder), message.fetches() ? &relay_ : nullptr});
@@ -195,7 +196,7 @@ void TransactionRequests::Attempt::answered(Result<std::string>&& response, cons
   if (!response) return failed(response.error());
   pb::TransactionResponse message;
   session::SqlReply reply;
-  if (!take_outcome(*response, message, reply)) return failed({Errc::Internal, "unreadable answer of the leader"});
+  if (!take_outcome(*response, message, reply)) return failed({Errc::Internal, "malformed response from the leader"});
   if (!message.top_level_error()) reply.served_by = leader_addr;
   reply.transaction.counters = command::counters_in(message.counters());
   auto deliver = [self = shared_from_this(), open = message.open(),

@@ -626,7 +626,8 @@ def test_edits_of_the_schema_that_nobody_could_read():
         ]
         for edit in edits:
             status, answer = send(follower, "/db/load", "CREATE TABLE more(v); PRAGMA writable_schema=ON; " + edit)
-            assert status == 200 and "the text leaves a " in answer, (edit, answer)
+            refused = "the text leaves a " in answer or "would corrupt the database" in answer
+            assert status == 200 and refused, (edit, answer)
             leader.execute("INSERT INTO t VALUES(2)")  # the next write that would have met it
         assert leader.rows("SELECT count(*) FROM t") == [[1 + len(edits)]]
         assert_equal_databases(c)

@@ -290,7 +290,7 @@ def test_a_stale_key_and_a_foreign_one():
         other.start(extra=flags).wait_ready()
         says(other, "key rqlite/leader is of another cluster: it names old at " + gone["addr"])
         replica.start(extra=flags + ["-disco-key", "of its own", "-raft-non-voter"])
-        says(replica, "there is no key of its own/leader yet, and a read replica founds none")
+        says(replica, "there is no key of its own/leader yet, and a read replica cannot bootstrap one")
         says(lost, "key rqlite/leader names old at %s, silent for " % gone["addr"])
         says(lost, "; if that cluster is gone for good: consul kv delete rqlite/leader")
         assert consul.note() == gone and not lost.ready()
@@ -345,7 +345,7 @@ def test_the_doctor():
         dns, kv = ["dns", *EXPECT, "-disco-config"], ["consul-kv", "-disco-config"]
         says(0, "[ ok ] discovery: nodes are looked for at 127.0.0.1:4002, 127", *dns, '{"name":"nodes.test"}')
         says(0, "[warn] discovery: other.test: no such host", *dns, '{"name":"other.test"}')
-        says(1, "[BAD!] discovery: silent.test: the DNS servers don't answer", *dns, '{"name":"silent.test"}')
+        says(1, "[BAD!] discovery: silent.test: the DNS servers did not respond", *dns, '{"name":"silent.test"}')
         says(1, "[BAD!] discovery: clustering failure: error reading", *dns, "{")
         says(0, "[ ok ] discovery: there is no key rqlite/leader yet", *kv, consul.config())
         consul.put('{"id":"n1","addr":"a:1"}')

@@ -144,7 +144,7 @@ def test_no_folder_for_temporary_files_but_the_nodes_own():
             assert n.rows("SELECT count(*) FROM (SELECT v || id AS w FROM t ORDER BY w LIMIT -1 OFFSET 10)") == [
                 [59990]
             ]
-            assert "apply stopped" not in n.log(), n.log()[-2000:]
+            assert "stopped applying" not in n.log(), n.log()[-2000:]
             assert os.listdir(n.dir + "/sqlite-temp") == []
 
 
@@ -157,18 +157,18 @@ def test_temporary_files_elsewhere():
             n = with_rows(c, m, "elsewhere")
             n.start(prefix=["env", "SQLITE_TMPDIR=/nowhere"])
             assert n.process.wait(10) == 1
-            assert "SQLITE_TMPDIR is /nowhere, which is no folder that can be written" in n.log(), n.log()[-2000:]
+            assert "SQLITE_TMPDIR is /nowhere, which is not a writable directory" in n.log(), n.log()[-2000:]
             n.start(prefix=["env", "SQLITE_TMPDIR=" + small]).wait_ready()
             n.execute("CREATE TABLE t(id INTEGER PRIMARY KEY, v)", FILL)
             assert refused(n, "CREATE INDEX t_v ON t(v)", "temporary file write: database or disk is full")
             wait_for(lambda: "temporary file write: database or disk is full" in n.log(), "the log to name the cause")
             n.stop()
-            assert "apply goes on" not in n.log(), n.log()[-2000:]
+            assert "resumed applying" not in n.log(), n.log()[-2000:]
             n.start(prefix=["env", "SQLITE_TMPDIR=" + small])
-            wait_for(lambda: n.log().count("apply stopped") == 2, "the entry is tried again")
+            wait_for(lambda: n.log().count("stopped applying") == 2, "the entry is tried again")
             subprocess.check_call(["mount", "-o", "remount,size=100m", small])
             n.wait_ready()
-            assert "apply goes on" in n.log()
+            assert "resumed applying" in n.log()
             assert n.rows("SELECT count(*) FROM sqlite_schema WHERE name='t_v'") == [[1]]
 
 
@@ -236,7 +236,8 @@ def test_device_that_fails_under_a_single_node():
                     "stopped",
                     "leader",
                     "full",
-                    "disk failed",
+                    "disk has failed",
+                    "not writable",
                 ),
                 "writes to be refused",
                 20,
@@ -246,8 +247,8 @@ def test_device_that_fails_under_a_single_node():
                 "it says what ails it",
                 10,
             )[0]
-            if "the database is stopped" in why:  # what it shows may be lost
-                assert "disk failed" in n.request("POST", "/db/query?level=none", ["SELECT id FROM t"])[1]
+            if "the database could not be synced" in why:  # what it shows may be lost
+                assert "disk has failed" in n.request("POST", "/db/query?level=none", ["SELECT id FROM t"])[1]
             else:
                 assert ids(n, "none") >= acknowledged and ids(n, "weak") >= acknowledged, "reads go on"
             n.kill()

@@ -113,9 +113,9 @@ def assert_no_corruption_reported(cluster):
         for word in (
             "none has a majority",
             "minority",
-            "giving up the state",
-            "must come from another member",
-            "damaged",
+            "replacing this node's database",
+            "waiting for a snapshot from another node",
+            "corrupt",
         ):
             assert word not in node.log(), (node.id, word)
 
@@ -145,7 +145,7 @@ def test_under_load_with_a_scrub_and_a_leader_change_at_each_stage():
                     return all(s.get("index", 0) >= index and int(s["hash"], 16) for s in scrubs) and scrubs
 
                 hashes = {s["hash"] for s in wait_for(scrubbed, "the hashes of all nodes", 60, 0.05)}
-                assert "another version of SQLite" in wait_state(c, "waiting")["upgrade"]["message"]
+                assert "the same version of SQLite" in wait_state(c, "waiting")["upgrade"]["message"]
                 load.flows()
             assert len(hashes) == 3, "each node switched at another entry, so no two files are equal"
             versions = {n.id: n.rows("SELECT v FROM versions", "none") for n in c.nodes}
@@ -171,7 +171,7 @@ def test_under_load_with_a_scrub_and_a_leader_change_at_each_stage():
         victim = next(filter(kept, c.followers()))  # the source still pins its WAL, which may hide the byte
         restart(victim, NEXT, corrupt_index)
         c.any().json("POST", "/db/proof?scrub")
-        wait_for(lambda: "healed" in victim.log(), "the quarantine to end", 60)
+        wait_for(lambda: "resynchronized: " in victim.log(), "the quarantine to end", 60)
         assert glob.glob(victim.dir + "/quarantine-*")
         assert_equal_databases(c)
 
@@ -247,7 +247,7 @@ def test_a_copy_survives_the_loss_of_its_source_and_a_read_replica_follows_last(
         restart(n1, NEXT)
 
         # n1 and n2 are equal, so n3 copies the leader's file. Meanwhile it forwards even reads of level none.
-        wait_for(lambda: "fetching the state" in n3.log(), "the copy to begin", 90)
+        wait_for(lambda: "fetching a snapshot" in n3.log(), "the copy to begin", 90)
         assert not n3.ready()
         assert n3.rows("SELECT v FROM versions", "none") == n2.rows("SELECT v FROM versions")
         n2.kill()

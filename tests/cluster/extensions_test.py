@@ -142,7 +142,7 @@ def test_who_lacks_the_clusters_extensions_is_told():
         n2.args = ["-join-attempts", "1"]
         n2.start(join=[n1.raft_addr])
         assert n2.process.wait(20) == 1
-        assert "other SQLite extensions than this cluster uses: sample.so is missing" in n2.log()
+        assert "extensions that differ from this cluster's: sample.so is missing" in n2.log()
         # Away from the flag and back on a single node: nobody is waited for.
         n1.stop()
         n1.args = []
@@ -170,7 +170,7 @@ def test_founders_without_it_apply_nothing():
         for node in c.nodes[:2]:
             node.wait_ready()
         wait_for(
-            lambda: "can't go on without the SQLite extensions that the cluster uses (sample.so is missing)"
+            lambda: "cannot continue without the SQLite extensions that the cluster uses (sample.so is missing)"
             in c.nodes[2].log(),
             "the name of the file",
         )

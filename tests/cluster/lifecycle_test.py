@@ -329,7 +329,7 @@ def test_a_member_needs_nobody_to_join_through():
         first.kill()
         third.stop()
         third.start(join=[first.raft_addr]).wait_ready()
-        wait_for(lambda: "is a member already" in third.log(), "the end of its attempts to join")
+        wait_for(lambda: "is already a member and has a leader" in third.log(), "the end of its attempts to join")
         assert third.alive()
         c.leader().execute("CREATE TABLE t(v)")
 
@@ -343,7 +343,7 @@ def test_removals_leave_a_majority():
         dead_since = time.monotonic()
         wait_for(lambda: time.monotonic() - dead_since > 1.5, "its silence")
         status, text = leader.request("DELETE", "/remove", {"id": other.id})
-        assert status == 500 and "no majority" in text, (status, text)
+        assert status == 500 and "would not form a quorum" in text, (status, text)
         leader.execute("CREATE TABLE t(v)")
         assert leader.request("DELETE", "/remove", {"id": silent.id})[0] == 200
         assert leader.request("DELETE", "/remove", {"id": other.id})[0] == 200

@@ -115,7 +115,7 @@ def heal(c, node, provoke, what):
             lambda: {n for n in os.listdir(node.dir) if n.startswith("quarantine-")} - evidence, "the quarantine", 60
         )
         found = time.monotonic()
-        wait_for(lambda: "healed: the database is another member's now" in node.log(), "the healing", 60)
+        wait_for(lambda: "resynchronized: the database was replaced" in node.log(), "the healing", 60)
         wait_for(lambda: all_ok(c) and node.ready(), "all nodes to be equal again", 60)
         healed = time.monotonic()
     reader.stopping.set()
@@ -165,7 +165,7 @@ def test_damage_that_a_read_finds():
         begun = time.monotonic()
         status, body = node.request("GET", "/db/query?level=none&q=SELECT%20*%20FROM%20unread")
         assert "malformed" in body, body
-        wait_for(lambda: "healed: the database is another member's now" in node.log(), "the healing", 60)
+        wait_for(lambda: "resynchronized: the database was replaced" in node.log(), "the healing", 60)
         print("damage that a read finds: healed after %.2f s" % (time.monotonic() - begun))
         wait_for(lambda: all_ok(c) and node.ready(), "all nodes to be equal again", 60)
         assert node.rows("SELECT * FROM unread", level="none") == [["x"]]
@@ -194,7 +194,7 @@ def test_damaged_leader():
         node.execute("INSERT INTO touched(v) VALUES('provoked')")
         wait_for(lambda: node.state() != "Leader", "the leader to hand over", 60)
         handed = time.monotonic()
-        wait_for(lambda: "healed: the database is another member's now" in node.log(), "the healing", 60)
+        wait_for(lambda: "resynchronized: the database was replaced" in node.log(), "the healing", 60)
         wait_for(lambda: all_ok(c) and node.ready(), "all nodes to be equal again", 60)
         print(
             "damaged leader: handed over after %.2f s, healed after %.2f s" % (handed - begun, time.monotonic() - begun)
@@ -229,7 +229,7 @@ def test_nobody_can_tell():
         status, body = node.request("POST", "/db/proof?trust=" + other.id)
         assert status == 200, (status, body)
         wait_for(lambda: leader.execute("INSERT INTO other VALUES(2)"), "writes to be taken again", 60)
-        wait_for(lambda: "healed: the database is another member's now" in node.log(), "the healing", 60)
+        wait_for(lambda: "resynchronized: the database was replaced" in node.log(), "the healing", 60)
         wait_for(lambda: all_ok(c), "all nodes to be equal again", 60)
         assert_equal_databases(c)
         print("two nodes: writes refused, then healed by trust")
@@ -248,11 +248,11 @@ def test_malformed_is_not_trusted():
             f.write(b"\x07")  # no kind of page
         node.start().wait_ready()
         status, body = other.request("POST", "/db/proof?trust=" + node.id)
-        assert status == 400 and "can't be trusted: its database is malformed" in body, (status, body)
+        assert status == 400 and "cannot be trusted: its database is malformed" in body, (status, body)
         status, body = other.request("POST", "/db/proof?trust=" + other.id)
         assert status == 200, (status, body)
         c.leader().json("POST", "/db/proof?scrub")
-        wait_for(lambda: "healed: the database is another member's now" in node.log(), "the healing", 60)
+        wait_for(lambda: "resynchronized: the database was replaced" in node.log(), "the healing", 60)
         wait_for(lambda: all_ok(c), "all nodes to be equal again", 60)
         assert_equal_databases(c)
 
@@ -333,8 +333,8 @@ def test_rot_that_was_written_over():
             "UPDATE touched SET v='%s' WHERE id=51" % ("x" * len(b"touched: " + MARK))
         )  # as long: in the same place
         wiped(c, copy)
-        wait_for(lambda: "the nodes agree again on the effect chains" in rotten.log(), "the alarm to end", 60)
-        assert "all begin them anew" in rotten.log()
+        wait_for(lambda: "the nodes agree again on the write checksums" in rotten.log(), "the alarm to end", 60)
+        assert "resetting the checksums" in rotten.log()
         wait_for(
             lambda: all_ok(c) and not any("copy_of" in n for n in proof(c)["nodes"]), "all nodes to be equal again", 60
         )
@@ -364,7 +364,7 @@ def test_trusted_while_stopped():
         assert shown.returncode == 0 and "the operator trusts node " + other.id in shown.stdout, shown
         for n in (node, other):
             n.start()
-        wait_for(lambda: "healed: the database is another member's now" in node.log(), "the healing", 60)
+        wait_for(lambda: "resynchronized: the database was replaced" in node.log(), "the healing", 60)
         wait_for(lambda: node.ready() and other.ready() and all_ok(c), "all nodes to be equal again", 60)
         assert_equal_databases(c)
         assert not any(name.startswith("quarantine-") for name in os.listdir(other.dir))
@@ -385,9 +385,9 @@ def test_malformed_page():
         wait_for(node.status, "the node to answer")
         begun = time.monotonic()
         c.leader().execute("INSERT INTO touched(v) VALUES('provoked')")
-        wait_for(lambda: "the database is damaged" in node.log(), "the damage to be found", 60)
+        wait_for(lambda: "the database is corrupt" in node.log(), "the damage to be found", 60)
         found = time.monotonic()
-        wait_for(lambda: "installed the state of another member" in node.log(), "the state of another member", 60)
+        wait_for(lambda: "installed a snapshot from another node" in node.log(), "the state of another member", 60)
         wait_for(lambda: all_ok(c) and node.ready(), "all nodes to be equal again", 60)
         print("malformed page: found after %.2f s, healed after %.2f s" % (found - begun, time.monotonic() - begun))
         assert any(n.startswith("quarantine-") for n in os.listdir(node.dir))

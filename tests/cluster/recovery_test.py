@@ -176,7 +176,7 @@ def test_the_same_file_again_with_a_node_that_missed_the_first_time():
             for n in survivors:
                 n.start()
             wait_for(
-                lambda: "the next start of this node takes that over" in away.log(),
+                lambda: "this node adopts that recovery number" in away.log(),
                 "the one that was away to hear of the first time",
             )
             for n in survivors:  # it begins anew by itself
@@ -303,7 +303,7 @@ def test_a_single_node_keeps_what_its_log_cannot_give_back():
             n.start()
             if load:
                 assert n.process.wait(20) == 1
-                assert "put the files back" in n.log(), n.log()[-500:]
+                assert "restore the original files" in n.log(), n.log()[-500:]
                 assert open(n.dir + "/db.sqlite", "rb").read() == before
             else:
                 n.wait_ready()
@@ -341,7 +341,7 @@ def test_entry_that_nobody_survives_is_passed_over():
             wait_for(lambda: attempt()[1] > deaths, "the entry is begun again")
         n.kill()
         n.start()
-        wait_for(lambda: "never survived" in n.log(), "the fourth start stops before it")
+        wait_for(lambda: "crashed this node 3 times" in n.log(), "the fourth start stops before it")
         wait_for(lambda: n.rows("SELECT count(*) FROM t", level="none") == [[0]], "reads to go on")
         n.stop()
         shown = recover(n)

@@ -278,7 +278,7 @@ def test_a_partitioned_node_that_applied_a_stopped_write_resynchronizes():
         relays.blocked.clear()
         other.execute(insert(2))
         partitioned.start()
-        wait_for(lambda: values(partitioned, "none") == [2] and "healed" in partitioned.log(), "the healing", 60)
+        wait_for(lambda: values(partitioned, "none") == [2] and "resynchronized: " in partitioned.log(), "resync", 60)
         assert "applied a write that the cluster stopped" in partitioned.log()
         assert_equal_databases(c)
 

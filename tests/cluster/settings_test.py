@@ -105,8 +105,7 @@ def test_a_setting_is_the_same_on_all_nodes():
         follower.start(extra=["-fk"]).wait_ready()
         everywhere(c, True)
         wait_for(
-            lambda: "table c: 8 values that break a foreign key, in the rows with the numbers (rowid) 1, 2, 3, 4, 5, "
-            "6, 7, 8" in follower.log(),
+            lambda: "table c: 8 foreign key violations, at rowid 1, 2, 3, 4, 5, 6, 7, 8" in follower.log(),
             "rows in the log",
         )
         assert refuses_orphans(follower)
@@ -128,7 +127,7 @@ def test_fk_on_a_node_that_has_data():
         n.start(extra=["-fk"]).wait_ready()
         assert refuses_orphans(n) and told(n)
         wait_for(
-            lambda: "(rowid) 1, 2, 3, 4, 5, 6, 7, 8, 9, 10 and others" in n.log() and "table w: 1 values" in n.log(),
+            lambda: "at rowid 1, 2, 3, 4, 5, 6, 7, 8, 9, 10 and others" in n.log() and "table w: 1 foreign" in n.log(),
             "rows in the log",
         )
         n.execute("PRAGMA foreign_keys=OFF")

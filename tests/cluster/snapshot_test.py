@@ -114,7 +114,7 @@ def test_image_is_let_go_when_its_receiver_has_it():
             leader.execute("INSERT INTO t(b) VALUES(randomblob(10000))")
         late.start(join=[leader.raft_addr]).wait_ready()
         c.nodes.append(late)
-        assert "image of" in late.log()
+        assert "database file of" in late.log()
 
         def salts():
             with open(leader.dir + "/db.sqlite-wal", "rb") as f:
@@ -183,7 +183,7 @@ def test_installation_goes_on_where_a_kill_ended_it():
         )  # the leader saw the connections end: it doesn't wait until the transfer is idle for 10 s
         wait_for(lambda: away.applied() >= leader.applied(), "the follower has caught up", 60)
         log = away.log()
-        assert "goes on at byte" in log, log[-2000:]
+        assert "resumes at byte" in log, log[-2000:]
         assert_equal_databases(c)
 
 
@@ -295,7 +295,7 @@ def test_single_node_refuses_files_that_other_hands_changed():
         os.rename(node.dir + "/db.sqlite-wal", node.dir + "/wal")
         assert node.start().process.wait(20) == 1
         assert (
-            "db.sqlite-wal was removed by another program; no other member has this database" in node.log()
+            "db.sqlite-wal was removed by another program; no other node has this database" in node.log()
         ), node.log()[-1000:]
         os.rename(node.dir + "/wal", node.dir + "/db.sqlite-wal")
         node.start().wait_ready()

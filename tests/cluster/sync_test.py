@@ -123,7 +123,7 @@ def test_one_node_after_the_other():
                 ), "reads go on while only the log has failed"
             wait_begun_anew(n)
             assert (
-                n.log().count("the disk failed") == 1 and n.log().count("a new process takes the place") == 1
+                n.log().count("disk failure; ") == 1 and n.log().count("restarting this node") == 1
             ), n.log()[-3000:]
         c.nodes[2].kill()
         wait_for(
@@ -144,7 +144,7 @@ def test_a_database_that_can_not_be_synced():
         with failing([n], path="db.sqlite-wal"):
             n.request("POST", "/snapshot")
             text = wait_for(lambda: not_ready(n), "it says what ails it", 10)
-            assert "the database is stopped" in text, text
+            assert "the database could not be synced" in text, text
             wait_for(lambda: n.state() == "Follower" and n.leader(), "another one leads, and it knows", 10)
             assert n.rows("SELECT v FROM t", level="none") == [[1]], "answered by the leader"
             c.leader().execute("INSERT INTO t(v) VALUES(2)")
@@ -167,7 +167,7 @@ def test_a_part_of_the_database_that_can_not_be_read():
             c.leader().execute("CREATE TABLE t(v)", "INSERT INTO t(v) VALUES(randomblob(100000))")
             c.wait_equal_index()
             assert n.request("POST", "/snapshot")[0] == 200
-            line = "serves nothing until it has another member's state" if size > 1 else "no other member has it"
+            line = "is quarantined and does not serve its database" if size > 1 else "no other node has a copy"
             with failing([n], calls="pread64", path="db.sqlite"):
 
                 def found():
@@ -186,7 +186,7 @@ def test_a_part_of_the_database_that_can_not_be_read():
                 30,
             )
             if size > 1:
-                assert "healed" in n.log()
+                assert "resynchronized: " in n.log()
                 assert_equal_databases(c)
 
 
@@ -256,10 +256,10 @@ def test_a_stop_signal_ends_every_wait():
         c.start()
         n = c.nodes[0]
         n.execute("CREATE TABLE t(v)")
-        for line in ("begins anew as soon as", "a new process takes the place", "RQLITED"):
+        for line in ("will restart when the disk", "restarting this node", "RQLITED"):
             seen = n.log().count(line)
             with contextlib.ExitStack() as stack:
-                if line == "begins anew as soon as":
+                if line == "will restart when the disk":
                     stack.enter_context(failing([n]))
                     provoke([n])
                     wait_for(lambda: n.log().count(line) > seen, line, 20)

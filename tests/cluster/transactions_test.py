@@ -92,7 +92,7 @@ def test_by_hand():
         t.run(node, "SAVEPOINT a", "DELETE FROM t", "ROLLBACK TO a", "RELEASE a")
         assert "within a transaction" in t.run(node, "BEGIN")[0]["error"]
         done = t.run(node, "COMMIT", "DELETE FROM t")
-        assert "error" not in done[0] and "was not run" in done[1]["error"], done
+        assert "error" not in done[0] and "was not executed" in done[1]["error"], done
         assert t.open is None
         assert node.rows("SELECT v FROM t ORDER BY id") == [["changed"], ["new"]]
 
@@ -224,7 +224,7 @@ def test_a_hand_over_waits_for_who_writes():
         assert leader.request("POST", "/leader")[0] == 200
         late = Transaction(leader)
         refused = late.run(leader, "INSERT INTO t VALUES(2)")[0]
-        assert "handed over" in refused.get("error", ""), refused
+        assert "leadership transfer" in refused.get("error", ""), refused
         assert "error" not in t.run(leader, "COMMIT")[0]
         wait_for(lambda: leader.state() == "Follower" and cluster.leader() is not leader, "another one leads")
         assert cluster.leader().rows("SELECT v FROM t") == [[1]]
