@@ -207,7 +207,7 @@ TEST_F(StoreTest, ATextThatWouldDamageTheSchemaIsTriedFirst) {
   EXPECT_NE(ask(pb::Request::QUERY, pb::Request::NONE, "SELECT x FROM f('found')").find("[[\"found\"]]"),
             std::string::npos);
   // its own error
-  EXPECT_EQ(load("PRAGMA writable_schema=ON;INSERT INTO nosuch VALUES(1)").find("damaged"), std::string::npos);
+  EXPECT_EQ(load("PRAGMA writable_schema=ON;INSERT INTO nosuch VALUES(1)").find("corrupt"), std::string::npos);
 }
 
 }  // namespace
