@@ -1,0 +1,1615 @@
+openapi: 3.1.0
+info:
+  title: rqlite++ HTTP API
+  version: "10"
+  license: {name: MIT, identifier: MIT}
+  description: |
+    SQLite, replicated with Raft. Any node accepts any request and forwards it to the leader if necessary.
+    docs/reference/http.md has the details, and docs/reference/errors.md says when a retry is safe.
+
+    - **Status 200 does not mean that the SQL succeeded.** Check `error` in the response and in each result.
+    - A boolean query parameter is enabled by its presence, even with the value `false`. Omit it to disable it.
+    - Credentials are required only if the node runs with `-auth`. `x-permissions` lists alternatives: the user needs
+      all permissions of one of its inner arrays.
+    - `x-any-method` marks a path that treats every method like GET. `x-may-be-empty` marks a response whose body can
+      be empty. `x-json-lines` gives the schema of each line of a body.
+    - Every path responds to `OPTIONS` (CORS preflight) with 200, and to other undocumented methods with 405.
+    - The routes under `/console/api/` are internal to the web console and are not described here.
+servers:
+  - url: http://localhost:4001
+security: [{basic: []}, {bearer: []}, {}]
+tags:
+  - {name: sql, description: "Reads, writes and transactions"}
+  - {name: backup, description: Backup and restore}
+  - {name: cluster, description: "Membership, leadership and consistency checks"}
+  - {name: activity, description: Running statements and statement statistics}
+  - {name: monitoring, description: "Health checks, status, metrics and profiles"}
+  - {name: libsql, description: "The Hrana protocol of libSQL clients, and other routes of libsql-server"}
+  - {name: console, description: The web console}
+
+paths:
+  /db/execute:
+    post:
+      operationId: execute
+      summary: Run writes
+      tags: [sql]
+      x-permissions: [[execute]]
+      parameters:
+        - $ref: "#/components/parameters/transaction"
+        - $ref: "#/components/parameters/tx"
+        - $ref: "#/components/parameters/IdempotencyKey"
+        - $ref: "#/components/parameters/queue"
+        - $ref: "#/components/parameters/wait"
+        - $ref: "#/components/parameters/queue_noleader"
+        - $ref: "#/components/parameters/associative"
+        - $ref: "#/components/parameters/blob_array"
+        - $ref: "#/components/parameters/exact"
+        - $ref: "#/components/parameters/qualify_columns"
+        - $ref: "#/components/parameters/max_rows"
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/timings"
+        - $ref: "#/components/parameters/raft_index"
+        - $ref: "#/components/parameters/db_timeout"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/redirect"
+      requestBody: {$ref: "#/components/requestBodies/SqlOrText"}
+      responses:
+        "200": {$ref: "#/components/responses/Results"}
+        "301": {$ref: "#/components/responses/Redirect"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/QueueTimeout"}
+        "409": {$ref: "#/components/responses/RolledBack"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "422": {$ref: "#/components/responses/KeyReused"}
+        "500": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /db/query:
+    get:
+      operationId: query
+      summary: Run one read
+      tags: [sql]
+      x-permissions: [[query]]
+      parameters:
+        - $ref: "#/components/parameters/q"
+        - $ref: "#/components/parameters/tx"
+        - $ref: "#/components/parameters/level"
+        - $ref: "#/components/parameters/freshness"
+        - $ref: "#/components/parameters/freshness_strict"
+        - $ref: "#/components/parameters/min_index"
+        - $ref: "#/components/parameters/MinIndex"
+        - $ref: "#/components/parameters/linearizable_timeout"
+        - $ref: "#/components/parameters/associative"
+        - $ref: "#/components/parameters/blob_array"
+        - $ref: "#/components/parameters/exact"
+        - $ref: "#/components/parameters/qualify_columns"
+        - $ref: "#/components/parameters/max_rows"
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/timings"
+        - $ref: "#/components/parameters/raft_index"
+        - $ref: "#/components/parameters/db_timeout"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/redirect"
+      responses:
+        "200": {$ref: "#/components/responses/Results"}
+        "301": {$ref: "#/components/responses/Redirect"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "409": {$ref: "#/components/responses/RolledBack"}
+        "500": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    post:
+      operationId: queryMany
+      summary: Run reads, optionally with parameters
+      tags: [sql]
+      x-permissions: [[query]]
+      parameters:
+        - $ref: "#/components/parameters/transaction"
+        - $ref: "#/components/parameters/tx"
+        - $ref: "#/components/parameters/level"
+        - $ref: "#/components/parameters/freshness"
+        - $ref: "#/components/parameters/freshness_strict"
+        - $ref: "#/components/parameters/min_index"
+        - $ref: "#/components/parameters/MinIndex"
+        - $ref: "#/components/parameters/linearizable_timeout"
+        - $ref: "#/components/parameters/associative"
+        - $ref: "#/components/parameters/blob_array"
+        - $ref: "#/components/parameters/exact"
+        - $ref: "#/components/parameters/qualify_columns"
+        - $ref: "#/components/parameters/max_rows"
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/timings"
+        - $ref: "#/components/parameters/raft_index"
+        - $ref: "#/components/parameters/db_timeout"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/redirect"
+      requestBody: {$ref: "#/components/requestBodies/SqlOrText"}
+      responses:
+        "200": {$ref: "#/components/responses/Results"}
+        "301": {$ref: "#/components/responses/Redirect"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "409": {$ref: "#/components/responses/RolledBack"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "500": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /db/request:
+    post:
+      operationId: request
+      summary: Run any mix of reads and writes
+      tags: [sql]
+      x-permissions: [[query, execute]]
+      parameters:
+        - $ref: "#/components/parameters/transaction"
+        - $ref: "#/components/parameters/tx"
+        - $ref: "#/components/parameters/IdempotencyKey"
+        - $ref: "#/components/parameters/level"
+        - $ref: "#/components/parameters/freshness"
+        - $ref: "#/components/parameters/freshness_strict"
+        - $ref: "#/components/parameters/min_index"
+        - $ref: "#/components/parameters/MinIndex"
+        - $ref: "#/components/parameters/linearizable_timeout"
+        - $ref: "#/components/parameters/associative"
+        - $ref: "#/components/parameters/blob_array"
+        - $ref: "#/components/parameters/exact"
+        - $ref: "#/components/parameters/qualify_columns"
+        - $ref: "#/components/parameters/max_rows"
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/timings"
+        - $ref: "#/components/parameters/raft_index"
+        - $ref: "#/components/parameters/db_timeout"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/redirect"
+      requestBody: {$ref: "#/components/requestBodies/Sql"}
+      responses:
+        "200": {$ref: "#/components/responses/Results"}
+        "301": {$ref: "#/components/responses/Redirect"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/RolledBack"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "422": {$ref: "#/components/responses/KeyReused"}
+        "500": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /db/session:
+    post:
+      operationId: runInSession
+      summary: Run statements in a session, which behaves like a SQLite connection
+      tags: [sql]
+      x-permissions: [[query], [execute]]
+      parameters:
+        - $ref: "#/components/parameters/transaction"
+        - $ref: "#/components/parameters/level"
+        - $ref: "#/components/parameters/freshness"
+        - $ref: "#/components/parameters/freshness_strict"
+        - $ref: "#/components/parameters/min_index"
+        - $ref: "#/components/parameters/MinIndex"
+        - $ref: "#/components/parameters/linearizable_timeout"
+        - $ref: "#/components/parameters/associative"
+        - $ref: "#/components/parameters/blob_array"
+        - $ref: "#/components/parameters/exact"
+        - $ref: "#/components/parameters/qualify_columns"
+        - $ref: "#/components/parameters/max_rows"
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/timings"
+        - $ref: "#/components/parameters/raft_index"
+        - $ref: "#/components/parameters/db_timeout"
+        - $ref: "#/components/parameters/timeout"
+        - name: session
+          in: query
+          description: The token of the previous response. Without it, a new session starts.
+          schema: {type: string}
+        - name: on_error
+          in: query
+          description: What happens after a failed statement. The default is `stop`, or `rollback` with `transaction`.
+          schema: {type: string, enum: [stop, rollback, continue]}
+        - name: close
+          in: query
+          description: Roll back the open transaction at the end of the request.
+          schema: {$ref: "#/components/schemas/Switch"}
+        - name: brief
+          in: query
+          description: Omit results that have neither columns nor an error.
+          schema: {$ref: "#/components/schemas/Switch"}
+      requestBody: {$ref: "#/components/requestBodies/SqlOrText"}
+      responses:
+        "200":
+          description: One result for each statement that was attempted, and the state of the session.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/SessionResponse"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "501": {$ref: "#/components/responses/NotImplemented"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /db/sql:
+    get:
+      operationId: checkSyntax
+      summary: Check the syntax of one statement without running it
+      tags: [sql]
+      x-permissions: [[query]]
+      parameters:
+        - $ref: "#/components/parameters/q"
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/timings"
+      responses:
+        "200": {$ref: "#/components/responses/Syntax"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+    post:
+      operationId: checkSyntaxMany
+      summary: Check the syntax of statements without running them
+      tags: [sql]
+      x-permissions: [[query]]
+      parameters:
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/timings"
+      requestBody: {$ref: "#/components/requestBodies/Sql"}
+      responses:
+        "200": {$ref: "#/components/responses/Syntax"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /db/changes:
+    get:
+      operationId: streamChanges
+      summary: Stream committed row changes
+      tags: [sql]
+      x-permissions: [[query]]
+      description: Needs `-watch` or `-cdc-config` on a voter. The response continues until the client disconnects.
+      parameters:
+        - name: since
+          in: query
+          description: Resume after this event `id`, or after the `raft_index` of a write. `0` streams all changes.
+          schema: {type: string, pattern: "^[0-9]+(-[0-9]+)?$"}
+        - name: Last-Event-ID
+          in: header
+          description: Resume after this event `id`. Overrides `since`, and causes a `reset` instead of status 410.
+          schema: {type: string}
+        - {name: tables, in: query, description: "Comma-separated table names.", schema: {type: string}}
+        - name: fmt
+          in: query
+          description: Send JSON lines instead of server-sent events, regardless of `Accept`.
+          schema: {type: string, enum: [json]}
+      responses:
+        "200":
+          description: The stream. The `data` of a server-sent event is a ChangeMessage without `id`.
+          content:
+            text/event-stream: {schema: {type: string}}
+            application/x-ndjson: {schema: {type: string}, x-json-lines: {$ref: "#/components/schemas/ChangeMessage"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "410":
+          description: The changes after `since` are not available.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/ChangesGone"}}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /db/backup:
+    get:
+      operationId: backup
+      summary: Download a consistent copy of the database
+      tags: [backup]
+      x-permissions: [[backup]]
+      parameters:
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/redirect"
+        - name: fmt
+          in: query
+          description: A database file in WAL mode (`binary`) or DELETE mode (`delete`), or a SQL dump (`sql`).
+          schema: {type: string, enum: [binary, delete, sql], default: binary}
+        - name: tables
+          in: query
+          description: With `fmt=sql`, the comma-separated tables to dump.
+          schema: {type: string}
+        - name: vacuum
+          in: query
+          description: Omit free pages. Only with `fmt=binary`.
+          schema: {$ref: "#/components/schemas/Switch"}
+        - name: compress
+          in: query
+          description: Compress with gzip. The response has no `Content-Encoding`.
+          schema: {$ref: "#/components/schemas/Switch"}
+        - name: noleader
+          in: query
+          description: Back up this node's copy instead of the leader's.
+          schema: {$ref: "#/components/schemas/Switch"}
+      responses:
+        "200":
+          description: The backup. If it cannot be completed, the connection is reset.
+          content:
+            application/octet-stream: {schema: {$ref: "#/components/schemas/File"}}
+            application/sql: {schema: {$ref: "#/components/schemas/File"}}
+        "301": {$ref: "#/components/responses/Redirect"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "500": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /db/load:
+    post:
+      operationId: load
+      summary: Replace the database with a database file, or run a SQL dump
+      tags: [backup]
+      x-permissions: [[load]]
+      parameters:
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/timings"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/redirect"
+        - name: encoding
+          in: query
+          description: The encoding of a dump that is neither UTF-8 nor UTF-16, such as `windows-1252`.
+          schema: {type: string}
+        - name: exact
+          in: query
+          description: Add `line` to the result of a failed statement.
+          schema: {$ref: "#/components/schemas/Switch"}
+      requestBody: {$ref: "#/components/requestBodies/Upload"}
+      responses:
+        "200":
+          description: A SqlResponse, labeled as plain text unless the node is starting. Check it for errors.
+          content:
+            text/plain: {schema: {type: string}, x-json-lines: {$ref: "#/components/schemas/SqlResponse"}}
+            application/json: {schema: {$ref: "#/components/schemas/SqlResponse"}}
+        "301": {$ref: "#/components/responses/Redirect"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "500": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /boot:
+    post:
+      operationId: boot
+      summary: Replace the database of a one-node cluster with a database file
+      tags: [backup]
+      x-permissions: [[load]]
+      requestBody: {$ref: "#/components/requestBodies/Upload"}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "500": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /nodes:
+    get:
+      operationId: listNodes
+      summary: List the members and check whether they are reachable
+      tags: [cluster]
+      x-permissions: [[status]]
+      parameters:
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/timeout"
+        - name: ver
+          in: query
+          description: With `2`, the response is a NodeList.
+          schema: {type: string, enum: ["1", "2"]}
+        - name: nonvoters
+          in: query
+          description: Include read replicas.
+          schema: {$ref: "#/components/schemas/Switch"}
+      responses:
+        "200":
+          description: The members.
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: "#/components/schemas/NodeList"
+                  - $ref: "#/components/schemas/NodesById"
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /leader:
+    get:
+      operationId: getLeader
+      summary: Show the leader
+      tags: [cluster]
+      x-permissions: [[leader-ops]]
+      parameters:
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/timeout"
+      responses:
+        "200":
+          description: The leader.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Node"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    post:
+      operationId: transferLeadership
+      summary: Transfer leadership to the given voter, or to any
+      tags: [cluster]
+      x-permissions: [[leader-ops]]
+      parameters:
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/redirect"
+        - name: wait
+          in: query
+          description: Respond after another node has become leader.
+          schema: {$ref: "#/components/schemas/Switch"}
+      requestBody:
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/Id"}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "301": {$ref: "#/components/responses/Redirect"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "500": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /remove:
+    delete:
+      operationId: removeNode
+      summary: Remove a node from the cluster
+      tags: [cluster]
+      x-permissions: [[remove]]
+      description: Also succeeds if there is no such node.
+      parameters:
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/redirect"
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/Id"}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "301": {$ref: "#/components/responses/Redirect"}
+        "400":
+          description: The body is not an object with only `id`, or a parameter is invalid.
+          x-may-be-empty: true
+          content:
+            text/plain: {schema: {type: string}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "500": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /snapshot:
+    post:
+      operationId: snapshot
+      summary: Compact this node's Raft log
+      tags: [cluster]
+      x-permissions: [[snapshot]]
+      parameters:
+        - name: trailing_logs
+          in: query
+          description: How many of the newest log entries remain available to other nodes.
+          schema: {type: integer, format: int64, minimum: 0}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "204": {description: There is nothing new to compact.}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "500": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /reap:
+    post:
+      operationId: reap
+      summary: Do nothing; exists for compatibility with rqlite v10
+      tags: [cluster]
+      x-permissions: [[snapshot]]
+      responses:
+        "200":
+          description: Both counts are always 0.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/ReapResponse"}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "500": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /db/proof:
+    get:
+      operationId: getConsistency
+      summary: Show whether the replicas are identical
+      tags: [cluster]
+      x-permissions: [[status]]
+      parameters:
+        - $ref: "#/components/parameters/pretty"
+      responses:
+        "200":
+          description: The result of the continuous consistency check.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Consistency"}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    post:
+      operationId: checkConsistency
+      summary: Compare the complete databases, or resolve a divergence
+      tags: [cluster]
+      x-permissions: [[status]]
+      description: Needs `scrub` or `trust`. `trust` also needs the `load` permission.
+      parameters:
+        - $ref: "#/components/parameters/pretty"
+        - name: scrub
+          in: query
+          description: Start a comparison of the complete databases.
+          schema: {$ref: "#/components/schemas/Switch"}
+        - name: trust
+          in: query
+          description: Make all nodes adopt the database of the node with this ID.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The operation has started.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/ConsistencyAction"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {description: Neither `scrub` nor `trust` was given.}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /activity:
+    get:
+      operationId: listActivity
+      summary: List the running statements and open transactions of all nodes
+      tags: [activity]
+      x-permissions: [[status]]
+      parameters:
+        - $ref: "#/components/parameters/pretty"
+      responses:
+        "200":
+          description: Running statements come first, and the longest first among them.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Activity"}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "503": {$ref: "#/components/responses/ActivityError"}
+  /activity/top:
+    get:
+      operationId: listTopStatements
+      summary: List the statements that took the most time
+      tags: [activity]
+      x-permissions: [[status]]
+      parameters:
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/max_rows"
+      responses:
+        "200":
+          description: Statements by total time, largest first.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/TopStatements"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "503": {$ref: "#/components/responses/ActivityError"}
+  /activity/cancel:
+    post:
+      operationId: cancel
+      summary: Cancel a statement or roll back a transaction
+      tags: [activity]
+      x-permissions: [[status, execute]]
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/Id"}}
+      responses:
+        "200":
+          description: The statement was told to stop. One that was about to finish may still succeed.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Canceled"}}
+        "400": {$ref: "#/components/responses/ActivityError"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/ActivityError"}
+        "409": {$ref: "#/components/responses/ActivityError"}
+        "503": {$ref: "#/components/responses/ActivityError"}
+
+  /readyz:
+    get:
+      operationId: checkReady
+      summary: Check whether this node can serve requests
+      tags: [monitoring]
+      x-permissions: [[ready]]
+      parameters:
+        - $ref: "#/components/parameters/ready_noleader"
+        - $ref: "#/components/parameters/sync"
+        - $ref: "#/components/parameters/timeout"
+      responses:
+        "200": {$ref: "#/components/responses/Text"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /status:
+    get:
+      operationId: getStatus
+      summary: Show the state of this node
+      tags: [monitoring]
+      x-permissions: [[status]]
+      parameters:
+        - $ref: "#/components/parameters/pretty"
+        - name: key
+          in: query
+          description: Return only this part, such as `store.raft.state`.
+          schema: {type: string}
+      responses:
+        "200":
+          description: An object whose keys are listed in docs/reference/status.md. With `key`, any JSON value.
+          content:
+            application/json: {schema: {}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /metrics:
+    get:
+      operationId: getMetrics
+      summary: Export metrics in the Prometheus text format
+      tags: [monitoring]
+      x-permissions: [[status]]
+      responses:
+        "200": {$ref: "#/components/responses/Text"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /debug/vars:
+    x-any-method: true
+    get:
+      operationId: getCounters
+      summary: Show counters in the format of Go's expvar
+      tags: [monitoring]
+      x-permissions: [[status]]
+      parameters:
+        - {name: key, in: query, description: Return only this map., schema: {type: string}}
+      responses:
+        "200":
+          description: "`cmdline`, `memstats`, and maps of counters."
+          content:
+            application/json: {schema: {type: object}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+  /debug/pprof:
+    x-any-method: true
+    get:
+      operationId: listProfiles
+      summary: List the available profiles
+      tags: [monitoring]
+      x-permissions: [[status]]
+      responses:
+        "200": {$ref: "#/components/responses/Text"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+  /debug/pprof/{profile}:
+    x-any-method: true
+    get:
+      operationId: getProfile
+      summary: Take a CPU profile, or show memory statistics or thread stacks
+      tags: [monitoring]
+      x-permissions: [[status]]
+      parameters:
+        - name: profile
+          in: path
+          required: true
+          schema: {type: string, enum: [cmdline, profile, heap, allocs, goroutine, threadcreate]}
+        - name: seconds
+          in: query
+          description: The duration of a CPU profile.
+          schema: {type: integer, minimum: 1, default: 30}
+      responses:
+        "200": {$ref: "#/components/responses/Text"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "404": {$ref: "#/components/responses/Text"}
+        "500": {$ref: "#/components/responses/Failed"}
+        "501": {$ref: "#/components/responses/NotImplemented"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /licenses:
+    get:
+      operationId: getLicenses
+      summary: Show the licenses of the product and its libraries
+      tags: [monitoring]
+      x-permissions: [[status]]
+      responses:
+        "200": {$ref: "#/components/responses/Text"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+
+  /v2:
+    get:
+      operationId: probeHrana2
+      summary: Confirm support for Hrana 2
+      tags: [libsql]
+      x-permissions: [[]]
+      security: []
+      responses:
+        "200": {$ref: "#/components/responses/Text"}
+  /v3:
+    get:
+      operationId: probeHrana3
+      summary: Confirm support for Hrana 3
+      tags: [libsql]
+      x-permissions: [[]]
+      security: []
+      responses:
+        "200": {$ref: "#/components/responses/Text"}
+  /v1/execute:
+    post:
+      operationId: hranaExecute
+      summary: Run one statement (Hrana 1)
+      tags: [libsql]
+      x-permissions: [[query], [execute]]
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/HranaExecuteRequest"}}
+      responses:
+        "200":
+          description: The statement succeeded.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/HranaExecuteResponse"}}
+        "400": {$ref: "#/components/responses/HranaFailure"}
+        "401": {$ref: "#/components/responses/HranaFailure"}
+        "403": {$ref: "#/components/responses/HranaFailure"}
+        "413": {$ref: "#/components/responses/HranaFailure"}
+        "503": {$ref: "#/components/responses/HranaFailure"}
+  /v1/batch:
+    post:
+      operationId: hranaBatch
+      summary: Run a batch (Hrana 1)
+      tags: [libsql]
+      x-permissions: [[query], [execute]]
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/HranaBatchRequest"}}
+      responses:
+        "200":
+          description: The result or error of each step.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/HranaBatchResponse"}}
+        "400": {$ref: "#/components/responses/HranaFailure"}
+        "401": {$ref: "#/components/responses/HranaFailure"}
+        "403": {$ref: "#/components/responses/HranaFailure"}
+        "413": {$ref: "#/components/responses/HranaFailure"}
+        "503": {$ref: "#/components/responses/HranaFailure"}
+  /v2/pipeline:
+    post:
+      operationId: hranaPipeline2
+      summary: Run requests on a stream (Hrana 2)
+      tags: [libsql]
+      x-permissions: [[query], [execute]]
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/HranaPipelineRequest"}}
+      responses:
+        "200":
+          description: One result per request.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/HranaPipelineResponse"}}
+        "400": {$ref: "#/components/responses/HranaFailure"}
+        "401": {$ref: "#/components/responses/HranaFailure"}
+        "403": {$ref: "#/components/responses/HranaFailure"}
+        "413": {$ref: "#/components/responses/HranaFailure"}
+        "503": {$ref: "#/components/responses/HranaFailure"}
+  /v3/pipeline:
+    post:
+      operationId: hranaPipeline3
+      summary: Run requests on a stream (Hrana 3)
+      tags: [libsql]
+      x-permissions: [[query], [execute]]
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/HranaPipelineRequest"}}
+      responses:
+        "200":
+          description: One result per request.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/HranaPipelineResponse"}}
+        "400": {$ref: "#/components/responses/HranaFailure"}
+        "401": {$ref: "#/components/responses/HranaFailure"}
+        "403": {$ref: "#/components/responses/HranaFailure"}
+        "413": {$ref: "#/components/responses/HranaFailure"}
+        "503": {$ref: "#/components/responses/HranaFailure"}
+  /v3/cursor:
+    post:
+      operationId: hranaCursor
+      summary: Run a batch on a stream and return one entry per line (Hrana 3)
+      tags: [libsql]
+      x-permissions: [[query], [execute]]
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/HranaBatchRequest"}}
+      responses:
+        "200":
+          description: A line with the next baton, then the entries.
+          content:
+            text/plain: {schema: {type: string}, x-json-lines: {$ref: "#/components/schemas/HranaCursorEntry"}}
+        "400": {$ref: "#/components/responses/HranaFailure"}
+        "401": {$ref: "#/components/responses/HranaFailure"}
+        "403": {$ref: "#/components/responses/HranaFailure"}
+        "413": {$ref: "#/components/responses/HranaFailure"}
+        "503": {$ref: "#/components/responses/HranaFailure"}
+  /health:
+    get:
+      operationId: checkHealth
+      summary: Like /readyz, but with an empty body on success
+      tags: [libsql]
+      x-permissions: [[ready]]
+      parameters:
+        - $ref: "#/components/parameters/ready_noleader"
+        - $ref: "#/components/parameters/sync"
+        - $ref: "#/components/parameters/timeout"
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    head:
+      operationId: checkHealthHead
+      summary: Like GET, without a body
+      tags: [libsql]
+      x-permissions: [[ready]]
+      parameters:
+        - $ref: "#/components/parameters/ready_noleader"
+        - $ref: "#/components/parameters/sync"
+        - $ref: "#/components/parameters/timeout"
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /version:
+    get:
+      operationId: getVersion
+      summary: Show the server version
+      tags: [libsql]
+      x-permissions: [[status]]
+      responses:
+        "200": {$ref: "#/components/responses/Text"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+  /dump:
+    get:
+      operationId: dump
+      summary: Download a SQL dump
+      tags: [libsql]
+      x-permissions: [[backup]]
+      responses:
+        "200":
+          description: The dump.
+          content:
+            application/sql: {schema: {$ref: "#/components/schemas/File"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "500": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /:
+    x-any-method: true
+    get:
+      operationId: getRoot
+      summary: Redirect to the console, or open a WebSocket for Hrana
+      tags: [console]
+      x-permissions: [[]]
+      security: []
+      description: docs/reference/hrana.md describes the WebSocket protocol and the errors of its handshake.
+      responses:
+        "101": {description: The WebSocket handshake succeeded.}
+        "302":
+          description: The location of the console.
+          content:
+            text/html: {schema: {type: string}}
+        "404": {$ref: "#/components/responses/NoConsole"}
+  /console/:
+    get:
+      operationId: getConsole
+      summary: Serve the web console
+      tags: [console]
+      x-permissions: [[]]
+      security: []
+      responses:
+        "200": {$ref: "#/components/responses/Page"}
+        "404": {$ref: "#/components/responses/NoConsole"}
+    head:
+      operationId: getConsoleHead
+      summary: Like GET, without a body
+      tags: [console]
+      x-permissions: [[]]
+      security: []
+      responses:
+        "200": {$ref: "#/components/responses/Page"}
+        "404": {$ref: "#/components/responses/NoConsole"}
+  /console/plain:
+    get:
+      operationId: getPlainConsole
+      summary: Serve a status page that needs no JavaScript
+      tags: [console]
+      x-permissions: [[ui]]
+      responses:
+        "200": {$ref: "#/components/responses/Page"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "404": {$ref: "#/components/responses/NoConsole"}
+    head:
+      operationId: getPlainConsoleHead
+      summary: Like GET, without a body
+      tags: [console]
+      x-permissions: [[ui]]
+      responses:
+        "200": {$ref: "#/components/responses/Page"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "404": {$ref: "#/components/responses/NoConsole"}
+
+components:
+  securitySchemes:
+    basic: {type: http, scheme: basic}
+    bearer: {type: http, scheme: bearer, description: The token is `NAME:PASSWORD` in base64.}
+
+  parameters:
+    q: {name: q, in: query, required: true, description: The SQL statement., schema: {type: string, minLength: 1}}
+    transaction:
+      name: transaction
+      in: query
+      description: Run the statements as one transaction, which the first error rolls back.
+      schema: {$ref: "#/components/schemas/Switch"}
+    tx:
+      name: tx
+      in: query
+      description: >-
+        `begin`, `immediate` or `readonly` opens an interactive transaction. The ID from the response header
+        `X-Rqlite-Transaction` continues it, until a `COMMIT` or `ROLLBACK` statement.
+      schema: {type: string, minLength: 1}
+    IdempotencyKey:
+      name: Idempotency-Key
+      in: header
+      description: Makes the request safe to retry. Use a new key, such as a UUID, for each write.
+      schema: {type: string, minLength: 1}
+    queue:
+      name: queue
+      in: query
+      description: Queue the write and respond immediately. A crash of this node loses it.
+      schema: {$ref: "#/components/schemas/Switch"}
+    wait:
+      name: wait
+      in: query
+      description: With `queue`, respond after the request has been written.
+      schema: {$ref: "#/components/schemas/Switch"}
+    queue_noleader:
+      name: noleader
+      in: query
+      description: With `queue`, accept the write even if there is no leader.
+      schema: {$ref: "#/components/schemas/Switch"}
+    level:
+      name: level
+      in: query
+      description: The read consistency level.
+      schema: {type: string, enum: [none, weak, linearizable, strong, auto], default: weak}
+    freshness:
+      name: freshness
+      in: query
+      description: Fail a local read if the last contact with the leader is older than this.
+      schema: {$ref: "#/components/schemas/Duration"}
+    freshness_strict:
+      name: freshness_strict
+      in: query
+      description: Also apply `freshness` to the last applied entry. Requires `freshness`.
+      schema: {$ref: "#/components/schemas/Switch"}
+    min_index:
+      name: min_index
+      in: query
+      description: Wait until the node has applied this index, the `raft_index` of an earlier write.
+      schema: {$ref: "#/components/schemas/Index"}
+    MinIndex:
+      name: X-Rqlite-Min-Index
+      in: header
+      description: Like `min_index`. The higher of the two is used.
+      schema: {$ref: "#/components/schemas/Index"}
+    linearizable_timeout:
+      name: linearizable_timeout
+      in: query
+      description: How long a linearizable read may wait. The default is 10s.
+      schema: {$ref: "#/components/schemas/Duration"}
+    db_timeout:
+      name: db_timeout
+      in: query
+      description: The time limit for all statements together.
+      schema: {$ref: "#/components/schemas/Duration"}
+    timeout:
+      name: timeout
+      in: query
+      description: How long to wait for other nodes, a queued write or `min_index`. The default is 30s.
+      schema: {$ref: "#/components/schemas/Duration"}
+    redirect:
+      name: redirect
+      in: query
+      description: Respond with 301 instead of forwarding the request to the leader.
+      schema: {$ref: "#/components/schemas/Switch"}
+    associative:
+      name: associative
+      in: query
+      description: Return rows as objects in `rows`, instead of arrays in `values`.
+      schema: {$ref: "#/components/schemas/Switch"}
+    blob_array:
+      name: blob_array
+      in: query
+      description: Return BLOBs as arrays of bytes instead of base64.
+      schema: {$ref: "#/components/schemas/Switch"}
+    exact:
+      name: exact
+      in: query
+      description: Return values as they are stored, and BLOBs as objects with the key `blob`.
+      schema: {$ref: "#/components/schemas/Switch"}
+    qualify_columns:
+      name: qualify_columns
+      in: query
+      description: Prefix column names with their table.
+      schema: {$ref: "#/components/schemas/Switch"}
+    max_rows:
+      name: max_rows
+      in: query
+      description: The maximum number of rows per result. 0 returns all.
+      schema: {type: integer, format: int64, minimum: 0}
+    pretty:
+      name: pretty
+      in: query
+      description: Indent the JSON.
+      schema: {$ref: "#/components/schemas/Switch"}
+    timings:
+      name: timings
+      in: query
+      description: Add `time` to the response and to each result.
+      schema: {$ref: "#/components/schemas/Switch"}
+    raft_index:
+      name: raft_index
+      in: query
+      description: Add the log index of the write to the response.
+      schema: {$ref: "#/components/schemas/Switch"}
+    ready_noleader:
+      name: noleader
+      in: query
+      description: Skip the checks of the leader and the store, for use as a liveness probe.
+      schema: {$ref: "#/components/schemas/Switch"}
+    sync:
+      name: sync
+      in: query
+      description: Wait until this node has applied everything that the leader has committed.
+      schema: {$ref: "#/components/schemas/Switch"}
+
+  requestBodies:
+    Sql:
+      required: true
+      content:
+        application/json: {schema: {$ref: "#/components/schemas/Statements"}}
+    SqlOrText:
+      required: true
+      content:
+        application/json: {schema: {$ref: "#/components/schemas/Statements"}}
+        text/plain: {schema: {type: string, description: One SQL string.}}
+    Upload:
+      required: true
+      description: The file, optionally compressed with gzip.
+      content:
+        application/octet-stream: {schema: {$ref: "#/components/schemas/File"}}
+
+  responses:
+    Results:
+      description: The request was processed. It failed if the response or a result has `error`.
+      headers:
+        X-Rqlite-Transaction:
+          description: The transaction ID, while the request's interactive transaction is open.
+          schema: {type: string, pattern: "^[0-9a-f]{32}-[0-9]+$"}
+        X-Rqlite-Served-By:
+          description: The address of the node that ran the request.
+          schema: {type: string}
+      content:
+        application/json: {schema: {$ref: "#/components/schemas/SqlResponse"}}
+    Syntax:
+      description: One result per statement.
+      content:
+        application/json: {schema: {$ref: "#/components/schemas/SyntaxResponse"}}
+    Done: {description: Success. The body is empty.}
+    Text:
+      description: Plain text.
+      content:
+        text/plain: {schema: {type: string}}
+    Page:
+      description: An HTML page.
+      content:
+        text/html: {schema: {type: string}}
+    NoConsole: {description: The node runs with `-http-no-console`.}
+    Redirect:
+      description: The request has `redirect`, and another node is the leader. Nothing was executed.
+      headers:
+        Location: {required: true, description: The same URL on the leader., schema: {type: string}}
+    BadRequest:
+      description: A parameter or the body is invalid. Nothing was executed.
+      content:
+        text/plain: {schema: {type: string}}
+    Unauthorized:
+      description: The credentials are wrong or lack the permission. The body is empty unless the leader rejected them.
+      x-may-be-empty: true
+      content:
+        text/plain: {schema: {type: string}}
+    Forbidden:
+      description: A cross-origin request that `-http-allow-origin` does not allow.
+      content:
+        text/plain: {schema: {type: string}}
+    QueueTimeout:
+      description: The queued write was not written within `timeout`. It may still be written.
+      content:
+        text/plain: {schema: {type: string}}
+    RolledBack:
+      description: The interactive transaction was rolled back. Run it again from its start.
+      content:
+        text/plain: {schema: {type: string}}
+    TooLarge:
+      description: The request is too large. Nothing was executed.
+      content:
+        text/plain: {schema: {type: string}}
+    KeyReused:
+      description: The idempotency key was used for another request. Nothing was executed.
+      content:
+        text/plain: {schema: {type: string}}
+    Failed:
+      description: The operation failed, or the request has `redirect` and there is no leader.
+      content:
+        text/plain: {schema: {type: string}}
+    NotImplemented:
+      description: This server, or another member of the cluster, does not support the request.
+      content:
+        text/plain: {schema: {type: string}}
+    Unavailable:
+      description: >-
+        There is no leader, or the node is starting or overloaded. Retry. The outcome of a `COMMIT`, or of a request
+        with an idempotency key, is unknown.
+      headers:
+        Retry-After: {description: Seconds to wait if the node is overloaded., schema: {type: string}}
+      content:
+        text/plain: {schema: {type: string}}
+    ActivityError:
+      description: The ID is missing (400), unknown (404) or cannot be canceled (409), or a node is unavailable (503).
+      content:
+        application/json: {schema: {$ref: "#/components/schemas/Error"}}
+        text/plain: {schema: {type: string}}
+    HranaFailure:
+      description: The request failed. docs/reference/hrana.md lists the codes.
+      content:
+        application/json: {schema: {$ref: "#/components/schemas/HranaError"}}
+
+  schemas:
+    Switch: {type: boolean, enum: [true], description: Omit the parameter to disable it.}
+    Duration:
+      type: string
+      pattern: '^(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|ms|s|m|h))+)$'
+      examples: [300ms, 1m30s]
+    Index: {type: integer, format: int64, minimum: 0}
+    File: {type: string, format: binary}
+    Id:
+      type: object
+      required: [id]
+      properties:
+        id: {type: string}
+    Error:
+      type: object
+      required: [error]
+      properties:
+        error: {type: string}
+
+    Statements:
+      type: array
+      description: May be empty only with `tx`, with `queue` and `wait`, or in a session.
+      items:
+        oneOf:
+          - {type: string, description: SQL without parameters.}
+          - type: array
+            minItems: 1
+            items: {}
+            description: >-
+              A SQL string, then its parameters. Each is a number, string, boolean, null, array of bytes (a BLOB) or
+              object of named parameters. A string of the form x'00ff' is a BLOB.
+      examples:
+        - ["CREATE TABLE t(v)", ["INSERT INTO t VALUES(?)", 1], ["INSERT INTO t VALUES(:v)", {v: text}]]
+    SqlResponse:
+      type: object
+      required: [results]
+      properties:
+        results: {type: array, items: {$ref: "#/components/schemas/Result"}}
+        error: {type: string, description: The request failed as a whole. A write may still have been applied.}
+        time: {type: number, format: double, description: Seconds.}
+        sequence_number: {type: integer, format: int64, description: Identifies a queued write.}
+        raft_index: {$ref: "#/components/schemas/Index"}
+    Result:
+      type: object
+      description: The result of one SQL string. Fields that are zero or empty are omitted.
+      properties:
+        last_insert_id: {type: integer, format: int64}
+        rows_affected: {type: integer, format: int64}
+        columns: {type: array, items: {type: string}}
+        types:
+          description: The declared types; an object by column name with `associative`.
+          oneOf:
+            - {type: array, items: {type: string}}
+            - {type: object, additionalProperties: {type: string}}
+        values: {type: array, items: {type: array, items: {}}}
+        rows: {type: [array, "null"], items: {type: object}, description: Replaces `values` with `associative`.}
+        more: {type: boolean, description: The rows were truncated to `max_rows`.}
+        error: {type: string}
+        line: {type: integer, description: The line of a dump on which the failed statement begins.}
+        time: {type: number, format: double, description: Seconds.}
+    SessionResponse:
+      type: object
+      required: [results, statements, session, transaction]
+      properties:
+        results: {type: array, items: {$ref: "#/components/schemas/Result"}}
+        statements: {type: array, items: {$ref: "#/components/schemas/SessionStatement"}}
+        session: {type: string, description: The token for the next request.}
+        transaction: {type: string, enum: [none, open, aborted]}
+        reason: {type: string, description: Why the transaction was aborted.}
+        rolled_back: {type: boolean, description: A transaction was rolled back other than by `ROLLBACK`.}
+        time: {type: number, format: double}
+        raft_index: {$ref: "#/components/schemas/Index"}
+    SessionStatement:
+      type: object
+      description: Locates the statement of the result at the same position.
+      required: [text, offset, length]
+      properties:
+        text: {type: integer, description: "The index in the body, or -1 for a statement added by `transaction`."}
+        offset: {type: integer, description: In bytes.}
+        length: {type: integer, description: In bytes.}
+        code: {type: string, description: "SQLite's extended error code, `TRANSACTION_ABORTED` or `OUTCOME_UNKNOWN`."}
+    SyntaxResponse:
+      type: object
+      required: [results]
+      properties:
+        results:
+          type: array
+          items:
+            type: object
+            required: [original]
+            properties:
+              original: {type: string}
+              rewritten: {type: string, description: Equal to `original`; absent if there is an error.}
+              error: {type: string}
+        time: {type: number, format: double}
+
+    ChangeMessage:
+      type: object
+      description: A message without `seq` is a heartbeat. docs/cdc.md describes the fields.
+      required: [index]
+      properties:
+        id: {type: string, description: The position from which to resume.}
+        index: {$ref: "#/components/schemas/Index"}
+        seq: {type: integer, format: int64}
+        more: {type: boolean}
+        reset: {type: string, description: Why the subscriber must read the tables again.}
+        schema: {type: boolean}
+        commit_timestamp: {type: integer, format: int64, description: Unix milliseconds.}
+        events: {type: array, items: {$ref: "#/components/schemas/RowChange"}}
+    RowChange:
+      type: object
+      required: [op, table]
+      properties:
+        op: {type: string, enum: [INSERT, UPDATE, DELETE]}
+        table: {type: string}
+        old_row_id: {type: integer, format: int64}
+        new_row_id: {type: integer, format: int64}
+        before: {type: object}
+        after: {type: object}
+    ChangesGone:
+      type: object
+      required: [error, first_index, last_index]
+      properties:
+        error: {type: string}
+        first_index: {$ref: "#/components/schemas/Index"}
+        last_index: {$ref: "#/components/schemas/Index"}
+
+    Node:
+      type: object
+      required: [id, addr, version, voter, reachable, leader]
+      properties:
+        id: {type: string}
+        addr: {type: string, description: The Raft address.}
+        api_addr: {type: string, description: The HTTP URL.}
+        version: {type: string}
+        voter: {type: boolean}
+        reachable: {type: boolean}
+        leader: {type: boolean}
+        time: {type: number, format: double, description: The response time in seconds.}
+        time_s: {type: string}
+        error: {type: string, description: Why the node did not respond.}
+    NodeList:
+      type: object
+      required: [nodes]
+      properties:
+        nodes: {type: array, items: {$ref: "#/components/schemas/Node"}}
+    NodesById: {type: object, additionalProperties: {$ref: "#/components/schemas/Node"}}
+    ReapResponse:
+      type: object
+      required: [snapshots_reaped, wals_checkpointed]
+      properties:
+        snapshots_reaped: {type: integer, format: int64}
+        wals_checkpointed: {type: integer, format: int64}
+    Consistency:
+      type: object
+      required: [apply_rules, nodes, agreed_index, agreed_scrub_index]
+      properties:
+        apply_rules: {type: integer, description: The cluster's feature version.}
+        nodes: {type: array, items: {$ref: "#/components/schemas/NodeConsistency"}}
+        agreed_index: {$ref: "#/components/schemas/Index"}
+        agreed_scrub_index: {$ref: "#/components/schemas/Index"}
+        alarm: {type: string, description: Why the nodes cannot resolve a divergence without an operator.}
+        upgrade:
+          type: object
+          description: Present while the cluster changes its SQLite version.
+          properties:
+            state: {type: string}
+            node: {type: string}
+            message: {type: string}
+    NodeConsistency:
+      type: object
+      required: [id, index, chain, state, voter, engine]
+      properties:
+        id: {type: string}
+        index: {$ref: "#/components/schemas/Index"}
+        chain: {type: string, description: The hash of all changes up to `index`.}
+        state: {type: string, enum: [ok, unknown, upgrading, divergent, quarantined, unreachable]}
+        voter: {type: boolean}
+        engine: {type: string, description: The fingerprint of the SQL engine.}
+        knows_apply_rules: {type: integer, description: The highest feature version that the node supports.}
+        scrub: {$ref: "#/components/schemas/Scrub"}
+        gap:
+          type: object
+          description: Entries that this node applied with another SQLite version than other members.
+          properties:
+            after: {$ref: "#/components/schemas/Index"}
+            until: {type: [integer, "null"], format: int64}
+        integrity_check: {type: string, description: The error of a failed integrity check.}
+        copy_of: {type: string, description: The node from which this one copied its database.}
+    Scrub:
+      type: object
+      description: A hash of the complete database, and its progress.
+      required: [index]
+      properties:
+        index: {$ref: "#/components/schemas/Index"}
+        hash: {type: string}
+        bytes: {type: integer, format: int64}
+        total: {type: integer, format: int64}
+    ConsistencyAction:
+      type: object
+      properties:
+        scrub: {$ref: "#/components/schemas/Scrub"}
+        trusted: {type: string}
+
+    Activity:
+      type: object
+      required: [statements, transactions, nodes]
+      properties:
+        statements: {type: array, items: {$ref: "#/components/schemas/RunningStatement"}}
+        transactions: {type: array, items: {$ref: "#/components/schemas/OpenTransaction"}}
+        nodes: {type: array, items: {$ref: "#/components/schemas/ActivityNode"}}
+    RunningStatement:
+      type: object
+      required: [id, node, sql, state, elapsed_ms, can_cancel]
+      properties:
+        id: {type: string, description: The ID for /activity/cancel.}
+        node: {type: string}
+        user: {type: string}
+        sql: {type: string, description: The statement without its values.}
+        state: {type: string, enum: [running, waiting]}
+        waits_for: {type: string, enum: [read_pool, write_lock, log, apply, leader]}
+        elapsed_ms: {type: integer, format: int64}
+        index: {$ref: "#/components/schemas/Index"}
+        position: {type: integer, description: "Its position in the request, counted from 1."}
+        of: {type: integer, description: The number of statements in the request.}
+        can_cancel: {type: boolean}
+        cannot_cancel: {type: string, description: Why it cannot be canceled.}
+    OpenTransaction:
+      type: object
+      required: [id, node, sql, state, elapsed_ms, write_lock]
+      properties:
+        id: {type: string, description: The ID for /activity/cancel.}
+        node: {type: string}
+        user: {type: string}
+        sql: {type: string, description: Its current or most recent statement.}
+        state: {type: string, enum: [idle, running, waiting, committing]}
+        elapsed_ms: {type: integer, format: int64}
+        write_lock: {type: boolean}
+    ActivityNode:
+      type: object
+      required: [id, responded]
+      properties:
+        id: {type: string}
+        responded: {type: boolean}
+        error: {type: string}
+        warning: {type: string}
+        omitted: {type: integer, description: Statements and transactions that are not listed.}
+    TopStatements:
+      type: object
+      required: [since, statements, nodes]
+      properties:
+        since: {type: integer, format: int64, description: "When the statistics began, in Unix milliseconds."}
+        statements: {type: array, items: {$ref: "#/components/schemas/StatementStatistics"}}
+        nodes: {type: array, items: {$ref: "#/components/schemas/ActivityNode"}}
+    StatementStatistics:
+      type: object
+      required: [sql, calls, errors, rows, total_us, mean_us, p95_us, max_us]
+      properties:
+        sql: {type: string}
+        calls: {type: integer, format: int64}
+        errors: {type: integer, format: int64}
+        rows: {type: integer, format: int64}
+        total_us: {type: integer, format: int64}
+        mean_us: {type: integer, format: int64}
+        p95_us: {type: integer, format: int64}
+        max_us: {type: integer, format: int64}
+    Canceled:
+      type: object
+      required: [canceled]
+      properties:
+        canceled: {type: boolean}
+
+    HranaValue:
+      type: object
+      description: An integer is a decimal string in `value`. A blob is in `base64`.
+      required: [type]
+      properties:
+        type: {type: string, enum: ["null", integer, float, text, blob]}
+        value: {type: [string, number]}
+        base64: {type: string}
+    HranaStatement:
+      type: object
+      description: Has either `sql` or `sql_id`.
+      properties:
+        sql: {type: string}
+        sql_id: {type: integer, format: int32}
+        args: {type: array, items: {$ref: "#/components/schemas/HranaValue"}}
+        named_args:
+          type: array
+          items:
+            type: object
+            required: [name, value]
+            properties:
+              name: {type: string}
+              value: {$ref: "#/components/schemas/HranaValue"}
+        want_rows: {type: boolean}
+    HranaCondition:
+      type: object
+      description: "`ok` and `error` take `step`, `not` takes `cond`, and `and` and `or` take `conds`."
+      required: [type]
+      properties:
+        type: {type: string, enum: [ok, error, not, and, or, is_autocommit]}
+        step: {type: integer, minimum: 0}
+        cond: {$ref: "#/components/schemas/HranaCondition"}
+        conds: {type: array, items: {$ref: "#/components/schemas/HranaCondition"}}
+    HranaBatch:
+      type: object
+      required: [steps]
+      properties:
+        steps:
+          type: array
+          items:
+            type: object
+            required: [stmt]
+            properties:
+              condition: {$ref: "#/components/schemas/HranaCondition"}
+              stmt: {$ref: "#/components/schemas/HranaStatement"}
+    HranaExecuteRequest:
+      type: object
+      required: [stmt]
+      properties:
+        stmt: {$ref: "#/components/schemas/HranaStatement"}
+    HranaBatchRequest:
+      type: object
+      required: [batch]
+      properties:
+        baton: {type: [string, "null"], description: Continues a stream. Ignored by /v1/batch.}
+        batch: {$ref: "#/components/schemas/HranaBatch"}
+    HranaPipelineRequest:
+      type: object
+      required: [requests]
+      properties:
+        baton: {type: [string, "null"], description: "The baton of the previous response, or null to open a stream."}
+        requests: {type: array, items: {$ref: "#/components/schemas/HranaRequest"}}
+    HranaRequestType:
+      type: string
+      enum: [execute, batch, sequence, describe, store_sql, close_sql, get_autocommit, close]
+    HranaRequest:
+      type: object
+      description: >-
+        `execute` takes `stmt`, and `batch` takes `batch`. `sequence` and `describe` take `sql` or `sql_id`,
+        `store_sql` takes both, and `close_sql` takes `sql_id`.
+      required: [type]
+      properties:
+        type: {$ref: "#/components/schemas/HranaRequestType"}
+        stmt: {$ref: "#/components/schemas/HranaStatement"}
+        batch: {$ref: "#/components/schemas/HranaBatch"}
+        sql: {type: string}
+        sql_id: {type: integer, format: int32}
+    HranaColumn:
+      type: object
+      required: [name, decltype]
+      properties:
+        name: {type: [string, "null"]}
+        decltype: {type: [string, "null"]}
+    HranaStatementResult:
+      type: object
+      required: [cols, rows, affected_row_count, last_insert_rowid]
+      properties:
+        cols: {type: array, items: {$ref: "#/components/schemas/HranaColumn"}}
+        rows:
+          type: array
+          items: {type: array, items: {$ref: "#/components/schemas/HranaValue"}}
+        affected_row_count: {type: integer, format: int64}
+        last_insert_rowid: {type: [string, "null"]}
+        replication_index: {type: [string, "null"]}
+    HranaBatchResult:
+      type: object
+      description: Both arrays have one element per step. Both elements are null for a step that was skipped.
+      required: [step_results, step_errors]
+      properties:
+        step_results:
+          type: array
+          items: {oneOf: [{$ref: "#/components/schemas/HranaStatementResult"}, {type: "null"}]}
+        step_errors:
+          type: array
+          items: {oneOf: [{$ref: "#/components/schemas/HranaError"}, {type: "null"}]}
+    HranaDescription:
+      type: object
+      required: [params, cols, is_explain, is_readonly]
+      properties:
+        params:
+          type: array
+          items: {type: object, properties: {name: {type: [string, "null"]}}}
+        cols: {type: array, items: {$ref: "#/components/schemas/HranaColumn"}}
+        is_explain: {type: boolean}
+        is_readonly: {type: boolean}
+    HranaError:
+      type: object
+      required: [message, code]
+      properties:
+        message: {type: string}
+        code: {type: string}
+        extended_code: {type: string}
+        error: {type: string, description: Repeats `message`.}
+    HranaExecuteResponse:
+      type: object
+      required: [result]
+      properties:
+        result: {$ref: "#/components/schemas/HranaStatementResult"}
+    HranaBatchResponse:
+      type: object
+      required: [result]
+      properties:
+        result: {$ref: "#/components/schemas/HranaBatchResult"}
+    HranaPipelineResponse:
+      type: object
+      required: [baton, base_url, results]
+      properties:
+        baton: {type: [string, "null"], description: "The baton for the next request, or null if the stream is closed."}
+        base_url: {type: [string, "null"]}
+        results:
+          type: array
+          items:
+            type: object
+            required: [type]
+            properties:
+              type: {type: string, enum: [ok, error]}
+              response: {$ref: "#/components/schemas/HranaResponse"}
+              error: {$ref: "#/components/schemas/HranaError"}
+    HranaResponse:
+      type: object
+      required: [type]
+      properties:
+        type: {$ref: "#/components/schemas/HranaRequestType"}
+        result:
+          oneOf:
+            - $ref: "#/components/schemas/HranaStatementResult"
+            - $ref: "#/components/schemas/HranaBatchResult"
+            - $ref: "#/components/schemas/HranaDescription"
+        is_autocommit: {type: boolean}
+    HranaCursorEntry:
+      type: object
+      description: The first line has only `baton` and `base_url`. Every other line has a `type`.
+      properties:
+        baton: {type: [string, "null"]}
+        base_url: {type: [string, "null"]}
+        type: {type: string, enum: [step_begin, row, step_end, step_error, error, replication_index]}
+        step: {type: integer}
+        cols: {type: array, items: {$ref: "#/components/schemas/HranaColumn"}}
+        row: {type: array, items: {$ref: "#/components/schemas/HranaValue"}}
+        affected_row_count: {type: integer, format: int64}
+        last_insert_rowid: {type: [string, "null"]}
+        replication_index: {type: [string, "null"]}
+        error: {$ref: "#/components/schemas/HranaError"}
