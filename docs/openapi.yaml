@@ -1152,8 +1152,8 @@ components:
         text/plain: {schema: {type: string}}
     Unavailable:
       description: >-
-        There is no leader, or the node is starting or overloaded. Retry. The outcome of a `COMMIT`, or of a request
-        with an idempotency key, is unknown.
+        There is no leader, or the node is starting or overloaded. Retry. The outcome is unknown for a `COMMIT`, a
+        queued write with `wait`, and a request with an idempotency key.
       headers:
         Retry-After: {description: Seconds to wait if the node is overloaded., schema: {type: string}}
       content:

@@ -323,7 +323,8 @@ def test_responses_of_a_follower_with_and_without_a_leader():
         wait_for(lambda: client.node.leader() == "", "the follower to lose its leader")
         assert any("error" in node for node in client.call("listNodes", "?ver=2&nonvoters=true")["nodes"])
         with concurrent.futures.ThreadPoolExecutor(len(OPERATIONS)) as pool:  # several of them wait for a leader
-            statuses = dict(zip(OPERATIONS, pool.map(lambda name: Client(client.node).sample(name), OPERATIONS)))
+            calls = {name: pool.submit(Client(client.node).sample, name) for name in OPERATIONS}
+        statuses = {name: call.result() for name, call in calls.items()}
         assert statuses["execute"] == statuses["checkReady"] == 503, statuses
 
 
