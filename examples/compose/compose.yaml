@@ -1,5 +1,5 @@
 # Three nodes on one machine: docker compose up -d
-# They find each other by the name rqlite-nodes, which has the addresses of all of them.
+# They discover each other through the DNS name rqlite-nodes, which resolves to all of them.
 x-node: &node
   image: rqlite:10.0.0          # packaging/docker/Dockerfile
   command:
@@ -16,7 +16,7 @@ x-node: &node
 services:
   rqlite-0:
     <<: *node
-    hostname: rqlite-0          # its node id, and the address that it tells others
+    hostname: rqlite-0          # the node ID and the advertised address
     ports: ["127.0.0.1:4001:4001"]
     volumes: ["rqlite-0:/rqlite/file"]
   rqlite-1:

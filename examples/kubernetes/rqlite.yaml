@@ -1,8 +1,8 @@
-# Three nodes with stable names, TLS and users. README.md here says which two secrets it needs and how they are made.
+# Three nodes with stable names, TLS and users. README.md explains how to create the two required secrets.
 apiVersion: v1
 kind: Service
 metadata:
-  name: rqlite-nodes            # the nodes' own names: rqlite-0.rqlite-nodes ...
+  name: rqlite-nodes            # gives each pod a DNS name, such as rqlite-0.rqlite-nodes
   labels: {app: rqlite}
 spec:
   clusterIP: None
@@ -15,7 +15,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: rqlite                  # what clients use: any ready node serves them
+  name: rqlite                  # for clients; any ready node accepts any request
   labels: {app: rqlite}
 spec:
   selector: {app: rqlite}
@@ -27,7 +27,7 @@ kind: PodDisruptionBudget
 metadata:
   name: rqlite
 spec:
-  maxUnavailable: 1             # a majority stays
+  maxUnavailable: 1             # preserves the quorum
   selector:
     matchLabels: {app: rqlite}
 ---
@@ -45,7 +45,7 @@ spec:
     metadata:
       labels: {app: rqlite}
     spec:
-      terminationGracePeriodSeconds: 10       # a stop takes less than 5 s
+      terminationGracePeriodSeconds: 10       # a graceful shutdown takes less than 5 s
       securityContext: {runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000}
       affinity:
         podAntiAffinity:
@@ -80,18 +80,18 @@ spec:
             - name: POD
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
-            - {name: START_DELAY, value: "0"}   # names are looked up until they are there
+            - {name: START_DELAY, value: "0"}   # DNS lookups are retried, so no delay is needed
           ports:
             - {name: http, containerPort: 4001}
             - {name: raft, containerPort: 4002}
-          startupProbe:                 # an image may have to be fetched first
+          startupProbe:                 # allows time to receive a snapshot first
             httpGet: {path: "/readyz?noleader", port: http, scheme: HTTPS}
             periodSeconds: 2
             failureThreshold: 900
           readinessProbe:
             httpGet: {path: /readyz, port: http, scheme: HTTPS}
             periodSeconds: 2
-          livenessProbe:                # without a leader a restart helps nobody
+          livenessProbe:                # a restart does not fix a missing leader
             httpGet: {path: "/readyz?noleader", port: http, scheme: HTTPS}
             periodSeconds: 10
             failureThreshold: 6

@@ -1,19 +1,19 @@
-# Alert rules for Prometheus. The metrics are described in docs/metrics.md.
+# Alert rules for Prometheus. docs/monitoring.md explains each alert, and docs/metrics.md the metrics.
 groups:
   - name: rqlite
     rules:
       - alert: RqliteNodeDown
         expr: up{job="rqlite"} == 0
         for: 1m
-        annotations: {summary: "{{ $labels.instance }} doesn't answer"}
+        annotations: {summary: "{{ $labels.instance }} is not responding: check its service and its log"}
       - alert: RqliteNoLeader
         expr: rqlite_raft_has_leader == 0
         for: 10s
-        annotations: {summary: "{{ $labels.instance }} knows no leader: writes fail there"}
+        annotations: {summary: "{{ $labels.instance }} has no leader, so its writes fail: check the other voters"}
       - alert: RqliteStopped
         expr: rqlite_raft_healthy == 0
         annotations:
-          summary: "Raft or the apply of its entries is stopped on {{ $labels.instance }}: see /status and the log"
+          summary: "{{ $labels.instance }} has stopped replicating or applying writes: see its /status and log"
       - alert: RqliteApplyStalled       # raise the threshold above your longest intended write
         expr: rqlite_raft_apply_running_seconds > 5
         for: 15s
@@ -23,15 +23,22 @@ groups:
       - alert: RqliteMemberUnreachable
         expr: rqlite_raft_peer_reachable == 0
         for: 1m
-        annotations: {summary: "the leader doesn't hear {{ $labels.peer }}"}
+        annotations: {summary: "the leader cannot reach {{ $labels.peer }}: check that node and the network"}
       - alert: RqliteMemberLags
         expr: rqlite_raft_peer_lag_entries > 1000
         for: 5m
-        annotations: {summary: "{{ $labels.peer }} is {{ $value }} entries behind"}
+        annotations: {summary: "{{ $labels.peer }} is {{ $value }} log entries behind the leader"}
+      # The counters keep the alert visible for an hour, also after a node has resynchronized.
+      - alert: RqliteReplicaDiverged
+        expr: >
+          rqlite_effect_quarantined == 1
+          or increase(rqlite_vars_proof_num_quarantines_total[1h]) > 0
+          or increase(rqlite_vars_proof_num_contradictions_total[1h]) > 0
+        annotations: {summary: "{{ $labels.instance }} has detected replica divergence: see /db/proof"}
       - alert: RqliteSlowDisk
         expr: histogram_quantile(0.99, rate(rqlite_raft_fsync_seconds_bucket[5m])) > 0.05
         for: 10m
-        annotations: {summary: "a sync to disk takes {{ $value }} s on {{ $labels.instance }}"}
+        annotations: {summary: "p99 disk sync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"}
       # The time is 0 without -auto-backup, and until a node's first successful backup after its start.
       - alert: RqliteBackupOld          # set the threshold to twice the backup interval
         expr: time() - max by (job) (rqlite_vars_uploader_last_success_time > 0) > 2 * 3600
@@ -46,10 +53,10 @@ groups:
       - alert: RqliteErrors
         expr: sum by (instance) (rate(rqlite_http_requests_total{code=~"5.."}[5m])) > 1
         for: 5m
-        annotations: {summary: "{{ $labels.instance }} answers with server errors"}
+        annotations: {summary: "{{ $labels.instance }} is returning 5xx responses: see its /readyz and log"}
       - alert: RqliteElections
         expr: increase(rqlite_raft_elections_total[15m]) > 5
-        annotations: {summary: "{{ $labels.instance }} began {{ $value }} elections in 15 minutes"}
+        annotations: {summary: "{{ $labels.instance }} started {{ $value }} elections in 15 minutes"}
       - alert: RqliteCertificateExpires
         expr: rqlite_tls_cert_expiry_seconds < 14 * 86400
-        annotations: {summary: "the {{ $labels.port }} certificate of {{ $labels.instance }} expires"}
+        annotations: {summary: "the {{ $labels.port }} certificate of {{ $labels.instance }} expires within 14 days"}

@@ -46,3 +46,21 @@ tests:
           - exp_labels: {job: rqlite, instance: b}
             exp_annotations: {summary: "a write has blocked all others on b for 2m 0s: see /activity"}
       - {eval_time: 3m, alertname: RqliteApplyStalled}
+  - name: one node resynchronizes between two scrapes, one stays quarantined, and a leader finds no majority
+    interval: 1m
+    input_series:
+      - {series: 'rqlite_vars_proof_num_quarantines_total{job="rqlite", instance="a"}', values: 0x10 1x90}
+      - {series: 'rqlite_effect_quarantined{job="rqlite", instance="b"}', values: 0x10 1x20 0x70}
+      - {series: 'rqlite_vars_proof_num_contradictions_total{job="rqlite", instance="c"}', values: 0x10 1x90}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: RqliteReplicaDiverged}
+      - eval_time: 20m
+        alertname: RqliteReplicaDiverged
+        exp_alerts:
+          - exp_labels: {job: rqlite, instance: a}
+            exp_annotations: {summary: "a has detected replica divergence: see /db/proof"}
+          - exp_labels: {job: rqlite, instance: b}
+            exp_annotations: {summary: "b has detected replica divergence: see /db/proof"}
+          - exp_labels: {job: rqlite, instance: c}
+            exp_annotations: {summary: "c has detected replica divergence: see /db/proof"}
+      - {eval_time: 90m, alertname: RqliteReplicaDiverged}
