@@ -7,3 +7,6 @@ set_tests_properties(docs PROPERTIES LABELS docs TIMEOUT 300
 add_test(NAME docs_openapi COMMAND ${isolated} /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/openapi_test.py)
 set_tests_properties(docs_openapi PROPERTIES LABELS docs TIMEOUT 300
   ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONDONTWRITEBYTECODE=1")
+
+add_test(NAME docs_index COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/index_test.py)
+set_tests_properties(docs_index PROPERTIES LABELS docs TIMEOUT 60)

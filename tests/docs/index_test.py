@@ -1,0 +1,54 @@
+#!/usr/bin/env python3
+"""Checks that readers can find the manual's pages, through the index and by searching for standard terms."""
+
+import re
+import unittest
+from pathlib import Path
+
+TOP = Path(__file__).resolve().parents[2]
+DOCS = TOP / "docs"
+
+# The terms that a search must find on each page.
+SEARCH_TERMS = {
+    "api.md": ["CORS"],
+    "backup.md": ["retention"],
+    "cdc.md": ["change data capture", "webhook", "at-least-once"],
+    "guarantees.md": ["consistency", "isolation", "atomic"],
+    "load-balancing.md": ["load balancer", "health check"],
+    "performance.md": ["latency", "throughput", "benchmark"],
+    "read-consistency.md": ["consistency"],
+    "recovery.md": ["disaster recovery", "quorum", "corruption"],
+    "replication.md": ["quorum", "high availability"],
+    "transactions.md": ["isolation", "atomic"],
+    "troubleshooting.md": ["troubleshooting", "corruption"],
+    "upgrading.md": ["rolling upgrade"],
+}
+
+
+def own_text(page):
+    """The text of a page in lower case, without line breaks and without links, which only name other pages."""
+    text = re.sub(r"\[[^\]]*\]\([^)]*\)", "", (DOCS / page).read_text(encoding="utf-8"))
+    return " ".join(text.lower().split())
+
+
+class IndexTest(unittest.TestCase):
+    def test_the_index_lists_every_page(self):
+        index = DOCS / "README.md"
+        listed = set(re.findall(r"^\| \[[^\]]*\]\(([^)#]+)\)", index.read_text(encoding="utf-8"), re.M))
+        pages = {str(path.relative_to(DOCS)) for path in [*DOCS.glob("*.md"), *DOCS.glob("reference/*.md")]}
+        self.assertEqual(pages - listed - {index.name}, set(), "add these pages to docs/README.md")
+
+    def test_each_search_term_is_on_its_page(self):
+        missing = [
+            (page, term) for page, terms in SEARCH_TERMS.items() for term in terms if term.lower() not in own_text(page)
+        ]
+        self.assertEqual(missing, [])
+
+    def test_the_monitoring_page_explains_every_alert(self):
+        rules = (TOP / "examples/monitoring/alerts.yml").read_text(encoding="utf-8")
+        page = (DOCS / "monitoring.md").read_text(encoding="utf-8")
+        self.assertEqual(set(re.findall(r"`(Rqlite\w+)`", page)), set(re.findall(r"- alert: (\w+)", rules)))
+
+
+if __name__ == "__main__":
+    unittest.main()
