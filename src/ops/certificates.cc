@@ -71,7 +71,7 @@ Result<> key_fits(const std::string& cert_path, const std::string& key_path) {
   const Result<tls::Pair> pair = tls::read_pair(cert_path, key_path);
   if (pair) return {};
   const bool other = pair.error().detail == tls::kOtherKey;
-  return fail(pair.error().code, other ? "the key in " + key_path + " is not that of the certificate in " + cert_path
+  return fail(pair.error().code, other ? "the key in " + key_path + " does not match the certificate in " + cert_path
                                        : pair.error().detail);
 }
 

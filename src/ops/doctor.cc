@@ -91,10 +91,10 @@ void Doctor::look_at_clock() {
   const int code = ::adjtimex(&state);
   const std::string now = rfc3339_text(std::chrono::time_point_cast<std::chrono::seconds>(clock_.wall()));
   if (clock_.wall() < WallTime(std::chrono::hours(24) * 365 * 55))
-    return tell(Level::Bad, "the clock says " + now, "set the clock; run chrony or ntpd");
+    return tell(Level::Bad, "the system time is in the past: " + now, "set the clock, and run chrony or ntpd");
   if (code == TIME_ERROR || (state.status & STA_UNSYNC) != 0)
-    return tell(Level::Warning, "the clock says " + now + "; the kernel doesn't know whether it is right",
-                "run chrony, ntpd or systemd-timesyncd on all nodes: CURRENT_TIMESTAMP is the leader's time");
+    return tell(Level::Warning, "the system time is " + now + ", but the clock is not synchronized",
+                "run chrony, ntpd or systemd-timesyncd on all nodes: CURRENT_TIMESTAMP uses the leader's clock");
   tell(Level::Ok, "synchronised, " + now);
 }
 
@@ -112,53 +112,58 @@ void Doctor::look_at_names() {
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(clock_.now() - begun);
     if (!found) {
       tell(Level::Bad, "'" + host + "' cannot be resolved: " + found.error().detail,
-           "correct the name, /etc/hosts, or the name server in /etc/resolv.conf");
+           "check the host name, /etc/hosts, and the DNS server in /etc/resolv.conf");
       continue;
     }
     std::string list;
     for (const std::string& address : *found) list += (list.empty() ? "" : ", ") + address;
     if (took > 500ms)
-      tell(Level::Warning, "'" + host + "' is " + list + "; that took " + std::to_string(took.count()) + " ms",
-           "look at the name server: names are resolved at each new connection between nodes");
+      tell(Level::Warning,
+           "'" + host + "' resolves to " + list + ", but the lookup took " + std::to_string(took.count()) + " ms",
+           "check the DNS server: host names are resolved for every new connection between nodes");
     else if (list != host)
-      tell(Level::Ok, "'" + host + "' is " + list);
+      tell(Level::Ok, "'" + host + "' resolves to " + list);
   }
   const std::string raft_host = host_of(options_.raft_adv_addr);
   const bool loopback = raft_host == "localhost" || raft_host.starts_with("127.") || raft_host == "::1";
   if (loopback)
     tell(Level::Warning, "other machines cannot reach the advertised Raft address " + options_.raft_adv_addr,
-         "for a cluster on several machines give -raft-addr and -http-addr (or the -adv- flags) an address of the "
-         "network");
+         "for a cluster on several machines, set -raft-addr and -http-addr (or -raft-adv-addr and -http-adv-addr) to "
+         "addresses that the other machines can reach");
 }
 
 void Doctor::look_at_directory() {
   area_ = "directory";
   const std::string& dir = options_.data_dir;
   struct stat info {};
-  if (::stat(dir.c_str(), &info) != 0) return tell(Level::Ok, dir + " doesn't exist yet; the first start makes it");
-  if (!S_ISDIR(info.st_mode)) return tell(Level::Bad, dir + " is not a directory", "name another data directory");
+  if (::stat(dir.c_str(), &info) != 0)
+    return tell(Level::Ok, dir + " does not exist yet; the node creates it at startup");
+  if (!S_ISDIR(info.st_mode))
+    return tell(Level::Bad, dir + " is not a directory", "specify a different data directory");
   if (::access(dir.c_str(), R_OK | W_OK | X_OK) != 0)
-    return tell(Level::Bad, dir + " cannot be written by user " + std::to_string(::geteuid()),
-                "chown or chmod it, or run the doctor as the user of the node");
+    return tell(Level::Bad, dir + " is not writable by user " + std::to_string(::geteuid()),
+                "fix its owner or permissions, or run doctor as the user that runs the node");
   {
     const Result<io::DirectoryLock> lock = io::DirectoryLock::take(dir);
     running_ = !lock && lock.error().code == Errc::AlreadyExists;
     if (!lock && !running_)
-      return tell(Level::Bad, "the lock cannot be taken: " + lock.error().text(), "chown or chmod the files in " + dir);
+      return tell(Level::Bad, "cannot lock the data directory: " + lock.error().text(),
+                  "fix the owner or permissions of the files in " + dir);
   }
   if (running_) tell(Level::Ok, "a node is running on " + dir);
   const Result<std::optional<store::NodeFile>> node = store::read_node_file(disk_, dir);
   if (!node)
     return tell(Level::Bad, node.error().text(),
-                "restore node.json from a copy of this directory, or empty the directory and let the node join anew");
+                "restore node.json from a copy of this directory, or replace the node (docs/clustering.md)");
   if (!*node && disk_.exists(dir + "/raft.db").value_or(false))
-    return tell(Level::Bad, dir + " holds the data of rqlite v10 or older, which is in another format",
-                "import it first: rqlited import");
-  if (!*node) return tell(Level::Ok, dir + " holds no node yet");
+    return tell(Level::Bad, dir + " contains data of rqlite v10 or older, which has not been imported yet",
+                "the node imports it in place at startup; read docs/migrating.md before you start it");
+  if (!*node) return tell(Level::Ok, dir + " contains no node data yet");
   if ((*node)->node_id != options_.node_id)
-    tell(Level::Warning, "the directory belongs to node " + (*node)->node_id + ", the flags say " + options_.node_id,
-         "name the directory of this node, or give -node-id " + (*node)->node_id);
-  tell(Level::Ok, dir + " is that of node " + (*node)->node_id);
+    tell(Level::Warning,
+         "the directory belongs to node " + (*node)->node_id + ", but the configured node ID is " + options_.node_id,
+         "specify this node's data directory, or use -node-id " + (*node)->node_id);
+  tell(Level::Ok, dir + " belongs to node " + (*node)->node_id);
 }
 
 // The time of a small synced write is the time of a commit.
@@ -171,15 +176,16 @@ void Doctor::look_at_disk() {
   if (::statfs(dir.c_str(), &system) == 0) {
     const auto kind = static_cast<unsigned long>(system.f_type);
     if (kind == 0x01021994)
-      tell(Level::Warning, dir + " is in memory (tmpfs): nothing survives a restart of the machine", "use a disk");
+      tell(Level::Warning, dir + " is in memory (tmpfs): its data is lost when the machine restarts",
+           "put the data directory on a local disk");
     if (kind == 0x6969 || kind == 0xff534d42 || kind == 0xfe534d42)
       tell(Level::Warning, dir + " is on a network file system",
-           "use a local disk: locks and syncs of network file systems are slow and often wrong");
+           "use a local disk: locking and fsync are slow and often unreliable on network file systems");
   }
   if (const Result<std::uint64_t> free = disk_.free_bytes(dir); free) {
     const std::string text = friendly_size(*free) + " free";
     if (*free < kFreeBytesMin)
-      tell(Level::Bad, text, "make room: writes are refused when the disk is full");
+      tell(Level::Bad, text, "free disk space: writes are rejected when the disk is full");
     else
       tell(Level::Ok, text);
   }
@@ -188,8 +194,8 @@ void Doctor::look_at_disk() {
   {
     Result<std::unique_ptr<io::File>> file = disk_.open(path, io::OpenMode::CreateNew);
     if (!file)
-      return tell(Level::Bad, "no file can be made in " + dir + ": " + file.error().text(),
-                  "chown or chmod the directory");
+      return tell(Level::Bad, "cannot create a file in " + dir + ": " + file.error().text(),
+                  "fix the owner or permissions of the directory");
     const std::string page(4096, 'd');
     Result<> done = (*file)->extend_with_zeros(page.size() * kSyncs);
     if (done) done = (*file)->sync();
@@ -201,39 +207,39 @@ void Doctor::look_at_disk() {
     }
     (void)disk_.remove(path);
     if (!done)
-      return tell(Level::Bad, "a synced write failed: " + done.error().text(),
-                  "look at the kernel log; replace the disk");
+      return tell(Level::Bad, "a test write with fsync failed: " + done.error().text(),
+                  "check the free space and the kernel log (dmesg); replace the disk if it has I/O errors");
   }
   std::ranges::sort(times);
   const auto median = times[times.size() / 2], worst = times.back();
-  const std::string text = "a synced write takes " + go_duration_text(median) + " (median of " +
-                           std::to_string(kSyncs) + "), " + go_duration_text(worst) + " at worst";
+  const std::string text = "fsync latency is " + go_duration_text(median) + " (median of " + std::to_string(kSyncs) +
+                           "), " + go_duration_text(worst) + " maximum";
   if (median > 20ms)
     tell(Level::Warning, text,
-         "each commit waits for one: use an SSD, or a disk with a write cache that survives power loss");
+         "every commit waits for an fsync: use an SSD, or a disk with a power-loss-protected write cache");
   else if (worst > 500ms)
-    tell(Level::Warning, text, "look for other users of this disk: such pauses make leaders lose their followers");
+    tell(Level::Warning, text,
+         "check for other processes that use this disk: stalls this long can trigger leader elections");
   else
     tell(Level::Ok, text);
   if (median < 5us)
-    tell(Level::Warning, "syncs this fast don't reach a disk",
-         "check that the file system isn't mounted with nobarrier, and that the virtual disk isn't set to ignore "
-         "flushes");
+    tell(Level::Warning, "fsync is too fast to be reaching the disk; a power failure could lose committed writes",
+         "check that the file system is not mounted with nobarrier and that the virtual disk does not ignore flushes");
 }
 
 void Doctor::look_at_port(const char* what, const char* flag, const std::string& addr) {
   const Result<> bound = can_bind(addr, kNameTime);
   const std::string whose = std::string(what) + " address " + addr;
   if (bound && running_)
-    return tell(Level::Warning, whose + " is free although a node runs on this directory",
-                "give the doctor the flags of that node");
+    return tell(Level::Warning, whose + " is free, although a node is running on this directory",
+                "run doctor with the same configuration as that node");
   if (bound) return tell(Level::Ok, whose + " is free");
   if (bound.error().code != Errc::AlreadyExists)
     return tell(Level::Bad, whose + " cannot be bound: " + bound.error().detail,
-                std::string("name an address of this machine with ") + flag);
-  if (running_) return tell(Level::Ok, whose + " is in use, by the node it seems");
-  tell(Level::Bad, whose + " is in use by another program",
-       std::string("stop it (ss -ltnp shows it), or choose another port with ") + flag);
+                std::string("specify an address of this machine with ") + flag);
+  if (running_) return tell(Level::Ok, whose + " is in use, presumably by the running node");
+  tell(Level::Bad, whose + " is in use by another process",
+       std::string("stop that process (ss -ltnp shows it), or choose another port with ") + flag);
 }
 
 void Doctor::look_at_ports() {
@@ -248,30 +254,32 @@ void Doctor::look_at_certificates(const char* side, const std::string& cert, con
   area_ = "certificates";
   const std::string flag = std::string("-") + side + "-";
   const Result<CertificateFacts> facts = read_certificate(cert);
-  if (!facts) return tell(Level::Bad, facts.error().text(), "give " + flag + "cert a PEM file");
+  if (!facts) return tell(Level::Bad, facts.error().text(), "set " + flag + "cert to a certificate file in PEM format");
   const auto left = std::chrono::duration_cast<std::chrono::hours>(facts->not_after - clock_.wall());
   const std::string who = cert + " (CN " + facts->subject + ")";
-  static constexpr const char* kRenew = "renew it; a running node takes the new files without restart";
+  static constexpr const char* kRenew = "renew the certificate; a running node reloads the files without a restart";
   if (left.count() < 0)
-    tell(Level::Bad, who + " expired " + rfc3339_text(facts->not_after), kRenew);
+    tell(Level::Bad, who + " expired at " + rfc3339_text(facts->not_after), kRenew);
   else if (left < 24h * 21)
     tell(Level::Warning, who + " expires in " + std::to_string(left.count() / 24) + " days", kRenew);
   else
     tell(Level::Ok, who + " is valid for " + std::to_string(left.count() / 24) + " days");
   if (facts->not_before > clock_.wall())
-    tell(Level::Bad, who + " is not valid before " + rfc3339_text(facts->not_before), "set the clock, or wait");
+    tell(Level::Bad, who + " is not valid before " + rfc3339_text(facts->not_before),
+         "check the system clock, or wait until then");
   if (const Result<> fits = key_fits(cert, key); !fits)
-    tell(Level::Bad, fits.error().detail, "give " + flag + "key the key of that certificate");
+    tell(Level::Bad, fits.error().detail, "set " + flag + "key to the private key of that certificate");
   if (!ca.empty() && verified_by_ca) {
     if (const Result<> good = is_vouched_for(cert, ca); !good)
-      tell(Level::Bad, ca + " doesn't vouch for " + cert + ": " + good.error().detail,
-           "sign the certificates of all nodes by the CA in " + flag + "ca-cert");
+      tell(Level::Bad, ca + " does not verify " + cert + ": " + good.error().detail,
+           "sign the certificates of all nodes with the CA in " + flag + "ca-cert");
   }
   if (!host.empty() && !names_host(cert, host)) {
     std::string names;
     for (const std::string& name : facts->names) names += (names.empty() ? "" : ", ") + name;
-    tell(Level::Warning, who + " doesn't name '" + host + "' (it names: " + (names.empty() ? "nothing" : names) + ")",
-         std::string("put the host into the certificate's subject alternative names") +
+    tell(Level::Warning,
+         who + " is not valid for host '" + host + "' (valid for: " + (names.empty() ? "nothing" : names) + ")",
+         std::string("add the host to the certificate's subject alternative names") +
              (side[0] == 'n' ? ", or set -node-verify-server-name" : ""));
   }
 }
@@ -283,7 +291,8 @@ void Doctor::compare_clocks(const std::string& peer, const std::string& date) {
   const auto theirs = WallTime(std::chrono::seconds(::timegm(&parts)));
   const auto apart = std::chrono::abs(std::chrono::duration_cast<std::chrono::seconds>(clock_.wall() - theirs));
   if (apart > 3s)
-    tell(Level::Warning, "the clock of " + peer + " is " + std::to_string(apart.count()) + " s apart from this one",
+    tell(Level::Warning,
+         "the clock of " + peer + " differs by " + std::to_string(apart.count()) + " s from this machine's clock",
          "run chrony or ntpd on all nodes");
 }
 
@@ -303,14 +312,14 @@ void Doctor::look_at_apply(const std::string& apply_json) {
   };
   tell(Level::Bad,
        "a write has blocked all others for " + text("elapsed") + ", index " + text("index") + ": " + text("statement"),
-       "if it is a mistake, find its ID with .activity in the shell and stop it with .cancel ID; otherwise wait");
+       "to stop it, find its ID with .activity in the shell and run .cancel ID; otherwise wait for it to finish");
 }
 
 void Doctor::look_at_members(const std::string& nodes_json) {
   rapidjson::Document document;
   document.Parse<rapidjson::kParseIterativeFlag>(nodes_json.data(), nodes_json.size());
   if (document.HasParseError() || !document.IsObject())
-    return tell(Level::Warning, "the node's answer to /nodes cannot be read");
+    return tell(Level::Warning, "the node's response to /nodes is not a JSON object");
   std::size_t voters = 0, reached = 0;
   std::string leader;
   for (const auto& [id, node] : document.GetObject()) {
@@ -325,10 +334,10 @@ void Doctor::look_at_members(const std::string& nodes_json) {
     reached += is("voter") && is("reachable") ? 1 : 0;
     if (is("leader")) leader = id.GetString();
     if (!is("reachable"))
-      tell(
-          Level::Warning,
-          std::string("node ") + id.GetString() + " at " + text("addr") + " cannot be reached: " + text("error"),
-          "start it, or open the port between the machines; a node that is gone for good is removed by DELETE /remove");
+      tell(Level::Warning,
+           std::string("node ") + id.GetString() + " at " + text("addr") + " cannot be reached: " + text("error"),
+           "start it, or open its Raft port in the firewall; if it is permanently lost, remove it with .remove ID in "
+           "the shell");
     const std::string api = text("api_addr");
     if (api.starts_with("http://"))
       if (const Result<web::Response> answer = get(api + "/readyz?noleader", kProbeTime))
@@ -339,18 +348,18 @@ void Doctor::look_at_members(const std::string& nodes_json) {
                            std::to_string(quorum) + " needed";
   if (reached < quorum)
     tell(Level::Bad, "no quorum: " + seen,
-         "start the missing nodes; if they are lost for good, put raft/peers.json into each data directory that is "
-         "left and restart");
+         "start the missing nodes; if they are permanently lost, see \"Recover from quorum loss\" in docs/recovery.md");
   else if (leader.empty())
     tell(Level::Warning, seen + ", but no leader",
-         "wait a few seconds and look again; then read the logs of the nodes");
+         "an election may be in progress: retry in a few seconds, then check the logs of the nodes");
   else if (voters > 1 && reached == quorum)
-    tell(Level::Warning, seen + ", leader " + leader + ": one more lost node stops writes",
-         "bring the missing nodes back");
+    tell(Level::Warning, seen + ", leader " + leader + ": one more failure causes quorum loss",
+         "start or replace the missing nodes");
   else
     tell(Level::Ok, seen + ", leader " + leader);
   if (voters == 2 || voters == 4)
-    tell(Level::Warning, std::to_string(voters) + " voters stand no more losses than " + std::to_string(voters - 1),
+    tell(Level::Warning,
+         std::to_string(voters) + " voters tolerate no more failures than " + std::to_string(voters - 1),
          "use an odd number of voters");
 }
 
@@ -360,35 +369,35 @@ void Doctor::look_at_cluster() {
     if (addr == options_.raft_adv_addr || addr == options_.raft_addr) continue;
     const Result<> reached = reach(addr, kProbeTime);
     if (reached)
-      tell(Level::Ok, "join address " + addr + " takes connections");
+      tell(Level::Ok, "join address " + addr + " accepts connections");
     else
       tell(Level::Bad, "join address " + addr + " cannot be reached: " + reached.error().detail,
            "start that node first, or open its Raft port in the firewall");
   }
   if (!running_) return;
   if (!options_.http_cert.empty())
-    return tell(Level::Ok,
-                "the node speaks HTTPS: ask https://" + options_.http_adv_addr + "/nodes and /readyz for its cluster");
+    return tell(Level::Ok, "cluster checks are skipped because the node uses HTTPS; request https://" +
+                               options_.http_adv_addr + "/nodes and /readyz yourself");
   const std::string url = http_url(false, options_.http_adv_addr);
   const Result<web::Response> ready = get(url + "/readyz", 2 * kProbeTime);
   if (!ready)
-    return tell(Level::Bad, "the node doesn't answer at http://" + ready.error().detail,
-                "read its log; give the doctor its flags");
+    return tell(Level::Bad, "the node does not respond at http://" + ready.error().detail,
+                "check its log, and run doctor with the same configuration as the node");
   if (ready->status == 503)
     tell(Level::Bad, "the node is not ready: " + ready->body.substr(ready->body.rfind('\n') + 1),
-         "see the lines below, and the node's log");
+         "see the findings below and the node's log");
   if (ready->status == 200) tell(Level::Ok, "the node is ready");
   if (const Result<web::Response> apply = get(url + "/status?key=store.apply", 2 * kProbeTime))
     look_at_apply(apply->body);
   const Result<web::Response> nodes = get(url + "/nodes?nonvoters&timeout=2s", 2 * kProbeTime);
   if (nodes && nodes->status == 401)
-    return tell(Level::Warning, "the node wants credentials for /nodes",
-                "ask it yourself, with a user that has the permission status");
+    return tell(Level::Warning, "membership checks are skipped because /nodes requires authentication",
+                "run .nodes in the shell as a user with the status permission");
   if (nodes && nodes->status == 200) return look_at_members(nodes->body);
   tell(Level::Warning,
-       "the node doesn't say who its members are: " +
+       "cannot get the cluster membership from /nodes: " +
            (nodes ? "status " + std::to_string(nodes->status) : nodes.error().detail),
-       "read its log");
+       "check the node's log");
 }
 
 }  // namespace

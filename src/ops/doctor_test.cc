@@ -92,10 +92,11 @@ TEST(Doctor, SaysWhatIsWrongWithCertificates) {
             std::string::npos);
   EXPECT_NE(told_of(files, "old.pem", "old.key", ca).find(" expired "), std::string::npos);
   EXPECT_NE(told_of(files, "young.pem", "young.key", ca).find(" is not valid before "), std::string::npos);
-  EXPECT_NE(told_of(files, "good.pem", "soon.key", ca).find("is not that of the certificate"), std::string::npos);
-  EXPECT_NE(told_of(files, "good.pem", "good.key", others.path("ca.pem")).find("doesn't vouch for"), std::string::npos);
-  EXPECT_NE(told_of(files, "named.pem", "named.key", ca).find("doesn't name '127.0.0.1' (it names: elsewhere)"),
-            std::string::npos);
+  EXPECT_NE(told_of(files, "good.pem", "soon.key", ca).find("does not match the certificate"), std::string::npos);
+  EXPECT_NE(told_of(files, "good.pem", "good.key", others.path("ca.pem")).find("does not verify"), std::string::npos);
+  EXPECT_NE(
+      told_of(files, "named.pem", "named.key", ca).find("is not valid for host '127.0.0.1' (valid for: elsewhere)"),
+      std::string::npos);
   EXPECT_NE(told_of(files, "nosuch.pem", "good.key", ca).find("[BAD!] certificates: "), std::string::npos);
 }
 

@@ -31,20 +31,20 @@ std::string_view flag(bool value) { return value ? "true" : "false"; }
 
 void put_process(Exposition& out, const MetricsSources& sources) {
   const std::string version = sources.node.identity().version;
-  out.gauge("rqlite_build_info", "What runs; always 1.");
+  out.gauge("rqlite_build_info", "Build information in labels; the value is always 1.");
   out.sample(std::uint64_t{1},
              {{"version", version}, {"commit", sources.commit}, {"sqlite_version", sqlite3_libversion()}});
-  out.gauge("process_start_time_seconds", "Start of the process, Unix time.",
+  out.gauge("process_start_time_seconds", "Start time of the process, in seconds since the Unix epoch.",
             seconds(sources.started.time_since_epoch()));
   rusage usage{};
   ::getrusage(RUSAGE_SELF, &usage);
   const auto total = [](const timeval& user, const timeval& system) {
     return static_cast<double>(user.tv_sec + system.tv_sec) + static_cast<double>(user.tv_usec + system.tv_usec) * 1e-6;
   };
-  out.counter("process_cpu_seconds_total", "Processor time used.", total(usage.ru_utime, usage.ru_stime));
+  out.counter("process_cpu_seconds_total", "User and system CPU time used.", total(usage.ru_utime, usage.ru_stime));
   const Memory memory = memory_in_use();
-  out.gauge("process_resident_memory_bytes", "Memory in use.", memory.resident);
-  out.gauge("process_virtual_memory_bytes", "Address space in use.", memory.address_space);
+  out.gauge("process_resident_memory_bytes", "Resident memory size.", memory.resident);
+  out.gauge("process_virtual_memory_bytes", "Virtual memory size.", memory.address_space);
   std::uint64_t files = 0;
   if (DIR* dir = ::opendir("/proc/self/fd")) {
     while (::readdir(dir) != nullptr) ++files;
@@ -54,26 +54,27 @@ void put_process(Exposition& out, const MetricsSources& sources) {
   out.gauge("process_open_fds", "Open file descriptors.", files > 3 ? files - 3 : 0);
   rlimit limit{};
   ::getrlimit(RLIMIT_NOFILE, &limit);
-  out.gauge("process_max_fds", "Limit of open file descriptors.", static_cast<std::uint64_t>(limit.rlim_cur));
+  out.gauge("process_max_fds", "Maximum number of open file descriptors.", static_cast<std::uint64_t>(limit.rlim_cur));
 }
 
 void put_memory(Exposition& out) {
   const MemoryBudget::Stats stats = process_budget().stats();
-  out.gauge("rqlite_memory_limit_bytes", "Memory that the process may use.", std::uint64_t{stats.limit});
-  out.gauge("rqlite_memory_budget_bytes", "The part of it for requests and results.", std::uint64_t{stats.capacity});
-  out.gauge("rqlite_memory_reserved_bytes", "The part of the budget that is in use.");
+  out.gauge("rqlite_memory_limit_bytes", "Memory limit of the process.", std::uint64_t{stats.limit});
+  out.gauge("rqlite_memory_budget_bytes", "Memory budget for requests and results.", std::uint64_t{stats.capacity});
+  out.gauge("rqlite_memory_reserved_bytes", "Memory reserved from the budget.");
   out.sample(std::uint64_t{stats.work}, {{"use", "work"}});
   out.sample(std::uint64_t{stats.buffers}, {{"use", "buffer"}});
-  out.gauge("rqlite_memory_waiting_requests", "Requests that wait for memory.", std::uint64_t{stats.waiting});
+  out.gauge("rqlite_memory_waiting_requests", "Requests waiting for memory.", std::uint64_t{stats.waiting});
   out.counter("rqlite_memory_waits_total", "Requests that had to wait for memory.", stats.waits);
-  out.counter("rqlite_memory_refusals_total", "Requests that were refused for lack of memory.", stats.refusals);
+  out.counter("rqlite_memory_refusals_total", "Requests rejected for lack of memory.", stats.refusals);
   const SpillUsage spilled = spill_usage();
   out.gauge("rqlite_spill_files", "Temporary files that hold large results.", std::uint64_t{spilled.files});
-  out.gauge("rqlite_spill_bytes", "Their size.", std::uint64_t{spilled.bytes});
+  out.gauge("rqlite_spill_bytes", "Total size of the temporary files that hold large results.",
+            std::uint64_t{spilled.bytes});
 }
 
 void put_http(Exposition& out, const MetricsSources& sources) {
-  out.histogram("rqlite_http_request_seconds", "From a request's arrival until its answer is ready to be sent.");
+  out.histogram("rqlite_http_request_seconds", "Request latency, from arrival until the response is ready to be sent.");
   const auto labels_of = [](const http::EndpointStats& stats) {
     Labels labels{{"endpoint", stats.endpoint}};
     if (!stats.level.empty()) labels.emplace_back("level", stats.level);
@@ -85,7 +86,7 @@ void put_http(Exposition& out, const MetricsSources& sources) {
     if (stats->in_flight.load(std::memory_order_relaxed) > 0 || stats->seconds.snapshot().count > 0)
       used.push_back(stats.get());
   for (const http::EndpointStats* stats : used) out.times(stats->seconds, labels_of(*stats));
-  out.counter("rqlite_http_requests_total", "Answered requests, by status code (other: any not listed).");
+  out.counter("rqlite_http_requests_total", "Completed requests, by status code (other: any code not listed).");
   for (const http::EndpointStats* stats : used) {
     for (std::size_t i = 0; i < http::EndpointStats::kCodes.size(); ++i) {
       const std::uint64_t count = stats->codes[i].load(std::memory_order_relaxed);
@@ -97,19 +98,19 @@ void put_http(Exposition& out, const MetricsSources& sources) {
       out.sample(count, labels);
     }
   }
-  out.gauge("rqlite_http_in_flight", "Requests under way.");
+  out.gauge("rqlite_http_in_flight", "Requests in progress.");
   for (const http::EndpointStats* stats : used)
     out.sample(stats->in_flight.load(std::memory_order_relaxed), labels_of(*stats));
   out.gauge("rqlite_http_connections", "Open client connections.", std::uint64_t{sources.server.connections()});
-  out.gauge("rqlite_tls_cert_expiry_seconds", "Until the certificate file of a port expires; negative: since.");
+  out.gauge("rqlite_tls_cert_expiry_seconds", "Time until a port's TLS certificate expires; negative after expiry.");
   for (const auto& [port, path] : {std::pair("http", sources.http_cert), std::pair("node", sources.node_cert)}) {
     if (path.empty()) continue;
     if (const Result<CertificateFacts> facts = read_certificate(path))
       out.sample(seconds(facts->not_after - sources.node.clock().wall()), {{"port", port}});
   }
   const http::WriteQueue& queue = sources.api.queue();
-  out.gauge("rqlite_queue_depth", "Queued writes (?queue) that wait.", std::uint64_t{queue.waiting()});
-  out.gauge("rqlite_queue_capacity", "Room for queued writes.", std::uint64_t{queue.options().capacity});
+  out.gauge("rqlite_queue_depth", "Queued writes (?queue) waiting to be committed.", std::uint64_t{queue.waiting()});
+  out.gauge("rqlite_queue_capacity", "Capacity of the write queue.", std::uint64_t{queue.options().capacity});
 }
 
 void put_raft(Exposition& out, const MetricsSources& sources, const store::Store& store, const replica::View& view) {
@@ -118,40 +119,43 @@ void put_raft(Exposition& out, const MetricsSources& sources, const store::Store
   const bool leads = view.role == raft::Role::Leader && !view.broken;
   const bool candidate = view.role == raft::Role::Candidate || view.role == raft::Role::PreCandidate;
   const std::string_view state = view.broken ? "Shutdown" : leads ? "Leader" : candidate ? "Candidate" : "Follower";
-  out.gauge("rqlite_raft_state", "1 for the present state.");
+  out.gauge("rqlite_raft_state", "1 for this node's current Raft state, 0 for the others.");
   for (const std::string_view name : {"Leader", "Follower", "Candidate", "Shutdown"})
     out.sample(std::uint64_t{name == state}, {{"state", name}});
-  out.gauge("rqlite_raft_is_leader", "Whether this node leads.", std::uint64_t{leads});
-  out.gauge("rqlite_raft_has_leader", "Whether this node knows a leader.",
+  out.gauge("rqlite_raft_is_leader", "Whether this node is the leader.", std::uint64_t{leads});
+  out.gauge("rqlite_raft_has_leader", "Whether this node knows the current leader.",
             std::uint64_t{static_cast<bool>(view.leader)});
-  out.gauge("rqlite_raft_is_voter", "Whether this node votes.",
+  out.gauge("rqlite_raft_is_voter", "Whether this node is a voter.",
             std::uint64_t{view.conf.is_voter(sources.node.identity().raft_id)});
-  out.gauge("rqlite_raft_voters", "Voters of the cluster.", std::uint64_t{view.conf.voters.size()});
-  out.gauge("rqlite_raft_members", "Members of the cluster.", std::uint64_t{view.record.members.all().size()});
-  out.gauge("rqlite_raft_term", "Present term.", view.term.value);
-  out.gauge("rqlite_raft_commit_index", "Newest entry known to be committed.", replica.commit().value);
-  out.gauge("rqlite_raft_applied_index", "Newest entry in the database.", replica.applied().value);
-  out.gauge("rqlite_raft_last_log_index", "Newest entry in the log.",
+  out.gauge("rqlite_raft_voters", "Number of voters in the cluster.", std::uint64_t{view.conf.voters.size()});
+  out.gauge("rqlite_raft_members", "Number of nodes in the cluster, including non-voters.",
+            std::uint64_t{view.record.members.all().size()});
+  out.gauge("rqlite_raft_term", "Current Raft term.", view.term.value);
+  out.gauge("rqlite_raft_commit_index", "Index of the last log entry known to be committed.", replica.commit().value);
+  out.gauge("rqlite_raft_applied_index", "Index of the last log entry applied to the database.",
+            replica.applied().value);
+  out.gauge("rqlite_raft_last_log_index", "Index of the last log entry.",
             std::max(view.last_index, replica.commit()).value);
   const std::uint64_t first = replica.log_first().value;
-  out.gauge("rqlite_raft_last_snapshot_index", "Newest entry that the log no longer holds.", first > 0 ? first - 1 : 0);
-  out.gauge("rqlite_raft_log_bytes", "The log on disk.", replica.log_bytes());
-  out.gauge("rqlite_raft_lag_entries", "Entries committed as far as this node knows, and not applied.",
+  out.gauge("rqlite_raft_last_snapshot_index", "Index of the last entry removed by log compaction.",
+            first > 0 ? first - 1 : 0);
+  out.gauge("rqlite_raft_log_bytes", "Size of the Raft log on disk.", replica.log_bytes());
+  out.gauge("rqlite_raft_lag_entries", "Log entries known to be committed but not yet applied on this node.",
             replica.commit().value - std::min(replica.commit(), replica.applied()).value);
-  out.gauge("rqlite_raft_fsm_pending", "Committed entries that wait for the apply thread.",
+  out.gauge("rqlite_raft_fsm_pending", "Committed entries waiting for the apply thread.",
             std::uint64_t{replica.apply_pending()});
   const std::optional<replica::RunningEntry> applying = replica.running_entry();
-  out.gauge("rqlite_raft_apply_running_seconds", "How long the entry on the apply thread has been running; 0: none is.",
+  out.gauge("rqlite_raft_apply_running_seconds", "Time spent so far applying the current log entry; 0 when idle.",
             applying ? seconds(applying->elapsed) : 0.0);
-  out.gauge("rqlite_raft_queued_bytes", "Leader: bytes of writes that wait for the log or for their commit.",
+  out.gauge("rqlite_raft_queued_bytes", "Leader: size of the writes waiting to be appended to the log or committed.",
             std::uint64_t{view.queued_bytes});
   if (const auto contact = replica.leader_contact(); contact && !leads)
-    out.gauge("rqlite_raft_last_contact_seconds", "Follower: since the leader was heard last.",
+    out.gauge("rqlite_raft_last_contact_seconds", "Follower: time since the last contact with the leader.",
               seconds(now - *contact));
-  out.gauge("rqlite_raft_healthy", "0: Raft or the apply of its entries is stopped on this node.",
+  out.gauge("rqlite_raft_healthy", "0 if Raft or the apply thread has stopped on this node, otherwise 1.",
             std::uint64_t{!view.broken && !replica.apply_error()});
 
-  out.gauge("rqlite_raft_peer_lag_entries", "Leader: entries that a member doesn't have yet.");
+  out.gauge("rqlite_raft_peer_lag_entries", "Leader: log entries not yet replicated to a peer.");
   const auto each_peer = [&](const auto& tell) {
     if (!leads) return;
     for (const raft::PeerStatus& peer : view.peers)
@@ -161,45 +165,48 @@ void put_raft(Exposition& out, const MetricsSources& sources, const store::Store
   each_peer([&](const raft::PeerStatus& peer, const Labels& labels) {
     out.sample(view.last_index.value - std::min(view.last_index, peer.match).value, labels);
   });
-  out.gauge("rqlite_raft_peer_match_index", "Leader: newest entry that a member is known to have.");
+  out.gauge("rqlite_raft_peer_match_index", "Leader: index of the last entry known to be replicated to a peer.");
   each_peer([&](const raft::PeerStatus& peer, const Labels& labels) { out.sample(peer.match.value, labels); });
-  out.gauge("rqlite_raft_peer_reachable", "Leader: whether a member was heard within the last election timeout.");
+  out.gauge("rqlite_raft_peer_reachable", "Leader: whether a peer responded within the last election timeout.");
   each_peer([&](const raft::PeerStatus& peer, const Labels& labels) {
     out.sample(std::uint64_t{peer.recent_active}, labels);
   });
-  out.gauge("rqlite_raft_peer_last_contact_seconds", "Leader: since a member was heard last.");
+  out.gauge("rqlite_raft_peer_last_contact_seconds", "Leader: time since the last contact with a peer.");
   each_peer([&](const raft::PeerStatus& peer, const Labels& labels) {
     const auto heard = view.contacts.find(peer.id);
     if (heard != view.contacts.end()) out.sample(seconds(now - heard->second), labels);
   });
-  out.gauge("rqlite_peer_connections", "Connections for calls to other nodes.");
+  out.gauge("rqlite_peer_connections", "RPC connections to other nodes.");
   for (const transport::Transport::PoolStats& pool : sources.node.transport().pool_stats())
     out.sample(std::int64_t{pool.open}, {{"addr", pool.addr}});
 }
 
 void put_stages(Exposition& out, const store::Store& store) {
   const replica::Stats& stats = store.replica().stats();
-  out.histogram("rqlite_raft_queue_seconds", "Leader: a write from its arrival until it is part of a group entry.");
+  out.histogram("rqlite_raft_queue_seconds",
+                "Leader: time from the arrival of a write until it is batched into a log entry.");
   out.times(stats.queue);
-  out.histogram("rqlite_raft_commit_seconds", "Leader: a group entry from then until it is committed.");
+  out.histogram("rqlite_raft_commit_seconds", "Leader: time from proposing a log entry until it is committed.");
   out.times(stats.commit);
-  out.histogram("rqlite_raft_append_seconds", "A batch of the log: its writes.");
+  out.histogram("rqlite_raft_append_seconds", "Time to write a batch of entries to the Raft log.");
   out.times(stats.append);
-  out.histogram("rqlite_raft_fsync_seconds", "A batch of the log: its sync to disk.");
+  out.histogram("rqlite_raft_fsync_seconds", "Time to sync a batch of log entries to disk.");
   out.times(stats.fsync);
-  out.histogram("rqlite_raft_apply_seconds", "An entry: its transaction in the database.");
+  out.histogram("rqlite_raft_apply_seconds", "Time to apply a log entry to the database.");
   out.times(stats.apply);
-  out.histogram("rqlite_raft_read_index_seconds", "Linearizable reads: until a majority confirmed the leader.");
+  out.histogram("rqlite_raft_read_index_seconds", "Time a linearizable read waits for a quorum to confirm the leader.");
   out.times(stats.read_index);
-  out.counter("rqlite_raft_groups_total", "Group entries proposed here.", stats.groups.value());
-  out.counter("rqlite_raft_proposals_total", "Writes in them.", stats.proposals.value());
-  out.counter("rqlite_raft_group_bytes_total", "Bytes of them.", stats.group_bytes.value());
-  out.counter("rqlite_raft_entries_applied_total", "Entries applied here.", stats.entries_applied.value());
-  out.counter("rqlite_raft_elections_total", "Elections begun here.", stats.elections.value());
-  out.counter("rqlite_raft_proposals_expired_total",
-              "Writes that found no place in the log within -raft-apply-timeout.", stats.expired.value());
+  out.counter("rqlite_raft_groups_total", "Log entries with batched writes proposed by this node.",
+              stats.groups.value());
+  out.counter("rqlite_raft_proposals_total", "Writes proposed by this node.", stats.proposals.value());
+  out.counter("rqlite_raft_group_bytes_total", "Size of the batched writes proposed by this node.",
+              stats.group_bytes.value());
+  out.counter("rqlite_raft_entries_applied_total", "Log entries applied by this node.", stats.entries_applied.value());
+  out.counter("rqlite_raft_elections_total", "Elections started by this node.", stats.elections.value());
+  out.counter("rqlite_raft_proposals_expired_total", "Writes not appended to the log within -raft-apply-timeout.",
+              stats.expired.value());
   out.histogram("rqlite_sql_read_seconds",
-                "A request of reads, where it ran: on a net thread, in the read pool, at its place in the log.");
+                "Execution time of read requests, by where they ran: network thread, read pool or Raft log.");
   out.times(store.read_times().inline_reads, {{"where", "net"}});
   out.times(store.read_times().pool_reads, {{"where", "pool"}});
   out.times(store.read_times().strong_reads, {{"where", "log"}});
@@ -208,49 +215,55 @@ void put_stages(Exposition& out, const store::Store& store) {
 
 void put_transactions(Exposition& out, const store::Store& store) {
   const transaction::Transactions::Stats stats = store.transactions().stats();
-  out.gauge("rqlite_transactions_open", "Transactions over several requests that are open on this node.",
+  out.gauge("rqlite_transactions_open", "Interactive transactions open on this node.",
             static_cast<std::uint64_t>(stats.open));
-  out.counter("rqlite_transactions_total", "Transactions over several requests, by how they ended.");
+  out.counter("rqlite_transactions_total", "Finished interactive transactions, by outcome.");
   out.sample(stats.committed, {{"end", "committed"}});
   out.sample(stats.rolled_back, {{"end", "rolled_back"}});
   out.sample(stats.timed_out, {{"end", "timed_out"}});
   out.sample(stats.lost, {{"end", "lost"}});
   out.sample(stats.refused, {{"end", "refused"}});
-  out.counter("rqlite_transactions_busy_total", "Times that one got no turn to write in time.", stats.busy);
-  out.counter("rqlite_transactions_moved_total", "Times that one was run again on a newer state, unseen by its client.",
-              stats.moved);
-  out.counter("rqlite_writes_held_back_total", "Writes that waited for the end of a transaction.",
+  out.counter("rqlite_transactions_busy_total",
+              "Times an interactive transaction timed out waiting for the write lock.", stats.busy);
+  out.counter("rqlite_transactions_moved_total",
+              "Times an interactive transaction was transparently replayed on a newer snapshot.", stats.moved);
+  out.counter("rqlite_writes_held_back_total",
+              "Writes that waited for an interactive transaction to release the write lock.",
               stats.gate.held_back_ever);
 }
 
 void put_database(Exposition& out, const store::Store& store) {
   const std::string path = store.data_dir() + "/db.sqlite";
   const store::DatabaseFacts facts = store.database_facts();
-  out.gauge("rqlite_db_bytes", "Size of the database: its pages.", std::int64_t{facts.page_count * facts.page_size});
+  out.gauge("rqlite_db_bytes", "Database size: page count times page size.",
+            std::int64_t{facts.page_count * facts.page_size});
   out.gauge("rqlite_db_file_bytes", "Size of the database file.", file_bytes(path));
   out.gauge("rqlite_db_wal_bytes", "Size of SQLite's WAL file.", file_bytes(path + "-wal"));
   out.gauge("rqlite_db_freelist_pages", "Unused pages of the database.", std::int64_t{facts.freelist_count});
   const executor::Status status = store.executor().status();
-  out.gauge("rqlite_db_wal_used_bytes", "Part of SQLite's WAL that isn't in the database file yet.", status.wal_bytes);
+  out.gauge("rqlite_db_wal_used_bytes", "Size of the part of SQLite's WAL that is not yet checkpointed.",
+            status.wal_bytes);
   out.counter("rqlite_db_checkpoints_total", "Checkpoints of SQLite's WAL.", status.checkpoints);
-  out.gauge("rqlite_db_durable_index", "Newest entry that is in the database for good, power loss or not.",
+  out.gauge("rqlite_db_durable_index", "Index of the last log entry that is durable in the database file.",
             status.durable.value);
   // A sample is a float of 53 bits: the chain comes in two halves, each exact.
   out.gauge("rqlite_effect_chain",
-            "Hash over what all entries wrote up to rqlite_effect_chain_index: equal on all nodes at equal indexes.");
+            "Running hash of all writes up to rqlite_effect_chain_index; equal on all nodes at the same index.");
   out.sample(status.chain >> 32, {{"half", "high"}});
   out.sample(status.chain & 0xffffffffu, {{"half", "low"}});
-  out.gauge("rqlite_effect_chain_index", "The entry up to which the effect chain goes.", status.applied.value);
+  out.gauge("rqlite_effect_chain_index", "Index of the last log entry included in rqlite_effect_chain.",
+            status.applied.value);
   const store::Scrubber::State scrub = store.integrity().scrubber().newest();
-  out.gauge("rqlite_effect_quarantined", "The database differs from the majority's: nothing is served from it.",
+  out.gauge("rqlite_effect_quarantined",
+            "1 if this node's database has diverged from the majority and is quarantined.",
             std::uint64_t{store.integrity().quarantined()});
   out.gauge("rqlite_effect_scrub_index",
-            "The entry as of which the whole database was hashed last or is being hashed; 0: not since the start.",
+            "Log index of the latest or running full consistency check; 0 if there was none since startup.",
             scrub.index.value);
   const sql::ReadPool::Stats pool = store.pool_stats();
-  out.gauge("rqlite_db_read_connections", "Open read connections of the pool.", std::uint64_t{pool.connections});
+  out.gauge("rqlite_db_read_connections", "Open connections in the read pool.", std::uint64_t{pool.connections});
   out.gauge("rqlite_db_read_connections_busy", "Read connections in use.", std::uint64_t{pool.busy});
-  out.gauge("rqlite_db_reads_waiting", "Reads that wait for a thread of the pool.", std::uint64_t{pool.waiting});
+  out.gauge("rqlite_db_reads_waiting", "Reads waiting for a thread of the read pool.", std::uint64_t{pool.waiting});
   out.counter("rqlite_db_read_waits_total", "Reads that waited for a connection.", std::uint64_t{pool.waits});
 }
 
@@ -258,14 +271,17 @@ void put_journal(Exposition& out, const cluster::Node& node) {
   const auto journal = node.journal();
   if (journal == nullptr) return;
   const auto held = journal->held();
-  out.gauge("rqlite_journal_on", "Whether the cluster captures what changes.", std::uint64_t{held.on});
+  out.gauge("rqlite_journal_on", "Whether the cluster records row changes in the change log.", std::uint64_t{held.on});
   if (!held.on) return;
-  out.gauge("rqlite_journal_bytes", "Size of the journal of changes.", held.bytes);
-  out.gauge("rqlite_journal_first_index", "The first entry whose changes this node holds.", held.after.next().value);
-  out.gauge("rqlite_journal_newest_index", "The newest one.", held.newest.value);
-  out.gauge("rqlite_journal_delivered_index", "Changes up to this entry were delivered (-cdc-config).",
-            held.delivered.value);
-  out.counter("rqlite_journal_dropped_total", "Entries whose changes went because the journal was full.", held.dropped);
+  out.gauge("rqlite_journal_bytes", "Size of the change log.", held.bytes);
+  out.gauge("rqlite_journal_first_index", "Index of the oldest log entry in this node's change log.",
+            held.after.next().value);
+  out.gauge("rqlite_journal_newest_index", "Index of the newest log entry in this node's change log.",
+            held.newest.value);
+  out.gauge("rqlite_journal_delivered_index",
+            "Index of the last log entry whose changes CDC has delivered (-cdc-config).", held.delivered.value);
+  out.counter("rqlite_journal_dropped_total", "Log entries whose changes were dropped because the change log was full.",
+              held.dropped);
 }
 
 void put_counters(Exposition& out, const Metrics& counters) {
@@ -323,7 +339,7 @@ std::string metrics_text(const MetricsSources& sources, const std::optional<repl
   const store::Store* store = sources.node.store_if_open();
   out.gauge("rqlite_store_open", "Whether the store is open.", std::uint64_t{store != nullptr});
   if (store != nullptr && view) {
-    out.gauge("rqlite_ready", "Whether this node's own log is applied and a leader is known.",
+    out.gauge("rqlite_ready", "Whether this node has applied its log and knows the leader.",
               std::uint64_t{store->ready() && view->leader});
     put_raft(out, sources, *store, *view);
     put_stages(out, *store);

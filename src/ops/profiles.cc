@@ -22,11 +22,11 @@ constexpr std::string_view kPrefix = "/debug/pprof";
 constexpr int kSecondsDefault = 30, kSecondsMax = 600;
 constexpr std::string_view kIndex =
     "/debug/pprof/\n\n"
-    "cmdline       command line, words separated by NUL\n"
-    "profile       processor time as collapsed stacks; ?seconds=N (30)\n"
-    "heap          statistics of malloc; allocs is the same\n"
-    "goroutine     stacks of all threads; threadcreate is the same\n\n"
-    "Not served: block, mutex, symbol, trace.\n";
+    "cmdline       command line, arguments separated by NUL\n"
+    "profile       CPU profile as collapsed stacks; ?seconds=N (default 30)\n"
+    "heap          malloc statistics (alias: allocs)\n"
+    "goroutine     stack traces of all threads (alias: threadcreate)\n\n"
+    "Not supported: block, mutex, symbol, trace.\n";
 
 // Value of seconds=N in a query string; the default without one, nullopt when it is no positive number.
 std::optional<int> seconds_of(std::string_view query) {
@@ -80,19 +80,19 @@ void Profiles::handle(std::string_view path, std::string_view query, Reply reply
   if (name == "heap" || name == "allocs") return reply(200, heap_text());
   if (name == "goroutine" || name == "threadcreate") {
     std::string text = stacks_text();
-    if (text.empty()) return reply(503, "the stacks are being taken for someone else");
+    if (text.empty()) return reply(503, "another request is collecting stack traces; retry later");
     return reply(200, std::move(text));
   }
   if (name == "block" || name == "mutex")
-    return reply(501, "not supported: waits are not sampled; /metrics has the times of each stage");
-  if (name == "symbol") return reply(501, "not supported: profiles name their functions");
+    return reply(501, "not supported: waits are not sampled; see /metrics for the latency of each stage");
+  if (name == "symbol") return reply(501, "not supported: profiles already contain function names");
   if (name == "trace") return reply(501, "not supported: there is no execution tracer");
   reply(404, "Unknown profile");
 }
 
 void Profiles::profile(std::string_view query, Reply reply) {
   const std::optional<int> seconds = seconds_of(query);
-  if (!seconds) return reply(400, "seconds is not a positive number");
+  if (!seconds) return reply(400, "seconds must be a positive number");
   const std::lock_guard lock(mutex_);
   if (stopping_) return reply(503, "node is stopping");
   if (running_) return reply(500, "Could not enable CPU profiling: cpu profiling already in use");
@@ -113,7 +113,9 @@ void Profiles::profile(std::string_view query, Reply reply) {
       const std::lock_guard done(mutex_);
       running_ = false;
     }
-    (void)contained("profile", [&] { made ? reply(200, std::move(text)) : reply(500, "Could not make the profile"); });
+    (void)contained("profile", [&] {
+      made ? reply(200, std::move(text)) : reply(500, "failed to build the profile; see the node's log");
+    });
   });
 }
 

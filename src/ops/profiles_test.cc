@@ -63,7 +63,7 @@ TEST(Stacks, ListEveryThreadWithWhatItDoes) {
     const std::string text = stacks_text();
     EXPECT_NE(text.find("burn_processor_time"), std::string::npos) << text;
     EXPECT_NE(text.find("stacks_text"), std::string::npos);  // the calling thread
-    EXPECT_EQ(text.find("(no answer)"), std::string::npos) << text;
+    EXPECT_EQ(text.find("(no response)"), std::string::npos) << text;
   });
 }
 

@@ -131,7 +131,7 @@ std::string stacks_text() {
       if (slot.filled.load(std::memory_order_acquire))
         stack = slot.stack;
       else
-        out += "    (no answer)\n";
+        out += "    (no response)\n";
     }
     append_frames(out, stack, symbols);
     out += '\n';

@@ -44,13 +44,13 @@ std::optional<Json> Session::request_activity(web::Request request) {
   Result<Json> json = Json::parse(response->body);
   if (json && response->status == 200) return *std::move(json);
   if (response->status == 401)
-    error(cancels ? "unauthorized: this needs the permissions status and execute"
-                  : "unauthorized: this needs the permission status",
+    error(cancels ? "unauthorized: this command requires the status and execute permissions"
+                  : "unauthorized: this command requires the status permission",
           2);
   else if (json && json->has("error"))
     error((*json)["error"].text(), response->status == 503 ? 2 : 1);
   else if (response->status == 404)
-    error("this node runs a release without this command; connect to an upgraded node", 2);
+    error("this node's release does not support this command; connect to an upgraded node", 2);
   else
     error(status_problem(*response, StatusForm::WithBody), 2);
   return std::nullopt;

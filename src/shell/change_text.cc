@@ -58,7 +58,8 @@ std::string id_text(const Json& event) {
 
 std::string change_text(const Json& element, const std::string& time) {
   std::string out;
-  if (element.has("reset")) out += time + " some changes are not known here: " + element["reset"].text() + "\n";
+  if (element.has("reset"))
+    out += time + " some changes are not available on this node: " + element["reset"].text() + "\n";
   for (const Json& event : element["events"].elements())
     out += time + " " + event["op"].text() + " " + event["table"].text() + id_text(event) + ": " + row_text(event) +
            "\n";

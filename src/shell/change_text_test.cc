@@ -33,7 +33,7 @@ TEST(ChangeTextTest, KeepsTheTerminalWell) {
 
 TEST(ChangeTextTest, TellsWhatIsNoRow) {
   EXPECT_EQ(shown(R"({"reset":"loaded","schema":true,"events":[]})"),
-            "12:00:00 some changes are not known here: loaded\n12:00:00 the schema was changed\n");
+            "12:00:00 some changes are not available on this node: loaded\n12:00:00 the schema was changed\n");
   EXPECT_EQ(shown(R"({"id":"7","events":[]})"), "");
 }
 

@@ -108,7 +108,7 @@ Result<web::Response> Client::follow(web::Endpoint to, web::Request request, con
     if (auto url = web::parse_url(location))
       next = *std::move(url);
     else
-      return fail(Errc::Unreachable, "bad redirect to '" + location + "'");
+      return fail(Errc::Unreachable, "invalid redirect to '" + location + "'");
     to = std::move(next.to);
     request.target = std::move(next.target);
   }
@@ -152,7 +152,7 @@ Result<web::Response> Client::send(web::Request request, Patience patience, cons
     const bool of_server = error.code == Errc::Unreachable || error.code == Errc::Timeout || error.code == Errc::Closed;
     if (!of_server || delivered) return response;
     if (error.code != Errc::Unreachable && !repeatable)
-      return fail(error.code, error.detail + " (the request may have been executed, it is not sent again)");
+      return fail(error.code, error.detail + " (the request may have been executed, so it was not retried)");
     settings_.log("host '" + current().name() + "' is unavailable, retrying with the next available host");
     causes += (causes.empty() ? "" : "; ") + error.detail;
     current_ = (current_ + 1) % settings_.hosts.size();

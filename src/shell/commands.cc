@@ -32,7 +32,7 @@ const std::vector<Session::Command>& Session::commands() {
       {".blobarray", "[on|off]", "Show setting, or set BLOB data display as byte arrays", &Session::run_blobarray,
        kOnOff},
       {".boot", "FILE", "Boot the node using a SQLite file read from FILE", &Session::run_boot, kFile},
-      {".cancel", "ID", "Stop a statement or transaction that .activity shows", &Session::run_cancel, {}, true},
+      {".cancel", "ID", "Cancel a statement or transaction listed by .activity", &Session::run_cancel, {}, true},
       {".changes", "[on|off]", "Show setting, or set display of last insert ID after writes", &Session::run_changes,
        kOnOff},
       {".cluster", "", "Show all nodes with role, applied index, lag and latency", &Session::run_cluster, {}, true},
@@ -53,16 +53,16 @@ const std::vector<Session::Command>& Session::commands() {
        &Session::run_forcewrites, kOnOff},
       {".freshness",
        "[DURATION|off]",
-       "Show or set how old the data of reads at level none may be",
+       "Show or set the maximum staleness of reads at consistency level none",
        &Session::run_freshness,
        {"off"},
        true},
-      {".headers", "[on|off]", "Show setting, or set the header line of csv, tabs and list", &Session::run_headers,
-       kOnOff, true},
+      {".headers", "[on|off]", "Show setting, or turn the header line on or off in csv, tabs and list mode",
+       &Session::run_headers, kOnOff, true},
       {".help", "", "Show this message", &Session::run_help},
       {".import",
        "FILE TABLE [--header] [--skip N] [--sep C] [--trim] [--null TEXT] [--encoding NAME]",
-       "Insert the rows of a CSV file into TABLE, all or none",
+       "Import a CSV file into TABLE atomically",
        &Session::run_import,
        {"FILE", "TABLE", "--header", "--skip", "--sep", "--trim", "--null", "--encoding"},
        true},
@@ -78,7 +78,7 @@ const std::vector<Session::Command>& Session::commands() {
        "Show connection status of voting nodes. 'all' to show all nodes",
        &Session::run_nodes,
        {"all"}},
-      {".nullvalue", "[TEXT|off]", "Show or set the text for NULL", &Session::run_nullvalue, {}, true},
+      {".nullvalue", "[TEXT|off]", "Show or set the text displayed for NULL", &Session::run_nullvalue, {}, true},
       {".once", "FILE", "Send the next result to FILE", &Session::run_once, kFile, true},
       {".output",
        "FILE",
@@ -106,12 +106,7 @@ const std::vector<Session::Command>& Session::commands() {
       {".tables", "", "List names of tables", &Session::run_tables},
       {".timer", "[on|off]", "Show setting, or set query timings on or off", &Session::run_timer, kOnOff},
       {".top", "[N]", "Show the N statements that took the most time (default 20)", &Session::run_top, {}, true},
-      {".watch",
-       "[TABLE...]",
-       "Show which rows change, as it happens, until Ctrl-C",
-       &Session::run_watch,
-       {"TABLE"},
-       true},
+      {".watch", "[TABLE...]", "Stream row changes until Ctrl-C", &Session::run_watch, {"TABLE"}, true},
       {"exit", "", "", &Session::run_exit, {}, false, false},
       {"quit", "", "", &Session::run_exit, {}, false, false},
   };
@@ -252,10 +247,12 @@ void Session::run_help(const std::string& argument) {
   // Scripts that read the help of rqlite v10 get that text alone.
   if (settings_.style == Style::Piped && argument != "all") return;
   print("\nAdditional commands:\n" + more +
-        "\nFiles may be in UTF-8 or UTF-16 and packed with gzip; .read, .import and .restore take --encoding NAME for "
-        "others.\n"
-        "Further modes: box, table, markdown, html, insert [TABLE], tabs, list.\n"
-        "A statement may span lines; it ends with ; or where it is complete. Tab completes.\n");
+        "\n"
+        "Input files can be UTF-8 or UTF-16, and gzip-compressed. For other encodings, pass\n"
+        "--encoding NAME to .read, .import or .restore.\n"
+        "Additional output modes: box, table, markdown, html, insert [TABLE], tabs, list.\n"
+        "A statement can span lines. It ends at a semicolon, or at the end of a line if it is complete.\n"
+        "Press Tab to complete commands and names.\n");
 }
 
 void Session::run_show(const std::string&) {
@@ -363,7 +360,7 @@ void Session::run_stepdown(const std::string& argument) {
 void Session::run_read(const std::string& argument) {
   constexpr std::size_t kReadDepthMax = 10;
   if (argument.empty()) return error("please specify an input file to read from");
-  if (scripts_.size() >= kReadDepthMax) return error("too many files read from one another");
+  if (scripts_.size() >= kReadDepthMax) return error(".read is nested too deeply; check whether a script reads itself");
   const auto [file, encoding] = file_argument(argument);
   const auto input = TextInput::open(file, {.encoding = encoding.empty() ? settings_.encoding : encoding});
   if (!input) return error(input.error());

@@ -127,15 +127,15 @@ Result<CsvLayout> find_layout(std::string_view head, bool is_all, const CsvQuest
   const Shape& best = fits[0];
   const bool tie = fits.size() > 1 && fits[1].leading == best.leading;
   if (tie && (best.separator != ',' || commas_look_decimal(text)))
-    return fail(Errc::BadRequest, "the columns may be separated by " + shown(best.separator) + " or by " +
-                                      shown(fits[1].separator) + ". Say which with --sep");
+    return fail(Errc::BadRequest, "ambiguous column separator: it could be " + shown(best.separator) + " or " +
+                                      shown(fits[1].separator) + ". Specify it with --sep");
   if (best.leading > 0) {
     std::string message = "line " + std::to_string(best.first_line) + " has " + std::to_string(best.first_width) +
-                          (best.first_width == 1 ? " field" : " fields") + ", the rows from line " +
-                          std::to_string(best.second_line) + " on have " + std::to_string(best.width) +
-                          ". If a title stands above the header, leave it out with --skip " +
+                          (best.first_width == 1 ? " field" : " fields") + ", but the rows starting at line " +
+                          std::to_string(best.second_line) + " have " + std::to_string(best.width) +
+                          ". If a title precedes the header, skip it with --skip " +
                           std::to_string(question.skip + best.leading);
-    if (!separator && best.separator != ',') message += "; if the file has one column, say --sep ,";
+    if (!separator && best.separator != ',') message += "; if the file has one column, use --sep ,";
     return fail(Errc::BadRequest, std::move(message));
   }
   layout.separator = best.separator;
@@ -159,8 +159,8 @@ Result<std::vector<std::string>> column_names(const std::vector<std::string>& he
       name = (wanted.empty() ? "column" + std::to_string(names.size() + 1) : wanted) + "_" + std::to_string(i);
     if (name != wanted)
       notes.push_back("column " + std::to_string(names.size() + 1) +
-                      (wanted.empty() ? " has no name" : " is a second '" + wanted + "'") + ", it became '" + name +
-                      "'");
+                      (wanted.empty() ? " has no name" : " repeats the name '" + wanted + "'") + "; it was named '" +
+                      name + "'");
     used.insert(lower_case(name));
     names.push_back(std::move(name));
   }
@@ -192,10 +192,10 @@ std::vector<std::string> CsvRows::notes() const {
   std::vector<std::string> notes;
   if (empty_ > 0)
     notes.push_back(std::to_string(empty_) + (empty_ == 1 ? " row has" : " rows have") +
-                    " no value at all, the first on line " + std::to_string(first_empty_));
+                    " only empty fields, the first on line " + std::to_string(first_empty_));
   if (!decimal_comma_.empty())
     notes.push_back("numbers with a comma, such as " + decimal_comma_ +
-                    ", are stored as texts: SQLite doesn't calculate with them");
+                    ", are stored as text: SQLite does not treat them as numbers");
   return notes;
 }
 

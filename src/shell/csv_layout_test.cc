@@ -33,7 +33,7 @@ TEST(CsvLayout, TakesTheLineForExcel) {
 
 TEST(CsvLayout, AsksWhatFitsTwoWays) {
   EXPECT_EQ(layout("1;2,5\n2;3,5\n", {.width = 2}),
-            "the columns may be separated by ',' or by ';'. Say which with --sep");
+            "ambiguous column separator: it could be ',' or ';'. Specify it with --sep");
   EXPECT_EQ(layout("1;2,5\n2;3,5\n", {.separator = ';', .width = 2}), "; LF 0");
   EXPECT_EQ(layout("1;2,5;x\n2;3,5;y\n", {.width = 3}), "; LF 0") << "the width of the table decides";
 }
@@ -41,12 +41,12 @@ TEST(CsvLayout, AsksWhatFitsTwoWays) {
 TEST(CsvLayout, SeesATitle) {
   const std::string_view text = "Sales 2024\n\nid,name,sum\n1,a,2\n";
   EXPECT_EQ(layout(text),
-            "line 1 has 1 field, the rows from line 3 on have 3. If a title stands above the header, leave it out with "
+            "line 1 has 1 field, but the rows starting at line 3 have 3. If a title precedes the header, skip it with "
             "--skip 1");
   EXPECT_EQ(layout(text, {.skip = 1}), ", LF 0");
   EXPECT_EQ(layout("Sales\nid;name\n1;a\n"),
-            "line 1 has 1 field, the rows from line 2 on have 2. If a title stands above the header, leave it out with "
-            "--skip 1; if the file has one column, say --sep ,");
+            "line 1 has 1 field, but the rows starting at line 2 have 2. If a title precedes the header, skip it with "
+            "--skip 1; if the file has one column, use --sep ,");
   EXPECT_EQ(layout("Sales\nid;name\n1;a\n", {.separator = ','}), ", LF 0");
 }
 
@@ -54,8 +54,8 @@ TEST(CsvLayout, NamesColumns) {
   std::vector<std::string> notes;
   EXPECT_EQ(*column_names({"", " id ", "ID", "name", "id_2"}, notes),
             (std::vector<std::string>{"column1", "id", "ID_3", "name", "id_2"}));
-  EXPECT_EQ(notes, (std::vector<std::string>{"column 1 has no name, it became 'column1'",
-                                             "column 3 is a second 'ID', it became 'ID_3'"}));
+  EXPECT_EQ(notes, (std::vector<std::string>{"column 1 has no name; it was named 'column1'",
+                                             "column 3 repeats the name 'ID'; it was named 'ID_3'"}));
   EXPECT_FALSE(column_names({"Sales 2024", "", ""}, notes));
   EXPECT_EQ(*column_names({"a", "b", ""}, notes), (std::vector<std::string>{"a", "b"}));
 }
@@ -72,8 +72,8 @@ TEST(CsvRows, FitTheTableOrAreRefused) {
   EXPECT_EQ(rows.take(wide, 6).error().text(), "line 6 has a value in column 3, which has no name in the header");
   EXPECT_EQ(rows.notes(),
             (std::vector<std::string>{
-                "1 row has no value at all, the first on line 4",
-                "numbers with a comma, such as 1.234,50, are stored as texts: SQLite doesn't calculate with them"}));
+                "1 row has only empty fields, the first on line 4",
+                "numbers with a comma, such as 1.234,50, are stored as text: SQLite does not treat them as numbers"}));
 }
 
 }  // namespace

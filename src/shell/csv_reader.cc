@@ -36,11 +36,12 @@ Result<std::vector<std::string>> CsvReader::read_row() {
       while (true) {
         c = get();
         if (c == TextInput::kEnd)
-          return fail(Errc::BadRequest, "line " + std::to_string(row_line_) + ": a quote is not closed");
+          return fail(Errc::BadRequest, "line " + std::to_string(row_line_) + ": unterminated quoted field");
         if (c == '"' && (c = get()) != '"') break;
         field += static_cast<char>(c);
         if (field.size() > kFieldBytesMax)
-          return fail(Errc::TooLarge, "line " + std::to_string(row_line_) + ": a field is too long");
+          return fail(Errc::TooLarge,
+                      "line " + std::to_string(row_line_) + ": a field is too long; check for a missing closing quote");
       }
     }
     const std::size_t quoted = field.size();

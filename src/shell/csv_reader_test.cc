@@ -47,7 +47,7 @@ TEST(ShellCsv, TrimsFieldsWhenTold) {
   EXPECT_EQ(*reader.next(), (Row{"a", " b, ", "c"}));
 }
 TEST(ShellCsv, RefusesAnOpenQuote) {
-  EXPECT_EQ(rows_of("a\n\"b\nc"), (std::vector<Row>{{"a"}, {"error", "line 2: a quote is not closed"}}));
+  EXPECT_EQ(rows_of("a\n\"b\nc"), (std::vector<Row>{{"a"}, {"error", "line 2: unterminated quoted field"}}));
 }
 
 TEST(ShellProgress, ShowsShareAndRate) {

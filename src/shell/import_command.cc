@@ -170,7 +170,7 @@ void Session::CsvImport::look_at_tables() {
     }
     if (equal_but_case(name.substr(0, beside.size()), beside))
       session_.note("the table " + quoted_name(name) +
-                    " is of another import, which runs or was interrupted. Drop it if none runs");
+                    " belongs to another import that is running or was interrupted. Drop it if no import is running");
   }
   target_.exists = !existing_.empty();
   session_.schema_read_ = {};  // it changes now
@@ -212,19 +212,18 @@ Result<> Session::CsvImport::take_header(const std::string& place) {
   std::vector<std::string> changes;
   auto names = column_names(row_, changes);
   if (!names)
-    return fail(Errc::BadRequest, place + " is no header: " + names.error().text() +
-                                      ". If it is a title, leave it out with --skip " +
-                                      std::to_string(options_.skip + 1));
+    return fail(Errc::BadRequest, place + " is not a valid header: " + names.error().text() +
+                                      ". If it is a title, skip it with --skip " + std::to_string(options_.skip + 1));
   if (target_.exists && !changes.empty())
-    return fail(Errc::BadRequest, place + ": " + changes[0].substr(0, changes[0].find(", it became")));
+    return fail(Errc::BadRequest, place + ": " + changes[0].substr(0, changes[0].find("; it was named")));
   for (const std::string& change : changes) note(place + ": " + change);
-  if (!options_.header && is_header()) note(place + " names the columns and was taken for the header");
+  if (!options_.header && is_header()) note(place + " matches the column names and was treated as the header");
   for (const std::string& name : *names)
     if (target_.exists && !has_column(existing_, name))
       return fail(Errc::BadRequest, place + ": the table has no column '" + name + "'");
   if (!options_.trim && row_.size() > 1 &&
       std::all_of(row_.begin() + 1, row_.end(), [](const std::string& name) { return name.starts_with(' '); }))
-    note("a blank stands behind each separator. It belongs to the value, unless you say --trim");
+    note("each separator is followed by a space, which is imported as part of the value. Use --trim to remove it");
   target_.columns = std::move(*names);
   unnamed_ = row_.size() - target_.columns.size();
   if (row_.size() == 1) reader_->keep_empty_lines();
@@ -250,8 +249,9 @@ void Session::CsvImport::load() {
   if (const Result<> sent = send_rows(interrupts, rows, values, importer); !sent) {
     if (lost_) return refuse(*lost_);
     if (importer.fate_is_unknown())
-      session_.error(Error{sent.error().code, options_.file + ": " + sent.error().text() +
-                                                  "; look whether the rows are there before you import them again"});
+      session_.error(Error{sent.error().code,
+                           options_.file + ": " + sent.error().text() +
+                               "; the outcome is unknown: check whether the rows were imported before you retry"});
     else
       refuse(sent.error());
     if (const Result<> gone = importer.give_up(); !gone) session_.error(gone.error());

@@ -212,8 +212,8 @@ Result<> Importer::finish_aside() {
   if (!dropped) {
     fate_is_unknown_ = true;
     aside_ = false;
-    return fail(answer.error().code, answer.error().text() + "; if there is a table " + beside_ +
-                                         " nothing was imported, and it can be dropped");
+    return fail(answer.error().code, answer.error().text() + "; if the table " + beside_ +
+                                         " exists, nothing was imported and you can drop it");
   }
   aside_ = false;
   return *dropped && dropped->text.starts_with("no such table") ? Result<>() : Result<>(fail(answer.error()));
@@ -231,7 +231,7 @@ std::string Importer::place_of_problem() {
   std::size_t good = 0, bad = 1;
   while (bad < pieces_.size() && fits(bad)) {
     good = bad;
-    if (pieces_[good].first > kRowsTried) return "behind line " + std::to_string(pieces_[good].line) + ": ";
+    if (pieces_[good].first > kRowsTried) return "after line " + std::to_string(pieces_[good].line) + ": ";
     bad *= 2;
   }
   bad = std::min(bad, pieces_.size());
@@ -247,8 +247,8 @@ Result<> Importer::give_up() {
   const Result<AnswerError> dropped = send_({.body = json("DROP TABLE IF EXISTS " + beside_), .repeatable = true});
   if (dropped && !*dropped) return {};
   const std::string why = dropped ? dropped->text : dropped.error().text();
-  return fail(Errc::Sql, "the rows sent so far are in the table " + beside_ + ", which could not be removed (" + why +
-                             "): drop it");
+  return fail(Errc::Sql, "the rows sent so far are in the staging table " + beside_ + ", which could not be dropped (" +
+                             why + "); drop it manually");
 }
 
 }  // namespace rq::shell

@@ -205,7 +205,7 @@ std::unique_ptr<LineEditor> LineEditor::create(const std::string& terminal, Comp
   sigaction(SIGWINCH, &resize, nullptr);
   el_set(edit, EL_GETCFN, read_character);
   el_set(
-      edit, EL_ADDFN, "rqlite-interrupt", "Give the line up", +[](EditLine* e, int) -> unsigned char {
+      edit, EL_ADDFN, "rqlite-interrupt", "Discard the line", +[](EditLine* e, int) -> unsigned char {
         State::of(e).interrupted = true;
         line_given_up = true;
         const LineInfo* info = el_line(e);
@@ -235,7 +235,7 @@ std::unique_ptr<LineEditor> LineEditor::create(const std::string& terminal, Comp
         return CC_REFRESH;
       });
   el_set(
-      edit, EL_ADDFN, "rqlite-paste", "Take pasted text as it is", +[](EditLine* e, int) -> unsigned char {
+      edit, EL_ADDFN, "rqlite-paste", "Insert pasted text literally", +[](EditLine* e, int) -> unsigned char {
         const std::string text = read_pasted();
         return text.empty() || el_insertstr(e, text.c_str()) == 0 ? CC_REFRESH : CC_ERROR;
       });

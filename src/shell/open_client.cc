@@ -17,7 +17,7 @@ namespace {
 std::string ask_passphrase(const std::string& path) {
   if (::isatty(STDIN_FILENO) == 0 || ::isatty(STDERR_FILENO) == 0) return {};
   char text[1024] = {};
-  if (EVP_read_pw_string(text, sizeof text, ("Passphrase of " + path + ": ").c_str(), 0) != 0) return {};
+  if (EVP_read_pw_string(text, sizeof text, ("Passphrase for " + path + ": ").c_str(), 0) != 0) return {};
   const std::string out = text;
   OPENSSL_cleanse(text, sizeof text);
   return out;
@@ -28,7 +28,7 @@ Result<> check_files(const tls::ClientOptions& options) {
   for (const std::string* path : {&options.cert_file, &options.key_file, &options.ca_file})
     if (!path->empty() && ::stat(path->c_str(), &info) != 0) return fail(Errc::Io, open_problem(*path, errno));
   if (options.cert_file.empty() != options.key_file.empty())
-    return fail(Errc::BadRequest, "a client certificate and its key must be given together");
+    return fail(Errc::BadRequest, "--client-cert and --client-key must be used together");
   return {};
 }
 

@@ -85,27 +85,28 @@ std::vector<Flag> flags_of(Options& o) {
       {'c', "ca-cert", "", "Path to trusted X.509 root CA certificate.", true, text(o.ca_cert)},
       {'d', "client-cert", "", "Path to client X.509 certificate for mTLS.", true, text(o.client_cert)},
       {'k', "client-key", "", "Path to client X.509 key for mTLS.", true, text(o.client_key)},
-      {'u', "user", "", "Set basic auth credentials in form username:password. Without a password it is asked for.",
-       true, text(o.user)},
+      {'u', "user", "",
+       "Set basic auth credentials in form username:password. Prompts for the password if it is omitted.", true,
+       text(o.user)},
       {'v', "version", "", "Display CLI version.", false, boolean(o.version)},
       {'t', "http-timeout", "30s", "Timeout for HTTP requests (a Go duration).", true, duration(o.http_timeout)},
-      {'e', "execute", "", "Run this SQL or command and leave: no banner, no prompt. May be given several times.", true,
+      {'e', "execute", "", "Run this SQL or command and exit, without banner or prompt. Can be repeated.", true,
        script(o.scripts, false)},
-      {'f', "file", "", "Run the statements and commands of this file ('-': standard input) and leave.", true,
+      {'f', "file", "", "Run the statements and commands in this file ('-' for standard input) and exit.", true,
        script(o.scripts, true)},
       {'q', "quiet", "false",
-       "No banner, prompts and farewell; exit code 1 after an SQL error, 2 without a connection.", false,
+       "Omit the banner and prompts; exit with 1 after an SQL error, 2 after a connection error.", false,
        boolean(o.quiet)},
       {'m', "mode", "column", "Output mode: column, csv, json, line, box, table, markdown, html, insert, tabs or list.",
        true, text(o.mode)},
       {'o', "output", "", "Write results to this file.", true, text(o.output)},
       {0, "bail", "false", "Stop at the first error (with -e, -f and -q).", false, boolean(o.bail)},
-      {0, "consistency", "", "Read level for all queries: auto, none, weak, linearizable or strong.", true,
+      {0, "consistency", "", "Read consistency level: auto, none, weak, linearizable or strong.", true,
        text(o.consistency)},
       {0, "encoding", "",
        "Encoding of files and standard input, such as windows-1252 or gbk. Not needed for UTF-8 and UTF-16.", true,
        text(o.encoding)},
-      {0, "timer", "false", "Show how long statements took.", false, boolean(o.timer)},
+      {0, "timer", "false", "Show the execution time of each statement.", false, boolean(o.timer)},
   };
 }
 
@@ -194,7 +195,7 @@ Result<> apply_host_variable(std::string_view value, Options& options) {
   std::string_view authority = value.starts_with("//") ? value.substr(2) : "";
   authority = authority.substr(0, authority.find_first_of("/?#"));
   const std::optional<AddressParts> parts = split_address(authority);
-  if (!parts) return fail(Errc::BadRequest, "parse \"" + whole + "\": wrong brackets in host");
+  if (!parts) return fail(Errc::BadRequest, "parse \"" + whole + "\": mismatched brackets in host");
   if (parts->host.empty()) return fail(Errc::BadRequest, "RQLITE_HOST does not contain a hostname");
   if (const std::string port(parts->port.value_or("")); !port.empty()) {
     if (port.find_first_not_of("0123456789") != std::string::npos)

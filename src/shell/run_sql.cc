@@ -103,9 +103,9 @@ void Session::skip(Kind kind) {
   skipping_ = nesting_.open();
   if (scripted_) return;  // the error that ended the transaction said so
   if (skipping_)
-    error("not run: the transaction that it belongs to is lost. ROLLBACK; ends it");
+    error("not executed: the current transaction was aborted. Run ROLLBACK; to end it");
   else if (kind != Kind::Rollback)
-    error("nothing was committed: the transaction was lost");
+    error("nothing was committed: the transaction was aborted");
 }
 
 void Session::prompt(const std::string& text) {
@@ -152,7 +152,9 @@ void Session::wait_for_end_of_transaction() {
   if (std::exchange(held_.must_wait, true)) return;
   for (Origin& origin : held_.origins) print(std::exchange(origin.after, {}));
   if (settings_.style == Style::Interactive)
-    note("this server cannot keep a transaction open: its statements are sent together at COMMIT or ROLLBACK");
+    note(
+        "this server does not support interactive transactions: the statements are sent together at COMMIT or "
+        "ROLLBACK");
 }
 
 // Restores invariant 2 where the statements did not do what their text says.
@@ -201,7 +203,7 @@ void Session::leave() {
 
 bool Session::refused_in_transaction(std::string_view command) {
   if (transaction() == Transaction::None) return false;
-  error(std::string(command) + " cannot be part of a transaction and was not run. COMMIT or ROLLBACK first");
+  error(std::string(command) + " cannot run inside a transaction. Run COMMIT or ROLLBACK first");
   return true;
 }
 
@@ -231,8 +233,8 @@ void Session::show_error(const std::string& message, const Place& place, std::st
   result_error(message);
   if (settings_.style != Style::Piped && has_no_break_space(statement))
     note(
-        "the statement has a no-break space (U+00A0), as texts copied from web pages do. For SQL that is a letter: "
-        "type a blank instead");
+        "the statement contains a no-break space (U+00A0), which is common in text copied from web pages. SQLite does "
+        "not treat it as whitespace: replace it with an ordinary space");
 }
 
 }  // namespace rq::shell

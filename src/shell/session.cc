@@ -112,7 +112,7 @@ void Session::put(std::string_view text) {
   wipe_progress();
   std::FILE* to = output_ != nullptr ? output_ : stdout;
   if (std::fwrite(text.data(), 1, text.size(), to) != text.size() || std::fflush(to) != 0)
-    error("write " + output_name_ + ": the text could not be written");
+    error("write " + output_name_ + ": the output could not be written");
   if (once_) {
     once_ = false;
     static_cast<void>(set_output(""));

@@ -64,8 +64,10 @@ Result<> read_sql(Upload& upload, const std::string& path, const std::string& en
     text += piece;
     input->pass(piece.size());
     if (text.size() > kTextMax)
-      return fail(Errc::TooLarge,
-                  path + ": the text is longer than 512 MiB. Restore an SQLite file instead, or split it");
+      return fail(
+          Errc::TooLarge,
+          path +
+              ": the SQL text is larger than 512 MiB. Restore from an SQLite database file instead, or split the text");
   }
   if (input->problem()) return fail(*input->problem());
   text::end_comments(text);

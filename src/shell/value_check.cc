@@ -137,7 +137,7 @@ std::vector<std::string> ValueCheck::notes() const {
   };
   static constexpr std::array<Wording, KindCount> kWordings{{
       {"stored as text, not as a number",
-       "SQLite does not calculate with such values. Correct them, or use --null TEXT if they mean NULL"},
+       "SQLite does not treat such values as numbers. Correct them, or use --null TEXT if they mean NULL"},
       {"stored without leading zeros, or rounded", "Use a TEXT column to keep every digit"},
       {"stored as text, not as NULL", "Use --null TEXT to import such fields as NULL"},
   }};

@@ -47,7 +47,7 @@ void Session::run_watch(const std::string& argument) {
       line += piece.substr(0, end);
       RQ_TRY(const Json element, Json::parse(line));
       const bool first = last.empty();  // it tells where the stream begins
-      if (first && settings_.style == Style::Interactive) print("Changes are shown as they come. Ctrl-C ends it.\n");
+      if (first && settings_.style == Style::Interactive) print("Watching for changes. Press Ctrl-C to stop.\n");
       if (element.has("id")) last = element["id"].text();
       // Without `seq` it says only that the connection lives.
       if (!first && element.has("seq"))

@@ -295,7 +295,7 @@ def test_members_of_an_earlier_release():
         cluster.start()
         nodes = new.json("GET", "/activity")["nodes"]
         assert ["warning" in nodes[0], "disabled" in nodes[1]["error"], len(nodes[2])] == [True, True, 2], nodes
-        assert "without this command" in shell(old, ".activity")[2]
+        assert "does not support this command" in shell(old, ".activity")[2]
         start(old, "/db/query?level=none", endless("twin"))
         stale = find(new, "twin")["id"]
         old.kill()

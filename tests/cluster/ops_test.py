@@ -665,7 +665,7 @@ def test_doctor():
         flags = ["-node-id", n.id, "-http-addr", n.http_addr, "-raft-addr", n.raft_addr]
         code, out, err = run("doctor", *flags, n.dir)
         assert code == 0 and "[ ok ] ports: HTTP address %s is free\n" % n.http_addr in out, out + err
-        assert "disk: a synced write takes " in out and not os.path.exists(n.dir)
+        assert "disk: fsync latency is " in out and not os.path.exists(n.dir)
         n.start().wait_ready()
         code, out, err = run("doctor", *flags, n.dir)
         assert code == 0 and "a node is running on " in out and "1 of 1 voters reachable, 1 needed, leader n1" in out, (
@@ -693,11 +693,11 @@ def test_doctor():
             other.dir,
         )
         assert (
-            code == 1 and "is in use by another program" in out and "join address 127.0.0.1:1 cannot be reached" in out
+            code == 1 and "is in use by another process" in out and "join address 127.0.0.1:1 cannot be reached" in out
         ), (out + err)
         assert (
             "'no.such.host.invalid' cannot be resolved" in out
-            and "the directory belongs to node n2, the flags say n9" in out
+            and "the directory belongs to node n2, but the configured node ID is n9" in out
         ), out
         assert run("doctor")[0] == 2 and run("doctor", "-nosuch", "d")[0] == 2
 

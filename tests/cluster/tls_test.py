@@ -299,7 +299,7 @@ def test_the_shell_asks_only_a_person_for_a_passphrase():
                 os.execv(command[0], command)
             shown = b""
             for wanted, typed in (
-                (b"Passphrase of", passphrase),
+                (b"Passphrase for", passphrase),
                 (b"127.0.0.1:%d> " % node.http, b"SELECT 6*7;"),
                 (answer.encode(), b".exit"),
             ):

@@ -131,7 +131,7 @@ def test_an_older_release_keeps_what_sqlite3_keeps():
         node.execute(*SCHEMA)
         write(node, "t.csv", "1,a\n")
         code, _, error = shell(node, *each("BEGIN", ".import t.csv t", insert(2), "COMMIT"))
-        assert code == 1 and ".import cannot be part of a transaction" in error and values(node) == [], error
+        assert code == 1 and ".import cannot run inside a transaction" in error and values(node) == [], error
 
 
 def test_an_error_rolls_back_the_transaction_of_a_script_and_skips_its_rest():
@@ -177,7 +177,7 @@ def test_a_failed_import_leaves_a_typed_transaction_open():
             typist.type(insert(1))
             assert "line 2: CHECK constraint failed" in typist.type(".import bad.csv t")
             for refused in (".restore", ".boot", ".dump", ".backup"):
-                assert f"{refused} cannot be part of a transaction" in typist.type(refused + " file")
+                assert f"{refused} cannot run inside a transaction" in typist.type(refused + " file")
             assert typist.type("COMMIT;").endswith(f"{node.http}> ")
         assert values(node) == [1]
 
@@ -302,11 +302,11 @@ def test_nothing_runs_after_a_begin_that_failed():
         first.type("BEGIN;")
         with Typist(node) as second:
             assert second.type(f"BEGIN; {insert(1)}").endswith("!> ")
-            assert "not run" in second.type(insert(2))
+            assert "not executed" in second.type(insert(2))
             assert "nothing was committed" in second.type("COMMIT;")
         assert shell(node, *each("BEGIN", insert(3), ".tables", insert(4), "COMMIT"))[0] != 0
         assert shell(node, *each("BEGIN IMEDIATE", insert(5), "ROLLBACK"))[0] == 1
-        assert "not run" in shell(node, stdin=f"BEGIN IMEDIATE;\n{insert(6)}\nROLLBACK;\n")[1]
+        assert "not executed" in shell(node, stdin=f"BEGIN IMEDIATE;\n{insert(6)}\nROLLBACK;\n")[1]
         assert values(node) == []
 
 
@@ -322,7 +322,7 @@ def test_the_connection_outlives_the_leader_but_its_transaction_does_not():
             leader.kill()
             harness.wait_for(lambda: values(other) == [1], "a new leader")
             assert typist.type(insert(3)).endswith(f"{other.http}!> ") or typist.type(insert(3)).endswith("!> ")
-            assert "not run" in typist.type(insert(4))
+            assert "not executed" in typist.type(insert(4))
             assert typist.type("ROLLBACK;") == f"{other.http_addr}> "
             assert "FOREIGN KEY constraint failed" in typist.type("INSERT INTO c VALUES(5);")
         assert values(other) == [1]

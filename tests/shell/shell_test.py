@@ -786,18 +786,18 @@ class Import(ShellTest):
         self.path("in.csv", ";id;ID\n0;1;2\n")
         self.assertEqual(
             self.shell(server.port, "-e", ".import in.csv new")[2],
-            "note: in.csv: columns are separated by ';'\nnote: in.csv: line 1: column 1 has no name, it became "
+            "note: in.csv: columns are separated by ';'\nnote: in.csv: line 1: column 1 has no name; it was named "
             "'column1'\n"
-            "note: in.csv: line 1: column 3 is a second 'ID', it became 'ID_2'\n",
+            "note: in.csv: line 1: column 3 repeats the name 'ID'; it was named 'ID_2'\n",
         )
         self.path("in.csv", "A,b\n1,2\n")
         self.assertEqual(
             self.shell(server.port, "-e", ".import in.csv t"),
-            (0, "1 row imported\n", "note: in.csv: line 1 names the columns and was taken for the header\n"),
+            (0, "1 row imported\n", "note: in.csv: line 1 matches the column names and was treated as the header\n"),
         )
         self.assertEqual(self.bodies(server)[-1], [['INSERT INTO "t"("A","b") VALUES(?,?)', "1", "2"]])
         self.path("in.csv", "a, b\n1, 2\n")
-        self.assertIn("a blank stands behind each separator", self.shell(server.port, "-e", ".import in.csv new")[2])
+        self.assertIn("each separator is followed by a space", self.shell(server.port, "-e", ".import in.csv new")[2])
         self.assertEqual(self.shell(server.port, "-e", ".import in.csv new --trim"), (0, "1 row imported\n", ""))
         self.assertEqual(self.bodies(server)[-1][1][1:], ["1", "2"])
 
@@ -823,13 +823,13 @@ class Import(ShellTest):
             server.routes[route] = answer
             code, _, error = self.shell(server.port, "-e", ".import in.csv t")
             self.assertEqual((code, len(self.bodies(server))), (2, 1))
-            self.assertIn("look whether the rows are there", error)
+            self.assertIn("check whether the rows were imported", error)
 
     def test_what_cant_be_read_is_refused_as_a_whole(self):
         server = self.importer(["t"])
         self.assertEqual(self.refused(server.port, "in.csv", "1,2\n3\n"), "line 2 has 1 field, expected 2")
-        self.assertEqual(self.refused(server.port, "in.csv", '1,"2\n'), "line 1: a quote is not closed")
-        self.assertEqual(self.refused(server.port, "in.csv", '1\n2\n"3\n'), "line 3: a quote is not closed")
+        self.assertEqual(self.refused(server.port, "in.csv", '1,"2\n'), "line 1: unterminated quoted field")
+        self.assertEqual(self.refused(server.port, "in.csv", '1\n2\n"3\n'), "line 3: unterminated quoted field")
         self.assertEqual(
             self.refused(server.port, "in.csv", "a,b\nc,Müller\n", encoding="latin-1"),
             "line 2, column 4: FC (hexadecimal) is no UTF-8. Name the encoding of the text, for example --encoding "
@@ -837,7 +837,7 @@ class Import(ShellTest):
         )
         self.assertEqual(
             self.refused(server.port, "in.csv", "Sales 2024,,\n\nid,name,price\n1,a,2\n", "new"),
-            "line 1 is no header: most columns have no name. If it is a title, leave it out with --skip 1",
+            "line 1 is not a valid header: most columns have no name. If it is a title, skip it with --skip 1",
         )
         self.assertEqual(self.refused(server.port, "in.csv", "", "new"), "there is no header line")
         self.assertEqual(
