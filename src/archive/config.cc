@@ -88,7 +88,7 @@ Result<> take_object_store(ConfigObject& sub, Target& target) {
 // decides where a timestamp goes.
 Result<std::string> normal_name(const std::string& name) {
   const auto invalid = [&name](const char* why) { return fail(Errc::BadRequest, "invalid path " + name + ": " + why); };
-  if (name.find("://") != std::string::npos) return invalid("write the name within the bucket, not a URL");
+  if (name.find("://") != std::string::npos) return invalid("use the name within the bucket, not a URL");
   std::string out;
   for (std::size_t begin = 0; begin < name.size();) {
     const std::size_t end = std::min(name.find('/', begin), name.size());
@@ -135,7 +135,7 @@ Result<Target> take_target(ConfigObject& keys, std::vector<std::string>& remarks
   sub.name_unknown(remarks);
   const auto endpoint = target.options.find("endpoint");
   if (endpoint != target.options.end() && is_plain(endpoint->second))
-    remarks.push_back("the database goes to " + endpoint->second + " without encryption");
+    remarks.push_back("the database is transferred via " + endpoint->second + " without encryption");
   return target;
 }
 
@@ -157,7 +157,8 @@ Result<Keep> take_keep(ConfigObject& keys, bool timestamp) {
       keep.age = parse_duration(text);
   }
   if (keep.all() || (keep.age && keep.age->count() <= 0)) return keys.wrong("keep", kWanted);
-  if (!timestamp) return fail(Errc::BadRequest, "keep needs \"timestamp\": true, else there is only one file");
+  if (!timestamp)
+    return fail(Errc::BadRequest, "keep requires \"timestamp\": true; without it there is only one backup file");
   return keep;
 }
 

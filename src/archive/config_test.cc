@@ -52,7 +52,7 @@ TEST(ArchiveConfig, TakesOrdinaryForms) {
     return parse_backup_config(s3("", R"("bucket":"b","path":"p","endpoint":")" + endpoint + "\""), nothing)->remarks;
   };
   EXPECT_EQ(remarks("http://minio:9000"),
-            std::vector<std::string>{"the database goes to http://minio:9000 without encryption"});
+            std::vector<std::string>{"the database is transferred via http://minio:9000 without encryption"});
   EXPECT_TRUE(remarks("http://127.0.0.1:9000").empty() && remarks("https://minio").empty());
   EXPECT_EQ(config->remarks, (std::vector<std::string>{"variable NAME is not set", "unknown key colour"}));
 }
@@ -68,19 +68,19 @@ TEST(ArchiveConfig, TakesWhatEditorsSave) {
     EXPECT_TRUE(parse_restore_config(file, nothing));
   }
   EXPECT_EQ(refused(s3("\"colour\":\"gr\xFCn\"")),
-            "line 1, column 82: FC (hexadecimal) is no UTF-8. Save the file as UTF-8");
+            "line 1, column 82: FC (hexadecimal) is not valid UTF-8. Save the file as UTF-8");
 }
 
 TEST(ArchiveConfig, NamesWhatIsWrong) {
   EXPECT_EQ(refused(s3(R"("version":2)")), "invalid version");
-  EXPECT_EQ(refused(s3(R"("keep":3)")), "keep needs \"timestamp\": true, else there is only one file");
+  EXPECT_EQ(refused(s3(R"("keep":3)")), "keep requires \"timestamp\": true; without it there is only one backup file");
   EXPECT_EQ(refused(s3(R"("keep":0,"timestamp":true)")),
             "keep must be a number of files, at least 1, or an age such as \"30d\"");
   EXPECT_EQ(refused(s3(R"("vacuum":1)")), "vacuum must be true or false");
   EXPECT_EQ(refused(s3("", R"("bucket":"b")")), "sub.path is missing");
   EXPECT_EQ(refused(s3("", R"("path":"p")")), "sub.bucket is missing");
   EXPECT_EQ(refused(R"({"type":"s3","interval":"5 minutes","sub":{}})"),
-            "interval: invalid duration \"5 minutes\", write it as \"90s\", \"5m\", \"24h\" or \"30d\"");
+            "interval: invalid duration \"5 minutes\"; use a value such as \"90s\", \"5m\", \"24h\" or \"30d\"");
   EXPECT_EQ(refused(R"({"type":"s3","interval":"-5m","sub":{}})"), "invalid interval");
   EXPECT_EQ(refused(R"({"type":"s3","interval":"5m"})"), "unexpected end of JSON input: sub is missing");
   EXPECT_EQ(refused(R"({"type":"s3",})"), "Missing a name for object member. At byte 13");

@@ -46,8 +46,7 @@ Result<std::optional<Download>> Downloader::run(const std::string& dir, const st
     metrics_.counter("downloader", download ? "num_downloads_ok" : "num_downloads_fail").add();
   if (!download && download.error().code == Errc::Timeout)
     return fail(Errc::Timeout, "timeout after " + go_duration_text(config_.timeout) + ", with " +
-                                   friendly_size(bytes_) +
-                                   " downloaded; \"timeout\" in the configuration allows more time");
+                                   friendly_size(bytes_) + " downloaded; raise \"timeout\" in the auto-restore file");
   return download;
 }
 
@@ -61,7 +60,7 @@ Result<std::optional<Download>> Downloader::choose_and_fetch(const std::string& 
   std::string file = target.name;
   if (config_.latest) {
     RQ_TRY(const std::optional<std::string> latest, latest_file());
-    if (!latest) return missing("no backup with a time in front of its name at " + target.shown(file));
+    if (!latest) return missing("no timestamped backup found for " + target.shown(file));
     file = *latest;
     log::info(kLog, "auto-restore: the newest backup is " + target.shown(file));
   }
@@ -143,8 +142,8 @@ Result<Download> Downloader::fetch(const std::string& file, const std::string& d
   const std::string wanted = label(stored, kLabelSha256);
   if (wanted.empty())
     log::warn(kLog, config_.target.shown(file) +
-                        " has no labels (rqlite made it, or its metadata is missing or damaged): there is no checksum "
-                        "to verify, and cluster settings such as foreign_keys must be set again");
+                        " has no metadata (it was made by rqlite, or the metadata was lost): its checksum cannot be "
+                        "verified, and cluster settings such as foreign_keys must be set again");
   if (const std::string found = sum.value(); !wanted.empty() && found != wanted)
     return fail(Errc::Corrupt, config_.target.shown(file) + " is damaged: its SHA-256 is " + found + ", and was " +
                                    wanted + " when it was saved");

@@ -179,7 +179,8 @@ Result<std::unique_ptr<Place>> open_object_store(const std::map<std::string, std
   const bool searched = option("type") == "s3" && option("access_key_id").empty();
   auto store = std::make_unique<ObjectStore>(
       objects, label_prefix(option("type")),
-      searched ? " (access_key_id is empty: credentials were looked for in the environment and of this machine)" : "");
+      searched ? " (access_key_id is empty, so credentials were looked up in the environment and the instance metadata)"
+               : "");
   RQ_CHECK(store->result(code, std::nullopt));
   return std::unique_ptr<Place>(std::move(store));
 }

@@ -29,7 +29,7 @@ Result<> Retention::run(const DatabaseState& state, const std::string& uploaded,
     for (const std::string& name : plan.verify) {
       RQ_TRY(const bool intact, is_intact(name));
       if (intact) continue;
-      log::warn(kLog, config_.target.shown(name) + " is damaged; keeping the backup before it as well");
+      log::warn(kLog, config_.target.shown(name) + " is corrupt; keeping the previous backup as well");
       damaged_.insert(name);
     }
   } while (input.damaged != damaged_);

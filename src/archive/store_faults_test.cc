@@ -103,7 +103,7 @@ TEST(StoreFaults, ABackupThatDisappearsIsUploadedAgain) {
 TEST(StoreFaults, AnUploadThatIsAcceptedAndNotStoredIsAnError) {
   Node node(false);
   node.fault = [&node](Call) { return node.bucket.clear(), Fault(); };
-  EXPECT_TRUE(node.look().starts_with("the store accepted s3:///db but does not return it"));
+  EXPECT_TRUE(node.look().starts_with("the storage service accepted s3:///db but does not return it"));
   EXPECT_FALSE(node.uploader->status().last_success);
   node.fault = [](Call) { return Fault(); };
   EXPECT_EQ(node.look(), "");

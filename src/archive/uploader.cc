@@ -185,7 +185,7 @@ Result<std::chrono::nanoseconds> Uploader::back_up(Database& database, const Dat
   }
   // An eventually consistent store shows the file later. The next look finds it, or uploads again.
   if (saved_->seen == Saved::Seen::No) {
-    const std::string why = "the store accepted " + config_.target.shown(saved_->file.name) +
+    const std::string why = "the storage service accepted " + config_.target.shown(saved_->file.name) +
                             " but does not return it yet; it will be checked again";
     return failed(why, why);
   }
@@ -265,7 +265,7 @@ Result<> Uploader::keep_copy(const Stored& file, WallTime now) {
     log::info(kLog, "kept the backup of another cluster as " + config_.target.shown(name));
     return {};
   }
-  return fail(Errc::AlreadyExists, "no timestamped name is free for it");
+  return fail(Errc::AlreadyExists, "no unused timestamped name is available for the copy");
 }
 
 // The data is saved, but the result is always an error: a restore by the configured name would not find it.
@@ -300,7 +300,7 @@ Result<> Uploader::check_unchanged(const std::string& name, const std::optional<
   RQ_TRY(const std::optional<Stored> there, find_file(*place_, name));
   if (!there || (expected && same_content(*there, *expected))) return {};
   return fail(Errc::Busy, "another node or cluster has written " + config_.target.shown(name) +
-                              " meanwhile, so it was not replaced; give each cluster its own name");
+                              " in the meantime, so it was not replaced; use a different backup name for each cluster");
 }
 
 void Uploader::succeeded(WallTime time) {

@@ -38,15 +38,16 @@ Result<> check_image_header(std::string_view header, std::uint64_t file_bytes) {
     return fail(Errc::Corrupt, "invalid SQLite data");
   const std::uint64_t page_bytes = page_bytes_of(header), counted = image_bytes(header);
   if (page_bytes < 512 || (page_bytes & (page_bytes - 1)) != 0)
-    return invalid("a page size of " + std::to_string(page_bytes));
+    return invalid("invalid page size " + std::to_string(page_bytes));
   for (const std::size_t at : {18u, 19u})
     if (header[at] != 1 && header[at] != 2) return invalid("unknown file format version");
   const std::string has = "the file has " + std::to_string(file_bytes) + " bytes, ";
   if (counted != UINT64_MAX && file_bytes < counted)
-    return invalid(has + "its header says " + std::to_string(counted / page_bytes) + " pages of " +
-                   std::to_string(page_bytes) + ": the end is missing" + std::string(kCopyWhole));
+    return invalid(has + "but its header specifies " + std::to_string(counted / page_bytes) + " pages of " +
+                   std::to_string(page_bytes) + " bytes: the file is truncated" + std::string(kCopyWhole));
   if (counted == UINT64_MAX && file_bytes % page_bytes != 0)
-    return invalid(has + "which are no whole pages of " + std::to_string(page_bytes) + std::string(kCopyWhole));
+    return invalid(has + "which is not a multiple of the page size " + std::to_string(page_bytes) +
+                   std::string(kCopyWhole));
   return {};
 }
 

@@ -13,7 +13,7 @@ namespace rq::backup {
 inline constexpr std::string_view kImageMagic = "SQLite format 3";  // a NUL byte follows
 inline constexpr std::size_t kImageHeaderBytes = 100;
 inline constexpr std::string_view kCopyWhole =
-    ". A database that is in use is copied whole by: sqlite3 FILE \".backup COPY\"";
+    ". To copy a database that is in use, run: sqlite3 FILE \".backup COPY\"";
 
 // How many bytes of a file belong to the database, by its first 100. Behind them there may be more: programs let a file
 // grow in chunks (SQLITE_FCNTL_CHUNK_SIZE), and SQLite doesn't look there. UINT64_MAX: the header doesn't say, all do.

@@ -46,7 +46,7 @@ class Vacuumed final : public Source {
     connection_.reset();
     for (const char* suffix : {"", "-journal"})
       if (const Result<> gone = disk_.remove(path_ + suffix); !gone && gone.error().code != Errc::NotFound)
-        log::warn("backup", "temporary copy was not removed: " + gone.error().text());
+        log::warn("backup", "failed to remove the temporary copy: " + gone.error().text());
   }
   Result<Piece> next() override {
     if (!file_) RQ_CHECK(copy());
@@ -54,7 +54,7 @@ class Vacuumed final : public Source {
     if (at_ == 0 && !bytes.empty()) set_mode(bytes, Format::DeleteImage);
     at_ += bytes.size();
     const bool last = at_ >= size_;
-    if (!last && bytes.empty()) return fail(Errc::Io, "temporary copy " + path_ + " was cut short");
+    if (!last && bytes.empty()) return fail(Errc::Io, "temporary copy " + path_ + " is truncated");
     return Piece{std::move(bytes), last};
   }
   Result<> rewind() override { return at_ = 0, Result<>(); }

@@ -16,8 +16,8 @@ constexpr std::size_t kVersions = 18;  // of the format, two bytes: 1, 1 DELETE 
 constexpr std::string_view kDeleteMode("\1\1", 2), kWalMode("\2\2", 2);
 constexpr std::size_t kLooksBytes = 256;  // of a text that turns out to be none
 constexpr std::string_view kNoDatabase =
-    "this is neither an SQLite database nor text. If it is an encrypted database, export it without its key first "
-    "(SQLCipher: ATTACH 'plain.db' AS plain KEY ''; SELECT sqlcipher_export('plain'))";
+    "the file is neither an SQLite database nor SQL text. If it is an encrypted database, export an unencrypted copy "
+    "first (SQLCipher: ATTACH 'plain.db' AS plain KEY ''; SELECT sqlcipher_export('plain'))";
 
 // Bytes as if drawn: those of an encrypted file are, from the first one on. Text in any encoding has few control
 // characters.
@@ -34,7 +34,7 @@ Upload::~Upload() {
   if (!file_) return;
   file_.reset();
   if (const Result<> gone = options_.disk->remove(unfinished_path()); !gone && gone.error().code != Errc::NotFound)
-    log::warn("backup", "upload was not removed: " + gone.error().text());
+    log::warn("backup", "failed to remove the uploaded file: " + gone.error().text());
 }
 
 Result<> Upload::write(std::string_view bytes) {
@@ -115,7 +115,7 @@ Result<Received> Upload::finish_text() {
   if (file_) {
     RQ_CHECK(file_->write_at(bytes_, sql_));
     RQ_TRY(sql_, file_->read_at(0, size));
-    if (sql_.size() != size) return fail(Errc::Io, "read " + unfinished_path() + ": the file is shorter than written");
+    if (sql_.size() != size) return fail(Errc::Io, "read " + unfinished_path() + ": the file is truncated");
   }
   text::end_comments(sql_);
   received.sql = std::move(sql_);
@@ -162,11 +162,11 @@ Result<Received> Upload::finish_image() {
   RQ_CHECK(check_image_header(head_, bytes_));
   RQ_CHECK(file_->write_at(kVersions, kDeleteMode));
   RQ_TRY(const ImageContent content, check_image_pages(unfinished_path(), options_.clock, *this));
-  if (!content.remark.empty()) log::warn("backup", "the image is whole, but SQLite remarks: " + content.remark);
+  if (!content.remark.empty())
+    log::warn("backup", "the database file is usable, but SQLite's integrity check reports: " + content.remark);
   if (content.no_objects && was_wal_)
     log::warn("backup",
-              "the image has no tables. If it was copied while its program ran, they are in the file beside it that "
-              "ends with -wal" +
+              "the database file has no tables. If it was copied while in use, they may still be in its -wal file" +
                   std::string(kCopyWhole));
   RQ_CHECK(file_->write_at(kVersions, kWalMode));
   RQ_CHECK(file_->sync());

@@ -66,7 +66,7 @@ Result<Destination> parse_web_hook(const std::string& scheme, std::string_view r
   }
   const Result<web::Url> url = web::parse_url(scheme + "://" + std::string(rest));
   if (!url && rest.find('@') != std::string_view::npos)  // the error would show a part of the password
-    return no_sink("the user's name or password in the URL must have %2F for /, %3F for ? and %23 for #");
+    return no_sink("the user name or password in the URL must be percent-encoded: %2F for /, %3F for ? and %23 for #");
   if (!url) return no_sink(url.error().detail);
   out.url = *url;
   // What stands behind a question mark is often a secret, too.
@@ -80,10 +80,10 @@ Result<Destination> parse_file(std::string_view rest) {
     rest.remove_prefix(2);
     if (rest.starts_with("localhost/")) rest.remove_prefix(9);
     if (!rest.starts_with('/'))
-      return no_sink("file://" + std::string(rest) + " begins with the name of a machine: write file:" +
-                     std::string(rest) + ", or file:///... for a path from the root");
+      return no_sink("file://" + std::string(rest) + " starts with a host name; use file:" + std::string(rest) +
+                     " for a relative path, or file:///... for an absolute path");
   }
-  if (rest.empty() || rest.ends_with('/')) return no_sink("file: is to be followed by the path of a file");
+  if (rest.empty() || rest.ends_with('/')) return no_sink("file: must be followed by the path of a file");
   Destination out{.kind = Destination::Kind::File, .path = percent_decoded(rest)};
   out.shown = "file:" + out.path;
   return out;
@@ -102,7 +102,7 @@ Result<std::uint64_t> whole_number(ConfigObject& keys, std::string_view key, std
   const Value* const value = keys.find(key);
   if (value == nullptr) return standard;
   if (!value->IsInt64() || value->GetInt64() < min || value->GetInt64() > kBatchMax)
-    return keys.wrong(key, "a whole number from " + std::to_string(min) + " to " + std::to_string(kBatchMax));
+    return keys.wrong(key, "an integer from " + std::to_string(min) + " to " + std::to_string(kBatchMax));
   return static_cast<std::uint64_t>(value->GetInt64());
 }
 
@@ -112,8 +112,8 @@ Result<> take_duration(ConfigObject& keys, std::string_view key, nanoseconds& ou
   if (given->count() < 0) return keys.wrong(key, "0 or more");
   if (const Value* const value = keys.find(key);
       value->IsNumber() && given->count() > 0 && given->count() < kLikelyMilliseconds)
-    remarks.push_back(std::string(key) + " is " + std::to_string(given->count()) + " nanoseconds: write \"" +
-                      std::to_string(given->count()) + "ms\" if that is meant");
+    remarks.push_back(std::string(key) + " is " + std::to_string(given->count()) + " nanoseconds; use \"" +
+                      std::to_string(given->count()) + "ms\" if you meant milliseconds");
   out = *given;
   return {};
 }
@@ -151,8 +151,7 @@ Result<> take_form(ConfigObject& keys, CdcConfig& out) {
   out.cloud_events = lower_case(format) == "cloudevents";
   if (!out.cloud_events && !format.empty()) return keys.wrong("format", "\"cloudevents\", or left out");
   if (out.cloud_events && out.service_id.empty())
-    return fail(Errc::BadRequest,
-                "service_id is missing: CloudEvents have it as their source, which tells databases apart");
+    return fail(Errc::BadRequest, "service_id is missing: CloudEvents requires it as the event source");
   // Who speaks CloudEvents gets several in one request only if they ask for it (its HTTP binding).
   RQ_TRY(out.batch_max, whole_number(keys, "max_batch_size", out.cloud_events ? 1 : out.batch_max, 1));
   if (const Value* const bytes = keys.find("max_batch_bytes")) {
@@ -162,11 +161,12 @@ Result<> take_form(ConfigObject& keys, CdcConfig& out) {
   }
   const Value* const key = keys.find("signature");
   if (key == nullptr) return {};
-  if (!key->IsString() || key->GetStringLength() == 0) return keys.wrong("signature", "the key, a text");
+  if (!key->IsString() || key->GetStringLength() == 0)
+    return keys.wrong("signature", "a non-empty string (the signing key)");
   out.signature_key = text::text_of(*key);
   if (out.signature_key.size() < kGoodKeyBytes)
-    out.remarks.push_back("signature is a key of " + std::to_string(out.signature_key.size()) +
-                          " bytes, which can be guessed: take 32");
+    out.remarks.push_back("the signature key has only " + std::to_string(out.signature_key.size()) +
+                          " bytes and could be guessed; use at least 32");
   return {};
 }
 
@@ -193,7 +193,7 @@ Result<CdcConfig> parse_file_of_keys(std::string_view bytes) {
   keys.name_unknown(out.remarks);
   RQ_TRY(out.to, parse_destination(endpoint));
   if (out.to.kind != Destination::Kind::Http && !out.signature_key.empty())
-    out.remarks.emplace_back("signature has no effect: only web hooks get one");
+    out.remarks.emplace_back("signature has no effect: only webhook requests are signed");
   return out;
 }
 

@@ -74,7 +74,7 @@ TEST_F(CdcConfigTest, SaysWhatIsWrong) {
   EXPECT_EQ(error(R"({"endpoint":"stdout","table_filter":"("})"),
             "failed to create CDC config: invalid regexp \"(\": missing ): (");
   EXPECT_EQ(error(R"({"endpoint":"stdout","max_batch_size":0})"),
-            "failed to create CDC config: max_batch_size must be a whole number from 1 to 100000");
+            "failed to create CDC config: max_batch_size must be an integer from 1 to 100000");
   EXPECT_EQ(error(R"({"endpoint":"stdout","transmit_retry_policy":2})"),
             "failed to create CDC config: transmit_retry_policy must be 0 or \"LinearRetryPolicy\", 1 or "
             "\"ExponentialRetryPolicy\"");
@@ -83,8 +83,7 @@ TEST_F(CdcConfigTest, SaysWhatIsWrong) {
   EXPECT_TRUE(error(R"({"endpoint":"stdout",)").starts_with("failed to create CDC config: "));
   EXPECT_TRUE(read_cdc_config("/none.json", disk_).error().detail.starts_with("failed to create CDC config: "));
   EXPECT_TRUE(error(R"({"endpoint":"file://changes"})")
-                  .ends_with("write file:changes, or file:///... for a path from "
-                             "the root"));
+                  .ends_with("use file:changes for a relative path, or file:///... for an absolute path"));
 }
 
 TEST_F(CdcConfigTest, NamesWhatIsHardlyMeant) {
@@ -93,7 +92,7 @@ TEST_F(CdcConfigTest, NamesWhatIsHardlyMeant) {
   ASSERT_TRUE(config);
   EXPECT_EQ(config->remarks.size(), 5u);
   EXPECT_EQ(config->remarks[0], "unknown key tls.ca");
-  EXPECT_EQ(config->remarks[2], "max_batch_delay is 250 nanoseconds: write \"250ms\" if that is meant");
+  EXPECT_EQ(config->remarks[2], "max_batch_delay is 250 nanoseconds; use \"250ms\" if you meant milliseconds");
   EXPECT_EQ(config->remarks[3], "unknown key max_batch_dely");
 }
 

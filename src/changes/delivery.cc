@@ -66,7 +66,7 @@ void Delivery::lead() {
   set_reader(nullptr);
   if (end == nullptr || !end->why || end->why->code == Errc::Canceled || end->why->text() == told_) return;
   told_ = end->why->text();
-  log::warn(kModule, "changes wait: " + told_);
+  log::warn(kModule, "delivery is stalled: " + told_);
 }
 
 Delivery::Step Delivery::act(const DeliveryRules::ReadJournal& read) {
@@ -153,7 +153,7 @@ void Delivery::pause(std::chrono::nanoseconds time) {
 
 void Delivery::note_success() {
   const std::lock_guard lock(mutex_);
-  if (failed_ > 0) log::info(kModule, config_.to.shown + " takes changes again");
+  if (failed_ > 0) log::info(kModule, config_.to.shown + " is accepting changes again");
   failed_ = 0;
   error_.clear();
 }
@@ -162,7 +162,7 @@ void Delivery::note_success() {
 void Delivery::note_failure(std::uint64_t failed, const Error& error) {
   counters_.failed.add();
   const std::lock_guard lock(mutex_);
-  if (error.text() != error_) log::warn(kModule, "changes wait: " + error.text());
+  if (error.text() != error_) log::warn(kModule, "delivery is stalled: " + error.text());
   failed_ = failed;
   error_ = error.text();
 }

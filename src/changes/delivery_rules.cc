@@ -40,9 +40,9 @@ DeliveryRules::Step DeliveryRules::begin(const journal::Held& held, std::uint32_
   noting_split_ = false;
   gap_.reset();
   const Index from = delivered();
-  log::info(kModule, "changes behind index " + std::to_string(from.value) + " go to " + config_.to.shown);
-  if (from == kUnfinished) return begin_anew("not all rows had been sent");
-  if (from == Index{} && config_.snapshot) return begin_anew("the present rows follow");
+  log::info(kModule, "delivering changes after index " + std::to_string(from.value) + " to " + config_.to.shown);
+  if (from == kUnfinished) return begin_anew("the previous snapshot was not sent completely");
+  if (from == Index{} && config_.snapshot) return begin_anew("an initial snapshot follows");
   read_behind(from);
   return next_batch();
 }
@@ -103,7 +103,7 @@ DeliveryRules::Step DeliveryRules::change_read(journal::Piece&& piece) {
 DeliveryRules::Step DeliveryRules::batch_done() {
   if (!gap_) delivered_ = std::max(delivered(), read_).value;
   if (lost_ && is_lost(lost_->code))
-    return begin_anew("changes behind index " + std::to_string(read_.value) + " are missing" +
+    return begin_anew("changes after index " + std::to_string(read_.value) + " are missing" +
                       (lost_->detail.empty() ? "" : ": " + lost_->detail));
   if (lost_) return End{std::exchange(lost_, std::nullopt)};
   if (!reset_.empty()) return begin_anew(std::exchange(reset_, {}));
@@ -176,7 +176,8 @@ DeliveryRules::Step DeliveryRules::failed() {
   const bool may_drop = config_.retry.tries_max > 0 && (part_ == Part::Changes || !config_.snapshot);
   if (may_drop && failed_ >= config_.retry.tries_max) return drop();
   if (part_ == Part::Rows && clock_.now() - first_try_ > kRowsWait)
-    return End{{{Errc::Timeout, "the rows were held fast for too long, they are sent anew once something is taken"}}};
+    return End{
+        {{Errc::Timeout, "the snapshot was open for too long; it restarts when the receiver accepts a request"}}};
   return Pause{config_.retry.pause(failed_)};
 }
 
@@ -189,7 +190,7 @@ DeliveryRules::Step DeliveryRules::drop() {
     dropped_.add();
     const std::string upto = std::to_string(request_.last.index.value);
     log::error(kModule, "dropped " + std::to_string(request_.elements) + " changes up to index " + upto + ", which " +
-                            config_.to.shown + " didn't take in " + std::to_string(failed_) + " tries");
+                            config_.to.shown + " did not accept in " + std::to_string(failed_) + " attempts");
     const std::string why = "changes up to index " + upto + " were dropped after transmit_max_retries attempts";
     if (config_.snapshot) return begin_anew(why);
     gap_ = request_.last;
@@ -212,7 +213,7 @@ DeliveryRules::Step DeliveryRules::taken() {
     return ReadRows{.anew = true};
   }
   if (last_row_) {
-    log::info(kModule, "the rows as of index " + std::to_string(rows_index_.value) + " were sent in " +
+    log::info(kModule, "the snapshot at index " + std::to_string(rows_index_.value) + " was sent in " +
                            go_duration_text(clock_.now() - rows_begun_));
     return all_sent_anew(rows_index_);
   }
@@ -223,7 +224,7 @@ DeliveryRules::Step DeliveryRules::taken() {
 // ---- all from the beginning
 
 DeliveryRules::Step DeliveryRules::begin_anew(const std::string& why) {
-  log::warn(kModule, config_.to.shown + " is told to read the tables anew: " + why);
+  log::warn(kModule, config_.to.shown + " is sent a reset event and must reload its tables: " + why);
   if (config_.snapshot) delivered_ = kUnfinished.value;
   part_ = Part::Reset;
   why_anew_ = why;

@@ -377,7 +377,7 @@ void Feed::Room::read(Group& group, Stream& stream, const journal::Held& held) {
     Result<journal::Piece> piece = stream.reader->next(milliseconds(0));
     if (!piece && (piece.error().code == Errc::DeadlineExceeded || piece.error().code == Errc::Canceled)) break;
     if (!piece) {
-      log::warn("changes", "listeners have to read their tables anew: " + piece.error().text());
+      log::warn("changes", "subscribers must reload their tables: " + piece.error().text());
       ++door_.resets;
       if (piece.error().code != Errc::NotFound) stream.again = now_ + kTrouble;
       stream.position = {std::max(held.newest, stream.position.whole())};

@@ -70,16 +70,18 @@ class WebHook final : public Sink {
   static tl::unexpected<Error> refused(const web::Endpoint& to, const web::Response& response) {
     std::string why = to.name() + ": HTTP status " + response.status_text();
     if (response.status == 301 || response.status == 302 || response.status == 303)
-      why += ": the endpoint has moved, and such a redirect doesn't take the changes along (307 and 308 do)";
+      why +=
+          ": this redirect drops the request body (only 307 and 308 are followed); configure the new URL as the "
+          "endpoint";
     if (response.status == 307 || response.status == 308) why += ": too many redirects";
     return fail(response.status == 413 ? Errc::TooLarge : Errc::BadRequest, why);
   }
   // The user's name and password are for the server that they were given for.
   static Result<> follow(const std::string& location, web::Endpoint& to, web::Request& request) {
-    if (location.empty()) return fail(Errc::BadRequest, to.name() + ": redirects without a Location header");
+    if (location.empty()) return fail(Errc::BadRequest, to.name() + ": redirect without a Location header");
     const Result<web::Url> url = web::resolve_url({to, request.target}, location);
-    if (!url) return fail(Errc::BadRequest, to.name() + ": redirects to somewhere that is no http or https URL");
-    if (to.tls && !url->to.tls) return fail(Errc::BadRequest, to.name() + ": redirects from https to http");
+    if (!url) return fail(Errc::BadRequest, to.name() + ": redirect to a location that is not an http or https URL");
+    if (to.tls && !url->to.tls) return fail(Errc::BadRequest, to.name() + ": refusing a redirect from https to http");
     if (url->to != to)
       std::erase_if(request.headers, [](const auto& header) { return header.first == "Authorization"; });
     to = url->to;

@@ -112,7 +112,7 @@ void read_pem(Fields& in, std::string_view name, std::string& out) {
       return {};
     }
     std::optional<std::string> decoded = decode_base64(text);
-    if (!decoded) return fail(Errc::BadRequest, std::string(name) + " is neither PEM nor PEM in base64");
+    if (!decoded) return fail(Errc::BadRequest, std::string(name) + " is neither PEM nor base64-encoded PEM");
     out = *std::move(decoded);
     return {};
   });
@@ -147,7 +147,7 @@ Result<web::Endpoint> endpoint_of(std::string_view text, bool tls, std::optional
     if (text.ends_with('/')) text.remove_suffix(1);
   }
   if (text.find('/') != std::string_view::npos)
-    return fail(Errc::BadRequest, "address " + std::string(text) + " is not a host and a port");
+    return fail(Errc::BadRequest, "address " + std::string(text) + " must have the form host:port");
   Result<Address> address = parse_address(text, port ? *port : tls ? kHttpsPort : kHttpPort);
   if (!address) return fail(Errc::BadRequest, "address " + std::string(text) + ": " + address.error().detail);
   if (address->host.empty()) address->host = "localhost";
@@ -224,7 +224,7 @@ Result<ConsulConfig> consul_config(std::string_view json, const std::function<co
                   .address = {"localhost", kHttpPort},
                   .unix_socket = out.address.substr(kUnix.size())};
     if (out.server.unix_socket.empty())
-      return fail(Errc::BadRequest, "address " + out.address + " has no path; write unix:///path/to/socket");
+      return fail(Errc::BadRequest, "address " + out.address + " has no path; use unix:///path/to/socket");
   } else {
     RQ_TRY(out.server, endpoint_of(out.address, out.scheme == "https", std::nullopt));
   }

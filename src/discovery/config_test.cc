@@ -77,7 +77,7 @@ TEST(DiscoveryConfig, ConsulTakesTheRestFromTheEnvironment) {
   EXPECT_EQ(url_of(R"({"address":"d"})"), "https://d:443");
   variables = {{"CONSUL_HTTP_ADDR", "unix:///run/consul"}};
   EXPECT_EQ(consul_config("", variable)->server.unix_socket, "/run/consul");
-  EXPECT_EQ(url_of(R"({"address":"unix://"})"), "address unix:// has no path; write unix:///path/to/socket");
+  EXPECT_EQ(url_of(R"({"address":"unix://"})"), "address unix:// has no path; use unix:///path/to/socket");
 }
 
 TEST(DiscoveryConfig, NamesWhatItDoesNotKnow) {
@@ -102,9 +102,9 @@ TEST(DiscoveryConfig, SaysWhatIsWrong) {
        "json: cannot unmarshal bool into Go struct field Config.basic_auth.username of type string"},
       {R"({"address":"http://a:1"})", "address should not contain HTTP or HTTPS"},
       {R"({"address":"HTTPS://a:1"})", "address should not contain HTTP or HTTPS"},
-      {R"({"address":"a:1/b"})", "address a:1/b is not a host and a port"},
+      {R"({"address":"a:1/b"})", "address a:1/b must have the form host:port"},
       {R"({"scheme":"ftp"})", "scheme must be http or https, not ftp"},
-      {R"({"tls_config":{"ca_pem":"?"}})", "ca_pem is neither PEM nor PEM in base64"},
+      {R"({"tls_config":{"ca_pem":"?"}})", "ca_pem is neither PEM nor base64-encoded PEM"},
   };
   for (const auto& [json, wanted] : cases) EXPECT_EQ(url_of(json), wanted) << json;
   EXPECT_EQ(url_of(R"({"address":"httpd:1"})"), "http://httpd:1");

@@ -78,7 +78,8 @@ Result<std::optional<LeaderKey::Found>> ConsulKey::read(const net::Patience& pat
   const rapidjson::Value& entry = list ? document[0] : none;
   const auto index = entry.FindMember("ModifyIndex"), value = entry.FindMember("Value");
   if (index == entry.MemberEnd() || !index->value.IsUint64() || value == entry.MemberEnd())
-    return fail(Errc::Internal, config_.server.name() + " doesn't answer as Consul does");
+    return fail(Errc::Internal,
+                config_.server.name() + " sent a response that is not from Consul; check the address in -disco-config");
   const std::optional<std::string> text = value->value.IsString() ? decode_base64(value->value.GetString())
                                                                   : std::string();
   RQ_TRY(LeaderNote note, decode_note(text.value_or("")));
@@ -91,14 +92,15 @@ Result<bool> ConsulKey::put(const LeaderNote& note, const std::string& version, 
   // Not starts_with(): GCC 12 takes the body for uninitialized there.
   if (response.body.compare(0, 4, "true") == 0) return true;
   if (response.body.compare(0, 5, "false") == 0) return false;
-  return fail(Errc::Internal, config_.server.name() + " doesn't answer as Consul does");
+  return fail(Errc::Internal,
+              config_.server.name() + " sent a response that is not from Consul; check the address in -disco-config");
 }
 
 }  // namespace
 
 Result<std::unique_ptr<LeaderKey>> consul_key(const ConsulConfig& config, const std::string& folder) {
   if (folder.empty() || folder.starts_with('/'))
-    return fail(Errc::BadRequest, "-disco-key must have a name that doesn't begin with a slash");
+    return fail(Errc::BadRequest, "-disco-key must not be empty or begin with a slash");
   RQ_TRY(auto http, StoreClient::create(config.tls, config.server.tls));
   return std::make_unique<ConsulKey>(config, folder + "/leader", std::move(http));
 }

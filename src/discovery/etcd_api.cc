@@ -96,7 +96,7 @@ Result<Response> unary_call(const EtcdCall& call, const std::string& method,
   }
   Response response;
   if (!response.ParseFromString(*bytes))
-    return fail(Errc::Internal, call.server.name() + " sent a response that is not etcd's");
+    return fail(Errc::Internal, call.server.name() + " sent a response that is not from etcd");
   return response;
 }
 
@@ -128,7 +128,7 @@ Result<EtcdResponse> call_gateway(const EtcdCall& call, const EtcdRequest& reque
   if (response.status == 200 && readable) return gateway_response(json, request.type);
   std::string why = readable ? text_in(json, "message") : response.body;
   if (why.empty() && readable) why = text_in(json, "error");
-  Error error = refusal(call.server, response, response.status == 200 ? "the response is not etcd's" : why);
+  Error error = refusal(call.server, response, response.status == 200 ? "the response is not from etcd" : why);
   if (contains(why, kOldToken)) error.code = Errc::Unauthorized;
   if (response.status == 404 || (response.status == 400 && contains(why, "CommonName"))) error.code = Errc::Unsupported;
   return fail(std::move(error));

@@ -75,7 +75,7 @@ Result<EtcdResponse> EtcdKey::ask_as_user(const EtcdCall& call, const EtcdReques
 }
 
 Result<EtcdResponse> EtcdKey::ask(const EtcdRequest& request, const net::Patience& patience) {
-  Error last{Errc::Timeout, "no answer in time"};
+  Error last{Errc::Timeout, "timed out waiting for a response"};
   for (std::size_t tried = 0; tried < config_.servers.size(); ++tried) {
     const std::chrono::nanoseconds left = patience.deadline - std::chrono::steady_clock::now();
     if (left.count() <= 0) break;

@@ -115,7 +115,7 @@ Error refusal(const web::Endpoint& by, const web::Response& response, std::strin
       reason, [](char c) { return static_cast<unsigned char>(c) < 0x20; }, ' ');
   while (reason.ends_with(' ')) reason.pop_back();
   return {response.status == 401 || response.status == 403 ? Errc::Unauthorized : Errc::Internal,
-          by.name() + " answered " + response.status_text() + (reason.empty() ? "" : ": " + reason)};
+          by.name() + " responded with " + response.status_text() + (reason.empty() ? "" : ": " + reason)};
 }
 
 std::string url_text(std::string_view text, bool slashes_stay) {

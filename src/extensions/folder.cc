@@ -39,14 +39,15 @@ class Writer final : public FileSink {
     RQ_CHECK(end());
     name_ = name;
     if (++files_ > kFilesMax)
-      return fail(Errc::TooLarge, "more than " + std::to_string(kFilesMax) + " files of SQLite extensions");
+      return fail(Errc::TooLarge, "more than " + std::to_string(kFilesMax) + " SQLite extension files");
     return {};
   }
   Result<> add(std::string_view bytes) override {
     head_.append(bytes.substr(0, kElf.size() - std::min(head_.size(), kElf.size())));
     bytes_ += bytes.size();
     if (bytes_ > kBytesMax)
-      return fail(Errc::TooLarge, "SQLite extensions of more than " + std::to_string(kBytesMax >> 20) + " MiB");
+      return fail(Errc::TooLarge,
+                  "the total size of the SQLite extensions exceeds " + std::to_string(kBytesMax >> 20) + " MiB");
     if (!file_) {
       RQ_TRY(file_, disk_.open(folder_ + "/" + name_, io::OpenMode::CreateOrOpen));
       RQ_CHECK(file_->truncate(0));
@@ -66,7 +67,7 @@ class Writer final : public FileSink {
     const bool written = std::exchange(file_, nullptr) != nullptr;
     head_.clear();
     if (library) return {};
-    log::info("extensions", name + " is left out: it is no shared library");
+    log::info("extensions", name + " is skipped: it is not a shared library");
     return written ? disk_.remove(folder_ + "/" + name) : Result<>();
   }
 
@@ -168,7 +169,8 @@ Result<> set_aside(io::Disk& disk, const std::string& data_dir, std::uint32_t id
 Result<> prepare(io::Disk& disk, const Options& options) {
   const std::string folder = folder_in(options.data_dir), fresh = folder + ".new";
   if (!options.paths.empty() && ::getauxval(AT_BASE) == 0)  // no dynamic linker in this process
-    return fail(Errc::Unsupported, "this rqlited is linked statically and can't load SQLite extensions: take another");
+    return fail(Errc::Unsupported,
+                "this rqlited is statically linked and cannot load SQLite extensions; use a dynamically linked build");
   RQ_TRY(sql::ExtensionSet set, make_set(disk, options, fresh));
   RQ_TRY(const bool there, disk.exists(folder));
   sql::ExtensionSet before;
@@ -186,7 +188,7 @@ Result<> prepare(io::Disk& disk, const Options& options) {
   std::string names;
   for (const sql::ExtensionFile& file : set.files) names += (names.empty() ? "" : ", ") + file.name;
   RQ_CHECK(sql::start_with_extensions(std::move(set)));
-  if (!names.empty()) log::info("extensions", "SQLite extensions of this node: " + names);
+  if (!names.empty()) log::info("extensions", "SQLite extensions on this node: " + names);
   RQ_TRY(const auto earlier, earlier_sets(disk, options.data_dir));
   for (const auto& [number, name] : earlier) {
     RQ_TRY(sql::ExtensionSet one, read_set(disk, earlier_in(options.data_dir) + "/" + name));

@@ -73,12 +73,13 @@ Result<> TarReader::add(std::string_view bytes) {
 Result<> TarReader::take_header() {
   if (header_.find_first_not_of('\0') == std::string::npos) return ended_ = true, Result<>();
   const std::optional<std::uint64_t> size = octal(field(header_, 124, 12));
-  if (!has_its_checksum(header_) || !size) return fail(Errc::BadRequest, "it holds no tar archive, or a damaged one");
+  if (!has_its_checksum(header_) || !size)
+    return fail(Errc::BadRequest, "not a tar archive, or the archive is corrupt");
   left_ = *size;
   padding_ = (kBlock - left_ % kBlock) % kBlock;
   const char type = header_[156];
   if (type == 'L' || type == 'x') {
-    if (left_ > kTextMax) return fail(Errc::BadRequest, "a name in it is too long");
+    if (left_ > kTextMax) return fail(Errc::BadRequest, "a file name in the archive is too long");
     content_ = type == 'L' ? Content::Name : Content::Attributes;
     text_.clear();
     return {};
@@ -112,7 +113,7 @@ Result<> TarReader::take_content(std::string_view bytes) {
 
 Result<> TarReader::end() const {
   if (ended_ || (header_.empty() && left_ == 0 && padding_ == 0)) return {};
-  return fail(Errc::BadRequest, "its end is missing");
+  return fail(Errc::BadRequest, "the archive is truncated");
 }
 
 }  // namespace rq::extensions

@@ -78,9 +78,9 @@ Result<> unpack_zip(void* zip, FileSink& out) {
     if (name.find_first_of("/\\") != std::string_view::npos)
       return fail(Errc::BadRequest, std::string(kZipFailed) + "zip file contains subdirectories");
     if (unzOpenCurrentFile(zip) != UNZ_OK)
-      return fail(Errc::BadRequest, std::string(kZipFailed) + std::string(name) +
-                                        " can't be unpacked: it is encrypted, "
-                                        "or packed by an unusual method");
+      return fail(Errc::BadRequest,
+                  std::string(kZipFailed) + std::string(name) +
+                      " cannot be extracted: it is encrypted or uses an unsupported compression method");
     RQ_CHECK(out.begin(name));
     int size = 0;
     while ((size = unzReadCurrentFile(zip, piece.data(), piece.size())) > 0)
@@ -88,7 +88,8 @@ Result<> unpack_zip(void* zip, FileSink& out) {
     if (size < 0 || unzCloseCurrentFile(zip) != UNZ_OK)
       return fail(Errc::BadRequest, std::string(kZipFailed) + std::string(name) + " is damaged");
   }
-  if (code != UNZ_END_OF_LIST_OF_FILE) return fail(Errc::BadRequest, std::string(kZipFailed) + "it is damaged");
+  if (code != UNZ_END_OF_LIST_OF_FILE)
+    return fail(Errc::BadRequest, std::string(kZipFailed) + "the archive is corrupt");
   return {};
 }
 

@@ -247,8 +247,8 @@ Text Conversation::examined(const Sql& sql) const {
 Conversation::Progress Conversation::store_sql() {
   Sql& sql = current().sql;
   if (!stream().texts.has_room(*sql.id, *sql.text))
-    return failed(error_json("a stream keeps " + std::to_string(kTextsMax) + " SQL texts of " +
-                                 std::to_string(kTextBytesMax) + " bytes at most",
+    return failed(error_json("too much stored SQL: a stream can store at most " + std::to_string(kTextsMax) +
+                                 " SQL texts of " + std::to_string(kTextBytesMax) + " bytes",
                              "SQL_STORE_TOO_LARGE"));
   stream().texts.put(*sql.id, *std::move(sql.text));
   return well();

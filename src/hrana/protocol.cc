@@ -49,9 +49,9 @@ Result<> read_value(const Json& json, pb::Value& out) {
   RQ_TRY(const std::string_view type, type_of(json, "a value"));
   if (type == "null") return {};
   const Json* const value = member(json, type == "blob" ? "base64" : "value");
-  const auto is_no = [&] { return wrong("a value of type " + std::string(type) + " has something else in it"); };
+  const auto is_no = [&] { return wrong("a value of type " + std::string(type) + " has invalid content"); };
   if (type != "integer" && type != "float" && type != "text" && type != "blob")
-    return wrong("unknown type of value \"" + std::string(type) + "\"");
+    return wrong("unknown value type \"" + std::string(type) + "\"");
   if (value == nullptr) return is_no();
   if (type == "integer") {
     std::int64_t number = 0;
@@ -59,7 +59,7 @@ Result<> read_value(const Json& json, pb::Value& out) {
       const std::string_view text = text_of(*value);
       const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
       if (error == std::errc::result_out_of_range)
-        return wrong("integer " + std::string(text) + " has more than 64 bits");
+        return wrong("integer " + std::string(text) + " does not fit in 64 bits");
       if (error != std::errc() || end != text.data() + text.size() || text.empty()) return is_no();
     } else if (value->IsInt64()) {
       number = value->GetInt64();
@@ -80,7 +80,7 @@ Result<> read_value(const Json& json, pb::Value& out) {
     return {};
   }
   std::optional<std::string> bytes = decode_any_base64(text_of(*value));
-  if (!bytes) return wrong("a blob is not base64");
+  if (!bytes) return wrong("a blob is not valid base64");
   out.set_blob(*std::move(bytes));
   return {};
 }
@@ -88,7 +88,7 @@ Result<> read_value(const Json& json, pb::Value& out) {
 Result<std::optional<std::int32_t>> id_in(const Json& object) {
   const Json* const value = member(object, "sql_id");
   if (value == nullptr) return std::optional<std::int32_t>();
-  if (!value->IsInt()) return wrong("sql_id is not an integer of 32 bits");
+  if (!value->IsInt()) return wrong("sql_id must be a 32-bit integer");
   return std::optional<std::int32_t>(value->GetInt());
 }
 
@@ -101,16 +101,16 @@ Result<Sql> read_sql(const Json& object) {
 
 Result<Sql> read_one_sql(const Json& object) {
   RQ_TRY(Sql sql, read_sql(object));
-  if (sql.text.has_value() == sql.id.has_value()) return wrong("a statement has either sql or sql_id");
+  if (sql.text.has_value() == sql.id.has_value()) return wrong("a statement must have exactly one of sql and sql_id");
   return sql;
 }
 
 Result<Statement> read_statement(const Json* json) {
-  if (json == nullptr || !json->IsObject()) return wrong("a request without its stmt");
+  if (json == nullptr || !json->IsObject()) return wrong("the request has no stmt");
   Statement out;
   RQ_TRY(out.sql, read_one_sql(*json));
   if (const Json* const want = member(*json, "want_rows")) {
-    if (!want->IsBool()) return wrong("want_rows is neither true nor false");
+    if (!want->IsBool()) return wrong("want_rows must be a boolean");
     out.want_rows = want->GetBool();
   }
   RQ_TRY(const Json* const places, list_in(*json, "args"));
@@ -119,10 +119,10 @@ Result<Statement> read_statement(const Json* json) {
   RQ_TRY(const Json* const named, list_in(*json, "named_args"));
   if (named == nullptr) return out;
   for (const Json& parameter : named->GetArray()) {
-    if (!parameter.IsObject()) return wrong("one of named_args is not an object");
+    if (!parameter.IsObject()) return wrong("an element of named_args is not an object");
     RQ_TRY(const std::optional<std::string> name, text_in(parameter, "name"));
     const Json* const value = member(parameter, "value");
-    if (!name || name->empty() || value == nullptr) return wrong("one of named_args has no name, or no value");
+    if (!name || name->empty() || value == nullptr) return wrong("an element of named_args has no name or no value");
     pb::Parameter& added = *out.parameters.Add();
     added.set_name(*name);
     RQ_CHECK(read_value(*value, *added.mutable_value()));
@@ -137,7 +137,7 @@ Result<Condition> read_condition(const Json& json, std::size_t step, std::size_t
   if (type == "ok" || type == "error") {
     const Json* const other = member(json, "step");
     if (other == nullptr || !other->IsUint64() || other->GetUint64() >= step)
-      return wrong("the condition of step " + std::to_string(step) + " names no earlier step");
+      return wrong("the condition of step " + std::to_string(step) + " does not refer to an earlier step");
     return Condition{.kind = type == "ok" ? Condition::Kind::Ok : Condition::Kind::Error,
                      .step = static_cast<std::size_t>(other->GetUint64())};
   }
@@ -149,7 +149,7 @@ Result<Condition> read_condition(const Json& json, std::size_t step, std::size_t
     out.parts.push_back(std::move(part));
     return out;
   }
-  if (type != "and" && type != "or") return wrong("unknown type of condition \"" + std::string(type) + "\"");
+  if (type != "and" && type != "or") return wrong("unknown condition type \"" + std::string(type) + "\"");
   Condition out{.kind = type == "and" ? Condition::Kind::And : Condition::Kind::Or};
   RQ_TRY(const Json* const parts, list_in(json, "conds"));
   if (parts == nullptr) return wrong("a condition `" + std::string(type) + "` without conds");
@@ -161,9 +161,9 @@ Result<Condition> read_condition(const Json& json, std::size_t step, std::size_t
 }
 
 Result<std::vector<Step>> read_steps(const Json* batch) {
-  if (batch == nullptr || !batch->IsObject()) return wrong("a request without its batch");
+  if (batch == nullptr || !batch->IsObject()) return wrong("the request has no batch");
   RQ_TRY(const Json* const steps, list_in(*batch, "steps"));
-  if (steps == nullptr) return wrong("a batch without steps");
+  if (steps == nullptr) return wrong("the batch has no steps");
   std::vector<Step> out;
   out.reserve(steps->Size());
   for (const Json& json : steps->GetArray()) {
@@ -196,7 +196,7 @@ constexpr std::array kTypes = {
 Result<Request> read_request(const Json& json) {
   RQ_TRY(const std::string_view name, type_of(json, "a request"));
   const auto at = std::ranges::find(kTypes, name, &NamedType::name);
-  if (at == kTypes.end()) return wrong("unknown type of request \"" + std::string(name) + "\"");
+  if (at == kTypes.end()) return wrong("unknown request type \"" + std::string(name) + "\"");
   Request out{.type = at->type};
   switch (out.type) {
     case Request::Type::Execute: {
@@ -285,7 +285,7 @@ Result<Message> parse_message(std::string_view text) {
     RQ_TRY(std::optional<std::string> token, text_in(json, "jwt"));
     return Message{.token = std::move(token).value_or("")};
   }
-  if (type != "request") return wrong("unknown type of message \"" + std::string(type) + "\"");
+  if (type != "request") return wrong("unknown message type \"" + std::string(type) + "\"");
   Message out;
   RQ_TRY(out.request_id, required_id(json, "request_id"));
   if (const Result<> read = read_socket_request(member(json, "request"), out); !read)

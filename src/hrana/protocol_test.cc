@@ -43,15 +43,15 @@ TEST(HranaProtocol, SaysWhatIsWrong) {
   EXPECT_EQ(error_of("[]"), "the body is not a JSON object");
   EXPECT_EQ(error_of("{"), "invalid JSON: unexpected end of JSON input");
   EXPECT_EQ(error_of("{}"), "the body has no requests");
-  EXPECT_EQ(error_of(R"({"requests":[{"type":"listen"}]})"), "unknown type of request \"listen\"");
-  EXPECT_EQ(error_of(R"({"requests":[{"type":"execute"}]})"), "a request without its stmt");
+  EXPECT_EQ(error_of(R"({"requests":[{"type":"listen"}]})"), "unknown request type \"listen\"");
+  EXPECT_EQ(error_of(R"({"requests":[{"type":"execute"}]})"), "the request has no stmt");
   EXPECT_EQ(error_of(R"({"requests":[{"type":"execute","stmt":{"sql":"S","sql_id":1}}]})"),
-            "a statement has either sql or sql_id");
+            "a statement must have exactly one of sql and sql_id");
   EXPECT_EQ(error_of(with_value(R"({"type":"integer","value":"9223372036854775808"})")),
-            "integer 9223372036854775808 has more than 64 bits");
+            "integer 9223372036854775808 does not fit in 64 bits");
   EXPECT_EQ(error_of(with_value(R"({"type":"integer","value":"1x"})")),
-            "a value of type integer has something else in it");
-  EXPECT_EQ(error_of(with_value(R"({"type":"blob","base64":"A"})")), "a blob is not base64");
+            "a value of type integer has invalid content");
+  EXPECT_EQ(error_of(with_value(R"({"type":"blob","base64":"A"})")), "a blob is not valid base64");
   EXPECT_EQ(error_of(with_value("7")), "a value has no type");
 }
 
@@ -61,7 +61,7 @@ TEST(HranaProtocol, AConditionNamesEarlierStepsOnly) {
   };
   EXPECT_EQ(error_of(batch(R"({"type":"ok","step":0})"), Form::Batch), "");
   EXPECT_EQ(error_of(batch(R"({"type":"ok","step":1})"), Form::Cursor),
-            "the condition of step 1 names no earlier step");
+            "the condition of step 1 does not refer to an earlier step");
   std::string nested = R"({"type":"is_autocommit"})";
   for (int i = 0; i < 100; ++i) nested = R"({"type":"not","cond":)" + nested + "}";
   EXPECT_EQ(error_of(batch(nested), Form::Batch), "a condition is nested too deeply");

@@ -16,12 +16,12 @@ using Ends = Streams::Ends;
 
 constexpr std::string_view kBadRequest = "HRANA_PROTO_ERROR", kExpired = "STREAM_EXPIRED", kUnknown = "OUTCOME_UNKNOWN";
 constexpr std::string_view kNoAnswer =
-    "the node that keeps this stream was lost before it answered: roll the transaction back, and run it again";
+    "the node that holds this stream became unreachable before it responded; roll back the transaction and retry it";
 
 std::string no_answer(const std::string& why) {
   if (why.empty()) return std::string(kNoAnswer);
   return "the request was executed, but its results could not be delivered: " + why +
-         "; roll the transaction back, and run it again";
+         "; roll back the transaction and retry it";
 }
 
 void append_answer(Rope& out, const Answer& answer) {
@@ -72,10 +72,9 @@ Reply reply_of(Form form, const Conversation::Ended& ended, const std::string& b
 // The transaction is gone: an error of HTTP, since after an answer the client would go on without it.
 Reply lost(const Error& error) {
   if (error.code == Errc::LeadershipLost)
-    return refusal(503, "whether the transaction was committed isn't known yet: send the same request again to ask",
-                   kUnknown);
+    return refusal(503, "the outcome of the commit is not known yet; resend the same request to find out", kUnknown);
   const std::string_view code = error.code == Errc::TransactionTimeout ? "TRANSACTION_TIMEOUT" : kExpired;
-  return refusal(400, "the transaction is over, nothing of it was done: " + error.text(), code);
+  return refusal(400, "the transaction was rolled back, and none of it took effect: " + error.text(), code);
 }
 
 // COMMIT or ROLLBACK, and what clients send along with it.
@@ -114,7 +113,7 @@ void Service::answer(Question question, Done done, Way way) {
     // Streams that were open when the cluster got its secret continue.
     if (!baton && around_.clock.wall() < keys.changed + Streams::Limits().idle)
       baton = open_baton(body->baton, keys.previous);
-    if (!baton) return done(refusal(400, "the baton is none of this cluster's", kBadRequest));
+    if (!baton) return done(refusal(400, "the baton was not issued by this cluster", kBadRequest));
   }
   const bool kept = baton && (baton->bound() || !baton->transaction().empty());
   if (!kept || way == Way::Here || RaftId{baton->node()} == around_.self) {

@@ -251,7 +251,7 @@ TEST_F(HranaService, ALostTransactionIsAnErrorOfHttp) {
       R"({"message":"the transaction is over, nothing of it was done: the leader changed","code":"STREAM_EXPIRED",)"
       R"("error":"the transaction is over, nothing of it was done: the leader changed"})");
   const std::size_t asked = node_.asked.size();
-  EXPECT_NE(ask(execute("b")).find("the leader changed: this one was not run"), std::string::npos);
+  EXPECT_NE(ask(execute("b")).find("the leader changed: this statement was not executed"), std::string::npos);
   EXPECT_EQ(node_.asked.size(), asked);
   EXPECT_EQ(ask(execute("ROLLBACK") + "," + execute("c")).find("error"), std::string::npos);
   EXPECT_EQ(node_.asked.back(), "R c");
@@ -263,8 +263,8 @@ TEST_F(HranaService, ABatonCountsOnceButForACommitWithoutAnswer) {
   ask(execute("a"));
   const std::string next = baton_;
   baton_ = old;
-  EXPECT_NE(ask(execute("a"), 400).find("used before"), std::string::npos);
-  EXPECT_NE(ask(execute("COMMIT"), 400).find("used before"), std::string::npos);
+  EXPECT_NE(ask(execute("a"), 400).find("already used"), std::string::npos);
+  EXPECT_NE(ask(execute("COMMIT"), 400).find("already used"), std::string::npos);
   baton_ = old = next;
   node_.next.push_back({.failure = Error{Errc::LeadershipLost, {}}});
   EXPECT_NE(ask(execute("COMMIT") + R"(,{"type":"close"})", 503).find("OUTCOME_UNKNOWN"), std::string::npos);
@@ -385,7 +385,7 @@ TEST_F(HranaService, BatonsOfOthersAreRefused) {
   const std::string own = R"({"baton":")" + baton_ + R"(","requests":[]})";
   EXPECT_EQ(ask(service_, Form::Pipeline, own, "somebody").status, 400);
   baton_[5] = baton_[5] == 'A' ? 'B' : 'A';
-  EXPECT_NE(ask("", 400).find("none of this cluster's"), std::string::npos);
+  EXPECT_NE(ask("", 400).find("not issued by this cluster"), std::string::npos);
 }
 
 TEST_F(HranaService, BatonsOfThePreviousKeyAreAcceptedUntilTheirStreamsExpire) {

@@ -60,9 +60,9 @@ Text examine(std::string_view sql) {
   sql::StatementScanner scanner(sql);
   sql::StatementFacts facts;
   if (!scanner.next(facts) || facts.verb == sql::Verb::Empty)
-    return {.refusal = error_json("the SQL text has no statement in it", "SQL_NO_STATEMENT")};
+    return {.refusal = error_json("the SQL string contains no statement", "SQL_NO_STATEMENT")};
   if (sql::StatementFacts more; scanner.next(more))
-    return {.refusal = error_json("the SQL text has more than one statement in it", "SQL_MANY_STATEMENTS")};
+    return {.refusal = error_json("the SQL string contains more than one statement", "SQL_MANY_STATEMENTS")};
   return {.statement = session::classify(facts)};
 }
 

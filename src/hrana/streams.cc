@@ -10,7 +10,7 @@ namespace {
 Stream stream_of(const pb::Baton& baton) {
   Stream stream{.session = session::load(baton)};
   if (baton.undone() && baton.aborted().empty()) {
-    stream.session.aborted = "the transaction was rolled back by a statement that failed";
+    stream.session.aborted = "the transaction was rolled back after a statement failed";
     stream.session.nesting = session::Nesting(std::vector<std::string>());
   }
   return stream;
@@ -34,7 +34,8 @@ Result<Streams::Taken> Streams::take(const pb::Baton& baton, const std::string& 
     at = records_.end();
   }
   if (at == records_.end()) {
-    if (baton.bound()) return fail(Errc::NotFound, "the stream has expired: its node was restarted, or it was idle");
+    if (baton.bound())
+      return fail(Errc::NotFound, "the stream has expired: it was idle for too long, or its node restarted");
     out.stream = stream_of(baton);
     Record& record = record_of(out.id);
     record.user = user;
@@ -43,8 +44,8 @@ Result<Streams::Taken> Streams::take(const pb::Baton& baton, const std::string& 
     return out;
   }
   Record& record = at->second;
-  if (record.user != user) return fail(Errc::BadRequest, "the baton is another user's");
-  if (record.busy) return fail(Errc::BadRequest, "the baton is in use: a stream takes one request at a time");
+  if (record.user != user) return fail(Errc::BadRequest, "the baton belongs to another user");
+  if (record.busy) return fail(Errc::BadRequest, "the baton is in use: a stream accepts one request at a time");
   const bool previous = record.last == baton.turn();
   if (previous && ends == Ends::Commit && record.committed && !baton.transaction().empty()) {
     out.stream = stream_of(baton);
@@ -53,7 +54,7 @@ Result<Streams::Taken> Streams::take(const pb::Baton& baton, const std::string& 
   }
   // A client that did not get the last response can only roll back.
   if (record.closed || (record.turn != baton.turn() && !(previous && ends == Ends::Rollback)))
-    return fail(Errc::BadRequest, "the baton was used before");
+    return fail(Errc::BadRequest, "the baton was already used; send the baton from the latest response");
   record.busy = true;
   record.last = baton.turn();
   out.stream = std::move(record.stream);

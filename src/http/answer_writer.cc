@@ -67,7 +67,7 @@ bool AnswerWriter::add_piece() {
   if (unsent()) return true;
   const Result<Piece> piece = *std::exchange(pulled_, std::nullopt);
   if (!piece) {
-    log::error("http", "an answer was cut off: " + piece.error().text());
+    log::error("http", "a response was aborted: " + piece.error().text());
     return false;
   }
   if (announced_) {
@@ -88,7 +88,7 @@ void AnswerWriter::pull() {
   if (pulling_ || pulled_) return;
   pulling_ = true;
   const auto told = std::make_shared<LastWord<Result<Piece>>>(
-      owner_.server, fail(Errc::Closed, "its source is gone"),
+      owner_.server, fail(Errc::Closed, "the source of the response was closed"),
       [connection = connection_.shared_from_this()](Result<Piece> piece) {
         connection->owner().post([connection, holder = std::make_shared<Result<Piece>>(std::move(piece))] {
           connection->on_piece(std::move(*holder));

@@ -11,7 +11,7 @@ namespace rq::http {
 namespace {
 
 constexpr std::string_view kNotKnownYet =
-    "whether the transaction was committed isn't known yet: send COMMIT with the same ticket to learn it";
+    "the outcome of the commit is not known yet; retry COMMIT with the same transaction ID to find out";
 constexpr auto kQueueFullWait = std::chrono::seconds(10);
 constexpr auto kQueueRetry = std::chrono::milliseconds(2);
 
@@ -144,7 +144,9 @@ void Api::run_sql(Call& call, pb::Request::Kind kind) {
     sql->min_index = parameters.min_index;
   }
   if (exchange.request.idempotency_key && !parameters.tx.empty())
-    return respond_error(exchange, 400, "tx takes no Idempotency-Key: COMMIT may be sent again with its ticket");
+    return respond_error(
+        exchange, 400,
+        "Idempotency-Key cannot be used with tx; to retry COMMIT, resend it with the same transaction ID");
   if (exchange.request.idempotency_key && kind != pb::Request::QUERY) {
     const Result<std::string> key = parse_idempotency_key(*exchange.request.idempotency_key);
     if (!key) return respond_error(exchange, 400, key.error().text());
@@ -160,9 +162,10 @@ void Api::enqueue(Call& call) {
   const Parameters& parameters = call.target.parameters;
   metrics_.counter("http", "queued_executions").add();
   if (exchange.request.idempotency_key)
-    return respond_error(exchange, 400, "a queued write takes no Idempotency-Key: send it without queue");
+    return respond_error(
+        exchange, 400, "Idempotency-Key cannot be used with a queued write; remove the header or the queue parameter");
   if (!parameters.tx.empty())
-    return respond_error(exchange, 400, "a queued write can't be part of a transaction: send it without queue");
+    return respond_error(exchange, 400, "a queued write cannot be part of a transaction; remove the queue parameter");
   if (!parameters.no_leader && !backend_.has_leader()) {
     metrics_.counter("http", "leader_not_found").add();
     return respond_error(exchange, 503, "leader not found");

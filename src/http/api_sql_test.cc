@@ -61,7 +61,8 @@ TEST_F(ApiSql, WhatIsToBeSentAgainHasAnotherStatusWithAKey) {
 TEST_F(ApiSql, KeysThatCantBeMeantAreRefused) {
   EXPECT_EQ(post("/db/execute", "").find("400 Idempotency-Key is not valid"), 0u);
   EXPECT_EQ(post("/db/execute", "a, b").find("400 Idempotency-Key is not valid"), 0u);
-  EXPECT_EQ(post("/db/execute?queue", "a"), "400 a queued write takes no Idempotency-Key: send it without queue\n");
+  EXPECT_EQ(post("/db/execute?queue", "a"),
+            "400 Idempotency-Key cannot be used with a queued write; remove the header or the queue parameter\n");
   EXPECT_TRUE(backend_.sql_request.statements().empty());
   backend_.sql_reply = {.failure = Error{Errc::KeyReused, {}}};
   EXPECT_EQ(post("/db/execute", "a"), "422 the Idempotency-Key was used for another request\n");
@@ -81,7 +82,7 @@ TEST_F(ApiSql, ATicketGoesInByTheParameterAndOutByAHeader) {
 
 // Above all: what was meant for a transaction never runs without one.
 TEST_F(ApiSql, ATicketThatDoesntCountIsAnError) {
-  EXPECT_EQ(post("/db/execute?tx=", std::nullopt), "400 tx is empty: it takes begin, or the ticket of a transaction\n");
+  EXPECT_EQ(post("/db/execute?tx=", std::nullopt), "400 tx is empty; use tx=begin or a transaction ID\n");
   EXPECT_EQ(post("/db/execute?tx=begin", "key").substr(0, 4), "400 ");
   EXPECT_EQ(post("/db/execute?queue&tx=begin", std::nullopt).substr(0, 4), "400 ");
   EXPECT_TRUE(backend_.sql_request.statements().empty());

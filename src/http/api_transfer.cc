@@ -133,7 +133,7 @@ void Api::backup(Call& call) {
                       std::shared_ptr<ByteSource> source = waiting->take();
                       if (!first) return failed(first.error());
                       // or a part would pass for the whole
-                      if (!first->last && !source) return failed({Errc::Canceled, "the client went away"});
+                      if (!first->last && !source) return failed({Errc::Canceled, "the client disconnected"});
                       std::function<bool()> revoked = revocation_check(*exchange);
                       if (revoked && revoked()) return respond_empty(*exchange, 401, false);
                       Response response{
@@ -299,9 +299,13 @@ std::shared_ptr<BodySink> Api::boot(Call& call) {
 std::shared_ptr<BodySink> Api::replace(Call& call, bool boot) {
   // Silence would be taken for a promise.
   if (call.exchange->request.idempotency_key)
-    return respond_error(*call.exchange, 400, "a load takes no Idempotency-Key: sent twice, it is done twice"), nullptr;
+    return respond_error(
+               *call.exchange, 400,
+               "Idempotency-Key cannot be used with a load, because loads are not deduplicated; remove the header"),
+           nullptr;
   if (!call.target.parameters.tx.empty())
-    return respond_error(*call.exchange, 400, "a load can't be part of a transaction"), nullptr;
+    return respond_error(*call.exchange, 400, "a load cannot be part of a transaction; remove the tx parameter"),
+           nullptr;
   Result<std::shared_ptr<UploadWriter>> upload = backend_.begin_upload(
       {.encoding = call.target.parameters.encoding, .images_only = boot});
   if (upload) return std::make_shared<Replacement>(*this, std::move(call), boot, *std::move(upload));

@@ -336,7 +336,9 @@ Result<std::size_t> parse(std::string& body, pb::Request& request, bool keep_emp
 
 }  // namespace
 
-Error write_too_large() { return {Errc::TooLarge, "request is larger than an entry of the log may be"}; }
+Error write_too_large() {
+  return {Errc::TooLarge, "the request exceeds the maximum size of a Raft log entry; split it into smaller requests"};
+}
 
 Result<std::size_t> parse_statements(std::string& body, pb::Request& request, std::size_t bytes_max) {
   return parse(body, request, false, bytes_max);

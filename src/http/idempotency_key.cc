@@ -102,8 +102,8 @@ void add(Hash& hash, const google::protobuf::RepeatedPtrField<pb::Parameter>& pa
 Result<std::string> parse_idempotency_key(std::string_view value) {
   const auto refused = [] {
     return fail(Errc::BadRequest,
-                "Idempotency-Key is not valid: it is a text of 1 to 255 printable ASCII characters, in "
-                "quotes or without blanks, quotes, commas and semicolons");
+                "Idempotency-Key is not valid: use 1 to 255 printable ASCII characters, and quote the key if it "
+                "contains spaces, quotes, commas or semicolons");
   };
   std::string key;
   if (!value.starts_with('"')) {

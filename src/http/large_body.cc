@@ -108,7 +108,7 @@ class LargeBody final : public BodySink, public std::enable_shared_from_this<Lar
     post_spill_io([self = shared_from_this(), work = std::move(work), then = std::move(then)] {
       self->exchange_->on_net_thread([self, done = work(), then] {
         if (!done)
-          self->reject({Errc::Busy, "cannot keep the request body in a temporary file: " + done.error().text() +
+          self->reject({Errc::Busy, "cannot store the request body in a temporary file: " + done.error().text() +
                                         "; nothing was executed, retry later"});
         then(done.has_value());
       });

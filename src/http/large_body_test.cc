@@ -145,7 +145,7 @@ TEST_F(LargeBodies, Get503WithNeitherBuffersNorDisk) {
   buffers_.force_resize(16 * kMiB);
   Client client(port_);
   client.send(post(kMiB));
-  EXPECT_NE(client.read_until("retry later").find("cannot keep the request body"), std::string::npos);
+  EXPECT_NE(client.read_until("retry later").find("cannot store the request body"), std::string::npos);
   client.send(post(10));
   expect_served(client, 10);
 }

@@ -94,7 +94,7 @@ Result<> read_index(const Pairs& pairs, const char* key, Index& out) {
 // Never taken for none: what is meant for a transaction must not run outside of it.
 Result<> read_transaction(const std::string* text, std::string& out) {
   if (text == nullptr) return {};
-  if (text->empty()) return fail(Errc::BadRequest, "tx is empty: it takes begin, or the ticket of a transaction");
+  if (text->empty()) return fail(Errc::BadRequest, "tx is empty; use tx=begin or a transaction ID");
   out = lower_case(*text);
   return {};
 }

@@ -54,7 +54,7 @@ Result<std::int64_t> WriteQueue::add(google::protobuf::RepeatedPtrField<pb::Stat
   if (const Aside* aside = aside_of(credentials);
       aside != nullptr &&
       (aside->items.size() >= options_.capacity || aside->bytes + item.bytes > options_.bytes_max / 4))
-    return fail(Errc::Busy, "write queue is full: the leader doesn't know user " + credentials.username);
+    return fail(Errc::Busy, "write queue is full: the leader does not recognize user " + credentials.username);
   item.statements = std::move(statements);
   if (memory != nullptr && memory->bytes() != 0)
     item.memory = std::make_shared<MemoryBudget::Reservation>(std::move(*memory));
@@ -184,8 +184,10 @@ void WriteQueue::run() {
     }
     if (sent == Sent::Unknown) {
       if (set_aside(who, batch)) continue;
-      log::error("http", std::to_string(batch.size()) + " queued write requests of " + who.username +
-                             ", whom the leader doesn't know, are dropped");
+      log::error(
+          "http",
+          std::to_string(batch.size()) + " queued write requests from user " + who.username +
+              " were dropped because the leader does not recognize that user; use the same -auth file on all nodes");
       lock.unlock();
       for (Item& item : batch)
         if (item.done) item.done(fail(Errc::Unauthorized));
@@ -195,7 +197,7 @@ void WriteQueue::run() {
     known(who);
     if (batch.empty()) continue;  // its fate is open, and all were told
     if (sent != Sent::Yes) {
-      log::error("http", std::to_string(batch.size()) + " queued write requests were not executed before the stop");
+      log::error("http", std::to_string(batch.size()) + " queued write requests were not executed before shutdown");
       continue;
     }
     written_ = batch.back().sequence;
@@ -216,7 +218,7 @@ bool WriteQueue::stop_time_is_over() const {
 WriteQueue::Sent WriteQueue::send(std::vector<Item>& batch) {
   Sent sent = Sent::Later;
   if (contained("queue", [&] { sent = send_once(batch); })) return sent;
-  give_up_waiting(batch, {Errc::Internal, "an exception ended the write, whether it took effect is open"});
+  give_up_waiting(batch, {Errc::Internal, "the write failed with an internal error, and its outcome is unknown"});
   return batch.empty() ? Sent::Yes : Sent::Later;
 }
 

@@ -40,7 +40,7 @@ Result<std::optional<Meta>> read_meta(const FileRange& file, std::uint64_t at) {
       (little_endian(bytes.substr(8, 2)) & kMeta) == 0)
     return std::optional<Meta>();
   if (number(4, 4) != kVersion)
-    return fail(Errc::Unsupported, file.path() + " is of bbolt version " + std::to_string(number(4, 4)));
+    return fail(Errc::Unsupported, file.path() + " has unsupported bbolt version " + std::to_string(number(4, 4)));
   const Meta found{
       .page_bytes = number(8, 4), .root = number(16, 8), .pages = number(40, 8), .transaction = number(48, 8)};
   const bool power_of_two = (found.page_bytes & (found.page_bytes - 1)) == 0;
@@ -93,7 +93,7 @@ Result<BoltFile> BoltFile::open(FileRange file) {
     if (second && second->page_bytes != bytes) second.reset();
   }
   const std::optional<Meta>& newest = second && (!first || second->transaction > first->transaction) ? second : first;
-  if (!newest) return file.corrupt("no valid header: it is no bbolt file, or its beginning is damaged");
+  if (!newest) return file.corrupt("no valid header: not a bbolt file, or its first pages are corrupt");
   BoltFile bolt(std::move(file));
   bolt.page_bytes_ = newest->page_bytes;
   bolt.root_ = newest->root;
@@ -107,14 +107,14 @@ Result<FileRange> BoltFile::page(std::uint64_t id) const {
   const std::uint64_t at = id * page_bytes_;
   RQ_TRY(const std::string header, file_.read(at, kPageHeader));
   if (little_endian(header.substr(0, 8)) != id)
-    return file_.corrupt("page " + std::to_string(id) + " says that it is another one", at);
+    return file_.corrupt("page " + std::to_string(id) + " has a mismatched page ID", at);
   const std::uint64_t overflow = little_endian(header.substr(12, 4));
   if (overflow >= pages_ - id) return file_.corrupt("page " + std::to_string(id) + " is too long", at);
   return file_.part(at, (1 + overflow) * page_bytes_);
 }
 
 Result<bool> BoltFile::visit_page(const FileRange& page, Walk& walk, unsigned depth) const {
-  if (depth > kDepthMax) return page.corrupt("the tree of pages is too deep");
+  if (depth > kDepthMax) return page.corrupt("the page tree is too deep");
   RQ_TRY(const std::string header, page.read(0, kPageHeader));
   const std::uint64_t flags = little_endian(header.substr(8, 2)), count = little_endian(header.substr(10, 2));
   if (flags == kBranch) return visit_branch(page, count, walk, depth);
@@ -123,7 +123,7 @@ Result<bool> BoltFile::visit_page(const FileRange& page, Walk& walk, unsigned de
 }
 
 Result<bool> BoltFile::visit_branch(const FileRange& page, std::uint64_t count, Walk& walk, unsigned depth) const {
-  if (count == 0) return page.corrupt("a branch without children");
+  if (count == 0) return page.corrupt("a branch page has no children");
   RQ_TRY(const Elements elements, Elements::of(page, count));
   struct Child {
     std::string key;
@@ -185,7 +185,7 @@ Result<> BoltFile::walk(std::string_view bucket, std::string_view from, const Vi
   RQ_TRY(const FileRange root, bucket_root(bucket));
   Walk walk{.from = from,
             .visit = [&](std::string_view key, const FileRange& value, bool is_bucket) -> Result<bool> {
-              if (is_bucket) return value.corrupt("a bucket where a value should be");
+              if (is_bucket) return value.corrupt("expected a value, found a bucket");
               return visit(key, value);
             },
             .last = {}};

@@ -84,7 +84,7 @@ Result<Message> parse(std::string_view bytes, const std::string& what) {
   Message message;
   static_assert(kRequestBytesMax < std::uint64_t{std::numeric_limits<int>::max()});
   if (!message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
-    return fail(Errc::Corrupt, what + ": the command is damaged");
+    return fail(Errc::Corrupt, what + ": the command is corrupt");
   return message;
 }
 
@@ -97,20 +97,20 @@ class LoadInput final : public Input {
     std::string tag(1, '\0');
     RQ_TRY(const std::size_t got, message_->read(tag));
     if (got == 0) return {};  // an empty message: an empty image
-    if (tag[0] != (1 << 3 | kBytes)) return fail(Errc::Corrupt, what_ + ": the load is damaged");
+    if (tag[0] != (1 << 3 | kBytes)) return fail(Errc::Corrupt, what_ + ": the load command is corrupt");
     for (unsigned shift = 0; shift < 64; shift += 7) {
       RQ_TRY(const std::string text, read_exactly(*message_, 1, what_));
       const auto byte = static_cast<unsigned char>(text[0]);
       left_ |= std::uint64_t{byte & 0x7fu} << shift;
       if (byte < 0x80) return {};
     }
-    return fail(Errc::Corrupt, what_ + ": the load is damaged");
+    return fail(Errc::Corrupt, what_ + ": the load command is corrupt");
   }
   Result<std::size_t> read(std::span<char> out) override {
     if (left_ == 0) return at_end();
     RQ_TRY(const std::size_t got,
            message_->read(out.first(static_cast<std::size_t>(std::min<std::uint64_t>(out.size(), left_)))));
-    if (got == 0) return fail(Errc::Corrupt, what_ + ": the load ends too early");
+    if (got == 0) return fail(Errc::Corrupt, what_ + ": the load command is truncated");
     left_ -= got;
     return got;
   }
@@ -120,7 +120,7 @@ class LoadInput final : public Input {
   Result<std::size_t> at_end() {
     std::string more(1, '\0');
     RQ_TRY(const std::size_t got, message_->read(more));
-    if (got != 0) return fail(Errc::Corrupt, what_ + ": the load has bytes behind the database");
+    if (got != 0) return fail(Errc::Corrupt, what_ + ": the load command has trailing bytes after the database");
     return std::size_t{0};
   }
 
@@ -143,7 +143,7 @@ Result<Command> read_command(const FileRange& data, const std::string& what) {
     if (field->number == 3 && field->wire == kVarint) command.compressed = field->value != 0;
   }
   if (kind < 1 || kind > 7)
-    return fail(Errc::Unsupported, what + " holds a command of an unknown kind (" + std::to_string(kind) + ")");
+    return fail(Errc::Unsupported, what + " contains a command of unknown type (" + std::to_string(kind) + ")");
   command.kind = static_cast<Command::Kind>(kind);
   return command;
 }

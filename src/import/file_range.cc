@@ -23,14 +23,14 @@ Result<std::string> FileRange::read_some(std::uint64_t at, std::uint64_t count) 
 }
 
 Result<std::string> FileRange::read(std::uint64_t at, std::uint64_t count) const {
-  if (at > size_ || count > size_ - at) return corrupt("something is said to lie beyond its end", at);
+  if (at > size_ || count > size_ - at) return corrupt("an offset points past the end of the data", at);
   RQ_TRY(std::string bytes, read_some(at, count));
-  if (bytes.size() != count) return corrupt("the file is shorter than it was", at);
+  if (bytes.size() != count) return corrupt("the file was truncated while it was being read", at);
   return bytes;
 }
 
 Result<FileRange> FileRange::part(std::uint64_t at, std::uint64_t count) const {
-  if (at > size_ || count > size_ - at) return corrupt("something is said to lie beyond its end", at);
+  if (at > size_ || count > size_ - at) return corrupt("an offset points past the end of the data", at);
   FileRange range = *this;
   range.offset_ += at;
   range.size_ = count;

@@ -71,7 +71,7 @@ Result<> copy_checked(io::Disk& disk, const SnapshotFile& file, const std::strin
   RQ_TRY(const std::uint64_t bytes,
          copy_to(*input, *out, 0, progress, [&](std::string_view piece) { crc = crc32c(piece, crc); }));
   (void)bytes;
-  if (file.crc32c && *file.crc32c != crc) return fail(Errc::Corrupt, file.path + " is damaged: its checksum is wrong");
+  if (file.crc32c && *file.crc32c != crc) return fail(Errc::Corrupt, file.path + " is damaged: checksum mismatch");
   return {};
 }
 
@@ -91,7 +91,7 @@ Result<> unpack_state(io::Disk& disk, const Snapshot& snapshot, const std::strin
     length = little_endian(text);
     begin = kStateHeader;
   }
-  if (length > range.size() - begin) return range.corrupt("the snapshot is shorter than it says", begin);
+  if (length > range.size() - begin) return range.corrupt("the snapshot is shorter than its declared size", begin);
   RQ_TRY(FileRange content, range.part(begin, length));
   RQ_TRY(FileRange rest, range.part(begin + length, range.size() - begin - length));
   std::unique_ptr<Input> raw = std::make_unique<WatchedInput>(input_of(std::move(content)), crc);
@@ -102,12 +102,12 @@ Result<> unpack_state(io::Disk& disk, const Snapshot& snapshot, const std::strin
   }
   for (std::uint64_t at = 0; at < rest.size();) {
     RQ_TRY(const std::string piece, rest.read_some(at, 256u << 10));
-    if (piece.empty()) return rest.corrupt("the file is shorter than it was", at);
+    if (piece.empty()) return rest.corrupt("the file was truncated while it was being read", at);
     crc.add(piece);
     at += piece.size();
   }
   if (snapshot.base_crc64 && *snapshot.base_crc64 != crc.value())
-    return fail(Errc::Corrupt, source + " is damaged: its checksum is wrong");
+    return fail(Errc::Corrupt, source + " is damaged: checksum mismatch");
   return {};
 }
 
@@ -125,7 +125,7 @@ Result<bool> check_wal(io::Disk& disk, const std::string& path, bool exact) {
   RQ_TRY(const std::string head, file->read_at(end, ledger::kFrameHeaderBytes));
   const bool older = head.size() == ledger::kFrameHeaderBytes &&
                      ledger::parse_frame_header(head).salts != scan.header->salts;
-  if (exact || !older) return fail(Errc::Corrupt, path + " is damaged behind frame " + std::to_string(frames));
+  if (exact || !older) return fail(Errc::Corrupt, path + " is damaged after frame " + std::to_string(frames));
   return frames > 0;
 }
 
@@ -137,7 +137,7 @@ Result<> fold_in(const std::string& vfs, const std::string& path, const std::str
   if (code == SQLITE_OK && frames == 0) return {};
   const Error error = connection->error(code);
   return fail(code == SQLITE_OK || error.code == Errc::Sql ? Errc::Corrupt : error.code,
-              wal + " doesn't fit its database: " + error.detail);
+              wal + " does not match its database: " + error.detail);
 }
 
 }  // namespace
@@ -179,7 +179,8 @@ Result<> check_image(const std::string& vfs, const std::string& path, const std:
   if (!seen && seen.error().code != Errc::Corrupt && seen.error().code != Errc::Sql) return fail(seen.error());
   const std::string damage = seen ? seen->damage : seen.error().detail;
   if (!damage.empty()) return fail(Errc::Corrupt, what + " is damaged: " + damage);
-  if (!seen->remark.empty()) log::warn("import", what + " is whole, but SQLite remarks: " + seen->remark);
+  if (!seen->remark.empty())
+    log::warn("import", what + " is usable, but SQLite's integrity check reports: " + seen->remark);
   return {};
 }
 
@@ -192,7 +193,7 @@ Result<> settle_image(io::Disk& disk, const std::string& vfs, const std::string&
   if (wal_there) {
     RQ_TRY(const auto wal, disk.open(path + "-wal", io::OpenMode::ReadOnly));
     RQ_TRY(const std::uint64_t left, wal->size());
-    if (left != 0) return fail(Errc::Internal, path + "-wal could not be folded in");
+    if (left != 0) return fail(Errc::Internal, path + "-wal could not be checkpointed");
   }
   for (const char* suffix : {"-wal", "-shm"}) {
     if (const auto removed = disk.remove(path + suffix); !removed && removed.error().code != Errc::NotFound)

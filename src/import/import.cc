@@ -42,7 +42,7 @@ Result<> read_tail(const ReferenceLog& log, Index from, Survey& survey) {
 
 Result<Source> look_at(io::Disk& disk, const std::string& dir) {
   RQ_TRY(const bool there, disk.exists(dir + kLogName));
-  if (!there) return fail(Errc::NotFound, dir + " is no data directory of rqlite: it has no raft.db");
+  if (!there) return fail(Errc::NotFound, dir + " is not an rqlite data directory: it has no raft.db");
   RQ_TRY(ReferenceLog log, ReferenceLog::open(disk, dir + kLogName));
   RQ_TRY(std::optional<Snapshot> snapshot, newest_snapshot(disk, dir));
   Survey survey{.snapshot = {}, .current_term = log.current_term(), .servers = {}};
@@ -183,7 +183,7 @@ Result<> check_set_aside(io::Disk& disk, const std::string& dir) {
   if (!there) return {};
   RQ_TRY(const std::vector<std::string> names, disk.list(aside));
   if (names.empty()) return disk.remove_dir(aside);  // its files were put back
-  return fail(Errc::BadRequest, aside + " is there already, from another import: move it away first");
+  return fail(Errc::BadRequest, aside + " already exists from an earlier import; move it elsewhere first");
 }
 
 // A log that begins behind the imported state.

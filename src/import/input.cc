@@ -62,11 +62,11 @@ class GzipInput final : public Input {
         between_streams_ = true;
         ++members_;
       } else if (code == Z_BUF_ERROR && source_ended_ && stream_.avail_in == 0) {
-        return damaged("gzip data ends too early");
+        return damaged("gzip data is truncated");
       } else if (code != Z_OK && code != Z_BUF_ERROR) {
         return damaged("gzip data is damaged");
       } else if (source_ended_ && stream_.avail_in == 0 && stream_.avail_out == wanted) {
-        return damaged("gzip data ends too early");
+        return damaged("gzip data is truncated");
       }
     }
     return wanted - stream_.avail_out;
@@ -120,7 +120,7 @@ Result<std::string> read_exactly(Input& input, std::size_t count, const std::str
   std::string bytes(count, '\0');
   for (std::size_t done = 0; done < count;) {
     RQ_TRY(const std::size_t got, input.read(std::span(bytes).subspan(done)));
-    if (got == 0) return fail(Errc::Corrupt, source + " ends too early");
+    if (got == 0) return fail(Errc::Corrupt, source + " is truncated");
     done += got;
   }
   return bytes;

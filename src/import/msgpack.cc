@@ -9,11 +9,11 @@ constexpr unsigned kDepthMax = 16;
 }  // namespace
 
 tl::unexpected<Error> MsgpackReader::unexpected_tag(std::uint64_t tag) const {
-  return range_.corrupt("a value of an unexpected kind (" + std::to_string(tag) + ")", at_ == 0 ? 0 : at_ - 1);
+  return range_.corrupt("unexpected MessagePack type (" + std::to_string(tag) + ")", at_ == 0 ? 0 : at_ - 1);
 }
 
 Result<std::string> MsgpackReader::take(std::uint64_t count) {
-  if (count > range_.size() - at_) return range_.corrupt("a value is cut short", at_);
+  if (count > range_.size() - at_) return range_.corrupt("a value is truncated", at_);
   if (count > kWindow) {
     RQ_TRY(std::string bytes, range_.read(at_, count));
     at_ += count;
@@ -22,7 +22,7 @@ Result<std::string> MsgpackReader::take(std::uint64_t count) {
   if (at_ < window_at_ || at_ + count > window_at_ + window_.size()) {
     RQ_TRY(window_, range_.read_some(at_, kWindow));
     window_at_ = at_;
-    if (window_.size() < count) return range_.corrupt("the file is shorter than it was", at_);
+    if (window_.size() < count) return range_.corrupt("the file was truncated while it was being read", at_);
   }
   std::string bytes = window_.substr(at_ - window_at_, count);
   at_ += count;
@@ -37,7 +37,7 @@ Result<std::uint64_t> MsgpackReader::big(std::uint64_t bytes) {
 }
 
 Result<> MsgpackReader::pass(std::uint64_t count) {
-  if (count > range_.size() - at_) return range_.corrupt("a value is cut short", at_);
+  if (count > range_.size() - at_) return range_.corrupt("a value is truncated", at_);
   at_ += count;
   return {};
 }

@@ -56,7 +56,7 @@ Result<Server> read_server(MsgpackReader& reader, const FileRange& data) {
       RQ_CHECK(reader.skip());
     }
   }
-  if (!id_seen) return data.corrupt("a member without an id");
+  if (!id_seen) return data.corrupt("a cluster member has no ID");
   return server;
 }
 
@@ -89,12 +89,12 @@ Result<LogEntry> decode_log_entry(const FileRange& value) {
       RQ_CHECK(reader.skip());
     }
   }
-  if (!entry.index || !entry.term || !kind) return value.corrupt("a log entry without index, term or type");
+  if (!entry.index || !entry.term || !kind) return value.corrupt("a log entry has no index, term or type");
   if (*kind > static_cast<std::uint64_t>(LogEntry::Kind::Configuration))
     return fail(Errc::Unsupported, value.path() + ": log entry " + std::to_string(entry.index.value) +
-                                       " is of an unknown type (" + std::to_string(*kind) + ")");
+                                       " has an unknown type (" + std::to_string(*kind) + ")");
   entry.kind = static_cast<LogEntry::Kind>(*kind);
-  if (!reader.at_end()) return value.corrupt("bytes behind log entry " + std::to_string(entry.index.value));
+  if (!reader.at_end()) return value.corrupt("trailing bytes after log entry " + std::to_string(entry.index.value));
   return entry;
 }
 
@@ -109,7 +109,7 @@ Result<std::vector<Server>> decode_configuration(const FileRange& data) {
       continue;
     }
     RQ_TRY(const std::uint64_t count, reader.array_size());
-    if (count > kServersMax) return data.corrupt("a configuration with too many members");
+    if (count > kServersMax) return data.corrupt("a configuration has too many members");
     for (std::uint64_t n = 0; n < count; ++n) {
       RQ_TRY(Server server, read_server(reader, data));
       servers.push_back(std::move(server));
@@ -137,7 +137,7 @@ Result<> ReferenceLog::find_ends() {
   }
   RQ_CHECK(file_.walk(kLogs, {}, [&](std::string_view key, const FileRange& value) -> Result<bool> {
     RQ_TRY(const Index index, index_of(key, value));
-    if (!index) return value.corrupt("a log entry with index 0");
+    if (!index) return value.corrupt("a log entry has index 0");
     // A member that caught up by a snapshot keeps what it had before, and goes on behind the snapshot.
     if (!first_ || index != last_.next()) first_ = index;
     last_ = index;
@@ -154,9 +154,9 @@ Result<> ReferenceLog::read(Index from, const std::function<Result<>(const LogEn
     RQ_TRY(const LogEntry entry, decode_log_entry(value));
     RQ_TRY(const Index index, index_of(key, value));
     if (index != expected || entry.index != expected)
-      return value.corrupt("entry " + std::to_string(entry.index.value) + " stands where entry " +
+      return value.corrupt("entry " + std::to_string(entry.index.value) + " is stored where entry " +
                            std::to_string(expected.value) + " should be");
-    if (entry.term < term) return value.corrupt("the term falls at entry " + std::to_string(entry.index.value));
+    if (entry.term < term) return value.corrupt("the term decreases at entry " + std::to_string(entry.index.value));
     term = entry.term;
     expected = expected.next();
     RQ_CHECK(visit(entry));

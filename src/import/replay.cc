@@ -207,8 +207,8 @@ Result<> SqliteReplay::run_request(pb::Request request, bool unified) {
 
 Result<SqliteReplay::Went> SqliteReplay::run_statement(pb::Statement& statement, bool unified) {
   if (statement.sql().size() > static_cast<std::size_t>(sql::kLengthMax))
-    return fail(Errc::Unsupported, what_ + " holds a statement of " + std::to_string(statement.sql().size()) +
-                                       " bytes, more than is possible here");
+    return fail(Errc::Unsupported, what_ + " contains a statement of " + std::to_string(statement.sql().size()) +
+                                       " bytes, which exceeds the maximum SQL length");
   sql::Parameters parameters;
   for (pb::Parameter& parameter : *statement.mutable_parameters()) take_parameter(*parameters.Add(), parameter);
   bool reads = statement.force_query();
@@ -308,7 +308,7 @@ Result<> SqliteReplay::load(const Command& command, const Progress& progress) {
 Result<> SqliteReplay::exchange(const std::string& image) {
   RQ_TRY(const bool database, looks_like_database(*options_.disk, image));
   if (!database) {
-    note_failure("what was loaded is no SQLite database");
+    note_failure("the loaded file is not an SQLite database");
     return remove_image(*options_.disk, image);
   }
   RQ_CHECK(check_image(options_.base_vfs, image, "the database that " + what_ + " loads"));
@@ -325,7 +325,7 @@ Result<> SqliteReplay::load_chunk(const Command& command) {
   RQ_TRY(const pb::LoadChunk chunk, read_load_chunk(command, what_));
   auto stream = streams_.find(chunk.stream_id());
   if (stream == streams_.end()) {
-    if (streams_.size() >= kStreamsMax) return fail(Errc::TooLarge, what_ + ": too many loads at once");
+    if (streams_.size() >= kStreamsMax) return fail(Errc::TooLarge, what_ + ": too many concurrent chunked loads");
     stream =
         streams_.emplace(chunk.stream_id(), Stream{options_.path + ".stream" + std::to_string(++streams_begun_)}).first;
     RQ_CHECK(remove_image(*options_.disk, stream->second.path));
@@ -338,7 +338,7 @@ Result<> SqliteReplay::load_chunk(const Command& command) {
     return {};
   }
   if (chunk.sequence_number() != state.chunks + 1) {
-    note_failure("a piece of a load is missing");
+    note_failure("a chunk of a load is missing");
     return {};
   }
   ++state.chunks;
@@ -359,7 +359,7 @@ Result<> SqliteReplay::finish() {
   for (const auto& [id, stream] : streams_) RQ_CHECK(remove_image(*options_.disk, stream.path));
   streams_.clear();
   if (connection_->in_transaction()) {
-    note_failure("a transaction was never ended: it is rolled back");
+    note_failure("a transaction was left open and is rolled back");
     RQ_CHECK(connection_->run("ROLLBACK"));
   }
   connection_.reset();

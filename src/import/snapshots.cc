@@ -22,7 +22,7 @@ Result<Json> read_json(io::Disk& disk, const std::string& path) {
   Json json;
   json.Parse<rapidjson::kParseIterativeFlag | rapidjson::kParseStopWhenDoneFlag>(text.data(), text.size());
   if (json.HasParseError())
-    return fail(Errc::Corrupt, path + " is no JSON (at byte " + std::to_string(json.GetErrorOffset()) + ")");
+    return fail(Errc::Corrupt, path + " is not valid JSON (at byte " + std::to_string(json.GetErrorOffset()) + ")");
   return json;
 }
 
@@ -125,7 +125,7 @@ Result<SnapshotFile> with_checksum(io::Disk& disk, const std::string& path) {
   std::uint32_t value = 0;
   const auto [end, error] = std::from_chars(crc.data(), crc.data() + crc.size(), value, 16);
   if (crc.size() != 8 || error != std::errc() || end != crc.data() + crc.size())
-    return fail(Errc::Corrupt, path + ".crc32 holds no checksum");
+    return fail(Errc::Corrupt, path + ".crc32 contains no valid checksum");
   file.crc32c = value;
   return file;
 }
@@ -154,12 +154,12 @@ Result<std::string> last_parts(std::string_view path, unsigned parts, const std:
   std::size_t at = path.size();
   for (unsigned i = 0; i < parts; ++i) {
     at = at == 0 ? std::string_view::npos : path.rfind('/', at - 1);
-    if (at == std::string_view::npos) return fail(Errc::Corrupt, plan + " names an unusable path");
+    if (at == std::string_view::npos) return fail(Errc::Corrupt, plan + " contains an invalid path");
   }
   std::string tail(path.substr(at + 1));
   if (tail.empty() || tail.front() == '.' || tail.find("/.") != std::string::npos || tail.back() == '/' ||
       tail.find('\0') != std::string::npos)
-    return fail(Errc::Corrupt, plan + " names an unusable path");
+    return fail(Errc::Corrupt, plan + " contains an invalid path");
   return tail;
 }
 
@@ -176,7 +176,7 @@ Result<ReapPlan> read_plan(io::Disk& disk, const std::string& path) {
       const JsonValue* wals = member(op, "wals");
       if (wals == nullptr || !wals->IsArray()) continue;
       for (const JsonValue& wal : wals->GetArray()) {
-        if (!wal.IsString()) return fail(Errc::Corrupt, path + " names an unusable path");
+        if (!wal.IsString()) return fail(Errc::Corrupt, path + " contains an invalid path");
         RQ_TRY(std::string name, last_parts(wal.GetString(), 2, path));
         plan.wals.push_back(std::move(name));
       }
@@ -256,9 +256,9 @@ Result<std::optional<Snapshot>> newest_v10(io::Disk& disk, const std::string& fo
     const std::size_t before = snapshot->wals.size();
     RQ_CHECK(add_wals(disk, found.dir, *snapshot));
     if (!full && snapshot->wals.size() == before)
-      return fail(Errc::Corrupt, "snapshot " + found.dir + " holds no data");
+      return fail(Errc::Corrupt, "snapshot " + found.dir + " contains no data");
   }
-  if (!snapshot && !all.empty()) return fail(Errc::Corrupt, folder + " holds no full snapshot");
+  if (!snapshot && !all.empty()) return fail(Errc::Corrupt, folder + " contains no full snapshot");
   return snapshot;
 }
 
@@ -341,14 +341,14 @@ Result<std::optional<std::vector<Server>>> peers_file(io::Disk& disk, const std:
   RQ_TRY(const bool there, disk.exists(path));
   if (!there) return std::optional<std::vector<Server>>();
   RQ_TRY(const Json json, read_json(disk, path));
-  if (!json.IsArray()) return fail(Errc::Corrupt, path + " is no list of members");
+  if (!json.IsArray()) return fail(Errc::Corrupt, path + " is not a JSON array of members");
   std::vector<Server> servers;
   for (const JsonValue& peer : json.GetArray()) {
     const JsonValue* non_voter = member(peer, "non_voter");
     servers.push_back({.node_id = text_of(peer, "id"),
                        .raft_addr = text_of(peer, "address"),
                        .voter = non_voter == nullptr || !non_voter->IsTrue()});
-    if (servers.back().node_id.empty()) return fail(Errc::Corrupt, path + " has a member without id");
+    if (servers.back().node_id.empty()) return fail(Errc::Corrupt, path + " has a member without an ID");
   }
   return std::optional(std::move(servers));
 }

@@ -181,7 +181,7 @@ std::optional<Step> plan_whole(const Situation& situation, Statements statements
 Step plan_begin(const Situation& situation, Statements statements) {
   // An older node that took over the session would not commit at RELEASE.
   if (statements.front().kind == Kind::Savepoint && !situation.supports_sessions)
-    return local_error(SQLITE_ERROR, "SAVEPOINT outside of a transaction: BEGIN one first");
+    return local_error(SQLITE_ERROR, "SAVEPOINT outside a transaction is not supported here; run BEGIN first");
   if (std::optional<Step> whole = plan_whole(situation, statements)) return *std::move(whole);
   const Statements first = until_end(situation.state, statements);
   Step step = request_for(Mode::Begin, situation, without_begin(first));
@@ -216,7 +216,8 @@ Step plan_inside(const Situation& situation, Statements statements) {
 Step plan_aborted(const Situation& situation, const Statement& statement) {
   const State& state = situation.state;
   if (statement.kind == Kind::Rollback) return {};
-  if (!state.nesting.commits(statement)) return local_error(SQLITE_ABORT, state.aborted + ": this one was not run");
+  if (!state.nesting.commits(statement))
+    return local_error(SQLITE_ABORT, state.aborted + ": this statement was not executed");
   if (!state.ticket.empty()) return plan_end(situation, "COMMIT");  // asks what became of the first one
   return local_error(SQLITE_ERROR, "cannot commit - no transaction is active: " + state.aborted);
 }

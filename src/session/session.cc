@@ -328,7 +328,7 @@ void Session::take_failure(const Error& error) {
   if (step_.mode == Mode::End && error.code == Errc::LeadershipLost) {
     report_.lost = error;
     record({.failure = error});
-    state_.aborted = "the outcome of COMMIT is unknown, send it again to find out";
+    state_.aborted = "the outcome of COMMIT is unknown; retry COMMIT to find out";
     stopped_ = true;
     return;
   }
@@ -387,7 +387,7 @@ void Session::take_interactive(std::vector<Outcome>&& outcomes, std::string tick
   began_ = false;
   const std::optional<command::StatementError>& error = report_.outcomes.back().result.error;
   if (client_.sees_autocommit || step_.mode == Mode::End) return state_.end_transaction();
-  abort("the transaction was rolled back by a statement that failed" + (error ? " (" + error->message + ")" : ""));
+  abort("the transaction was rolled back after a statement failed" + (error ? " (" + error->message + ")" : ""));
 }
 
 // Before apply rules 6 the log does not report counters. The results then give all but the changes made by triggers.

@@ -48,7 +48,7 @@ TEST(ShellTextInput, GivesLinesWithTheirEnds) {
 
 TEST(ShellTextInput, RefusesAFileBeforeItsFirstLine) {
   EXPECT_EQ(lines_in_file("DELETE FROM t;\nINSERT INTO t VALUES('\xFC');\n", {.encoding = "utf-8"}),
-            ": line 2, column 23: FC (hexadecimal) is no UTF-8");
+            ": line 2, column 23: FC (hexadecimal) is not valid UTF-8");
   EXPECT_EQ(lines_in_file("a", {.encoding = "x"}).substr(0, 20), "unknown encoding 'x'");
 }
 

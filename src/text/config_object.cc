@@ -21,7 +21,7 @@ Result<> parse_config(std::string_view json, rapidjson::Document& document) {
   if (document.HasParseError())
     return fail(Errc::BadRequest, std::string(rapidjson::GetParseError_En(document.GetParseError())) + " At byte " +
                                       std::to_string(document.GetErrorOffset()));
-  if (!document.IsObject()) return fail(Errc::BadRequest, "it is no JSON object");
+  if (!document.IsObject()) return fail(Errc::BadRequest, "the configuration must be a JSON object");
   return {};
 }
 
@@ -73,7 +73,7 @@ Result<std::optional<nanoseconds>> ConfigObject::duration(std::string_view key) 
   const std::optional<nanoseconds> parsed = parse_duration(text_of(*value));
   if (parsed) return parsed;
   return fail(Errc::BadRequest, where_ + std::string(key) + ": invalid duration \"" + std::string(text_of(*value)) +
-                                    "\", write it as \"90s\", \"5m\", \"24h\" or \"30d\"");
+                                    "\"; use a value such as \"90s\", \"5m\", \"24h\" or \"30d\"");
 }
 
 tl::unexpected<Error> ConfigObject::wrong(std::string_view key, std::string_view wanted) const {

@@ -29,16 +29,16 @@ constexpr Known kOtherNames[] = {
     {"latin9", "iso-8859-15"}, {"latin-9", "iso-8859-15"}};
 
 // Files that are given in place of a text. With what would be refused anyway, only less helpfully.
-constexpr Known kNoTexts[] = {{"PK\3\4", "a ZIP archive or a workbook (.xlsx, .ods). Save the sheet as CSV first"},
-                              {"\xD0\xCF\x11\xE0\xA1\xB1\x1A\xE1",
-                               "a workbook or document of an old Office program. Save the sheet as CSV first"},
-                              {"SQLite format 3", "an SQLite database, no text"},
-                              {"PGDMP\1", "a binary dump of PostgreSQL. Make one with --format=plain"},
-                              {"\x28\xB5\x2F\xFD", "packed with zstd. Unpack it first"},
-                              {"\xFD"
-                               "7zXZ",
-                               "packed with xz. Unpack it first"},
-                              {"7z\xBC\xAF\x27\x1C", "packed with 7-Zip. Unpack it first"}};
+constexpr Known kNoTexts[] = {
+    {"PK\3\4", "a ZIP archive or a workbook (.xlsx, .ods). Save the sheet as CSV first"},
+    {"\xD0\xCF\x11\xE0\xA1\xB1\x1A\xE1", "a legacy Microsoft Office workbook or document. Save the sheet as CSV first"},
+    {"SQLite format 3", "an SQLite database, not a text file"},
+    {"PGDMP\1", "a binary PostgreSQL dump. Create a text dump with pg_dump --format=plain"},
+    {"\x28\xB5\x2F\xFD", "compressed with zstd. Decompress it first"},
+    {"\xFD"
+     "7zXZ",
+     "compressed with xz. Decompress it first"},
+    {"7z\xBC\xAF\x27\x1C", "compressed with 7-Zip. Decompress it first"}};
 
 const ::Encoding* find_encoding(std::string_view name) {
   const std::string lower = lower_case(name);
@@ -184,12 +184,12 @@ Result<> Decoder::give(std::string_view text, const Sink& out) {
   position_.add(text.substr(0, nul));
   if (nul == std::string_view::npos) return out(text);
   if (nul > 0) RQ_CHECK(out(text.substr(0, nul)));
-  std::string message = position_.text() + ": a NUL character, which no text has";
+  std::string message = position_.text() + ": unexpected NUL character";
   if (!converter_->given && options_.option.empty())
     message += kSaveAgain;
   else if (!converter_->given)
-    message += ". If this is UTF-16, say so: " + options_.option + "utf-16le" +
-               (options_.sql ? "" : "; if it belongs there: " + options_.option + "utf-8");
+    message += ". If the text is UTF-16, use " + options_.option + "utf-16le" +
+               (options_.sql ? "" : "; if the NUL is intended, use " + options_.option + "utf-8");
   return fail(Errc::BadRequest, std::move(message));
 }
 
@@ -202,11 +202,10 @@ Error Decoder::refused(std::size_t size, std::size_t behind) const {
     const auto byte = static_cast<unsigned char>(c);
     bytes.append(bytes.empty() ? "" : " ").append(1, kDigits[byte >> 4U]).append(1, kDigits[byte & 15U]);
   }
-  std::string message = position_.text() + ": " + bytes + " (hexadecimal) is no " + converter_->name;
+  std::string message = position_.text() + ": " + bytes + " (hexadecimal) is not valid " + converter_->name;
   if (!converter_->given)
-    message += options_.option.empty()
-                   ? std::string(kSaveAgain)
-                   : ". Name the encoding of the text, for example " + options_.option + "windows-1252";
+    message += options_.option.empty() ? std::string(kSaveAgain)
+                                       : ". Specify the encoding, for example " + options_.option + "windows-1252";
   return {Errc::BadRequest, std::move(message)};
 }
 

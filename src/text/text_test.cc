@@ -102,22 +102,23 @@ TEST(Decoder, ConvertsWhatIsNamed) {
 
 TEST(Decoder, RefusesWhatIsNoTextWithItsPlace) {
   EXPECT_EQ(decoded("a\r\nb\rö\xE4;"),
-            "a\r\nb\rö|line 3, column 2: E4 (hexadecimal) is no UTF-8. Name the encoding of the text, for example "
+            "a\r\nb\rö|line 3, column 2: E4 (hexadecimal) is not valid UTF-8. Specify the encoding, for example "
             "--encoding windows-1252");
   EXPECT_EQ(decoded("a\xC3", {.option = "?encoding="}),
-            "a|line 1, column 2: C3 (hexadecimal) is no UTF-8. Name the encoding of the text, for example "
+            "a|line 1, column 2: C3 (hexadecimal) is not valid UTF-8. Specify the encoding, for example "
             "?encoding=windows-1252");
-  EXPECT_EQ(decoded("\x81\x20", {.encoding = "shift_jis"}), "|line 1, column 1: 81 (hexadecimal) is no Shift_JIS");
+  EXPECT_EQ(decoded("\x81\x20", {.encoding = "shift_jis"}),
+            "|line 1, column 1: 81 (hexadecimal) is not valid Shift_JIS");
   EXPECT_EQ(decoded("\xED\xA0\x80"),
-            "|line 1, column 1: ED (hexadecimal) is no UTF-8. Name the encoding of the text, for example --encoding "
+            "|line 1, column 1: ED (hexadecimal) is not valid UTF-8. Specify the encoding, for example --encoding "
             "windows-1252");
-  EXPECT_EQ(decoded("\xFF\xFE\x3D\xD8\x61"s), "|line 1, column 1: 3D D8 61 (hexadecimal) is no UTF-16LE");
+  EXPECT_EQ(decoded("\xFF\xFE\x3D\xD8\x61"s), "|line 1, column 1: 3D D8 61 (hexadecimal) is not valid UTF-16LE");
   EXPECT_EQ(decoded("ab\0c"s),
-            "ab|line 1, column 3: a NUL character, which no text has. If this is UTF-16, say so: --encoding utf-16le; "
-            "if it belongs there: --encoding utf-8");
+            "ab|line 1, column 3: unexpected NUL character. If the text is UTF-16, use --encoding utf-16le; "
+            "if the NUL is intended, use --encoding utf-8");
   EXPECT_EQ(decoded("ab\0c"s, {.encoding = "utf-8"}), "ab\0c"s);
   EXPECT_EQ(decoded("ab\0c"s, {.encoding = "utf-8", .sql = true}),
-            "ab|line 1, column 3: a NUL character, which no text has");
+            "ab|line 1, column 3: unexpected NUL character");
   EXPECT_EQ(decoded("PK\3\4\x14"), "|this is a ZIP archive or a workbook (.xlsx, .ods). Save the sheet as CSV first");
 }
 
@@ -125,9 +126,9 @@ TEST(Decoder, TakesAWholeFileAtOnce) {
   EXPECT_EQ(decode("\xFF\xFE" + utf16(kGerman16, false)).value(), kGerman);
   EXPECT_EQ(decode("").value(), "");
   EXPECT_EQ(decode("{\n\xF6").error().text(),
-            "line 2, column 1: F6 (hexadecimal) is no UTF-8. Save the file as UTF-8");
+            "line 2, column 1: F6 (hexadecimal) is not valid UTF-8. Save the file as UTF-8");
   EXPECT_EQ(decode("ab\0c"s).error().text(),
-            "line 1, column 3: a NUL character, which no text has. Save the file as UTF-8");
+            "line 1, column 3: unexpected NUL character. Save the file as UTF-8");
 }
 
 TEST(Decoder, GivesTheErrorOfItsSink) {
@@ -181,11 +182,11 @@ TEST(Unpacker, UnpacksGzipAndPassesTheRestOn) {
   }
   Unpacker cut, damaged, followed;
   EXPECT_TRUE(
-      through(cut, gzip.substr(0, gzip.size() - 1)).ends_with("|the gzip data is incomplete: its end is missing"));
+      through(cut, gzip.substr(0, gzip.size() - 1)).ends_with("|the gzip data is truncated"));
   std::string wrong = gzip;
   wrong[wrong.size() / 2] = static_cast<char>(wrong[wrong.size() / 2] ^ 1);
-  EXPECT_TRUE(through(damaged, wrong).ends_with("|the gzip data is damaged"));
-  EXPECT_TRUE(through(followed, gzip + "\0x"s).ends_with("|the gzip data is damaged: something follows its end"));
+  EXPECT_TRUE(through(damaged, wrong).ends_with("|the gzip data is corrupt"));
+  EXPECT_TRUE(through(followed, gzip + "\0x"s).ends_with("|the gzip data is corrupt: it has trailing bytes"));
 }
 
 std::string ended(std::string sql) {

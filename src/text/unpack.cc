@@ -56,8 +56,7 @@ Result<> Unpacker::unpack(std::string_view bytes, const Sink& out) {
       if (zeros > 0) in.where = Where::Padding;
       bytes.remove_prefix(zeros);
       if (bytes.empty()) break;
-      if (in.where == Where::Padding)
-        return fail(Errc::BadRequest, "the gzip data is damaged: something follows its end");
+      if (in.where == Where::Padding) return fail(Errc::BadRequest, "the gzip data is corrupt: it has trailing bytes");
       ::inflateReset(&in.stream);
       in.where = Where::Within;
     }
@@ -71,7 +70,7 @@ Result<> Unpacker::unpack(std::string_view bytes, const Sink& out) {
       const std::size_t size = in.out.size() - in.stream.avail_out;
       if (size > 0) RQ_CHECK(out(std::string_view(in.out.data(), size)));
       if (code != Z_OK && code != Z_STREAM_END && code != Z_BUF_ERROR)
-        return fail(Errc::BadRequest, "the gzip data is damaged");
+        return fail(Errc::BadRequest, "the gzip data is corrupt");
       if (code == Z_STREAM_END) in.where = Where::Behind;
     } while (in.where == Where::Within && in.stream.avail_out == 0);
     bytes.remove_prefix(taken - in.stream.avail_in);
@@ -82,7 +81,7 @@ Result<> Unpacker::unpack(std::string_view bytes, const Sink& out) {
 Result<> Unpacker::end(const Sink& out) {
   if (kind_ == Kind::Unknown && !head_.empty()) return out(std::exchange(head_, {}));
   if (kind_ == Kind::Packed && inflater_->where == Inflater::Where::Within)
-    return fail(Errc::BadRequest, "the gzip data is incomplete: its end is missing");
+    return fail(Errc::BadRequest, "the gzip data is truncated");
   return {};
 }
 

@@ -59,14 +59,15 @@ std::string other_form(const std::string& path, const std::string& bytes) {
   std::string out;
   const unsigned char* at = begin();
   if (X509* certificate = d2i_X509(nullptr, &at, size)) {
-    out = "a certificate in DER form, not PEM: convert it by `openssl x509 -inform der -in " + path + " -out NEW.pem`";
+    out = "a certificate in DER format, not PEM: convert it with `openssl x509 -inform der -in " + path +
+          " -out NEW.pem`";
     X509_free(certificate);
   } else if (PKCS12* bundle = d2i_PKCS12(nullptr, &(at = begin()), size)) {
-    out = "a PKCS#12 file, not PEM: convert it by `openssl pkcs12 -nodes -in " + path +
-          " -out NEW.pem`, which holds certificate and key";
+    out = "a PKCS#12 file, not PEM: convert it with `openssl pkcs12 -nodes -in " + path +
+          " -out NEW.pem`, which writes both the certificate and the key";
     PKCS12_free(bundle);
   } else if (EVP_PKEY* key = d2i_AutoPrivateKey(nullptr, &(at = begin()), size)) {
-    out = "a key in DER form, not PEM: convert it by `openssl pkey -inform der -in " + path + " -out NEW.key`";
+    out = "a key in DER format, not PEM: convert it with `openssl pkey -inform der -in " + path + " -out NEW.key`";
     EVP_PKEY_free(key);
   }
   ERR_clear_error();
@@ -98,13 +99,13 @@ Result<std::vector<CertificatePtr>> certificates_in(const std::string& text, con
   const BioPtr bio = reader(text);
   std::vector<CertificatePtr> out;
   while (X509* one = PEM_read_bio_X509_AUX(bio.get(), nullptr, nullptr, nullptr)) out.emplace_back(one);
-  if (!at_the_end())
-    return fail(Errc::BadRequest, "tls: " + path + " is damaged or not written to its end" + last_reason());
+  if (!at_the_end()) return fail(Errc::BadRequest, "tls: " + path + " is corrupt or truncated" + last_reason());
   ERR_clear_error();
   const bool key = text.find("PRIVATE KEY-----") != std::string::npos;
   if (out.empty())
     return fail(Errc::BadRequest,
-                "tls: no certificate in " + path + (key ? ", but a key: were the two exchanged?" : ""));
+                "tls: no certificate in " + path +
+                    (key ? ", which contains a key; check whether the certificate and key files are swapped" : ""));
   return out;
 }
 
@@ -131,17 +132,20 @@ Result<KeyPtr> key_in(const std::string& text, const std::string& path, const As
   KeyPtr key(PEM_read_bio_PrivateKey(reader(text).get(), nullptr, &on_passphrase, &asking));
   const std::string reason = last_reason();
   if (key) return key;
-  if (asking.given) return fail(Errc::BadRequest, "tls: the passphrase doesn't open the key in " + path);
+  if (asking.given) return fail(Errc::BadRequest, "tls: wrong passphrase for the key in " + path);
   if (asking.wanted)
     return fail(Errc::BadRequest,
                 "tls: the key in " + path +
-                    " has a passphrase, and nobody can be asked for it: write one without by `openssl pkey -in " +
+                    " is encrypted, and its passphrase cannot be prompted for: decrypt it with `openssl pkey -in " +
                     path + " -out NEW.key`");
   const bool certificate = text.find("CERTIFICATE-----") != std::string::npos;
   if (text.find("PRIVATE KEY-----") == std::string::npos)
-    return fail(Errc::BadRequest,
-                "tls: no private key in " + path + (certificate ? ", but a certificate: were the two exchanged?" : ""));
-  return fail(Errc::BadRequest, "tls: the key in " + path + " is damaged or not written to its end" + reason);
+    return fail(
+        Errc::BadRequest,
+        "tls: no private key in " + path +
+            (certificate ? ", which contains a certificate; check whether the certificate and key files are swapped"
+                         : ""));
+  return fail(Errc::BadRequest, "tls: the key in " + path + " is corrupt or truncated" + reason);
 }
 
 // Servers must send their own certificate first, then each one's issuer; files of authorities have them the other way
@@ -199,7 +203,7 @@ Result<> use_pair(SSL_CTX* context, const Pair& pair, const std::string& cert_pa
               SSL_CTX_use_PrivateKey(context, pair.key.get()) == 1;
   for (std::size_t i = 1; good && i < pair.chain.size(); ++i)
     good = SSL_CTX_add1_chain_cert(context, pair.chain[i].get()) == 1;
-  if (!good) return fail(Errc::BadRequest, "tls: " + cert_path + " can't be used" + last_reason());
+  if (!good) return fail(Errc::BadRequest, "tls: " + cert_path + " cannot be used" + last_reason());
   return {};
 }
 
@@ -226,7 +230,8 @@ Result<Authorities> read_authorities(const std::string& path) {
     sk_X509_NAME_push(out.names.get(), X509_NAME_dup(X509_get_subject_name(info->x509)));
   }
   ERR_clear_error();
-  if (sk_X509_NAME_num(out.names.get()) == 0) return fail(Errc::BadRequest, failed + ": no certificate in it");
+  if (sk_X509_NAME_num(out.names.get()) == 0)
+    return fail(Errc::BadRequest, failed + ": the file contains no certificate");
   return out;
 }
 

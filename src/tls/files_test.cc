@@ -94,12 +94,12 @@ TEST_F(Files, KeysWithAPassphraseAreNotAskedFor) {
     EXPECT_NE(read(path).find("ENCRYPTED"), std::string::npos);
     EXPECT_EQ(error(cert_path, path),
               "tls: the key in " + path +
-                  " has a passphrase, and nobody can be asked for it: write one without by `openssl pkey -in " + path +
-                  " -out NEW.key`");
+                  " is encrypted, and its passphrase cannot be prompted for: decrypt it with `openssl pkey -in " +
+                  path + " -out NEW.key`");
     EXPECT_TRUE(read_pair(cert_path, path, [](const std::string&) { return "secret"; }));
     const Result<Pair> wrong = read_pair(cert_path, path, [](const std::string&) { return "guess"; });
     ASSERT_FALSE(wrong);
-    EXPECT_EQ(wrong.error().detail, "tls: the passphrase doesn't open the key in " + path);
+    EXPECT_EQ(wrong.error().detail, "tls: wrong passphrase for the key in " + path);
   }
 }
 
@@ -109,36 +109,39 @@ TEST_F(Files, WhatIsNotTakenIsNamed) {
   const std::string der = write("own.der", std::string(reinterpret_cast<char*>(bytes), static_cast<std::size_t>(size)));
   OPENSSL_free(std::exchange(bytes, nullptr));
   EXPECT_NE(error(der, key_path)
-                .find("is a certificate in DER form, not PEM: convert it by `openssl x509 -inform der -in " + der),
+                .find("is a certificate in DER format, not PEM: convert it with `openssl x509 -inform der -in " + der),
             std::string::npos);
   EXPECT_NE(read_authorities(der).error().detail.find("openssl x509 -inform der"), std::string::npos);
   size = i2d_PrivateKey(key().get(), &bytes);
   const std::string der_key = write("own-key.der",
                                     std::string(reinterpret_cast<char*>(bytes), static_cast<std::size_t>(size)));
   OPENSSL_free(std::exchange(bytes, nullptr));
-  EXPECT_NE(error(cert_path, der_key).find("is a key in DER form"), std::string::npos);
+  EXPECT_NE(error(cert_path, der_key).find("is a key in DER format"), std::string::npos);
   PKCS12* bundle = PKCS12_create("x", "own", key().get(), read_certificates(cert_path)->front().get(), nullptr, 0, 0, 0,
                                  0, 0);
   size = i2d_PKCS12(bundle, &bytes);
   PKCS12_free(bundle);
   const std::string pfx = write("own.pfx", std::string(reinterpret_cast<char*>(bytes), static_cast<std::size_t>(size)));
   OPENSSL_free(bytes);
-  EXPECT_NE(error(pfx, pfx).find("is a PKCS#12 file, not PEM: convert it by `openssl pkcs12"), std::string::npos);
+  EXPECT_NE(error(pfx, pfx).find("is a PKCS#12 file, not PEM: convert it with `openssl pkcs12"), std::string::npos);
 
-  EXPECT_EQ(error(key_path, cert_path), "tls: no certificate in " + key_path + ", but a key: were the two exchanged?");
+  EXPECT_EQ(error(key_path, cert_path),
+            "tls: no certificate in " + key_path +
+                ", which contains a key; check whether the certificate and key files are swapped");
   EXPECT_EQ(error(cert_path, cert_path),
-            "tls: no private key in " + cert_path + ", but a certificate: were the two exchanged?");
+            "tls: no private key in " + cert_path +
+                ", which contains a certificate; check whether the certificate and key files are swapped");
   EXPECT_EQ(error(cert_path, ours.path("other.key")), kOtherKey);
   EXPECT_EQ(error(write("empty", ""), key_path), "tls: " + ours.path("empty") + " is empty");
   const std::string certificate = read(cert_path), secret = read(key_path);
   EXPECT_NE(error(write("half", certificate.substr(0, certificate.size() / 2)), key_path)
-                .find(" is damaged or not written to its end"),
+                .find(" is corrupt or truncated"),
             std::string::npos);
   EXPECT_NE(error(write("half", certificate + certificate.substr(0, certificate.size() / 2)), key_path)
-                .find(" is damaged or not written to its end"),
+                .find(" is corrupt or truncated"),
             std::string::npos);
   EXPECT_NE(error(cert_path, write("half", secret.substr(0, secret.size() / 2)))
-                .find(" is damaged or not written to its end"),
+                .find(" is corrupt or truncated"),
             std::string::npos);
 }
 

@@ -248,7 +248,8 @@ Result<> SslConfig::open() {
   RQ_TRY(facts_, facts());
   RQ_TRY(context_, make());
   if (const std::string wrong = out_of_time_in(context_); !wrong.empty())
-    log::warn("cert-reloader", "certificate " + cert_file_ + " " + wrong + ": who verifies it will refuse it");
+    log::warn("cert-reloader",
+              "certificate " + cert_file_ + " " + wrong + ": clients and nodes that verify it will reject it");
   return {};
 }
 

@@ -27,10 +27,10 @@ Result<std::optional<StoredCopy>> read_copy(io::Disk& disk, const std::string& d
   const std::string copy = import::copy_in(dir);
   RQ_TRY(const bool there, disk.exists(copy));
   if (!there) return std::optional<StoredCopy>();
-  const auto damaged = fail(Errc::Corrupt, copy +
-                                               ", a copy for the new cluster, is damaged. Remove it if no node of that "
-                                               "cluster has started yet; else start this one with an empty directory "
-                                               "and -join");
+  const auto damaged = fail(Errc::Corrupt,
+                            copy +
+                                ", the database copy for the new cluster, is corrupt. If no node of that cluster has "
+                                "started yet, remove it; otherwise start this node with an empty directory and -join");
   const Result<std::string> text = io::read_file(disk, copy + kClaimFile, kClaimBytesMax);
   if (!text && text.error().code == Errc::NotFound) return damaged;
   if (!text) return fail(text.error());

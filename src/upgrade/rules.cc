@@ -332,20 +332,20 @@ std::string Rules::missing_voters(SteadyTime now) const {
         here.push_back(server.node_id);
         continue;
       }
-      why = "can't be imported: " + damage_;
+      why = "cannot be imported: " + damage_;
     } else if (answer == nullptr) {
       const auto found = heard_.find(server.node_id);
       const auto silence = silences_.find(addr);
       if (found != heard_.end() && now < found->second.twice_until)
-        why = "two nodes have this ID: is there a copy of its directory?";
+        why = "two nodes have this ID; check for a copy of its data directory";
       else
-        why = silence != silences_.end() ? silence->second.why : "no answer yet";
+        why = silence != silences_.end() ? silence->second.why : "no response yet";
     } else if (answer->kind == Answer::Kind::Empty) {
-      why = "its directory is empty";
+      why = "its data directory is empty";
     } else if (answer->damaged) {
-      why = "its data can't be imported, its log says why";
+      why = "its data cannot be imported; see its log";
     } else if (answer->named != named_) {
-      why = "it has another raft/peers.json, or none";
+      why = "its raft/peers.json differs from this node's, or only one of them has the file";
     } else {
       here.push_back(server.node_id);
       continue;
@@ -366,41 +366,41 @@ std::string Rules::missing_voters(SteadyTime now) const {
 std::string Rules::why_not_in(const Answer& member) const {
   const std::string who = member.node_id + " (" + member.raft_addr + ")";
   const auto place = std::ranges::find(member.members, directory_.self.node_id, &replica::Member::node_id);
-  if (member.members.empty()) return who + " belongs to a new cluster and waits for its data itself";
+  if (member.members.empty()) return who + " belongs to a new cluster and is still waiting for its own data";
   if (place == member.members.end())
     return who + " is a member of another cluster, which has no node " + directory_.self.node_id +
-           ". Either it gets its old files back (they are in its folder pre-import), or this node is started with an "
-           "empty directory and -join " +
+           ". Either restore that node's old files from its pre-import directory, or start this node with an empty "
+           "directory and -join " +
            member.raft_addr;
   if (!place->api_addr.empty())
-    return "the cluster of " + who + " has a node " + directory_.self.node_id + " already, at " + place->raft_addr +
-           ": is this a copy of its directory? Then name the members of the copied cluster, with their new addresses, "
-           "in raft/peers.json of each copy";
+    return "the cluster of " + who + " already has a node " + directory_.self.node_id + " at " + place->raft_addr +
+           ". If this is a copy of that node's directory, list the members of the copied cluster, with their new "
+           "addresses, in raft/peers.json of each copy";
   return "the cluster of " + who +
-         " has no leader, and the log here is newer than its data. Start its other members. If they are lost for good, "
-         "name " +
-         member.node_id + " alone in its raft/peers.json, and start this node with an empty directory and -join " +
+         " has no leader, and this node's log is newer than that cluster's data. Start its other members. If they are "
+         "permanently lost, list only " +
+         member.node_id + " in that node's raft/peers.json, and start this node with an empty directory and -join " +
          member.raft_addr +
-         ". If rqlite has run here since that one was imported, give it its old files back (they are in its folder "
-         "pre-import)";
+         ". If rqlite has run here since that node was imported, restore that node's old files from its pre-import "
+         "directory";
 }
 
 std::string Rules::waits_for(SteadyTime now) const {
   const std::string& self = directory_.self.node_id;
   if (const Answer* other = fresh(now, self))
-    return "another node has the ID " + self + " as well, at " + other->raft_addr + ": stop one of them";
+    return "another node also has the ID " + self + ", at " + other->raft_addr + ": stop one of them";
   const auto place = std::ranges::find(directory_.servers, self, &import::Server::node_id);
   if (place == directory_.servers.end())
     return "there is no " + self + " in the old cluster (" + voters_text(directory_.servers) +
-           "): start this node with its -node-id of before. If it was removed, or is to be a new one, start it with an "
-           "empty directory and -join";
+           "): start this node with its previous -node-id. If it was removed or is meant to be a new node, start it "
+           "with an empty directory and -join";
   const Answer* member = find(now, [&](const Answer& a) {
     return a.kind == Answer::Kind::Member && (!copy_ || a.cluster_id != copy_->cluster_id);
   });
   if (member != nullptr) return why_not_in(*member);
   std::string text = missing_voters(now);
-  if (!place->voter) text += "; this node is a read replica and follows them";
-  if (copy_) text += "; the new data are on " + holders(now, *copy_);
+  if (!place->voter) text += "; this node is a read replica and waits for the voters";
+  if (copy_) text += "; the imported data is on " + holders(now, *copy_);
   const Answer* newest = nullptr;
   for (const import::Server& server : directory_.servers)
     if (const Answer* a = fresh(now, server.node_id); server.voter && a != nullptr && a->kind == Answer::Kind::Old &&
@@ -412,9 +412,10 @@ std::string Rules::waits_for(SteadyTime now) const {
     return a.kind == Answer::Kind::Old && a.copy && (copy_ ? a.copy->cluster_id != copy_->cluster_id : !fits(*a.copy));
   });
   if (stuck != nullptr)
-    text += "; " + stuck->node_id + " is bound to a copy that " +
-            (copy_ ? "isn't the one here" : "lacks entries of this log") +
-            ". If this lasts, or a node is lost for good, name all that are left in raft/peers.json of each directory";
+    text += "; " + stuck->node_id + " is committed to a database copy that " +
+            (copy_ ? "differs from this node's" : "lacks entries of this node's log") +
+            ". If this persists, or a node is permanently lost, list all remaining nodes in raft/peers.json of each "
+            "data directory";
   return text;
 }
 

@@ -35,15 +35,15 @@ std::string megabytes(std::uint64_t bytes) { return std::to_string(bytes >> 20);
 std::string silence_text(const Error& error) {
   switch (error.code) {
     case Errc::Closed:
-      return "is rqlite still running there?";
+      return "connection closed; rqlite may still be running there";
     case Errc::Timeout:
-      return "no answer";
+      return "no response";
     case Errc::NotOpen:
       return "it is starting";
     case Errc::Unsupported:
-      return "a version runs there that knows nothing of upgrades";
+      return "it runs a version that does not support in-place upgrades";
     case Errc::Unauthorized:
-      return "it doesn't let this node in, see -join-as";
+      return "it rejects this node's credentials; check -join-as";
     default:
       break;
   }
@@ -73,7 +73,9 @@ Result<std::unique_ptr<Upgrade>> Upgrade::open(Options options, const import::Su
   std::unique_ptr<Upgrade> upgrade(
       new Upgrade(std::move(options), std::move(directory), disk, transport, clock, rng, metrics));
   if (upgrade->rules_.copy_is_void()) {
-    upgrade->say("discarding the copy for a new cluster: rqlite has run here since, or other voters are named now");
+    upgrade->say(
+        "discarding the database copy for the new cluster: rqlite has run here since it was made, or the list of "
+        "voters has changed");
     RQ_CHECK(import::discard_copy(disk, upgrade->options_.dir));
   }
   upgrade->add_calls(door);
@@ -121,16 +123,16 @@ void Upgrade::add_calls(cluster::PeerDoor& door) {
        .serve = [this](pb::ReadCopyRequest& message, cluster::PeerDoor::Responder responder) {
          const auto request = std::make_shared<pb::ReadCopyRequest>(std::move(message));
          if (!readers_.post([this, request, responder] { responder->reply(piece(*request)); }))
-           responder->reply(fail(Errc::Busy, "too many read copies"));
+           responder->reply(fail(Errc::Busy, "too many concurrent requests for the database copy"));
        }});
 }
 
 Result<std::string> Upgrade::piece(const pb::ReadCopyRequest& request) const {
   if (request.size() == 0 || request.size() > cluster::kImagePieceBytes)
-    return fail(Errc::BadRequest, "a piece is 1 MiB at most");
+    return fail(Errc::BadRequest, "the chunk size must be between 1 byte and 1 MiB");
   RQ_TRY(const std::optional<StoredCopy> copy, read_copy(disk_, options_.dir));
   if (!copy || copy->claim.cluster_id != request.cluster_id())
-    return fail(Errc::NotFound, "there is no such copy here");
+    return fail(Errc::NotFound, "this node does not have the requested database copy");
   const ledger::Paths paths = ledger::paths_in(import::copy_in(options_.dir));
   RQ_TRY(const auto file, disk_.open(request.ledger() ? paths.ledger : paths.database, io::OpenMode::ReadOnly));
   RQ_TRY(std::string bytes, file->read_at(request.offset(), request.size()));
@@ -185,7 +187,7 @@ void Upgrade::ask_others() {
 }
 
 void Upgrade::answered(const std::string& addr, const Result<std::string>& answer) {
-  Result<Answer> state = fail(Errc::BadRequest, "unreadable answer");
+  Result<Answer> state = fail(Errc::BadRequest, "malformed RPC response");
   pb::NodeState message;
   if (!answer)
     state = fail(answer.error());
@@ -285,7 +287,7 @@ void Upgrade::import() {
     options.on_progress = [this, import](import::Stage stage, std::uint64_t done, std::uint64_t total) {
       return !import->stop && (!options_.on_progress || options_.on_progress(stage, done, total));
     };
-    Result<import::Report> result = fail(Errc::Internal, "an exception ended it");
+    Result<import::Report> result = fail(Errc::Internal, "an unexpected exception occurred");
     (void)contained("import", [&] { result = import::build_state(options); });
     const std::lock_guard lock(mutex_);
     import->result = std::move(result);
@@ -322,7 +324,7 @@ Result<> Upgrade::look_at_import() {
     return {};
   }
   if (result.error().code == Errc::Canceled) return {};
-  log::error("upgrade", "the data here can't be imported, another node's turn comes: " + result.error().text());
+  log::error("upgrade", "this node's data cannot be imported, so another node will try: " + result.error().text());
   metrics_.counter("snapshot", "upgrade_fail").add(import::steps_to_v10(disk_, options_.dir).value_or(0));
   const Errc code = result.error().code;
   if (code == Errc::NoSpace || code == Errc::Io) import_again_ = clock_.now() + kImportAgain;
@@ -382,7 +384,7 @@ Result<> Upgrade::fetch_next() {
     if (!*fetched) {
       const Error& error = fetched->error();
       if (error.code == Errc::NoSpace || error.code == Errc::Io) return fail(error);
-      say("no copy from " + copying_->from.node_id + ": " + silence_text(error) + "; will try again");
+      say("failed to copy the database from " + copying_->from.node_id + ": " + silence_text(error) + "; will retry");
       copy_again_ = clock_.now() + kCopyAgain;
       return stop_copying();
     }

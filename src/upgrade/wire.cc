@@ -32,7 +32,8 @@ void fill(pb::UpgradeClaim& out, const Claim& claim) {
 
 Result<Claim> claim_of(const pb::UpgradeClaim& in) {
   RQ_TRY(std::vector<replica::Member> members, members_of(in));
-  if (in.cluster_id() == 0 || members.empty()) return fail(Errc::BadRequest, "a claim without cluster or members");
+  if (in.cluster_id() == 0 || members.empty())
+    return fail(Errc::BadRequest, "malformed upgrade message: no cluster ID or no members");
   return Claim{.cluster_id = in.cluster_id(),
                .at = {Term{in.term()}, Index{in.index()}},
                .members = std::move(members),

@@ -156,7 +156,7 @@ Result<std::string> Client::Impl::head_of(const Endpoint& to, const Request& req
   for (const auto& [name, value] : request.headers) add(name, value);
   const std::uint64_t size = request.source != nullptr ? request.source->size() : request.body.size();
   if (size > 0 || request.source != nullptr || request.method != "GET") add("Content-Length", std::to_string(size));
-  if (!good) return fail(Errc::BadRequest, "a request can't have control characters in its address or its headers");
+  if (!good) return fail(Errc::BadRequest, "the request's URL and headers must not contain control characters");
   return out + "\r\n";
 }
 
@@ -172,7 +172,7 @@ Result<> Client::Impl::send_source(Connection& connection, BodySource& source) {
     RQ_CHECK(waiter_.check());
     const auto most = static_cast<std::size_t>(std::min<std::uint64_t>(left, piece.size()));
     RQ_TRY(const std::size_t size, source.read(piece.data(), most));
-    if (size == 0) return fail(Errc::Io, "the file became shorter while it was sent");
+    if (size == 0) return fail(Errc::Io, "the file was truncated while it was being sent");
     left -= size;
     RQ_CHECK(connection.write({piece.data(), size}));
   }

@@ -206,7 +206,7 @@ TEST(WebClient, WaitsNoLongerThanItMay) {
   const auto begun = std::chrono::steady_clock::now();
   const Result<Response> response = client.exchange(mute.endpoint(), {}, within(300ms));
   ASSERT_FALSE(response);
-  EXPECT_EQ(response.error(), (Error{Errc::Timeout, mute.endpoint().name() + ": no answer within 300ms"}));
+  EXPECT_EQ(response.error(), (Error{Errc::Timeout, mute.endpoint().name() + ": no response within 300ms"}));
   EXPECT_GE(std::chrono::steady_clock::now() - begun, 300ms);
   EXPECT_LT(std::chrono::steady_clock::now() - begun, 10s);
 }
@@ -292,11 +292,11 @@ TEST(WebClient, BoundsWhatItIsTold) {
     const Result<Response> response = client.exchange(server.endpoint(), {.target = target}, kPatient);
     ASSERT_FALSE(response) << target;
     EXPECT_EQ(response.error().code, Errc::Closed);
-    EXPECT_TRUE(response.error().detail.ends_with("the answer has a header that is too long")) << text_of(response);
+    EXPECT_TRUE(response.error().detail.ends_with("the response headers are too large")) << text_of(response);
   }
   const Result<Response> large = client.exchange(server.endpoint(), {}, {.whole = 20s, .body_bytes = 99'999});
   ASSERT_FALSE(large);
-  EXPECT_EQ(large.error(), (Error{Errc::TooLarge, "the answer has more than 99999 bytes"}));
+  EXPECT_EQ(large.error(), (Error{Errc::TooLarge, "the response is larger than 99999 bytes"}));
   EXPECT_TRUE(client.exchange(server.endpoint(), {}, {.whole = 20s, .body_bytes = 100'000}));
 }
 
@@ -305,7 +305,8 @@ TEST(WebClient, KnowsWhatIsNoHttp) {
   Client client({});
   const Result<Response> response = client.exchange(server.endpoint(), {}, kPatient);
   ASSERT_FALSE(response);
-  EXPECT_NE(response.error().detail.find("the answer isn't HTTP"), std::string::npos) << response.error().detail;
+  EXPECT_NE(response.error().detail.find("the response is not valid HTTP"), std::string::npos)
+      << response.error().detail;
 }
 
 TEST(WebClient, WaitsForNoBodyWhereThereIsNone) {
@@ -408,7 +409,7 @@ TEST_F(WebClientTls, SaysWhenTheServerSpeaksNoTls) {
   });
   Endpoint to = server.endpoint();
   to.tls = true;
-  EXPECT_EQ(asked(to, trusting()), to.name() + ": TLS: the server doesn't speak HTTPS");
+  EXPECT_EQ(asked(to, trusting()), to.name() + ": TLS: the server does not use HTTPS on this port");
 }
 
 TEST_F(WebClientTls, GoesThroughAProxy) {

@@ -25,7 +25,7 @@ tl::unexpected<Error> broken(int error) {
 std::string tls_text(unsigned long error) {
   switch (ERR_GET_REASON(error)) {
     case SSL_R_WRONG_VERSION_NUMBER:
-      return "TLS: the server doesn't speak HTTPS";
+      return "TLS: the server does not use HTTPS on this port";
     case SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED:
       return "TLS: the server requires a client certificate";
     default:

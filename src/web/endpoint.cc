@@ -36,12 +36,13 @@ std::string escaped(std::string_view target) {
 Result<Url> parse_url(std::string_view url) {
   constexpr std::string_view kHttp = "http://", kHttps = "https://";
   const bool tls = url.starts_with(kHttps);
-  if (!tls && !url.starts_with(kHttp)) return fail(Errc::BadRequest, "URLs begin with http:// or https://");
+  if (!tls && !url.starts_with(kHttp)) return fail(Errc::BadRequest, "the URL must begin with http:// or https://");
   url.remove_prefix(tls ? kHttps.size() : kHttp.size());
   url = url.substr(0, url.find('#'));
   const std::size_t end = std::min(url.find_first_of("/?"), url.size());
   const std::string_view authority = url.substr(0, end);
-  if (authority.find('@') != std::string_view::npos) return fail(Errc::BadRequest, "the URL has a user's name in it");
+  if (authority.find('@') != std::string_view::npos)
+    return fail(Errc::BadRequest, "the URL must not contain credentials");
   const Result<Address> address = parse_address(authority, tls ? 443 : 80);
   if (!address) return fail(Errc::BadRequest, address.error().detail + " " + std::string(authority));
   if (address->host.empty()) return fail(Errc::BadRequest, "no host in address " + std::string(authority));

@@ -18,11 +18,11 @@ TEST(Url, IsAServerAndATarget) {
 }
 
 TEST(Url, SaysWhatIsWrong) {
-  EXPECT_EQ(taken("consul:8500"), "URLs begin with http:// or https://");
-  EXPECT_EQ(taken("ftp://consul"), "URLs begin with http:// or https://");
+  EXPECT_EQ(taken("consul:8500"), "the URL must begin with http:// or https://");
+  EXPECT_EQ(taken("ftp://consul"), "the URL must begin with http:// or https://");
   EXPECT_EQ(taken("http://"), "no host in address ");
   EXPECT_EQ(taken("http://consul:port/"), "invalid port in address consul:port");
-  EXPECT_EQ(taken("http://me:secret@consul/"), "the URL has a user's name in it");
+  EXPECT_EQ(taken("http://me:secret@consul/"), "the URL must not contain credentials");
 }
 
 // The examples of RFC 3986 section 5.4.
@@ -53,7 +53,7 @@ TEST(Url, ResolvesReferences) {
     EXPECT_EQ(resolved(reference), "http://a:80" + target) << reference;
   EXPECT_EQ(resolved("//g"), "http://g:80/");
   EXPECT_EQ(resolved("HTTPS://g/a b"), "https://g:443/a%20b");
-  EXPECT_EQ(resolved("g:h"), "URLs begin with http:// or https://");
+  EXPECT_EQ(resolved("g:h"), "the URL must begin with http:// or https://");
 }
 
 }  // namespace

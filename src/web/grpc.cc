@@ -84,7 +84,7 @@ Result<> Call::run(const Endpoint& to, const std::string& method, const Headers&
   }
   nghttp2_data_provider body{.source = {.ptr = nullptr}, .read_callback = read_body};
   if (nghttp2_submit_request(session_, nullptr, fields.data(), fields.size(), &body, nullptr) < 0)
-    return fail(Errc::BadRequest, "the call can't be sent as it is");
+    return fail(Errc::BadRequest, "failed to submit the gRPC request");
   return exchange();
 }
 
@@ -96,7 +96,7 @@ Result<> Call::exchange() {
       RQ_CHECK(connection_.write({reinterpret_cast<const char*>(bytes), static_cast<std::size_t>(size)}));
     }
     // It has seen something that isn't HTTP/2, or was told to go.
-    if (nghttp2_session_want_read(session_) == 0) return fail(Errc::Closed, "the server doesn't go on by HTTP/2");
+    if (nghttp2_session_want_read(session_) == 0) return fail(Errc::Closed, "the server ended the HTTP/2 session");
     if (connection_.received().empty()) {
       RQ_TRY(const bool more, connection_.read());
       if (!more) return fail(Errc::Closed, "the server closed the connection");
@@ -104,15 +104,16 @@ Result<> Call::exchange() {
     const std::string in = std::exchange(connection_.received(), {});
     const ssize_t taken = nghttp2_session_mem_recv(session_, reinterpret_cast<const uint8_t*>(in.data()), in.size());
     if (taken < 0) return fail(Errc::Closed, nghttp2_strerror(static_cast<int>(taken)));
-    if (body_.size() > kAnswerMax) return fail(Errc::TooLarge, "the answer is too large");
+    if (body_.size() > kAnswerMax) return fail(Errc::TooLarge, "the response is too large");
   }
   return {};
 }
 
 Result<std::string> Call::answer() const {
   if (http_status_ != "200" && status_.empty())
-    return fail(error_ == 0 ? Errc::BadRequest : Errc::Closed,
-                http_status_.empty() ? "the server ended the call" : "HTTP status " + http_status_);
+    return fail(
+        error_ == 0 ? Errc::BadRequest : Errc::Closed,
+        http_status_.empty() ? "the server closed the gRPC stream without a response" : "HTTP status " + http_status_);
   std::size_t number = kStatus.size();
   std::from_chars(status_.data(), status_.data() + status_.size(), number);
   if (number != 0)

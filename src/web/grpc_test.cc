@@ -138,7 +138,7 @@ TEST(GrpcClient, GivesUpOnServersOfAnotherKind) {
   GrpcClient client({});
   const Result<std::string> refused = client.call(http.endpoint(), "/a.Service/Do", "m", {}, 10s);
   ASSERT_FALSE(refused);
-  EXPECT_NE(refused.error().detail.find("doesn't go on by HTTP/2"), std::string::npos) << refused.error().detail;
+  EXPECT_NE(refused.error().detail.find("ended the HTTP/2 session"), std::string::npos) << refused.error().detail;
   const Result<std::string> late = client.call(silent.endpoint(), "/a.Service/Do", "m", {}, 100ms);
   ASSERT_FALSE(late);
   EXPECT_EQ(late.error().code, Errc::Timeout);

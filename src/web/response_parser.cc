@@ -11,8 +11,8 @@ constexpr std::size_t kLineEnds = 4;   // ": " and CRLF
 constexpr std::size_t kLastChunk = 5;  // "0", CRLF, CRLF
 
 tl::unexpected<Error> refused(const beast::error_code& error) {
-  if (error == beast::http::error::header_limit) return fail(Errc::Closed, "the answer has a header that is too long");
-  return fail(Errc::Closed, "the answer isn't HTTP: " + error.message());
+  if (error == beast::http::error::header_limit) return fail(Errc::Closed, "the response headers are too large");
+  return fail(Errc::Closed, "the response is not valid HTTP: " + error.message());
 }
 
 }  // namespace
@@ -63,7 +63,7 @@ std::size_t ResponseParser::on_body_impl(Text bytes, error_code& error) {
   if (sink_ && (response_.status == 200 || response_.status == 206)) {
     if (const Result<> taken = sink_(bytes, total_); !taken) failed_ = taken.error();
   } else if (bytes.size() > limits_.body_bytes - response_.body.size()) {
-    failed_ = Error{Errc::TooLarge, "the answer has more than " + std::to_string(limits_.body_bytes) + " bytes"};
+    failed_ = Error{Errc::TooLarge, "the response is larger than " + std::to_string(limits_.body_bytes) + " bytes"};
   } else {
     response_.body.append(bytes.data(), bytes.size());
   }

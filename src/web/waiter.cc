@@ -66,7 +66,7 @@ net::Patience Waiter::patience() const {
 Result<> Waiter::check() const {
   if (is_canceled()) return fail(Errc::Canceled, "interrupted");
   if (now() < deadline()) return {};
-  return fail(Errc::Timeout, "no answer within " + go_duration_text(whole_ ? *whole_ : *silence_));
+  return fail(Errc::Timeout, "no response within " + go_duration_text(whole_ ? *whole_ : *silence_));
 }
 
 Result<> Waiter::wait(int socket, short events) const {

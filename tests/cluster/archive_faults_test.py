@@ -192,7 +192,7 @@ def test_a_damaged_newest_backup_names_the_previous_one():
         assert code == 1 and f'set "name" to "{name}"' in last, last
         os.truncate(folder + "/METADATA.json", 10)
         second.start(extra=restore(c.base, "file", dict(sub, name=name), restore="latest")).wait_ready()
-        assert name + " has no labels" in second.log()
+        assert name + " has no metadata" in second.log()
         assert second.rows("SELECT count(*) FROM t") == [[0]]
 
 
@@ -283,7 +283,7 @@ def test_settings_come_back_with_the_data():
         for node in new.nodes:
             assert {name: node.rows("PRAGMA " + name, level="none")[0][0] for name in settings} == settings
         assert "FOREIGN KEY" in new.leader().request("POST", "/db/execute", ["INSERT INTO child VALUES(9)"])[1]
-        assert "does not know: user_version=9" in new.leader().log()
+        assert "does not support: user_version=9" in new.leader().log()
 
 
 def with_environment(base, store, **variables):

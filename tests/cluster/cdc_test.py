@@ -373,7 +373,7 @@ def test_a_member_that_came_by_image_sends_what_the_others_have():
         wait_for(lambda: c.leader().request("POST", "/leader?wait", {"id": "new"})[0] == 200, "its turn")
         wait_for(lambda: len(hook.copy.tables["mark"]) == 49 or hook.broken, "what the others have")
         assert (hook.broken, hook.resets) == (None, [])
-        assert "is told to read" not in new.log()
+        assert "is sent a reset event" not in new.log()
         assert port != hook.port
         hook.close()
 
@@ -386,7 +386,7 @@ def test_who_has_no_config_says_that_it_sends_nothing():
         c.nodes[0].execute("CREATE TABLE mark(id INTEGER PRIMARY KEY)")
         wait_for_position(c.nodes[0], hook)
         c.nodes[0].request("POST", "/leader?wait", {"id": c.nodes[1].id})
-        wait_for(lambda: "this node leads and has no -cdc-config" in c.nodes[1].log(), "a warning")
+        wait_for(lambda: "this node is the leader but has no -cdc-config" in c.nodes[1].log(), "a warning")
         c.nodes[0].execute("INSERT INTO mark VALUES(2)")
         assert 2 not in hook.copy.tables["mark"]
         c.nodes[1].request("POST", "/leader?wait", {"id": c.nodes[0].id})

@@ -343,7 +343,7 @@ def test_the_doctor():
             assert line and text in line[0] and done.returncode == code, done
 
         dns, kv = ["dns", *EXPECT, "-disco-config"], ["consul-kv", "-disco-config"]
-        says(0, "[ ok ] discovery: nodes are looked for at 127.0.0.1:4002, 127", *dns, '{"name":"nodes.test"}')
+        says(0, "[ ok ] discovery: discovered node addresses: 127.0.0.1:4002, 127", *dns, '{"name":"nodes.test"}')
         says(0, "[warn] discovery: other.test: no such host", *dns, '{"name":"other.test"}')
         says(1, "[BAD!] discovery: silent.test: the DNS servers did not respond", *dns, '{"name":"silent.test"}')
         says(1, "[BAD!] discovery: clustering failure: error reading", *dns, "{")
@@ -351,7 +351,7 @@ def test_the_doctor():
         consul.put('{"id":"n1","addr":"a:1"}')
         says(0, "[ ok ] discovery: key rqlite/leader names n1 at a:1 as the leader", *kv, consul.config())
         consul.put("x")
-        says(1, "[BAD!] discovery: key rqlite/leader doesn't name a leader", *kv, consul.config())
+        says(1, "[BAD!] discovery: key rqlite/leader does not contain a valid leader record", *kv, consul.config())
         says(1, "[BAD!] discovery: 127.0.0.1:1: connection refused", *kv, '{"address":"127.0.0.1:1"}')
 
 

@@ -96,7 +96,7 @@ def test_a_stop_does_not_wait_for_names():
             wait_for(lambda: "silent.nodes.test" in names.asked, "it asks")
             took, _ = seconds_of(node.stop)
             assert took < 2, took
-            assert "took too long" not in node.log()
+            assert "shutdown timed out" not in node.log()
 
 
 def test_a_member_whose_name_has_another_address_is_found():

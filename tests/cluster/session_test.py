@@ -99,7 +99,7 @@ def test_the_route():
         for query, texts, why in (
             ("on_error=ignore", [], "on_error must be"),
             ("transaction&on_error=continue", [], "implies"),
-            ("tx=begin", [], "neither tx nor queue"),
+            ("tx=begin", [], "does not accept tx or queue"),
             ("session=", [], "not valid"),
             ("session=" + session.token[:-2], [], "not valid"),
             ("", [["SELECT ?; SELECT ?", 1, 2]], "several statements"),

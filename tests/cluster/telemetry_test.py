@@ -116,7 +116,7 @@ def test_counters_arrive_with_their_names_kinds_and_units():
         collector = Collector(port)
         headers, _ = collector.next()
         assert headers["api-key"] == "secret"
-        wait_for(lambda: "metrics are exported again" in node.log(), "the end of the trouble")
+        wait_for(lambda: "metrics export has resumed" in node.log(), "the end of the trouble")
         assert node.log().count("error exporting metrics") == 1
         assert node.status("otlp_metrics") == {
             "endpoint": "127.0.0.1:%d" % port,

@@ -225,7 +225,7 @@ def test_keys_with_a_passphrase():
                 node = make(base, nodes, port + form, ["-%s-cert" % port, cert, "-%s-key" % port, path]).start()
                 assert node.process.wait(20) == 1
                 assert (
-                    "tls: the key in %s has a passphrase, and nobody can be asked for it: write one without by "
+                    "tls: the key in %s is encrypted, and its passphrase cannot be prompted for: decrypt it with "
                     "`openssl pkey -in" % path in node.log()
                 ), node.log()
         node = (
@@ -243,7 +243,7 @@ def test_keys_with_a_passphrase():
         os.replace(locked(ours, new_key, "pkcs8"), key)
         os.replace(new_cert, cert)
         assert {peer_serial(node.http, ours.ca), peer_serial(node.raft, ours.ca)} == {serial}
-        assert "failed to reload certificate (tls: the key in %s has a passphrase" % key in node.log()
+        assert "failed to reload certificate (tls: the key in %s is encrypted" % key in node.log()
         os.replace(new_key, key)
         assert {peer_serial(node.http, ours.ca), peer_serial(node.raft, ours.ca)} == {serial + 1}
 
@@ -291,9 +291,9 @@ def test_the_shell_asks_only_a_person_for_a_passphrase():
         )
         assert (
             done.returncode != 0
-            and "the key in %s has a passphrase, and nobody can be asked for it" % path in done.stdout
+            and "the key in %s is encrypted, and its passphrase cannot be prompted for" % path in done.stdout
         ), done
-        for passphrase, answer in ((b"secret", "42"), (b"guess", "the passphrase doesn't open the key")):
+        for passphrase, answer in ((b"secret", "42"), (b"guess", "wrong passphrase for the key")):
             pid, terminal = pty.fork()
             if pid == 0:
                 os.execv(command[0], command)

@@ -242,7 +242,7 @@ def test_bad_messages():
         (hello + stores + stores, 1002, "sql_id 1 is already in use"),
         (hello + frame(TEXT, b"{"), 1002, "invalid JSON"),
         (hello + frame(TEXT, b'{"type":"request"}'), 1002, "request_id"),
-        (hello + frame(TEXT, ('{"type":"%s"}' % ("ü" * 200)).encode()), 1002, "unknown type of message"),
+        (hello + frame(TEXT, ('{"type":"%s"}' % ("ü" * 200)).encode()), 1002, "unknown message type"),
         (hello + frame(BINARY, b"{}"), 1003, "text"),
         (hello + frame(TEXT, b'"\xff"'), 1007, ""),
         (frame(TEXT, b" " * 70_000), 1009, ""),  # too large before the hello

@@ -276,7 +276,7 @@ class Scripts(ShellTest):
         with open(self.path("in.sql"), "wb") as file:
             file.write(b"DELETE FROM t;\nINSERT INTO t VALUES('\xfc');\n")
         wrong = (
-            "ERR! in.sql: line 2, column 23: FC (hexadecimal) is no UTF-8. Name the encoding of the text, for "
+            "ERR! in.sql: line 2, column 23: FC (hexadecimal) is not valid UTF-8. Specify the encoding, for "
             "example --encoding windows-1252\n"
         )
         for run in (["-f", "in.sql"], ["-e", ".read in.sql"], ["-e", ".restore in.sql"]):
@@ -498,14 +498,14 @@ class Failover(ShellTest):
         server = self.server({"/db/request": lambda h, r: h.give(200, b"{}", **{"X-Huge": "x" * 70000})})
         code, _, error = self.shell(server.port, "-e", "SELECT 1")
         self.assertEqual(code, 2)
-        self.assertIn("the answer has a header that is too long", error)
+        self.assertIn("the response headers are too large", error)
 
     def test_tells_why(self):
         self.assertIn("connection refused", self.shell(free_port(), "-e", "SELECT 1")[2])
         server = self.server({"/db/request": lambda h, r: time.sleep(2)})
-        self.assertIn("no answer within 300ms", self.shell(server.port, "-t", "300ms", "-e", "SELECT 1")[2])
+        self.assertIn("no response within 300ms", self.shell(server.port, "-t", "300ms", "-e", "SELECT 1")[2])
         self.assertIn(
-            "TLS: the server doesn't speak HTTPS", self.shell(server.port, "-s", "https", "-e", "SELECT 1")[2]
+            "TLS: the server does not use HTTPS", self.shell(server.port, "-s", "https", "-e", "SELECT 1")[2]
         )
 
 
@@ -633,7 +633,7 @@ class Transfers(ShellTest):
         server.routes["/db/backup"] = self.chunks(2, 1000, pause=1.0)
         code, _, error = self.shell(server.port, "-t", "400ms", "-e", ".backup c.db")
         self.assertEqual(code, 2)
-        self.assertIn("no answer within 400ms", error)
+        self.assertIn("no response within 400ms", error)
         self.assertFalse(os.path.exists(self.path("c.db")))
 
     def test_a_broken_backup_leaves_the_old_file(self):
@@ -832,7 +832,7 @@ class Import(ShellTest):
         self.assertEqual(self.refused(server.port, "in.csv", '1\n2\n"3\n'), "line 3: unterminated quoted field")
         self.assertEqual(
             self.refused(server.port, "in.csv", "a,b\nc,Müller\n", encoding="latin-1"),
-            "line 2, column 4: FC (hexadecimal) is no UTF-8. Name the encoding of the text, for example --encoding "
+            "line 2, column 4: FC (hexadecimal) is not valid UTF-8. Specify the encoding, for example --encoding "
             "windows-1252",
         )
         self.assertEqual(

@@ -80,7 +80,7 @@ class AutoRestore final : public Part {
     image_.set_digest((*download)->image.digest);
     settings_ = parse_settings_label((*download)->settings);
     for (const std::string& item : settings_.unknown)
-      log::warn("rqlited", "auto-restore: skipping a saved setting that this version does not know: " + item);
+      log::warn("rqlited", "auto-restore: skipping a saved setting that this version does not support: " + item);
     store.hold(true);
     thread_ = std::thread([this, &store] {
       name_this_thread("restore");
@@ -183,7 +183,7 @@ class AutoRestore final : public Part {
   void tell(const Result<Index>& loaded) {
     metrics_->counter("store", loaded ? "num_auto_restores" : "num_auto_restores_failed").add();
     if (loaded)
-      log::info("rqlited", "auto-restore: the database has " + friendly_size(image_.size()) + " out of the backup");
+      log::info("rqlited", "auto-restore: restored " + friendly_size(image_.size()) + " from the backup");
     else
       log::error("rqlited", "auto-restore failed, the database is empty: " + loaded.error().text());
   }

@@ -171,8 +171,9 @@ class Cdc final : public Part {
     while (!stopped_.wait_for(lock, kWatchEvery, [this] { return stopping_.load(); })) {
       const Index delivered = leadership_->leads() ? leadership_->journal().held().delivered : Index{};
       if (delivered != Index{} && !told)
-        log::warn(kModule, "changes behind index " + std::to_string(delivered.value) +
-                               " wait: this node leads and has no -cdc-config, which all voters need");
+        log::warn(kModule,
+                  "changes after index " + std::to_string(delivered.value) +
+                      " are not being delivered: this node is the leader but has no -cdc-config; set it on all voters");
       told = delivered != Index{};
     }
   }

@@ -38,7 +38,7 @@ Result<std::string> json_of(const std::string& config, io::Disk& disk) {
   RQ_TRY(const std::string decoded, text::decode(*text));
   Expanded expanded = expand_variables(decoded, variable);
   for (const std::string& name : expanded.unset)
-    log::warn("disco", "-disco-config names the variable $" + name + ", which isn't set");
+    log::warn("disco", "-disco-config refers to the environment variable $" + name + ", which is not set");
   return std::move(expanded.json);
 }
 
@@ -157,18 +157,21 @@ std::optional<ops::Finding> look_at_discovery(const config::Options& options, io
     const Result<std::vector<std::string>> addresses = names->look_up(patience);
     if (!addresses)
       return found(addresses.error().code == Errc::NotFound ? Level::Warning : Level::Bad, addresses.error().text(),
-                   "correct the name in -disco-config, or let DNS know the nodes");
+                   "check the name in -disco-config, or add DNS records for the nodes");
     std::string list;
     for (const std::string& address : *addresses) list += (list.empty() ? "" : ", ") + address;
-    return found(Level::Ok, "nodes are looked for at " + list);
+    return found(Level::Ok, "discovered node addresses: " + list);
   }
   LeaderKey& key = *(*discovery)->key();
   const Result<std::optional<LeaderKey::Found>> leader = key.read(patience);
   if (!leader && leader.error().code == Errc::Corrupt)
-    return found(Level::Bad, "key " + key.name() + " doesn't name a leader: " + leader.error().text(),
-                 "give another -disco-key, or remove it");
-  if (!leader) return found(Level::Bad, leader.error().text(), "correct -disco-config, or what it names");
-  if (!*leader) return found(Level::Ok, "there is no key " + key.name() + " yet: the first new node founds a cluster");
+    return found(Level::Bad, "key " + key.name() + " does not contain a valid leader record: " + leader.error().text(),
+                 "use a different -disco-key, or delete the key");
+  if (!leader)
+    return found(Level::Bad, leader.error().text(),
+                 "check -disco-config, and that the service is running and reachable");
+  if (!*leader)
+    return found(Level::Ok, "there is no key " + key.name() + " yet: the first new node bootstraps a cluster");
   return found(Level::Ok, "key " + key.name() + " names " + (*leader)->note.node_id + " at " +
                               (*leader)->note.raft_addr + " as the leader");
 }

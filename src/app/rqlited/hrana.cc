@@ -36,7 +36,7 @@ constexpr std::string_view kPreflight =
     "Access-Control-Allow-Headers: authorization, content-type, x-libsql-client-version, x-turso-encryption-key\r\n"
     "Access-Control-Max-Age: 86400\r\n";
 constexpr std::string_view kNotYet =
-    "libSQL clients are served when all nodes of the cluster run this version; nothing was done";
+    "libSQL clients are not supported until all nodes of the cluster are upgraded; nothing was executed";
 
 struct Path {
   std::string_view path;
@@ -267,7 +267,7 @@ void Hrana::serve(pb::HranaRequest& message, const cluster::PeerDoor::Responder&
   };
   if (message.form() > static_cast<std::uint32_t>(Form::Batch) ||
       !pb::Request::Kind_IsValid(static_cast<int>(message.kind())))
-    return responder->reply(fail(Errc::BadRequest, "unreadable request"));
+    return responder->reply(fail(Errc::BadRequest, "malformed RPC request"));
   hrana::Question question{.form = static_cast<Form>(message.form()),
                            .body = std::move(*message.mutable_body()),
                            .caller = {.credentials = {.username = message.credentials().username(),

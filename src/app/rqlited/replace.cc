@@ -62,7 +62,7 @@ void replace_process(const std::vector<std::string>& arguments, const Legacy& le
   std::fflush(nullptr);
   close_all_on_exec();
   ::execve("/proc/self/exe", pointers(words).data(), pointers(environment).data());
-  log::error("rqlited", std::string("no new process could take the place of this one: ") + std::strerror(errno));
+  log::error("rqlited", std::string("failed to restart the process; start rqlited again: ") + std::strerror(errno));
 }
 
 std::optional<std::string> forbidden_path(const std::string& data_dir) {

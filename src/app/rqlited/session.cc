@@ -24,7 +24,8 @@ namespace {
 using session::OnError;
 using Progress = session::Session::Progress;
 
-constexpr std::string_view kNotYet = "sessions need all nodes of the cluster to run this version; nothing was done";
+constexpr std::string_view kNotYet =
+    "sessions are not available until all nodes of the cluster are upgraded; nothing was executed";
 
 // The statements of a request, with where each came from.
 struct Script {
@@ -78,7 +79,7 @@ Result<OnError> read_on_error(const http::Parameters& parameters) {
 
 Result<session::State> read_state(const http::Parameters& parameters) {
   if (!parameters.tx.empty() || parameters.queue)
-    return fail(Errc::BadRequest, "/db/session takes neither tx nor queue: send BEGIN and COMMIT as statements");
+    return fail(Errc::BadRequest, "/db/session does not accept tx or queue; send BEGIN and COMMIT as statements");
   if (!parameters.session) return session::State();
   std::optional<session::State> state = session::state_of(*parameters.session);
   if (!state) return fail(Errc::BadRequest, "session is not valid: send the token of the last response unchanged");
@@ -252,7 +253,8 @@ class SessionRoute final : public Part {
     if (around.node.store_if_open() == nullptr) return around.api.respond_error(*call.exchange, 503, "store not open");
     if (!around.node.supports_sessions()) return around.api.respond_error(*call.exchange, 501, kNotYet);
     if (call.exchange->request.idempotency_key)
-      return around.api.respond_error(*call.exchange, 400, "/db/session takes no Idempotency-Key: use /db/request");
+      return around.api.respond_error(*call.exchange, 400,
+                                      "/db/session does not accept Idempotency-Key; use /db/request");
     if (const std::optional<std::string>& header = call.exchange->request.min_index) {
       const Result<Index> index = http::parse_index(http::kMinIndex, *header);
       if (!index) return around.api.respond_error(*call.exchange, 400, index.error().text());

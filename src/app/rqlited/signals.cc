@@ -91,7 +91,7 @@ void limit_the_stop(std::chrono::milliseconds time, std::function<void()> instea
     name_this_thread("stop-limit");
     const timespec span{time.count() / 1000, time.count() % 1000 * 1'000'000};
     ::nanosleep(&span, nullptr);
-    log::error("rqlited", "graceful stop took too long, ending the process");
+    log::error("rqlited", "graceful shutdown timed out, exiting");
     if (instead) return instead();
     ::_exit(1);
   }).detach();

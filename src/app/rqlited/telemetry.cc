@@ -94,7 +94,7 @@ class Telemetry final : public Part {
     around_.emplace(around);
     std::string protocol = variable("PROTOCOL");
     if (!protocol.empty() && protocol != "grpc" && protocol != "http/protobuf") {
-      log::warn(kModule, "OTEL_EXPORTER_OTLP_PROTOCOL: " + protocol + " is not known here, grpc is used");
+      log::warn(kModule, "OTEL_EXPORTER_OTLP_PROTOCOL: " + protocol + " is not supported; using grpc");
       protocol.clear();
     }
     exporter_.emplace(around.options, protocol != "http/protobuf");
@@ -167,7 +167,7 @@ class Telemetry final : public Part {
     if (!sent)
       log::warn(kModule, "error exporting metrics: " + trouble);
     else
-      log::info(kModule, "metrics are exported again");
+      log::info(kModule, "metrics export has resumed");
     trouble_ = trouble;
     told_ = now;
   }
