@@ -2,7 +2,7 @@
 # that is linked into rqlited: ours, those of the crates, and those of Debian's packages as their copyright files say.
 set(RQ_LICENSES_OF_PACKAGES
   libssl-dev libprotobuf-dev rapidjson-dev libspdlog-dev libfmt-dev libxxhash-dev zlib1g-dev libzstd-dev libc-ares-dev
-  libexpected-dev libcrypt-dev libminizip-dev libnghttp2-dev libre2-dev)
+  libexpected-dev libcrypt-dev libminizip-dev libnghttp2-dev libre2-dev libtomlplusplus-dev)
 
 # rq_crates(VARIABLE): the crates that are linked, as name-version.
 function(rq_crates variable)

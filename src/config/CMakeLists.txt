@@ -1,1 +1,1 @@
-component(config DEPS base)
+component(config DEPS base text)

@@ -3,122 +3,195 @@
 #include <ctime>
 #include <filesystem>
 
-#include "config/go_flags.h"
+#include "base/letters.h"
 #include "config/validate.h"
 
 namespace rq::config {
 namespace {
 
-constexpr const char* kUsageHead =
-    "\nrqlite++ is a relational database that stays up: SQLite, fully replicated through Raft,\nbehind a plain "
-    "HTTP/JSON API.\n\n"
-    "Usage: rqlited [flags] <data directory>\n";
+constexpr const char* kServerUsage = R"(
+rqlite++ is a distributed relational database: SQLite, replicated with Raft, with an HTTP API.
 
-void declare(FlagSet& flags, Options& o) {
-  flags.boolean("version", o.version, "Show version information and exit");
-  flags.text("extensions-path", o.extensions_path,
-             "Comma-delimited list of paths to directories, zipfiles, or tar.gz files containing SQLite extensions");
-  flags.boolean("extensions-trust", o.extensions_trust,
-                "Let writes use functions of SQLite extensions that don't say they are deterministic");
-  flags.text("cdc-config", o.cdc_config, "Set CDC HTTP endpoint, or path to CDC config file");
-  flags.text("otlp-endpoint", o.otlp_endpoint, "host:port of an OpenTelemetry collector (gRPC) for metrics");
-  flags.duration("otlp-interval", o.otlp_interval, "Period between metrics exports");
-  flags.boolean("otlp-insecure", o.otlp_insecure, "Use plaintext gRPC to the collector");
-  flags.boolean("otlp-no-verify", o.otlp_no_verify, "Don't verify the collector's certificate");
-  flags.text("otlp-ca-cert", o.otlp_ca_cert, "Path to CA certificate of the collector");
-  flags.text("otlp-cert", o.otlp_cert, "Path to client certificate for the collector");
-  flags.text("otlp-key", o.otlp_key, "Path to client key for the collector");
-  flags.text("http-addr", o.http_addr, "HTTP server bind address. To enable HTTPS, set X.509 certificate and key");
-  flags.text("http-adv-addr", o.http_adv_addr, "Advertised HTTP address. If not set, same as HTTP server bind");
-  flags.text("http-allow-origin", o.http_allow_origin, "Value to set for Access-Control-Allow-Origin HTTP header");
-  flags.text("auth", o.auth, "Path to authentication and authorization file. If not set, not enabled");
-  flags.text("auto-backup", o.auto_backup, "Path to automatic backup configuration file. If not set, not enabled");
-  flags.text("auto-restore", o.auto_restore, "Path to automatic restore configuration file. If not set, not enabled");
-  flags.text("http-ca-cert", o.http_ca_cert, "Path to X.509 CA certificate for HTTPS");
-  flags.text("http-cert", o.http_cert, "Path to HTTPS X.509 certificate");
-  flags.text("http-key", o.http_key, "Path to HTTPS X.509 private key");
-  flags.boolean("http-verify-client", o.http_verify_client, "Enable mutual TLS for HTTPS");
-  flags.text("http-verify-common-name", o.http_verify_common_name, "Require client certificates with this common name");
-  flags.text("node-ca-cert", o.node_ca_cert, "Path to X.509 CA certificate for node-to-node encryption");
-  flags.text("node-cert", o.node_cert,
-             "Path to X.509 certificate for node-to-node mutual authentication and encryption");
-  flags.text("node-key", o.node_key, "Path to X.509 private key for node-to-node mutual authentication and encryption");
-  flags.boolean("node-no-verify", o.node_no_verify, "Skip verification of any node-node certificate");
-  flags.boolean("node-verify-client", o.node_verify_client, "Enable mutual TLS for node-to-node communication");
-  flags.text("node-verify-server-name", o.node_verify_server_name,
-             "Hostname to verify on certificates returned by nodes");
-  flags.text("node-verify-common-name", o.node_verify_common_name, "Require peers' certificates with this common name");
-  flags.text("node-id", o.node_id, "Unique ID for node. If not set, set to advertised Raft address");
-  flags.boolean("compress-snap-transport", o.compress_snap_transport, "Compress snapshots on their way between nodes");
-  flags.unsigned_integer("snap-transport-rate", o.snap_transport_rate,
-                         "Bytes a second at which this node fetches databases from others. Set to 0 for no limit");
-  flags.text("raft-addr", o.raft_addr, "Raft communication bind address");
-  flags.text("raft-adv-addr", o.raft_adv_addr,
-             "Advertised Raft communication address. If not set, same as Raft bind address");
-  flags.text("join", o.join_list,
-             "Comma-delimited list of nodes, in host:port form, through which a cluster can be joined");
-  flags.integer("join-attempts", o.join_attempts, "Number of join attempts to make");
-  flags.duration("join-interval", o.join_interval, "Period between join attempts");
-  flags.text("join-as", o.join_as, "Username in authentication file to join as. If not set, joins anonymously");
-  flags.integer("bootstrap-expect", o.bootstrap_expect, "Minimum number of nodes required for a bootstrap");
-  flags.duration("bootstrap-expect-timeout", o.bootstrap_expect_timeout, "Maximum time for bootstrap process");
-  flags.text("disco-mode", o.disco_mode,
-             "Choose clustering discovery mode. If not set, no node discovery is performed");
-  flags.text("disco-key", o.disco_key, "Key prefix for cluster discovery service");
-  flags.text("disco-config", o.disco_config, "Set discovery config, or path to cluster discovery config file");
-  flags.boolean("fk", o.fk, "Enable SQLite foreign key constraints");
-  flags.integer("db-max-ro-conns", o.db_max_ro_conns,
-                "Maximum number of read connections to SQLite, 0 or less means no limit");
-  flags.duration("auto-vacuum-int", o.auto_vacuum_int, "Period between automatic VACUUMs. If not set, not enabled");
-  flags.duration("auto-optimize-int", o.auto_optimize_int,
-                 "Period between automatic 'PRAGMA optimize'. Set to 0h to disable");
-  flags.text("raft-log-level", o.raft_log_level,
-             "Minimum log level for Raft module: TRACE, DEBUG, INFO, WARN, ERROR or OFF");
-  flags.boolean("raft-non-voter", o.raft_non_voter, "Configure as non-voting node");
-  flags.unsigned_integer("raft-snap", o.raft_snap, "Number of outstanding log entries which triggers Raft snapshot");
-  flags.unsigned_integer("raft-snap-wal-size", o.raft_snap_wal_size,
-                         "SQLite WAL file size in bytes which triggers Raft snapshot. Set to 0 to disable");
-  flags.duration("raft-snap-int", o.raft_snap_int, "Snapshot threshold check interval");
-  flags.duration("raft-leader-lease-timeout", o.raft_leader_lease_timeout,
-                 "Raft leader lease timeout. Use 0s for Raft default");
-  flags.duration("raft-heartbeat-timeout", o.raft_heartbeat_timeout, "Raft heartbeat timeout");
-  flags.duration("raft-election-timeout", o.raft_election_timeout, "Raft election timeout");
-  flags.duration("raft-commit-timeout", o.raft_commit_timeout,
-                 "Checked only: followers learn a new commit index at once");
-  flags.duration("raft-apply-timeout", o.raft_apply_timeout,
-                 "Longest time that a write waits for its place in the Raft log");
-  flags.boolean("raft-remove-shutdown", o.raft_remove_shutdown,
-                "Stop the Raft subsystem when this node learns that it was removed from the cluster");
-  flags.boolean("raft-cluster-remove-shutdown", o.raft_cluster_remove_shutdown,
-                "Node removes itself from cluster on graceful shutdown");
-  flags.boolean("raft-shutdown-stepdown", o.raft_shutdown_stepdown, "If leader, stepdown before shutting down");
-  flags.duration("raft-reap-node-timeout", o.raft_reap_node_timeout,
-                 "Time after which a non-reachable voting node will be reaped. If not set, no reaping takes place");
-  flags.duration("raft-reap-read-only-node-timeout", o.raft_reap_read_only_node_timeout,
-                 "Time after which a non-reachable non-voting node will be reaped. If not set, no reaping takes place");
-  flags.duration("cluster-connect-timeout", o.cluster_connect_timeout, "Timeout for initial connection to other nodes");
-  flags.integer("write-queue-capacity", o.write_queue_capacity, "QueuedWrites queue capacity");
-  flags.integer("write-queue-batch-size", o.write_queue_batch_size, "QueuedWrites queue batch size");
-  flags.duration("write-queue-timeout", o.write_queue_timeout, "QueuedWrites queue timeout");
-  flags.boolean("write-queue-tx", o.write_queue_tx, "Use a transaction when processing a queued write");
-  flags.duration("tx-timeout", o.tx_timeout, "Time after which an open transaction is rolled back");
-  flags.duration("tx-turn-timeout", o.tx_turn_timeout,
-                 "Time for which an open transaction may keep other writes waiting");
-  flags.integer("tx-max-open", o.tx_max_open, "Number of transactions that may be open at the same time");
-  flags.integer("tx-max-statements", o.tx_max_statements, "Number of statements in an open transaction");
-  flags.unsigned_integer("tx-max-size", o.tx_max_size, "Bytes of the statements in an open transaction");
-  flags.unsigned_integer("tx-max-changes", o.tx_max_changes, "Bytes that an open transaction may change");
+Usage: rqlited [flags] <data directory>
+       rqlited -config FILE
+       rqlited COMMAND [flags] ...
+
+Commands ("rqlited COMMAND -h" describes each):
+  doctor   Check a node's configuration, machine and network for problems
+  import   Convert an rqlite data directory into a new one
+  recover  Inspect a stopped node; recover from quorum loss, replica divergence or a stuck log entry
+
+Each flag can also be set by an environment variable (-http-addr is RQLITED_HTTP_ADDR) or in the configuration file
+(http-addr = "localhost:4001"). Flags override the environment, which overrides the file.
+Durations need a unit: 500ms, 30s, 1h30m, 1d. Lists are comma-separated. To turn a boolean flag off, write -NAME=false.
+)";
+
+constexpr const char* kDoctorUsage = R"(Usage: rqlited doctor [flags] <data directory>
+       rqlited doctor -config FILE
+
+Check a node's clock, addresses, disk, ports, certificates, data directory and connections to other nodes, and print
+what to do about each problem. The node may be running or stopped.
+
+Run it as the node's user, with the same flags, RQLITED_* environment variables and configuration file as the node.
+It accepts every flag that "rqlited -h" lists.
+
+Exit status: 0 if there are no problems or only warnings, 1 if there is a problem, 2 for a usage error.
+)";
+
+// The flags that say where other settings come from.
+struct SourceFlags {
+  std::string config, defaults;
+};
+
+bool is_cdc_file(std::string_view value) {
+  const std::string text = lower_case(value);
+  return text != "stdout" && !text.starts_with("file:") && text.find("://") == std::string::npos;
+}
+
+bool is_discovery_file(std::string_view value) {
+  const std::size_t begin = value.find_first_not_of(" \t\r\n");
+  return begin != std::string_view::npos && value[begin] != '{';
+}
+
+void declare_general(FlagSet& flags, Options& o, SourceFlags& sources) {
+  flags.topic("General");
+  flags.path("config", sources.config, "TOML configuration file, whose keys are the flag names");
+  flags.path("data-dir", o.data_dir, "Data directory, if it is not given as the last argument");
+  flags.list("defaults", sources.defaults,
+             "NAME=VALUE settings that every other source overrides. Used by the package and the container image");
   flags.size("memory-limit", o.memory_limit,
-             "Memory that this node may use, such as 2GiB. If not set, the limit of its container or machine");
-  flags.text("trace-profile", o.trace_profile, "Not supported: there is no execution tracer; see -cpu-profile");
-  flags.text("log-level", o.log_level, "Minimum level of log lines: debug, info, warn, error or off");
-  flags.text("log-format", o.log_format, "Form of log lines: text or json");
+             "Memory that this node may use, such as 2GiB. Defaults to the limit of its container or machine");
+  flags.text("node-id", o.node_id, "Unique ID of this node. Defaults to the advertised Raft address");
+  flags.boolean("version", o.version, "Print version information and exit");
+
+  flags.topic("HTTP API and web console");
+  flags.text("http-addr", o.http_addr, "Address on which the HTTP API listens");
+  flags.text("http-adv-addr", o.http_adv_addr, "HTTP address advertised to clients. Defaults to -http-addr");
+  flags.text("http-allow-origin", o.http_allow_origin, "Value of the Access-Control-Allow-Origin header (CORS)");
+}
+
+void declare_clustering(FlagSet& flags, Options& o) {
+  flags.topic("Clustering");
+  flags.text("raft-addr", o.raft_addr, "Address on which this node listens for other nodes");
+  flags.text("raft-adv-addr", o.raft_adv_addr, "Raft address advertised to other nodes. Defaults to -raft-addr");
+  flags.list("join", o.join_list, "Raft addresses (host:port) of nodes through which to join or bootstrap a cluster");
+  flags.integer("join-attempts", o.join_attempts, "Number of times to try the -join addresses");
+  flags.duration("join-interval", o.join_interval, "Delay between join attempts");
+  flags.text("join-as", o.join_as, "User in the -auth file whose credentials are sent when joining");
+  flags.integer("bootstrap-expect", o.bootstrap_expect, "Number of voting nodes required to bootstrap a new cluster");
+  flags.duration("bootstrap-expect-timeout", o.bootstrap_expect_timeout,
+                 "Exit if no cluster has been bootstrapped after this time");
+  flags.text("disco-mode", o.disco_mode, "Discover other nodes automatically: dns, dns-srv, consul-kv or etcd-kv");
+  flags.text("disco-key", o.disco_key, "Key prefix in Consul or etcd");
+  flags.path("disco-config", o.disco_config, "Discovery configuration: a JSON file, or the JSON itself",
+             is_discovery_file);
+  flags.boolean("raft-non-voter", o.raft_non_voter, "Join as a non-voting node (read replica)");
+  flags.boolean("raft-remove-shutdown", o.raft_remove_shutdown,
+                "Stop Raft when this node learns that it was removed from the cluster");
+  flags.boolean("raft-cluster-remove-shutdown", o.raft_cluster_remove_shutdown,
+                "Remove this node from the cluster on graceful shutdown");
+  flags.boolean("raft-shutdown-stepdown", o.raft_shutdown_stepdown, "Transfer leadership on graceful shutdown");
+  flags.duration("raft-reap-node-timeout", o.raft_reap_node_timeout,
+                 "Remove a voting node that has been unreachable for this long. Disabled by default");
+  flags.duration("raft-reap-read-only-node-timeout", o.raft_reap_read_only_node_timeout,
+                 "Remove a non-voting node that has been unreachable for this long. Disabled by default");
+  flags.duration("cluster-connect-timeout", o.cluster_connect_timeout, "Timeout for connecting to another node");
+}
+
+void declare_security(FlagSet& flags, Options& o) {
+  flags.topic("Authentication and TLS");
+  flags.path("auth", o.auth, "JSON file of users and their permissions. Without it, authentication is disabled");
+  flags.path("http-cert", o.http_cert, "X.509 certificate that enables HTTPS");
+  flags.path("http-key", o.http_key, "Private key of -http-cert");
+  flags.path("http-ca-cert", o.http_ca_cert, "CA certificate for verifying HTTPS client certificates");
+  flags.boolean("http-verify-client", o.http_verify_client, "Require client certificates for HTTPS (mutual TLS)");
+  flags.text("http-verify-common-name", o.http_verify_common_name, "Common name required in HTTPS client certificates");
+  flags.path("node-cert", o.node_cert, "X.509 certificate that enables TLS between nodes");
+  flags.path("node-key", o.node_key, "Private key of -node-cert");
+  flags.path("node-ca-cert", o.node_ca_cert, "CA certificate for verifying other nodes' certificates");
+  flags.boolean("node-no-verify", o.node_no_verify, "Do not verify the certificates of nodes this node connects to");
+  flags.boolean("node-verify-client", o.node_verify_client, "Require certificates from connecting nodes (mutual TLS)");
+  flags.text("node-verify-server-name", o.node_verify_server_name,
+             "Host name required in other nodes' certificates. Defaults to the host being connected to");
+  flags.text("node-verify-common-name", o.node_verify_common_name,
+             "Common name required in the certificates of connecting nodes");
+}
+
+void declare_database(FlagSet& flags, Options& o) {
+  flags.topic("Database");
+  flags.boolean("fk", o.fk, "Enforce foreign key constraints in the whole cluster");
+  flags.integer("db-max-ro-conns", o.db_max_ro_conns, "Maximum number of SQLite read connections. 0 means no limit");
+  flags.duration("auto-vacuum-int", o.auto_vacuum_int, "Interval between automatic VACUUMs. Disabled by default");
+  flags.duration("auto-optimize-int", o.auto_optimize_int, "Interval between runs of PRAGMA optimize. 0 disables them");
   flags.duration("scrub-int", o.scrub_int,
-                 "Period between comparisons of the nodes' whole databases. Set to 0 to disable");
+                 "Interval between consistency checks, which compare the nodes' databases. 0 disables them");
   flags.duration("write-timeout", o.write_timeout,
-                 "Stop a write request that runs longer than this and blocks other writes. Set to 0 for no limit");
+                 "Cancel a write that runs longer than this and blocks other writes. Disabled by default");
+  flags.list("extensions-path", o.extensions_path,
+             "SQLite extensions to load: shared libraries, directories, zip or tar.gz archives", FlagSet::always);
+  flags.boolean("extensions-trust", o.extensions_trust,
+                "Allow writes to call extension functions that are not marked deterministic");
+
+  flags.topic("Interactive transactions");
+  flags.duration("tx-timeout", o.tx_timeout, "Roll back a transaction that has been open for this long");
+  flags.duration("tx-turn-timeout", o.tx_turn_timeout,
+                 "Roll back a transaction that has held the write lock for this long, if another write is waiting");
+  flags.integer("tx-max-open", o.tx_max_open, "Maximum number of open transactions");
+  flags.integer("tx-max-statements", o.tx_max_statements, "Maximum number of statements in a transaction");
+  flags.unsigned_integer("tx-max-size", o.tx_max_size, "Maximum size of a transaction's statements, in bytes");
+  flags.unsigned_integer("tx-max-changes", o.tx_max_changes, "Maximum size of a transaction's changes, in bytes");
+
+  flags.topic("Queued writes");
+  flags.integer("write-queue-capacity", o.write_queue_capacity, "Capacity of the write queue");
+  flags.integer("write-queue-batch-size", o.write_queue_batch_size, "Number of queued writes that triggers a flush");
+  flags.duration("write-queue-timeout", o.write_queue_timeout, "Maximum delay before a partial batch is flushed");
+  flags.boolean("write-queue-tx", o.write_queue_tx, "Execute each batch in a transaction");
+
+  flags.topic("Backup and restore");
+  flags.path("auto-backup", o.auto_backup, "JSON file that enables and configures automatic backups");
+  flags.path("auto-restore", o.auto_restore, "JSON file that names a backup to restore when the node has no data");
+
+  flags.topic("Change data capture");
+  flags.path("cdc-config", o.cdc_config, "Send row changes to a webhook URL, to stdout, or as a JSON file configures",
+             is_cdc_file);
+}
+
+void declare_raft(FlagSet& flags, Options& o) {
+  flags.topic("Raft timing and snapshots");
+  flags.duration("raft-heartbeat-timeout", o.raft_heartbeat_timeout,
+                 "Time without contact from the leader after which a follower starts an election");
+  flags.duration("raft-election-timeout", o.raft_election_timeout,
+                 "Time that a candidate waits for votes before it retries");
+  flags.duration("raft-leader-lease-timeout", o.raft_leader_lease_timeout,
+                 "Time without contact from a quorum after which the leader steps down. Defaults to 500ms");
+  flags.duration("raft-commit-timeout", o.raft_commit_timeout,
+                 "Accepted for compatibility and unused: followers learn a new commit index immediately");
+  flags.duration("raft-apply-timeout", o.raft_apply_timeout,
+                 "Maximum time that a write waits to be appended to the Raft log");
+  flags.unsigned_integer("raft-snap", o.raft_snap, "Number of new log entries that triggers a snapshot");
+  flags.unsigned_integer("raft-snap-wal-size", o.raft_snap_wal_size,
+                         "Size of the SQLite WAL, in bytes, that triggers a snapshot. 0 disables this trigger");
+  flags.duration("raft-snap-int", o.raft_snap_int, "Interval between checks of the snapshot triggers");
+  flags.boolean("compress-snap-transport", o.compress_snap_transport, "Compress snapshots that are sent between nodes");
+  flags.unsigned_integer("snap-transport-rate", o.snap_transport_rate,
+                         "Maximum bytes per second at which this node downloads a snapshot. Unlimited by default");
+}
+
+void declare_observability(FlagSet& flags, Options& o) {
+  flags.topic("Logging, metrics and profiling");
+  flags.text("log-level", o.log_level, "Minimum log level: debug, info, warn, error or off");
+  flags.text("log-format", o.log_format, "Log format: text or json");
+  flags.text("raft-log-level", o.raft_log_level, "Minimum log level for Raft: TRACE, DEBUG, INFO, WARN, ERROR or OFF");
   flags.duration("slow-query-log", o.slow_query_log,
-                 "Log requests that take at least this long, with their query plan. Set to 0 to disable");
+                 "Log requests that take at least this long, with their query plans. Disabled by default");
+  flags.text("otlp-endpoint", o.otlp_endpoint, "Export metrics to the OpenTelemetry collector at this host:port");
+  flags.duration("otlp-interval", o.otlp_interval, "Interval between metric exports");
+  flags.boolean("otlp-insecure", o.otlp_insecure, "Connect to the collector without TLS");
+  flags.boolean("otlp-no-verify", o.otlp_no_verify, "Do not verify the collector's certificate");
+  flags.path("otlp-ca-cert", o.otlp_ca_cert, "CA certificate for verifying the collector's certificate");
+  flags.path("otlp-cert", o.otlp_cert, "Client certificate to present to the collector");
+  flags.path("otlp-key", o.otlp_key, "Private key of -otlp-cert");
+  flags.path("trace-profile", o.trace_profile, "Not supported; use -cpu-profile");
 }
 
 std::string log_time() {
@@ -129,41 +202,94 @@ std::string log_time() {
   return {text, std::strftime(text, sizeof text, "%Y/%m/%d %H:%M:%S", &parts)};
 }
 
-std::string list_text(const std::vector<std::string>& items) {
-  std::string out = "[";
-  for (const std::string& item : items) out += (out.size() > 1 ? " " : "") + item;
-  return out + "]";
+std::string joined(const Names& items, std::string_view separator) {
+  std::string out;
+  for (const std::string& item : items) (out += out.empty() ? "" : separator) += item;
+  return out;
 }
 
 Exit fatal(const std::string& text) { return {1, "fatal: " + text + "\n"}; }
 
-}  // namespace
+// Takes the data directory from the last argument, unless that argument is more likely a mistake: a stray word must
+// not start the node on an empty directory instead of the configured one.
+Result<> take_data_directory(FlagSet& flags, const Invocation& invocation, const SourceFlags& sources) {
+  if (flags.rest().size() != 1) return {};
+  const std::string& argument = flags.rest()[0];
+  const std::string unexpected = "unexpected argument " + go_quoted(argument);
+  if (flags.given("data-dir"))
+    return fail(Errc::BadRequest, unexpected + ": -data-dir already sets the data directory");
+  if (("," + sources.defaults).find(",data-dir=") != std::string::npos)
+    return fail(Errc::BadRequest, unexpected + "; to change the data directory, use -data-dir");
+  if (invocation.arguments.size() > 1 && (equal_but_case(argument, "true") || equal_but_case(argument, "false")))
+    return fail(Errc::BadRequest, unexpected + "; write a boolean flag as -NAME=" + lower_case(argument));
+  flags.set("data-dir", argument);
+  return {};
+}
 
-std::variant<Options, Exit> parse(int argc, const char* const* argv, std::string_view version_line,
-                                  const std::function<void(FlagSet&)>& more) {
-  if (argc < 2)
-    return Exit{
-        1, "[rqlited] " + log_time() + " failed to parse command-line flags: missing required argument: DataPath\n"};
-  Options options;
-  FlagSet flags(kUsageHead);
-  declare(flags, options);
-  if (more) more(flags);
-  if (auto exit = flags.parse({argv + 1, argv + argc})) return *exit;
-  if (options.version) return Exit{0, std::string(version_line) + "\n"};
+Result<> apply_sources(FlagSet& flags, const Environment& environment, const SourceFlags& sources, Settings& settings) {
+  const auto note = [&settings](const std::string& source, const Names& names) {
+    settings.origins.push_back("settings from " + source + ": " + (names.empty() ? "none" : joined(names, ", ")));
+  };
+  RQ_TRY(const Names variables, apply_variables(flags, environment));
+  if (!variables.empty()) note("the environment", variables);
+  settings.warnings = unknown_variables(flags, environment);
+  if (!sources.config.empty()) {
+    const auto saved = environment.find(kSavedFileVariable);
+    RQ_TRY(settings.file_text,
+           saved != environment.end() ? Result<std::string>(saved->second) : read_config_file(sources.config));
+    RQ_TRY(const Names keys, apply_file(flags, sources.config, settings.file_text));
+    note(sources.config, keys);
+  }
+  return apply_defaults(flags, sources.defaults);
+}
+
+std::optional<Exit> check(const FlagSet& flags, Options& options) {
   for (const auto& [name, value] :
        {std::pair("raft-reap-node-timeout", options.raft_reap_node_timeout),
         std::pair("raft-reap-read-only-node-timeout", options.raft_reap_read_only_node_timeout)})
     if (flags.given(name) && value.count() <= 0) return fatal(std::string("-") + name + " must be greater than 0");
   const std::vector<std::string>& rest = flags.rest();
   if (rest.size() > 1)
-    return Exit{1, "arguments after data directory (" + rest[0] + ") are not accepted (" +
-                       list_text({rest.begin() + 1, rest.end()}) + ")\n"};
-  if (rest.empty() || rest[0].find_first_not_of(" \t\r\n\v\f") == std::string::npos)
+    return Exit{1, "arguments after data directory (" + rest[0] + ") are not accepted ([" +
+                       joined({rest.begin() + 1, rest.end()}, " ") + "])\n"};
+  if (options.data_dir.find_first_not_of(" \t\r\n\v\f") == std::string::npos)
     return fatal("data directory path is required");
-  options.data_dir = std::filesystem::absolute(rest[0]).lexically_normal().string();
+  options.data_dir = std::filesystem::absolute(options.data_dir).lexically_normal().string();
   while (options.data_dir.size() > 1 && options.data_dir.back() == '/') options.data_dir.pop_back();
   if (const Problem problem = validate(options, flags.changed())) return fatal(*problem);
-  return options;
+  return std::nullopt;
+}
+
+}  // namespace
+
+std::variant<Settings, Exit> parse(const Invocation& invocation) {
+  const bool is_doctor = invocation.command == Invocation::Command::Doctor;
+  Settings settings;
+  Options& options = settings.options;
+  SourceFlags sources;
+  FlagSet flags(is_doctor ? "rqlited doctor" : "rqlited", kServerUsage);
+  declare_general(flags, options, sources);
+  declare_clustering(flags, options);
+  declare_security(flags, options);
+  declare_database(flags, options);
+  declare_raft(flags, options);
+  declare_observability(flags, options);
+  if (invocation.more) invocation.more(flags);
+
+  if (auto exit = flags.parse(invocation.arguments))
+    return is_doctor && exit->code == 0 ? Exit{0, kDoctorUsage} : *exit;
+  if (options.version) return Exit{0, invocation.version_line + "\n"};
+  if (const Result<> taken = take_data_directory(flags, invocation, sources); !taken)
+    return flags.wrong(taken.error().detail);
+  if (const Result<> applied = apply_sources(flags, invocation.environment, sources, settings); !applied)
+    return Exit{2, applied.error().detail + "\n"};
+  if (invocation.arguments.empty() && !flags.given("data-dir")) {
+    if (is_doctor) return Exit{2, kDoctorUsage};
+    return Exit{
+        1, "[rqlited] " + log_time() + " failed to parse command-line flags: missing required argument: DataPath\n"};
+  }
+  if (auto exit = check(flags, options)) return *exit;
+  return settings;
 }
 
 }  // namespace rq::config

@@ -1,20 +1,39 @@
-// The command line: Go's syntax of flags, rqlite v10's checks in its order and with its texts
-// (docs/reference/process.md#refused-flags).
+// A node's settings, from the command line, the environment and a configuration file (docs/configuration.md).
+// Validation has rqlite v10's order and messages (docs/reference/process.md#refused-flags).
 #pragma once
 
 #include <functional>
 #include <string>
-#include <string_view>
 #include <variant>
+#include <vector>
 
 #include "config/go_flags.h"
 #include "config/options.h"
+#include "config/sources.h"
 
 namespace rq::config {
 
-// Looks at files only to see whether those that are named can be read.
-// `more` declares flags whose values aren't in Options: parts of the server have their own.
-std::variant<Options, Exit> parse(int argc, const char* const* argv, std::string_view version_line,
-                                  const std::function<void(FlagSet&)>& more = nullptr);
+// If this variable is set, its value is used as the content of the configuration file. A node sets it to
+// Settings::file_text, so that it keeps its settings when it re-executes itself, whatever has happened to the file.
+inline constexpr const char* kSavedFileVariable = "RQLITED_SAVED_CONFIG";
+
+struct Invocation {
+  enum class Command { Server, Doctor };
+  Command command = Command::Server;
+  std::vector<std::string> arguments;  // without the name of the program or command
+  Environment environment;
+  std::string version_line;
+  std::function<void(FlagSet&)> more;  // declares the flags whose values aren't in Options; may be empty
+};
+
+struct Settings {
+  Options options;
+  std::string file_text;  // of the configuration file, as UTF-8
+  // Lines for the log. They name settings but never show values, which may be secret.
+  std::vector<std::string> origins, warnings;
+};
+
+// Reads the configuration file. Other files are only checked for read permission.
+std::variant<Settings, Exit> parse(const Invocation& invocation);
 
 }  // namespace rq::config

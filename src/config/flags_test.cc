@@ -11,9 +11,8 @@ namespace {
 
 using Arguments = std::vector<const char*>;
 
-std::variant<Options, Exit> run(Arguments arguments) {
-  arguments.insert(arguments.begin(), "rqlited");
-  return parse(static_cast<int>(arguments.size()), arguments.data(), "rqlited 10 linux amd64");
+std::variant<Settings, Exit> run(const Arguments& arguments) {
+  return parse({.arguments = {arguments.begin(), arguments.end()}, .version_line = "rqlited 10 linux amd64"});
 }
 Exit refused(const Arguments& arguments) {
   auto result = run(arguments);
@@ -21,8 +20,8 @@ Exit refused(const Arguments& arguments) {
 }
 Options accepted(const Arguments& arguments) {
   auto result = run(arguments);
-  EXPECT_TRUE(std::holds_alternative<Options>(result)) << std::get<Exit>(result).text;
-  return std::holds_alternative<Options>(result) ? std::get<Options>(result) : Options{};
+  EXPECT_TRUE(std::holds_alternative<Settings>(result)) << std::get<Exit>(result).text;
+  return std::holds_alternative<Settings>(result) ? std::get<Settings>(result).options : Options{};
 }
 
 struct Refusal {
@@ -66,25 +65,46 @@ TEST(Flags, MakeTheDirectoryAbsolute) {
   EXPECT_TRUE(relative.starts_with("/") && relative.ends_with("/-odd")) << relative;
 }
 
-TEST(Flags, OfPartsStandAmongTheOthers) {
+TEST(Flags, OfPartsAreListedUnderTheirTopic) {
   std::string file;
-  const auto more = [&file](FlagSet& flags) { flags.text("cpu-profile", file, "Path to file"); };
-  const char* const help[] = {"rqlited", "-h"};
-  const std::string usage = std::get<Exit>(parse(2, help, "", more)).text;
-  EXPECT_LT(usage.find("\n  -compress-snap-transport\n"), usage.find("\n  -cpu-profile string\n    \tPath to file\n"));
-  EXPECT_LT(usage.find("\n  -cpu-profile string\n"), usage.find("\n  -db-max-ro-conns int\n"));
-  const char* const given[] = {"rqlited", "-cpu-profile", "f", "d"};
-  EXPECT_TRUE(std::holds_alternative<Options>(parse(4, given, "", more)));
+  const auto more = [&file](FlagSet& flags) {
+    flags.topic("Clustering");
+    flags.path("hosts", file, "A file");
+  };
+  const std::string usage = std::get<Exit>(parse({.arguments = {"-h"}, .more = more})).text;
+  EXPECT_NE(usage.find("\n  -hosts path\n    \tA file\n  -join list\n"), std::string::npos) << usage;
+  EXPECT_EQ(usage.find("\nClustering:\n"), usage.rfind("\nClustering:\n"));
+  EXPECT_TRUE(std::holds_alternative<Settings>(parse({.arguments = {"-hosts", "f", "d"}, .more = more})));
   EXPECT_EQ(file, "f");
+}
+
+TEST(Flags, SuggestTheNearestFlag) {
+  const std::pair<std::string, std::string> typos[] = {{"-http-adr", "http-addr"},
+                                                       {"-http_addr", "http-addr"},
+                                                       {"-jion", "join"},
+                                                       {"-nodeid", "node-id"},
+                                                       {"-loglevel", "log-level"},
+                                                       {"-bootstrap", "bootstrap-expect"},
+                                                       {"-FK", "fk"},
+                                                       {"-non-voter", "raft-non-voter"},
+                                                       {"-conf", "config"},
+                                                       {"-nosuch", ""},
+                                                       {"-on-disk", ""},
+                                                       {"-x", ""}};
+  for (const auto& [typed, meant] : typos) {
+    const std::string suggestion = meant.empty() ? "" : "did you mean -" + meant + "?\n";
+    EXPECT_EQ(refused({typed.c_str(), "d"}), (Exit{2, "flag provided but not defined: " + typed + "\n" + suggestion +
+                                                          "run \"rqlited -h\" for help\n"}));
+  }
 }
 
 // All flags of rqlite v10, one by one, each with a value that changes it.
 TEST(Flags, KnowEveryFlagOfTheReference) {
   const std::string usage = refused({"-h"}).text;
-  const char* const lines[] = {"-auth string",
-                               "-auto-backup string",
+  const char* const lines[] = {"-auth path",
+                               "-auto-backup path",
                                "-auto-optimize-int duration",
-                               "-auto-restore string",
+                               "-auto-restore path",
                                "-auto-vacuum-int duration",
                                "-bootstrap-expect int",
                                "-bootstrap-expect-timeout duration",
@@ -95,38 +115,38 @@ TEST(Flags, KnowEveryFlagOfTheReference) {
                                "-disco-config string",
                                "-disco-key string",
                                "-disco-mode string",
-                               "-extensions-path string",
+                               "-extensions-path list",
                                "-extensions-trust",
                                "-fk",
                                "-http-addr string",
                                "-http-adv-addr string",
                                "-http-allow-origin string",
-                               "-http-ca-cert string",
-                               "-http-cert string",
-                               "-http-key string",
+                               "-http-ca-cert path",
+                               "-http-cert path",
+                               "-http-key path",
                                "-http-verify-client",
                                "-http-verify-common-name string",
-                               "-join string",
+                               "-join list",
                                "-join-as string",
                                "-join-attempts int",
                                "-join-interval duration",
                                "-log-format string",
                                "-log-level string",
                                "-memory-limit size",
-                               "-node-ca-cert string",
-                               "-node-cert string",
+                               "-node-ca-cert path",
+                               "-node-cert path",
                                "-node-id string",
-                               "-node-key string",
+                               "-node-key path",
                                "-node-no-verify",
                                "-node-verify-client",
                                "-node-verify-common-name string",
                                "-node-verify-server-name string",
-                               "-otlp-ca-cert string",
-                               "-otlp-cert string",
+                               "-otlp-ca-cert path",
+                               "-otlp-cert path",
                                "-otlp-endpoint string",
                                "-otlp-insecure",
                                "-otlp-interval duration",
-                               "-otlp-key string",
+                               "-otlp-key path",
                                "-otlp-no-verify",
                                "-raft-addr string",
                                "-raft-adv-addr string",
@@ -148,7 +168,7 @@ TEST(Flags, KnowEveryFlagOfTheReference) {
                                "-scrub-int duration",
                                "-slow-query-log duration",
                                "-snap-transport-rate uint",
-                               "-trace-profile string",
+                               "-trace-profile path",
                                "-tx-max-changes uint",
                                "-tx-max-open int",
                                "-tx-max-size uint",
@@ -161,21 +181,14 @@ TEST(Flags, KnowEveryFlagOfTheReference) {
                                "-write-queue-timeout duration",
                                "-write-queue-tx",
                                "-write-timeout duration"};
-  std::size_t at = 0;  // and in this order
-  for (const char* line : lines) {
-    const std::size_t found = usage.find(std::string("\n  ") + line + "\n    \t", at);
-    ASSERT_NE(found, std::string::npos) << line;
-    at = found;
-  }
-  std::size_t listed = 0;
-  for (std::size_t i = usage.find("\n  -"); i != std::string::npos; i = usage.find("\n  -", i + 1)) ++listed;
-  EXPECT_EQ(listed, std::size(lines));
+  for (const char* line : lines)
+    EXPECT_NE(usage.find(std::string("\n  ") + line + "\n    \t"), std::string::npos) << line;
 }
 
 TEST(Flags, ShowTheDefaultsOfTheReferenceInTheUsage) {
   const std::string usage = refused({"-h"}).text;
   EXPECT_TRUE(usage.starts_with("\nrqlite++ ")) << usage.substr(0, 40);
-  EXPECT_NE(usage.find("\nUsage: rqlited [flags] <data directory>\n  -auth string\n"), std::string::npos);
+  EXPECT_NE(usage.find("\nUsage: rqlited [flags] <data directory>\n"), std::string::npos);
   const std::pair<const char*, const char*> shown[] = {{"-http-addr string", "(default \"localhost:4001\")"},
                                                        {"-raft-addr string", "(default \"localhost:4002\")"},
                                                        {"-otlp-interval duration", "(default 30s)"},
@@ -365,7 +378,7 @@ TEST(Flags, TakeAskingForNothingAsNothing) {
   accepted({"-cdc-config=", "-auto-vacuum-int", "0s", "-http-verify-client=false", "-disco-mode=", "-disco-key=rqlite",
             "d"});
   EXPECT_EQ(refused({"-snap-transport-rate", "1000", "d"}).text,
-            "fatal: -snap-transport-rate must be 0, or at least 65536 bytes a second\n");
+            "fatal: -snap-transport-rate must be 0 or at least 65536 bytes per second\n");
   accepted({"-snap-transport-rate", "65536", "d"});
   accepted({"-raft-snap", "100", "-raft-snap-wal-size", "0", "-raft-snap-int", "1s", "-auto-optimize-int", "0h",
             "-raft-log-level", "debug", "d"});
@@ -399,9 +412,9 @@ TEST(Flags, TakeWhatTellsOperatorsMore) {
       {{"-log-level", "loud", "d"}, "-log-level must be one of debug, info, warn, error, or off"},
       {{"-write-timeout", "-1s", "d"}, "-write-timeout must not be negative"},
       {{"-slow-query-log", "-1s", "d"}, "-slow-query-log must not be negative"},
-      {{"-log-format", "xml", "d"}, "-log-format must be one of text, or json"},
+      {{"-log-format", "xml", "d"}, "-log-format must be text or json"},
       {{"-trace-profile", "f", "d"},
-       "-trace-profile is not supported: there is no execution tracer. Use -cpu-profile, or GET /debug/pprof/profile"},
+       "-trace-profile is not supported: there is no execution tracer; use -cpu-profile or GET /debug/pprof/profile"},
   });
 }
 

@@ -29,11 +29,11 @@ class GoFlags : public testing::Test {
     const auto exit = parse(arguments);
     if (!exit) return "accepted";
     EXPECT_EQ(exit->code, 2);
-    EXPECT_EQ(exit->text.substr(exit->text.find('\n') + 1), flags.usage());
+    EXPECT_TRUE(exit->text.ends_with("\nrun \"tool -h\" for help\n")) << exit->text;
     return exit->text.substr(0, exit->text.find('\n'));
   }
   Values values;
-  FlagSet flags{"head\n"};
+  FlagSet flags{"tool", "head\n"};
 };
 
 TEST_F(GoFlags, TakeOneOrTwoDashesAndEqualsOrTheNextArgument) {
@@ -115,6 +115,18 @@ TEST_F(GoFlags, NameWhatIsWronglyWritten) {
   EXPECT_EQ(wrong({"-=x"}), "bad flag syntax: -=x");
   EXPECT_EQ(wrong({"-time", "10"}), "invalid value \"10\" for flag -time: parse error");
   EXPECT_EQ(wrong({"-number", "a\"\\\n\x01"}), "invalid value \"a\\\"\\\\\\n\\x01\" for flag -number: parse error");
+}
+
+TEST_F(GoFlags, AcceptDaysInDurations) {
+  const std::pair<const char*, int> hours[] = {{"1d", 24},     {"1d12h", 36}, {"1.5d", 36},   {".5d", 12},
+                                               {"-1d1h", -25}, {"0d", 0},     {"+2d60m", 49}, {"106751d", 106751 * 24}};
+  for (const auto& [text, count] : hours) {
+    ASSERT_FALSE(parse({"-time", text})) << text;
+    EXPECT_EQ(values.time, std::chrono::hours(count)) << text;
+  }
+  for (const std::string bad :
+       {"d", ".d", "1dd", "1d1d", "1d0", "1d12", "1d-1h", "1h1d", "--1d", "1 d", "1day", "106752d", "106751d24h"})
+    EXPECT_EQ(wrong({"-time", bad}), "invalid value \"" + bad + "\" for flag -time: parse error");
 }
 
 TEST_F(GoFlags, TellWhatWasGivenAndWhatChanged) {

@@ -1,4 +1,4 @@
-// Options: what the command line says (docs/configuration.md). Plain values, immutable once parsed.
+// Options: a node's settings (docs/configuration.md). Plain values, immutable once parsed.
 #pragma once
 
 #include <chrono>
@@ -61,6 +61,8 @@ struct Options {
   std::string log_level = "info", log_format = "text";
   Duration slow_query_log{0};  // 0: off
   Duration scrub_int = std::chrono::hours(24);
+
+  bool operator==(const Options&) const = default;
 };
 
 // The end of the process instead of options.

@@ -210,14 +210,14 @@ Problem check_files(const Options& o) {
 
 Problem check_observability(const Options& o) {
   if (!log::parse_level(o.log_level)) return "-log-level must be one of debug, info, warn, error, or off";
-  if (o.log_format != "text" && o.log_format != "json") return "-log-format must be one of text, or json";
+  if (o.log_format != "text" && o.log_format != "json") return "-log-format must be text or json";
   if (o.scrub_int.count() < 0) return "-scrub-int must not be negative";
   if (o.snap_transport_rate != 0 && o.snap_transport_rate < kTransportRateMin)
-    return "-snap-transport-rate must be 0, or at least " + std::to_string(kTransportRateMin) + " bytes a second";
+    return "-snap-transport-rate must be 0 or at least " + std::to_string(kTransportRateMin) + " bytes per second";
   if (o.write_timeout.count() < 0) return "-write-timeout must not be negative";
   if (o.slow_query_log.count() < 0) return "-slow-query-log must not be negative";
   if (!o.trace_profile.empty())
-    return "-trace-profile is not supported: there is no execution tracer. Use -cpu-profile, or GET "
+    return "-trace-profile is not supported: there is no execution tracer; use -cpu-profile or GET "
            "/debug/pprof/profile";
   return std::nullopt;
 }

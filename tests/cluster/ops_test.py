@@ -40,9 +40,7 @@ def test_version_and_help():
     ), err
     for flag in ("-h", "-help", "--help"):
         code, out, err = run(flag)
-        assert code == 0 and out == "" and "\nUsage: rqlited [flags] <data directory>\n  -auth string\n" in err, err[
-            :300
-        ]
+        assert code == 0 and out == "" and "\nUsage: rqlited [flags] <data directory>\n" in err, err[:300]
     code, _, err = run("-nosuch", "d")
     assert code == 2 and err.startswith("flag provided but not defined: -nosuch\n"), err[:100]
     assert run()[0] == 1

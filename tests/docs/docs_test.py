@@ -167,19 +167,34 @@ def run_page(path):
         return len(shown) + len(followers.running)
 
 
+RQLITE_V10_FLAGS = """
+    auth auto-backup auto-optimize-int auto-restore auto-vacuum-int bootstrap-expect bootstrap-expect-timeout cdc-config
+    cluster-connect-timeout compress-snap-transport cpu-profile db-max-ro-conns disco-config disco-key disco-mode
+    extensions-path fk http-addr http-adv-addr http-allow-origin http-ca-cert http-cert http-key http-verify-client
+    http-verify-common-name join join-as join-attempts join-interval mem-profile node-ca-cert node-cert node-id node-key
+    node-no-verify node-verify-client node-verify-common-name node-verify-server-name otlp-ca-cert otlp-cert
+    otlp-endpoint otlp-insecure otlp-interval otlp-key otlp-no-verify raft-addr raft-adv-addr raft-apply-timeout
+    raft-cluster-remove-shutdown raft-commit-timeout raft-election-timeout raft-heartbeat-timeout
+    raft-leader-lease-timeout raft-log-level raft-non-voter raft-reap-node-timeout raft-reap-read-only-node-timeout
+    raft-remove-shutdown raft-shutdown-stepdown raft-snap raft-snap-int raft-snap-wal-size trace-profile version
+    write-queue-batch-size write-queue-capacity write-queue-timeout write-queue-tx
+""".split()
+
+
 def flag_table():
-    """What `rqlited -h` says, as a table."""
+    """What `rqlited -h` says, as a table for each topic."""
     said = subprocess.run(
         [harness.BINARY, "-h"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False
     ).stdout.decode()
-    rows = ["| flag | default | |", "|---|---|---|"]
-    for name, kind, text in re.findall(r"^  -(\S+)(?: (\S+))?\n    \t(.*)$", said, re.M):
-        default = re.search(r" \(default (.*)\)$", text)
-        value = default.group(1).strip('"') if default else ""
-        rows.append(
-            "| `-%s`%s | %s | %s |"
-            % (name, " " + kind if kind else "", value, text[: default.start()] if default else text)
-        )
+    flag = re.compile(r"^  -(\S+) ?(\S*)\n    \t(.*?)(?: \(default (.*)\))?$", re.M)
+    rows = []
+    for topic, flags in re.findall(r"^(\S.*):\n((?:  -.*\n    \t.*\n)+)", said, re.M):
+        rows += ["### " + topic, "| Flag | Type | Default | Description |", "|---|---|---|---|"]
+        for name, kind, text, default in flag.findall(flags):
+            mark = "" if name in RQLITE_V10_FLAGS else " †"
+            value = "`%s`" % default.strip('"') if default else ""
+            rows.append("| `-%s`%s | %s | %s | %s |" % (name, mark, kind or "boolean", value, text))
+        rows.append("")
     return "\n".join(rows) + "\n"
 
 

@@ -25,9 +25,9 @@ constexpr const char* kUsage =
     "rqbench is a simple load testing utility for rqlite.\n"
     "Usage: rqbench [flags] <SQL statement>\n"
     "\n"
-    "Each request holds the statement as many times as -b says. Errors within an answer count as errors.\n"
-    "With -c several connections send at the same time, each one request after the other. Percentiles are of the time\n"
-    "from a request's first byte to the last one of its answer; with -tx of whole transactions.\n"
+    "Each request contains the statement -b times. Statement errors in a response count as errors.\n"
+    "Each of the -c connections sends one request at a time. Latency is measured from the first byte of a request to\n"
+    "the last byte of its response; with -tx, it covers the whole transaction.\n"
     "\n"
     "Flags:\n";
 
@@ -236,25 +236,25 @@ int Bench::run() {
 
 int main(int argc, char** argv) {
   Options options;
-  config::FlagSet flags(kUsage);
+  config::FlagSet flags("rqbench", kUsage);
   flags.text("a", options.address, "Node address");
   flags.integer("n", options.requests, "Number of requests");
   flags.integer("b", options.batch, "Statements per request");
   flags.integer("m", options.progress, "Print progress every m requests. Set to 0 to disable");
   flags.boolean("x", options.transaction, "Use explicit transaction per request");
   flags.boolean("q", options.queued, "Use queued writes");
-  flags.boolean("k", options.keys, "Give each request an Idempotency-Key of its own");
+  flags.boolean("k", options.keys, "Send a unique Idempotency-Key with each request");
   flags.text("tx", options.opens,
-             "Send each request within a transaction over three requests that begins so: begin, immediate, readonly");
+             "Wrap each request in an interactive transaction of this kind: begin, immediate or readonly");
   flags.text("t", options.transport, "Transport to use");
   flags.text("p", options.path, "Endpoint to use");
   flags.text("o", options.oneshot, "One-shot execute statement to preload");
-  flags.integer("c", options.connections, "Number of connections that send at the same time");
-  flags.duration("d", options.duration, "Send for this long, whatever -n says. Set to 0s to disable");
+  flags.integer("c", options.connections, "Number of concurrent connections");
+  flags.duration("d", options.duration, "Run for this long instead of sending -n requests");
   flags.text("u", options.user, "User and password, in the form username:password");
   flags.boolean("s", options.https, "Use HTTPS");
-  flags.boolean("insecure", options.insecure, "Don't verify the server's certificate");
-  flags.text("ca-cert", options.tls.ca_file, "Path to X.509 CA certificate to verify the server's with");
+  flags.boolean("insecure", options.insecure, "Do not verify the server's certificate");
+  flags.text("ca-cert", options.tls.ca_file, "Path to the CA certificate for verifying the server");
   flags.text("client-cert", options.tls.cert_file, "Path to X.509 client certificate");
   flags.text("client-key", options.tls.key_file, "Path to the client certificate's key");
   if (const auto exit = flags.parse({argv + 1, argv + argc})) {

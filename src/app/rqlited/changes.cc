@@ -83,10 +83,10 @@ struct Place {
 class Changes final : public Part {
  public:
   void flags(config::FlagSet& flags) override {
-    flags.boolean(
-        "watch", watch_,
-        "Keep which rows change, up to 1 GiB of them, so that GET /db/changes can tell it. One voting node with "
-        "it is enough");
+    flags.topic("Change data capture");
+    flags.boolean("watch", watch_,
+                  "Enable the change stream at GET /db/changes, which retains up to 1 GiB of row changes. "
+                  "Setting it on one voting node is sufficient");
   }
   bool wants_changes() const override { return watch_; }
 

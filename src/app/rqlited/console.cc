@@ -27,8 +27,9 @@ constexpr std::string_view kPath = "/console/";
 class Console final : public Part {
  public:
   void flags(config::FlagSet& flags) override {
-    flags.boolean("http-no-console", off_, "Serve no console: / and /console/ are 404");
-    flags.boolean("console-read-only", read_only_, "The console offers nothing that changes data or the cluster");
+    flags.topic("HTTP API and web console");
+    flags.boolean("http-no-console", off_, "Disable the web console: / and /console/ return 404");
+    flags.boolean("console-read-only", read_only_, "Hide the web console's controls that modify data or the cluster");
   }
 
   Result<> prepare(io::Disk& disk) override { return disk_ = &disk, Result<>(); }

@@ -6,6 +6,7 @@
 
 #include "app/rqlited/commands.h"
 #include "app/rqlited/discovery.h"
+#include "app/rqlited/part.h"
 #include "app/rqlited/version.h"
 #include "base/log.h"
 #include "config/flags.h"
@@ -14,14 +15,18 @@
 namespace rq::app {
 
 int doctor(int argc, char** argv) {
-  auto parsed = config::parse(argc, argv, version_line());
+  const std::vector<std::unique_ptr<Part>> parts = make_parts();
+  const auto declare = [&parts](config::FlagSet& flags) {
+    for (const auto& part : parts) part->flags(flags);
+  };
+  const auto parsed = config::parse({.command = config::Invocation::Command::Doctor,
+                                     .arguments = {argv + 1, argv + argc},
+                                     .environment = config::process_environment(),
+                                     .version_line = version_line(),
+                                     .more = declare});
   if (const auto* exit = std::get_if<config::Exit>(&parsed)) {
-    if (argc < 2)
-      std::fputs("usage: rqlited doctor [flags] <data directory>, with the flags that the node is started with\n",
-                 stderr);
-    else
-      std::fputs(exit->text.c_str(), stderr);
-    return argc < 2 ? 2 : exit->code;
+    std::fputs(exit->text.c_str(), stderr);
+    return exit->code;
   }
   io::PosixDisk disk;
   const SystemClock clock;
@@ -33,10 +38,14 @@ int doctor(int argc, char** argv) {
     std::fflush(stdout);
   };
   log::set_level(log::Level::Warn);
-  const auto& options = std::get<config::Options>(parsed);
+  const auto& settings = std::get<config::Settings>(parsed);
+  const config::Options& options = settings.options;
+  for (const std::string& line : settings.origins) tell({ops::Finding::Level::Ok, "configuration", line});
+  for (const std::string& line : settings.warnings) tell({ops::Finding::Level::Warning, "configuration", line});
   ops::examine(options, disk, clock, tell);
   if (const std::optional<ops::Finding> finding = look_at_discovery(options, disk, clock)) tell(*finding);
-  std::printf("%d bad, %d to look at\n", bad, warnings);
+  std::printf("%d %s, %d %s\n", bad, bad == 1 ? "problem" : "problems", warnings,
+              warnings == 1 ? "warning" : "warnings");
   return bad > 0 ? 1 : 0;
 }
 

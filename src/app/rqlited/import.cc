@@ -22,18 +22,24 @@ namespace {
 
 constexpr auto kTellEvery = std::chrono::seconds(3);
 constexpr std::size_t kMembersShown = 16;
-constexpr const char* kUsage =
-    "rqlited import makes a data directory of rqlite (v6 to v10) into one of rqlite++.\n"
-    "Usage: rqlited import [flags] <old data directory> <new data directory>\n"
-    "\n"
-    "The old node must be stopped (a crash is fine). Its directory is only read. The new one must be empty or missing; "
-    "it\n"
-    "becomes a cluster of one node that holds all the old one had in its snapshot and its log. Of a cluster, import "
-    "the node\n"
-    "with the highest term and index (-look shows them), start it, and let the others join with empty directories.\n"
-    "A node that is started on an old directory of a single node imports it by itself.\n"
-    "\n"
-    "Flags:\n";
+constexpr const char* kUsage = R"(Usage: rqlited import [flags] <old data directory> <new data directory>
+       rqlited import -look <old data directory>
+
+Convert a data directory of rqlite v6 to v10 into a new rqlite++ data directory.
+
+To upgrade in place you do not need this command. Stop all rqlite nodes, then start rqlited on each node with the same
+flags and data directory. The node with the newest log imports the data, and the others copy the result. The old files
+are kept in the subdirectory pre-import. A single node is upgraded in the same way.
+
+Use this command to leave the old directory unchanged. The old node must not be running; it may have crashed. The new
+directory must be empty or absent. It becomes a single-node cluster with all data in the old node's snapshot and log.
+To convert a cluster, import only the node with the highest term, then the highest index (-look prints both). Start it,
+and join the other nodes to it with empty data directories.
+
+Exit status: 0 on success, 1 on failure, 2 for a usage error.
+
+Flags:
+)";
 
 std::string megabytes(std::uint64_t bytes) { return std::to_string(bytes >> 20) + " MB"; }
 
@@ -52,7 +58,7 @@ class Teller {
             tell_("copying the snapshot: " + megabytes(done));
             break;
           case import::Stage::Check:
-            tell_("checking the database of the snapshot, " + megabytes(total));
+            tell_("checking the integrity of the snapshot, " + megabytes(total));
             break;
           case import::Stage::Replay:
             tell_("replaying the log: entry " + std::to_string(done) + " of " + std::to_string(total));
@@ -93,7 +99,7 @@ std::string what_it_did(const import::Report& report) {
                      " entries with " + std::to_string(report.replayed.statements) + " statements";
   if (report.replayed.failed > 0)
     text += "; " + std::to_string(report.replayed.failed) +
-            " of them failed, as writes may have done before, the first one: " + report.replayed.first_failure;
+            " of them failed, as they may have in rqlite; first error: " + report.replayed.first_failure;
   return text;
 }
 
@@ -113,7 +119,7 @@ Result<io::DirectoryLock> hold_stopped(const std::string& dir) {
   if (lock.error().code == Errc::AlreadyExists)
     return fail(Errc::AlreadyExists, "a node is running on " + dir + ": stop it first");
   if (lock.error().code == Errc::NotFound)
-    return fail(Errc::NotFound, dir + " is no data directory of rqlite: it has no raft.db");
+    return fail(Errc::NotFound, dir + " is not an rqlite data directory: it has no raft.db");
   return lock;
 }
 
@@ -132,17 +138,15 @@ struct Arguments {
 };
 
 void tell_next_steps(const import::Report& report, const std::string& target) {
-  std::printf("Start it with: rqlited -node-id %s -raft-addr %s %s\n", report.member.node_id.c_str(),
+  std::printf("Start the node with: rqlited -node-id %s -raft-addr %s %s\n", report.member.node_id.c_str(),
               report.member.raft_addr.c_str(), target.c_str());
   if (report.survey.single()) return;
   std::printf(
       "\nThe old cluster had %zu members: %s.\n"
-      "What was imported is what this one had. If another has a higher term, or the same term and a higher index "
-      "(rqlited import\n"
-      "-look DIR shows them), import that one instead. Do not import more than one: they would be clusters of their "
-      "own.\n"
-      "Then, on each of the others: move the old data directory away, and start rqlited with an empty one and\n"
-      "-join %s (a read replica with -raft-non-voter, too).\n",
+      "Only this node's data was imported. If another node has a higher term, or the same term and a higher index\n"
+      "(see rqlited import -look DIR), import that node instead. Import only one node: each import creates a separate\n"
+      "cluster. Then, on each other node, move the old data directory away and start rqlited with an empty one and\n"
+      "-join %s (add -raft-non-voter for a read replica).\n",
       report.survey.servers.size(), members_of(report.survey).c_str(), report.member.raft_addr.c_str());
 }
 
@@ -151,7 +155,7 @@ Result<> require_empty(io::Disk& disk, const std::string& dir) {
   constexpr std::array kNoData = {"lock", "lost+found", "import.staging", store::kTempFolder};
   for (const std::string& name : names)
     if (std::find(kNoData.begin(), kNoData.end(), name) == kNoData.end())
-      return fail(Errc::BadRequest, dir + " is not empty (it holds " + name + ")");
+      return fail(Errc::BadRequest, dir + " is not empty (it contains " + name + "); use an empty or new directory");
   return {};
 }
 
@@ -169,14 +173,14 @@ Result<> run_import(io::Disk& disk, const Arguments& arguments) {
   };
   if (inside(arguments.target, arguments.source))
     return fail(Errc::BadRequest,
-                "the new directory lies in the old one, which is only read; to import in place, start rqlited on it");
+                "the new directory must be outside the old one; to upgrade in place, start rqlited on the old one");
   RQ_TRY(const io::DirectoryLock source_lock, hold_stopped(arguments.source));
   RQ_CHECK(disk.make_dirs(arguments.target));
   RQ_TRY(const io::DirectoryLock lock, io::DirectoryLock::take(arguments.target));
   RQ_TRY(const bool pending, import::placement_pending(disk, arguments.target));
   if (pending) {
     RQ_CHECK(import::finish_placement(disk, arguments.target));
-    std::printf("finished the import into %s that was interrupted\n", arguments.target.c_str());
+    std::printf("completed the interrupted import into %s\n", arguments.target.c_str());
     return {};
   }
   RQ_CHECK(require_empty(disk, arguments.target));
@@ -202,12 +206,12 @@ Result<> run_import(io::Disk& disk, const Arguments& arguments) {
 
 int import_command(int argc, char** argv) {
   Arguments arguments;
-  config::FlagSet flags(kUsage);
-  flags.text("node-id", arguments.node_id, "Node ID that the new node begins with. Default: the old one");
+  config::FlagSet flags("rqlited import", kUsage);
+  flags.text("node-id", arguments.node_id, "ID of the new node. Defaults to the old node's ID");
   flags.text("raft-addr", arguments.raft_addr,
-             "Raft address that it begins with. Default: the old one; a later start with another one changes it");
-  flags.boolean("fk", arguments.foreign_keys, "The old node ran with -fk: foreign keys were enforced");
-  flags.boolean("look", arguments.look, "Show what the old directory holds, import nothing");
+             "Raft address of the new node, which a later start can change. Defaults to the old node's address");
+  flags.boolean("fk", arguments.foreign_keys, "Enforce foreign key constraints. Set this if the old node ran with -fk");
+  flags.boolean("look", arguments.look, "Print the old node's last term, last index and membership; import nothing");
   if (const auto exit = flags.parse({argv + 1, argv + argc})) {
     std::fputs(exit->text.c_str(), stderr);
     return exit->code;
@@ -239,7 +243,7 @@ Result<bool> settle_imports(io::Disk& disk, const std::string& data_dir, Metrics
   if (pending) {
     RQ_CHECK(import::finish_placement(disk, data_dir));
     count_steps(disk, data_dir, metrics);
-    log::info("import", "put the imported data in place; the old files are in " + data_dir + "/" + import::kSetAside);
+    log::info("import", "completed an interrupted import; the old files are in " + data_dir + "/" + import::kSetAside);
   }
   RQ_CHECK(import::discard_staging(disk, data_dir));
   RQ_TRY(const bool old, import::is_reference_directory(disk, data_dir));

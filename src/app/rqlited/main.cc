@@ -26,19 +26,19 @@ namespace rq::app {
 #include "app/rqlited/parts.inc"
 #undef RQ_PART
 
+std::vector<std::unique_ptr<Part>> make_parts() {
+  std::vector<std::unique_ptr<Part>> parts;
+#define RQ_PART(name) parts.push_back(make_##name());
+#include "app/rqlited/parts.inc"
+#undef RQ_PART
+  return parts;
+}
+
 }  // namespace rq::app
 
 namespace {
 
 using namespace rq;
-
-std::vector<std::unique_ptr<app::Part>> make_parts() {
-  std::vector<std::unique_ptr<app::Part>> parts;
-#define RQ_PART(name) parts.push_back(app::make_##name());
-#include "app/rqlited/parts.inc"
-#undef RQ_PART
-  return parts;
-}
 
 // Connections are files: as many as the system grants. Go's runtime does the same.
 void raise_file_limit() {
@@ -61,19 +61,26 @@ int main(int argc, char** argv) {
   ::rq_keep_read_locks();  // nobody else writes the database of a node that runs
   // as others look for it: exec() calls it "exe"
   if (app::legacy()) name_this_thread(std::filesystem::path(argv[0]).filename().c_str());
-  std::vector<std::unique_ptr<app::Part>> parts = make_parts();
-  auto parsed = config::parse(argc, argv, app::version_line(), [&parts](config::FlagSet& flags) {
+  std::vector<std::unique_ptr<app::Part>> parts = app::make_parts();
+  const auto declare = [&parts](config::FlagSet& flags) {
     for (const auto& part : parts) part->flags(flags);
-  });
+  };
+  const auto parsed = config::parse({.arguments = {argv + 1, argv + argc},
+                                     .environment = config::process_environment(),
+                                     .version_line = app::version_line(),
+                                     .more = declare});
   if (const auto* exit = std::get_if<config::Exit>(&parsed)) {
     std::fputs(exit->text.c_str(), stderr);
     return exit->code;
   }
-  const auto& options = std::get<config::Options>(parsed);
+  const auto& [options, file_text, origins, warnings] = std::get<config::Settings>(parsed);
+  ::setenv(config::kSavedFileVariable, file_text.c_str(), 1);  // for replace_process(), before any thread exists
   log::set_level(log::parse_level(options.log_level).value_or(log::Level::Info));
   // as rqlite v10 takes unknown words
   log::set_raft_level(log::parse_level(options.raft_log_level).value_or(log::Level::Info));
   log::set_format(options.log_format == "json" ? log::Format::Json : log::Format::Text);
+  for (const std::string& line : origins) log::info("rqlited", line);
+  for (const std::string& line : warnings) log::warn("rqlited", line);
   raise_file_limit();
   app::Signals signals;
   const int code = app::Server(options, {argv, argv + argc}, std::move(parts), signals).run();

@@ -40,7 +40,8 @@ struct Surroundings {
 class Part {
  public:
   virtual ~Part() = default;
-  // Declares flags, whose variables are members of the part. They show in -h and docs/configuration.md.
+  // Declares flags, whose variables are members of the part, after naming their topic. They show in -h and
+  // docs/configuration.md, and can be set in the environment and the configuration file. `doctor` calls only this.
   virtual void flags(config::FlagSet& flags) { (void)flags; }
   // The flags are read, nothing else was touched. An error ends the process; its detail is the last line of the log.
   // `disk` outlives the part.
@@ -65,5 +66,7 @@ class Part {
   // The core has stopped.
   virtual void finish() {}
 };
+
+std::vector<std::unique_ptr<Part>> make_parts();  // those of parts.inc
 
 }  // namespace rq::app

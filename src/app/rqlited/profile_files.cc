@@ -12,10 +12,9 @@ namespace {
 class ProfileFiles final : public Part {
  public:
   void flags(config::FlagSet& flags) override {
-    flags.text("cpu-profile", cpu_file_,
-               "Path to file for CPU profiling information (collapsed stacks, written on graceful stop)");
-    flags.text("mem-profile", heap_file_,
-               "Path to file for heap statistics (malloc_info XML, written on graceful stop)");
+    flags.topic("Logging, metrics and profiling");
+    flags.path("cpu-profile", cpu_file_, "Write a CPU profile (collapsed stacks) to this file on graceful shutdown");
+    flags.path("mem-profile", heap_file_, "Write heap statistics (malloc_info XML) to this file on graceful shutdown");
   }
 
   Result<> prepare(io::Disk& disk) override {

@@ -14,57 +14,61 @@
 namespace rq::app {
 namespace {
 
-constexpr const char* kUsage =
-    "rqlited recover helps when the other nodes are lost for good, or when an entry of the log can't be applied\n"
-    "or never ends.\n"
-    "Usage: rqlited recover [flags] <data directory>\n"
-    "\n"
-    "The node must be stopped. Without flags it shows how far the node is: of several survivors the one with the "
-    "highest last\n"
-    "term and index knows most. With -peers it gives the node the membership in FILE, a list such as\n"
-    "  [{\"id\":\"n1\",\"address\":\"host1:4002\",\"non_voter\":false}]\n"
-    "Use the same file on every node in it, then start them all. Nodes that are not in it can't come back without "
-    "being emptied\n"
-    "first. The same happens at start when the file lies in the data directory as raft/peers.json.\n"
-    "With -trust the node that is named holds the right state: run it on every stopped node with the same name when "
-    "the nodes\n"
-    "differ and none has a majority. The others give their own state up (it is kept aside) and take that one.\n"
-    "With -skip the node asks its cluster, when it runs again, to pass over the entry: it has no effect on any node.\n"
-    "\n"
-    "Flags:\n";
+constexpr const char* kUsage = R"(Usage: rqlited recover [flags] <data directory>
+
+Inspect or repair a stopped node. Without flags, print the node's cluster membership and its last Raft term and index.
+The node with the highest last term, then the highest last index, has the newest data.
+
+Quorum loss: list the remaining nodes in a JSON file, such as
+  [{"id":"n1","address":"host1:4002","non_voter":false}]
+Run "rqlited recover -peers FILE" with the same file on every listed node, then start them all. Saving the file as
+raft/peers.json in the data directory has the same effect at the next start. A node that is not listed can rejoin
+only with an empty data directory.
+
+Replica divergence: if the databases differ and no majority agrees, stop all nodes and run "rqlited recover -trust ID"
+with the same node ID on each. The other nodes set their databases aside and resynchronize from that node.
+
+Stuck log entry: if an entry cannot be applied or never finishes, run "rqlited recover -skip INDEX" and start the node.
+It then asks the cluster to skip the entry, which has no effect on any node.
+
+Exit status: 0 on success, 1 on failure, 2 for a usage error.
+
+Flags:
+)";
 
 Result<> show(io::Disk& disk, const std::string& dir, const store::NodeFile& node) {
   RQ_TRY(const store::LogPosition position, store::look_at_log(disk, dir));
   std::printf("node id       %s\n", node.node_id.c_str());
   if (position.empty) {
-    std::printf("this node belongs to no cluster yet\n");
+    std::printf("this node is not a member of a cluster yet\n");
     if (disk.exists(store::peers_path(dir)).value_or(false))
-      std::printf("at its next start it gets the data of the other nodes in raft/peers.json\n");
+      std::printf("at its next start it will copy the data from the other nodes in raft/peers.json\n");
     return {};
   }
   std::printf("cluster       %s\n", hex_text(position.record.cluster_id).c_str());
   std::printf("term          %llu\n", static_cast<unsigned long long>(position.term.value));
-  std::printf("log           first index %llu, last index %llu of term %llu, known as committed up to %llu\n",
+  std::printf("log           first index %llu, last index %llu of term %llu, commit index %llu\n",
               static_cast<unsigned long long>(position.first.value),
               static_cast<unsigned long long>(position.last.value),
               static_cast<unsigned long long>(position.last_term.value),
               static_cast<unsigned long long>(position.commit.value));
-  std::printf("database      applied up to %llu\n", static_cast<unsigned long long>(position.applied.value));
+  std::printf("database      applied index %llu\n", static_cast<unsigned long long>(position.applied.value));
   for (const replica::Member& member : position.record.members.all())
     std::printf("member        %s at %s, %s\n", member.node_id.c_str(), member.raft_addr.c_str(),
-                position.conf.is_voter(member.raft_id) ? "voter" : "no voter");
+                position.conf.is_voter(member.raft_id) ? "voter" : "non-voter");
   if (const auto note = executor::AttemptNote::open(disk, dir + "/apply.attempt", position.applied);
       note && note->poison())
     std::printf(
-        "stuck         the entry at index %llu was begun %u times and never survived; -skip %llu passes over it\n",
+        "stuck         the entry at index %llu was started %u times and never completed; to skip it, use -skip %llu\n",
         static_cast<unsigned long long>(note->poison().value), note->attempts(note->poison()),
         static_cast<unsigned long long>(note->poison().value));
   RQ_TRY(const std::optional<std::string> quarantine, store::read_quarantine_mark(disk, dir));
   if (quarantine)
-    std::printf("quarantine    %s: at its next start this node takes the state of another one\n", quarantine->c_str());
+    std::printf("quarantine    %s: at its next start this node will resynchronize from another node\n",
+                quarantine->c_str());
   RQ_TRY(const Index skip, store::asked_to_skip(disk, dir));
   if (skip > position.applied)
-    std::printf("asked         to pass over the entry at index %llu\n", static_cast<unsigned long long>(skip.value));
+    std::printf("skip          requested for the entry at index %llu\n", static_cast<unsigned long long>(skip.value));
   return {};
 }
 
@@ -72,7 +76,7 @@ Result<> run(const std::string& dir, const std::string& peers_file, const std::s
   io::PosixDisk disk;
   RQ_TRY(const io::DirectoryLock lock, io::DirectoryLock::take(dir));
   RQ_TRY(std::optional<store::NodeFile> node, store::read_node_file(disk, dir));
-  if (!node) return fail(Errc::NotFound, dir + " is no data directory of a node");
+  if (!node) return fail(Errc::NotFound, dir + " is not an rqlite++ data directory: it has no node.json");
   if (!peers_file.empty()) {
     RQ_TRY(const std::string text, io::read_file(disk, std::filesystem::absolute(peers_file).string(), 1u << 20));
     RQ_TRY(const std::vector<store::Peer> peers, store::parse_peers(text));
@@ -86,14 +90,15 @@ Result<> run(const std::string& dir, const std::string& peers_file, const std::s
   if (!trusted.empty()) {
     RQ_TRY(const store::LogPosition position, store::look_at_log(disk, dir));
     if (position.empty || position.record.members.find_node(trusted) == nullptr)
-      return fail(Errc::BadRequest, "no member of this cluster is named " + trusted);
+      return fail(Errc::BadRequest,
+                  "no member of this cluster is named " + trusted + "; run without flags to list the members");
     RQ_CHECK(store::trust_node(disk, dir, trusted));
   }
   if (skip != 0) {
     RQ_TRY(const store::LogPosition position, store::look_at_log(disk, dir));
     if (position.empty || skip <= position.applied.value)
-      return fail(Errc::BadRequest,
-                  "the entry at index " + std::to_string(skip) + " is applied here: there is nothing to pass over");
+      return fail(Errc::BadRequest, "the entry at index " + std::to_string(skip) +
+                                        " cannot be skipped: this node has already applied it, or has no log");
     RQ_CHECK(store::ask_to_skip(disk, dir, Index{skip}));
   }
   return show(disk, dir, *node);
@@ -104,10 +109,10 @@ Result<> run(const std::string& dir, const std::string& peers_file, const std::s
 int recover(int argc, char** argv) {
   std::string peers, trusted;
   std::uint64_t skip = 0;
-  config::FlagSet flags(kUsage);
-  flags.text("peers", peers, "Give the node the membership in this file");
-  flags.text("trust", trusted, "Name of the node whose state is the right one");
-  flags.unsigned_integer("skip", skip, "Ask the cluster to pass over the entry at this index");
+  config::FlagSet flags("rqlited recover", kUsage);
+  flags.path("peers", peers, "Replace the cluster membership with the nodes in this JSON file");
+  flags.text("trust", trusted, "ID of the node whose database is correct");
+  flags.unsigned_integer("skip", skip, "Skip the log entry at this index");
   if (const auto exit = flags.parse({argv + 1, argv + argc})) {
     std::fputs(exit->text.c_str(), stderr);
     return exit->code;
