@@ -1,6 +1,8 @@
 # bash completion for rqlited, rqlite and rqbench. The flags are what the program itself lists: they can't go stale.
-_rqlite_flags() {
-  "$1" -h 2>&1 | sed -nE 's/^ +(-[A-Za-z0-9-]+)(, (--[a-z0-9-]+))?.*$/\1 \3/p'
+_rqlite_flags() {            # PROGRAM [FIRST ARGUMENT]; doctor has the flags of the server
+  local command=("$1")
+  [[ ${1##*/} == rqlited && (${2:-} == import || ${2:-} == recover) ]] && command+=("$2")
+  "${command[@]}" -h 2>&1 | sed -nE 's/^ +(-[A-Za-z0-9-]+)(, (--[a-z0-9-]+))?.*$/\1 \3/p'
 }
 
 _rqlite() {
@@ -9,7 +11,7 @@ _rqlite() {
   if [[ ${1##*/} == rqlited && $COMP_CWORD == 1 && $current != -* ]]; then
     mapfile -t COMPREPLY < <(compgen -W 'doctor import recover' -- "$current"; compgen -d -- "$current")
   elif [[ $current == -* ]]; then
-    mapfile -t COMPREPLY < <(compgen -W "$(_rqlite_flags "$1")" -- "$current")
+    mapfile -t COMPREPLY < <(compgen -W "$(_rqlite_flags "$1" "${COMP_WORDS[1]}")" -- "$current")
   elif [[ ${1##*/} == rqlited && $previous != -* ]]; then
     mapfile -t COMPREPLY < <(compgen -d -- "$current")
   else

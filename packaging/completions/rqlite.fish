@@ -1,7 +1,12 @@
 # fish completion. The flags are what the program itself lists: they can't go stale.
 function __rqlite_flags
     set -l words (commandline -opc)
-    $words[1] -h 2>&1 |
+    set -l program $words[1]
+    # doctor has the server's flags.
+    if string match -q -- '*rqlited' $words[1]; and contains -- "$words[2]" import recover
+        set program $words[1..2]
+    end
+    $program -h 2>&1 |
         sed -nE 's/^ +(-[A-Za-z0-9-]+)(, (--[a-z0-9-]+))?.*$/\1 \3/p' | tr ' ' '\n' | string match -r '.+'
 end
 for program in rqlited rqlite rqbench

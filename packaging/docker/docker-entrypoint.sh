@@ -2,7 +2,8 @@
 # run              starts rqlited with the settings of the environment and the data directory
 # -flag ...        the same with these arguments, before the data directory
 # anything else    is executed as it is
-# A setting of the environment counts only if its flag isn't among the arguments.
+# A setting of the environment counts only if its flag isn't among the arguments. The image's own defaults are passed
+# with -defaults, so that RQLITED_* variables and a -config file override them.
 set -eu
 
 given() {                    # given FLAG ARGUMENTS...: is the flag, with one dash or two, among them?
@@ -31,11 +32,6 @@ esac
 trap 'exit 0' TERM INT
 
 # The settings are put in front of the arguments, the last one first.
-full_name=
-advertised() {               # advertised PORT; the full name is looked up only where somebody wants it
-  [ -n "$full_name" ] || full_name=$(hostname -f 2> /dev/null || hostname)
-  address=$full_name:$1
-}
 if ! given fk "$@" && [ -n "${ENABLE_FK:-}" ]; then set -- -fk "$@"; fi
 
 extensions=
@@ -56,17 +52,29 @@ else
   if [ -n "$extensions" ]; then set -- -extensions-path "$extensions" "$@"; fi
 fi
 
-given node-id "$@" || set -- -node-id "${NODE_ID:-$(hostname)}" "$@"
-if ! given raft-adv-addr "$@"; then
-  [ -n "${RAFT_ADV_ADDR:-}" ] && address=$RAFT_ADV_ADDR || advertised 4002
-  set -- -raft-adv-addr "$address" "$@"
+defaults=
+default() { defaults=${defaults:+$defaults,}$1; }
+full_name=
+advertise() {                # advertise FLAG PORT; the full name is looked up only where it may be needed
+  [ -n "$full_name" ] || full_name=$(hostname -f 2> /dev/null || hostname)
+  default "$1=$full_name:$2"
+}
+if [ -n "${NODE_ID:-}" ] && ! given node-id "$@"; then set -- -node-id "$NODE_ID" "$@"; fi
+if [ -n "${RAFT_ADV_ADDR:-}" ] && ! given raft-adv-addr "$@"; then set -- -raft-adv-addr "$RAFT_ADV_ADDR" "$@"; fi
+if [ -n "${RAFT_ADDR:-}" ] && ! given raft-addr "$@"; then set -- -raft-addr "$RAFT_ADDR" "$@"; fi
+if [ -n "${HTTP_ADV_ADDR:-}" ] && ! given http-adv-addr "$@"; then set -- -http-adv-addr "$HTTP_ADV_ADDR" "$@"; fi
+if [ -n "${HTTP_ADDR:-}" ] && ! given http-addr "$@"; then set -- -http-addr "$HTTP_ADDR" "$@"; fi
+given http-addr "$@" || default http-addr=0.0.0.0:4001
+given http-adv-addr "$@" || advertise http-adv-addr 4001
+given raft-addr "$@" || default raft-addr=0.0.0.0:4002
+given raft-adv-addr "$@" || advertise raft-adv-addr 4002
+given node-id "$@" || default "node-id=$(hostname)"
+if [ -n "${DATA_DIR:-}" ] && ! given data-dir "$@"; then
+  set -- "$@" "$DATA_DIR"
+else
+  default data-dir=/rqlite/file/data
 fi
-given raft-addr "$@" || set -- -raft-addr "${RAFT_ADDR:-0.0.0.0:4002}" "$@"
-if ! given http-adv-addr "$@"; then
-  [ -n "${HTTP_ADV_ADDR:-}" ] && address=$HTTP_ADV_ADDR || advertised 4001
-  set -- -http-adv-addr "$address" "$@"
-fi
-given http-addr "$@" || set -- -http-addr "${HTTP_ADDR:-0.0.0.0:4001}" "$@"
+if [ -n "$defaults" ]; then set -- -defaults "$defaults" "$@"; fi
 
 # In Kubernetes a pod's name is known to the others only a while after its start.
 delay=${START_DELAY:-}
@@ -77,4 +85,4 @@ if [ -n "$delay" ]; then
   wait $!
 fi
 
-exec rqlited "$@" "${DATA_DIR:-/rqlite/file/data}"
+exec rqlited "$@"

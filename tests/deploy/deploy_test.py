@@ -38,6 +38,22 @@ def known_flags():
     return set(re.findall(r"^  -([a-z-]+)", done.stdout + done.stderr, re.M))
 
 
+def status_of(command, environment):
+    """Starts a node that listens on PORT, and returns its /status once it is ready."""
+    process = subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+    try:
+        log = ""
+        while "node HTTP API available" not in log:
+            line = process.stderr.readline()
+            assert line, log
+            log += line
+        with urllib.request.urlopen("http://127.0.0.1:%d/status" % PORT, timeout=20) as response:
+            return json.load(response)
+    finally:
+        process.kill()
+        process.communicate()
+
+
 class Entrypoint(unittest.TestCase):
     """The script with an rqlited that prints its arguments."""
 
@@ -64,13 +80,13 @@ class Entrypoint(unittest.TestCase):
         )
 
     DEFAULTS = (
-        "-http-addr 0.0.0.0:4001 -http-adv-addr pod.example:4001 -raft-addr 0.0.0.0:4002 -raft-adv-addr "
-        "pod.example:4002 -node-id pod"
+        "-defaults http-addr=0.0.0.0:4001,http-adv-addr=pod.example:4001,raft-addr=0.0.0.0:4002,"
+        "raft-adv-addr=pod.example:4002,node-id=pod,data-dir=/rqlite/file/data"
     )
 
     def test_defaults(self):
         for arguments in ((), ("run",)):
-            self.assertEqual(self.entry(*arguments).stdout, self.DEFAULTS + " /rqlite/file/data\n")
+            self.assertEqual(self.entry(*arguments).stdout, self.DEFAULTS + "\n")
 
     def test_settings(self):
         done = self.entry(
@@ -136,10 +152,11 @@ class Entrypoint(unittest.TestCase):
         )
         self.assertEqual(
             done.stdout,
-            "-http-adv-addr pod.example:4001 -raft-addr 0.0.0.0:4002 -raft-adv-addr pod.example:4002 "
-            "-node-id=n --http-addr h:1 -fk=false -join a b /rqlite/file/data\n",
+            "-defaults http-adv-addr=pod.example:4001,raft-addr=0.0.0.0:4002,raft-adv-addr=pod.example:4002,"
+            "data-dir=/rqlite/file/data -node-id=n --http-addr h:1 -fk=false -join a b\n",
         )
-        self.assertEqual(self.entry("run", "-fk").stdout, self.DEFAULTS + " -fk /rqlite/file/data\n")
+        self.assertEqual(self.entry("run", "-fk").stdout, self.DEFAULTS + " -fk\n")
+        self.assertEqual(self.entry("-data-dir", "/a", DATA_DIR="/b").stdout, self.DEFAULTS + " -data-dir /a\n")
 
     def test_other_commands_are_executed(self):
         self.assertEqual(self.entry("echo", "a b").stdout, "a b\n")
@@ -148,7 +165,7 @@ class Entrypoint(unittest.TestCase):
     def test_extensions(self):
         self.assertEqual(
             self.entry(CUSTOM_SQLITE_EXTENSIONS_PATH="/x").stdout,
-            self.DEFAULTS + " -extensions-path /x /rqlite/file/data\n",
+            self.DEFAULTS + " -extensions-path /x\n",
         )
         done = self.entry(SQLITE_EXTENSIONS="nope, other")
         self.assertEqual((done.returncode, done.stderr.splitlines()[0]), (1, "SQLite extension nope does not exist"))
@@ -260,6 +277,21 @@ class Entrypoint(unittest.TestCase):
         finally:
             process.kill()
             process.wait()
+
+    def test_variables_and_file_override_the_defaults_of_the_image(self):
+        os.remove(os.path.join(self.dir, "rqlited"))
+        os.symlink(RQLITED, os.path.join(self.dir, "rqlited"))
+        http, raft = "127.0.0.1:%d" % PORT, "127.0.0.1:%d" % (PORT + 1)
+        with open(self.dir + "/node.toml", "w") as f:
+            f.write('data-dir = "data"\nhttp-addr = "%s"\nraft = {addr = "%s", adv-addr = "%s"}' % (http, raft, raft))
+        environment = {"PATH": self.dir + ":/usr/bin:/bin", "RQLITED_HTTP_ADV_ADDR": "public:80"}
+        status = status_of(["sh", ENTRY, "-config", f.name], environment)
+        store = status["store"]
+        self.assertEqual((store["dir"], store["addr"], store["node_id"]), (self.dir + "/data", raft, "pod"))
+        self.assertEqual(status["cluster"]["api_addr"], "public:80")
+        done = self.entry("-join", "a:1,", "b:1")  # the stray word is not a data directory
+        self.assertEqual(done.returncode, 2)
+        self.assertIn('unexpected argument "b:1"', done.stderr)
 
 
 class Examples(unittest.TestCase):
@@ -544,6 +576,14 @@ class Unit(unittest.TestCase):
             sections = f.read().split("[Service]")
         self.assertIn("\nStartLimitIntervalSec=0\n", sections[0])  # of [Unit]: elsewhere systemd doesn't know it
         self.assertIn("\nRestart=on-failure\n", sections[1])
+
+    def test_the_data_directory_is_only_a_default(self):
+        with open(os.path.join(TOP, "packaging/rqlited.service")) as f, tempfile.TemporaryDirectory() as folder:
+            line = re.search(r"^ExecStart=/usr/bin/rqlited (.*)$", f.read(), re.M)[1]
+            flags = "-http-addr 127.0.0.1:%d -raft-addr 127.0.0.1:%d" % (PORT, PORT + 1)
+            command = [RQLITED, *line.replace("$RQLITED_OPTS", flags).replace("/var/lib/rqlite", folder).split()]
+            self.assertEqual(status_of(command, {"RQLITED_OPTS": flags})["store"]["dir"], folder + "/data")
+            self.assertEqual(status_of(command, {"RQLITED_DATA_DIR": folder + "/b"})["store"]["dir"], folder + "/b")
 
     def test_is_well_formed(self):
         if shutil.which("systemd-analyze") is None:

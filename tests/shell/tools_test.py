@@ -183,8 +183,8 @@ class Rqbench(unittest.TestCase):
 
 
 class Completions(unittest.TestCase):
-    def flags(self, program):
-        script = ". %s/packaging/completions/rqlite.bash; _rqlite_flags %s" % (TOP, PROGRAMS[program])
+    def flags(self, program, command=""):
+        script = ". %s/packaging/completions/rqlite.bash; _rqlite_flags %s %s" % (TOP, PROGRAMS[program], command)
         return subprocess.run(["bash", "-c", script], capture_output=True, text=True, check=True).stdout.split()
 
     def test_know_every_flag(self):
@@ -195,6 +195,8 @@ class Completions(unittest.TestCase):
             self.assertLessEqual(set(listed), set(self.flags(program)), program)
         self.assertIn("--ca-cert", self.flags("rqlite"))
         self.assertIn("-raft-snap", self.flags("rqlited"))
+        self.assertEqual(self.flags("rqlited", "recover"), ["-peers", "-skip", "-trust"])
+        self.assertEqual(self.flags("rqlited", "doctor"), self.flags("rqlited"))
 
     def test_complete_what_was_begun(self):
         script = """. %s/packaging/completions/rqlite.bash
