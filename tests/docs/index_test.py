@@ -10,24 +10,24 @@ DOCS = TOP / "docs"
 
 # The terms that a search must find on each page.
 SEARCH_TERMS = {
-    "api.md": ["CORS"],
-    "backup.md": ["retention"],
-    "cdc.md": ["change data capture", "webhook", "at-least-once"],
-    "guarantees.md": ["consistency", "isolation", "atomic"],
-    "load-balancing.md": ["load balancer", "health check"],
-    "performance.md": ["latency", "throughput", "benchmark"],
-    "read-consistency.md": ["consistency"],
-    "recovery.md": ["disaster recovery", "quorum", "corruption"],
-    "replication.md": ["quorum", "high availability"],
-    "transactions.md": ["isolation", "atomic"],
-    "troubleshooting.md": ["troubleshooting", "corruption"],
-    "upgrading.md": ["rolling upgrade"],
+    "docs/api.md": ["CORS"],
+    "docs/backup.md": ["retention"],
+    "docs/cdc.md": ["change data capture", "webhook", "at-least-once"],
+    "docs/guarantees.md": ["consistency", "isolation", "atomic"],
+    "docs/load-balancing.md": ["load balancer", "health check"],
+    "docs/performance.md": ["latency", "throughput", "benchmark"],
+    "docs/read-consistency.md": ["consistency"],
+    "docs/recovery.md": ["disaster recovery", "quorum", "corruption"],
+    "docs/replication.md": ["quorum", "high availability"],
+    "docs/transactions.md": ["isolation", "atomic"],
+    "docs/troubleshooting.md": ["troubleshooting", "corruption"],
+    "docs/upgrading.md": ["rolling upgrade"],
 }
 
 
 def own_text(page):
     """The text of a page in lower case, without line breaks and without links, which only name other pages."""
-    text = re.sub(r"\[[^\]]*\]\([^)]*\)", "", (DOCS / page).read_text(encoding="utf-8"))
+    text = re.sub(r"\[[^\]]*\]\([^)]*\)", "", (TOP / page).read_text(encoding="utf-8"))
     return " ".join(text.lower().split())
 
 
@@ -46,7 +46,7 @@ class IndexTest(unittest.TestCase):
 
     def test_the_monitoring_page_explains_every_alert(self):
         rules = (TOP / "examples/monitoring/alerts.yml").read_text(encoding="utf-8")
-        page = (DOCS / "monitoring.md").read_text(encoding="utf-8")
+        page = (TOP / "docs/monitoring.md").read_text(encoding="utf-8")
         self.assertEqual(set(re.findall(r"`(Rqlite\w+)`", page)), set(re.findall(r"- alert: (\w+)", rules)))
 
 
