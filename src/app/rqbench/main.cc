@@ -53,7 +53,7 @@ std::string problem_of(const Options& o) {
     return "-c must be between 1 and " + std::to_string(kConnectionsMax);
   if (o.duration.count() < 0) return "-d must not be negative";
   if (o.path.empty() || o.path[0] != '/') return "-p must begin with /";
-  if (!o.opens.empty() && (o.queued || o.keys)) return "-tx goes without -q and -k";
+  if (!o.opens.empty() && (o.queued || o.keys)) return "-tx cannot be combined with -q or -k";
   if (o.transport != "http") return "-t must be http";
   if (o.address.find('/') != std::string::npos) return "-a is HOST:PORT, without http:// or a path (flags -s and -p)";
   if (const auto endpoint = shell::parse_host(o.address, o.https, 4001); !endpoint)
@@ -77,7 +77,7 @@ std::string error_in(const web::Response& response) {
     return "status " + response.status_text() + (response.body.empty() ? "" : ": " + response.body.substr(0, 200));
   if (response.body.find("\"error\"") == std::string::npos) return {};
   const auto json = shell::Json::parse(response.body);
-  if (!json) return "unreadable answer: " + json.error().text();
+  if (!json) return "malformed response: " + json.error().text();
   if (json->has("error")) return (*json)["error"].text();
   for (const shell::Json& result : (*json)["results"].elements())
     if (result.has("error")) return result["error"].text();

@@ -23,7 +23,7 @@ namespace rq::app {
 namespace {
 
 constexpr auto kAskLeader = std::chrono::seconds(2), kAskOthers = std::chrono::seconds(12);
-constexpr std::string_view kStops = "this node stops";
+constexpr std::string_view kStops = "this node is stopping";
 constexpr std::string_view kEvents = "Content-Type: text/event-stream; charset=utf-8\r\n";
 constexpr std::string_view kLines = "Content-Type: application/x-ndjson; charset=utf-8\r\n";
 // The second is for nginx, which would hold the events back until it has many.
@@ -184,7 +184,7 @@ void Changes::listen(http::Call& call) {
   const journal::Held held = journal->held();
   if (!held.on)
     return put_off(call, place,
-                   watch_ ? "changes are not kept yet: the leader is about to switch that on, try again"
+                   watch_ ? "the change stream is not enabled yet: the leader is about to enable it; retry later"
                           : "changes are not kept: start a voting node with -watch");
   if (!history()) return put_off(call, place, "this node has not joined a cluster yet");
   check_tables(call, place, held);
@@ -224,7 +224,9 @@ void Changes::begin(const http::Call& call, const Place& place) {
       place.index, call, [this, call, place, after = held.after](const std::optional<Error>& failure) {
         if (!failure) return answer(call, place.index, {});
         if (failure->code == Errc::Busy && failure->detail.starts_with("index "))
-          return missing(call, place, after, "index " + place.text + " is of another history, or not written yet");
+          return missing(
+              call, place, after,
+              "index " + place.text + " has not been written yet, or belongs to another history of the database");
         put_off(call, place, failure->text());
       }));
 }
@@ -246,7 +248,7 @@ void Changes::look_elsewhere(const http::Call& call, const Place& place) {
     if (piece && piece->missing) return missing(call, place, piece->index, piece->reset);
     answer(call, place.index, {});
   });
-  if (!posted) refuse(call, 503, "this node is too busy");
+  if (!posted) refuse(call, 503, "this node is too busy; retry later");
 }
 
 // Held is what is behind `after`.
