@@ -41,11 +41,11 @@ TEST(ArchiveConfig, ReadsAllKeys) {
 
 TEST(ArchiveConfig, TakesOrdinaryForms) {
   const auto config = parse_backup_config(
-      R"({"Type":"s3","Interval":"1d","timestamp":"true","keep":"30d","colour":"red",
+      R"({"Type":"s3","Interval":"1d12h","timestamp":"true","keep":"30d","colour":"red",
           "sub":{"bucket":"b","path":"$NAME.gz","Region":null}})",
       nothing);
   ASSERT_TRUE(config) << config.error().text();
-  EXPECT_EQ(config->interval, 24h);
+  EXPECT_EQ(config->interval, 36h);
   EXPECT_EQ(config->keep.age, std::chrono::days(30));
   EXPECT_EQ(config->target.shown(config->target.name), "s3://b/.gz");
   const auto remarks = [](const std::string& endpoint) {

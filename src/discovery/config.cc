@@ -6,8 +6,8 @@
 #include <limits>
 #include <optional>
 
+#include "base/duration.h"
 #include "base/go_json.h"
-#include "base/go_text.h"
 
 namespace rq::discovery {
 namespace {
@@ -61,7 +61,7 @@ class Fields {
     take(name, [&](const rapidjson::Value& value, const std::string& field) -> Result<> {
       std::optional<std::chrono::nanoseconds> time;
       if (value.IsInt64()) time = std::chrono::nanoseconds(value.GetInt64());
-      if (value.IsString()) time = parse_go_duration({value.GetString(), value.GetStringLength()});
+      if (value.IsString()) time = parse_duration_with_days({value.GetString(), value.GetStringLength()});
       if (!time) return mismatch(value, field + " of type time.Duration");
       if (time->count() < 0) return fail(Errc::BadRequest, std::string(name) + " must not be negative");
       out = *time;

@@ -133,6 +133,7 @@ TEST(DiscoveryConfig, EtcdTakesDurationsAsNumbersAndTexts) {
     return config ? go_duration_text(config->dial_timeout) : config.error().detail;
   };
   EXPECT_EQ(timeout(R"({"dial-timeout":5000000000})"), "5s");
+  EXPECT_EQ(timeout(R"({"dial-timeout":"0.5d"})"), "12h0m0s");
   EXPECT_EQ(timeout(R"({"Dial-Timeout":"1m"})"), "1m0s");
   EXPECT_EQ(timeout(R"({"dial-timeout":-1})"), "dial-timeout must not be negative");
   EXPECT_EQ(timeout(R"({"dial-timeout":"soon"})"),

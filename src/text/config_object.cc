@@ -3,9 +3,8 @@
 #include <rapidjson/error/en.h>
 
 #include <algorithm>
-#include <charconv>
 
-#include "base/go_text.h"
+#include "base/duration.h"
 #include "base/letters.h"
 
 namespace rq::text {
@@ -25,15 +24,7 @@ Result<> parse_config(std::string_view json, rapidjson::Document& document) {
   return {};
 }
 
-std::optional<nanoseconds> parse_duration(std::string_view text) {
-  if (text.ends_with('d')) {
-    std::int64_t days = 0;
-    const char* const end = text.data() + text.size() - 1;
-    const auto [at, error] = std::from_chars(text.data(), end, days);
-    if (error == std::errc() && at == end && days >= 0 && days <= 36'500) return std::chrono::days(days);
-  }
-  return parse_go_duration(text);
-}
+std::optional<nanoseconds> parse_duration(std::string_view text) { return parse_duration_with_days(text); }
 
 const Value* ConfigObject::find(std::string_view key) {
   known_.emplace_back(key);
