@@ -29,7 +29,7 @@ class Console final : public Part {
   void flags(config::FlagSet& flags) override {
     flags.topic("HTTP API and web console");
     flags.boolean("http-no-console", off_, "Disable the web console: / and /console/ return 404");
-    flags.boolean("console-read-only", read_only_, "Hide the web console's controls that modify data or the cluster");
+    flags.boolean("console-read-only", read_only_, "Do not let the web console modify data or the cluster");
   }
 
   Result<> prepare(io::Disk& disk) override { return disk_ = &disk, Result<>(); }
