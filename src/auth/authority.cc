@@ -4,6 +4,7 @@
 #include <openssl/rand.h>
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <chrono>
@@ -36,6 +37,7 @@ constexpr std::size_t kWarningsMax = 100;   // logged for one load of the file
 constexpr std::size_t kEndedMax = 100'000;  // each took a right password and a log-out
 
 constexpr auto kLookEvery = std::chrono::seconds(1);  // whether the file was changed
+constexpr auto kLogSecondaryEvery = std::chrono::minutes(1);  // for each user
 
 using Digest = std::array<unsigned char, 32>;
 using Done = std::function<void(Result<Caller>)>;
@@ -101,7 +103,7 @@ class FileAuthority final : public Authority, public Sessions {
   std::string password_of(std::string_view username) const override {
     const auto store = current();
     const User* user = store->find(username);
-    return user == nullptr ? std::string() : user->password;
+    return user == nullptr ? std::string() : user->passwords.front().text;
   }
   bool reload() override;
   void reload_if_changed() override;
@@ -157,7 +159,11 @@ class FileAuthority final : public Authority, public Sessions {
     const std::lock_guard lock(mutex_);
     return store_;
   }
-  Digest digest(const User& user, std::string_view password) const;
+  Match accept(std::shared_ptr<const CredentialStore> store, const User& user, const Password& matched);
+  Digest digest(std::string text, std::string_view password) const;
+  Digest question_of(const User& user, std::string_view password) const;
+  bool is_verified(const std::string& hash, std::string_view password) const;
+  void forget_removed_hashes();  // with mutex_ held
   void run();
 
   const std::string path_;
@@ -168,8 +174,9 @@ class FileAuthority final : public Authority, public Sessions {
   std::optional<FileState> seen_;
   std::string text_;  // of the file
   std::shared_ptr<const CredentialStore> store_;
-  std::map<std::string, Digest, std::less<>> right_;  // of the password that matched the user's hash last
-  std::set<Digest> wrong_;
+  std::map<std::string, Digest, std::less<>> right_;  // by hash: of the password that matched it last
+  std::set<Digest> wrong_;                            // questions whose password matched none of the hashes
+  std::map<std::string, std::chrono::steady_clock::time_point> log_secondary_after_;  // by user
   std::map<Digest, Job> jobs_;
   std::deque<Digest> order_;
   std::shared_ptr<const Signing> signing_;       // of the last state that somebody asked for
@@ -180,16 +187,36 @@ class FileAuthority final : public Authority, public Sessions {
   std::thread thread_;
 };
 
-Digest FileAuthority::digest(const User& user, std::string_view password) const {
-  // The hash is part of it: what was found out about one means nothing for another.
-  std::string text = user.hash + '\0' + user.name + '\0';
-  text += password;
+Digest FileAuthority::digest(std::string text, std::string_view password) const {
+  text.append(1, '\0').append(password);
   Digest out{};
   unsigned size = 0;
   HMAC(EVP_sha256(), key_.data(), static_cast<int>(key_.size()), reinterpret_cast<const unsigned char*>(text.data()),
        text.size(), out.data(), &size);
   RQ_ASSERT(size == out.size());
   return out;
+}
+
+// Covers all of the user's passwords: a password that was wrong may be right after a second one was added.
+Digest FileAuthority::question_of(const User& user, std::string_view password) const {
+  std::string text;
+  for (const Password& valid : user.passwords) text += valid.hash + ' ';
+  return digest(text + '\0' + user.name, password);
+}
+
+// The log shows the operator whether the secondary password can be removed.
+FileAuthority::Match FileAuthority::accept(std::shared_ptr<const CredentialStore> store, const User& user,
+                                           const Password& matched) {
+  if (&matched != &user.passwords.front()) {
+    const auto now = std::chrono::steady_clock::now();
+    std::unique_lock lock(mutex_);
+    if (auto& after = log_secondary_after_[user.name]; now >= after) {
+      after = now + kLogSecondaryEvery;
+      lock.unlock();
+      log::info("auth", "a client used the secondary password, user=" + user.name);
+    }
+  }
+  return Match{std::move(store), &user};
 }
 
 std::optional<Caller> FileAuthority::identify(std::string_view username, std::string_view password) {
@@ -202,24 +229,34 @@ std::optional<FileAuthority::Match> FileAuthority::match(std::string_view userna
   const auto store = current();
   if (username.empty()) return Match{store};
   const User* user = store->find(username);
-  if (user != nullptr && is_session(password) && has_sessions()) {
+  if (user == nullptr) {
+    (void)equal_in_constant_time(password, "\x01");  // takes as long as for a user who exists
+    return Match{store};
+  }
+  const bool is_token = is_session(password) && has_sessions();
+  if (is_token) {
     const auto signing = this->signing();
     if (!signing) return std::nullopt;
     if (is_good_session(*signing, username, password))
       return Match{signing->store, signing->store->find(username)};
-    if (!user->hash.empty()) return Match{store};  // an old one: no hash is computed for it
   }
-  if (user == nullptr || user->hash.empty()) {
-    const bool right = equal_in_constant_time(
-        password, user != nullptr ? std::string_view(user->password) : std::string_view("\x01"));
-    return Match{store, right ? user : nullptr};
+  bool has_hash = false;
+  for (const Password& valid : user->passwords) {
+    has_hash |= !valid.hash.empty();
+    if (valid.hash.empty() ? equal_in_constant_time(password, valid.text) : is_verified(valid.hash, password))
+      return accept(store, *user, valid);
   }
-  const Digest question = digest(*user, password);
+  if (!has_hash || is_token) return Match{store};  // no hash is computed for an expired token
+  const Digest question = question_of(*user, password);
   const std::lock_guard lock(mutex_);
-  if (wrong_.contains(question)) return Match{store};
-  const auto right = right_.find(username);
-  if (right != right_.end() && right->second == question) return Match{store, user};
-  return std::nullopt;
+  return wrong_.contains(question) ? std::optional(Match{store}) : std::nullopt;
+}
+
+bool FileAuthority::is_verified(const std::string& hash, std::string_view password) const {
+  const Digest given = digest(hash, password);
+  const std::lock_guard lock(mutex_);
+  const auto right = right_.find(hash);
+  return right != right_.end() && right->second == given;
 }
 
 void FileAuthority::identify(const std::string& username, const std::string& password, Done done) {
@@ -227,13 +264,13 @@ void FileAuthority::identify(const std::string& username, const std::string& pas
   if (is_session(password) && has_sessions())
     return wait_for_key([this, username, password, done = std::move(done)] {
       std::optional<Caller> caller = identify(username, password);
-      caller ? done(*std::move(caller)) : done(fail(Errc::Busy, "users were changed, try again"));
+      caller ? done(*std::move(caller)) : done(fail(Errc::Busy, "the users file was just reloaded; retry"));
     });
   {
     const std::lock_guard lock(mutex_);
     const User* user = store_->find(username);
-    if (!stopping_ && user != nullptr && !user->hash.empty()) {
-      const Digest question = digest(*user, password);
+    if (!stopping_ && user != nullptr) {
+      const Digest question = question_of(*user, password);
       const auto same = jobs_.find(question);
       if (same != jobs_.end() ? same->second.waiters.size() < kWaitersMax : jobs_.size() < kJobsMax) {
         if (same == jobs_.end()) order_.push_back(question);
@@ -290,7 +327,8 @@ void FileAuthority::open(const std::string& username, std::string_view before, s
   if (id.empty()) id = hex_text(SystemRng().next());
   const auto answer = [this, username, id, time, done = std::move(done)] {
     const auto signing = has_sessions() ? this->signing() : nullptr;
-    if (!signing) return done(fail(Errc::Busy, "nobody can log in now: this node belongs to no cluster yet, or stops"));
+    if (!signing)
+      return done(fail(Errc::Busy, "cannot log in: this node has not joined a cluster or is stopping; retry"));
     done(signing->key.token(username, id, clock_->wall() + time));
   };
   has_sessions() && !signing() ? wait_for_key(answer) : answer();
@@ -325,7 +363,7 @@ void FileAuthority::who(const std::string& username, const std::string& password
   identify(username, password, [this, username, password, done = std::move(done)](const Result<Caller>& caller) {
     if (!caller) return done(fail(caller.error()));
     const std::optional<Match> found = match(username, password);  // its hash is known now
-    if (!found) return done(fail(Errc::Busy, "users were changed, try again"));
+    if (!found) return done(fail(Errc::Busy, "the users file was just reloaded; retry"));
     done(found->user == nullptr ? std::nullopt : std::optional(*found->user));
   });
 }
@@ -356,24 +394,35 @@ void FileAuthority::run() {
     const User* user = jobs_.at(question).user;
     const std::string password = jobs_.at(question).password;
     lock.unlock();
-    bool right = false;
-    const bool known = contained("auth", [&] { right = matches_hash(password, user->hash); });
+    const Password* right = nullptr;
+    const bool known = contained("auth", [&] {
+      for (const Password& valid : user->passwords)
+        if (right == nullptr && valid.matches(password)) right = &valid;
+    });
     lock.lock();
     std::vector<Done> waiters = std::move(jobs_.at(question).waiters);
     jobs_.erase(question);
     if (wrong_.size() >= kWrongRemembered) wrong_.clear();
-    if (right)
-      right_[user->name] = question;
-    else if (!right && known)
+    if (right != nullptr && !right->hash.empty())
+      right_[right->hash] = digest(right->hash, password);
+    else if (right == nullptr && known)
       wrong_.insert(question);
     lock.unlock();
+    const Match found = right == nullptr ? Match{store} : accept(store, *user, *right);
     for (Done& done : waiters)
       (void)contained("auth", [&] {
-        known ? done(Caller(store, right ? user : nullptr))
-              : done(fail(Errc::Busy, "the password could not be checked"));
+        known ? done(Caller(found.store, found.user))
+              : done(fail(Errc::Busy, "the password could not be checked; retry"));
       });
     lock.lock();
   }
+}
+
+void FileAuthority::forget_removed_hashes() {
+  decltype(right_) kept;
+  for (const auto& [name, user] : store_->users())
+    for (const Password& valid : user.passwords) kept.insert(right_.extract(valid.hash));
+  right_ = std::move(kept);
 }
 
 bool FileAuthority::reload() {
@@ -390,8 +439,9 @@ bool FileAuthority::reload() {
     text_ = std::move(fresh->text);
     store_ = std::make_shared<const CredentialStore>(std::move(fresh->users));
   }
-  std::erase_if(right_, [this](const auto& known) { return store_->find(known.first) == nullptr; });
+  forget_removed_hashes();
   wrong_.clear();
+  log_secondary_after_.clear();
   log::info("rqlited", "reloaded credentials from " + path_);
   return true;
 }

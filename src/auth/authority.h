@@ -2,7 +2,7 @@
 // (within a second) or when reload() is called.
 //
 // identify() answers at once where passwords are compared as they are, or where a hash was checked before with the same
-// password (a keyed digest is remembered, until the user's hash changes). A hash that has to be computed takes long:
+// password (a keyed digest is remembered, until the hash leaves the file). A hash that has to be computed takes long:
 // that is done on the thread `auth`, one at a time, equal questions once. Wrong passwords are remembered too, up to a
 // bound. Threads: all functions from any. `done` is called once: at once, or on the thread `auth`; never with a lock
 // held. stop() answers what waits with Errc::Busy, and may be called twice.
@@ -48,7 +48,7 @@ class Authority {
   // Errc::Busy: too many are waiting.
   virtual void identify(const std::string& username, const std::string& password,
                         std::function<void(Result<Caller>)> done) = 0;
-  // What -join-as sends; empty when the user is unknown or has only a hash.
+  // What -join-as sends: the primary password. Empty when the user is unknown or has only a hash of it.
   virtual std::string password_of(std::string_view username) const = 0;
 
   // Loads the file now. False: it is wrong (logged), what was loaded before stays.

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include <array>
 #include <atomic>
 #include <filesystem>
 #include <fstream>
@@ -61,6 +62,38 @@ TEST_F(AuthorityTest, ComputesAHashOnceAndRemembersBothAnswers) {
   EXPECT_FALSE(authority_->identify("h", "wrong")->may("query"));
   EXPECT_TRUE(authority_->identify("h", "secret")->may("query"));
   EXPECT_EQ(authority_->password_of("h"), "");
+}
+
+// Every combination of the four keys: absent, empty or set. A hash replaces the plain text of its own password only.
+TEST_F(AuthorityTest, AcceptsExactlyThePrimaryAndTheSecondaryPassword) {
+  struct Key {
+    std::string name, value, password;
+  };
+  const std::array<Key, 4> keys = {
+      {{"password", "one", "one"},
+       {"password_hash", "$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW", "secret"},
+       {"secondary_password", "two", "two"},
+       {"secondary_password_hash", "$2b$04$abcdefghijklmnopqrstuurTZKnsCpdhPMNWlRdPk3q0UABjRqRLq", "pw-bcrypt"}}};
+  open("[]");
+  for (int combination = 0; combination < 81; ++combination) {
+    std::string file = R"([{"username":"u","perms":["query"])";
+    std::array<std::optional<std::string>, 2> valid;
+    if (combination == 1) valid[0] = "";  // only "password":""
+    int digits = combination;
+    for (std::size_t i = 0; i < keys.size(); ++i, digits /= 3) {
+      if (digits % 3 != 0) file += ",\"" + keys[i].name + "\":\"" + (digits % 3 == 2 ? keys[i].value : "") + "\"";
+      if (digits % 3 == 2) valid[i / 2] = keys[i].password;
+    }
+    write(file + "}]");
+    ASSERT_TRUE(authority_->reload());
+    for (const std::string& password : {keys[0].password, keys[1].password, keys[1].value, keys[2].password,
+                                        keys[3].password, keys[3].value, std::string()}) {
+      const bool expected = valid[0] == password || valid[1] == password;
+      EXPECT_EQ(wait("u", password).may("query"), expected) << file << " " << password;
+      const std::optional<Caller> remembered = authority_->identify("u", password);
+      EXPECT_TRUE(remembered && remembered->may("query") == expected) << file << " " << password;
+    }
+  }
 }
 
 TEST_F(AuthorityTest, BoundsWhatWaits) {

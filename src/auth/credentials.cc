@@ -20,7 +20,8 @@ namespace {
 
 constexpr unsigned kParseFlags = rapidjson::kParseStopWhenDoneFlag | rapidjson::kParseIterativeFlag;
 constexpr std::size_t kBcryptBytes = 60, kYescryptDigest = 43;
-constexpr std::array<std::string_view, 4> kKeys = {"username", "password", "password_hash", "perms"};
+constexpr std::array<std::string_view, 6> kKeys = {
+    "username", "password", "password_hash", "secondary_password", "secondary_password_hash", "perms"};
 constexpr std::array<std::string_view, 14> kPermissions = {
     "all",      "query",      "execute", "status", "ready", "backup",         "load",
     "snapshot", "leader-ops", "remove",  "ui",     "join",  "join-read-only", "join-read-replica"};
@@ -109,7 +110,8 @@ std::string listed(const std::array<std::string_view, kSize>& names) {
 
 // One element of the array, as it was written.
 struct Entry {
-  User user;
+  User user;  // without its passwords
+  Password primary, secondary;
   bool has_password = false;  // a string, perhaps an empty one
   bool two_names = false;
   bool other_secret = false;  // some other key or value seems meant as the password
@@ -120,6 +122,13 @@ bool suggests_secret(std::string_view lower_key, const rapidjson::Value& value) 
   if (value.IsString() && is_hash({value.GetString(), value.GetStringLength()})) return true;
   const auto contains = [lower_key](std::string_view part) { return lower_key.find(part) != std::string_view::npos; };
   return std::ranges::any_of(std::array{"pas", "pw", "word", "hash", "secret"}, contains);
+}
+
+// The field for a key whose empty value means "none"; null for other keys.
+std::string* optional_secret(Entry& entry, std::string_view key) {
+  if (key == "password_hash") return &entry.primary.hash;
+  if (key == "secondary_password") return &entry.secondary.text;
+  return key == "secondary_password_hash" ? &entry.secondary.hash : nullptr;
 }
 
 Result<Entry> read_entry(const rapidjson::Value& object) {
@@ -138,13 +147,13 @@ Result<Entry> read_entry(const rapidjson::Value& object) {
       RQ_CHECK(read_text(member.value, key, user.name));
       entry.two_names |= repeated && user.name != before;
     } else if (key == "password") {
-      entry.other_secret |= !user.password.empty();
+      entry.other_secret |= !entry.primary.text.empty();
       entry.has_password |= member.value.IsString();
-      RQ_CHECK(read_text(member.value, key, user.password));
-    } else if (key == "password_hash") {
+      RQ_CHECK(read_text(member.value, key, entry.primary.text));
+    } else if (std::string* const secret = optional_secret(entry, key)) {
       entry.other_secret = true;
-      RQ_CHECK(read_text(member.value, key, user.hash));
-      if (member.value.IsString() && user.hash.empty()) entry.warnings.emplace_back("\"password_hash\" is empty");
+      RQ_CHECK(read_text(member.value, key, *secret));
+      if (member.value.IsString() && secret->empty()) entry.warnings.push_back(in_quotes(key) + " is empty");
     } else if (key == "perms") {
       RQ_CHECK(read_permissions(member.value, user.permissions));
     } else {
@@ -152,18 +161,19 @@ Result<Entry> read_entry(const rapidjson::Value& object) {
       entry.warnings.push_back("unknown key " + in_quotes(written) + " is ignored (keys: " + listed(kKeys) + ")");
     }
   }
-  if (!user.hash.empty() && !is_hash(user.hash))
-    return fail(Errc::BadRequest,
-                "password_hash of user \"" + user.name + "\" is neither bcrypt ($2b$...) nor yescrypt ($y$...)");
+  for (const std::string key : {"password_hash", "secondary_password_hash"})
+    if (const std::string& hash = *optional_secret(entry, key); !hash.empty() && !is_hash(hash))
+      return fail(Errc::BadRequest,
+                  key + " of user \"" + user.name + "\" is neither bcrypt ($2b$...) nor yescrypt ($y$...)");
   return entry;
 }
 
 // Why the entry must admit nobody; empty if it is usable.
 std::string_view defect_of(const Entry& entry) {
   const User& user = entry.user;
-  if (entry.two_names) return "it has two user names; give each user an object of its own";
+  if (entry.two_names) return "it has two user names; use a separate object for each user";
   if (user.name.empty()) return "it has no \"username\"";
-  if (user.name == "*" || !user.hash.empty() || !user.password.empty()) return {};
+  if (user.name == "*" || !entry.primary.empty() || !entry.secondary.empty()) return {};
   if (!entry.has_password) return "it has no password; set \"password\" or \"password_hash\"";
   if (entry.other_secret) return "\"password\" is empty, but another key suggests that this is not intended";
   return {};
@@ -178,17 +188,29 @@ void add_warnings(Entry& entry) {
     if (std::ranges::find(kPermissions, permission) == kPermissions.end())
       warn("unknown permission " + in_quotes(permission) + " grants nothing (permissions: " + listed(kPermissions) +
            ")");
-  for (const auto& [key, value] : {std::pair("username", &user.name), std::pair("password", &user.password)})
+  for (const auto& [key, value] : {std::pair("username", &entry.user.name), std::pair("password", &entry.primary.text),
+                                   std::pair("secondary_password", &entry.secondary.text)})
     if (!value->empty() && (is_blank(value->front()) || is_blank(value->back())))
       warn(in_quotes(key) + " begins or ends with white space, which clients must send too");
   if (const std::string_view defect = defect_of(entry); !defect.empty())
-    warn("the entry is skipped and admits nobody: " + std::string(defect));
-  else if (user.name == "*" && !(user.password.empty() && user.hash.empty()))
+    warn("the entry is skipped, so the user cannot log in: " + std::string(defect));
+  else if (user.name == "*" && !(entry.primary.empty() && entry.secondary.empty()))
     warn("the password has no effect: every client has the permissions of \"*\"");
-  else if (user.name != "*" && user.hash.empty() && user.password.empty())
-    warn("the password is empty: anyone who knows the name has this user's permissions");
-  else if (user.hash.empty() && is_hash(user.password))
-    warn("\"password\" looks like a hash but is compared as plain text; use \"password_hash\"");
+  else if (user.name != "*" && entry.primary.empty())
+    warn(entry.secondary.empty()
+             ? "the password is empty: anyone who knows the name has this user's permissions"
+             : "the secondary password is the only one; rename its key to \"password\" or \"password_hash\"");
+  for (const auto& [key, password] :
+       {std::pair("password", &entry.primary), std::pair("secondary_password", &entry.secondary)})
+    if (password->hash.empty() && is_hash(password->text))
+      warn(in_quotes(key) + " looks like a hash but is compared as plain text; use \"" + key + "_hash\"");
+}
+
+// An empty password is valid only if it is the user's only one.
+std::vector<Password> passwords_of(const Entry& entry) {
+  if (entry.secondary.empty()) return {entry.primary};
+  if (entry.primary.empty()) return {entry.secondary};
+  return {entry.primary, entry.secondary};
 }
 
 using Users = std::map<std::string, User, std::less<>>;
@@ -199,6 +221,7 @@ void add_entry(Entry entry, std::uint64_t line, Users& users, std::vector<std::s
   if (users.erase(name) != 0) entry.warnings.emplace_back("the entry replaces an earlier one with the same name");
   const std::string where = "line " + std::to_string(line) + (name.empty() ? "" : ", user " + in_quotes(name)) + ": ";
   for (const std::string& warning : entry.warnings) warnings.push_back(where + warning);
+  entry.user.passwords = passwords_of(entry);
   if (defect_of(entry).empty()) users.emplace(name, std::move(entry.user));
 }
 
@@ -248,6 +271,10 @@ bool matches_hash(const std::string& password, const std::string& hash) {
   const auto room = std::make_unique<crypt_data>();
   const char* made = crypt_rn(password.c_str(), hash.c_str(), room.get(), sizeof *room);
   return made != nullptr && equal_in_constant_time(made, hash);
+}
+
+bool Password::matches(const std::string& given) const {
+  return hash.empty() ? equal_in_constant_time(given, text) : matches_hash(given, hash);
 }
 
 Result<CredentialStore> CredentialStore::parse(std::string_view file) {

@@ -4,7 +4,9 @@
 // The file is a JSON array of {"username","password","perms"}, read as Go's decoder reads it (keys in any case, the
 // last of equal ones counts). Unlike in rqlite v10 an absent key is never inherited from the entry before.
 // "password_hash" (bcrypt or yescrypt, as crypt(3) writes it) takes the place of "password" when passwords are
-// compared; "password" in addition to it is only what -join-as sends.
+// compared; "password" in addition to it is only what -join-as sends. "secondary_password" and
+// "secondary_password_hash" give the user a second valid password in the same way, for the time of a rotation. They
+// are separate keys because earlier releases ignore unknown keys, but refuse a file with an array in "password".
 //
 // A mistake in an entry can only take access away. An entry whose name or password is in doubt is skipped with a
 // warning. The rest of the file still applies, so that one bad entry neither stops a node nor delays a revocation.
@@ -20,9 +22,16 @@
 
 namespace rq::auth {
 
+struct Password {
+  std::string text;
+  std::string hash;  // if not empty, it is compared instead of `text`
+  bool empty() const { return text.empty() && hash.empty(); }
+  bool matches(const std::string& given) const;  // slow if there is a hash
+};
+
 struct User {
-  std::string name, password;
-  std::string hash;  // empty: the password is compared as it is
+  std::string name;
+  std::vector<Password> passwords;  // the primary one, then the secondary one if there is one
   std::set<std::string, std::less<>> permissions;
   bool may(std::string_view permission) const {
     return permissions.contains(permission) || permissions.contains("all");

@@ -14,7 +14,7 @@ CredentialStore parsed(std::string_view json) {
 TEST(Credentials, GrantWhatTheFileSays) {
   const auto store = parsed(
       R"([{"username":"u","password":"p","perms":["query","x"]},{"username":"root","password":"r","perms":["all"]}])");
-  EXPECT_EQ(store.find("u")->password, "p");
+  EXPECT_EQ(store.find("u")->passwords.front().text, "p");
   EXPECT_TRUE(store.find("u")->may("query"));
   EXPECT_FALSE(store.find("u")->may("execute"));
   EXPECT_TRUE(store.find("root")->may("execute"));
@@ -47,12 +47,19 @@ TEST(Credentials, NameEachMistakeAndKeepWhatIsHarmless) {
       {R"("password":"")", true, "the password is empty"},
       {R"("password":"","comment":"kiosk")", true, R"(unknown key "comment")"},
       {R"("password":"p","password_hash":"")", true, R"("password_hash" is empty)"},
+      {R"("password":"","secondary_password":"")", false, "the entry is skipped"},
+      {R"("password":"p","secondary_password":"")", true, R"("secondary_password" is empty)"},
+      {R"("password":"p","secondary_password":" q")", true, R"("secondary_password" begins or ends)"},
+      {R"("password":"p","secondary_passwd":"q")", true, R"(unknown key "secondary_passwd")"},
+      {R"("secondary_password":"q")", true, "the secondary password is the only one"},
+      {R"("password":"p","secondary_password":"$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW")", true,
+       R"(use "secondary_password_hash")"},
       {R"("password":"p\n")", true, R"("password" begins or ends with white space)"},
       {R"("password":"p","perms":["Query"])", true, R"(unknown permission "Query")"},
       {R"("password":"p","perms":[],"Perms":[])", true, R"(key "Perms" occurs more than once)"},
       {R"("password":"$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW")", true, "looks like a hash"},
       {R"("password":"p"},{"username":"*","password":"p")", true, "the password has no effect"},
-      {R"("password":"p"},{"user":"v")", true, R"(line 2: the entry is skipped and admits nobody: it has no "user)"},
+      {R"("password":"p"},{"user":"v")", true, R"(line 2: the entry is skipped, so the user cannot log in: it)"},
       {R"("password":"p"}] [{)", true, "line 2, column 34: the text after the end"},
       {"\"password\":\"p\xe4\"", true, "the bytes are used as they are"},
   };
@@ -70,7 +77,8 @@ TEST(Credentials, AcceptWhatWindowsEditorsSave) {
   const std::string file = R"([{"username":"u","password":"p"}])";
   std::string utf16 = "\xff\xfe";
   for (const char c : file) utf16.append({c, '\0'});
-  for (const std::string& saved : {"\xef\xbb\xbf" + file, utf16}) EXPECT_EQ(parsed(saved).find("u")->password, "p");
+  for (const std::string& saved : {"\xef\xbb\xbf" + file, utf16})
+    EXPECT_EQ(parsed(saved).find("u")->passwords.front().text, "p");
 }
 
 TEST(Credentials, ErrorsHaveALineAndAColumn) {
@@ -83,10 +91,10 @@ TEST(Credentials, ErrorsHaveALineAndAColumn) {
 TEST(Credentials, TakeOddShapesAsGoDoes) {
   EXPECT_EQ(parsed("[]").find("u"), nullptr);
   EXPECT_EQ(parsed("{}").find("u"), nullptr);
-  EXPECT_EQ(parsed(R"([{"UserName":"u","PASSWORD":"p","Perms":null}] rubbish)").find("u")->password, "p");
+  EXPECT_EQ(parsed(R"([{"UserName":"u","PASSWORD":"p","Perms":null}] rubbish)").find("u")->passwords[0].text, "p");
   EXPECT_EQ(parsed(R"([{"username":"u","password":"a"},{"username":"u","password":"b","password":"c","more":[{}]}])")
                 .find("u")
-                ->password,
+                ->passwords.front().text,
             "c");
 }
 
@@ -129,6 +137,7 @@ TEST(Credentials, RefuseHashesThatNobodyUnderstands) {
     EXPECT_EQ(store.error().detail,
               "password_hash of user \"u\" is neither bcrypt ($2b$...) nor yescrypt ($y$...) (line 1, column 2)");
   }
+  EXPECT_FALSE(CredentialStore::parse(R"([{"username":"u","password":"p","secondary_password_hash":"$2b$"}])"));
 }
 
 // Both of the password "secret".

@@ -23,11 +23,11 @@ class Revocation : public ::testing::Test {
     if (!authority_) authority_ = *Authority::open(path_);
     ASSERT_TRUE(authority_->reload());
   }
-  RevocationCheck admit() {
+  RevocationCheck admit(const std::string& password = "secret") {
     std::promise<void> verified;
-    authority_->identify("u", "secret", [&verified](const Result<Caller>&) { verified.set_value(); });
+    authority_->identify("u", password, [&verified](const Result<Caller>&) { verified.set_value(); });
     verified.get_future().wait();
-    return revocation_check(*authority_, "u", "secret", [](const Caller& caller) { return caller.may("query"); });
+    return revocation_check(*authority_, "u", password, [](const Caller& caller) { return caller.may("query"); });
   }
 
  private:
@@ -51,6 +51,20 @@ TEST_F(Revocation, AVerifiedHashSurvivesOtherChanges) {
   const RevocationCheck revoked = admit();
   load(kBcrypt, R"("all")");
   EXPECT_FALSE(revoked());
+}
+
+TEST_F(Revocation, RotationRevokesOnlyTheRemovedPassword) {
+  const std::string fresh = R"("password_hash":"$2b$04$abcdefghijklmnopqrstuurTZKnsCpdhPMNWlRdPk3q0UABjRqRLq")";
+  for (const std::string& old : {kPlain, kBcrypt}) {
+    load(old, R"("query")");
+    const RevocationCheck old_revoked = admit();
+    load(fresh + R"(,"secondary_)" + old.substr(1), R"("query")");
+    const RevocationCheck fresh_revoked = admit("pw-bcrypt");
+    EXPECT_FALSE(old_revoked());
+    load(fresh, R"("query")");
+    EXPECT_TRUE(old_revoked());
+    EXPECT_FALSE(fresh_revoked());
+  }
 }
 
 TEST_F(Revocation, AnotherHashCountsAsAnotherPassword) {

@@ -435,8 +435,8 @@ class Token(ShellTest):
             (["create", "--user", "ann"], "RQLITE_PASSWORD"),
             (["create", "--user", "ann", "--days", "3"], "unknown argument '--days'"),
             (["create", "--user", "bob", "--auth", users], "has no user 'bob'"),
-            (["create", "--user", "ann:y", "--auth", users], "isn't the password"),
-            (["create", "--user", "ann", "--auth", self.dir + "/none"], "can't be read"),
+            (["create", "--user", "ann:y", "--auth", users], "wrong password"),
+            (["create", "--user", "ann", "--auth", self.dir + "/none"], "cannot read"),
         ):
             code, out, error = self.token(*arguments)
             self.assertEqual((code, out), (2, ""))

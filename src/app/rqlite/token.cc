@@ -15,10 +15,10 @@ namespace {
 
 constexpr std::string_view kUsage =
     "usage: rqlite token create --user NAME[:PASSWORD] [--auth FILE]\n\n"
-    "Prints the token by which a program logs in that has only a field for a token, as libSQL's clients do\n"
-    "(authToken). It holds the name and the password: keep it as you keep those.\n\n"
-    "  --user   whose; without a password it's taken from RQLITE_PASSWORD, or asked for\n"
-    "  --auth   the file of users that the nodes have (-auth): takes the password from there, or checks it\n";
+    "Prints a token for clients that accept only a token, such as libSQL clients (authToken).\n"
+    "The token contains the user name and password, so keep it secret.\n\n"
+    "  --user   the user; a missing password is read from RQLITE_PASSWORD, or prompted for\n"
+    "  --auth   the nodes' users file (-auth), from which to read or verify the password\n";
 
 // The value of `--name VALUE` or `--name=VALUE` at `at`, which moves to its last word.
 std::optional<std::string> value_of(const std::vector<std::string>& words, std::size_t& at, std::string_view name) {
@@ -34,17 +34,16 @@ Result<std::string> password_in(const std::string& file, const std::string& name
   std::ifstream in(file);
   std::stringstream text;
   text << in.rdbuf();
-  if (!in) return fail(Errc::Io, file + ": can't be read");
+  if (!in) return fail(Errc::Io, file + ": cannot read the users file");
   RQ_TRY(const auth::CredentialStore users, auth::CredentialStore::parse(text.str()));
   const auth::User* const user = users.find(name);
   if (user == nullptr) return fail(Errc::BadRequest, file + " has no user '" + name + "'");
-  if (!user->hash.empty()) {
-    RQ_TRY(std::string password, given.empty() ? password_of(name) : given);
-    if (!auth::matches_hash(password, user->hash)) return fail(Errc::BadRequest, "that isn't the password of " + name);
-    return password;
-  }
-  if (!given.empty() && given != user->password) return fail(Errc::BadRequest, "that isn't the password of " + name);
-  return user->password;
+  const auth::Password& primary = user->passwords.front();
+  if (given.empty() && primary.hash.empty()) return primary.text;
+  RQ_TRY(std::string password, given.empty() ? password_of(name) : given);
+  if (std::ranges::none_of(user->passwords, [&](const auth::Password& valid) { return valid.matches(password); }))
+    return fail(Errc::BadRequest, "wrong password for user " + name);
+  return password;
 }
 
 int refuse(const std::string& text) {

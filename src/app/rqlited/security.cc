@@ -26,7 +26,7 @@ Result<PortTls> node_tls(const config::Options& o) {
           Errc::BadRequest,
           "failed to create cluster client: failed to create certificate monitor: open : no such file or directory");
     if (o.node_verify_client || o.node_no_verify || !o.node_verify_server_name.empty())
-      log::warn("rqlited", "flags of node-to-node encryption have no effect without -node-cert and -node-key");
+      log::warn("rqlited", "node-to-node TLS is disabled: its flags have no effect without -node-cert and -node-key");
     return PortTls{};
   }
   const std::string failed = "failed to start node mux: failed to create node-to-node mux: ";
@@ -72,7 +72,8 @@ Result<std::unique_ptr<auth::Authority>> authority(const config::Options& o) {
   auto opened = auth::Authority::open(o.auth);
   if (!opened) return fail(Errc::BadRequest, "failed to get credential store: " + opened.error().text());
   if (!o.join_as.empty() && (*opened)->password_of(o.join_as).empty())
-    log::warn("rqlited", "user " + o.join_as + " of -join-as has no password in " + o.auth);
+    log::warn("rqlited", "user " + o.join_as + " of -join-as has no password in " + o.auth +
+                             "; set \"password\" for this user, because a node cannot join with only a hash");
   return opened;
 }
 
