@@ -22,10 +22,10 @@ namespace {
 constexpr auto kTellForeignEvery = std::chrono::minutes(1);
 constexpr std::size_t kOriginShown = 200;
 constexpr std::string_view kForeignPage =
-    "pages of other sites may change nothing here: their origin is not allowed by -http-allow-origin";
+    "cross-origin request refused: to allow this page's origin, start the nodes with -http-allow-origin";
 constexpr std::string_view kNoWebSocket = "WebSockets are served only at /; remove the path from the client's URL";
 constexpr std::string_view kNoCsrfToken =
-    "a request with the console's cookie that may change something needs the header X-Rqlite-Csrf";
+    "the X-Rqlite-Csrf header is missing or wrong; writes with the console's cookie require it";
 
 bool has_scheme(std::string_view authorization, std::string_view lower) {
   return equal_but_case(authorization.substr(0, lower.size()), lower);
@@ -205,9 +205,11 @@ void Api::respond_empty(Exchange& exchange, int status, bool json) const {
 
 void Api::redirect_to_console(Exchange& exchange, int status) const {
   const bool shows_body = exchange.request.method == "GET" || exchange.request.method == "HEAD";
-  const std::string body = std::string("<a href=\"/console/\">") + std::string(reason_of(status)) + "</a>.\n\n";
+  // Browsers get a relative reference, which keeps the path prefix of a reverse proxy. Others get what rqlite sends.
+  const std::string target = exchange.request.accept.find("text/html") == std::string::npos ? "/console/" : "console/";
+  const std::string body = "<a href=\"" + target + "\">" + std::string(reason_of(status)) + "</a>.\n\n";
   respond(exchange, status, shows_body ? "Content-Type: text/html; charset=utf-8\r\n" : "",
-          shows_body ? body : std::string(), "Location: /console/\r\n");
+          shows_body ? body : std::string(), "Location: " + target + "\r\n");
 }
 
 void Api::respond(Exchange& exchange, TextReply&& reply, std::string_view raw_path, std::string_view raw_query) const {
@@ -384,7 +386,7 @@ bool Api::enter(const Call& call, const Route& route, bool may) {
   if (is_foreign(call, route)) return refuse(403, kForeignPage);
   if (route.traits.logs_in) return true;
   if (console_read_only_ && (request.by_console || call.session))
-    return respond_error(exchange, 403, "the console changes nothing here: -console-read-only"), false;
+    return respond_error(exchange, 403, "the console is read-only (-console-read-only)"), false;
   if (!call.session || request.csrf_token == csrf_token(*call.session)) return true;
   return respond_error(exchange, 403, kNoCsrfToken), false;
 }
@@ -400,7 +402,7 @@ bool Api::has_session(const Call& call) const {
 
 bool Api::is_cross_site(const Request& request) const {
   if (!request.origin && request.fetch_site != "cross-site" && request.fetch_site != "same-site") return false;
-  return !own_origins_.contain(request.origin.value_or(""), request.host);
+  return !own_origins_.contain(request.origin.value_or(""), request.host, request.fetch_site);
 }
 
 // Whether a page of another site sends this (origin.h).
@@ -411,16 +413,18 @@ bool Api::is_foreign(const Call& call, const Route& route) {
   if (options_.authority != nullptr && (route.traits.web_socket || has_scheme(request.authorization, kBearer)) &&
       !permitted(options_.authority->anybody(), route))
     return false;
-  // Behind a proxy our page has a name that we don't know, and the browser's word for it. A page whose own name was
-  // made to lead here has it too, but no session, and no password.
-  if (request.fetch_site == "same-origin" && (route.traits.logs_in || has_session(call))) return false;
+  // Under a name that we do not know, our page looks like one whose name was rebound to this node. But only ours has a
+  // session or a password.
+  if (own_origins_.is_same_origin(request.origin.value_or(""), request.host, request.fetch_site) &&
+      (route.traits.logs_in || has_session(call)))
+    return false;
   const SteadyTime::rep now = clock_.now().time_since_epoch().count();
   SteadyTime::rep last = told_foreign_.load();
   if ((last == 0 || now - last >= SteadyTime::duration(kTellForeignEvery).count()) &&
       told_foreign_.compare_exchange_strong(last, now)) {
     const std::string origin = header_value(request.origin.value_or("")).substr(0, kOriginShown);
-    log::warn("http", "refused what a page of another site sent, path=" + route.path + " origin=" + origin +
-                          "; if it is yours, start the nodes with -http-allow-origin " + origin);
+    log::warn("http", "refused a cross-origin request, path=" + route.path + " origin=" + origin +
+                          "; if you trust it, start the nodes with -http-allow-origin " + origin);
   }
   return true;
 }

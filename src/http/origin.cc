@@ -62,12 +62,20 @@ bool OwnOrigins::is_ours(const std::string& host) const {
          std::ranges::any_of(own_, [&](const Site& own) { return own.host == host; });
 }
 
-bool OwnOrigins::contain(std::string_view origin, std::string_view host) const {
+bool OwnOrigins::contain(std::string_view origin, std::string_view host, std::string_view fetch_site) const {
   if (allowed_ == "*" || (!allowed_.empty() && allowed_ == lower_case(origin))) return true;
   const std::optional<Site> site = parse(origin);  // `null` is a page that hides where it is from
   if (!site) return false;
   if (parse(allowed_) == site || std::ranges::find(own_, *site) != own_.end()) return true;
+  if (fetch_site == "same-origin" && (site->scheme == "https" || is_ours(site->host))) return true;
   return parse(scheme_, host) == site && is_ours(site->host);
+}
+
+bool OwnOrigins::is_same_origin(std::string_view origin, std::string_view host, std::string_view fetch_site) const {
+  if (!fetch_site.empty()) return fetch_site == "same-origin";
+  // Browsers send Sec-Fetch-Site only over HTTPS and to localhost.
+  const std::optional<Site> site = parse(origin);
+  return site && parse(scheme_, host) == site;
 }
 
 }  // namespace rq::http

@@ -6,6 +6,9 @@
 // or what `Host` says. A name in `Host` proves little: its owner may let it lead to this node for a moment (DNS
 // rebinding). It counts when nobody out there can own it: an IP address, a name without a dot, localhost, the host of
 // an address of ours.
+//
+// A reverse proxy changes the scheme, the port or `Host`. The browser's `Sec-Fetch-Site: same-origin` then identifies
+// our own pages, unless the origin could have been rebound. An HTTPS origin cannot: the proxy has a certificate for it.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +23,9 @@ class OwnOrigins {
  public:
   // `allowed`: "*", an origin, or empty. `addresses`: host:port.
   OwnOrigins(std::string allowed, bool https, const std::vector<std::string>& addresses);
-  bool contain(std::string_view origin, std::string_view host) const;
+  bool contain(std::string_view origin, std::string_view host, std::string_view fetch_site = {}) const;
+  // Whether the page was loaded from the address to which it sends the request. True for a rebound name too.
+  bool is_same_origin(std::string_view origin, std::string_view host, std::string_view fetch_site) const;
 
  private:
   struct Site {

@@ -67,6 +67,28 @@ TEST(OwnOrigins, WithTlsAreHttps) {
                                                        });
 }
 
+TEST(OwnOrigins, IncludeAProxyWhoseNameCannotBeRebound) {
+  const OwnOrigins origins({}, false, {"10.0.0.1:4001"});
+  for (const char* origin : {"https://db.corp.example", "http://localhost:8080", "http://127.0.0.1:8080"}) {
+    EXPECT_TRUE(origins.contain(origin, "10.0.0.1:4001", "same-origin")) << origin;
+    for (const char* fetch_site : {"", "same-site", "cross-site", "none"})
+      EXPECT_FALSE(origins.contain(origin, "10.0.0.1:4001", fetch_site)) << origin << " " << fetch_site;
+  }
+  EXPECT_FALSE(origins.contain("http://db.corp.example", "db.corp.example", "same-origin"));
+  EXPECT_FALSE(origins.contain("https://db.corp.example", "db.corp.example", ""));  // a form that posts to plain HTTP
+  EXPECT_FALSE(origins.contain("null", "db.corp.example", "same-origin"));
+}
+
+TEST(OwnOrigins, SameOriginFollowsTheBrowserOrElseTheHost) {
+  const OwnOrigins origins({}, false, {});
+  EXPECT_TRUE(origins.is_same_origin("https://db.example", "10.0.0.1:4001", "same-origin"));
+  EXPECT_TRUE(origins.is_same_origin("http://db.example", "db.example:80", ""));
+  EXPECT_FALSE(origins.is_same_origin("http://db.example", "db.example", "same-site"));
+  EXPECT_FALSE(origins.is_same_origin("http://db.example:8080", "db.example", ""));
+  EXPECT_FALSE(origins.is_same_origin("http://app.example", "db.example", ""));
+  EXPECT_FALSE(origins.is_same_origin("null", "", ""));
+}
+
 TEST(OwnOrigins, IncludeTheOneThatIsAllowed) {
   check(OwnOrigins("https://App.example", false, {}), {
                                                           {"https://app.example", "127.0.0.1:4001", true},

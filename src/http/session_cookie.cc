@@ -61,7 +61,7 @@ Result<std::string> set_session(const SessionCookie& cookie, std::chrono::second
                                 std::string_view name) {
   const auto clean = [](char c) { return c > 0x20 && c < 0x7f && c != ';' && c != ','; };
   if (!cookie.path.starts_with('/') || !std::ranges::all_of(cookie.path, clean) || cookie.path.size() > kPathBytesMax)
-    return fail(Errc::BadRequest, "base is not a path");
+    return fail(Errc::BadRequest, "\"base\" must be a URL path that begins with /");
   std::string out = "Set-Cookie: " + std::string(name) + "=";
   if (age.count() > 0) {
     append_base64(out, cookie.username);

@@ -161,6 +161,8 @@ Result<Options> parse_options(const std::vector<std::string>& arguments) {
     if (std::string wrong = flag->set(*value); !wrong.empty()) return fail(Errc::BadRequest, std::move(wrong));
     if (flag->name == "host" || flag->name == "port" || flag->name == "scheme") options.host_given = true;
   }
+  if (!options.prefix.starts_with('/')) options.prefix.insert(0, "/");
+  if (!options.prefix.ends_with('/')) options.prefix += '/';
   return options;
 }
 

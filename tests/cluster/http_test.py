@@ -67,7 +67,7 @@ def test_pages_of_other_sites_change_nothing():
         wait_for(
             lambda: "-http-allow-origin http://elsewhere.example" in node.log(), "a line that says how to allow it"
         )
-        assert node.log().count("page of another site") == 1
+        assert node.log().count("refused a cross-origin request") == 1
         own = {"Origin": "http://" + node.http_addr}
         assert node.request("POST", "/db/execute", '["CREATE TABLE own(a)"]', headers=own) == (200, '{"results":[{}]}')
         node.stop()

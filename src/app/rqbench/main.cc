@@ -202,7 +202,10 @@ int Bench::run() {
     clients.push_back(*std::move(made));
   }
   if (!options_.oneshot.empty()) {
-    const auto response = clients[0]->exchange(endpoint_, request_for("/db/execute", options_.oneshot, 1),
+    // -p may begin with the path prefix of a reverse proxy.
+    const std::size_t route = options_.path.substr(0, options_.path.find('?')).rfind("/db/");
+    const std::string prefix = route == std::string::npos ? "" : options_.path.substr(0, route);
+    const auto response = clients[0]->exchange(endpoint_, request_for(prefix + "/db/execute", options_.oneshot, 1),
                                                {.whole = kPatience, .body_bytes = web::kAnySize});
     if (!response) return refuse(response.error().text());
     if (const std::string wrong = error_in(*response); !wrong.empty()) return refuse(wrong);
