@@ -45,7 +45,7 @@ class Check::Sink final : public http::BodySink, public std::enable_shared_from_
       const auto holder = std::make_shared<http::Upload>(*std::move(upload));
       const bool posted = self->check_.workers_.post(
           [self, holder] { self->check_.answer(*self->exchange_, *holder, self->bytes_); });
-      if (!posted) respond_error(self->check_.api_, *self->exchange_, 503, "this node is too busy");
+      if (!posted) respond_error(self->check_.api_, *self->exchange_, 503, "this node is overloaded; retry");
     });
   }
 
@@ -90,7 +90,7 @@ void Check::answer(http::Exchange& exchange, const http::Upload& upload, std::ui
     return respond(api_, exchange, "sql", bytes, {}, wrong);
   }
   store::Store* const store = node_.store_if_open();
-  if (store == nullptr) return respond_error(api_, exchange, 503, "this node stops");
+  if (store == nullptr) return respond_error(api_, exchange, 503, "this node is stopping");
   const std::string path = store->staging_dir() + "/" + upload.image.name();
   std::optional<std::int64_t> tables;
   if (const auto opened = sql::Connection::open(sql::Purpose::Image, {.path = path}))

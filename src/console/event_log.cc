@@ -12,22 +12,23 @@ struct Rule {
   std::string_view component, begin, within, kind, said;
 };
 constexpr auto kRules = std::to_array<Rule>({
-    {"raft", "heartbeat timeout reached, starting election", "", "election", "hears no leader and asks for votes"},
-    {"store", "the leader's process ended, electing another", "", "election", "saw the leader's process end"},
-    {"store", "this node (", "is now Leader", "leader", "leads now"},
-    {"store", "no contact with a majority", "", "stop", "hears no majority and stops leading"},
-    {"rqlited", "stepping down as Leader", "", "leader", "hands leadership over: it is about to stop"},
-    {"store", "installed the state of another member", "", "snapshot", "has the database of another member now"},
+    {"raft", "heartbeat timeout reached, starting election", "", "election",
+     "lost contact with the leader and started an election"},
+    {"store", "the leader's process exited", "", "election", "detected that the leader's process exited"},
+    {"store", "this node (", "is now Leader", "leader", "became the leader"},
+    {"store", "lost contact with a quorum", "", "stop", "lost quorum and stepped down"},
+    {"rqlited", "stepping down as Leader", "", "leader", "is transferring leadership before it stops"},
+    {"store", "installed a snapshot from another node", "", "snapshot", "installed a snapshot from another node"},
     {"store", "receiving a snapshot from", "", "snapshot", ""},
     {"store", "node recovered successfully", "", "restore", ""},
     {"rqlited", "auto-restore: ", "", "restore", ""},
-    {"proof", "healed: ", "", "restore", ""},
+    {"proof", "resynchronized: ", "", "restore", ""},
     {"import", "imported ", "", "upgrade", ""},
     {"upgrade", "", "", "upgrade", ""},
     {"cluster", "every node was started with the same new SQLite extensions", "", "upgrade", ""},
-    {"proof", "every member knows apply rules", "", "upgrade", ""},
-    {"rqlited", "received signal \"terminated\"", "", "stop", "was told to stop"},
-    {"rqlited", "received signal \"interrupt\"", "", "stop", "was told to stop"},
+    {"proof", "all nodes support feature version", "", "upgrade", ""},
+    {"rqlited", "received signal \"terminated\"", "", "stop", "received a signal to stop"},
+    {"rqlited", "received signal \"interrupt\"", "", "stop", "received a signal to stop"},
 });
 // Warnings and errors of these are about what clients or strangers send.
 constexpr std::array<std::string_view, 4> kNotOurs = {"slow", "http", "mux", "sql"};

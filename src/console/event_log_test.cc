@@ -15,11 +15,11 @@ std::string told(Level at, std::string_view component, std::string_view text) {
 }
 
 TEST(EventLog, KnowsWhatALineOfTheLogMeans) {
-  EXPECT_EQ(told(Level::Info, "store", "this node (ID=n1, addr=h:1) is now Leader"), "leader: n1 leads now");
+  EXPECT_EQ(told(Level::Info, "store", "this node (ID=n1, addr=h:1) is now Leader"), "leader: n1 became the leader");
   EXPECT_EQ(told(Level::Info, "store", "node n2 at h:2 is now Leader"), "");  // it tells so itself
   EXPECT_EQ(
       told(Level::Warn, "raft", "heartbeat timeout reached, starting election: last-leader-addr= last-leader-id="),
-      "election: n1 hears no leader and asks for votes");
+      "election: n1 lost contact with the leader and started an election");
   EXPECT_EQ(told(Level::Error, "store", "disk full"), "error: n1: store: disk full");
   EXPECT_EQ(told(Level::Warn, "slow", "request was slow"), "");
   EXPECT_EQ(told(Level::Info, "rqlited", "launch command: x"), "");

@@ -30,8 +30,8 @@ constexpr std::string_view kStream =
     "Cache-Control: no-store\r\nX-Accel-Buffering: no\r\n";  // the second is for nginx, which would wait for more
 
 std::string why(const std::optional<Error>& error) {
-  if (!error || error->code == Errc::Timeout) return "doesn't answer";
-  return error->code == Errc::Unsupported ? "runs a version that tells the console nothing" : error->text();
+  if (!error || error->code == Errc::Timeout) return "is not responding";
+  return error->code == Errc::Unsupported ? "runs a release without console support" : error->text();
 }
 
 void append_event(std::string& out, const std::string& node, const pb::Event& event) {
@@ -201,7 +201,7 @@ void Live::ask_members() {
         known.said = std::move(said);
         known.error.reset();
       } else {
-        known.error = payload ? Error{Errc::Corrupt, "unreadable answer"} : payload.error();
+        known.error = payload ? Error{Errc::Corrupt, "malformed response"} : payload.error();
       }
       if (round == heard->round) --heard->waiting;
       heard->came.notify_all();
@@ -316,7 +316,7 @@ void Live::ask_all_for(const http::Call& call, const pb::LookRequest& request,
       request, kHistoryTime, [this, exchange = call.exchange, answer = std::move(answer)](std::vector<Answer> answers) {
         const auto holder = std::make_shared<std::vector<Answer>>(std::move(answers));
         const bool posted = workers_.post([exchange, answer, holder] { answer(*exchange, std::move(*holder)); });
-        if (!posted) respond_error(api_, *exchange, 503, "this node is too busy");
+        if (!posted) respond_error(api_, *exchange, 503, "this node is overloaded; retry");
       });
 }
 
@@ -324,7 +324,8 @@ void Live::listen(http::Call& call) {
   {
     const std::lock_guard lock(mutex_);
     if (stopping_ || seats_ >= Audience::kMost)
-      return respond_error(api_, *call.exchange, 503, stopping_ ? "this node stops" : "too many look at this console");
+      return respond_error(api_, *call.exchange, 503,
+                         stopping_ ? "this node is stopping" : "too many consoles are open; close one");
     ++seats_;
   }
   api_.respond_head(*call.exchange, "Content-Type: text/event-stream; charset=utf-8\r\n", kStream,
@@ -404,7 +405,7 @@ void append_history(std::string& out, const std::vector<Answer>& answers, std::i
       }
       nodes[i].ask_others = last[i] == 0;
       nodes[i].hangs = !nodes[i].sample && last[i] != 0 && seconds(second - last[i]) < kHangs;
-      nodes[i].error = nodes[i].sample ? "" : "not known any more";
+      nodes[i].error = nodes[i].sample ? "" : "no data for this time";
     }
     if (!std::exchange(first, false)) out += ',';
     append_state(out, second * 1000, nodes, shapes);

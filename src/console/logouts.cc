@@ -27,7 +27,8 @@ Logouts::Logouts(auth::Sessions& sessions, Live& live, io::Disk& disk, Workers& 
   if (file && saved.ParseFromString(*file))
     learn(saved.ended());
   else if (file || file.error().code != Errc::NotFound)
-    log::warn("console", "who has logged out is forgotten: " + (file ? "damaged " + path_ : file.error().text()));
+    log::warn("console", "cannot read the list of logouts, so ended sessions may be accepted until they expire: " +
+                               (file ? path_ + " is corrupt" : file.error().text()));
   live_.tell_also([this](const pb::LookRequest& request, pb::LookResponse& out) {
     learn(request.ended());
     if (request.logouts()) put(sessions_.ended(), *out.mutable_ended());
@@ -63,7 +64,7 @@ void Logouts::save() const {
     pb::LookRequest all;
     put(sessions_.ended(), *all.mutable_ended());
     const Result<> saved = io::write_file_atomically(disk_, path_, all.SerializeAsString());
-    if (!saved) log::warn("console", "who has logged out is not saved: " + saved.error().text());
+    if (!saved) log::warn("console", "cannot save the list of logouts: " + saved.error().text());
   });
 }
 

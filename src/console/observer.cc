@@ -12,10 +12,10 @@ struct Watched {
   std::string_view map, counter, kind, what;  // `what` follows the node's name
 };
 constexpr auto kWatched = std::to_array<Watched>({
-    {"http", "backups", "backup", "gives a backup to a client"},
+    {"http", "backups", "backup", "started a backup download"},
     {"uploader", "num_uploads_ok", "backup", "stored an automatic backup"},
-    {"store", "num_loads", "load", "replaced the database by one that a client sent"},
-    {"store", "num_boots", "load", "began with a database that a client sent"},
+    {"store", "num_loads", "load", "restored the database from an upload"},
+    {"store", "num_boots", "load", "was booted from an uploaded database"},
 });
 
 }  // namespace
@@ -42,9 +42,9 @@ void Observer::look_at_members(const pb::Sample& sample) {
     const auto before = members_.find(name);
     if (members_.empty()) break;
     if (before == members_.end())
-      events_.add("join", name + (votes ? " joined the cluster" : " joined the cluster, without a vote so far"));
+      events_.add("join", name + (votes ? " joined the cluster" : " joined the cluster as a non-voter"));
     else if (before->second != votes)
-      events_.add("join", name + (votes ? " votes now" : " votes no more"));
+      events_.add("join", name + (votes ? " became a voter" : " became a non-voter"));
   }
   for (const auto& [name, votes] : members_)
     if (!now.contains(name)) events_.add("remove", name + " was removed from the cluster");
@@ -56,9 +56,9 @@ void Observer::look_at_members(const pb::Sample& sample) {
     if (name.empty()) continue;
     const bool silent = peer.silent_ms() > kSilentMs;
     if (silent && silent_.insert(peer.id()).second)
-      events_.add("stop", name + " is silent: the leader " + self + " hears nothing from it");
+      events_.add("stop", name + " is not responding to the leader " + self);
     else if (!silent && silent_.erase(peer.id()) > 0)
-      events_.add("start", name + " is there again");
+      events_.add("start", name + " is responding again");
   }
 }
 
@@ -75,7 +75,7 @@ void Observer::look_at_snapshots() {
   if (store == nullptr) return;
   const Index now = store->keeper_facts().index;
   if (now > std::exchange(snapshot_, now) && !first_)
-    events_.add("snapshot", node_.identity().node_id + " took a snapshot up to entry " + std::to_string(now.value));
+    events_.add("snapshot", node_.identity().node_id + " took a snapshot at index " + std::to_string(now.value));
 }
 
 }  // namespace rq::console

@@ -139,9 +139,9 @@ void SignIn::me(http::Call& call) {
 void SignIn::log_in(http::Call& call) {
   http::Exchange& exchange = *call.exchange;
   if (api_.authority() == nullptr)
-    return respond_error(api_, exchange, 400, "no users are set up here: everybody may do everything");
+    return respond_error(api_, exchange, 400, "authentication is disabled on this node; no login is required");
   const std::optional<Login> login = parse_login(exchange.request.body);
-  if (!login) return respond_error(api_, exchange, 400, "a login is {\"username\":\"...\",\"password\":\"...\"}");
+  if (!login) return respond_error(api_, exchange, 400, R"(the body must be {"username":"...","password":"..."})");
   std::chrono::seconds wait;
   {
     const std::lock_guard lock(mutex_);
@@ -149,7 +149,7 @@ void SignIn::log_in(http::Call& call) {
   }
   if (wait.count() > 0)
     return respond_error(api_, exchange, 429,
-                         "too many wrong passwords: try again in " + std::to_string(wait.count()) + " s",
+                         "too many failed logins; try again in " + std::to_string(wait.count()) + " s",
                          "Retry-After: " + std::to_string(wait.count()) + "\r\n");
   auth::Sessions& sessions = auth::Sessions::of(*api_.authority());
   sessions.who(

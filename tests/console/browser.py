@@ -36,7 +36,7 @@ axe.run({ runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"] }).then(
 # A browser looks for updates, models and leaked passwords on its own. A test speaks with its own nodes only: no name
 # server is asked for others.
 SILENT = (
-    "host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE localhost , EXCLUDE 127.0.0.1",
+    "host-resolver-rules=MAP *.test 127.0.0.1 , MAP * ~NOTFOUND , EXCLUDE localhost , EXCLUDE 127.0.0.1",
     "disable-background-networking",
     "disable-component-update",
     "disable-default-apps",
@@ -58,6 +58,7 @@ class Browser:
         # A container has little shared memory.
         for flag in ("headless=new", "disable-dev-shm-usage", "disable-gpu", "hide-scrollbars", *SILENT):
             options.add_argument("--" + flag)
+        options.accept_insecure_certs = True  # of nginx.py
         if os.geteuid() == 0:
             options.add_argument("--no-sandbox")  # it can't start as root
         options.set_capability("goog:loggingPrefs", {"browser": "ALL"})

@@ -5,10 +5,11 @@ usage: checks_test.py [name...]    only the checks whose names have this in them
 """
 import cluster_checks
 import data_checks
+import proxy_checks
 import session_checks
 from console import Console
 from harness import run_tests
 
 if __name__ == "__main__":
     with Console() as console:
-        run_tests("console", console.checks(session_checks, data_checks, cluster_checks))
+        run_tests("console", console.checks(session_checks, data_checks, proxy_checks, cluster_checks))

@@ -16,7 +16,7 @@ def badge(node_id):
 
 def leads(console):
     """The story names whoever leads: on a busy machine that may change at any time."""
-    return console.cluster.leader().id + " leads" in console.browser.text(".story")
+    return re.match(console.cluster.leader().id + " (is|has been) the leader", console.browser.text(".story"))
 
 
 def test_the_page_comes_from_the_node_at_once(console):
@@ -81,7 +81,7 @@ def test_nodes_that_fail_are_seen(console):
 
     def lags_more():
         watched.execute("INSERT INTO t VALUES(1)")
-        found = re.search(paused.id + r" doesn't answer and is ([\d,]+) entr", browser.text(".story"))
+        found = re.search(paused.id + r" is not responding and is ([\d,]+) entr", browser.text(".story"))
         shown = browser.text(badge(paused.id))
         if found and shown == "lagging":
             seen.append(int(found[1].replace(",", "")))
@@ -109,7 +109,7 @@ def test_nodes_that_fail_are_seen(console):
         browser.wait(badge(killed.id), "down")
         took = time.monotonic() - begun
         print("     the killed leader is red after %.1f s" % took)
-        browser.wait(".quorum", "2 of 3 voters up, tolerates no more failure.")
+        browser.wait(".quorum", "2 of 3 voters up, tolerates no further failure.")
         wait_for(lambda: leads(console), "the next one leads", 60, pause=0.1)
         if took < 3:
             break

@@ -157,7 +157,7 @@ def test_rows_are_found_and_changed(console):
     edit("mine x")
     node.execute("UPDATE foo SET name='theirs x' WHERE id=5")
     browser.click("Save", "dialog")
-    browser.wait("dialog .error", "somebody else has changed")
+    browser.wait("dialog .error", "another client changed")
     browser.click("Cancel", "dialog")
     wait_column(browser, 1, ["theirs x"])
     assert node.rows("SELECT name FROM foo WHERE id=5") == [["theirs x"]]
@@ -221,7 +221,7 @@ def test_a_table_is_made_filled_and_followed(console):
     assert not browser.complaints()
 
     # What others write is seen without a click, also where changes aren't captured.
-    browser.run("document.querySelector(\"[title='Shows changes as they are made'] input\").click()")
+    browser.run("document.querySelector(\"[title='Refresh when rows change'] input\").click()")
 
     def seen():
         node.execute("INSERT INTO people(name) VALUES('new')")
@@ -295,7 +295,7 @@ def test_a_setting_belongs_to_its_tab_and_an_abort_says_why(console):
         node = cluster.start().nodes[0]
         node.execute("CREATE TABLE t(a)")
         run_sql(browser, node, "PRAGMA foreign_keys = ON; /* \u00e4\U0001f600 */ PRAGMA foreign_keys", 2)
-        browser.wait(".result .note", "only for this tab")
+        browser.wait(".result .note", "only to this tab")
         browser.wait(".result:nth-of-type(2) .result-title", "PRAGMA foreign_keys")
         wait_cells(browser, [["integer", "1"]], ".result:nth-of-type(2)")
         run_sql(browser, node, "PRAGMA foreign_keys", 1)
@@ -409,14 +409,14 @@ def test_a_restore_is_checked_first(console):
     assert not browser.barriers(), browser.barriers()
 
     browser.find(".drop input").send_keys(os.path.join(folder, "whole.sqlite"))
-    browser.wait("div.stack", "a whole SQLite database with 1 table")
+    browser.wait("div.stack", "a valid SQLite database with 1 table")
     browser.click("Replace the database…")
     replace = browser.button("Replace", "dialog")
     assert not replace.is_enabled()
     browser.find("dialog input").send_keys("replace")
     replace.click()
     browser.wait("div.stack .badge", "Done")
-    browser.wait("[aria-label='Last restores'] li", "replaced the database")
+    browser.wait("[aria-label='Recent restores'] li", "restored the database")
     assert node.rows("SELECT a FROM t") == [["before"]]
     assert not browser.complaints()
 

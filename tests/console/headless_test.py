@@ -184,7 +184,7 @@ def test_an_export_is_one_state_or_an_error():
                 rows = json.load(file)
             assert [row["id"] for row in rows] == list(range(1, 301)), how
             assert len({row["version"] for row in rows}) == 1, how
-        assert "cut off" in cut["error"] and not os.path.exists(rig.path("cut")), cut
+        assert "truncated" in cut["error"] and not os.path.exists(rig.path("cut")), cut
         assert rig.node.rows("SELECT min(version) FROM t")[0][0] > 10
         assert rig.node.status()["store"]["transactions"]["open"] == 0
 
@@ -319,7 +319,7 @@ def test_a_commit_that_fails_or_whose_response_is_lost():
             {"script": "SELECT id FROM t", "tab": 2},
         )
     assert "FOREIGN KEY" in deferred["results"][-1]["error"] and deferred["rolledBack"], deferred
-    assert "cut off" in lost["error"], lost
+    assert "truncated" in lost["error"], lost
     assert "error" not in again["results"][0] and again["transaction"] == "none", again
     assert rows["results"][0]["rows"] == [[3]]
 

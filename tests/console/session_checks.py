@@ -25,8 +25,8 @@ def test_rights_and_sessions(console):
     console.let_in(USERS)
     # Who may only open the page is told what is missing.
     browser.open(node, "#/cluster")
-    said = browser.wait("main", "You aren't logged in.")
-    assert "needs the permission status" in said, said
+    said = browser.wait("main", "You are not logged in.")
+    assert "requires these permissions: status and ui" in said, said
     assert not browser.complaints()
     assert not browser.barriers(), browser.barriers()
 
@@ -50,7 +50,23 @@ def test_rights_and_sessions(console):
     browser.complaints()
 
     browser.run("document.querySelector(\"button[title='Log out ann']\").click()")
-    browser.wait("main", "You aren't logged in.")
+    browser.wait("main", "You are not logged in.")
+
+
+def test_each_user_gets_the_pages_that_work(console):
+    browser = console.browser
+    for permissions, pages, sign in (
+        (["status"], ["Settings"], "Data directory"),
+        (["load", "ui"], ["Backup"], "Restore"),
+        (["backup", "status"], ["Backup", "Settings"], "Automatic backups"),
+    ):
+        browser.open("about:blank", "")
+        console.let_in([{"username": "*", "perms": permissions}])
+        browser.complaints()
+        browser.open(console.node, "")
+        browser.wait("main", sign)
+        assert browser.text("#nav").split() == pages
+        assert not browser.complaints()
 
 
 def test_the_next_user_sees_nothing_of_the_previous_one(console):
@@ -91,7 +107,7 @@ def test_two_clusters_on_one_host_have_separate_logins(console):
         browser.open(console.node, "#/cluster")
         browser.wait("#foot", "ann", 10)
         browser.run("document.querySelector(\"button[title='Log out ann']\").click()")
-        browser.wait("main", "You aren't logged in.")
+        browser.wait("main", "You are not logged in.")
         browser.open(other, "#/cluster")
         browser.wait("#foot", "looker", 10)
         browser.open("about:blank", "")

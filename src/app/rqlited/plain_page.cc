@@ -28,16 +28,16 @@ constexpr std::string_view kStyle =
 
 constexpr std::string_view kAbout =
     "<h1>rqlite++</h1>\n"
-    "<p>SQLite on several machines: each node holds the whole database, Raft keeps the nodes identical. "
-    "This is one of them. It serves programs by HTTP and people by the shell.</p>\n";
+    "<p>SQLite replicated with Raft. Every node stores the whole database. "
+    "Connect to this node with the HTTP API or the shell.</p>\n";
 
 constexpr std::string_view kLinks =
-    "<h2>See</h2>\n<ul>\n"
-    "<li><a href=\"../nodes?nonvoters&amp;pretty\">the nodes of this cluster</a></li>\n"
-    "<li><a href=\"../status?pretty\">all about this node</a></li>\n"
-    "<li><a href=\"../readyz\">whether it is ready</a></li>\n"
-    "<li><a href=\"../metrics\">metrics</a> for Prometheus</li>\n"
-    "<li><a href=\"../licenses\">licenses</a></li>\n"
+    "<h2>Links</h2>\n<ul>\n"
+    "<li><a href=\"../nodes?nonvoters&amp;pretty\">Cluster members</a></li>\n"
+    "<li><a href=\"../status?pretty\">Node status</a></li>\n"
+    "<li><a href=\"../readyz\">Readiness</a></li>\n"
+    "<li><a href=\"../metrics\">Metrics</a> for Prometheus</li>\n"
+    "<li><a href=\"../licenses\">Licenses</a></li>\n"
     "</ul>\n";
 
 std::string html(std::string_view text) {
@@ -98,19 +98,19 @@ std::string page(const cluster::View& cluster, const Facts& facts) {
   if (facts.shows_state) {
     const std::optional<cluster::View::Leader> leader = cluster.leader();
     row("Node", self.node_id);
-    row("Leader", !leader ? "none is known" : leader->self ? "this node" : leader->member.node_id);
+    row("Leader", !leader ? "unknown" : leader->self ? "this node" : leader->member.node_id);
   }
   if (facts.ready) row("Ready", *facts.ready);
   row("Version", kVersion);
   out += "</table>\n";
   if (!facts.shows_state || !facts.ready)
-    out += "<p>Users are set up here: more is shown to those who may see it.</p>\n";
+    out += "<p>Some details are hidden. They require the status and ready permissions.</p>\n";
   out += kLinks;
   if (facts.shows_state) {
     const AddressParts parts = split_address(self.api_addr).value_or(AddressParts());
     const std::string shell = std::string(self.https ? "rqlite -s https" : "rqlite") + " -H " +
                               std::string(parts.host) + " -p " + std::string(parts.port.value_or(""));
-    out += "<h2>Ask</h2>\n<pre>curl -G " + html(self.api_url()) + "/db/query --data-urlencode 'q=SELECT 1'\n" +
+    out += "<h2>Connect</h2>\n<pre>curl -G " + html(self.api_url()) + "/db/query --data-urlencode 'q=SELECT 1'\n" +
            html(shell) + "</pre>\n";
   }
   return out + "</body>\n</html>\n";

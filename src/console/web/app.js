@@ -38,7 +38,7 @@ import { openPalette } from "./lib/palette.js";
  * @typedef {object} Page
  * @property {string} id
  * @property {string} title
- * @property {string} needs  permission
+ * @property {string} needs  permissions, in the form “a, or b and c”
  * @property {HTMLAnchorElement} link
  */
 
@@ -55,6 +55,9 @@ const kPages = [...nav.querySelectorAll("a")].map((link) => ({
 }));
 let leave = new AbortController();
 let first = true;
+
+/** @param {Page} page */
+const mayOpen = (page) => page.needs.split(", or ").some((all) => all.split(" and ").every(can));
 
 /** Of `#/data/a%2Fb?x=1`. */
 function address() {
@@ -77,7 +80,7 @@ async function showPage() {
   leave = new AbortController();
   const { signal } = leave;
   const { id, path, query } = address();
-  const page = kPages.find((one) => one.id === id) ?? (id ? null : (kPages.find((one) => can(one.needs)) ?? kPages[0]));
+  const page = kPages.find((one) => one.id === id) ?? (id ? null : (kPages.find((one) => mayOpen(one)) ?? kPages[0]));
 
   const heading = el("h1", { tabindex: -1, text: page?.title ?? "Not found" });
   const actions = el("div", { class: "actions" });
@@ -97,13 +100,13 @@ async function showPage() {
       el(
         "div",
         { class: "state" },
-        el("p", { text: "There is no such page." }),
-        el("a", { href: "#/", text: "To the first page" }),
+        el("p", { text: "This page does not exist." }),
+        el("a", { href: "#/", text: "Go to the start page" }),
       ),
     );
     return;
   }
-  if (!can(page.needs)) {
+  if (!mayOpen(page)) {
     root.append(forbidden(page));
     root.querySelector("input")?.focus({ preventScroll: true });
     return;
@@ -145,12 +148,12 @@ async function showPage() {
 
 /** What somebody sees who may not see the page. @param {Page} page */
 function forbidden(page) {
-  const who = session.user === null ? "You aren't logged in" : `You are logged in as ${session.user}`;
+  const who = session.user === null ? "You are not logged in" : `You are logged in as ${session.user}`;
   return el(
     "div",
     { class: "state" },
     icon("user", 28),
-    el("p", {}, `${who}. The page “${page.title}” needs the permission `, el("code", { text: page.needs }), "."),
+    el("p", { text: `${who}. The ${page.title} page requires these permissions: ${page.needs}.` }),
     loginForm(),
   );
 }
@@ -217,7 +220,7 @@ function askForLogin(why) {
 const load = (page) => import(`./pages/${page.id}.js`);
 
 function drawNavigation() {
-  const pages = kPages.filter((page) => can(page.needs));
+  const pages = kPages.filter((page) => mayOpen(page));
   for (const { link } of pages) link.hidden = false;
   nav.replaceChildren(...pages.map((page) => page.link), ...(pages.length > 5 ? [more] : []));
   nav.classList.toggle("many", pages.length > 5);
@@ -239,7 +242,13 @@ function fold(open) {
 function drawFoot() {
   const theme = el(
     "button",
-    { class: "plain", type: "button", title: "Light or dark", "aria-label": "Light or dark", onclick: switchTheme },
+    {
+      class: "plain",
+      type: "button",
+      title: "Toggle dark mode",
+      "aria-label": "Toggle dark mode",
+      onclick: switchTheme,
+    },
     icon("theme"),
   );
   const who = !session.auth
@@ -298,14 +307,14 @@ function markCurrent(id) {
 
 /** Where one can go from anywhere: pages, and tables where there is a page for them. */
 function goTo() {
-  const pages = kPages.filter((page) => can(page.needs));
+  const pages = kPages.filter((page) => mayOpen(page));
   const go = (/** @type {string} */ hash) => () => {
     location.hash = hash;
   };
   openPalette(
     [
       ...pages.map((page) => ({ text: page.title, kind: "page", run: go(`#/${page.id}`) })),
-      { text: "Light or dark", kind: "switch", run: switchTheme },
+      { text: "Toggle dark mode", kind: "switch", run: switchTheme },
     ],
     async () => {
       if (!pages.some((page) => page.id === "data")) return [];
@@ -379,6 +388,6 @@ sessionEvents.addEventListener("changed", () => {
     showPage();
 });
 sessionEvents.addEventListener("ended", () => {
-  askForLogin("Log in again to go on. Nothing on this page is lost.");
+  askForLogin("Log in again to continue. Your work on this page is kept.");
 });
 start();

@@ -34,5 +34,5 @@ test("what is missing is said", () => {
   assert.throws(() => tableSql(" ", [column]), /needs a name/);
   assert.throws(() => tableSql("t", []), /at least one column/);
   assert.throws(() => tableSql("t", [column, { name: "", type: "TEXT" }]), /Column 2 needs a name/);
-  assert.throws(() => tableSql("t", [column, { name: "A", type: "TEXT" }]), /Two columns are called A/);
+  assert.throws(() => tableSql("t", [column, { name: "A", type: "TEXT" }]), /Two columns are named A/);
 });

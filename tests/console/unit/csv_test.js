@@ -23,7 +23,7 @@ test("CSV as programs write it", () => {
 
 test("spaces after separators and quotes around every cell are reported", () => {
   assert.deepEqual(rowsOf('a, b\n1, x\n  \n2, " y"'), ["1 'x'", "2 ' y'"]);
-  assert.match(readSheet("a, b\n1, x").warnings[0], /spaces/);
+  assert.match(readSheet("a, b\n1, x").warnings[0], /Spaces/);
   assert.deepEqual(rowsOf("a,b\n1, x"), ["1 ' x'"]);
   assert.match(readSheet('"a","b"\n"1",""').warnings[0], /may stand for NULL/);
   assert.deepEqual(rowsOf('"a","b"\n"1",""', { nulls: "all" }), ["'1' NULL"]);
@@ -50,7 +50,7 @@ test("200,000 rows without a header", () => {
 });
 
 test("what is wrong is named", () => {
-  assert.throws(() => readSheet('a,b\n1,"x'), /line 2 has no end/);
+  assert.throws(() => readSheet('a,b\n1,"x'), /line 2 is never closed/);
   assert.throws(() => readSheet('a,b\n"1\n1",2\n1,2,3'), /Line 4 has 3 cells separated by commas, but line 1 has 2/);
   assert.throws(() => readSheet("Title\na;b\n1;2"), /semicolons, but line 1 has 1\. .*skip title lines/);
   assert.throws(() => readSheet('a,b\n1,"5" nail'), /Line 2 has text after a closing quote/);

@@ -48,6 +48,6 @@ test("a response that is cut off is an error, even if only its last chunk is mis
       open = response;
       response.write(text);
     };
-    await assert.rejects(postTo([begin], { onprogress: () => open.destroy() }), { status: 0, message: /cut off/ });
+    await assert.rejects(postTo([begin], { onprogress: () => open.destroy() }), { status: 0, message: /truncated/ });
   }
 });

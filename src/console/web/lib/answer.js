@@ -133,7 +133,7 @@ export class AnswerReader {
   /** The whole answer; throws a SyntaxError if its end is missing. @returns {Answer} */
   end() {
     const answer = parse(this.#frame);
-    if (!Array.isArray(answer?.results)) throw new SyntaxError("the answer has no results");
+    if (!Array.isArray(answer?.results)) throw new SyntaxError("the response has no results");
     answer.results = answer.results.map((/** @type {any} */ result, /** @type {number} */ number) => {
       const { values: _, time, ...rest } = result;
       return { ...rest, ...(time && { time: Number(time.value ?? time) }), rows: this.#rows[number] ?? new Rows() };

@@ -74,10 +74,11 @@ export function isAbort(error) {
 /** What the API says for all clients, as this page says it. @type {Record<string, string>} */
 const kSaid = {
   "leader not found":
-    "No node leads the cluster at the moment, and this has to wait for one. The page Cluster shows why. What this node has can be read on the page Query, with the level “none”.",
+    "The cluster has no leader. The Cluster page shows why. To read this node's local data, choose the consistency level “none” on the Query page.",
   "transaction left open by the request was rolled back":
     "The transaction was rolled back: it can't stay open while a node runs an older version or the console is read-only. Run it with its COMMIT in one script.",
-  "stale read": "This node's data are older than the freshness that you asked for.",
+  "stale read":
+    "Stale read: this node's data is older than the requested freshness. Raise the limit or choose another consistency level.",
 };
 
 /** @param {string} text  an error of the API */
@@ -159,8 +160,8 @@ async function request(path, { method = "GET", json, body, headers = {}, signal,
     throw await refusal(answer);
   } catch (error) {
     if (error instanceof ApiError || signal?.aborted) throw error;
-    if (limit.signal.aborted) throw new ApiError(`No answer within ${timeout / 1000} s.`, 0);
-    throw new ApiError(`No answer from ${session.node || "this node"}. It may be stopped or out of reach.`, 0);
+    if (limit.signal.aborted) throw new ApiError(`No response within ${timeout / 1000} s.`, 0);
+    throw new ApiError(`No response from ${session.node || "this node"}. It may be stopped or unreachable.`, 0);
   } finally {
     clearTimeout(timer);
   }
@@ -193,26 +194,43 @@ async function parse(answer) {
     return JSON.parse(text);
   } catch {
     // Some routes answer in words; a cut answer must not look like one.
-    if (answer.headers.get("Content-Type")?.includes("json")) throw new ApiError("The answer was cut off.", 0);
+    if (answer.headers.get("Content-Type")?.includes("json")) throw new ApiError("The response was truncated.", 0);
     return text.trim();
   }
 }
 
-/** What a refused request says, in words. @param {Response} answer */
-async function refusal(answer) {
-  let text = "";
+/** @type {Record<number, string>} */
+const kProxyErrors = {
+  413: "The reverse proxy refused the request as too large. Raise its limit (client_max_body_size in nginx).",
+  502: "The reverse proxy received no valid response from a node. If this was a write, its outcome is unknown.",
+  504: "The reverse proxy timed out waiting for a node. If this was a write, its outcome is unknown.",
+};
+
+/**
+ * The message for an error response. Nodes never send their errors as HTML, so such a page comes from a proxy.
+ * @param {number} status @param {string | null} type  Content-Type @param {string} body
+ */
+export function errorText(status, type, body) {
+  if (type?.includes("html"))
+    return `${kProxyErrors[status] ?? "A reverse proxy returned an error page. Check its log."} (HTTP ${status})`;
+  let text = body.trim();
   try {
-    text = (await answer.text()).trim();
-    const json = JSON.parse(text);
-    if (typeof json?.error === "string") text = json.error;
+    const { error } = JSON.parse(text);
+    if (typeof error === "string") text = error;
   } catch {
     // Not JSON: the text itself.
   }
-  if (answer.status === 401 && !answer.url.endsWith("api/login")) {
-    if (!(await checkSession())) {
-      return new ApiError("Your session has ended. Log in again; nothing on this page is lost.", 401);
-    }
-    if (!text || text === "Unauthorized") text = "You may not do this: a permission is missing.";
-  }
-  return new ApiError(inPlainWords(text) || `The node refused (HTTP ${answer.status}).`, answer.status);
+  if (status === 401 && (!text || text === "Unauthorized"))
+    return "Permission denied: your user lacks a permission that this action requires.";
+  if (status === 403 && text.includes("-http-allow-origin"))
+    return `The node does not know this page's address, so it refused the request as cross-origin. Open the console over HTTPS, or start the nodes with -http-allow-origin ${location.origin}`;
+  return inPlainWords(text) || `The request failed (HTTP ${status}).`;
+}
+
+/** @param {Response} answer */
+async function refusal(answer) {
+  const text = errorText(answer.status, answer.headers.get("Content-Type"), await answer.text().catch(() => ""));
+  if (answer.status === 401 && !answer.url.endsWith("api/login") && !(await checkSession()))
+    return new ApiError("Your session has ended. Log in again; your work on this page is kept.", 401);
+  return new ApiError(text, answer.status);
 }

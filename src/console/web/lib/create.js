@@ -25,10 +25,10 @@ const kPlainDefault =
 export function tableSql(table, columns) {
   if (!table.trim()) throw new Error("The table needs a name.");
   const names = columns.map((column) => column.name.trim());
-  if (names.length === 0) throw new Error("A table has at least one column.");
+  if (names.length === 0) throw new Error("A table needs at least one column.");
   if (names.includes("")) throw new Error(`Column ${names.indexOf("") + 1} needs a name.`);
   const twice = names.find((one, i) => names.findIndex((other) => other.toLowerCase() === one.toLowerCase()) < i);
-  if (twice) throw new Error(`Two columns are called ${twice}.`);
+  if (twice) throw new Error(`Two columns are named ${twice}.`);
   const keys = columns.filter((column) => column.key);
   const lines = columns.map((column) => {
     const fallback = column.fallback?.trim() ?? "";
@@ -83,7 +83,7 @@ export async function createTable(tables) {
     const fallback = text("Default", "", "none");
     const refers = el(
       "select",
-      { "aria-label": "Refers to a row of" },
+      { "aria-label": "Referenced table" },
       el("option", { value: "", text: "–" }),
       ...parents.map((one) => el("option", { value: one.name, text: one.name })),
     );
@@ -113,13 +113,13 @@ export async function createTable(tables) {
   add({ name: "id", type: "INTEGER", key: true });
   add({ name: "", type: "TEXT" });
 
-  const heads = ["Column", "Type", "Key", "Not null", "Unique", "Default", "Refers to", ""];
+  const heads = ["Column", "Type", "Key", "Not null", "Unique", "Default", "References", ""];
   const more = el("button", { type: "button", text: "Add a column" });
   more.addEventListener("click", () => {
     add({ name: "", type: "TEXT" }).focus();
     update();
   });
-  const asText = el("button", { type: "button", class: "plain", text: "Go on as SQL text" });
+  const asText = el("button", { type: "button", class: "plain", text: "Edit as SQL" });
   asText.addEventListener("click", () => {
     const sql = shown.classList.contains("error")
       ? "CREATE TABLE name(\n  id INTEGER PRIMARY KEY\n) STRICT;"

@@ -175,7 +175,7 @@ function readCsv(text, { header = true, nulls = "unquoted", skip = 0, separator:
   const warnings = [];
   const later = lines[0]?.cells.filter((_, i) => i > 0 && !lines[0].quoted[i]) ?? [];
   if (header && later.length > 0 && later.every((cell) => cell.startsWith(" "))) {
-    warnings.push("The spaces after the separators are left out.");
+    warnings.push("Spaces after the separators are ignored.");
     for (const one of lines) one.cells = one.cells.map((cell, i) => (one.quoted[i] ? cell : cell.replace(/^ +/, "")));
   }
   if (
@@ -246,7 +246,7 @@ function* records(text, separator, { at, line }) {
         const open = at;
         do at = text.indexOf('"', at + 1) + 1;
         while (at > 0 && text[at] === '"');
-        if (at === 0) throw new Error(`The quote that begins in line ${line} has no end.`);
+        if (at === 0) throw new Error(`The quote that opens in line ${line} is never closed.`);
         const content = text.slice(open + 1, at - 1);
         record.cells.push(content.replaceAll('""', '"'));
         line += content.match(/\r\n?|\n/g)?.length ?? 0;

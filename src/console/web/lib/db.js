@@ -104,4 +104,4 @@ function finish(reader) {
   }
 }
 
-const cutOff = () => new ApiError("The answer was cut off: the connection ended before its last row.", 0);
+const cutOff = () => new ApiError("The response was truncated: the connection closed before the last row.", 0);

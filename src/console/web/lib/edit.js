@@ -104,7 +104,7 @@ export function editCell(table, row, index) {
     async run(signal) {
       if ((await change(make(), signal)) > 0) return;
       throw new Error(
-        "Nothing was written: somebody else has changed or deleted this row meanwhile. Close this to see it as it is now.",
+        "Nothing was written: another client changed or deleted this row. Close this dialog to see its current values.",
       );
     },
   });
@@ -127,7 +127,7 @@ export function insertRow(table) {
     const own = valueFields(column, undefined, update);
     own.text.rows = 1;
     const next = column.key && /^integer$/i.test(column.type) && !table.withoutRowid;
-    own.text.placeholder = column.fallback ?? (next ? "next number" : column.notNull ? "needed" : "NULL");
+    own.text.placeholder = column.fallback ?? (next ? "automatic" : column.notNull ? "needed" : "NULL");
     return { ...own, column: column.name, about: `${column.type}${column.notNull ? " NOT NULL" : ""}` };
   });
   update();
@@ -166,7 +166,7 @@ export function deleteRows(table, rows) {
       const deleted = await change(sql, signal);
       if (deleted < rows.length)
         throw new Error(
-          `${deleted} of ${rows.length} were deleted: somebody else has changed or deleted the others meanwhile. Close this to see them as they are now.`,
+          `${deleted} of ${rows.length} were deleted: another client changed or deleted the others. Close this dialog to see their current values.`,
         );
     },
   });

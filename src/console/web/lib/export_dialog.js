@@ -34,7 +34,7 @@ export function exportTable(table, shown) {
     body: [
       el("label", { class: "field" }, el("span", { text: "Format" }), format),
       about,
-      shown.filters.length > 0 && el("label", { class: "check" }, filtered, "Only the rows that pass the filters"),
+      shown.filters.length > 0 && el("label", { class: "check" }, filtered, "Only rows that match the filters"),
       table.kind === "virtual" && el("p", { class: "hint", text: "The rowid and hidden columns are not exported." }),
       progress,
     ],

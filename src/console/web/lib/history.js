@@ -71,8 +71,8 @@ export function pickQuery(first) {
       );
       list.replaceChildren(...found.map((entry) => line(entry, all)));
       if (found.length > 0) return;
-      const nothing = shown === "history" ? "What you run is listed here." : "“Save” beside a query keeps it here.";
-      list.append(el("li", { class: "muted", text: all.length > 0 ? "Nothing found." : nothing }));
+      const nothing = shown === "history" ? "Queries that you run appear here." : "Queries that you save appear here.";
+      list.append(el("li", { class: "muted", text: all.length > 0 ? "No matches." : nothing }));
     };
     const line = (/** @type {Entry} */ entry, /** @type {Entry[]} */ all) => {
       const forget = () => {
@@ -97,7 +97,7 @@ export function pickQuery(first) {
           el("code", { text: entry.text.slice(0, 500) }),
           el("small", { class: "muted", text: about.filter(Boolean).join(" · ") }),
         ),
-        el("button", { type: "button", class: "plain", "aria-label": "Forget this query", text: "×", onclick: forget }),
+        el("button", { type: "button", class: "plain", "aria-label": "Delete this query", text: "×", onclick: forget }),
       );
     };
     const change = (/** @type {string} */ which) => {

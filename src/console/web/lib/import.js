@@ -56,13 +56,13 @@ export async function importFile(table) {
     field("Separator", separator),
     field("Skip lines", skip),
     field("Empty cells", nulls),
-    el("label", { class: "check" }, header, "The first row has the names"),
+    el("label", { class: "check" }, header, "The first row is a header"),
   ];
   const options = el("div", { class: "fields", hidden: true }, field("Encoding", encoding), ofCsv);
   const about = el("p", {
     class: "muted",
     role: "status",
-    text: "CSV or JSON. You see its rows before anything is written.",
+    text: "Choose a CSV or JSON file. A preview is shown before anything is written.",
   });
   const shown = el("div", { class: "scroll sheet" });
   const warnings = el("div", { class: "warnings", "aria-live": "polite" });
@@ -92,7 +92,7 @@ export async function importFile(table) {
       const target = el(
         "select",
         { "aria-label": `Column for ${source}` },
-        el("option", { text: "leave out" }),
+        el("option", { text: "skip" }),
         columns.map((column) => el("option", { text: column.name, selected: column === targets[i] })),
       );
       target.addEventListener("change", () => {
@@ -119,7 +119,7 @@ export async function importFile(table) {
       });
       if (content.warning) sheet.warnings.unshift(content.warning);
       about.className = "muted";
-      about.textContent = `${sheet.about}, ${content.encoding}: ${plural(sheet.rows.length, "row")}. The first ones:`;
+      about.textContent = `${sheet.about}, ${content.encoding}: ${plural(sheet.rows.length, "row")}. Preview:`;
       for (const one of ofCsv) one.hidden = !sheet.about.startsWith("CSV");
       targets = matchColumns(table, sheet);
       preview(sheet);
@@ -135,7 +135,7 @@ export async function importFile(table) {
     if (!chosen) return;
     if (chosen.size > kFileMax)
       return refuse(
-        `The file has ${inBytes(chosen.size)}, and the limit is ${inBytes(kFileMax)}. The shell rqlite takes files of any size: “.import” for CSV, “.read” for an export as SQL.`,
+        `The file is too large: ${inBytes(chosen.size)}, and the limit is ${inBytes(kFileMax)}. The rqlite shell has no limit: use “.import” for CSV or “.read” for SQL.`,
       );
     try {
       bytes = new Uint8Array(await chosen.arrayBuffer());

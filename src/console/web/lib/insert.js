@@ -62,9 +62,9 @@ export function warningsFor(table, sheet, targets) {
  */
 export async function insertRows(table, sheet, targets, signal) {
   const chosen = targets.flatMap((column, i) => (column ? [{ column, i }] : []));
-  if (chosen.length === 0) throw new Error("Choose a column of the table for at least one column of the file.");
+  if (chosen.length === 0) throw new Error("Map at least one column of the file to a column of the table.");
   if (new Set(chosen.map((one) => one.column)).size < chosen.length)
-    throw new Error("Two columns of the file go into the same column of the table.");
+    throw new Error("Two columns of the file are mapped to the same column of the table.");
   if (sheet.rows.length === 0) throw new Error("The file has no rows.");
   const begin = `INSERT INTO ${name(table.name)}(${chosen.map((one) => name(one.column.name)).join(", ")}) VALUES`;
   /** @type {{sql: string, first: number, last: number}[]} */

@@ -144,7 +144,7 @@ export function parse(text) {
   }
   /** @returns {never} */
   function bad() {
-    throw new SyntaxError(at >= text.length ? "the answer was cut off" : `no JSON at character ${at}`);
+    throw new SyntaxError(at >= text.length ? "the response was truncated" : `invalid JSON at character ${at}`);
   }
   /** @param {string} word @param {any} meaning */
   function constant(word, meaning) {

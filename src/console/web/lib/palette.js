@@ -27,7 +27,7 @@ export function openPalette(at_once, later) {
     "aria-controls": "palette-list",
     "aria-expanded": "true",
   });
-  const list = el("ul", { id: "palette-list", role: "listbox", "aria-label": "Places" });
+  const list = el("ul", { id: "palette-list", role: "listbox", "aria-label": "Pages and tables" });
   const dialog = el("dialog", { class: "palette", "aria-label": "Go to" }, input, list);
 
   const go = (/** @type {Target | undefined} */ target) => {

@@ -23,7 +23,9 @@ export function parameterValue(typed, what) {
   const value = read(typed, what);
   // The API takes such a text for a BLOB (docs/reference/http.md).
   if (typeof value === "string" && isTakenForBlob(value))
-    throw new Error(`${what}: choose BLOB for bytes. As a text, write it into the statement.`);
+    throw new Error(
+      `${what}: the server would read this value as bytes. Choose BLOB, or write it into the statement as a string literal.`,
+    );
   return value;
 }
 
@@ -41,12 +43,12 @@ export function read({ type, text }, what) {
     case "integer":
       return integer(trimmed, what);
     case "real":
-      if (!isNumber(trimmed)) throw new Error(`${what}: “${text}” is no number.`);
+      if (!isNumber(trimmed)) throw new Error(`${what}: “${text}” is not a number.`);
       return new Real(Number(trimmed));
     case "raw":
     case "blob": {
       const hex = trimmed.replace(/^x'(.*)'$/i, "$1").replace(/\s+/g, "");
-      if (!/^([0-9a-f]{2})*$/i.test(hex)) throw new Error(`${what}: write the bytes as hex digits, two for each.`);
+      if (!/^([0-9a-f]{2})*$/i.test(hex)) throw new Error(`${what}: enter two hex digits for each byte.`);
       return type === "raw" ? RawText.of(Bytes.fromHex(hex)) : Bytes.fromHex(hex);
     }
     case "auto":
@@ -62,9 +64,10 @@ export function read({ type, text }, what) {
 
 /** @param {string} text @param {string} what */
 function integer(text, what) {
-  if (!/^[+-]?\d+$/.test(text)) throw new Error(`${what}: “${text}” is no whole number.`);
+  if (!/^[+-]?\d+$/.test(text)) throw new Error(`${what}: “${text}” is not an integer.`);
   const number = BigInt(text.replace("+", ""));
-  if (BigInt.asIntN(64, number) !== number) throw new Error(`${what}: ${text} doesn't fit into 64 bits.`);
+  if (BigInt.asIntN(64, number) !== number)
+    throw new Error(`${what}: ${text} is outside the range of a 64-bit integer.`);
   return Number.isSafeInteger(Number(number)) ? Number(number) : number;
 }
 

@@ -21,11 +21,12 @@ function remark(text) {
     const index = text.includes("USING COVERING INDEX");
     return el("span", {
       class: index ? "badge" : "badge warn",
-      text: index ? "reads the whole index" : "reads every row",
+      text: index ? "full index scan" : "full table scan",
     });
   }
-  if (/USING AUTOMATIC/.test(text)) return el("span", { class: "badge warn", text: "builds an index each time" });
-  if (/^USE TEMP B-TREE/.test(text)) return el("span", { class: "badge", text: "sorts the rows" });
-  if (/^SEARCH /.test(text)) return el("span", { class: "badge good", text: "goes straight to the rows" });
+  if (/USING AUTOMATIC/.test(text))
+    return el("span", { class: "badge warn", text: "automatic index, built on each run" });
+  if (/^USE TEMP B-TREE/.test(text)) return el("span", { class: "badge", text: "temporary sort" });
+  if (/^SEARCH /.test(text)) return el("span", { class: "badge good", text: "index lookup" });
   return null;
 }

@@ -22,7 +22,7 @@ export function relations(tables, onpick) {
     svg(
       "path",
       { d: paths[i], class: "relation", "marker-end": "url(#arrow)" },
-      svg("title", { text: `${from.name}(${text}) refers to ${to.name}` }),
+      svg("title", { text: `${from.name}(${text}) references ${to.name}` }),
     ),
   );
   const boxes = [...places].map(([table, { x, y }]) =>

@@ -91,7 +91,7 @@ export class ResultView {
         { class: "error", role: "alert" },
         el("strong", { text: `Statement ${this.number} failed: ` }),
         error,
-        reveal && el("button", { type: "button", class: "plain", text: "Show it", onclick: reveal }),
+        reveal && el("button", { type: "button", class: "plain", text: "Show the statement", onclick: reveal }),
       ),
     );
   }
@@ -136,7 +136,7 @@ export class ResultView {
       type: "button",
       class: "plain",
       text: "Copy",
-      title: "The selected cells, or all of them",
+      title: "Copy the selected cells, or all cells",
       onclick: () => this.#grid?.copy(true),
     });
     this.buttons.replaceChildren(copy, format);

@@ -100,7 +100,7 @@ export async function scan(table, shown, { signal, onprogress, pageBytes = kPage
         }
       }
       // A key may be unique under another collation than the one that its column sorts by.
-      if (length !== total) throw new ApiError("the table's key does not put its rows in order", 409);
+      if (length !== total) throw new ApiError("the table's key does not define a unique row order", 409);
     } finally {
       await run(["ROLLBACK"], { reads: true, tx }).catch(() => {}); // else its time limit ends it
     }

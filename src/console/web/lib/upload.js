@@ -1,5 +1,5 @@
 // Uploads with progress, which `fetch` doesn't tell.
-import { ApiError, session } from "./api.js";
+import { ApiError, errorText, session } from "./api.js";
 
 /**
  * @param {string} path
@@ -20,18 +20,17 @@ export function upload(path, file, { signal, onprogress }) {
     request.addEventListener("loadend", () => signal.removeEventListener("abort", stop));
     request.addEventListener("abort", () => reject(new DOMException("aborted", "AbortError")));
     request.addEventListener("error", () =>
-      reject(new ApiError("The connection was lost before the node had answered.", 0)),
+      reject(
+        new ApiError(
+          "The connection was lost before the node responded. If you use a reverse proxy, check its limit on request size.",
+          0,
+        ),
+      ),
     );
     request.addEventListener("load", () => {
       const text = request.responseText.trim();
       if (request.status === 200) return resolve(text);
-      let why = text;
-      try {
-        why = JSON.parse(text).error ?? text;
-      } catch {
-        // A text is the reason itself.
-      }
-      reject(new ApiError(why || `The node refused (HTTP ${request.status}).`, request.status));
+      reject(new ApiError(errorText(request.status, request.getResponseHeader("Content-Type"), text), request.status));
     });
     request.send(file);
   });

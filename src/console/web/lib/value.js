@@ -99,7 +99,7 @@ export async function copyText(text, changes = null) {
     const done = document.execCommand("copy");
     area.remove();
     if (before instanceof HTMLElement) before.focus();
-    if (!done) return notify("The browser doesn't allow copying here.", "bad");
+    if (!done) return notify("The browser denied access to the clipboard.", "bad");
   }
   notify(changes ? `Copied. ${changes} Open a cell to copy it unchanged.` : "Copied", changes ? "warn" : "good");
 }

@@ -8,9 +8,10 @@ import { inBytes } from "../lib/value.js";
 
 /** @param {import("../app.js").View} view */
 export function show(view) {
-  view.root.append(download(view));
-  if (can("load")) view.root.append(restore(view));
-  if (can("status")) view.root.append(restored(view), automatic(view));
+  if (can("backup")) view.root.append(download(view));
+  if (can("load") && can("ui")) view.root.append(restore(view));
+  if (can("status") && can("ui")) view.root.append(restored(view));
+  if (can("status")) view.root.append(automatic(view));
 }
 
 /** @param {string} title @param {...import("../lib/el.js").Child | import("../lib/el.js").Child[]} content */
@@ -49,8 +50,8 @@ function download(view) {
     "select",
     {},
     el("option", { value: "", text: "SQLite file" }),
-    el("option", { value: "vacuum", text: "SQLite file without free pages" }),
-    el("option", { value: "sql", text: "SQL text" }),
+    el("option", { value: "vacuum", text: "SQLite file, vacuumed" }),
+    el("option", { value: "sql", text: "SQL dump" }),
   );
   const tables = el("input", {
     type: "text",
@@ -82,7 +83,7 @@ function download(view) {
     if (local.checked) query.set("noleader", "");
     const stop = new AbortController();
     state.whenCancelled(() => stop.abort());
-    state.say("The node prepares the file…");
+    state.say("Preparing the backup…");
     begin.disabled = true;
     try {
       const answer = await api.request(`../db/backup?${query}`, {
@@ -119,23 +120,23 @@ function download(view) {
       );
       notify(`${inBytes(size)} downloaded`);
     } catch (error) {
-      if (!isAbort(error)) notify(`No backup was made: ${inWords(error)}`, "bad");
+      if (!isAbort(error)) notify(`The backup failed: ${inWords(error)}`, "bad");
     }
     state.hide();
     begin.disabled = false;
   });
   return panel(
     "Download",
-    el("p", { class: "muted", text: "The whole database as it is at one moment, whatever is written meanwhile." }),
+    el("p", { class: "muted", text: "A consistent copy of the whole database. Writes continue during the download." }),
     el(
       "div",
       { class: "fields" },
       el("label", { class: "field" }, el("span", { text: "Format" }), format),
       tablesField,
-      el("label", { class: "check" }, packed, "Packed (gzip)"),
+      el("label", { class: "check" }, packed, "Compress (gzip)"),
       el(
         "label",
-        { class: "check", title: "Else it comes from the leader, who has the newest data" },
+        { class: "check", title: "By default the backup comes from the leader, which has the newest data" },
         local,
         "From this node",
       ),
@@ -151,7 +152,7 @@ function restore(view) {
   const drop = el(
     "div",
     { class: "drop" },
-    el("p", { text: "A SQLite file or SQL text, packed with gzip or not. Drop it here, or choose it:" }),
+    el("p", { text: "Drop a SQLite file or SQL dump here, or choose one. It may be compressed with gzip." }),
     input,
   );
   const found = el("div", { class: "stack", role: "status" });
@@ -176,7 +177,7 @@ function restore(view) {
     if (!file) return;
     if (file.size === 0) return refuse(`${file.name} is empty.`);
     try {
-      const answer = JSON.parse(await send("api/check", file, "Checking", "The node looks whether the file is whole…"));
+      const answer = JSON.parse(await send("api/check", file, "Checking", "Checking the file's integrity…"));
       if (answer.error) return refuse(`${file.name} can't be restored: ${answer.error}`);
       offer(file, answer);
     } catch (error) {
@@ -194,9 +195,9 @@ function restore(view) {
   const offer = (/** @type {File} */ file, /** @type {{kind: string, tables?: number}} */ { kind, tables }) => {
     const image = kind === "sqlite";
     const about = image
-      ? `a whole SQLite database with ${tables === 1 ? "1 table" : `${tables ?? "?"} tables`}`
-      : "SQL text";
-    const action = image ? "Replace the database…" : "Run the SQL text…";
+      ? `a valid SQLite database with ${tables === 1 ? "1 table" : `${tables ?? "?"} tables`}`
+      : "a SQL script";
+    const action = image ? "Replace the database…" : "Run the SQL script…";
     found.replaceChildren(
       el("p", {}, el("strong", { text: file.name }), ` is ${about} (${inBytes(file.size)}).`),
       el("button", { type: "button", class: "danger", text: action, onclick: () => bring(file, image) }),
@@ -204,10 +205,10 @@ function restore(view) {
   };
   const bring = async (/** @type {File} */ file, /** @type {boolean} */ image) => {
     const sure = await ask({
-      title: image ? "Replace the database?" : "Run the SQL text?",
+      title: image ? "Replace the database?" : "Run the SQL script?",
       body: image
-        ? `All tables and rows of the cluster go, and those of ${file.name} take their place on all nodes. Download a backup first if you may need them.`
-        : `All statements of ${file.name} are run on the present database.`,
+        ? `The database on all nodes will be replaced with ${file.name}. Download a backup first if you may need the current data.`
+        : `All statements in ${file.name} will run against the current database.`,
       action: image ? "Replace" : "Run",
       name: image ? "replace" : "run",
       danger: true,
@@ -215,13 +216,13 @@ function restore(view) {
     if (!sure) return;
     found.replaceChildren();
     try {
-      const text = await send("../db/load", file, "Sending", "The nodes take it over…");
+      const text = await send("../db/load", file, "Uploading", "Restoring on all nodes…");
       const result = text ? JSON.parse(text) : {};
       const failed = result.error ?? result.results?.find((/** @type {any} */ one) => one.error)?.error;
       if (failed) return refuse(failed);
       found.replaceChildren(
         el("p", { class: "badge good", text: "Done" }),
-        el("p", { text: `${file.name} is ${image ? "the database now" : "loaded"}.` }),
+        el("p", { text: `${file.name} was ${image ? "restored" : "loaded"}.` }),
       );
       input.value = "";
     } catch (error) {
@@ -230,7 +231,7 @@ function restore(view) {
           class: "error",
           role: "alert",
           text: isAbort(error)
-            ? "Cancelled. If the file had already been sent it may have been taken over."
+            ? "Cancelled. If the upload was already complete, the restore may still have taken effect."
             : inWords(error),
         }),
       );
@@ -252,7 +253,7 @@ function restore(view) {
   });
   return panel(
     "Restore",
-    el("p", { class: "muted", text: "The file is checked first. Nothing is replaced before you say so." }),
+    el("p", { class: "muted", text: "The file is checked first. Nothing is replaced until you confirm." }),
     drop,
     state.element,
     found,
@@ -261,7 +262,7 @@ function restore(view) {
 
 /** What became of the last restores, whoever asked for them: of this page, of the API, of -auto-restore. @param {import("../app.js").View} view */
 function restored(view) {
-  const list = el("ul", { class: "parts", "aria-label": "Last restores" });
+  const list = el("ul", { class: "parts", "aria-label": "Recent restores" });
   const update = async () => {
     const { events } = await api.get("api/events", { signal: view.signal });
     const found = /** @type {import("../lib/live.js").LogEvent[]} */ (events)
@@ -287,7 +288,7 @@ function restored(view) {
   look();
   const timer = setInterval(() => document.hidden || look(), 5000);
   view.signal.addEventListener("abort", () => clearInterval(timer));
-  return panel("Last restores", list);
+  return panel("Recent restores", list);
 }
 
 /** @param {import("../app.js").View} view */
@@ -301,7 +302,7 @@ function automatic(view) {
         el(
           "p",
           { class: "muted" },
-          "Off. The flag ",
+          "Disabled. The flag ",
           el("code", { text: "-auto-backup FILE" }),
           " saves the database to S3, Google Cloud Storage, Azure or a directory whenever it has changed.",
         ),
@@ -312,19 +313,19 @@ function automatic(view) {
       text && !text.startsWith("0001") ? new Date(text).toLocaleString() : "not yet";
     const pairs = [
       [
-        "Where to",
+        "Destination",
         typeof state.upload_destination === "string"
           ? state.upload_destination
           : JSON.stringify(state.upload_destination),
       ],
-      ["How often", String(state.upload_interval ?? "")],
-      ["Newest data were saved", time(state.last_success_time)],
+      ["Interval", String(state.upload_interval ?? "")],
+      ["Last success", time(state.last_success_time)],
       [
         "Last upload",
         `${time(state.last_upload_time)}${state.last_upload_bytes ? `, ${inBytes(Number(state.last_upload_bytes))}` : ""}`,
       ],
       state.under_way && [
-        "Under way",
+        "In progress",
         `${inBytes(Number(state.under_way.bytes))} of ${inBytes(Number(state.under_way.of))}`,
       ],
       state.error && ["Last error", String(state.error)],

@@ -27,7 +27,7 @@ export function show(view) {
   const badge = el("span", { class: "badge big", text: "…" });
   const quorumLine = el("span", { class: "quorum" });
   const stalled = el("a", { href: "#/queries", text: "Show the statement", hidden: true });
-  const storyLine = el("p", { class: "story", text: "Asking the nodes…" });
+  const storyLine = el("p", { class: "story", text: "Contacting the nodes…" });
   const stage = el("div", { class: "stage" }, picture.root);
   stage.style.minHeight = `${heightFor(3)}px`;
   const join = el("code");
@@ -35,7 +35,7 @@ export function show(view) {
     "div",
     { class: "alone", hidden: true },
     el("p", {
-      text: "This node is alone. Three nodes go on when one of them fails. Start two more, HOST being their machine:",
+      text: "This is a single-node cluster. Three nodes tolerate the failure of one. To add a node, run this on another machine, with its address as HOST:",
     }),
     join,
   );
@@ -48,7 +48,7 @@ export function show(view) {
   const logLegend = el(
     "p",
     { class: "legend" },
-    el("span", { text: "Logs, newest entries:" }),
+    el("span", { text: "Raft logs, newest entries:" }),
     ...["applied", "committed", "waiting", "compacted"].map((part) =>
       el(
         "span",
@@ -60,7 +60,7 @@ export function show(view) {
       ),
     ),
   );
-  const events = el("ol", { class: "events", tabIndex: 0, "aria-label": "Newest events" });
+  const events = el("ol", { class: "events", tabIndex: 0, "aria-label": "Recent events" });
   const noEvents = el("p", { class: "muted", text: "Elections, joins and snapshots appear here as they happen." });
   const timeline = new TimeLine((at) => {
     looking = at;
@@ -72,11 +72,11 @@ export function show(view) {
     el(
       "div",
       { class: "live" },
-      el("section", { class: "panel", "aria-label": "Live picture" }, stage, alone, legend, logLegend, timeline.root),
+      el("section", { class: "panel", "aria-label": "Live diagram" }, stage, alone, legend, logLegend, timeline.root),
       el(
         "section",
         { class: "panel happened", "aria-label": "Events" },
-        el("header", {}, el("h2", { text: "What happened" })),
+        el("header", {}, el("h2", { text: "Recent events" })),
         noEvents,
         events,
       ),
@@ -136,10 +136,10 @@ export function show(view) {
     setText(badge, "No contact");
     setText(
       quorumLine,
-      `This node hasn't answered for ${duration(Date.now() - silent)}. The picture shows what it said last.`,
+      `This node has not responded for ${duration(Date.now() - silent)}. The diagram shows the last known state.`,
     );
     storyLine.replaceChildren(
-      "Look from another node: ",
+      "Open the console of another node: ",
       ...others.flatMap((node) => [el("a", { href: `${node.api}/console/`, text: node.id }), " "]),
     );
   }, 1000);

@@ -80,7 +80,7 @@ function listTables(view, tables) {
         );
       }),
     );
-    if (found.length === 0) list.append(el("li", { class: "muted", text: "No table has that in its name." }));
+    if (found.length === 0) list.append(el("li", { class: "muted", text: "No table matches." }));
   };
   search.addEventListener("input", draw);
   draw();
@@ -126,25 +126,25 @@ class DataPage {
     live.addEventListener("change", () => this.#follow(live));
     view.actions.append(
       jump,
-      el("label", { class: "check", title: "Shows changes as they are made" }, live, "Live"),
+      el("label", { class: "check", title: "Refresh when rows change" }, live, "Live"),
       el("a", {
         class: "button",
         text: "Query",
-        title: "As a statement on the page Query",
+        title: "Open as a statement on the Query page",
         onclick: () => this.#toQuery(),
         href: "#/query",
       }),
-      button("Export", "All rows as a file", () => exportTable(table, this.shown)),
+      button("Export", "Save the rows to a file", () => exportTable(table, this.shown)),
     );
     if (writes) {
       view.actions.append(
-        button("Import", "Rows out of a CSV or JSON file", async () => (await importFile(table)) && this.load()),
+        button("Import", "Insert rows from a CSV or JSON file", async () => (await importFile(table)) && this.load()),
         button("Insert row", "", async () => (await insertRow(table)) && this.load()),
       );
     }
 
     this.filters = el("div", { class: "filters" });
-    this.delete = button("Delete row", "The selected rows", () => this.#delete());
+    this.delete = button("Delete row", "Delete the selected rows", () => this.#delete());
     this.delete.classList.add("danger");
     this.delete.hidden = !writes;
     this.range = el("span", { class: "muted", role: "status" });
@@ -195,7 +195,7 @@ class DataPage {
       ),
     );
     if (table.kind === "view")
-      view.root.append(el("p", { class: "muted", text: "A view: its rows are changed in the tables that it reads." }));
+      view.root.append(el("p", { class: "muted", text: "This is a view. Edit its rows in the underlying tables." }));
     this.#drawFilters();
   }
 
@@ -260,7 +260,7 @@ class DataPage {
         : Math.max(total - position.rows - rows.length, 0);
     const count = (/** @type {number} */ n) => n.toLocaleString("en");
     if (rows.length === 0)
-      this.range.textContent = this.shown.filters.length > 0 ? "No row passes the filters." : "No rows yet.";
+      this.range.textContent = this.shown.filters.length > 0 ? "No rows match the filters." : "No rows yet.";
     else if (before === null)
       this.range.textContent = `${count(position.rows + rows.length)} to ${count(position.rows + 1)} from the end`;
     else
@@ -363,7 +363,7 @@ class DataPage {
     );
     const test = el(
       "select",
-      { "aria-label": "Test" },
+      { "aria-label": "Operator" },
       ...Object.entries(kTests).map(([value, text]) => el("option", { value, text })),
     );
     test.value = "~";
@@ -468,7 +468,7 @@ class DataPage {
           if (!signal.aborted) await this.#reload();
         }, 250);
       }
-      throw new Error("The connection has ended: switch “Live” on again.");
+      throw new Error("The connection was closed. Enable “Live” again to reconnect.");
     } catch (error) {
       if (isAbort(error)) return;
       // There is no change stream without -watch (503), nor for a view or a virtual table (400): poll instead.

@@ -32,7 +32,7 @@ export async function show(view) {
     el(
       "table",
       { class: "event-table" },
-      el("thead", {}, el("tr", {}, ...["Time", "Node", "Kind", "What"].map((title) => el("th", { text: title })))),
+      el("thead", {}, el("tr", {}, ...["Time", "Node", "Kind", "Event"].map((title) => el("th", { text: title })))),
       rows,
     ),
   );
@@ -68,8 +68,8 @@ export async function show(view) {
     more.textContent = `The newest ${count(kShown)} of ${count(found.length)}.`;
     if (nothing.lastElementChild) {
       nothing.lastElementChild.textContent = all.length
-        ? "Nothing matches."
-        : "Nothing has happened since the nodes started. Elections, joins, snapshots, backups and errors are listed here.";
+        ? "No matches."
+        : "No events since the nodes started. Elections, joins, snapshots, backups and errors are listed here.";
     }
   }
 

@@ -39,37 +39,37 @@ const quantiles = (of) => ({
 
 /** @type {Metric[]} */
 const kMetrics = [
-  { title: "Writes a second", format: short, series: [["writes", (node) => node.writes]] },
+  { title: "Writes per second", format: short, series: [["writes", (node) => node.writes]] },
   {
-    title: "Reads a second",
+    title: "Reads per second",
     format: short,
     series: ["weak", "none", "linearizable", "strong", "auto"].map((level) => [level, (node) => node.reads?.[level]]),
     all: ["all levels", (node) => node.reads && Object.values(node.reads).reduce((a, b) => a + b, 0)],
   },
-  { title: "Errors a second", format: short, whole: true, series: [["errors", (node) => node.errors]] },
+  { title: "Errors per second", format: short, whole: true, series: [["errors", (node) => node.errors]] },
   { title: "Write latency", format: us, ...quantiles((node) => node.write_us) },
   { title: "Read latency", format: us, ...quantiles((node) => node.read_us) },
-  { title: "Commit by a majority", format: us, ...quantiles((node) => node.commit_us) },
-  { title: "Disk sync", format: us, ...quantiles((node) => node.fsync_us) },
-  { title: "Entries behind the leader", format: short, whole: true, series: [["behind", (node) => node.lag]] },
-  { title: "Writes that wait", format: short, whole: true, series: [["queue", (node) => node.queue]] },
+  { title: "Commit latency", format: us, ...quantiles((node) => node.commit_us) },
+  { title: "Disk sync latency", format: us, ...quantiles((node) => node.fsync_us) },
+  { title: "Replication lag (entries)", format: short, whole: true, series: [["behind", (node) => node.lag]] },
+  { title: "Pending writes", format: short, whole: true, series: [["queue", (node) => node.queue]] },
   {
-    title: "Connections of clients",
+    title: "Client connections",
     format: short,
     whole: true,
     series: [["connections", (node) => node.connections]],
   },
   { title: "Memory", format: bytes, series: [["memory", (node) => node.memory]] },
-  { title: "Processor", format: percent, series: [["of one core", (node) => node.cpu]] },
+  { title: "CPU", format: percent, series: [["of one core", (node) => node.cpu]] },
   {
     title: "Files",
     format: bytes,
     series: [
       ["database", (node) => node.db_bytes],
-      ["SQLite's WAL", (node) => node.wal_bytes],
+      ["SQLite WAL", (node) => node.wal_bytes],
       ["log", (node) => node.log_bytes],
     ],
-    all: ["SQLite's WAL", (node) => node.wal_bytes],
+    all: ["SQLite WAL", (node) => node.wal_bytes],
   },
 ];
 const kGapSeconds = 4;

@@ -60,7 +60,7 @@ export async function show(view) {
   };
   let [activity, top] = await load();
 
-  const running = new Lines("Nothing that takes longer than a moment.", (one) => cancel(one));
+  const running = new Lines("No long-running statements.", (one) => cancel(one));
   const transactions = new Lines("No transaction is open.", (one) => cancel(one));
   const uses = el("tbody");
   const since = el("p", { class: "muted" });
@@ -99,7 +99,9 @@ export async function show(view) {
       { class: "panel running", "aria-label": title },
       el("header", {}, el("h2", { text: title })),
       table(
-        [first, "Node", "User", "State", "For", ""].map((text) => el("th", { text, class: text === "For" ? "n" : "" })),
+        [first, "Node", "User", "State", "Duration", ""].map((text) =>
+          el("th", { text, class: text === "Duration" ? "n" : "" }),
+        ),
         lines.body,
       ),
     );
@@ -109,7 +111,7 @@ export async function show(view) {
       "label",
       { class: "check", title: "The queries with which the console reads schemas and rows" },
       own,
-      "Console's own",
+      "Console queries",
     ),
   );
   view.root.append(
@@ -157,12 +159,12 @@ export async function show(view) {
           el("td", {
             class: "muted",
             colSpan: 8,
-            text: all.length > 0 ? "No statement has that in its text." : "No statement has been run yet.",
+            text: all.length > 0 ? "No statement matches." : "No statement has been run yet.",
           }),
         ),
       );
     uses.replaceChildren(...rows);
-    since.textContent = top.since ? `since ${new Date(top.since).toLocaleString()}, values left out` : "";
+    since.textContent = top.since ? `since ${new Date(top.since).toLocaleString()}, without values` : "";
   };
   const cancel = async (/** @type {Running} */ one) => {
     try {

@@ -90,11 +90,9 @@ class QueryPage {
       el("button", { type: "button", text, title, onclick });
     this.all = button("Run", "Ctrl+Enter", () => this.#start("all"));
     this.all.className = "primary run";
-    this.one = button("Run statement", "The one at the cursor (Alt+Enter)", () => this.#start("one"));
-    this.explain = button("Explain", "How SQLite finds the rows of the statement at the cursor", () =>
-      this.#start("plan"),
-    );
-    this.cancel = button("Cancel", "Stop waiting for it", () => liveOf(this.current).stop?.abort());
+    this.one = button("Run statement", "Run the statement at the cursor (Alt+Enter)", () => this.#start("one"));
+    this.explain = button("Explain", "Show the query plan of the statement at the cursor", () => this.#start("plan"));
+    this.cancel = button("Cancel", "Stop waiting for the result", () => liveOf(this.current).stop?.abort());
     this.cancel.className = "danger run";
 
     this.begin = button("BEGIN", "Opens a transaction that stays open from one run to the next", () =>
@@ -104,9 +102,9 @@ class QueryPage {
     this.heldTime = el("span", { class: "muted" });
 
     view.actions.append(
-      button("History", "What was run in this browser", () => this.#pick("history")),
-      button("Saved", "Queries with a name", () => this.#pick("saved")),
-      button("Save", "Keep this query under a name", () => this.#save()),
+      button("History", "Queries run in this browser", () => this.#pick("history")),
+      button("Saved", "Queries saved in this browser", () => this.#pick("saved")),
+      button("Save", "Save this query", () => this.#save()),
     );
     const fresh = el("button", {
       type: "button",
@@ -193,7 +191,7 @@ class QueryPage {
         "aria-selected": String(selected),
         tabIndex: selected ? 0 : -1,
         text: title,
-        title: "Delete closes it",
+        title: "Press Delete to close this tab",
         onclick: () => this.#open(tab),
       });
       button.addEventListener("keydown", (event) => {
@@ -245,7 +243,7 @@ class QueryPage {
       ...all.map((name) => {
         const value = this.current.parameters[name] ?? { type: "auto", text: "" };
         this.current.parameters[name] = value;
-        const label = /^\d/.test(name) ? `? number ${name}` : `:${name}`;
+        const label = /^\d/.test(name) ? `Parameter ${name}` : `:${name}`;
         const text = el("input", { type: "text", value: value.text, "aria-label": label, spellcheck: false });
         const type = el(
           "select",
@@ -288,7 +286,7 @@ class QueryPage {
     const { length } = split(script.text);
     if (length === 0) return notify("There is no statement to run.", "bad");
     if (length > kStatements)
-      return notify(`${length} statements are too many here: load the file on the page Backup.`, "bad");
+      return notify(`${length} statements are too many for the Query page. Load the file on the Backup page.`, "bad");
     if (what === "plan") await this.#plan(tab, script).catch((error) => notify(inWords(error), "bad"));
     else await this.#run(tab, script);
   }
@@ -343,7 +341,7 @@ class QueryPage {
         ? inWords(error)
         : statements.every((one) => reads(one.text))
           ? "Cancelled."
-          : "Cancelled. But a write that has begun keeps running: check whether it was done, or stop it on the Queries page.";
+          : "Cancelled. A write that has already started keeps running: check whether it took effect, or cancel it on the Queries page.";
       output.replaceChildren(el("p", { class: "error", role: "alert", text }));
     }
     clearInterval(ticking);
@@ -367,7 +365,8 @@ class QueryPage {
     if (split(text).every((one) => reads(one.text)))
       asked.again = (more) => session.repeat(statement, { ...options, ...more, transaction: false, maxRows: 0 });
     if (!stateless && changesSetting(result))
-      asked.note = "A setting holds only for this tab, until the page is reloaded. Other tabs and clients keep theirs.";
+      asked.note =
+        "The setting applies only to this tab, until the page is reloaded. Other tabs and clients are not affected.";
     return asked;
   }
 
@@ -400,7 +399,7 @@ class QueryPage {
           text: "It is unknown how much of the last run took effect. If it had a COMMIT, send that again to find out.",
         }),
         end("COMMIT", "Commits the transaction, or reports that it has ended", ""),
-        end("ROLLBACK", "Ends it, unless it is committed already", ""),
+        end("ROLLBACK", "Rolls the transaction back, unless it is already committed", ""),
       );
       return;
     }
@@ -408,7 +407,7 @@ class QueryPage {
       this.held.replaceChildren(
         el("span", { class: "badge bad", text: "Transaction aborted" }),
         el("span", { text: session.reason }),
-        end("ROLLBACK", "Ends it, so that this tab runs statements again", "primary"),
+        end("ROLLBACK", "Ends the transaction, so that this tab can run statements again", "primary"),
       );
       return;
     }
@@ -416,11 +415,11 @@ class QueryPage {
     this.held.replaceChildren(
       el("span", { class: "badge warn", text: "Transaction open" }),
       this.heldTime,
-      end("COMMIT", "All of it takes effect", "primary"),
-      end("ROLLBACK", "Nothing of it takes effect", ""),
+      end("COMMIT", "Commits the transaction", "primary"),
+      end("ROLLBACK", "Discards the transaction's changes", ""),
       el("span", {
         class: "muted",
-        text: "What you run here is part of it. Others see it after COMMIT, and may have to wait.",
+        text: "Statements in this tab run in the transaction. Other clients see the changes after COMMIT, and other writers may have to wait.",
       }),
     );
   }
@@ -456,7 +455,7 @@ class QueryPage {
       const nothing =
         result.error === undefined &&
         result.rows.length === 0 &&
-        el("p", { class: "muted", text: "SQLite has nothing to look for in this statement." });
+        el("p", { class: "muted", text: "This statement has no query plan." });
       output.append(
         el(
           "section",
@@ -488,7 +487,9 @@ class QueryPage {
     this.#drawTransaction();
     const hint = el("div", { class: "state" });
     hint.append(
-      el("p", { text: "Results appear here. Ctrl+Enter runs the whole text, Alt+Enter the statement at the cursor." }),
+      el("p", {
+        text: "Results appear here. Ctrl+Enter runs the whole script, Alt+Enter the statement at the cursor.",
+      }),
     );
     this.output.replaceChildren(own.output ?? hint);
   }
@@ -504,12 +505,12 @@ class QueryPage {
     if (!text.trim()) return notify("There is nothing to save.", "bad");
     const name = el("input", { type: "text", required: true, maxLength: 100 });
     const run = async () => {
-      if (!name.value.trim()) throw new Error("Give it a name.");
-      if (!saveQuery(name.value.trim(), text)) throw new Error("The browser has no room for it.");
+      if (!name.value.trim()) throw new Error("Enter a name.");
+      if (!saveQuery(name.value.trim(), text)) throw new Error("The browser's storage is full or disabled.");
     };
     const body = [
       el("label", { class: "field" }, el("span", { text: "Name" }), name),
-      el("p", { class: "muted", text: "It is kept in this browser." }),
+      el("p", { class: "muted", text: "The query is stored in this browser." }),
     ];
     if (await ask({ title: "Save the query", body, action: "Save", run })) notify("Saved");
   }
@@ -532,7 +533,7 @@ class Options {
       class: "short",
       value: saved.freshness,
       placeholder: "any age",
-      title: "Refuse data that are older, as 1s or 500ms",
+      title: "Maximum staleness, such as 1s or 500ms",
     });
     this.rows = select(saved.rows, { 1000: "1,000", 10000: "10,000", 100000: "100,000", 0: "all" });
     this.limit = select(saved.limit, { "5s": "5 s", "30s": "30 s", "5m": "5 min", "": "none" });
@@ -551,9 +552,9 @@ class Options {
           "label",
           { class: "check", title: "All statements take effect, or none" },
           this.transaction,
-          "One transaction",
+          "Single transaction",
         ),
-      field("Level", this.level),
+      field("Consistency", this.level),
       age,
       field("Rows", this.rows),
       field("Time limit", this.limit),
@@ -599,7 +600,7 @@ function select(value, choices) {
 function parametersFor(tab, { offset }) {
   const before = parametersOf(tab.text.slice(0, offset ?? 0)).positional;
   return (/** @type {string | number} */ name) => {
-    const [key, label] = typeof name === "number" ? [before + name, `? number ${before + name}`] : [name, `:${name}`];
+    const [key, label] = typeof name === "number" ? [before + name, `Parameter ${before + name}`] : [name, `:${name}`];
     return parameterValue(tab.parameters[key] ?? { type: "null", text: "" }, label);
   };
 }

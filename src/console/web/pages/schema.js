@@ -51,7 +51,12 @@ class SchemaPage {
     });
     view.actions.append(
       this.search,
-      el("label", { class: "check", title: "Tables of SQLite and its modules" }, this.internal, "Internal"),
+      el(
+        "label",
+        { class: "check", title: "Show the internal tables of SQLite and its modules" },
+        this.internal,
+        "Internal",
+      ),
       sizes,
       count,
     );
@@ -68,7 +73,7 @@ class SchemaPage {
     const made = await createTable(this.tables);
     if (made === null) return;
     this.open.add(made);
-    notify(`${made} is there`);
+    notify(`${made} was created`);
     await this.reload().catch((error) => notify(inWords(error), "bad"));
   }
 
@@ -133,7 +138,7 @@ class SchemaPage {
         {},
         el("strong", { text: table.name, dir: "auto" }),
         marks.map((mark) => mark && el("span", { class: "badge", text: mark })),
-        table.error && el("span", { class: "badge bad", text: "doesn't work" }),
+        table.error && el("span", { class: "badge bad", text: "invalid" }),
         hints.length > 0 &&
           el("span", { class: "badge warn", text: hints.length === 1 ? "1 hint" : `${hints.length} hints` }),
         el("span", { class: "muted", text: facts.join(" · ") }),
@@ -184,7 +189,7 @@ class SchemaPage {
     const head = el(
       "tr",
       {},
-      ["Column", "Type", "Rules", "Default"].map((text) => el("th", { text })),
+      ["Column", "Type", "Constraints", "Default"].map((text) => el("th", { text })),
     );
     const query = (/** @type {string} */ sql, /** @type {string} */ text) =>
       el("a", { class: "button", text, href: `#/query?${new URLSearchParams({ sql })}` });
@@ -199,7 +204,7 @@ class SchemaPage {
           writes &&
             hint.sql && [
               " ",
-              el("a", { href: `#/query?${new URLSearchParams({ sql: hint.sql })}`, text: "Write the statement" }),
+              el("a", { href: `#/query?${new URLSearchParams({ sql: hint.sql })}`, text: "Open the statement" }),
             ],
         ),
       ),
@@ -223,7 +228,7 @@ class SchemaPage {
         })),
       ),
       table.sql &&
-        el("pre", { class: "statement", tabIndex: 0, "aria-label": `How ${table.name} was made`, text: table.sql }),
+        el("pre", { class: "statement", tabIndex: 0, "aria-label": `Definition of ${table.name}`, text: table.sql }),
       el(
         "div",
         { class: "toolbar" },
@@ -288,7 +293,9 @@ class SchemaPage {
   async #drop(kind, what) {
     const sql = `DROP ${kind.toUpperCase()} ${name(what)};`;
     const body = [
-      kind === "table" ? "All its rows, indexes and triggers go with it, on all nodes." : "It goes on all nodes.",
+      kind === "table"
+        ? "Its rows, indexes and triggers will be deleted on all nodes."
+        : "It will be dropped on all nodes.",
       el("pre", { class: "statement", text: sql }),
     ];
     const done = await ask({
@@ -303,7 +310,7 @@ class SchemaPage {
       },
     });
     if (!done) return;
-    notify(`${what} is gone`);
+    notify(`${what} was dropped`);
     await this.reload().catch((error) => notify(inWords(error), "bad"));
   }
 
@@ -360,7 +367,7 @@ function hintsFor(table) {
   const missing = table.foreignKeys
     .filter((one) => !all.some((list) => begins(list, one.from)))
     .map((one) => ({
-      text: `No index begins with ${one.from.join(", ")}: each DELETE in ${one.table} reads all rows of this table.`,
+      text: `No index begins with ${one.from.join(", ")}: each DELETE in ${one.table} scans this whole table.`,
       sql: `CREATE INDEX ${name(`${table.name}_${one.from.join("_")}`)} ON ${name(table.name)}(${one.from.map(name).join(", ")});`,
     }));
   const needless = table.indexes
@@ -375,7 +382,7 @@ function hintsFor(table) {
       ),
     )
     .map((index) => ({
-      text: `${index.name} is the beginning of another index, which does its work as well.`,
+      text: `${index.name} is redundant: its columns are a prefix of another index.`,
       sql: `DROP INDEX ${name(index.name)};`,
     }));
   return [...missing, ...needless];

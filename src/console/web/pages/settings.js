@@ -1,6 +1,6 @@
 // How this node was started and what it is: flags, versions, certificates, extensions, users; and all that /status,
 // /nodes and /debug/vars say, to be searched.
-import { api, session } from "../lib/api.js";
+import { api, can, session } from "../lib/api.js";
 import { notify } from "../lib/dialog.js";
 import { el } from "../lib/el.js";
 import { clock, count, duration } from "../lib/format.js";
@@ -27,18 +27,19 @@ export async function show(view) {
     get(kSources.vars),
     /** @type {Promise<Settings>} */ (get("api/settings")),
   ]);
-  view.actions.append(
-    el("a", { class: "button", href: "api/support", download: "" }, icon("backup"), "Support bundle of all nodes"),
-  );
+  if (can("ui"))
+    view.actions.append(
+      el("a", { class: "button", href: "api/support", download: "" }, icon("backup"), "Download support bundle"),
+    );
   view.root.append(
     el(
       "div",
       { class: "settings" },
       panel("This node", facts(status)),
-      panel("Flags", flags(vars.cmdline ?? [])),
+      panel("Command-line flags", flags(vars.cmdline ?? [], status.store?.dir ?? "")),
       panel("Certificates", certificates(settings.certificates)),
       panel("Users", users(settings.users)),
-      panel("Extensions of SQLite", extensions(status.extensions)),
+      panel("SQLite extensions", extensions(status.extensions)),
     ),
     everything(view, { status, nodes, vars }),
   );
@@ -75,14 +76,17 @@ function facts(status) {
     ["SQLite", status.store?.sqlite3?.version ?? "–"],
     [
       "Machine",
-      `${status.os?.hostname}, ${status.runtime?.GOOS} ${status.runtime?.GOARCH}, ${status.runtime?.num_cpu} processors`,
+      `${status.os?.hostname}, ${status.runtime?.GOOS} ${status.runtime?.GOARCH}, ${status.runtime?.num_cpu} CPUs`,
     ],
     ["Data directory", el("code", { text: status.store?.dir })],
   ]);
 }
 
-/** @param {string[]} line  the words that the process was started with; secrets are left out already */
-function flags(line) {
+/** @param {string[]} line  the process's arguments, without secrets @param {string} dir  the data directory */
+function flags(line, dir) {
+  const lastPart = (/** @type {string} */ path) => path.replace(/\/+$/, "").split("/").pop();
+  const endsWithDir =
+    !/^--?data-dir$/.test(line.at(-2) ?? "") && [lastPart(dir), "."].includes(lastPart(line.at(-1) ?? ""));
   /** @type {[string, string][]} */
   const rows = [];
   for (let i = 1; i < line.length; i++) {
@@ -91,18 +95,21 @@ function flags(line) {
     const [name, value] = word.split(/=(.*)/s);
     const next = line[i + 1];
     if (value !== undefined) rows.push([name, value]);
-    // The last word is the data directory, never a value.
-    else if (next !== undefined && !next.startsWith("-") && i + 2 < line.length) rows.push([name, line[++i]]);
+    else if (next !== undefined && !next.startsWith("-") && (i + 2 < line.length || !endsWithDir))
+      rows.push([name, line[++i]]);
     else rows.push([name, "on"]);
   }
-  if (!rows.length) return el("p", { class: "muted", text: "None: this node runs with the defaults." });
+  if (!rows.length)
+    return el("p", {
+      class: "muted",
+      text: "None. Settings from the environment or a configuration file are not shown here.",
+    });
   return pairs(rows.map(([name, value]) => [name.replace(/^--?/, "-"), el("code", { text: value })]));
 }
 
 /** @param {Certificate[]} all */
 function certificates(all) {
-  if (!all.length)
-    return el("p", { class: "muted", text: "None: neither clients nor nodes talk to this node encrypted." });
+  if (!all.length) return el("p", { class: "muted", text: "None: TLS is disabled for clients and between nodes." });
   return pairs(
     all.map((one) => {
       const days = one.not_after === undefined ? 0 : (one.not_after - Date.now()) / 86_400_000;
@@ -131,19 +138,13 @@ function users(all) {
       "p",
       {},
       el("span", { class: "badge warn", text: "Open" }),
-      " There are no users: whoever reaches this node may do everything. The flag ",
+      " Authentication is disabled: every client has full access. The flag ",
       el("code", { text: "-auth" }),
-      " names a file of users.",
+      " enables it.",
     );
   }
   if (!all)
-    return el(
-      "p",
-      { class: "muted" },
-      "Who else may log in is seen with the permission ",
-      el("code", { text: "all" }),
-      ".",
-    );
+    return el("p", { class: "muted" }, "Listing the users requires the permission ", el("code", { text: "all" }), ".");
   return pairs(
     all.map((user) => [
       user.name === "*" ? "everybody" : user.name,
@@ -155,10 +156,12 @@ function users(all) {
 /** @param {{names?: string[], next?: string[]} | undefined} known */
 function extensions(known) {
   const names = known?.names ?? [];
-  const next = known?.next ? el("p", { text: `When all nodes have them: ${known.next.join(", ") || "none"}.` }) : null;
+  const next = known?.next
+    ? el("p", { text: `Pending until all nodes have them: ${known.next.join(", ") || "none"}.` })
+    : null;
   const now = names.length
     ? el("p", {}, el("span", { class: "badges" }, ...names.map((text) => el("span", { class: "badge", text }))))
-    : el("p", { class: "muted" }, "None. The flag ", el("code", { text: "-extensions-path" }), " loads some.");
+    : el("p", { class: "muted" }, "None. The flag ", el("code", { text: "-extensions-path" }), " loads extensions.");
   return el("div", {}, now, next);
 }
 
@@ -201,7 +204,7 @@ function everything(view, answers) {
     );
     found.textContent =
       all.length === 0
-        ? "Nothing matches."
+        ? "No matches."
         : all.length > kRowsMax
           ? `The first ${count(kRowsMax)} of ${count(all.length)}.`
           : "";
@@ -218,14 +221,14 @@ function everything(view, answers) {
       await navigator.clipboard.writeText(JSON.stringify(answers[source.value], null, 2));
       notify("Copied.");
     } catch {
-      notify("The browser doesn't let this page copy: that needs HTTPS or localhost.", "bad");
+      notify("The browser allows access to the clipboard only over HTTPS or on localhost.", "bad");
     }
   });
   draw();
   return el(
     "section",
-    { class: "panel", "aria-label": "Everything this node says" },
-    el("header", {}, el("h2", { text: "Everything this node says" }), source, search, copy),
+    { class: "panel", "aria-label": "Full node status" },
+    el("header", {}, el("h2", { text: "Full node status" }), source, search, copy),
     el("div", { class: "scroll raw", tabindex: 0 }, el("table", { class: "pairs" }, rows), found),
   );
 }

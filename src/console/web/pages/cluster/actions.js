@@ -16,7 +16,7 @@ export function actionsOf(node, state) {
   const items = [];
   const leads = node.id === state.leader;
   if (can("leader-ops") && node.voter && node.role !== "down" && state.nodes.length > 1) {
-    if (leads) items.push({ text: "Hand over leadership…", run: () => transfer(node, null) });
+    if (leads) items.push({ text: "Transfer leadership…", run: () => transfer(node, null) });
     else if (state.leader) items.push({ text: "Make it the leader…", run: () => transfer(node, node.id) });
   }
   // Snapshots are a node's own business: only the one that serves this page takes the order.
@@ -33,13 +33,13 @@ export function actionsOf(node, state) {
 /** @param {NodeState} node @param {string | null} to */
 async function transfer(node, to) {
   const done = await ask({
-    title: to ? `Make ${node.id} the leader?` : `Let another node than ${node.id} lead?`,
-    body: el("p", { text: "Writes wait for a moment while the leadership changes hands. Nothing is lost." }),
-    action: to ? "Make it the leader" : "Hand over",
+    title: to ? `Make ${node.id} the leader?` : `Transfer leadership away from ${node.id}?`,
+    body: el("p", { text: "Writes pause briefly during the leadership transfer. No data is lost." }),
+    action: to ? "Make it the leader" : "Transfer",
     name: node.id,
     run: (signal) => api.post("../leader?wait", to ? { id: to } : undefined, { signal }),
   });
-  if (done) notify(to ? `${node.id} was asked to lead.` : `${node.id} handed over.`);
+  if (done) notify(to ? `Leadership transfer to ${node.id} requested.` : `${node.id} transferred leadership.`);
 }
 
 /** @param {NodeState} node */
@@ -47,7 +47,7 @@ async function snapshot(node) {
   let answer = 0;
   const done = await ask({
     title: `Take a snapshot on ${node.id}?`,
-    body: el("p", { text: "The log is shortened: entries that the database on disk already holds are dropped." }),
+    body: el("p", { text: "This compacts the Raft log by removing entries that are already in the database file." }),
     action: "Take a snapshot",
     name: node.id,
     run: async (signal) => {
@@ -56,7 +56,7 @@ async function snapshot(node) {
   });
   if (done)
     notify(
-      answer === 204 ? `Nothing is new since the last snapshot of ${node.id}.` : `${node.id} has taken a snapshot.`,
+      answer === 204 ? `${node.id} has no new entries since its last snapshot.` : `${node.id} has taken a snapshot.`,
     );
 }
 
@@ -66,7 +66,7 @@ async function reap(node) {
   let answer = {};
   const done = await ask({
     title: `Reap old snapshots on ${node.id}?`,
-    body: el("p", { text: "Snapshots that a newer one replaces are deleted." }),
+    body: el("p", { text: "This deletes snapshots that a newer one has superseded." }),
     action: "Reap",
     name: node.id,
     run: async (signal) => {
@@ -76,9 +76,7 @@ async function reap(node) {
   const number = answer?.snapshots_reaped ?? 0;
   if (done)
     notify(
-      number
-        ? `${plural(number, "snapshot")} deleted on ${node.id}.`
-        : `${node.id} keeps no old snapshots: there was nothing to reap.`,
+      number ? `${plural(number, "snapshot")} deleted on ${node.id}.` : `${node.id} has no old snapshots to reap.`,
     );
 }
 
@@ -89,7 +87,7 @@ async function remove(node, state) {
   const done = await ask({
     title: `Remove ${node.id} from the cluster?`,
     body: [
-      el("p", { text: `It gets no more data and has no vote. What is in its data directory stays there.` }),
+      el("p", { text: `The node will no longer receive data or vote. Its data directory is not deleted.` }),
       node.voter &&
         el("p", {
           text: `${plural(left, "voter")} will be left: the cluster then tolerates ${spare > 0 ? plural(spare, "failure") : "no failure"}.`,

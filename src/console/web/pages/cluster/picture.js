@@ -340,7 +340,7 @@ function drawNode(at) {
     const cut = node.id.length > letters ? `${node.id.slice(0, letters - 1)}…` : node.id;
     setText(name, cut);
     setText(title, `${node.id}: ${roleWord(node)}${node.error ? ` (${node.error})` : ""}`);
-    const vote = votes && node.voted_for && state_ !== "down" ? `, voted ${node.voted_for}` : "";
+    const vote = votes && node.voted_for && state_ !== "down" ? `, voted for ${node.voted_for}` : "";
     setText(role, `${roleWord(node)}${node.term === undefined ? "" : ` · term ${count(node.term)}`}${vote}`);
     let text = "";
     if (node.id === state.leader) text = node.last === undefined ? "" : plural(node.last, "entry", "entries");

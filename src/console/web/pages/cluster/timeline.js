@@ -29,7 +29,7 @@ export class TimeLine {
   #live = el("button", { type: "button", text: "Live", disabled: true });
   #play = el(
     "button",
-    { type: "button", class: "plain", "aria-label": "Play", title: "Play, four times as fast" },
+    { type: "button", class: "plain", "aria-label": "Play", title: "Play at 4× speed" },
     icon("play"),
   );
   /** @type {ReturnType<typeof setInterval> | undefined} */

@@ -22,7 +22,7 @@ export function health(node) {
 
 /** The role as people say it. @param {NodeState} node */
 export function roleWord(node) {
-  if (node.role === "unknown") return "no answer";
+  if (node.role === "unknown") return "no response";
   if (node.role === "follower" && !node.voter) return "read replica";
   return node.role;
 }
@@ -39,9 +39,9 @@ export function behind(node) {
 
 /** What is the matter with a node that lags. @param {NodeState} node */
 function trouble(node) {
-  if (node.role !== "unknown" && !node.lag) return `hasn't heard a leader for ${duration(node.contact_ms)}`;
+  if (node.role !== "unknown" && !node.lag) return `has had no contact with a leader for ${duration(node.contact_ms)}`;
   const late = node.lag ? `is ${behind(node)} behind` : "";
-  return node.role === "unknown" ? ["doesn't answer", late].filter(Boolean).join(" and ") : late;
+  return node.role === "unknown" ? ["is not responding", late].filter(Boolean).join(" and ") : late;
 }
 
 /**
@@ -54,21 +54,21 @@ export function story(state, since) {
   const ids = (/** @type {NodeState[]} */ nodes) => list(nodes.map((node) => node.id));
   const says = [];
   if (state.leader) {
-    const long =
-      since === undefined ? "" : state.at - since < 3000 ? " since just now" : ` for ${duration(state.at - since)}`;
-    says.push(`${state.leader} leads${long} (term ${count(state.term)}).`);
+    const age = since === undefined ? 0 : state.at - since;
+    const leads = age < 3000 ? "is the leader" : `has been the leader for ${duration(age)}`;
+    says.push(`${state.leader} ${leads} (term ${count(state.term)}).`);
   } else {
     const asking = by("candidate");
     const votes = asking.length
-      ? ` ${ids(asking)} ${asking.length === 1 ? "asks" : "ask"} for votes in term ${count(state.term)}.`
+      ? ` ${ids(asking)} ${asking.length === 1 ? "is" : "are"} requesting votes in term ${count(state.term)}.`
       : "";
-    says.push(`Nobody leads.${votes}`);
+    says.push(`There is no leader.${votes}`);
   }
   const good = by("good");
   if (good.length && state.leader) {
     const late = Math.max(...good.map((node) => (isClose(node) ? 0 : (node.lag ?? 0))));
     const far = late === 0 ? "up to date" : `at most ${plural(late, "entry", "entries")} behind`;
-    says.push(`${ids(good)} ${good.length === 1 ? "follows" : "follow"}, ${far}.`);
+    says.push(`${ids(good)} ${good.length === 1 ? "is" : "are"} ${far}.`);
   }
   for (const node of by("lagging")) says.push(`${node.id} ${trouble(node)}.`);
   for (const node of by("down")) says.push(`${node.id} is down${node.lag ? `, ${behind(node)} behind` : ""}.`);
@@ -88,15 +88,15 @@ export function quorum(state) {
     const missing = majority - up;
     return {
       kind: "bad",
-      word: "No majority",
-      text: `${who}, ${majority} are needed: writes fail with 503 until ${missing === 1 ? "one more is" : `${missing} more are`} back.`,
+      word: "No quorum",
+      text: `${who}, ${majority} required: writes fail with 503 until ${missing === 1 ? "one more is" : `${missing} more are`} back.`,
     };
   }
   if (!state.leader)
     return {
       kind: "bad",
       word: "Election",
-      text: `${who}: they are electing a leader; until then writes may fail with 503.`,
+      text: `${who}. A leader election is in progress; writes may fail with 503 until it ends.`,
     };
   const stalled = state.nodes.filter((node) => (node.applying_ms ?? 0) >= kStalledMs);
   const leader = stalled.find((node) => node.id === state.leader);
@@ -109,9 +109,9 @@ export function quorum(state) {
     return { kind: "warn", word: "Apply stalled", text, stalled: true };
   }
   if (up < voters) {
-    const more = tolerates > 0 ? `tolerates ${plural(tolerates, "more failure")}` : "tolerates no more failure";
+    const more = tolerates > 0 ? `tolerates ${plural(tolerates, "more failure")}` : "tolerates no further failure";
     return { kind: "warn", word: "Degraded", text: `${who}, ${more}.` };
   }
-  if (tolerates === 0) return { kind: "warn", word: "No spare", text: `${who}, tolerates no failure.` };
+  if (tolerates === 0) return { kind: "warn", word: "No redundancy", text: `${who}, tolerates no failure.` };
   return { kind: "good", word: "Healthy", text: `${who}, tolerates ${plural(tolerates, "failure")}.` };
 }
