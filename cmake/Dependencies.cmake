@@ -31,10 +31,6 @@ find_library(RQ_SSL_ARCHIVE libssl.a REQUIRED)
 find_library(RQ_CRYPTO_ARCHIVE libcrypto.a REQUIRED)
 target_link_libraries(dep_openssl INTERFACE ${RQ_SSL_ARCHIVE} ${RQ_CRYPTO_ARCHIVE} Threads::Threads dl)
 
-# Header-only: Debian ships no static archives of these two.
-add_library(dep_log INTERFACE)
-target_compile_definitions(dep_log INTERFACE SPDLOG_FMT_EXTERNAL FMT_HEADER_ONLY)
-
 add_library(dep_boost INTERFACE)
 target_compile_definitions(dep_boost INTERFACE
   BOOST_ASIO_SEPARATE_COMPILATION BOOST_BEAST_SEPARATE_COMPILATION BOOST_ASIO_NO_DEPRECATED

@@ -1,7 +1,7 @@
 # rq_write_licenses(OUT): writes OUT.txt, and OUT.cc, a C++ source that defines rq::app::licenses(): the notices of all
 # that is linked into rqlited: ours, those of the crates, and those of Debian's packages as their copyright files say.
 set(RQ_LICENSES_OF_PACKAGES
-  libssl-dev libprotobuf-dev rapidjson-dev libspdlog-dev libfmt-dev libxxhash-dev zlib1g-dev libzstd-dev libc-ares-dev
+  libssl-dev libprotobuf-dev rapidjson-dev libxxhash-dev zlib1g-dev libzstd-dev libc-ares-dev
   libexpected-dev libcrypt-dev libminizip-dev libnghttp2-dev libre2-dev libtomlplusplus-dev)
 
 # rq_crates(VARIABLE): the crates that are linked, as name-version.

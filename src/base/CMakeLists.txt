@@ -1,1 +1,1 @@
-component(base DEPS LIBS dep_log dep_xxhash Threads::Threads)
+component(base DEPS LIBS dep_xxhash Threads::Threads)

@@ -1,11 +1,9 @@
 #include "base/log.h"
 
-#include <spdlog/sinks/stdout_sinks.h>
-#include <spdlog/spdlog.h>
-
 #include <atomic>
+#include <cstdio>
 #include <cstdlib>
-#include <memory>
+#include <ctime>
 #include <mutex>
 #include <string>
 #include <utility>
@@ -30,17 +28,6 @@ struct Watch {
 Watch& the_watch() {
   static Watch* const watch = new Watch;  // lines come until the very end
   return *watch;
-}
-
-spdlog::logger& logger() {
-  static const std::shared_ptr<spdlog::logger> instance = [] {
-    auto made = std::make_shared<spdlog::logger>("rq", std::make_shared<spdlog::sinks::stderr_sink_mt>());
-    made->set_level(spdlog::level::trace);
-    made->set_pattern("%v");
-    made->flush_on(spdlog::level::trace);
-    return made;
-  }();
-  return *instance;
 }
 
 std::string time_text() {
@@ -107,7 +94,8 @@ void write(Level at, std::string_view component, std::string_view text) {
   }
   if (at < level() || (component == "raft" && at < lowest_raft_level.load(std::memory_order_relaxed))) return;
   const bool json = line_format.load(std::memory_order_relaxed) == Format::Json;
-  logger().log(spdlog::level::info, "{}", json ? json_line(at, component, text) : text_line(at, component, text));
+  const std::string line = (json ? json_line(at, component, text) : text_line(at, component, text)) + "\n";
+  std::fwrite(line.data(), 1, line.size(), stderr);  // stdio locks the stream: lines of threads do not mix
 }
 
 }  // namespace rq::log
