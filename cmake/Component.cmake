@@ -1,9 +1,9 @@
-# component(NAME [SOCKETS] [DEPS component...] [LIBS target...] [TEST_DEPS component...])
+# component(NAME [DEPS component...] [LIBS target...] [TEST_DEPS component...])
 #
 # Makes the library rq_NAME of the *.cc files of the calling folder (without *_test.cc), and, of its
 # *_test.cc files, the test program test_NAME (label "unit").
 # DEPS are other components: the only folders whose headers this one may include. LIBS are third-party
-# targets. SOCKETS: its files include Asio (Precompiled.cmake).
+# targets.
 set(RQ_WARNINGS -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wnon-virtual-dtor
     -Woverloaded-virtual -Wno-missing-field-initializers)
 option(RQ_WERROR "warnings are errors" ON)
@@ -12,7 +12,7 @@ if(RQ_WERROR)
 endif()
 
 function(component name)
-  cmake_parse_arguments(A "SOCKETS" "" "DEPS;LIBS;TEST_DEPS" ${ARGN})
+  cmake_parse_arguments(A "" "" "DEPS;LIBS;TEST_DEPS" ${ARGN})
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cc)
   set(tests ${sources})
   list(FILTER tests INCLUDE REGEX "_test\\.cc$")
@@ -25,7 +25,8 @@ function(component name)
     add_library(rq_${name} STATIC ${sources})
     set(scope PUBLIC)
     target_compile_options(rq_${name} PRIVATE $<$<COMPILE_LANGUAGE:CXX>:${RQ_WARNINGS}>)
-    rq_precompiled(rq_${name} $<$<BOOL:${A_SOCKETS}>:SOCKETS>)
+    rq_precompiled(rq_${name})
+    rq_unity(rq_${name})
   else()
     add_library(rq_${name} INTERFACE)
     set(scope INTERFACE)
@@ -41,6 +42,7 @@ function(component name)
     target_compile_options(test_${name} PRIVATE ${RQ_WARNINGS})
     target_include_directories(test_${name} PRIVATE ${CMAKE_SOURCE_DIR}/tests)
     rq_precompiled(test_${name} TEST)
+    rq_unity(test_${name})
     target_link_libraries(test_${name} PRIVATE rq_${name} ${test_deps} GTest::gtest GTest::gtest_main)
     add_test(NAME unit_${name} COMMAND test_${name})
     set_tests_properties(unit_${name} PROPERTIES LABELS unit TIMEOUT 600)

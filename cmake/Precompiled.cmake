@@ -1,7 +1,7 @@
 # Headers that most files include, parsed once for each kind of file: it takes a third off a build. They are no licence
 # to leave an #include out: presets with sanitizers build without them.
 #
-# rq_precompiled(target [TEST] [SOCKETS]): TEST for GoogleTest's programs, SOCKETS for files that include Asio.
+# rq_precompiled(target [TEST]): TEST for GoogleTest's programs.
 option(RQ_PRECOMPILED "parse the common headers once" ON)
 
 set(rq_common_headers <algorithm> <array> <atomic> <charconv> <chrono> <condition_variable> <cstdint> <cstring> <deque>
@@ -27,8 +27,6 @@ endfunction()
 
 if(RQ_PRECOMPILED)
   rq_precompiled_library(rq_headers ${rq_common_headers})
-  rq_precompiled_library(rq_headers_sockets ${rq_common_headers} <boost/asio.hpp>)
-  target_link_libraries(rq_headers_sockets PRIVATE dep_boost)
   if(RQ_TESTS)
     rq_precompiled_library(rq_headers_test ${rq_common_headers} <gtest/gtest.h>)
     target_link_libraries(rq_headers_test PRIVATE GTest::gtest)
@@ -36,14 +34,12 @@ if(RQ_PRECOMPILED)
 endif()
 
 function(rq_precompiled target)
-  cmake_parse_arguments(A "TEST;SOCKETS" "" "" ${ARGN})
+  cmake_parse_arguments(A "TEST" "" "" ${ARGN})
   if(NOT RQ_PRECOMPILED)
     return()
   endif()
   target_compile_options(${target} PRIVATE $<$<COMPILE_LANGUAGE:CXX>:${RQ_PCH_FLAGS}>)
-  if(A_SOCKETS)
-    target_precompile_headers(${target} REUSE_FROM rq_headers_sockets)
-  elseif(A_TEST)
+  if(A_TEST)
     target_precompile_headers(${target} REUSE_FROM rq_headers_test)
   else()
     target_precompile_headers(${target} REUSE_FROM rq_headers)

@@ -1,1 +1,1 @@
-component(http SOCKETS DEPS base command session auth net tls LIBS dep_boost dep_protobuf)
+component(http DEPS base command session auth net tls LIBS dep_boost dep_protobuf)

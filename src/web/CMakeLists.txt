@@ -1,1 +1,1 @@
-component(web SOCKETS DEPS base net tls LIBS dep_boost dep_nghttp2)
+component(web DEPS base net tls LIBS dep_boost dep_nghttp2)

@@ -19,16 +19,24 @@ PROGRAM = "clang-tidy-16"
 PATH_FLAGS = ("-I", "-D", "-std=")
 
 
+def sources_of(compiled: Path) -> list[Path]:
+    """The build compiles a source file itself, or a generated file that includes several (cmake/Unity.cmake)."""
+    if compiled.parent.name != "Unity":
+        return [compiled]
+    return [Path(name) for name in re.findall(r'^#include "(.*)"', compiled.read_text(), re.M)]
+
+
 def compile_flags(build: Path) -> dict[Path, list[str]]:
     """By source file: include paths, macros and the standard. Warnings and precompiled headers are GCC's own."""
     flags = {}
     for entry in json.loads((build / "compile_commands.json").read_text()):
         words = shlex.split(entry["command"])
-        flags[Path(entry["file"])] = [
-            word
-            for previous, word in zip(words, words[1:], strict=False)
-            if word.startswith(PATH_FLAGS) or "-isystem" in (previous, word)
-        ]
+        for source in sources_of(Path(entry["file"])):
+            flags[source] = [
+                word
+                for previous, word in zip(words, words[1:], strict=False)
+                if word.startswith(PATH_FLAGS) or "-isystem" in (previous, word)
+            ]
     return flags
 
 
