@@ -1,13 +1,13 @@
-# What `cmake --install` puts where, and the Debian package (`./dev package`). No file has its mode from the checkout.
+# What `cmake --install` puts where, and the packages of `./dev package`. No file has its mode from the checkout.
 include(GNUInstallDirs)
 set(doc_dir ${CMAKE_INSTALL_DATADIR}/doc/rqlite)
 
 install(TARGETS rqlited rqlite rqbench RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
-install(FILES ${CMAKE_SOURCE_DIR}/README.md ${CMAKE_SOURCE_DIR}/CHANGELOG.md ${CMAKE_SOURCE_DIR}/docs/metrics.md
-  DESTINATION ${doc_dir})
+install(FILES ${CMAKE_SOURCE_DIR}/README.md ${CMAKE_SOURCE_DIR}/CHANGELOG.md DESTINATION ${doc_dir})
+install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs DESTINATION ${doc_dir})
 # Ours, and of all that is linked in.
 install(FILES ${CMAKE_BINARY_DIR}/generated/licenses.txt DESTINATION ${doc_dir} RENAME copyright)
-foreach(example compose three-nodes kubernetes monitoring)
+foreach(example compose nginx three-nodes kubernetes monitoring)
   file(GLOB files CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/examples/${example}/*)
   set(scripts ${files})
   list(FILTER scripts INCLUDE REGEX "\\.sh$")
@@ -23,6 +23,28 @@ foreach(program rqlited rqlite rqbench)            # bash and fish look for a fi
     RENAME ${program}.fish)
 endforeach()
 install(FILES completions/_rqlite DESTINATION ${CMAKE_INSTALL_DATADIR}/zsh/vendor-completions)
+
+# The tarball has the same files, but its binaries are linked statically, from the same objects.
+string(TOLOWER rqlite-${PROJECT_VERSION}-${CMAKE_SYSTEM_NAME}-${CMAKE_SYSTEM_PROCESSOR} tarball)
+foreach(program rqlited rqlite rqbench)
+  add_executable(${program}_static EXCLUDE_FROM_ALL $<TARGET_OBJECTS:${program}>)
+  get_target_property(libraries ${program} LINK_LIBRARIES)
+  target_link_libraries(${program}_static PRIVATE ${libraries})
+  target_link_options(${program}_static PRIVATE -static $<TARGET_PROPERTY:${program},LINK_OPTIONS>)
+  set_target_properties(${program}_static PROPERTIES OUTPUT_NAME ${program} LINKER_LANGUAGE CXX
+    RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/static)
+endforeach()
+add_custom_target(tarball
+  COMMAND rm -rf ${tarball}
+  COMMAND ${CMAKE_COMMAND} --install ${CMAKE_BINARY_DIR} --prefix ${tarball} > /dev/null
+  COMMAND cp static/rqlited static/rqlite static/rqbench ${tarball}/${CMAKE_INSTALL_BINDIR}
+  COMMAND cp /usr/share/doc/libc6-dev/copyright ${tarball}/${doc_dir}/copyright.glibc
+  COMMAND mkdir -p ${CMAKE_BINARY_DIR}/package
+  COMMAND tar --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX --sort=name
+          -czf ${CMAKE_BINARY_DIR}/package/${tarball}.tar.gz ${tarball}
+  COMMAND rm -rf ${tarball}
+  COMMENT "Packing ${tarball}.tar.gz" VERBATIM)
+add_dependencies(tarball rqlited rqlite rqbench rqlited_static rqlite_static rqbench_static)
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_NAME rqlite)
