@@ -2,9 +2,12 @@
 """Groups the C++ source files of each directory into unity translation units.
 
 Most of the time of a compilation goes into templates that all files of a directory instantiate. One translation unit
-for several files instantiates them once. Its risk is that a file sees the private names (those in anonymous namespaces,
-static or macros) of the files before it, which can hide another name or join its overload set without an error. So a
-file joins a unit only if it mentions none of those names. Private names need not be unique.
+for several files instantiates them once. Its risk is that a file sees more names than it does alone, and these can hide
+another name or join its overload set without an error. So a file joins a unit only if it mentions none of
+  - the private names of the files before it: in anonymous namespaces, static, or macros;
+  - the names that they get from headers of the directory which the file does not include;
+  - the namespaces that they get from any such header (`test::` can mean rq::test or rq::store::test).
+Private names therefore need not be unique. The scan is lexical: it reads declarations, but does not expand macros.
 
 usage: unity.py OUTPUT    writes the groups as CMake commands; leaves OUTPUT untouched if they are unchanged
 """
@@ -18,7 +21,7 @@ from pathlib import Path
 TOP = Path(__file__).resolve().parent.parent
 MAX_FILES = 12  # bounds the compiler's memory, and the time to rebuild after an edit
 
-NOT_CODE = re.compile(
+COMMENT_OR_LITERAL = re.compile(
     r"""//[^\n]*|/\*.*?\*/|R"([^(\s"]*)\(.*?\)\1"|"(?:\\.|[^"\\\n])*"|\b\d[\w.']*|'(?:\\.|[^'\\\n])+'""", re.S
 )
 DIRECTIVE = re.compile(r"^[ \t]*#(?:\\\n|[^\n])*", re.M)
@@ -27,11 +30,22 @@ AFTER_DECLARED_NAME = {"(", "{", "=", ";", "[", ",", ":", "final"}
 # These precede a parenthesis or brace in a declaration without being its name.
 NOT_NAMES = {"operator", "const", "noexcept", "final", "decltype", "alignas", "requires", "static_assert", "enum"}
 TEST_MACRO = re.compile(r"(TYPED_|INSTANTIATE_)?TEST(_\w+)?")
+FILE_LOCAL = {"static", "constexpr", "using", "struct", "class", "enum"}  # in a source file, also outside `namespace {`
+
+
+@dataclass
+class Scan:
+    includes: list[Path]
+    declared: set[str]  # of a source file: only its private names
+    mentioned: set[str] = field(default_factory=set)  # without members after `.` or `->`
+    qualifiers: set[str] = field(default_factory=set)  # first parts of qualified names
+    namespaces: set[str] = field(default_factory=set)  # as written, such as rq::test
 
 
 def declared_names(declaration: list[str]) -> set[str]:
     """The names that one declaration adds to its namespace. Of a bracketed part it has only the opening bracket."""
-    if declaration[:2] == ["using", "namespace"]:
+    is_forward = len(declaration) == 3 and declaration[0] in ("class", "struct") and declaration[2] == ";"
+    if is_forward or declaration[:2] == ["using", "namespace"]:
         return set()
     names, angles, in_initializer = set(), 0, False
     for previous, token, following in zip(["", *declaration], declaration, declaration[1:], strict=False):
@@ -39,97 +53,106 @@ def declared_names(declaration: list[str]) -> set[str]:
             in_initializer = token != ","
         elif token in ("<", ">"):
             angles = max(0, angles + (1 if token == "<" else -1))
-        elif angles == 0 and token.isidentifier() and following in AFTER_DECLARED_NAME:
+        elif angles == 0 and token.isidentifier() and token not in NOT_NAMES and following in AFTER_DECLARED_NAME:
             is_member = previous == "::" and declaration[0] != "using"
-            if not is_member and token not in NOT_NAMES and not TEST_MACRO.fullmatch(token):
+            if not is_member and not TEST_MACRO.fullmatch(token):
                 names.add(token)
-            if following not in ("=", ",", "[") and token not in NOT_NAMES:
+            if following not in ("=", ",", "["):
                 break
         elif angles == 0 and token == "=":
             in_initializer = True
     return names
 
 
-def scan(text: str) -> tuple[set[str], set[str]]:
-    """The private names of a source file, and all names that it looks up (not members after `.` or `->`)."""
-    code = NOT_CODE.sub(" 0 ", text)
-    code = re.sub(r"^[ \t]*#\s*include.*", "", code, flags=re.M)
-    everything = TOKEN.findall(code)
-    mentioned = {
-        token for before, token in zip(["", *everything], everything, strict=False) if before not in (".", "->")
-    }
-    private = set(re.findall(r"^[ \t]*#\s*define\s+(\w+)", code, re.M))
-
+def read_declarations(tokens: list[str], is_header: bool, found: Scan) -> None:
     anonymous: list[bool] = []  # for each open namespace
     declaration: list[str] = []
     depth = 0  # of brackets within the declaration
-    for token in TOKEN.findall(
-        NOT_CODE.sub(lambda found: " " if found[0][0] == "/" else " 0 ", DIRECTIVE.sub("", text))
-    ):
+    for token in tokens:
+        wanted, ended = is_header or any(anonymous) or FILE_LOCAL & set(declaration[:1]), False
         if depth > 0:
             depth += (token in "({[") - (token in ")}]")
             is_plain_enum = "enum" in declaration and not {"class", "struct"} & set(declaration)
             if is_plain_enum and token.isidentifier():
-                private.add(token)
+                found.declared.add(token)
             ended = depth == 0 and token == "}" and "(" in declaration
         elif token == "{" and ("namespace" in declaration or declaration == ["extern", "0"]):
             if any(anonymous):
-                private.update(declaration[1:2])
+                found.declared.update(declaration[1:2])
+            found.namespaces.add("".join(declaration[1:]))
             anonymous.append(declaration == ["namespace"])
             declaration = []
-            continue
         elif token == "}":
             anonymous.pop()
-            continue
         else:
             declaration.append(token)
             depth += token in "({["
             ended = token == ";"
         if ended:
-            # Outside an anonymous namespace, what has no counterpart in a header is private too.
-            if any(anonymous) or {"static", "constexpr", "using", "struct", "class", "enum"} & set(declaration[:1]):
-                private |= declared_names(declaration)
+            found.declared |= declared_names(declaration) if wanted else set()
             declaration = []
-    return private, mentioned
 
 
 @functools.cache
-def scanned(path: Path) -> tuple[set[str], set[str]]:
-    return scan(path.read_text())
-
-
-def neighbors(path: Path, found: set[Path]) -> set[Path]:
-    """Adds the headers of the file's own directory that it includes, directly or not: they share its namespace."""
-    for name in re.findall(r'^#include "(?:[\w/]+/)?([\w.]+)"', path.read_text(), re.M):
-        header = path.with_name(name)
-        if header not in found and header.exists():
-            found.add(header)
-            neighbors(header, found)
+def scan(path: Path) -> Scan:
+    text = path.read_text()
+    names = re.findall(r'^#include "(.*\.h)"', text, re.M)
+    includes = [base / name for name in names for base in (path.parent, TOP / "src", TOP / "tests")]
+    code = COMMENT_OR_LITERAL.sub(lambda match: " " if match[0][0] == "/" else " 0 ", text)
+    code = re.sub(r"^[ \t]*#\s*include.*", "", code, flags=re.M)
+    found = Scan(
+        [each for each in includes if each.exists()], set(re.findall(r"^[ \t]*#\s*define\s+(\w+)", code, re.M))
+    )
+    tokens = TOKEN.findall(code)
+    for previous, token, following in zip(["", *tokens], tokens, [*tokens[1:], ""], strict=False):
+        if previous not in (".", "->"):
+            found.mentioned.add(token)
+        if previous != "::" and following == "::":
+            found.qualifiers.add(token)
+    read_declarations(TOKEN.findall(DIRECTIVE.sub("", code)), path.suffix == ".h", found)
     return found
+
+
+def headers_of(path: Path) -> set[Path]:
+    """Our headers that the file includes, directly or not."""
+    headers: set[Path] = set()
+    pending = [path]
+    while pending:
+        new = set(scan(pending.pop()).includes) - headers
+        headers |= new
+        pending += new
+    return headers
 
 
 @dataclass
 class Unit:
     files: list[Path] = field(default_factory=list)
     headers: set[Path] = field(default_factory=set)
-    private: set[str] = field(default_factory=set)
 
     def accepts(self, path: Path, headers: set[Path]) -> bool:
-        new_text = [path, *headers - self.headers]
-        return len(self.files) < MAX_FILES and not any(self.private & scanned(each)[1] for each in new_text)
+        def neighbors(paths: set[Path]) -> list[Path]:  # they share the file's namespace
+            return [each for each in paths if each.parent == path.parent]
+
+        def namespaces(paths: set[Path]) -> set[str]:
+            return {name for each in paths for name in scan(each).namespaces}
+
+        new_text = [scan(each) for each in [path, *neighbors(headers - self.headers)]]
+        names = {name for each in [*self.files, *neighbors(self.headers - headers)] for name in scan(each).declared}
+        qualifiers = {name.split("::")[-1] for name in namespaces(self.headers) - namespaces(headers)}
+        conflict = any(names & text.mentioned or qualifiers & text.qualifiers for text in new_text)
+        return len(self.files) < MAX_FILES and not conflict
 
 
 def group(files: list[Path]) -> list[list[Path]]:
     """First fit in the given order, which is also the order within each unit."""
     units: list[Unit] = []
     for path in files:
-        headers = neighbors(path, set())
+        headers = headers_of(path)
         unit = next((each for each in units if each.accepts(path, headers)), None)
         if unit is None:
             units.append(unit := Unit())
         unit.files.append(path)
         unit.headers |= headers
-        unit.private |= scanned(path)[0]
     return [unit.files for unit in units]
 
 

@@ -17,6 +17,7 @@ namespace outer {
 inline int value(long) { return 1; }
 constexpr int kValue = 1;
 struct Value { int n = 1; };
+namespace test { constexpr int kOne = 1; }
 namespace inner { int first(); int second(); }
 }
 """
@@ -71,6 +72,18 @@ class UnityTest(unittest.TestCase):
         files[1].write_text(files[1].read_text().replace('"api.h"', '"api.h"\n#include "late.h"'))
         self.assertEqual(self.second([files]), 2, "not a hazard")
         self.assertEqual(self.second(unity.group(files)), 1)
+
+    def test_nor_does_a_name_from_a_header_that_only_an_earlier_file_includes(self):
+        for declaration, expression in [
+            ("namespace outer::inner { inline int value(int) { return 2; } }", "value(0)"),
+            ("namespace outer::inner::test { constexpr int kOne = 2; }", "test::kOne"),
+        ]:
+            with self.subTest(declaration):
+                files = self.files("", expression)
+                files[0].with_name("early.h").write_text(declaration)
+                files[0].write_text('#include "early.h"\n' + files[0].read_text())
+                self.assertEqual(self.second([files]), 2, "not a hazard")
+                self.assertEqual(self.second(unity.group(files)), 1)
 
     def test_members_comments_and_strings_do_not_separate_files(self):
         files = self.files("namespace { constexpr int n = 2; }", 'Value().n /* n */ * (sizeof "n" - 1)')

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The tarball's binaries need no shared library, and serve a write and a read. usage: tarball_test.py BUILD_DIRECTORY"""
+"""Checks that the binaries in the tarball are static and work. usage: tarball_test.py BUILD_DIRECTORY"""
 
 import os
 import subprocess
