@@ -6,7 +6,7 @@ option(RQ_PRECOMPILED "parse the common headers once" ON)
 
 set(rq_common_headers <algorithm> <array> <atomic> <charconv> <chrono> <condition_variable> <cstdint> <cstring> <deque>
     <functional> <future> <map> <memory> <mutex> <optional> <set> <string> <string_view> <thread> <utility> <vector>
-    <cmath> <filesystem> <list> <random> <span> <sstream> <unordered_map> <unordered_set> <variant>
+    <cmath> <list> <random> <span> <sstream> <unordered_map> <unordered_set> <variant>
     <tl/expected.hpp>
     <google/protobuf/arena.h> <google/protobuf/arenastring.h> <google/protobuf/extension_set.h>
     <google/protobuf/generated_enum_util.h> <google/protobuf/generated_message_util.h>
