@@ -220,7 +220,9 @@ Result<> take_data_directory(FlagSet& flags, const Invocation& invocation, const
     return fail(Errc::BadRequest, unexpected + ": -data-dir already sets the data directory");
   if (("," + sources.defaults).find(",data-dir=") != std::string::npos)
     return fail(Errc::BadRequest, unexpected + "; to change the data directory, use -data-dir");
-  if (invocation.arguments.size() > 1 && (equal_but_case(argument, "true") || equal_but_case(argument, "false")))
+  std::error_code ignored;  // earlier releases took the word for the directory's name, so it can hold a node's data
+  if (invocation.arguments.size() > 1 && (equal_but_case(argument, "true") || equal_but_case(argument, "false")) &&
+      std::filesystem::status(argument, ignored).type() == std::filesystem::file_type::not_found)
     return fail(Errc::BadRequest, unexpected + "; write a boolean flag as -NAME=" + lower_case(argument));
   flags.set("data-dir", argument);
   return {};

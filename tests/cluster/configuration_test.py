@@ -80,6 +80,19 @@ def test_a_cluster_from_three_sources():
         assert code == 0 and "did you mean RQLITED_WATCH?" in output, output
 
 
+def test_a_directory_named_true_must_exist():
+    with Cluster(1) as cluster:
+        (node,) = cluster.nodes
+        top = Path(node.dir).parent
+        command = [BINARY, "-http-addr", node.http_addr, "-raft-addr", node.raft_addr, "-fk", "true"]
+        refused = subprocess.run(command, cwd=top, capture_output=True, text=True, timeout=30, check=False)
+        assert refused.returncode != 0 and "-NAME=true" in refused.stderr, refused
+        (top / "true").mkdir()
+        with open(node.log_path, "ab") as log:
+            node.process = subprocess.Popen(command, cwd=top, stdout=log, stderr=log)
+        assert node.wait_ready().status()["store"]["dir"] == str(top / "true")
+
+
 def test_values_are_not_disclosed():
     with Cluster(2) as cluster:
         first, second = cluster.nodes
