@@ -24,7 +24,7 @@ def main(build, directory):
         archive.extractall(directory)
     (top,) = directory.iterdir()
     assert top.name + ".tar.gz" == tarball.name
-    assert (top / "share/doc/rqlite/docs/README.md").exists()
+    assert (top / "share/doc/rqlite" / "docs/README.md").exists()
     for program in ("rqlited", "rqlite", "rqbench"):
         headers = output("readelf", "--program-headers", top / "bin" / program)
         assert "LOAD" in headers and "INTERP" not in headers, f"{program} is not static"
