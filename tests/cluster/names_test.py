@@ -147,7 +147,7 @@ def test_the_shell_and_the_doctor():
                 timeout=60,
             )
         )
-        assert "'db.nodes.test' is 127.0.0.1" in done.stdout, done.stdout
+        assert "'db.nodes.test' resolves to 127.0.0.1" in done.stdout, done.stdout
         assert "'silent.nodes.test' cannot be resolved: the DNS servers did not respond" in done.stdout, done.stdout
         assert "db.nodes.test:%d accepts connections" % node.raft in done.stdout, done.stdout
 
