@@ -417,6 +417,8 @@ void Node::role_changed(const raft::Status& status) {
     log::info("store", "this node (ID=" + identity_.node_id + ", addr=" + identity_.raft_addr + ") is now Leader");
   else if (change->now)
     log::info("store", "node " + change->now->node_id + " at " + change->now->raft_addr + " is now Leader");
+  else if (status.leader)
+    log::info("store", "found the Leader, waiting for the cluster membership from it");
   else
     log::info("store", "Leader is now unknown");
   // Whoever waits for the old leader would wait in vain, or for an answer that no longer counts.
