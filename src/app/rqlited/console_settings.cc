@@ -83,7 +83,7 @@ void add_console_settings(const Surroundings& around, io::Disk& disk) {
   const auto ask = [answer, &api = around.api, &workers = around.workers](http::Call& call) {
     api.identify(call, [answer, call, &api, &workers](const http::May& may) {
       const bool posted = workers.post([answer, call, all = may("all")] { answer(call, all); });
-      if (!posted) api.respond_error(*call.exchange, 503, "this node is too busy");
+      if (!posted) api.respond_error(*call.exchange, 503, "this node is overloaded; retry");
     });
   };
   around.api.add({"/console/api/settings", http::Match::Exact, {"GET"}, {"status"}, ask});
