@@ -12,8 +12,7 @@ struct Rule {
   std::string_view component, begin, within, kind, said;
 };
 constexpr auto kRules = std::to_array<Rule>({
-    {"raft", "heartbeat timeout reached, starting election", "", "election",
-     "lost contact with the leader and started an election"},
+    {"raft", "heartbeat timeout reached, starting election", "", "election", "started an election"},
     {"store", "the leader's process exited", "", "election", "detected that the leader's process exited"},
     {"store", "this node (", "is now Leader", "leader", "became the leader"},
     {"store", "lost contact with a quorum", "", "stop", "lost quorum and stepped down"},

@@ -19,7 +19,7 @@ TEST(EventLog, KnowsWhatALineOfTheLogMeans) {
   EXPECT_EQ(told(Level::Info, "store", "node n2 at h:2 is now Leader"), "");  // it tells so itself
   EXPECT_EQ(
       told(Level::Warn, "raft", "heartbeat timeout reached, starting election: last-leader-addr= last-leader-id="),
-      "election: n1 lost contact with the leader and started an election");
+      "election: n1 started an election");
   EXPECT_EQ(told(Level::Error, "store", "disk full"), "error: n1: store: disk full");
   EXPECT_EQ(told(Level::Warn, "slow", "request was slow"), "");
   EXPECT_EQ(told(Level::Info, "rqlited", "launch command: x"), "");

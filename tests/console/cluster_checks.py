@@ -100,7 +100,7 @@ def test_nodes_that_fail_are_seen(console):
     # A killed leader is red within three seconds, and the next one is shown.
     for attempt in range(3):
         if cluster.leader() is watched:
-            watched.json("POST", "/leader?wait", {"id": paused.id})
+            assert watched.request("POST", "/leader?wait", {"id": paused.id})[0] == 200
             wait_for(lambda: cluster.leader() is paused, "another node leads")
         killed = cluster.leader()
         browser.wait(badge(killed.id), "leader")
