@@ -100,16 +100,16 @@ void credentials(std::string_view input) {
 
 // Arguments are separated by NUL bytes, as in /proc/PID/cmdline.
 void flags(std::string_view input) {
-  std::vector<std::string> words = {"rqlited"};
+  std::vector<std::string> words;
   for (std::size_t at = 0; at < input.size() && words.size() < 64;) {
     const std::size_t end = std::min(input.find('\0', at), input.size());
     words.emplace_back(input.substr(at, end - at));
     at = end + 1;
   }
-  std::vector<const char*> argv;
-  for (const std::string& word : words) argv.push_back(word.c_str());
-  argv.push_back(nullptr);
-  (void)config::parse(static_cast<int>(words.size()), argv.data(), "version");
+  // The saved text takes the place of any file that -config names, so the input is also read as TOML.
+  (void)config::parse({.arguments = words, .environment = {{config::kSavedFileVariable, std::string(input)}}});
+  (void)config::parse({.arguments = {"-config", "/fuzz.toml"},
+                       .environment = {{config::kSavedFileVariable, std::string(input)}}});
 }
 
 }  // namespace rq::fuzz
