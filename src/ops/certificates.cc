@@ -94,8 +94,9 @@ Result<> is_vouched_for(const std::string& cert_path, const std::string& ca_path
 bool names_host(const std::string& cert_path, const std::string& host) {
   const Result<std::vector<CertificatePtr>> chain = tls::read_certificates(cert_path);
   if (!chain) return false;
+  constexpr unsigned kAsTlsClients = X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS;
   return X509_check_ip_asc(chain->front().get(), host.c_str(), 0) == 1 ||
-         X509_check_host(chain->front().get(), host.data(), host.size(), 0, nullptr) == 1;
+         X509_check_host(chain->front().get(), host.data(), host.size(), kAsTlsClients, nullptr) == 1;
 }
 
 }  // namespace rq::ops

@@ -49,11 +49,11 @@ class Doctor {
     look_at_disk();
     look_at_ports();
     look_at_certificates("http", options_.http_cert, options_.http_key, options_.http_ca_cert,
-                         host_of(options_.http_adv_addr), options_.http_verify_client);
+                         host_of(options_.http_adv_addr), options_.http_verify_client, Level::Warning);
     look_at_certificates(
         "node", options_.node_cert, options_.node_key, options_.node_ca_cert,
         options_.node_verify_server_name.empty() ? host_of(options_.raft_adv_addr) : options_.node_verify_server_name,
-        true);
+        true, options_.node_no_verify ? Level::Warning : Level::Bad);
     look_at_cluster();
   }
 
@@ -69,7 +69,7 @@ class Doctor {
   void look_at_ports();
   void look_at_port(const char* what, const char* flag, const std::string& addr);
   void look_at_certificates(const char* side, const std::string& cert, const std::string& key, const std::string& ca,
-                            const std::string& host, bool verified_by_ca);
+                            const std::string& host, bool verified_by_ca, Level wrong_host);
   void look_at_cluster();
   Result<web::Response> get(const std::string& url, std::chrono::milliseconds timeout);
   void look_at_apply(const std::string& apply_json);
@@ -156,7 +156,7 @@ void Doctor::look_at_directory() {
     return tell(Level::Bad, node.error().text(),
                 "restore node.json from a copy of this directory, or replace the node (docs/clustering.md)");
   if (!*node && disk_.exists(dir + "/raft.db").value_or(false))
-    return tell(Level::Bad, dir + " contains data of rqlite v10 or older, which has not been imported yet",
+    return tell(Level::Warning, dir + " contains data of rqlite v10 or older, which has not been imported yet",
                 "the node imports it in place at startup; read docs/migrating.md before you start it");
   if (!*node) return tell(Level::Ok, dir + " contains no node data yet");
   if ((*node)->node_id != options_.node_id)
@@ -249,7 +249,8 @@ void Doctor::look_at_ports() {
 }
 
 void Doctor::look_at_certificates(const char* side, const std::string& cert, const std::string& key,
-                                  const std::string& ca, const std::string& host, bool verified_by_ca) {
+                                  const std::string& ca, const std::string& host, bool verified_by_ca,
+                                  Level wrong_host) {
   if (cert.empty()) return;
   area_ = "certificates";
   const std::string flag = std::string("-") + side + "-";
@@ -277,9 +278,10 @@ void Doctor::look_at_certificates(const char* side, const std::string& cert, con
   if (!host.empty() && !names_host(cert, host)) {
     std::string names;
     for (const std::string& name : facts->names) names += (names.empty() ? "" : ", ") + name;
-    tell(Level::Warning,
+    tell(wrong_host,
          who + " is not valid for host '" + host + "' (valid for: " + (names.empty() ? "nothing" : names) + ")",
-         std::string("add the host to the certificate's subject alternative names") +
+         std::string(wrong_host == Level::Bad ? "other nodes will reject this node: " : "") +
+             "install this node's own certificate, or add the host to its subject alternative names" +
              (side[0] == 'n' ? ", or set -node-verify-server-name" : ""));
   }
 }
