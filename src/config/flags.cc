@@ -35,6 +35,10 @@ what to do about each problem. The node may be running or stopped.
 Run it as the node's user, with the same flags, RQLITED_* environment variables and configuration file as the node.
 It accepts every flag that "rqlited -h" lists.
 
+To check a running node, doctor uses the node's own certificates and a user of its -auth file. If those do not suffice:
+  RQLITE_USER, RQLITE_PASSWORD            A user with the status and ready permissions
+  RQLITE_CLIENT_CERT, RQLITE_CLIENT_KEY   The files of a client certificate, for -http-verify-client
+
 Exit status: 0 if there are no problems or only warnings, 1 if there is a problem, 2 for a usage error.
 )";
 

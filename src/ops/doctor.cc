@@ -17,6 +17,7 @@
 #include "base/go_text.h"
 #include "io/posix_disk.h"
 #include "ops/certificates.h"
+#include "ops/node_client.h"
 #include "ops/probe.h"
 #include "store/node_file.h"
 #include "web/client.h"
@@ -38,9 +39,9 @@ std::string host_of(const std::string& address) {
 
 class Doctor {
  public:
-  Doctor(const config::Options& options, io::Disk& disk, const Clock& clock,
+  Doctor(const config::Options& options, const Access& access, io::Disk& disk, const Clock& clock,
          const std::function<void(const Finding&)>& told)
-      : options_(options), disk_(disk), clock_(clock), told_(told) {}
+      : options_(options), access_(access), disk_(disk), clock_(clock), told_(told) {}
 
   void run() {
     look_at_clock();
@@ -61,6 +62,13 @@ class Doctor {
   void tell(Level level, std::string text, std::string advice = {}) {
     told_({level, area_, std::move(text), std::move(advice)});
   }
+  void skip(std::string text, std::string advice) {
+    told_({.level = Level::Warning,
+           .area = area_,
+           .text = std::move(text),
+           .advice = std::move(advice),
+           .skipped = true});
+  }
 
   void look_at_clock();
   void look_at_names();
@@ -71,16 +79,18 @@ class Doctor {
   void look_at_certificates(const char* side, const std::string& cert, const std::string& key, const std::string& ca,
                             const std::string& host, bool verified_by_ca, Level wrong_host);
   void look_at_cluster();
-  Result<web::Response> get(const std::string& url, std::chrono::milliseconds timeout);
+  void look_at_running_node();
+  std::optional<web::Response> usable(const NodeClient& client, const std::string& check,
+                                      const Result<web::Response>& response, int other_status = 200);
   void look_at_apply(const std::string& apply_json);
-  void look_at_members(const std::string& nodes_json);
-  void compare_clocks(const std::string& peer, const std::string& date);
+  void look_at_members(const NodeClient& client, const std::string& nodes_json);
+  void compare_clocks(const NodeClient& client, const std::string& peer, const std::string& api_url);
 
   const config::Options& options_;
+  const Access& access_;
   io::Disk& disk_;
   const Clock& clock_;
   const std::function<void(const Finding&)>& told_;
-  web::Client http_{{}};
   std::string area_;
   bool running_ = false;  // a node holds the directory
 };
@@ -287,7 +297,13 @@ void Doctor::look_at_certificates(const char* side, const std::string& cert, con
 }
 
 // HTTP dates have whole seconds, and the answer took a while.
-void Doctor::compare_clocks(const std::string& peer, const std::string& date) {
+void Doctor::compare_clocks(const NodeClient& client, const std::string& peer, const std::string& api_url) {
+  const Result<web::Response> response = client.get_from_peer(api_url + "/readyz?noleader", kProbeTime);
+  if (!response)
+    return skip("the clock comparison with " + peer + " is skipped: " + response.error().detail,
+                std::string("allow this machine to reach the HTTP ports of the other nodes") +
+                    (api_url.starts_with("https:") ? ", and set SSL_CERT_FILE to the CA of their certificates" : ""));
+  const std::string date(response->header("Date"));  // a response with status 401 has it too
   std::tm parts{};
   if (::strptime(date.c_str(), "%a, %d %b %Y %H:%M:%S GMT", &parts) == nullptr) return;
   const auto theirs = WallTime(std::chrono::seconds(::timegm(&parts)));
@@ -298,9 +314,17 @@ void Doctor::compare_clocks(const std::string& peer, const std::string& date) {
          "run chrony or ntpd on all nodes");
 }
 
-Result<web::Response> Doctor::get(const std::string& url, std::chrono::milliseconds timeout) {
-  RQ_TRY(const web::Url to, web::parse_url(url));
-  return http_.exchange(to.to, {.target = to.target}, {.whole = timeout});
+// Returns the response if its status is 200 or `other_status`. Otherwise reports that `check` was skipped, and why.
+std::optional<web::Response> Doctor::usable(const NodeClient& client, const std::string& check,
+                                            const Result<web::Response>& response, int other_status) {
+  if (response && (response->status == 200 || response->status == other_status)) return *response;
+  const bool refused = response && response->status == 401;
+  skip(check + " is skipped: " +
+           (refused    ? "the node requires valid credentials"
+            : response ? "status " + response->status_text()
+                       : response.error().detail),
+       refused ? client.credentials_advice() : "check the node's log, and run doctor again");
+  return std::nullopt;
 }
 
 void Doctor::look_at_apply(const std::string& apply_json) {
@@ -317,7 +341,7 @@ void Doctor::look_at_apply(const std::string& apply_json) {
        "to stop it, find its ID with .activity in the shell and run .cancel ID; otherwise wait for it to finish");
 }
 
-void Doctor::look_at_members(const std::string& nodes_json) {
+void Doctor::look_at_members(const NodeClient& client, const std::string& nodes_json) {
   rapidjson::Document document;
   document.Parse<rapidjson::kParseIterativeFlag>(nodes_json.data(), nodes_json.size());
   if (document.HasParseError() || !document.IsObject())
@@ -340,10 +364,8 @@ void Doctor::look_at_members(const std::string& nodes_json) {
            std::string("node ") + id.GetString() + " at " + text("addr") + " cannot be reached: " + text("error"),
            "start it, or open its Raft port in the firewall; if it is permanently lost, remove it with .remove ID in "
            "the shell");
-    const std::string api = text("api_addr");
-    if (api.starts_with("http://"))
-      if (const Result<web::Response> answer = get(api + "/readyz?noleader", kProbeTime))
-        compare_clocks(id.GetString(), std::string(answer->header("Date")));
+    else if (id.GetString() != options_.node_id)
+      compare_clocks(client, id.GetString(), text("api_addr"));
   }
   const std::size_t quorum = voters / 2 + 1;
   const std::string seen = std::to_string(reached) + " of " + std::to_string(voters) + " voters reachable, " +
@@ -376,37 +398,45 @@ void Doctor::look_at_cluster() {
       tell(Level::Bad, "join address " + addr + " cannot be reached: " + reached.error().detail,
            "start that node first, or open its Raft port in the firewall");
   }
-  if (!running_) return;
-  if (!options_.http_cert.empty())
-    return tell(Level::Ok, "cluster checks are skipped because the node uses HTTPS; request https://" +
-                               options_.http_adv_addr + "/nodes and /readyz yourself");
-  const std::string url = http_url(false, options_.http_adv_addr);
-  const Result<web::Response> ready = get(url + "/readyz", 2 * kProbeTime);
-  if (!ready)
-    return tell(Level::Bad, "the node does not respond at http://" + ready.error().detail,
-                "check its log, and run doctor with the same configuration as the node");
-  if (ready->status == 503)
-    tell(Level::Bad, "the node is not ready: " + ready->body.substr(ready->body.rfind('\n') + 1),
-         "see the findings below and the node's log");
-  if (ready->status == 200) tell(Level::Ok, "the node is ready");
-  if (const Result<web::Response> apply = get(url + "/status?key=store.apply", 2 * kProbeTime))
+  if (running_) look_at_running_node();
+}
+
+void Doctor::look_at_running_node() {
+  const Result<> bound = can_bind(options_.http_addr, kNameTime);
+  const bool local = !bound && bound.error().code == Errc::AlreadyExists;
+  const auto no_response = [this](const std::string& detail) {
+    tell(Level::Bad, "the node does not respond at " + http_url(!options_.http_cert.empty(), detail),
+         "check its log, and run doctor with the same configuration as the node");
+  };
+  if (local && options_.http_adv_addr != options_.http_addr)
+    if (const Result<> reached = reach(options_.http_adv_addr, kProbeTime); !reached)
+      no_response(options_.http_adv_addr + ": " + reached.error().detail);
+
+  const NodeClient client(options_, access_, disk_, local);
+  const Result<web::Response> readyz = client.get("/readyz", "ready", 2 * kProbeTime);
+  if (!readyz && readyz.error().code == Errc::Unauthorized)
+    return skip("the checks of the running node are skipped: " + readyz.error().detail, client.tls_advice());
+  if (!readyz) return no_response(readyz.error().detail);
+  if (const auto ready = usable(client, "the readiness check", readyz, 503)) {
+    if (ready->status == 200)
+      tell(Level::Ok, "the node is ready");
+    else
+      tell(Level::Bad, "the node is not ready: " + ready->body.substr(ready->body.rfind('\n') + 1),
+           "see the findings below and the node's log");
+  }
+  if (const auto apply = usable(client, "the check for a blocking write",
+                                client.get("/status?key=store.apply", "status", 2 * kProbeTime)))
     look_at_apply(apply->body);
-  const Result<web::Response> nodes = get(url + "/nodes?nonvoters&timeout=2s", 2 * kProbeTime);
-  if (nodes && nodes->status == 401)
-    return tell(Level::Warning, "membership checks are skipped because /nodes requires authentication",
-                "run .nodes in the shell as a user with the status permission");
-  if (nodes && nodes->status == 200) return look_at_members(nodes->body);
-  tell(Level::Warning,
-       "cannot get the cluster membership from /nodes: " +
-           (nodes ? "status " + std::to_string(nodes->status) : nodes.error().detail),
-       "check the node's log");
+  if (const auto nodes = usable(client, "the membership check",
+                                client.get("/nodes?nonvoters&timeout=2s", "status", 2 * kProbeTime)))
+    look_at_members(client, nodes->body);
 }
 
 }  // namespace
 
-void examine(const config::Options& options, io::Disk& disk, const Clock& clock,
+void examine(const config::Options& options, const Access& access, io::Disk& disk, const Clock& clock,
              const std::function<void(const Finding&)>& told) {
-  Doctor(options, disk, clock, told).run();
+  Doctor(options, access, disk, clock, told).run();
 }
 
 std::string finding_text(const Finding& finding) {

@@ -17,10 +17,17 @@ struct Finding {
   std::string area;    // "clock", "names", "disk", "ports", "certificates", "directory", "cluster", "discovery"
   std::string text;    // what was seen
   std::string advice;  // what to do; empty when all is well
+  bool skipped = false;  // a check could not run; `advice` says how to enable it
+};
+
+// What the operator provides for requests to the running node, where the node's own files do not suffice.
+struct Access {
+  std::string user;  // NAME:PASSWORD, or empty
+  std::string client_cert, client_key;
 };
 
 // Blocks for a few seconds at most for each unreachable address. `told` is called for each finding as it is made.
-void examine(const config::Options& options, io::Disk& disk, const Clock& clock,
+void examine(const config::Options& options, const Access& access, io::Disk& disk, const Clock& clock,
              const std::function<void(const Finding&)>& told);
 
 // One line (or two) for a terminal: "[ ok ] disk: ..." and "       what to do: ...".

@@ -70,7 +70,7 @@ std::string told_of(const tls::TestCertificates& files, const std::string& cert,
   io::PosixDisk disk;
   const SystemClock clock;
   std::string out;
-  examine(options, disk, clock, [&](const Finding& finding) {
+  examine(options, {}, disk, clock, [&](const Finding& finding) {
     if (finding.area == "certificates") out += finding_text(finding);
   });
   return out;

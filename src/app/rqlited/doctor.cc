@@ -3,6 +3,7 @@
 #include "ops/doctor.h"
 
 #include <cstdio>
+#include <cstdlib>
 
 #include "app/rqlited/commands.h"
 #include "app/rqlited/discovery.h"
@@ -13,6 +14,20 @@
 #include "io/posix_disk.h"
 
 namespace rq::app {
+namespace {
+
+// RQLITE_USER and RQLITE_PASSWORD mean what they mean to the shell.
+ops::Access access_from_environment() {
+  const auto value_of = [](const char* name) {
+    const char* value = std::getenv(name);
+    return std::string(value == nullptr ? "" : value);
+  };
+  std::string user = value_of("RQLITE_USER");
+  if (!user.empty() && user.find(':') == std::string::npos) user += ":" + value_of("RQLITE_PASSWORD");
+  return {.user = user, .client_cert = value_of("RQLITE_CLIENT_CERT"), .client_key = value_of("RQLITE_CLIENT_KEY")};
+}
+
+}  // namespace
 
 int doctor(int argc, char** argv) {
   const std::vector<std::unique_ptr<Part>> parts = make_parts();
@@ -31,9 +46,11 @@ int doctor(int argc, char** argv) {
   io::PosixDisk disk;
   const SystemClock clock;
   int bad = 0, warnings = 0;
+  std::string skipped;  // the end of the summary
   const auto tell = [&](const ops::Finding& finding) {
     bad += finding.level == ops::Finding::Level::Bad ? 1 : 0;
     warnings += finding.level == ops::Finding::Level::Warning ? 1 : 0;
+    if (finding.skipped && skipped.empty()) skipped = "; some cluster checks were skipped: " + finding.advice;
     std::fputs(ops::finding_text(finding).c_str(), stdout);
     std::fflush(stdout);
   };
@@ -42,10 +59,10 @@ int doctor(int argc, char** argv) {
   const config::Options& options = settings.options;
   for (const std::string& line : settings.origins) tell({ops::Finding::Level::Ok, "configuration", line});
   for (const std::string& line : settings.warnings) tell({ops::Finding::Level::Warning, "configuration", line});
-  ops::examine(options, disk, clock, tell);
+  ops::examine(options, access_from_environment(), disk, clock, tell);
   if (const std::optional<ops::Finding> finding = look_at_discovery(options, disk, clock)) tell(*finding);
-  std::printf("%d %s, %d %s\n", bad, bad == 1 ? "problem" : "problems", warnings,
-              warnings == 1 ? "warning" : "warnings");
+  std::printf("%d %s, %d %s%s\n", bad, bad == 1 ? "problem" : "problems", warnings,
+              warnings == 1 ? "warning" : "warnings", skipped.c_str());
   return bad > 0 ? 1 : 0;
 }
 
