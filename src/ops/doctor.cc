@@ -346,6 +346,9 @@ void Doctor::look_at_members(const NodeClient& client, const std::string& nodes_
   document.Parse<rapidjson::kParseIterativeFlag>(nodes_json.data(), nodes_json.size());
   if (document.HasParseError() || !document.IsObject())
     return tell(Level::Warning, "the node's response to /nodes is not a JSON object");
+  if (document.ObjectEmpty())
+    return tell(Level::Bad, "the node is not a member of a cluster yet",
+                "start the other nodes; if they are running, read their logs and run doctor on each of them");
   std::size_t voters = 0, reached = 0;
   std::string leader;
   for (const auto& [id, node] : document.GetObject()) {

@@ -195,6 +195,15 @@ def test_a_name_that_peers_reject_is_a_problem():
         assert doctor(node, "-node-verify-server-name", "host1")[0] == 1
 
 
+def test_a_cluster_that_has_not_formed_has_not_lost_its_quorum():
+    with folder() as (base, nodes):
+        node = make(base, nodes, "n1", ["-bootstrap-expect", "3"])
+        node.start(join=[node.raft_addr])
+        wait_for(lambda: node.json("GET", "/nodes") == {}, "an empty membership")
+        code, output = doctor(node)
+        assert code == 1 and "is not a member of a cluster yet" in output and "quorum" not in output, output
+
+
 def test_a_directory_of_rqlite_is_not_a_problem():
     with folder() as (base, nodes):
         with tarfile.open(Path(__file__).parent / "../import/v10-clean.tar.gz") as tar:
