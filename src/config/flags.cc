@@ -289,6 +289,7 @@ std::variant<Settings, Exit> parse(const Invocation& invocation) {
     return flags.wrong(taken.error().detail);
   if (const Result<> applied = apply_sources(flags, invocation.environment, sources, settings); !applied)
     return Exit{2, applied.error().detail + "\n"};
+  if (invocation.command == Invocation::Command::Recover) return settings;
   if (invocation.arguments.empty() && !flags.given("data-dir")) {
     if (is_doctor) return Exit{2, kDoctorUsage};
     return Exit{

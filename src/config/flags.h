@@ -18,7 +18,7 @@ namespace rq::config {
 inline constexpr const char* kSavedFileVariable = "RQLITED_SAVED_CONFIG";
 
 struct Invocation {
-  enum class Command { Server, Doctor };
+  enum class Command { Server, Doctor, Recover };  // Recover needs only data_dir, so nothing is validated
   Command command = Command::Server;
   std::vector<std::string> arguments;  // without the name of the program or command
   Environment environment;

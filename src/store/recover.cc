@@ -100,11 +100,6 @@ bool restates_voters(const std::vector<Peer>& peers, const LogPosition& position
   return present.size() > 1 && same_peers(named, present);
 }
 
-Result<> check_named(const std::vector<Peer>& peers, const std::string& node_id) {
-  if (std::ranges::find(peers, node_id, &Peer::id) != peers.end()) return {};
-  return fail(Errc::BadRequest, "failed to recover node: this node, " + node_id + ", is not in the configuration");
-}
-
 // The same file again, behind a cluster that came of it and has gone on since: members of that one may still be
 // somewhere, and must not be heard. Anybody else counts from one, so that nodes with other pasts agree.
 std::uint32_t next_recovery(const std::vector<Peer>& peers, const replica::MembershipRecord& before, bool gone_on) {
@@ -147,6 +142,14 @@ Result<> write_last_recovery(io::Disk& disk, const std::string& data_dir, const 
 }
 
 }  // namespace
+
+Result<> check_named(const std::vector<Peer>& peers, const std::string& node_id, const std::string& path) {
+  if (std::ranges::find(peers, node_id, &Peer::id) != peers.end()) return {};
+  std::string ids;
+  for (const Peer& peer : peers) ids += (ids.empty() ? "\"" : ", \"") + peer.id + "\"";
+  return fail(Errc::BadRequest, "failed to recover node: this node, " + node_id + ", is not in the configuration: " +
+                                    path + " lists only " + ids + "; correct the ID, or add this node");
+}
 
 bool same_peers(const std::vector<Peer>& a, const std::vector<Peer>& b) { return std::ranges::is_permutation(a, b); }
 
@@ -209,7 +212,7 @@ Result<bool> recover_membership(io::Disk& disk, const std::string& data_dir, Nod
   log::info("store", "attempting node recovery using " + path);
   RQ_TRY(const std::string text, io::read_file(disk, path, kPeersBytesMax));
   RQ_TRY(const std::vector<Peer> peers, parse_peers(text));
-  RQ_CHECK(check_named(peers, node.node_id));
+  RQ_CHECK(check_named(peers, node.node_id, path));
 
   RQ_TRY(wal::Log::Opened opened, wal::Log::open(disk, data_dir + "/raft", {}));
   const wal::Recovered& in = opened.recovered;
@@ -262,7 +265,7 @@ Result<bool> recover_at_start(io::Disk& disk, const std::string& data_dir, NodeF
   if (!there) return false;
   RQ_TRY(const std::string text, io::read_file(disk, path, kPeersBytesMax));
   RQ_TRY(const std::vector<Peer> peers, parse_peers(text));
-  RQ_CHECK(check_named(peers, node.node_id));
+  RQ_CHECK(check_named(peers, node.node_id, path));
   RQ_TRY(const LogPosition position, look_at_log(disk, data_dir));
   RQ_TRY(const std::optional<LastRecovery> last, last_recovery(disk, data_dir));
   const std::uint32_t number = begun_recovery(text);

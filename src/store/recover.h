@@ -46,6 +46,8 @@ bool same_peers(const std::vector<Peer>& a, const std::vector<Peer>& b);  // in 
 // Errc::BadRequest with the texts of docs/reference/files.md#peersjson, complete from "failed to read peers file: " or
 // "failed to recover node: " on.
 Result<std::vector<Peer>> parse_peers(std::string_view text);
+// Errc::BadRequest if the peers, which were read from the file `path`, do not include this node.
+Result<> check_named(const std::vector<Peer>& peers, const std::string& node_id, const std::string& path);
 std::string peers_text(const std::vector<Peer>& peers);
 // The same with the number of the recovery that the file means, if it names one ("recovery":N in its first member): how
 // often a cluster that came of this file has gone on since. Needed only where nodes don't know it all:

@@ -4,8 +4,9 @@
 #include <filesystem>
 
 #include "app/rqlited/commands.h"
+#include "app/rqlited/part.h"
 #include "base/go_text.h"
-#include "config/go_flags.h"
+#include "config/flags.h"
 #include "executor/attempt.h"
 #include "io/posix_disk.h"
 #include "store/quarantine.h"
@@ -15,6 +16,7 @@ namespace rq::app {
 namespace {
 
 constexpr const char* kUsage = R"(Usage: rqlited recover [flags] <data directory>
+       rqlited recover [flags] -config FILE
 
 Inspect or repair a stopped node. Without flags, print the node's cluster membership and its last Raft term and index.
 The node with the highest last term, then the highest last index, has the newest data.
@@ -80,6 +82,7 @@ Result<> run(const std::string& dir, const std::string& peers_file, const std::s
   if (!peers_file.empty()) {
     RQ_TRY(const std::string text, io::read_file(disk, std::filesystem::absolute(peers_file).string(), 1u << 20));
     RQ_TRY(const std::vector<store::Peer> peers, store::parse_peers(text));
+    RQ_CHECK(store::check_named(peers, node->node_id, peers_file));
     RQ_CHECK(io::write_file_atomically(disk, store::peers_path(dir), store::peers_text(peers, text)));
     const Result<bool> done = store::recover_at_start(disk, dir, *node, /*forced=*/true);
     if (!done) {  // one that has begun is finished by the next start
@@ -104,26 +107,56 @@ Result<> run(const std::string& dir, const std::string& peers_file, const std::s
   return show(disk, dir, *node);
 }
 
+// The data directory of a node that is started with this configuration file and this process's environment.
+std::variant<std::string, config::Exit> configured_directory(const config::FlagSet& flags, const std::string& file) {
+  if (file.empty()) return flags.wrong("missing the data directory: give its path, or -config FILE");
+  const std::vector<std::unique_ptr<Part>> parts = make_parts();
+  const auto declare = [&parts](config::FlagSet& all) {
+    for (const auto& part : parts) part->flags(all);
+  };
+  const auto parsed = config::parse({.command = config::Invocation::Command::Recover,
+                                     .arguments = {"-config", file},
+                                     .environment = config::process_environment(),
+                                     .more = declare});
+  if (const auto* exit = std::get_if<config::Exit>(&parsed)) return *exit;
+  const std::string& dir = std::get<config::Settings>(parsed).options.data_dir;
+  if (dir.empty()) return flags.wrong(file + " does not set data-dir: give the path of the data directory");
+  return dir;
+}
+
+// Returns the data directory. Flags may come before and after it. `file` is where `flags` stores -config.
+std::variant<std::string, config::Exit> parse_arguments(config::FlagSet& flags,
+                                                        const std::vector<std::string>& arguments,
+                                                        const std::string& file) {
+  if (arguments.empty()) return config::Exit{2, flags.usage()};
+  if (auto exit = flags.parse(arguments)) return *exit;
+  const std::vector<std::string> rest = flags.rest();
+  if (rest.empty()) return configured_directory(flags, file);
+  if (auto exit = flags.parse({rest.begin() + 1, rest.end()})) return *exit;
+  if (!flags.rest().empty())
+    return flags.wrong("unexpected argument " + config::go_quoted(flags.rest()[0]) + " after the data directory");
+  return rest[0];
+}
+
 }  // namespace
 
 int recover(int argc, char** argv) {
-  std::string peers, trusted;
+  std::string peers, trusted, file;
   std::uint64_t skip = 0;
   config::FlagSet flags("rqlited recover", kUsage);
   flags.path("peers", peers, "Replace the cluster membership with the nodes in this JSON file");
   flags.text("trust", trusted, "ID of the node whose database is correct");
   flags.unsigned_integer("skip", skip, "Skip the log entry at this index");
-  if (const auto exit = flags.parse({argv + 1, argv + argc})) {
+  flags.path("config", file, "The node's configuration file, from which only data-dir is used");
+  const auto parsed = parse_arguments(flags, {argv + 1, argv + argc}, file);
+  if (const auto* exit = std::get_if<config::Exit>(&parsed)) {
     std::fputs(exit->text.c_str(), stderr);
     return exit->code;
   }
-  if (flags.rest().size() != 1) {
-    std::fputs(flags.usage().c_str(), stderr);
-    return 2;
-  }
+  const auto& path = std::get<std::string>(parsed);
   std::error_code failed;
-  const auto dir = std::filesystem::canonical(flags.rest()[0], failed);
-  const Result<> done = failed ? Result<>(fail(Errc::NotFound, flags.rest()[0] + " does not exist"))
+  const auto dir = std::filesystem::canonical(path, failed);
+  const Result<> done = failed ? Result<>(fail(Errc::NotFound, path + " does not exist"))
                                : run(dir.string(), peers, trusted, skip);
   if (done) return 0;
   std::fprintf(stderr, "recover failed: %s\n", done.error().text().c_str());
