@@ -108,7 +108,7 @@ class Statements {
   // Errc::NotFound: that statement has ended. Errc::Unsupported: it is a write.
   Result<> cancel(Id id);
   static constexpr const char* kCannotCancel =
-      "a write can be canceled only while it is applied, with the ID that it is listed under then";
+      "this write cannot be canceled while it waits; once it is being applied, cancel it by its new ID in the list";
 
  private:
   struct Place;

@@ -125,9 +125,9 @@ int ViewFile::Parts::failed(int code, std::string_view what) {
 
 int ViewFile::Parts::check_room(std::uint64_t more) {
   if (journal.size() + spill.size() + more <= bytes_max) return SQLITE_OK;
-  if (!error)
-    error = Error{Errc::TooLarge,
-                  "the transaction changes more than " + std::to_string(bytes_max >> 20) + " MiB of the database"};
+  const std::string limit = bytes_max % (1u << 20) == 0 ? std::to_string(bytes_max >> 20) + " MiB"
+                                                        : std::to_string(bytes_max) + " bytes";
+  if (!error) error = Error{Errc::TooLarge, "the transaction changes more than " + limit + " of the database"};
   return SQLITE_FULL;
 }
 

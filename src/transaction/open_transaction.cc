@@ -32,6 +32,8 @@ constexpr std::string_view kRevoked =
     "the transaction was rolled back: its user logged out, or the user's password or permissions changed";
 constexpr std::string_view kWriteTimeout = "the transaction was rolled back: a statement exceeded -write-timeout";
 constexpr std::string_view kTooMuch = "the transaction has too many statements: commit it, or roll it back";
+constexpr std::string_view kTooLarge =
+    "the statements of the transaction would exceed -tx-max-size: commit it, or roll it back";
 
 constexpr std::size_t kRefreshTextsMax = 32;  // each is run again
 
@@ -365,9 +367,9 @@ bool OpenTransaction::find_uses() {
   sets_ = settings_only_ && setting;
   settings_only_ = sets_;
   const bool ends = (facts & sql::kTransactionControl) != 0;
-  if (!ends &&
-      (view_->texts() >= ground_.limits.statements || view_->text_bytes() + text.ByteSizeLong() > ground_.limits.bytes))
-    return fail_statement(kTooMuch, SQLITE_FULL);
+  if (!ends && view_->texts() >= ground_.limits.statements) return fail_statement(kTooMuch, SQLITE_FULL);
+  if (!ends && view_->text_bytes() + text.ByteSizeLong() > ground_.limits.bytes)
+    return fail_statement(kTooLarge, SQLITE_FULL);
   if (ends && (facts & sql::kMany) != 0 && goes_on_behind_end(text.sql()))
     return fail_statement(kBehindEnd, SQLITE_ERROR);
   if (setting) return then(&OpenTransaction::execute);

@@ -199,7 +199,7 @@ def test_limits():
         t.run(node, "COMMIT")
         assert node.rows("SELECT count(*) FROM t") == [[5]]
         t = Transaction(node)
-        assert "too many statements" in t.run(node, ["INSERT INTO t VALUES(?)", "x" * 200000])[0]["error"]
+        assert "exceed -tx-max-size" in t.run(node, ["INSERT INTO t VALUES(?)", "x" * 200000])[0]["error"]
         t.run(node, "INSERT INTO t VALUES('small')", "COMMIT")
         assert node.rows("SELECT count(*) FROM t") == [[6]]
         # What it changes finds no room: it ends, or only the statement does; others feel nothing.
