@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <charconv>
+#include <set>
 
 #include "base/go_text.h"
 #include "shell/files.h"
@@ -32,8 +33,25 @@ std::string role_of(const Json& node) {
   return node["voter"].truth() ? "voter" : "read replica";
 }
 
+std::set<std::string> ids_of(const Json& nodes) {
+  std::set<std::string> ids;
+  for (const Json& node : nodes.elements()) ids.insert(node["id"].text());
+  return ids;
+}
+
+// `store` is from a node's /status, and `members` are those of the node that the shell is connected to. They differ
+// while a node catches up, and after a recovery that left one of the two out.
+std::string cluster_problem(const Json& store, const std::set<std::string>& members) {
+  if (const std::set<std::string> own = ids_of(store["nodes"]); !own.empty() && own != members) {
+    std::string problem = "different membership:";
+    for (const std::string& id : own) problem += " " + id;
+    return problem;
+  }
+  return store.has("leader") && store["leader"]["addr"].text().empty() ? "no leader" : "";
+}
+
 // Asks the node itself; what it cannot tell stays empty.
-void ask_node(Client& client, NodeState& state) {
+void ask_node(Client& client, const std::set<std::string>& members, NodeState& state) {
   const auto endpoint = client.endpoint_of(state.address);
   if (!endpoint) {
     state.problem = "no API address";
@@ -58,6 +76,7 @@ void ask_node(Client& client, NodeState& state) {
   state.applied = number_of((*status)["store"]["raft"]["applied_index"]);
   if (!state.applied) state.applied = number_of((*status)["store"]["db_applied_index"]);
   if (const std::string& version = (*status)["build"]["version"].text(); !version.empty()) state.version = version;
+  state.problem = cluster_problem((*status)["store"], members);
 }
 
 }  // namespace
@@ -65,6 +84,7 @@ void ask_node(Client& client, NodeState& state) {
 void Session::run_cluster(const std::string&) {
   const auto nodes = request_json({.method = "GET", .target = "nodes?nonvoters&ver=2"}, StatusForm::WithBody);
   if (!nodes) return;
+  const std::set<std::string> members = ids_of((*nodes)["nodes"]);
   std::vector<NodeState> states;
   for (const Json& node : (*nodes)["nodes"].elements()) {
     NodeState state{.id = node["id"].text(),
@@ -74,7 +94,7 @@ void Session::run_cluster(const std::string&) {
     if (node["reachable"].is(Json::Kind::Boolean) && !node["reachable"].truth())
       state.problem = "unreachable";
     else
-      ask_node(client_, state);
+      ask_node(client_, members, state);
     states.push_back(std::move(state));
   }
   std::uint64_t newest = 0;

@@ -167,6 +167,13 @@ bool Session::is_command(std::string_view line) const {
   return settings_.style != Style::Piped && text.size() > 1 && text[0] == '.' && !(text[1] >= '0' && text[1] <= '9');
 }
 
+std::string Session::unauthorized() const {
+  if (settings_.style == Style::Piped) return "unauthorized";
+  return settings_.has_user
+             ? "unauthorized: the user name or password is wrong, or the user lacks the permission for this command"
+             : "unauthorized: this command requires a user; start the shell with -u USER";
+}
+
 std::string Session::status_problem(const web::Response& response, StatusForm form) const {
   const std::string status = response.status_text();
   switch (form) {
@@ -191,7 +198,7 @@ std::optional<web::Response> Session::request(web::Request request, StatusForm f
     return std::nullopt;
   }
   if (response->status == 200 || response->status == 204) return std::move(*response);
-  error(response->status == 401 ? "unauthorized" : status_problem(*response, form), 2);
+  error(response->status == 401 ? unauthorized() : status_problem(*response, form), 2);
   return std::nullopt;
 }
 

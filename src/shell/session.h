@@ -29,8 +29,9 @@ class Session {
  public:
   struct Settings {
     Style style = Style::Interactive;
-    bool color = false;  // stdout is a terminal
-    bool bail = false;   // Script: the first error ends it
+    bool color = false;     // stdout is a terminal
+    bool has_user = false;  // requests carry credentials
+    bool bail = false;      // Script: the first error ends it
     RenderOptions render;
     bool timer = false, changes = false, blob_array = false, force_writes = false;
     std::string consistency = "weak";
@@ -90,6 +91,7 @@ class Session {
   // session.cc: requests and results
   enum class StatusForm { WithBody, Colon, Plain };
   std::string status_problem(const web::Response& response, StatusForm form) const;
+  std::string unauthorized() const;  // the error for a 401; with a hint, except in the style Piped
   // The answer when its status is 200 (or 204); else the error is told. 401 is "unauthorized" unless the form has a
   // body.
   std::optional<web::Response> request(web::Request request, StatusForm form,

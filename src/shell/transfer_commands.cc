@@ -184,7 +184,7 @@ void Session::run_boot(const std::string& argument) {
   if (upload->packed) boot.headers.emplace_back("Content-Encoding", "gzip");
   const auto response = client_.send(std::move(boot), Client::Patience::Endless);
   if (!response) return error(response.error());
-  if (response->status == 401) return error("unauthorized", 2);
+  if (response->status == 401) return error(unauthorized(), 2);
   if (response->status != 200)
     return error("boot failed, status code: " + response->status_text() + ", " + response->body, 2);
   schema_read_ = {};

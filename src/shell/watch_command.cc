@@ -76,7 +76,7 @@ void Session::run_watch(const std::string& argument) {
     const bool may_come_back = server_gone || (response && (response->status == 200 || response->status == 503));
     if (last.empty() || !may_come_back) {
       if (response)
-        error(response->status == 401 ? "unauthorized" : status_problem(*response, StatusForm::Colon), 2);
+        error(response->status == 401 ? unauthorized() : status_problem(*response, StatusForm::Colon), 2);
       else
         error(response.error());
       break;

@@ -38,9 +38,11 @@ int refuse(const Error& error, Style style) {
   return kUsageError;
 }
 
+std::string user_of(const Options& options) { return options.user.empty() ? environment("RQLITE_USER") : options.user; }
+
 // The value of the Authorization header; empty: none.
 Result<std::string> authorization(const Options& options) {
-  std::string user = options.user.empty() ? environment("RQLITE_USER") : options.user;
+  std::string user = user_of(options);
   if (user.empty()) return std::string();
   if (user.find(':') == std::string::npos) {
     RQ_TRY(const std::string password, app::password_of(user));
@@ -78,6 +80,7 @@ Style style_of(const Options& options) {
 Result<Session::Settings> settings_of(const Options& options, Style style) {
   Session::Settings settings{.style = style,
                              .color = ::isatty(1) == 1,
+                             .has_user = !user_of(options).empty(),
                              .bail = options.bail,
                              .timer = options.timer,
                              .encoding = options.encoding};
