@@ -24,6 +24,7 @@ void Announcer::look() {
   std::vector<replica::Member> others = view_.members();
   const auto known = std::ranges::find(others, self.raft_id, &replica::Member::raft_id);
   if (known == others.end()) return;
+  if (known->read_replica != self.read_replica) warn_of_role();
   replica::Member wanted = self;
   wanted.read_replica = known->read_replica;  // a restart doesn't change whether a member votes
   if (*known == wanted) return;
@@ -35,6 +36,32 @@ void Announcer::look() {
   if (leader && leader->self)
     return replica_.join(wanted, now + kMembershipTimeout, [this](const Result<>&) { busy_ = false; });
   tell(leader ? leader->member.raft_addr : others[turn_++ % others.size()].raft_addr, kRedirectsMax);
+}
+
+// Warns once, after this node has caught up. Until then its member table may predate its removal and rejoining.
+void Announcer::warn_of_role() {
+  const std::optional<View::Leader> leader = view_.leader();
+  if (!leader || role_pending_) return;
+  if (!leader->self && leader_commit_ == 0) {
+    role_pending_ = true;
+    return transport_.call(leader->member.raft_addr, transport::CallType::NodeMeta,
+                           pb::NodeMetaRequest().SerializeAsString(), clock_.now() + kCallTime,
+                           [this](const Result<std::string>& answer) {
+                             pb::NodeMetaResponse meta;
+                             if (answer && meta.ParseFromString(*answer)) leader_commit_ = meta.commit_index();
+                             role_pending_ = false;
+                           });
+  }
+  if (replica_.applied().value < leader_commit_) return;
+  const std::vector<replica::Member> members = view_.members();  // not older than the applied index
+  const auto known = std::ranges::find(members, view_.self().raft_id, &replica::Member::raft_id);
+  if (known == members.end() || known->read_replica == view_.self().read_replica) return;
+  role_pending_ = true;
+  log::warn("cluster", std::string(known->read_replica
+                                       ? "this node remains a read replica although -raft-non-voter is not set"
+                                       : "this node remains a voter although -raft-non-voter is set") +
+                           ": a restart does not change a member's role. To change it, stop the node, remove it from "
+                           "the cluster and start it with -join");
 }
 
 void Announcer::tell(const std::string& addr, int redirects) {

@@ -1,5 +1,5 @@
 // Announcer: tells the leader who this node is when the member table says otherwise: another address after a restart,
-// another node id.
+// another node id. A restart does not change the role, so a changed -raft-non-voter only gets a warning.
 //
 // With a changed address nobody can reach this node, so it may not know the leader: then it asks the members in turn.
 // Threads: look() on the cluster thread, now and then; it doesn't wait. Answers come on others.
@@ -26,6 +26,7 @@ class Announcer {
 
  private:
   void tell(const std::string& addr, int redirects);
+  void warn_of_role();
 
   const View& view_;
   replica::Replica& replica_;
@@ -35,6 +36,8 @@ class Announcer {
   SteadyTime again_;      // cluster thread
   std::size_t turn_ = 0;  // cluster thread: which member is asked next while no leader is known
   std::atomic<bool> busy_{false}, refused_{false};
+  std::atomic<bool> role_pending_{false};        // warn_of_role() waits for the leader, or has warned
+  std::atomic<std::uint64_t> leader_commit_{0};  // for warn_of_role(); 0: not known yet
 };
 
 }  // namespace rq::cluster

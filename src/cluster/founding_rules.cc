@@ -84,6 +84,7 @@ void FoundingRules::answered(SteadyTime now, const std::string& addr, const Foun
   if (const auto place = places_.find(addr); place != places_.end()) {
     place->second.told = true;
     place->second.silence.reset();
+    place->second.why.clear();
   }
   hear(answer.from);
   const RaftId from = answer.from.node.raft_id;
@@ -361,8 +362,21 @@ std::string FoundingRules::heard_at(RaftId member) const {
 std::string FoundingRules::silent_places() const {
   std::string out;
   for (const auto& [addr, place] : places_)
-    if (place.silence) out += "; " + addr + ": " + place.why;
+    if (!place.why.empty()) out += "; " + addr + ": " + place.why;
   return out;
+}
+
+// Not free_nodes(): a node that has agreed to a claim is not free, and one that can call this node may be unreachable.
+std::vector<std::string> FoundingRules::reachable_nodes() const {
+  std::vector<std::string> ids{settings_.self.node_id};
+  for (const auto& [id, peer] : peers_) {
+    const auto place = places_.find(peer.said.node.raft_addr);
+    const bool takes_part = peer.said.state == State::Free || peer.said.state == State::Promised;
+    if (takes_part && fresh(peer) && (place == places_.end() || place->second.why.empty()))
+      ids.push_back(peer.said.node.node_id);
+  }
+  std::ranges::sort(ids);
+  return ids;
 }
 
 std::string FoundingRules::waiting_for_founder() const {
@@ -411,8 +425,7 @@ std::string FoundingRules::waiting() const {
                 ? "the DNS name has no records yet (on Kubernetes the service needs publishNotReadyAddresses)"
                 : unknown_why_);
   if (settings_.expect == 0) return "waiting for a cluster" + silent_places() + refused;
-  std::vector<std::string> have;
-  for (const replica::Member& member : free_nodes()) have.push_back(member.node_id);
+  const std::vector<std::string> have = reachable_nodes();
   std::string who = list(have) + silent_places() + refused;
   if (have.size() >= settings_.expect) return "waiting for " + have.front() + " to found the cluster, have " + who;
   return "waiting for " + std::to_string(settings_.expect - have.size()) + " more of " +

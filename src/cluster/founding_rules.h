@@ -120,7 +120,7 @@ class FoundingRules {
     SteadyTime asked;
     bool told = false;               // an answer or a failure has come
     std::optional<Silence> silence;  // none: it answered
-    std::string why;
+    std::string why;                 // the last question to it failed; unlike `silence`, kept when it calls this node
   };
   struct OwnClaim : Claim {
     std::set<RaftId> missing;  // promises
@@ -144,6 +144,7 @@ class FoundingRules {
   std::size_t nodes_there() const;                  // that may start empty, as far as is known
   std::string obstacle() const;                     // why nothing may be founded at present; empty: none
   std::string silent_places() const;
+  std::vector<std::string> reachable_nodes() const;  // IDs of those that can take part, this one too; sorted
   std::string waiting_for_founder() const;
 
   const Settings settings_;

@@ -89,6 +89,16 @@ TEST_F(FoundingRulesTest, WaitsForWhoIsMissingAndSaysSo) {
   EXPECT_EQ(rules_->waiting(), "waiting for 1 more of 3 nodes: have n1, n2; 10.0.0.3:4002: connection refused");
 }
 
+TEST_F(FoundingRulesTest, CountsAPromisedNodeButNotOneThatCannotBeCalled) {
+  start(3, {"n2:4002", "n3:4002"});
+  is_there(node(2), State::Promised);
+  silent("n3:4002", Silence::Unknown, "bad certificate");
+  (void)rules_->asked(now_, {.from = {.node = node(3)}});
+  EXPECT_EQ(rules_->waiting(), "waiting for 1 more of 3 nodes: have n1, n2; n3:4002: bad certificate");
+  is_there(node(3));
+  EXPECT_EQ(rules_->waiting(), "waiting for n1 to found the cluster, have n1, n2, n3");
+}
+
 TEST_F(FoundingRulesTest, DeadAddressesHoldUpNobody) {
   start(3, {"n2:4002", "n3:4002", "old:4002", "off:4002"});
   is_there(node(2));

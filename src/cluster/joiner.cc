@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "cluster/extension_change.h"
 #include "cluster/peer_call.h"
+#include "transport/frames.h"
 #include "web/client.h"
 
 namespace rq::cluster {
@@ -114,7 +115,9 @@ Result<> probe_addresses(const std::vector<std::string>& addresses, const View& 
   const auto serves_http = [&view](const std::string& addr) {
     web::Client http({.canceled = [&view] { return view.stopping(); }});
     const Result<Address> to = parse_address(addr);
-    return to && http.exchange({.address = *to}, {.target = "/status", .only_head = true}, {.whole = kProbeTimeout});
+    const web::Request probe{
+        .target = "/status", .headers = {{"User-Agent", std::string(transport::kJoinProbeAgent)}}, .only_head = true};
+    return to && http.exchange({.address = *to}, probe, {.whole = kProbeTimeout});
   };
   std::vector<std::future<bool>> probes;
   probes.reserve(addresses.size());

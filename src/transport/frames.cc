@@ -106,7 +106,9 @@ Result<std::optional<MessageFrame>> FrameReader::next(std::string_view& in) {
     const std::uint32_t length = get_u32(frame.data());
     const auto type = static_cast<std::uint8_t>(frame[8]);
     if (!known(type) || frame[10] != 0 || frame[11] != 0)
-      return fail(Errc::Corrupt, "not the Raft protocol (normal when a starting node checks its -join addresses)");
+      return fail(Errc::Corrupt,
+                  "not the Raft protocol; HTTP clients must use the HTTP port, and node-to-node TLS must be enabled on "
+                  "all nodes or on none");
     if (length > kFramePayloadMax || length > message_max_)
       return fail(Errc::TooLarge, "frame of " + std::to_string(length) + " bytes");
     const std::size_t size = kFrameHeaderBytes + length;

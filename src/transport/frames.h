@@ -23,6 +23,10 @@ inline constexpr std::size_t kMessageMax = 512u << 20;
 inline constexpr std::size_t kHelloMax = 4096;
 inline constexpr std::uint8_t kMore = 1;
 
+// The User-Agent of the HTTP request with which a starting node checks its -join addresses. A Raft port closes such a
+// connection without a warning.
+inline constexpr std::string_view kJoinProbeAgent = "rqlited-join-probe";
+
 enum class FrameType : std::uint8_t { Hello = 1, Refused = 3, Raft = 10, Request = 20, Response = 21 };
 
 struct MessageFrame {

@@ -27,6 +27,12 @@ std::string text_of(const Tcp::endpoint& endpoint) {
   return (endpoint.address().is_v6() ? "[" + host + "]" : host) + ":" + std::to_string(endpoint.port());
 }
 
+std::string with_hint(const std::string& tls_error) {
+  if (!tls_error.ends_with("does not look like a TLS handshake")) return tls_error;
+  return tls_error +
+         "; HTTP clients must use the HTTP port, and node-to-node TLS must be enabled on all nodes or on none";
+}
+
 }  // namespace
 
 std::string reason(const error_code& error) {
@@ -108,11 +114,13 @@ void Link::on_read(const error_code& error, std::size_t size) {
   if (error) return end(error, error == net::error::eof ? "EOF" : "read: " + reason(error));
   last_used = std::chrono::steady_clock::now();
   std::string_view bytes(in_.data(), size);
+  if (!heard && bytes.starts_with("GET ") && bytes.find(kJoinProbeAgent) != std::string_view::npos)
+    return end(net::error::operation_aborted, "closed");
   std::string plain, why;
   bool going_on = true;
   if (session_) {
     going_on = decrypt(bytes, plain, why);
-    if (!going_on && why != "EOF" && !heard) owner_.handshake_failed(remote_, why);
+    if (!going_on && why != "EOF" && !heard) owner_.handshake_failed(remote_, with_hint(why));
     if (!going_on) return end(net::error::operation_aborted, why);
     bytes = plain;
   }

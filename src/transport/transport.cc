@@ -338,9 +338,15 @@ bool TransportImpl::on_first_frame(const std::shared_ptr<Link>& link, MessageFra
   }
   const std::uint64_t cluster = cluster_id_.load();
   // A node that belongs to no cluster yet takes messages of whoever names its raft id: it has asked to be let in.
-  if ((cluster != 0 && hello->cluster_id != cluster) || hello->to != options_.self || !hello->from) {
+  if ((cluster != 0 && hello->cluster_id != cluster) || !hello->from) {
     refuse(link,
            "the connection is meant for another cluster or node; check that the Raft address has not been reused");
+    return false;
+  }
+  if (hello->to != options_.self) {
+    refuse(link,
+           "the connection is meant for the previous member at this address; this is expected until the new node has "
+           "replaced it");
     return false;
   }
   if (!accepts(hello->peer_key)) {

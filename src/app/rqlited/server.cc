@@ -281,7 +281,8 @@ void Server::say_where_it_serves() const {
   log::info("rqlited", "node HTTP API available at " + url);
   const AddressParts parts = split_address(options_.http_adv_addr).value_or(AddressParts());
   log::info("rqlited", "connect using the command-line tool via 'rqlite -H " + std::string(parts.host) + " -p " +
-                           std::string(parts.port.value_or("")) + "'");
+                           std::string(parts.port.value_or("")) + "'" +
+                           (options_.http_cert.empty() ? "" : ", adding '-s https'"));
   if (api_->serves("/console/")) log::info("rqlited", "visit the rqlite console for this node at " + url + "/console/");
 }
 

@@ -1,4 +1,5 @@
 // How a Server comes to be a member: it bootstraps a cluster, joins one, or resumes its membership.
+#include <algorithm>
 #include <limits>
 
 #include "app/rqlited/server.h"
@@ -13,6 +14,25 @@ namespace {
 
 constexpr auto kTellAgain = std::chrono::seconds(10);
 constexpr auto kJoinByKey = std::chrono::seconds(5);  // until the node that the key names answers
+
+// A node with data stays in its cluster, whatever -bootstrap-expect says. A cluster with several voters is not checked:
+// -join often names its members by other addresses than they advertise, such as that of a Kubernetes service.
+void warn_if_separate(const cluster::View& view, const config::Options& options) {
+  if (options.bootstrap_expect < 2 || view.history() != 0 || !view.leads() || view.conf().voters.size() != 1) return;
+  const std::vector<replica::Member> members = view.members();
+  std::string others;
+  for (const std::string& addr : options.join) {
+    if (addr == options.raft_addr || addr == options.raft_adv_addr) continue;
+    if (std::ranges::count(members, addr, &replica::Member::raft_addr) != 0) return;
+    others += (others.empty() ? "" : ", ") + addr;
+  }
+  if (others.empty()) return;
+  log::warn("rqlited", "-bootstrap-expect and -join have no effect on a node that has data: this node remains the "
+                       "only voter of its own cluster, without " +
+                           others +
+                           ". Nodes that start empty will join it. If those nodes already have a cluster that this "
+                           "node should join, back it up, stop it, move its data directory aside and restart it");
+}
 
 }  // namespace
 
@@ -75,6 +95,7 @@ Result<> Server::form_cluster() {
   if (!options_.join.empty()) RQ_CHECK(cluster::probe_addresses(options_.join, node_->view()));
   if (bound || options_.bootstrap_expect > 0 || discovery_) {
     RQ_TRY(const cluster::Formation::End end, find_cluster(names.get()));
+    if (has_data) warn_if_separate(node_->view(), options_);
     return end == cluster::Formation::End::Free ? found_alone(rng_.next() | 1) : Result<>();
   }
   const bool single = has_data && stored.voters.size() == 1 && stored.is_voter(identity_.raft_id) &&
