@@ -217,8 +217,8 @@ def test_the_state_shows_who_leads_who_lags_and_who_is_gone():
                              "another leader")
         assert state["quorum"] == {"voters": 3, "up": 2, "tolerates": 0}, state["quorum"]
         print("     %.1f s until the page knows" % (state["at"] / 1000 - killed))
-        wait_for(lambda: stream.state() and any(e["text"] == state["leader"] + " became the leader" for e in stream.log),
-                 "the event")
+        elected = state["leader"] + " became the leader"
+        wait_for(lambda: stream.state() and any(e["text"] == elected for e in stream.log), "the event")
         events = watching.json("GET", "/console/api/events")["events"]
         assert {"election", "leader", "start"} <= {event["kind"] for event in events}, events
         assert events == sorted(events, key=lambda event: event["at"])
