@@ -1,4 +1,5 @@
-// Errors: a code decides behaviour, a detail informs. Texts that clients see stand in error.cc only.
+// An error is a code, on which callers should base decisions, and a detail for people. error.cc has the standard text
+// of each code. CONTRIBUTING.md says which texts must not change.
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-// The PRAGMA table: what each PRAGMA is on the writer (ARCHITECTURE.md lists it), and the replicated settings.
+// The PRAGMA table: what each PRAGMA is on the writer (docs/reference/pragmas.md), and the replicated settings.
 #pragma once
 
 #include <cstdint>
