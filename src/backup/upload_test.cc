@@ -106,7 +106,7 @@ TEST_F(UploadTest, RefusesDamagedImages) {
   ASSERT_EQ(good.size() % 1024, 0u);
   EXPECT_EQ(error(good.substr(0, 20)), "invalid SQLite data: the file has only 20 bytes");
   EXPECT_EQ(error(good.substr(0, 10 * 1024)).substr(0, 60),
-            "invalid SQLite data: the file has 10240 bytes, its header sa");
+            "invalid SQLite data: the file has 10240 bytes, but its heade");
   EXPECT_EQ(error(good.substr(0, good.size() - 1)).substr(0, 20), "invalid SQLite data:");
   for (std::size_t page = 1; page <= good.size() / 1024; ++page) {
     std::string bad = good;

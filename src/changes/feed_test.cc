@@ -177,7 +177,7 @@ TEST_F(FeedTest, TellsWhereSomethingIsMissing) {
   Client client(feed, lines(3));
   const std::string got = client.until("\"events\":[]}\n" + std::string());
   EXPECT_EQ(got, hello(3));
-  EXPECT_NE(client.until("\n").find(R"({"id":"11","index":11,"seq":0,"reset":"changes up to index 10 are not held)"),
+  EXPECT_NE(client.until("\n").find(R"({"id":"11","index":11,"seq":0,"reset":"changes up to index 10 are not in)"),
             std::string::npos);
   later.entry(Index{12}, [&] { later.insert("t", 12, {{"v", "x"}}); });
   EXPECT_EQ(client.until("\n"), line(12));

@@ -42,7 +42,7 @@ TEST_F(Dns, FollowsTheAddressesOfAName) {
   dns.set("nodes.a.test", {.silent = true});
   EXPECT_EQ(names.look_up(patience(100ms)).error(),
             (Error{Errc::Timeout, "nodes.a.test: the DNS servers did not respond"}));
-  EXPECT_NE(status(names).find(R"("last_error":"nodes.a.test: the DNS servers don't answer")"), std::string::npos);
+  EXPECT_NE(status(names).find(R"("last_error":"nodes.a.test: the DNS servers did not respond")"), std::string::npos);
 }
 
 TEST_F(Dns, ReadsServicesAndTheirAddresses) {

@@ -102,7 +102,8 @@ TEST(ConsulKey, ReadsCreatesReplaces) {
   EXPECT_EQ(*key->replace(kNote, (*found)->version, patience()), true);
   EXPECT_TRUE(has(consul.asked(4), "?cas=12 ")) << consul.asked(4);
   EXPECT_EQ(key->create(kNote, patience()).error(),
-            (Error{Errc::Unauthorized, consul.endpoint().name() + " answered 403 Forbidden: Permission denied:  no"}));
+            (Error{Errc::Unauthorized,
+                   consul.endpoint().name() + " responded with 403 Forbidden: Permission denied:  no"}));
   EXPECT_EQ(key->read(patience()).error().code, Errc::Corrupt);
 }
 

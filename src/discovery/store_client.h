@@ -42,7 +42,7 @@ class StoreClient {
   std::unique_ptr<web::GrpcClient> grpc_;
 };
 
-// "consul:8500 answered 403 Forbidden: permission denied". Errc::Unauthorized for 401 and 403, else Internal: what was
+// "consul:8500 responded with 403 Forbidden: denied". Errc::Unauthorized for 401 and 403, else Internal: what was
 // asked for may have been done.
 Error refusal(const web::Endpoint& by, const web::Response& response, std::string_view why);
 

@@ -248,8 +248,9 @@ TEST_F(HranaService, ALostTransactionIsAnErrorOfHttp) {
   node_.next.push_back({.failure = Error{Errc::TransactionLost, "the leader changed"}});
   EXPECT_EQ(
       ask(execute("a"), 400),
-      R"({"message":"the transaction is over, nothing of it was done: the leader changed","code":"STREAM_EXPIRED",)"
-      R"("error":"the transaction is over, nothing of it was done: the leader changed"})");
+      R"({"message":"the transaction was rolled back, and none of it took effect: the leader changed",)"
+      R"("code":"STREAM_EXPIRED",)"
+      R"("error":"the transaction was rolled back, and none of it took effect: the leader changed"})");
   const std::size_t asked = node_.asked.size();
   EXPECT_NE(ask(execute("b")).find("the leader changed: this statement was not executed"), std::string::npos);
   EXPECT_EQ(node_.asked.size(), asked);

@@ -163,7 +163,7 @@ TEST_F(LargeBodies, ThatCanNeverFitGet413) {
   }
   Client client(port_);
   client.send(head(kWriteBytesMax + 1));
-  EXPECT_TRUE(client.read_until("may be").ends_with(write_too_large().text()));
+  EXPECT_TRUE(client.read_until("smaller requests").ends_with(write_too_large().text()));
   EXPECT_EQ(handled_, 0);
 }
 

@@ -110,7 +110,7 @@ TEST(TokenRoute, WhoeverHasATokenMaySendItFromAnyPage) {
       if (headers != nullptr) *headers = exchange->answer.headers;
       return std::to_string(exchange->answer.status) + " " + exchange->answer.body;
     };
-    const std::string foreign = "403 {pages of oth}", unknown = users ? "401 {unauthorized}" : foreign;
+    const std::string foreign = "403 {cross-origin}", unknown = users ? "401 {unauthorized}" : foreign;
     EXPECT_EQ(ask("POST", "Bearer cmVhZGVyOnA_Pg"), users ? "200 reader" : foreign);
     EXPECT_EQ(ask("POST", "Basic cmVhZGVyOnA/Pg=="), foreign);  // a browser adds it by itself
     for (const char* token : {"Bearer b3RoZXI6cA==", "Bearer None", "Bearer", "Bearer cmVhZGVyOng", ""})

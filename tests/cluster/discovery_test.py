@@ -156,7 +156,7 @@ def test_consul():
         with open(token, "w") as file:
             file.write("wrong\n")
         cluster.nodes[0].start(extra=["-disco-mode", "consul-kv", "-disco-config", consul.config(token_file=token)])
-        says(cluster.nodes[0], "failed to get leader: %s answered 403 Forbidden: Permission denied" % consul.addr)
+        says(cluster.nodes[0], "failed to get leader: %s responded with 403 Forbidden: Permission" % consul.addr)
         with open(token, "w") as file:
             file.write("first\n")  # is read anew
         cluster.nodes[0].wait_ready().stop()

@@ -83,7 +83,7 @@ def test_write_that_no_disk_can_take():
     """It keeps the others waiting until there is space, or until the operator has it passed over."""
     with node_on_small_disk("60m") as (n, _):
         n.execute("INSERT INTO t VALUES(randomblob(20000000))")
-        wait_for(lambda: refused(n, "VACUUM", "vacuum may need"), "the VACUUM to be refused")
+        wait_for(lambda: refused(n, "VACUUM", "disk space for vacuum"), "the VACUUM to be refused")
         n.execute("INSERT INTO t VALUES(1)")
         assert refused(
             n,

@@ -9,6 +9,7 @@ import ssl
 import subprocess
 import tempfile
 
+from console import ALL
 from harness import BINARY, wait_for
 from nginx import nginx
 from session_checks import USERS, log_in
@@ -93,8 +94,9 @@ def test_proxy_serves_the_api_and_the_tools(console):
             for _ in range(3):
                 assert request(proxy, "POST", "/rqlite/db/execute", ["INSERT INTO t VALUES('down')"])[0] == 200
         finally:
-            console.write_users([{"username": "*", "perms": ["all"]}])
+            console.write_users(ALL)
             stopped.start(extra=["-watch"]).wait_ready()
+        console.let_in(ALL)  # waits until the other nodes have reloaded the file too
         counts = json.loads(request(proxy, "POST", "/rqlite/db/query", ["SELECT a, count(*) FROM t GROUP BY a"])[1])
         expected = {"tx": 1, "pipeline": 1, "socket": 2, "shell": 2, "bench": 2, "down": 3}
         assert dict(counts["results"][0]["values"]) == expected, counts
