@@ -27,11 +27,12 @@ void warn_if_separate(const cluster::View& view, const config::Options& options)
     others += (others.empty() ? "" : ", ") + addr;
   }
   if (others.empty()) return;
-  log::warn("rqlited", "-bootstrap-expect and -join have no effect on a node that has data: this node remains the "
-                       "only voter of its own cluster, without " +
-                           others +
-                           ". Nodes that start empty will join it. If those nodes already have a cluster that this "
-                           "node should join, back it up, stop it, move its data directory aside and restart it");
+  log::warn("rqlited",
+            "-bootstrap-expect and -join have no effect on a node that has data: this node remains the "
+            "only voter of its own cluster, without " +
+                others +
+                ". Nodes that start empty will join it. If those nodes already have a cluster that this "
+                "node should join, back it up, stop it, move its data directory aside and restart it");
 }
 
 }  // namespace
