@@ -1,4 +1,4 @@
-component(archive DEPS base io text backup LIBS dep_rust dep_openssl TEST_DEPS test_support)
+component(archive COLD DEPS base io text backup LIBS dep_rust dep_openssl TEST_DEPS test_support)
 
 if(RQ_TESTS)
   add_test(NAME unit_objects COMMAND ${RQ_CARGO} test --release ${RQ_CARGO_FLAGS} --package rq_objects)

@@ -1,1 +1,1 @@
-component(config DEPS base text)
+component(config COLD DEPS base text)

@@ -1,2 +1,2 @@
-component(discovery DEPS base net tls web LIBS rq_discovery_pb)
+component(discovery COLD DEPS base net tls web LIBS rq_discovery_pb)
 messages(rq_discovery_pb etcd.proto)

@@ -1,1 +1,1 @@
-component(extensions DEPS base io text sql LIBS dep_minizip)
+component(extensions COLD DEPS base io text sql LIBS dep_minizip)

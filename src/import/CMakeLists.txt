@@ -1,4 +1,4 @@
-component(import DEPS base io command raft wal sql ledger replica executor store
+component(import COLD DEPS base io command raft wal sql ledger replica executor store
   LIBS rq_import_pb sqlite3 dep_protobuf dep_zlib TEST_DEPS test_support)
 messages(rq_import_pb reference.proto)
 if(TARGET test_import)
