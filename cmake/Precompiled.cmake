@@ -1,7 +1,7 @@
 # Headers that most files include, parsed once for each kind of file: it takes a third off a build. They are no licence
 # to leave an #include out: presets with sanitizers build without them.
 #
-# rq_precompiled(target [TEST]): TEST for GoogleTest's programs.
+# rq_precompiled(target [TEST] [NODE]): TEST for GoogleTest's programs, NODE for code that uses both store and http.
 option(RQ_PRECOMPILED "parse the common headers once" ON)
 
 set(rq_common_headers <algorithm> <array> <atomic> <charconv> <chrono> <condition_variable> <cstdint> <cstring> <deque>
@@ -28,6 +28,8 @@ endfunction()
 
 if(RQ_PRECOMPILED)
   rq_precompiled_library(rq_headers ${rq_common_headers})
+  rq_precompiled_library(rq_headers_node ${rq_common_headers} <http/api.h> <store/store.h>)
+  target_link_libraries(rq_headers_node PRIVATE rq_http rq_store)
   if(RQ_TESTS)
     rq_precompiled_library(rq_headers_test ${rq_common_headers} <gtest/gtest.h>)
     target_link_libraries(rq_headers_test PRIVATE GTest::gtest)
@@ -35,13 +37,15 @@ if(RQ_PRECOMPILED)
 endif()
 
 function(rq_precompiled target)
-  cmake_parse_arguments(A "TEST" "" "" ${ARGN})
+  cmake_parse_arguments(A "TEST;NODE" "" "" ${ARGN})
   if(NOT RQ_PRECOMPILED)
     return()
   endif()
   target_compile_options(${target} PRIVATE $<$<COMPILE_LANGUAGE:CXX>:${RQ_PCH_FLAGS}>)
   if(A_TEST)
     target_precompile_headers(${target} REUSE_FROM rq_headers_test)
+  elseif(A_NODE)
+    target_precompile_headers(${target} REUSE_FROM rq_headers_node)
   else()
     target_precompile_headers(${target} REUSE_FROM rq_headers)
   endif()

@@ -7,7 +7,7 @@ target_compile_definitions(rqlited_parts PRIVATE RQ_COMPILER="gcc-${CMAKE_CXX_CO
 target_include_directories(rqlited_parts PRIVATE ${CMAKE_BINARY_DIR}/generated)
 target_link_libraries(rqlited_parts
   PUBLIC rq_archive rq_changes rq_cluster rq_config rq_console rq_extensions rq_hrana rq_http rq_import rq_ops rq_store rq_transport rq_upgrade)
-rq_precompiled(rqlited_parts)
+rq_precompiled(rqlited_parts NODE)
 rq_unity(rqlited_parts)
 add_executable(rqlited)
 target_link_libraries(rqlited PRIVATE rqlited_parts -static-libstdc++ -static-libgcc)
