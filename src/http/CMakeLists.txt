@@ -1,1 +1,7 @@
 component(http DEPS base command session auth net tls LIBS dep_boost dep_protobuf)
+
+# Every request runs these. In a unity unit, GCC inlines less into them.
+if(CMAKE_BUILD_TYPE STREQUAL "Release")
+  set_source_files_properties(answer_writer.cc api.cc api_sql.cc connection.cc request_parser.cc request_reader.cc
+    PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+endif()
