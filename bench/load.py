@@ -18,6 +18,8 @@ from dataclasses import dataclass, field
 
 from servers import BIN, Cluster, Node
 
+WARMUP_SECONDS = 1  # of pgbench and tpcb
+
 
 @dataclass
 class Outcome:
@@ -32,6 +34,8 @@ class Outcome:
     client: float | None = None  # part of one processor that the load generator took: near 1 it is the limit
     still_ms: float | None = None  # a second, that the machine itself stood still
     beside: dict[str, float] = field(default_factory=dict)
+    requests: int | None = None  # the exact number including the warm-up, if the load generator has one
+    note: str = ""  # how the run differed from the row's description
 
 
 Load = Callable[[Node, int, int], Outcome]  # on a node, with so many connections, for so many seconds
@@ -109,7 +113,7 @@ def measured(load: Load, cluster: Cluster, node: Node, connections: int, seconds
         cpu, client, begun = cluster.cpu_seconds(), children_seconds(), time.monotonic()
         outcome = load(node, connections, seconds)
         took = time.monotonic() - begun
-        outcome.cpu_us = (cluster.cpu_seconds() - cpu) * 1e6 / max(1.0, outcome.value * took)
+        outcome.cpu_us = (cluster.cpu_seconds() - cpu) * 1e6 / (outcome.requests or max(1.0, outcome.value * took))
         outcome.client = (children_seconds() - client) / took
     outcome.still_ms = stalls.ms / took
     return outcome

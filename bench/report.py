@@ -6,6 +6,7 @@ from statistics import median
 
 from load import Outcome
 from rows import Row
+from tpcb import CONFLICTS
 
 
 @dataclass(frozen=True)
@@ -40,6 +41,10 @@ def short(found: Figure | None) -> str:
     return "{:,.{}f}".format(found.median, 0 if found.median >= 100 else 1 if found.median >= 10 else 2)
 
 
+def notes(runs: list[Outcome]) -> list[str]:
+    return sorted({run.note for run in runs if run.note})
+
+
 def cells(row: Row, runs: list[Outcome]) -> list[str]:
     value, unit = Figure.of([run.value for run in runs]), runs[0].unit
     return [
@@ -49,7 +54,7 @@ def cells(row: Row, runs: list[Outcome]) -> list[str]:
         short(figure(runs, "p99_ms")),
         short(figure(runs, "cpu_us")),
         short(figure(runs, "still_ms")),
-        ", ".join("%s %s" % (found.text(), name) for name, found in beside(runs).items()),
+        ", ".join(["%s %s" % (found.text(), name) for name, found in beside(runs).items()] + notes(runs)),
     ]
 
 
@@ -80,15 +85,41 @@ def markdown(results: dict[Row, list[Outcome]]) -> str:
 
 def versus(results: dict[Row, list[Outcome]], others: dict[Row, list[Outcome]]) -> str:
     """Pairs of runs: this program divided by the other one."""
-    lines = ["%-26s %26s %18s %18s %18s" % ("row (other -> this)", "this : other", "p50 ms", "p99 ms", "CPU us")]
+    lines = ["%-26s %26s" % ("row (other -> this)", "this : other") + " %18s" * 4 % tuple(HEAD[1:5])]
     for row, runs in results.items():
+        if row.baseline:
+            continue
         ratio = Figure.of([mine.value / other.value for mine, other in zip(runs, others[row])])
         line = "%-26s %26s" % (row.name, "%.2f (%.2f to %.2f)" % (ratio.median, ratio.least, ratio.most))
-        for name in ("p50_ms", "p99_ms", "cpu_us"):
+        for name in ("value", "p50_ms", "p99_ms", "cpu_us"):
             before, now = short(figure(others[row], name)), short(figure(runs, name))
             line += " %18s" % (before and "%s -> %s" % (before, now))
-        lines.append(line)
+        lines.append(line + "".join("  other: " + note for note in notes(others[row])))
     return "\n".join(lines)
+
+
+def postgres_table(results: dict[Row, list[Outcome]], others: dict[Row, list[Outcome]] | None = None) -> str:
+    """A Markdown table of the rows that are compared with PostgreSQL. `others` are the results of --against."""
+    baselines = {row.name: runs for row, runs in results.items() if row.baseline}
+    head = ["work", "ours/s", "PostgreSQL/s", "ratio", "conflicts"]
+    lines = [head + (["other/s", "other's ratio"] if others else [])]
+    footnotes = set()
+
+    def rate(runs: list[Outcome]) -> str:
+        footnotes.update(notes(runs))
+        return short(figure(runs, "value")) + ("*" if notes(runs) else "")
+
+    for row, runs in results.items():
+        if row.beside not in baselines:
+            continue
+        ratio, conflicts = "of %s" % row.beside, beside(runs).get(CONFLICTS)
+        line = [row.does, rate(runs), rate(baselines[row.beside]), beside(runs)[ratio].text()]
+        line.append(short(conflicts) + " %" if conflicts else "")
+        lines.append(line + ([rate(others[row]), beside(others[row])[ratio].text()] if others else []))
+    widths = [max(map(len, column)) for column in zip(*lines)]
+    lines.insert(1, ["-" * width for width in widths])
+    text = ["| %s |" % " | ".join(cell.ljust(width) for cell, width in zip(line, widths)) for line in lines]
+    return "\n".join(text + ["\n* " + note for note in sorted(footnotes)])
 
 
 def shortfalls(floors: str, results: dict[Row, list[Outcome]]) -> list[str]:

@@ -23,6 +23,7 @@ class Row:
     beside: str | None = None  # another row of the same run
     sqlite: Mapping[str, float] = field(default_factory=dict)  # the same work there: steps of raw_sqlite a request
     disk_gb: float = 0.1
+    baseline: bool = False  # measures another system: once per run, even with --against
 
 
 def request(path: str, *statements: Any) -> tuple[str, str]:
@@ -144,6 +145,19 @@ def after_long_text(cluster: Cluster) -> None:
     cluster.leader.sql(["INSERT INTO t(v) VALUES(?)", "x" * 100_000_000])
 
 
+def restart(size: int) -> Callable[[Stand], Outcome]:
+    def measure(stand: Stand) -> Outcome:
+        cluster = Cluster(stand.binary, stand.new_folder(), size)
+        try:
+            cluster.leader.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT)", INSERT)
+            cluster.settle()
+            return Outcome(cluster.restart() * 1000, "ms")
+        finally:
+            cluster.remove()
+
+    return measure
+
+
 def load_row(
     name: str, does: str, load: Load, *, kind: str = "one", group: str = "", follower: bool = False, **more: Any
 ) -> Row:
@@ -207,6 +221,13 @@ ROWS = [
     load_row("three-insert@1", "three nodes: INSERT, 1 connection", insert, kind="three", beside="insert@1"),
     load_row("three-insert@64", "three nodes: INSERT", insert, kind="three", beside="insert@64"),
     load_row(
+        "three-insert100@16",
+        "three nodes: 100 INSERTs per request, 16 connections",
+        wrk(request("/db/execute", *hundred)),
+        kind="three",
+        beside="insert100@16",
+    ),
+    load_row(
         "three-mixed@64",
         "three nodes: 80 % reads, 20 % INSERTs",
         mixed(lambda i: [READ, i]),
@@ -238,6 +259,8 @@ ROWS = [
         beside="weak@64",
     ),
     Row("newcomers@1000", "read, 1,000 newcomers beside 4,000 busy connections", "connections", newcomers),
+    Row("restart-one", "restart of one node, until it is ready", "restart", restart(1)),
+    Row("restart-three", "restart of all three nodes, until all are ready", "restart", restart(3), "restart-one"),
     Row("memory-rest", "memory of a node at rest", "memory", own_node(lambda cluster: None)),
     Row("memory-busy", "memory under a mixed load", "memory", own_node(busy)),
     Row("memory-5000", "memory behind 5,000 busy connections", "memory", own_node(after_connections)),

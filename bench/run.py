@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Measures the release build. Each row stands beside others of the same run: a handler of the same HTTP server that
-does nothing, plain SQLite in one process, another row. Compare these ratios: the figures move with the machine.
+does nothing, plain SQLite in one process, PostgreSQL, another row. Compare these ratios: the figures move with the
+machine.
 """
 
 import argparse
@@ -8,6 +9,7 @@ import fnmatch
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -16,17 +18,19 @@ from dataclasses import asdict
 import report
 from large import LARGE
 from load import Outcome
+from postgres_rows import POSTGRES
 from rows import ROWS, Row
 from servers import BIN, TOP
 from stand import Stand, sqlite_rates, sync_ms
 
-ALL = ROWS + LARGE
+DEFAULT = ROWS + POSTGRES
+ALL = DEFAULT + LARGE
 FLOORS = os.path.join(TOP, "tests/perf/floors.txt")
 
 
 def chosen(names: list[str]) -> list[Row]:
     """Rows by name, pattern or group, with those that they are compared with."""
-    found = set() if names else {row.name for row in ROWS}
+    found = set() if names else {row.name for row in DEFAULT}
     for name in names:
         hits = {row.name for row in ALL if fnmatch.fnmatch(row.name, name) or row.group == name}
         if not hits:
@@ -50,6 +54,11 @@ def one_round(rows: list[Row], stands: list[Stand], folder: str, told: str) -> l
     outcomes: list[dict[Row, Outcome]] = [{} for _ in stands]
     for number, row in enumerate(rows):
         progress("%s: %s (%d of %d)" % (told, row.name, number + 1, len(rows)))
+        if row.baseline:
+            outcome = row.measure(stands[0])
+            for of_stand in outcomes:
+                of_stand[row] = outcome
+            continue
         for i in range(len(stands)):
             which = (i + number) % len(stands)
             outcome = outcomes[which][row] = row.measure(stands[which])
@@ -58,6 +67,10 @@ def one_round(rows: list[Row], stands: list[Stand], folder: str, told: str) -> l
                 outcome.beside["of plain SQLite"] = outcome.value * seconds
             if row.name.endswith("insert@1") and outcome.p50_ms:
                 outcome.beside["ms beyond one fdatasync"] = outcome.p50_ms - sync_ms(folder)
+                if outcome.p99_ms:
+                    outcome.beside["medians at p99"] = outcome.p99_ms / outcome.p50_ms
+            if "insert100" in row.name and outcome.cpu_us:
+                outcome.beside["us of CPU per row"] = outcome.cpu_us / 100
     for of_stand in outcomes:
         values = {row.name: outcome.value for row, outcome in of_stand.items()}
         for row, outcome in of_stand.items():
@@ -71,7 +84,7 @@ def parser() -> argparse.ArgumentParser:
         prog="./dev bench",
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
-        epilog="rows:\n" + "\n".join("  %-12s%-26s%s" % (row.group, row.name, row.does) for row in ALL),
+        epilog="rows:\n" + "\n".join("  %-12s%-28s%s" % (row.group, row.name, row.does) for row in ALL),
     )
     made.add_argument(
         "rows", nargs="*", metavar="ROW", help="name, pattern ('insert*') or group; none: all but large and huge"
@@ -89,6 +102,8 @@ def parser() -> argparse.ArgumentParser:
 
 def main() -> int:
     options = parser().parse_args()
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)  # stop the servers, as for Ctrl-C
     runs = options.runs or (1 if options.quick else 5)
     seconds = options.seconds or (1 if options.quick else 2)
     rows = chosen(options.rows)
@@ -121,6 +136,8 @@ def main() -> int:
     print(report.markdown(results[0]) if options.markdown else report.table(results[0]))
     if options.against:
         print(report.versus(results[0], results[1]))
+    if any(row.baseline for row in rows):
+        print("\n" + report.postgres_table(*results))
     if options.check:
         with open(FLOORS) as f:
             missed = report.shortfalls(f.read(), results[0])

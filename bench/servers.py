@@ -38,6 +38,17 @@ def wait_for(condition: Callable[[], bool], what: str, seconds: float = 60) -> N
         time.sleep(0.002)
 
 
+def wait_until_idle(cpu_seconds: Callable[[], float]) -> None:
+    """Waits until a server uses at most a tenth of a core, so that its background work is not in the next row."""
+
+    def idle() -> bool:
+        before = cpu_seconds()
+        time.sleep(0.2)
+        return cpu_seconds() - before < 0.025
+
+    wait_for(idle, "for the servers to become idle")
+
+
 class Node:
     def __init__(self, binary: str, folder: str, *flags: str) -> None:
         self.binary, self.folder, self.flags = binary, folder, flags
@@ -46,15 +57,18 @@ class Node:
 
     def start(self, join: "Node | None" = None) -> float:
         """Seconds until it is ready."""
+        begun = time.monotonic()
+        self.launch(join)
+        wait_for(self.ready, "for %s to be ready" % self.folder, 600)
+        return time.monotonic() - begun
+
+    def launch(self, join: "Node | None" = None) -> None:
         command = [self.binary, "-node-id", os.path.basename(self.folder), *self.flags]
         command += ["-http-addr", "127.0.0.1:%d" % self.http, "-raft-addr", "127.0.0.1:%d" % self.raft]
         if join:
             command += ["-join", "127.0.0.1:%d" % join.raft]
-        begun = time.monotonic()
         with open(self.folder + ".log", "ab") as log:
             self.process = subprocess.Popen([*command, self.folder], stdout=log, stderr=log)
-        wait_for(self.ready, "for %s to be ready" % self.folder, 600)
-        return time.monotonic() - begun
 
     def ready(self) -> bool:
         if self.process is None or self.process.poll() is not None:
@@ -127,6 +141,28 @@ class Cluster:
 
     def cpu_seconds(self) -> float:
         return sum(node.cpu_seconds() for node in self.nodes)
+
+    def settle(self) -> None:
+        """Completes the deferred work of earlier writes."""
+        os.sync()
+        wait_until_idle(self.cpu_seconds)
+
+    def restart(self) -> float:
+        """Stops all nodes together, starts them together, and returns the seconds from the start until all are ready.
+
+        Any node may be the leader afterward.
+        """
+        processes = [node.process for node in self.nodes if node.process]
+        for process in processes:
+            process.terminate()
+        for process in processes:
+            process.wait()
+        start = time.monotonic()
+        for node in self.nodes:
+            node.launch()
+        for node in self.nodes:
+            wait_for(node.ready, "for %s to be ready" % node.folder)
+        return time.monotonic() - start
 
     def stop(self) -> None:
         for node in self.nodes:

@@ -6,9 +6,15 @@ import subprocess
 import time
 
 from load import Load, Outcome, measured, wrk
+from postgres import Postgres
 from servers import BIN, Cluster, Node
 
-KINDS: dict[str, tuple[int, list[str]]] = {"one": (1, []), "capture": (1, ["-watch"]), "three": (3, [])}
+KINDS: dict[str, tuple[int, list[str]]] = {
+    "one": (1, []),
+    "capture": (1, ["-watch"]),
+    "three": (3, []),
+    "compared": (3, []),
+}
 BARE = wrk(("/readyz?noleader", ""))  # the HTTP server with next to nothing behind it
 
 
@@ -19,6 +25,7 @@ class Stand:
         self.clusters: dict[str, Cluster] = {}
         self.bare: dict[tuple[Node, int], tuple[float, float]] = {}
         self.number = 0
+        self._postgres: Postgres | None = None
 
     def new_folder(self) -> str:
         self.number += 1
@@ -34,6 +41,14 @@ class Stand:
                 "INSERT INTO t(v) SELECT 'hello world' FROM r",
             )
         return self.clusters[kind]
+
+    def postgres(self) -> Postgres:
+        if self._postgres is None:
+            for folder in (os.path.dirname(self.folder), self.folder):
+                os.chmod(folder, 0o711)  # PostgreSQL may run as another user
+            self._postgres = Postgres(self.new_folder())
+            self._postgres.start()
+        return self._postgres
 
     def bare_rate(self, node: Node, connections: int) -> float:
         """Of a handler that does nothing, on that node, at most ten seconds ago."""
@@ -54,6 +69,8 @@ class Stand:
         return outcome
 
     def stop(self) -> None:
+        if self._postgres:
+            self._postgres.stop()
         for cluster in self.clusters.values():
             cluster.stop()
 
