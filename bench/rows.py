@@ -170,6 +170,9 @@ MIX = {"insert": 0.2, "read": 0.8}
 hundred = [["INSERT INTO t(v) VALUES(?)", i] for i in range(100)]
 tx = ("-tx", "begin", "INSERT INTO t(v) VALUES('hello world')")
 tx_read = ("-tx", "readonly", "-p", "/db/query", "SELECT * FROM t WHERE id=7")
+# wrk corrects its percentiles for coordinated omission: a stall counts once for each request that it prevented.
+# rqbench, like pgbench, counts each request once.
+uncorrected = rqbench("INSERT INTO t(v) VALUES('hello world')")
 
 ROWS = [
     load_row("insert@1", "INSERT, 1 connection", insert, sqlite=ONE),
@@ -243,6 +246,8 @@ ROWS = [
         follower=True,
         beside="follower-weak@64",
     ),
+    load_row("lone-insert@1", "INSERT, 1 connection, percentiles of requests", uncorrected, group="latency"),
+    load_row("three-lone-insert@1", "three nodes: the same", uncorrected, kind="three", group="latency"),
     Row("insert@64of5000", "INSERT, 64 busy of 5,000 connections", "connections", many_idle, beside="insert@64"),
     Row(
         "insert@5000",
