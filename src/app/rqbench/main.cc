@@ -96,13 +96,15 @@ class Bench {
   bool take_turn();
   void send_all(web::Client& http, measure::Latencies& latencies);
   Result<web::Response> exchange(web::Client& http, const web::Request& request, Steady::time_point until) const;
-  Result<web::Response> transact(web::Client& http, const web::Request& request, Steady::time_point until) const;
+  Result<web::Response> transact(web::Client& http, const web::Request& request, const std::string& mode,
+                                 Steady::time_point until) const;
+  Result<web::Response> transact_with_retry(web::Client& http, const web::Request& request, Steady::time_point until);
   void note_error(const std::string& text);
 
   const Options& options_;
   web::Endpoint endpoint_;
   Steady::time_point end_ = Steady::time_point::max();
-  std::atomic<std::int64_t> begun_{0}, done_{0}, failed_{0};
+  std::atomic<std::int64_t> begun_{0}, done_{0}, failed_{0}, conflicts_{0};
   std::mutex mutex_;
   std::string first_error_;
 };
@@ -140,10 +142,11 @@ Result<web::Response> Bench::exchange(web::Client& http, const web::Request& req
 
 // The request within a transaction: one to open it, one with the statements, one with COMMIT. The first answer that
 // isn't as it should be, or the last.
-Result<web::Response> Bench::transact(web::Client& http, const web::Request& request, Steady::time_point until) const {
+Result<web::Response> Bench::transact(web::Client& http, const web::Request& request, const std::string& mode,
+                                      Steady::time_point until) const {
   const std::string parameter = (request.target.find('?') == std::string::npos ? "?tx=" : "&tx=");
   web::Request part = request;
-  part.target = request.target + parameter + options_.opens;
+  part.target = request.target + parameter + mode;
   part.body = "[]";
   RQ_TRY(const web::Response opened, exchange(http, part, until));
   if (opened.status != 200) return opened;
@@ -153,6 +156,15 @@ Result<web::Response> Bench::transact(web::Client& http, const web::Request& req
   if (!error_in(answer).empty()) return answer;
   part.body = R"(["COMMIT"])";
   return exchange(http, part, until);
+}
+
+// A concurrent transaction that was rolled back (status 409) is retried as an immediate one, which cannot conflict.
+Result<web::Response> Bench::transact_with_retry(web::Client& http, const web::Request& request,
+                                                 Steady::time_point until) {
+  RQ_TRY(web::Response response, transact(http, request, options_.opens, until));
+  if (response.status != 409 || options_.opens != "concurrent") return response;
+  ++conflicts_;
+  return transact(http, request, "immediate", until);
 }
 
 void Bench::send_all(web::Client& http, measure::Latencies& latencies) {
@@ -174,7 +186,7 @@ void Bench::send_all(web::Client& http, measure::Latencies& latencies) {
     Steady::duration patience = kPatience;
     if (options_.duration.count() > 0) patience = std::min(patience, end_ - begun + kPatienceAtEnd);
     const auto response = options_.opens.empty() ? exchange(http, request, begun + patience)
-                                                 : transact(http, request, begun + patience);
+                                                 : transact_with_retry(http, request, begun + patience);
     latencies.record(Steady::now() - begun);
     in_vain = response ? 0 : in_vain + 1;
     if (!response)
@@ -229,6 +241,9 @@ int Bench::run() {
               go_duration_text(all.percentile(0.5)).c_str(), go_duration_text(all.percentile(0.9)).c_str(),
               go_duration_text(all.percentile(0.99)).c_str(), go_duration_text(all.percentile(0.999)).c_str(),
               go_duration_text(all.largest()).c_str());
+  if (options_.opens == "concurrent")
+    std::printf("Conflicts: %lld of %lld transactions\n", static_cast<long long>(conflicts_.load()),
+                static_cast<long long>(done_.load()));
   if (failed_ == 0) return 0;
   std::printf("Errors: %lld of %lld requests, the first one: %s\n", static_cast<long long>(failed_.load()),
               static_cast<long long>(done_.load()), first_error_.c_str());
@@ -248,7 +263,7 @@ int main(int argc, char** argv) {
   flags.boolean("q", options.queued, "Use queued writes");
   flags.boolean("k", options.keys, "Send a unique Idempotency-Key with each request");
   flags.text("tx", options.opens,
-             "Wrap each request in an interactive transaction of this kind: begin, immediate or readonly");
+             "Wrap each request in an interactive transaction of this kind: begin, immediate, concurrent or readonly");
   flags.text("t", options.transport, "Transport to use");
   flags.text("p", options.path, "Endpoint to use");
   flags.text("o", options.oneshot, "One-shot execute statement to preload");
