@@ -26,6 +26,8 @@ constexpr std::chrono::nanoseconds kCommitPatience = std::chrono::seconds(30);
 // When the leader is known to be dead the voters stand for election this far apart: at once they would split the votes.
 constexpr auto kRankDelay = std::chrono::milliseconds(50);
 
+bool campaigns(raft::Role role) { return role == raft::Role::Candidate || role == raft::Role::PreCandidate; }
+
 }  // namespace
 
 Driver::Driver(MakeEngine make_engine, RaftId self, const Timing& timing, const Limits& limits, Clock& clock, Rng& rng,
@@ -86,6 +88,8 @@ Result<> Driver::start(DriverStart start) {
   outputs_.membership(record_, conf_, conf_index_);
   // A lone voter has nobody to wait for.
   if (conf_.voters.size() == 1 && conf_.is_voter(self_) && !conf_.joint()) RQ_CHECK(engine_->campaign());
+  probes_left_ = conf_.voters.size() > 1 && conf_.is_voter(self_) ? timing_.election_ticks : 0;
+  start_term_ = engine_->term();
   return {};
 }
 
@@ -633,17 +637,27 @@ void Driver::peer_dead(RaftId peer) {
   campaign_at_ = now_ + rank * kRankDelay;
 }
 
+void Driver::note_election() {
+  stats_.elections.add();
+  const Member* leader = record_.members.find(last_leader_);
+  log::warn("raft", "heartbeat timeout reached, starting election: last-leader-addr=" +
+                        (leader == nullptr ? "" : leader->raft_addr) +
+                        " last-leader-id=" + (leader == nullptr ? "" : leader->node_id));
+}
+
+// If all members have restarted, waiting for the election timeout would only prolong the outage. Pre-votes disturb no
+// leader: members that have one ignore them.
+void Driver::probe_after_start() {
+  if (probes_left_ == 0) return;
+  const bool election_begun = engine_->term() != start_term_;
+  if (--probes_left_ > 0 && !election_begun) return check(engine_->campaign());
+  probes_left_ = 0;
+  if (campaigns(last_role_)) note_election();
+}
+
 void Driver::log_role(const raft::Status& status) const {
-  const auto campaigns = [](raft::Role role) {
-    return role == raft::Role::Candidate || role == raft::Role::PreCandidate;
-  };
   const std::string term = "term=" + std::to_string(status.term.value);
-  if (campaigns(status.role) && !campaigns(last_role_)) {
-    const Member* leader = record_.members.find(last_leader_);
-    log::warn("raft", "heartbeat timeout reached, starting election: last-leader-addr=" +
-                          (leader == nullptr ? "" : leader->raft_addr) +
-                          " last-leader-id=" + (leader == nullptr ? "" : leader->node_id));
-  } else if (status.role == raft::Role::Leader && last_role_ != raft::Role::Leader) {
+  if (status.role == raft::Role::Leader && last_role_ != raft::Role::Leader) {
     log::info("raft", "election won: " + term);
   } else if (status.role == raft::Role::Follower && last_role_ != raft::Role::Follower) {
     log::info("raft", "entering follower state: " + term);
@@ -653,8 +667,8 @@ void Driver::log_role(const raft::Status& status) const {
 void Driver::on_role() {
   const raft::Status status = engine_->status();
   log_role(status);
-  if (status.role != raft::Role::Leader && status.role != raft::Role::Follower && last_role_ == raft::Role::Follower)
-    stats_.elections.add();
+  if (status.leader) probes_left_ = 0;
+  if (campaigns(status.role) && !campaigns(last_role_) && probes_left_ == 0) note_election();
   const bool lost = last_role_ == raft::Role::Leader && status.role != raft::Role::Leader;
   const bool won = status.role == raft::Role::Leader && (last_role_ != raft::Role::Leader || last_term_ != status.term);
   last_role_ = status.role;
@@ -768,6 +782,7 @@ void Driver::hand_over_when_stalled(SteadyTime now) {
 
 void Driver::on_tick(SteadyTime now) {
   check(engine_->tick());
+  if (!engine_->leader()) probe_after_start();
   check_lease(now);
   promote_learners();
   leave_stuck_joint();

@@ -194,6 +194,8 @@ class Driver {
   void on_snapshot(raft::SnapshotDescriptor&& descriptor, PersistItem& item);
   void on_role();
   void log_role(const raft::Status& status) const;
+  void note_election();
+  void probe_after_start();
   void on_tick(SteadyTime now);
   void check_lease(SteadyTime now);
   void promote_learners();
@@ -259,6 +261,8 @@ class Driver {
   SteadyTime led_since_;
   std::optional<SteadyTime> last_leader_contact_;
   std::optional<SteadyTime> campaign_at_;
+  int probes_left_ = 0;  // ticks after the start at which it asks for pre-votes
+  Term start_term_;
   raft::Role last_role_ = raft::Role::Follower;
   RaftId last_leader_;
   Term last_term_;

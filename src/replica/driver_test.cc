@@ -498,6 +498,23 @@ TEST_F(DriverTest, VotersFollowADeadLeaderOneAfterTheOther) {
   EXPECT_EQ(engine->campaigns, 1);
 }
 
+TEST_F(DriverTest, ARestartedVoterAsksForPreVotesUntilItKnowsALeader) {
+  start();
+  run(timing.tick);
+  run(timing.tick);
+  EXPECT_EQ(engine->campaigns, 2);
+  become(raft::Role::Follower, 2, 2);
+  become(raft::Role::Follower, 0, 2);
+  run(timing.tick);
+  EXPECT_EQ(engine->campaigns, 2);
+}
+
+TEST_F(DriverTest, ItDoesSoForOneElectionTimeoutAtMost) {
+  start();
+  for (int tick = 0; tick < 3 * timing.election_ticks; ++tick) run(timing.tick);
+  EXPECT_EQ(engine->campaigns, timing.election_ticks - 1);
+}
+
 TEST_F(DriverTest, AStalledOrFullLeaderHandsOver) {
   lead();
   have_peers({{.id = RaftId{2}, .match = Index{1}, .recent_active = true}});
