@@ -35,6 +35,7 @@ std::string_view fixed_text(Errc code) {
     case Errc::BadRequest:
     case Errc::TransactionTimeout:
     case Errc::TransactionLost:
+    case Errc::TransactionConflict:
     case Errc::Sql:
     case Errc::Io:
     case Errc::NoSpace:

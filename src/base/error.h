@@ -30,6 +30,7 @@ enum class Errc {
   // A transaction over several requests is over, nothing of it was done, and nothing of the request. Detail: why.
   TransactionTimeout,  // it was open for too long
   TransactionLost,     // any other reason: the leader changed, it had ended before ...
+  TransactionConflict,  // a concurrent transaction would get other results on the current database
   Sql,               // an SQL error that concerns the whole request; detail: SQLite's text
   // devices and peers
   Io,       // a system call failed; detail: operation, path, reason

@@ -23,7 +23,8 @@ using Opens = TransactionCall::Opens;
 
 constexpr std::string_view kNotYet =
     "interactive transactions are not supported until all nodes have been upgraded; the request was not executed";
-constexpr std::string_view kNoTicket = "tx must be begin, deferred, immediate, exclusive, readonly or a transaction ID";
+constexpr std::string_view kNoTicket =
+    "tx must be begin, deferred, immediate, exclusive, concurrent, readonly or a transaction ID";
 constexpr std::string_view kOnlyReads =
     "tx=immediate takes the write lock; open the transaction on /db/execute or /db/request";
 constexpr std::string_view kNobodyKnows = "a response of the transaction was lost between nodes; retry the transaction";
@@ -32,6 +33,7 @@ std::optional<Opens> opens_of(std::string_view word) {
   if (word == Transaction::kBegin || word == Transaction::kDeferred) return Opens::Deferred;
   if (word == Transaction::kImmediate || word == Transaction::kExclusive) return Opens::Immediate;
   if (word == Transaction::kReadOnly) return Opens::ReadOnly;
+  if (word == Transaction::kConcurrent) return Opens::Concurrent;
   return std::nullopt;
 }
 
@@ -41,9 +43,11 @@ std::optional<Opens> opens_of(std::string_view word) {
 
 class TransactionRequests::Served final : public TransactionCall {
  public:
-  explicit Served(Requester requester) : requester_(std::move(requester)) {}
+  Served(Requester requester, bool knows_conflict) : requester_(std::move(requester)), knows_conflict_(knows_conflict) {}
 
   void finished(Result<command::Outcome>&& result) override {
+    if (!result && result.error().code == Errc::TransactionConflict && !knows_conflict_)
+      result = fail(Errc::TransactionLost, result.error().detail);
     if (!result) return requester_.responder->reply(fail(result.error()));
     pb::TransactionResponse response;
     response.set_open(open);
@@ -55,6 +59,7 @@ class TransactionRequests::Served final : public TransactionCall {
 
  private:
   const Requester requester_;
+  const bool knows_conflict_;
 };
 
 TransactionRequests::TransactionRequests(const View& view, store::Store& store, transport::Transport& transport,
@@ -84,10 +89,11 @@ void TransactionRequests::serve(pb::TransactionRequest& message, PeerDoor::Respo
     return responder->reply(fail(Errc::BadRequest, "malformed RPC request"));
   if (const Result<> room = reserve_for(message.request(), *responder); !room)
     return responder->reply(fail(room.error()));
-  auto call = std::make_shared<Served>(Requester{std::move(responder), message.fetches() ? &relay_ : nullptr});
+  auto call = std::make_shared<Served>(Requester{std::move(responder), message.fetches() ? &relay_ : nullptr},
+                                       message.knows_conflict());
   call->request.Swap(message.mutable_request());
   call->ticket = *ticket;
-  call->opens = static_cast<Opens>(message.opens());
+  call->opens = message.concurrent() ? Opens::Concurrent : static_cast<Opens>(message.opens());
   call->asks = message.asks();
   call->user = message.credentials().username();
   call->revoked = revocation_check(call->user, message.credentials().password(), call->request.kind());
@@ -176,7 +182,9 @@ void TransactionRequests::Attempt::forward() {
   message.mutable_request()->Swap(&call_->request);
   fill(*message.mutable_credentials(), call_->routing.credentials);
   message.set_ticket(ticket_.text());
-  message.set_opens(static_cast<std::uint32_t>(opens_));
+  message.set_concurrent(opens_ == Opens::Concurrent);
+  message.set_opens(static_cast<std::uint32_t>(message.concurrent() ? Opens::Deferred : opens_));
+  message.set_knows_conflict(true);
   message.set_asks(asks_);
   message.set_fetches(true);
   message.set_linearizable_timeout_ns(call_->linearizable_timeout.count());

@@ -14,7 +14,7 @@ namespace rq::command {
 
 struct Transaction {
   static constexpr std::string_view kBegin = "begin", kDeferred = "deferred", kImmediate = "immediate",
-                                    kExclusive = "exclusive", kReadOnly = "readonly";
+                                    kExclusive = "exclusive", kReadOnly = "readonly", kConcurrent = "concurrent";
   std::string ticket;  // one of these words opens a transaction; empty: there is none
   Counters counters;
 };

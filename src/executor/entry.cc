@@ -204,6 +204,14 @@ Result<RequestRun::End> SqlExecutor::run_unit(const raft::Group& group, EntryRun
     outcome.error = forgotten ? command::kForgotten : command::kNeverDone;
     return RequestRun::End::Done;
   }
+  if (!unit.previous().empty() && apply_rules(position_.registers) >= kChainedUnits) {
+    RQ_TRY(const std::optional<command::Outcome> previous,
+           once_ ? once_->find(once_of_unit(unit.previous())) : std::nullopt);
+    if (!previous || command::fate_of(*previous) != command::Fate::Done) {
+      outcome.error = command::kNeverDone;
+      return RequestRun::End::Done;
+    }
+  }
   const auto number = static_cast<std::uint32_t>(place);
   if (const raft::Stop* stop = run.supervised->stop_in(number)) {
     outcome.error = stopped_text(stop->reason);

@@ -51,10 +51,7 @@ class AnswerClock final : public Clock {
   mutable std::size_t next_ = 0;
 };
 
-struct Digest {
-  std::uint64_t low = 0, high = 0;
-  bool operator==(const Digest&) const = default;
-};
+using Digest = PrivateView::Transcript::Digest;
 
 // None if the results cannot be read. The blocks are the same however the bytes are stored.
 std::optional<Digest> digest_of(const command::Outcome& outcome) {
@@ -76,7 +73,7 @@ std::optional<Digest> digest_of(const command::Outcome& outcome) {
 
 // By what SQLite has in memory of a database.
 struct Fingerprint {
-  std::int64_t schema = 0;
+  PrivateView::SchemaId schema;
   std::uint64_t statistics = 0;
   std::uint32_t extensions = 0;
   unsigned page_bytes = 0;
@@ -92,25 +89,25 @@ class SqlPrivateView final : public PrivateView {
   void end() override;
   Result<Ran> run(pb::Request request, const Context& context, const Limits& limits, bool setting) override;
   Result<bool> repeat(const PrivateView& earlier, const Limits& limits) override;
+  Transcript take_transcript() override;
+  Result<Validation> validate(Transcript transcript, const Limits& limits) override;
+  std::string_view last_sql() const override {
+    return past_.empty() ? std::string_view() : past_.back().request.statements(0).sql();
+  }
 
   bool changed() const override { return steps_.changes_data(); }
   pb::Request unit(Term term, std::string_view key) const override;
   sql::Counters counters() const override { return counters_of(*writer_); }
+  SchemaId schema() const override { return made_for_.schema; }
   std::size_t texts() const override { return past_.size(); }
   std::size_t text_bytes() const override { return text_bytes_; }
   sql::Connection& connection() override { return writer_->connection(); }
 
  private:
-  struct Past {  // a text that was run, and what came of it
-    pb::Request request;
-    Context context;
-    bool setting = false;
-    std::vector<SteadyTime> instants;
-    std::optional<Digest> answer;
-    Went went = Went::Well;
-    sql::Counters after;
-  };
+  using Past = Transcript::Text;
   Result<Ran> run(Past& past, const Limits& limits);
+  Result<bool> run_again(Past then, const Limits& limits);
+  void forget_texts();
   Went went(const command::Outcome& outcome) const;
 
   const Options options_;
@@ -118,6 +115,7 @@ class SqlPrivateView final : public PrivateView {
   Vfs vfs_;
   std::unique_ptr<Writer> writer_;
   Fingerprint made_for_;
+  ledger::Registers begun_with_;
   bool under_way_ = false;
   bool statistics_ = false;         // the transaction has touched the tables of ANALYZE
   std::uint64_t schema_stamp_ = 0;  // when it began
@@ -129,7 +127,10 @@ class SqlPrivateView final : public PrivateView {
 Result<> SqlPrivateView::begin(sql::Reader& reader, const Setting& setting) {
   end();
   sqlite3* const db = reader.connection().handle();
-  const Fingerprint now{rq_schema_version(db), rq_statistics_stamp(db), setting.settings.extensions, rq_page_bytes(db)};
+  const Fingerprint now{.schema = {rq_schema_version(db), reader.file_generation()},
+                        .statistics = rq_statistics_stamp(db),
+                        .extensions = setting.settings.extensions,
+                        .page_bytes = rq_page_bytes(db)};
   if (now != made_for_) writer_.reset();
   file_.pin(reader.connection());
   under_way_ = true;
@@ -138,6 +139,7 @@ Result<> SqlPrivateView::begin(sql::Reader& reader, const Setting& setting) {
   registers.changes = setting.counters.changes;
   registers.total_changes = setting.counters.total_changes;
   set_captured(registers, false);
+  begun_with_ = registers;
   if (writer_) {
     writer_->restore(registers);
   } else {
@@ -169,6 +171,10 @@ void SqlPrivateView::end() {
   }
   statistics_ = false;
   file_.unpin();
+  forget_texts();
+}
+
+void SqlPrivateView::forget_texts() {
   steps_ = {};
   past_.clear();
   text_bytes_ = 0;
@@ -192,6 +198,7 @@ Result<PrivateView::Ran> SqlPrivateView::run(Past& past, const Limits& limits) {
   EntryRun entry{*writer_, clock, options_.steps_max, limits.cancellation, options_.encoders};
   entry.deadline = limits.deadline;
   entry.open = &steps_;
+  entry.omits_insert_id = past.context.concurrent;
   const Writer::Draws draws(*writer_);
   writer_->set_time(past.context.wall_ms);
   steps_.begin_request(past.context.wall_ms, past.context.seed, past.setting);
@@ -202,7 +209,7 @@ Result<PrivateView::Ran> SqlPrivateView::run(Past& past, const Limits& limits) {
   statistics_ = statistics_ || entry.statistics;
   if (!done) return fail(done.error());
   if (auto device = file_.take_error(); device && Writer::of_device(*device)) return fail(*std::move(device));
-  past.answer = digest_of(ran.outcome);
+  past.response = digest_of(ran.outcome);
   past.went = ran.went = went(ran.outcome);
   past.after = counters_of(*writer_);
   ran.more = steps_.more();
@@ -223,21 +230,55 @@ PrivateView::Went SqlPrivateView::went(const command::Outcome& outcome) const {
   return Went::Failed;
 }
 
+Result<bool> SqlPrivateView::run_again(Past then, const Limits& limits) {
+  const std::optional<Digest> response = then.response;
+  const Went went = then.went;
+  const sql::Counters after = then.after;
+  Past& now = past_.emplace_back(std::move(then));
+  RQ_CHECK(run(now, limits));
+  return now.went == went && now.response && now.response == response && (now.context.concurrent || now.after == after);
+}
+
 Result<bool> SqlPrivateView::repeat(const PrivateView& earlier, const Limits& limits) {
+  text_bytes_ = earlier.text_bytes();
   for (const Past& then : static_cast<const SqlPrivateView&>(earlier).past_) {
-    Past& now = past_.emplace_back(then);
-    text_bytes_ += now.request.ByteSizeLong() + sizeof(Past);
-    RQ_TRY(const Ran ran, run(now, limits));
-    if (ran.went != then.went || !now.answer || now.answer != then.answer || now.after != then.after) return false;
+    RQ_TRY(const bool same, run_again(then, limits));
+    if (!same) return false;
   }
   return true;
+}
+
+PrivateView::Transcript SqlPrivateView::take_transcript() {
+  Transcript transcript{.schema = schema(),
+                        .before = {begun_with_.last_insert_rowid, begun_with_.changes, begun_with_.total_changes},
+                        .texts = std::move(past_)};
+  end();
+  return transcript;
+}
+
+// The savepoint is the one that the unit has when it is applied: full-text tables write their buffers at each.
+Result<PrivateView::Validation> SqlPrivateView::validate(Transcript transcript, const Limits& limits) {
+  forget_texts();
+  if (transcript.schema != schema()) return Validation::SchemaChanged;
+  RQ_CHECK(writer_->savepoint(0));
+  writer_->set_counters(transcript.before.last_insert_rowid, transcript.before.changes,
+                        transcript.before.total_changes);
+  bool same = true;
+  for (auto then = transcript.texts.begin(); same && then != transcript.texts.end(); ++then) {
+    RQ_TRY(same, run_again(std::move(*then), limits));
+  }
+  if (!writer_->in_transaction()) return Validation::ViewLost;
+  if (!same) RQ_CHECK(writer_->rollback_to(0));
+  RQ_CHECK(writer_->release(0));
+  writer_->end_deferral();
+  writer_->restore_settings(begun_with_);
+  return same ? Validation::Same : Validation::Differs;
 }
 
 pb::Request with_key(std::string_view key) {
   pb::Request request;
   request.set_transaction(true);
-  request.mutable_once()->set_key(std::string(key));
-  request.mutable_once()->set_digest(std::string(key));
+  *request.mutable_once() = once_of_unit(key);
   return request;
 }
 

@@ -8,6 +8,9 @@
 // The order: begin(), run() for each statement, then the unit's way through the log or nothing, end(). Open it once and
 // begin() again and again: what costs is kept, and made anew by itself when schema, statistics or extensions changed.
 //
+// A concurrent transaction ends with take_transcript() instead. Another view then validate()s the transcripts of a batch
+// one after the other, on the current database.
+//
 // Threads: one at a time uses it, together with the reader that it stands on; that one is nobody else's from begin() to
 // end(), and stays in its read transaction.
 // Errors: those of the device (Errc::Io, NoSpace, Corrupt, Internal): the transaction can't go on, end() it. All that
@@ -16,8 +19,10 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/clock.h"
 #include "base/result.h"
@@ -48,6 +53,7 @@ class PrivateView {
   struct Context {
     std::int64_t wall_ms = 0;  // what `now` is
     std::string seed;          // 16 random bytes
+    bool concurrent = false;   // rowids are not final: the response omits them, and counters may differ in a repeat
   };
   struct Limits {
     SteadyTime deadline = SteadyTime::max();
@@ -68,6 +74,37 @@ class PrivateView {
     bool more = false;  // something stands behind the COMMIT or ROLLBACK in the text: it was not run
   };
 
+  struct SchemaId {
+    std::int64_t version = 0;
+    std::uint64_t file_generation = 0;  // a loaded database may have the same version
+    bool operator==(const SchemaId&) const = default;
+  };
+  // All that a transaction has run, and what its client has seen. It needs no snapshot.
+  struct Transcript {
+    struct Digest {
+      std::uint64_t low = 0, high = 0;
+      bool operator==(const Digest&) const = default;
+    };
+    struct Text {
+      pb::Request request;
+      Context context;
+      bool setting = false;
+      std::vector<SteadyTime> instants;  // from which the timings in its response were computed
+      std::optional<Digest> response;
+      Went went = Went::Well;
+      sql::Counters after;
+    };
+    SchemaId schema;
+    sql::Counters before;
+    std::vector<Text> texts;
+  };
+  enum class Validation : std::uint8_t {
+    Same,           // its changes stay in the view; unit() and counters() are those of the repeat
+    Differs,        // at last_sql(); the view is as it was before
+    SchemaChanged,  // the view is as it was before
+    ViewLost,       // it differs at last_sql(), and SQLite has rolled back everything: end() the view
+  };
+
   static std::unique_ptr<PrivateView> make(const Options& options);
   virtual ~PrivateView() = default;
 
@@ -86,6 +123,13 @@ class PrivateView {
   // other is as it was.
   virtual Result<bool> repeat(const PrivateView& earlier, const Limits& limits) = 0;
 
+  // Ends the view.
+  virtual Transcript take_transcript() = 0;
+  // Repeats a transaction on top of those that were validated since begin(). Not in a view that has used run().
+  virtual Result<Validation> validate(Transcript transcript, const Limits& limits) = 0;
+  // The text that ran last: after repeat() or validate(), the one whose response differs.
+  virtual std::string_view last_sql() const = 0;
+
   // Whether COMMIT has something to put into the log.
   virtual bool changed() const = 0;
   // The request that does the same in the log, in an entry of this term, once. `key`: 16 random bytes of the
@@ -96,6 +140,7 @@ class PrivateView {
   static pb::Request question(std::string_view key, Index since);
 
   virtual sql::Counters counters() const = 0;
+  virtual SchemaId schema() const = 0;  // at begin()
   // What is kept for unit() and repeat(), for limits: texts that were run, and about how many bytes they are.
   virtual std::size_t texts() const = 0;
   virtual std::size_t text_bytes() const = 0;

@@ -4,7 +4,7 @@
 //   2. trail_ holds the pieces since savepoint 0 was opened (or the one piece that was lost), in order.
 //   3. Whether anybody listens (render_) changes nothing but outcome_. Where the answer is stored all nodes render it,
 //      and come to the same bytes unless it is too long to be stored.
-//   4. In a private view the transaction is SQLite's own, and there is no savepoint 0. It isn't begun or ended here.
+//   4. In a private view the transaction is SQLite's own, and savepoint 0 is the view's. Neither begins or ends here.
 #include "executor/request_run.h"
 
 #include <engine.h>
@@ -48,6 +48,12 @@ sql::Format stored_format(const EntryRun& entry, const pb::Request& request, Req
   return format;
 }
 
+sql::Format client_format(const EntryRun& entry, const pb::Request& request) {
+  sql::Format format = sql::format_of(request, entry.encoders);
+  format.omits_insert_id = entry.omits_insert_id;
+  return format;
+}
+
 void set_counters(Writer& writer, const command::Counters& counters) {
   writer.set_counters(counters.last_insert_rowid, counters.changes, counters.total_changes);
 }
@@ -68,7 +74,7 @@ RequestRun::RequestRun(EntryRun& entry, std::uint32_t proposal, const pb::Reques
     : entry_(entry), writer_(entry.writer), proposal_(proposal), request_(request), outcome_(outcome),
       render_(answer != Answer::Discard), stored_(answer == Answer::Store || answer == Answer::StoreOnly),
       session_(request.has_session() && apply_rules(writer_.settings()) >= kSessions),
-      format_(stored_ ? stored_format(entry, request, answer) : sql::format_of(request, entry.encoders)),
+      format_(stored_ ? stored_format(entry, request, answer) : client_format(entry, request)),
       results_(outcome, format_),
       unit_(request.has_unit() && apply_rules(writer_.settings()) >= kTransactions), open_(entry.open) {
   if (open_ == nullptr) return;

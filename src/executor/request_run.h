@@ -54,6 +54,7 @@ struct EntryRun {
   bool dry = false;
   // Of a private view: the transaction is under way before the request, and goes on behind it.
   UnitSteps* open = nullptr;
+  bool omits_insert_id = false;  // as in sql::Format
   UndonePieces undone_pieces;
   bool statistics = false;              // tables of ANALYZE were touched
   std::map<std::uint32_t, int> undone;  // proposal -> how often it lost the transaction

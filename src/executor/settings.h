@@ -60,7 +60,8 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //      cluster that is bootstrapped at this level has a `history` from the start (docs/cdc.md).
 //   6: pb::Request.session; the functions and statements of docs/sql.md; functions may run SQL; entries can be held,
 //      and their statements stopped (raft/supervisor.h); the memory for compiling a statement is limited.
-inline constexpr std::uint32_t kNewestApplyRules = 6;
+//   7: pb::Unit.previous.
+inline constexpr std::uint32_t kNewestApplyRules = 7;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
 
@@ -79,6 +80,7 @@ inline constexpr std::uint32_t kSessions = 6;        // the first that knows pb:
 inline constexpr std::uint32_t kBoundedResponses = 6;
 inline constexpr std::uint32_t kCompileMemoryLimit = 6;  // the first that limits the memory for compiling
 inline constexpr std::uint32_t kStoppableWrites = 6;     // the first whose log may contain holds and releases
+inline constexpr std::uint32_t kChainedUnits = 7;        // the first that knows pb::Unit.previous
 
 // For connections that only read.
 sql::ConnectionSettings connection_settings(const ledger::Registers& registers);

@@ -20,6 +20,13 @@ void put(const sql::Parameters& all, int from, int count, pb::Statement& to) {
 
 }  // namespace
 
+pb::Once once_of_unit(std::string_view key) {
+  pb::Once once;
+  once.set_key(std::string(key));
+  once.set_digest(std::string(key));
+  return once;
+}
+
 sql::Counters counters_of(const Writer& writer) {
   return {writer.last_insert_rowid(), writer.changes(), writer.total_changes()};
 }

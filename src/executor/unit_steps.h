@@ -69,6 +69,9 @@ class UnitSteps {
   sql::Counters before_;
 };
 
+// The idempotency record of the transaction with this key.
+pb::Once once_of_unit(std::string_view key);
+
 // The counters as they are now.
 sql::Counters counters_of(const Writer& writer);
 

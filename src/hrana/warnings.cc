@@ -75,7 +75,7 @@ void Warnings::watch_foreign_keys(const session::SqlCall& call) {
   // Only the first request of a transaction carries the client's settings, and whether it will write is not known yet.
   const std::string& ticket = call.transaction.ticket;
   const bool begins = ticket == SqlTransaction::kDeferred || ticket == SqlTransaction::kImmediate ||
-                      ticket == SqlTransaction::kExclusive;
+                      ticket == SqlTransaction::kExclusive || ticket == SqlTransaction::kConcurrent;
   if (use.sets_pragma || !(begins || (ticket.empty() && use.writes))) return;
   if (!claim(next_schema_check_, kCheckSchemaEvery)) return;
   const auto check = std::make_shared<Check>(*this);

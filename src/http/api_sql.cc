@@ -27,6 +27,7 @@ int status_of(Errc code) {
       return 400;
     case Errc::TransactionTimeout:
     case Errc::TransactionLost:
+    case Errc::TransactionConflict:
       return 409;
     case Errc::TooLarge:
       return 413;

@@ -223,6 +223,14 @@ void put_transactions(Exposition& out, const store::Store& store) {
   out.sample(stats.timed_out, {{"end", "timed_out"}});
   out.sample(stats.lost, {{"end", "lost"}});
   out.sample(stats.refused, {{"end", "refused"}});
+  out.sample(stats.conflicts, {{"end", "conflict"}});
+  out.counter("rqlite_transactions_fallbacks_total", "Concurrent transactions that became locking transactions.",
+              stats.fallbacks);
+  out.counter("rqlite_transactions_validated_total",
+              "Concurrent transactions that were validated at COMMIT, with or without a conflict.",
+              stats.committer.validated);
+  out.counter("rqlite_transactions_batches_total", "Batches in which concurrent transactions were validated.",
+              stats.committer.batches);
   out.counter("rqlite_transactions_busy_total",
               "Times an interactive transaction timed out waiting for the write lock.", stats.busy);
   out.counter("rqlite_transactions_moved_total",

@@ -232,6 +232,11 @@ void put_transactions(JsonTree& tree, const transaction::Transactions& transacti
   tree["busy"] = stats.busy;
   tree["moved"] = stats.moved;
   tree["refused"] = stats.refused;
+  tree["conflicts"] = stats.conflicts;
+  tree["fallbacks"] = stats.fallbacks;
+  tree["waiting_to_commit"] = std::uint64_t{stats.committer.waiting};
+  tree["validated"] = stats.committer.validated;
+  tree["batches"] = stats.committer.batches;
 }
 
 // Beyond rqlite v10: the entry that all later writes wait for.

@@ -374,6 +374,17 @@ void Replica::propose(Proposal&& proposal) {
   if (refused.waiter) refused.waiter->failed({Errc::NotOpen, {}});
 }
 
+void Replica::propose(std::vector<Proposal>&& proposals) {
+  const auto shared = std::make_shared<std::vector<Proposal>>(std::move(proposals));
+  const auto propose_all = [shared](Driver& driver) {
+    for (Proposal& proposal : *shared) driver.propose(std::move(proposal));
+  };
+  const std::optional<Error> stopped = apply_stopped_.load(std::memory_order_acquire) ? apply_error() : std::nullopt;
+  if (!stopped && raft_inbox_.post(Work(propose_all))) return;
+  for (const Proposal& proposal : *shared)
+    if (proposal.waiter) proposal.waiter->failed(stopped.value_or(Error{Errc::NotOpen, {}}));
+}
+
 void Replica::read_index(ReadDone done, SteadyTime deadline) {
   RaftInput input(Read{std::move(done), deadline});
   if (!raft_inbox_.post(std::move(input))) std::get<Read>(input).done(fail(Errc::NotOpen));

@@ -99,6 +99,8 @@ class Replica {
   void stop();
 
   void propose(Proposal&& proposal);
+  // In this order and at one moment, so that they share an entry if they fit. Each may still fail alone.
+  void propose(std::vector<Proposal>&& proposals);
   void read_index(ReadDone done, SteadyTime deadline);  // done when this node may serve the read
   void wait_applied(Index index, SteadyTime deadline, ReadDone done);
   void step(std::vector<raft::Message>&& messages);

@@ -43,7 +43,8 @@ struct Freshness {
 //   - `ticket` is kBegin (or kDeferred, the same), kImmediate, kExclusive (the same) or kReadOnly: one is opened, with
 //     `counters` at its beginning, and the request's statements run in it. There may be none. BEGIN isn't among them.
 //     kImmediate waits until it may write, 5 s at most; kReadOnly never waits for anybody, and writes in it fail. The
-//     others wait at their first write.
+//     others wait at their first write. kConcurrent opens one that writes without waiting and may conflict at COMMIT
+//     (docs/design/0021-concurrent-transactions.md).
 //   - else it is what a reply said; `counters` isn't looked at.
 // The statements run one after the other; an error doesn't stop those behind it (pb::Request::transaction: it does).
 // COMMIT, END and ROLLBACK end it; statements behind them in the same request are refused, not run outside of it. A
@@ -56,7 +57,8 @@ struct Freshness {
 //
 // SqlReply::failure:
 //   - TransactionTimeout (it was open for too long, and others waited or its time was over), TransactionLost (any other
-//     reason): it is over, nothing of it was done. `detail` says why, for people.
+//     reason): it is over, nothing of it was done. `detail` says why, for people. TransactionConflict: the same, for a
+//     concurrent transaction whose results another write has changed.
 //   - LeadershipLost, only behind COMMIT: whether it was done isn't known yet. COMMIT with the same ticket, and nothing
 //     else, asks again, on any node, and is answered as the first would have been.
 //   - BadRequest: the ticket is none; Busy: another request with it is under way, or too much is; Unsupported: not

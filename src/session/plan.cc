@@ -75,7 +75,7 @@ std::string text_of(const State& state, const Statement& statement, bool in_tran
     const std::string answer = sql::tuning_answer(facts.pragma_name, facts.pragma_value).value_or("");
     return answer.empty() ? std::string(kNoOperation) : answer;
   }
-  if (statement.kind == Kind::Begin) return "BEGIN";  // SQLite does not know READONLY
+  if (statement.kind == Kind::Begin) return "BEGIN";  // SQLite does not know READONLY and CONCURRENT
   if (is_pragma(statement, "query_only") && facts.pragma_form == sql::PragmaForm::Read)
     return state.query_only ? "SELECT 1 AS query_only" : "SELECT 0 AS query_only";
   if (in_transaction && statement.kind == Kind::Setting && is_pragma(statement, "foreign_keys"))
@@ -188,9 +188,10 @@ Step plan_begin(const Situation& situation, Statements statements) {
   step.request.set_transaction(true);
   step.count = first.size();
   const sql::Begin mode = situation.permission == pb::Request::QUERY ? sql::Begin::ReadOnly : mode_of(first.front());
-  step.ticket = mode == sql::Begin::ReadOnly   ? Transaction::kReadOnly
-                : mode == sql::Begin::Deferred ? Transaction::kDeferred
-                                               : Transaction::kImmediate;
+  step.ticket = mode == sql::Begin::ReadOnly     ? Transaction::kReadOnly
+                : mode == sql::Begin::Deferred   ? Transaction::kDeferred
+                : mode == sql::Begin::Concurrent ? Transaction::kConcurrent
+                                                 : Transaction::kImmediate;
   return step;
 }
 
@@ -257,6 +258,8 @@ Step plan(const Situation& situation, Statements statements) {
   if (violates_query_only(state, first)) return local_error(SQLITE_READONLY, "attempt to write a readonly database");
   if (first.kind == Kind::Setting && is_pragma(first, "query_only")) return {};
   if (state.nesting.open()) return plan_inside(situation, statements);
+  if (is_pragma(first, sql::kConcurrentPragma))
+    return local_error(SQLITE_ERROR, "PRAGMA concurrent applies to one transaction; run it directly after BEGIN");
   switch (first.kind) {
     case Kind::Begin:
     case Kind::Savepoint:

@@ -332,6 +332,11 @@ void Session::take_failure(const Error& error) {
     stopped_ = true;
     return;
   }
+  if (error.code == Errc::TransactionConflict) {  // expected, so an ordinary error: the connection stays usable
+    report_.rolled_back = true;
+    abort("the transaction was rolled back after a conflict");
+    return record(error_outcome(SQLITE_BUSY_SNAPSHOT, error.text()));
+  }
   lose(error);
   record({.failure = report_.lost});
 }

@@ -18,6 +18,11 @@ PinnedRead::~PinnedRead() {
   pool_->give_back(std::move(reader_));
 }
 
+bool PinnedRead::outdated() const {
+  const std::lock_guard lock(pool_->mutex_);
+  return reader_->file_generation() != pool_->exchanges_;
+}
+
 bool ReadPool::free() const { return !draining_ && has_connection(); }
 
 bool ReadPool::has_connection() const {
@@ -34,8 +39,10 @@ Result<std::unique_ptr<Reader>> ReadPool::take_reader(std::unique_lock<std::mute
     return reader;
   }
   in_use_.push_back({nullptr, exchanges_, options_.reader.clock->now()});  // counts as a reader while it is opened
+  ReaderOptions options = options_.reader;
+  options.file_generation = exchanges_;
   lock.unlock();
-  Result<std::unique_ptr<Reader>> opened = Reader::open(options_.reader);
+  Result<std::unique_ptr<Reader>> opened = Reader::open(options);
   lock.lock();
   const auto place = std::ranges::find(in_use_, static_cast<Reader*>(nullptr), &InUse::reader);
   if (opened) {
@@ -131,6 +138,17 @@ Result<PinnedRead> ReadPool::pin(const PinnedRead* replaces) {
   if (stopping_) return fail(Errc::NotOpen);
   if (!(replaces != nullptr ? has_connection() : free()))  // the apply thread waits for no reader
     return fail(Errc::Busy, "all read connections are in use; retry later");
+  return pin(lock);
+}
+
+Result<PinnedRead> ReadPool::pin_urgently() {
+  std::unique_lock lock(mutex_);
+  if (stopping_) return fail(Errc::NotOpen);
+  if (exchanging_) return fail(Errc::Busy, "the database is being replaced; retry later");
+  return pin(lock);
+}
+
+Result<PinnedRead> ReadPool::pin(std::unique_lock<std::mutex>& lock) {
   RQ_TRY(std::unique_ptr<Reader> reader, take_reader(lock));
   lock.unlock();
   if (const Result<> begun = reader->begin_snapshot(); !begun) {

@@ -31,6 +31,7 @@ class PinnedRead {
   PinnedRead& operator=(PinnedRead&&) = delete;
   ~PinnedRead();
   Reader& reader() { return *reader_; }
+  bool outdated() const;  // the database file has been replaced, and this connection still shows the old one
   // Goes on with what is committed now. On error there is no transaction.
   Result<> renew() {
     reader_->end_snapshot();
@@ -67,6 +68,9 @@ class ReadPool {
   // `replaces`: one that the caller holds and is about to give up. drain() waits for the caller then in any case, and
   // does not keep it out.
   Result<PinnedRead> pin(const PinnedRead* replaces = nullptr);
+  // The same for a short read that others wait for: it ignores drain() and may exceed the limit of connections.
+  // Errc::Busy only while the database file is being replaced.
+  Result<PinnedRead> pin_urgently();
   // As submit(), but whoever gets the connection keeps it for as long as he likes. Nothing is held fast yet: renew().
   Result<> submit_to_keep(KeepingJob job);
   Result<> submit_pinned(std::shared_ptr<PinnedRead> pinned, std::function<void(Reader&)> job);
@@ -93,6 +97,7 @@ class ReadPool {
   bool free() const;  // locked: somebody may have a connection now
   bool has_connection() const;  // locked: the same, but for drain()
   Result<std::unique_ptr<Reader>> take_reader(std::unique_lock<std::mutex>& lock);  // when free()
+  Result<PinnedRead> pin(std::unique_lock<std::mutex>& lock);                       // unlocks
   void interrupt_readers();                                                         // locked
   void give_back(std::unique_ptr<Reader> reader);
   Result<> may_wait() const;  // locked

@@ -42,6 +42,7 @@ struct ReaderOptions {
   std::function<void()> on_damage = {};
   std::function<void()> on_io_error = {};  // a file could not be read, perhaps the database
   EncoderChoice encoders = nullptr;
+  std::uint64_t file_generation = 0;  // how often the database file had been replaced when the reader was opened
 };
 
 using command::Counters;
@@ -81,6 +82,7 @@ class Reader final : private Authorizer {
     connection_->interrupt();
   }
   Connection& connection() { return *connection_; }
+  std::uint64_t file_generation() const { return options_.file_generation; }
 
  private:
   explicit Reader(const ReaderOptions& options) : options_(options), clock_(*options.clock) {}

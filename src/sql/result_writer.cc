@@ -37,11 +37,14 @@ RowEncoder& row_encoder(Statement& statement, const Format& format) {
   return *plan->rows;
 }
 
-Effect effect_of(const Statement& statement, const command::Counters& counters) {
+Effect effect_of(const Statement& statement, const command::Counters& counters, const Format& format) {
   const int counts = rq_counts(statement.handle());
   Effect effect{.counters = counters};
   if ((counts & RQ_COUNTS_CHANGES) != 0) effect.affected = counters.changes;
-  if ((counts & RQ_INSERTS) != 0) effect.rowid = counters.last_insert_rowid;
+  if (format.omits_insert_id)
+    effect.counters.last_insert_rowid = 0;
+  else if ((counts & RQ_INSERTS) != 0)
+    effect.rowid = counters.last_insert_rowid;
   return effect;
 }
 
@@ -146,7 +149,7 @@ command::StatementResult* ResultWriter::end_element(std::size_t begin, const com
 }
 
 void ResultWriter::changes(const Statement& statement, const command::Counters& counters, const Stopwatch& watch) {
-  const Effect effect = effect_of(statement, counters);
+  const Effect effect = effect_of(statement, counters, format_);
   const std::size_t begin = begin_element();
   format_.encoder->changes(outcome_.results, format_.render, effect, watch);
   if (auto* const described = end_element(begin, {.rows = static_cast<std::uint64_t>(effect.affected)})) {
@@ -201,7 +204,7 @@ Result<bool> ResultWriter::write_rows(Statement& statement, int& code, const Sto
   while (code == SQLITE_ROW && unshown == Unshown::Computed) code = statement.step();
   if (is_error(code)) return undo(step_failed(statement, code));
   sqlite3* const db = sqlite3_db_handle(statement.handle());
-  const Effect effect = effect_of(statement, {sqlite3_last_insert_rowid(db), sqlite3_changes64(db)});
+  const Effect effect = effect_of(statement, {sqlite3_last_insert_rowid(db), sqlite3_changes64(db)}, format_);
   encoder.end(outcome_.results, more, effect, watch);
   if (effect.affected != 0) count = static_cast<std::uint64_t>(effect.affected);
   if (auto* const described = end_element(begin, {.rows = count})) {

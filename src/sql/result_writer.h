@@ -22,6 +22,7 @@ struct Format {
   std::uint32_t render = 0;  // bits of command::Render
   bool describes = false;    // Outcome::statements is filled in
   ResultLimits limits = {};
+  bool omits_insert_id = false;  // it is not final: a concurrent transaction gets its rowids at COMMIT
 };
 Format format_of(const pb::Request& request, EncoderChoice encoders);
 

@@ -130,10 +130,11 @@ std::optional<Begin> begin_of(std::string_view sql) {
   const auto is = [&token](std::string_view word) {
     return token.kind == Token::Kind::Word && same_name(token.text, word);
   };
-  const bool kind = is("deferred") || is("immediate") || is("exclusive") || is("readonly");
+  const bool kind = is("deferred") || is("immediate") || is("exclusive") || is("readonly") || is("concurrent");
   if (is("immediate")) begin = Begin::Immediate;
   if (is("exclusive")) begin = Begin::Exclusive;
   if (is("readonly")) begin = Begin::ReadOnly;
+  if (is("concurrent")) begin = Begin::Concurrent;
   if (kind) token = next_token(sql, at);
   if (is("transaction")) {
     token = next_token(sql, at);
@@ -142,6 +143,25 @@ std::optional<Begin> begin_of(std::string_view sql) {
   }
   while (token.kind == Token::Kind::Semicolon) token = next_token(sql, at);
   return token.kind == Token::Kind::End ? std::optional(begin) : std::nullopt;
+}
+
+void erase_concurrent(std::string& sql) {
+  StatementScanner scanner(sql);
+  for (StatementFacts facts; scanner.next(facts);) {
+    if (facts.verb != Verb::Begin || begin_of(facts.text) != Begin::Concurrent) continue;
+    std::size_t at = 0;
+    next_token(facts.text, at);
+    const std::string_view word = next_token(facts.text, at).text;
+    std::fill_n(sql.begin() + (word.data() - sql.data()), word.size(), ' ');
+  }
+}
+
+std::optional<StatementFacts> leading_concurrent_pragma(std::string_view sql) {
+  std::size_t at = 0;
+  if (!same_name(next_token(sql, at).text, "pragma")) return std::nullopt;
+  StatementFacts facts;
+  const bool found = StatementScanner(sql).next(facts) && same_name(facts.pragma_name, kConcurrentPragma);
+  return found ? std::optional(facts) : std::nullopt;
 }
 
 std::optional<Control> control_of(std::string_view sql) {
@@ -331,6 +351,7 @@ std::uint32_t pragma_fact(std::string_view name, PragmaForm form) {
   if (form != PragmaForm::Read && tuning_answer(name, {})) return kPragmaRead;  // nothing but its answer comes of it
   if (one_of(name, kAction)) return kPragmaSetting;
   if (form == PragmaForm::Read || one_of(name, kReadWithArgument)) return kPragmaRead;
+  if (same_name(name, kConcurrentPragma)) return kPragmaRead;  // SQLite ignores it
   if (same_name(name, "user_version") || same_name(name, "application_id")) return kPragmaData;
   return kPragmaSetting;
 }

@@ -81,9 +81,16 @@ bool is_over(std::string_view sql);
 bool ends_transaction(std::string_view sql, std::string_view savepoint);
 
 // How a BEGIN opens its transaction. ReadOnly: BEGIN READONLY and BEGIN TRANSACTION READONLY, as libSQL has them;
-// SQLite itself takes that for an error, or for a name. nullopt: it isn't a BEGIN that can be understood.
-enum class Begin : std::uint8_t { Deferred, Immediate, Exclusive, ReadOnly };
+// SQLite itself takes that for an error, or for a name. It does not know BEGIN CONCURRENT either. nullopt: it isn't a
+// BEGIN that can be understood.
+enum class Begin : std::uint8_t { Deferred, Immediate, Exclusive, ReadOnly, Concurrent };
 std::optional<Begin> begin_of(std::string_view sql);
+// Turns each BEGIN CONCURRENT into BEGIN by overwriting the word with spaces, so that offsets in errors stay valid.
+void erase_concurrent(std::string& sql);
+
+inline constexpr std::string_view kConcurrentPragma = "concurrent";
+// The first statement of the text, if that is PRAGMA concurrent in any form. Of most texts it reads one token.
+std::optional<StatementFacts> leading_concurrent_pragma(std::string_view sql);
 
 // What a COMMIT, END, ROLLBACK, SAVEPOINT or RELEASE statement names. nullopt: a syntax error, or another statement.
 struct Control {

@@ -40,9 +40,16 @@ class TableSet {
 struct TableUse {
   TableSet used;     // read or changed
   TableSet written;  // of these: may be changed
+  // An INSERT has RETURNING, and its table has an INTEGER PRIMARY KEY.
+  bool returns_new_key = false;
 
   static TableUse everything() { return {TableSet::all(), TableSet::all()}; }
-  void add(const TableUse& other) { used.add(other.used), written.add(other.written); }
+  void add(const TableUse& other) {
+    used.add(other.used);
+    written.add(other.written);
+    returns_new_key = returns_new_key || other.returns_new_key;
+  }
+  bool covers(const TableUse& other) const { return used.contains(other.used) && written.contains(other.written); }
   bool operator==(const TableUse&) const = default;
 };
 

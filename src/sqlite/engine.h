@@ -53,6 +53,8 @@ int rq_writes_virtual_tables(sqlite3_stmt* statement);
 #define RQ_COUNTS_CHANGES 1 /* INSERT, UPDATE, DELETE */
 #define RQ_INSERTS 2        /* and it is an INSERT whose rows have rowids */
 int rq_counts(sqlite3_stmt* statement);
+/* Whether it is an INSERT with RETURNING into a table that has an INTEGER PRIMARY KEY. */
+int rq_returns_new_key(sqlite3_stmt* statement);
 
 /* The variables of a statement that have names: those with their first character, and the places. */
 void rq_each_name(sqlite3_stmt* statement, void (*see)(void* context, int place, const char* name), void* context);

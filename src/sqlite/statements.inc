@@ -53,3 +53,14 @@ int rq_counts(sqlite3_stmt* statement) {
   }
   return RQ_COUNTS_CHANGES;
 }
+
+int rq_returns_new_key(sqlite3_stmt* statement) {
+  const Vdbe* vdbe = (const Vdbe*)statement;
+  if (vdbe->nResColumn == 0 || vdbe->explain) return 0;
+  for (int i = 0; i < vdbe->nOp; ++i) {
+    const VdbeOp* op = &vdbe->aOp[i];
+    if (op->opcode == OP_Insert && (op->p5 & OPFLAG_LASTROWID) && op->p4type == P4_TABLE && op->p4.pTab->iPKey >= 0)
+      return 1;
+  }
+  return 0;
+}

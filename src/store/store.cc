@@ -254,6 +254,14 @@ void Store::open_transactions() {
     const bool alone = (sql::examine(request) & kOnItsOwn) != 0;
     replica_->propose({.bytes = proposal_bytes(request), .alone = alone, .waiter = std::move(waiter), .begun = begun});
   };
+  // Their only PRAGMAs are settings, which end with the unit, so they can share an entry.
+  const auto propose_batch = [this](std::vector<transaction::Committer::Unit> units) {
+    std::vector<replica::Proposal> proposals;
+    for (transaction::Committer::Unit& unit : units)
+      proposals.push_back(
+          {.bytes = proposal_bytes(unit.request), .waiter = std::move(unit.waiter), .begun = clock_.now()});
+    replica_->propose(std::move(proposals));
+  };
   const auto ran = [this](const transaction::TransactionCall& call, const command::Outcome& outcome) {
     const std::chrono::nanoseconds took = clock_.now() - call.begun;
     count(call.request);
@@ -281,6 +289,7 @@ void Store::open_transactions() {
                                  .wal_bytes = [this] { return executor_->status().wal_bytes; },
                                  .checkpoint = checkpoint,
                                  .propose = propose,
+                                 .propose_batch = propose_batch,
                                  .ran = ran});
 }
 
@@ -619,6 +628,9 @@ void Store::run(const std::shared_ptr<SqlJob>& job) {
         command::Outcome{.error = "too many common table expressions: max " + std::to_string(sql::kQueriesMax),
                          .error_code = SQLITE_ERROR});
   }
+  // A transaction within one request cannot conflict.
+  if ((facts & sql::kTransactionControl) != 0)
+    for (pb::Statement& text : *job->request.mutable_statements()) sql::erase_concurrent(*text.mutable_sql());
   job->store = this;
   job->counters = command::counters_in(job->request.session().counters());
   count(job->request);

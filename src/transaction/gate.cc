@@ -87,6 +87,9 @@ struct Gate::State {
     const auto found = parties.find(id);
     return found == parties.end() ? nullptr : &found->second;
   }
+  std::deque<std::uint64_t>::const_iterator first_to_expire() const {
+    return std::ranges::find_if(queue, [this](std::uint64_t id) { return parties.at(id).until != SteadyTime::max(); });
+  }
   bool anybody_waits() const { return !queue.empty() || !held_back.empty(); }
 
   std::uint64_t name(sql::TableSet&& tables) {
@@ -121,7 +124,7 @@ struct Gate::State {
   }
   SteadyTime next_deadline() const {
     SteadyTime next = SteadyTime::max();
-    if (!queue.empty()) next = parties.at(queue.front()).until;
+    if (const auto first = first_to_expire(); first != queue.end()) next = parties.at(*first).until;
     if (holder == 0) return next;
     const Party& party = parties.at(holder);
     if (party.at == Party::At::Has && anybody_waits()) next = std::min(next, held_since + limits.turn);
@@ -186,9 +189,10 @@ void Gate::State::end_overdue(Gate& gate, Calls& calls) {
           "the transaction was rolled back: it held the write lock for too long while other writers were waiting"},
          calls);
   }
-  while (!queue.empty() && parties.at(queue.front()).until <= now) {
-    Party& party = parties.at(queue.front());
-    queue.pop_front();
+  for (auto first = first_to_expire(); first != queue.end() && parties.at(*first).until <= now;
+       first = first_to_expire()) {
+    Party& party = parties.at(*first);
+    queue.erase(first);
     party.at = Party::At::Over;
     calls.push_back([taken = std::move(party.taken)] {
       taken(fail(Errc::Busy, "timed out waiting for the write lock, which other transactions hold; retry later"));
@@ -379,14 +383,17 @@ Gate::Turn::~Turn() {
   gate_.state_->parties.erase(id_);
 }
 
-void Gate::Turn::take(std::function<void(const Result<>&)> told) {
+void Gate::Turn::take(std::function<void(const Result<>&)> told) { queue_up(Place::Last, std::move(told)); }
+void Gate::Turn::take_next(std::function<void(const Result<>&)> told) { queue_up(Place::First, std::move(told)); }
+
+void Gate::Turn::queue_up(Place place, std::function<void(const Result<>&)> told) {
   gate_.with_state([&](State& state, Calls& calls) {
     Party& party = state.parties.at(id_);
     RQ_ASSERT(party.at == Party::At::Idle);
     party.at = Party::At::Waits;
     party.taken = std::move(told);
-    party.until = state.clock.now() + state.limits.wait;
-    state.queue.push_back(id_);
+    party.until = place == Place::First ? SteadyTime::max() : state.clock.now() + state.limits.wait;
+    state.queue.insert(place == Place::First ? state.queue.begin() : state.queue.end(), id_);
     if (state.holder != 0) return state.end_overdue(gate_, calls);
     gate_.counted_.fetch_or(kTaken);
     state.pass_on(gate_, calls);

@@ -147,6 +147,9 @@ class Gate::Turn {
 
   // Told {} when it has the turn. Errc::Busy: others had it for too long.
   void take(std::function<void(const Result<>&)> told);
+  // The same for the committer of concurrent transactions: it goes before the transactions that wait, and waits without
+  // a limit. It ends one turn before it asks for the next, so the two kinds alternate.
+  void take_next(std::function<void(const Result<>&)> told);
   // From now on nobody changes `uses` (and what was held before). Told when the writes to them that were under way are
   // applied: whether the view of that mark shows them as they are. The third Move of a view holds all tables, so that
   // it is the last. Errc::Timeout: the turn is lost, what was done in it is to be forgotten.
@@ -159,6 +162,8 @@ class Gate::Turn {
  private:
   friend class Gate;
   Turn(Gate& gate, std::uint64_t id) : gate_(gate), id_(id) {}
+  enum class Place : std::uint8_t { First, Last };
+  void queue_up(Place place, std::function<void(const Result<>&)> told);
   Gate& gate_;
   const std::uint64_t id_;
 };

@@ -11,4 +11,9 @@ inline bool surely_without_effect(Errc code) {
          code == Errc::TooLarge || code == Errc::NotOpen;
 }
 
+// The transaction is over without any effect, and a retry of the request would not change that.
+inline bool ends_transaction(Errc code) {
+  return code == Errc::TransactionTimeout || code == Errc::TransactionLost || code == Errc::TransactionConflict;
+}
+
 }  // namespace rq::transaction

@@ -15,6 +15,8 @@
 #include "sql/result_writer.h"
 #include "sql/short_reads.h"
 #include "sql/statement_facts.h"
+#include "sql/tuning.h"
+#include "transaction/conflict.h"
 #include "transaction/no_effect.h"
 
 namespace rq::transaction {
@@ -35,9 +37,28 @@ constexpr std::string_view kTooMuch = "the transaction has too many statements: 
 constexpr std::string_view kTooLarge =
     "the statements of the transaction would exceed -tx-max-size: commit it, or roll it back";
 
+constexpr std::string_view kPragmaTooLate =
+    "PRAGMA concurrent must come before the first read or write of the transaction";
+constexpr std::string_view kPragmaValue = "PRAGMA concurrent cannot be turned off; omit it for a locking transaction";
+
 constexpr std::size_t kRefreshTextsMax = 32;  // each is run again
 
-bool is_final(Errc code) { return code == Errc::TransactionTimeout || code == Errc::TransactionLost; }
+bool is_on(const sql::StatementFacts& pragma) {
+  return pragma.pragma_form == sql::PragmaForm::Read || sql::pragma_truth(pragma.pragma_value);
+}
+
+// Whether only a session's settings precede a PRAGMA concurrent.
+bool asks_for_concurrent(const pb::Request& request) {
+  for (const pb::Statement& statement : request.statements()) {
+    if (const auto pragma = sql::leading_concurrent_pragma(statement.sql())) return is_on(*pragma);
+    if (!executor::has_only_settings(statement.sql())) break;
+  }
+  return false;
+}
+
+Error not_committed(const Error& why) {
+  return {Errc::TransactionLost, "the transaction was not committed: " + why.text()};
+}
 
 // Whether something stands behind the end of the transaction.
 bool goes_on_behind_end(std::string_view sql) {
@@ -91,11 +112,30 @@ class OpenTransaction::Commit final : public executor::SqlWaiter {
   Gate::Pass pass_;
 };
 
+// Its COMMIT, from the committer's queue on.
+class OpenTransaction::ConcurrentCommit final : public Committer::Commit {
+ public:
+  explicit ConcurrentCommit(std::shared_ptr<OpenTransaction> transaction) : transaction_(std::move(transaction)) {}
+  void rejected(const Error& why) override {
+    transaction_->give_up(ends_transaction(why.code) ? why : not_committed(why));
+  }
+  void applied(command::Outcome&& outcome) override {
+    if (command::fate_of(outcome) == command::Fate::Done) transaction_->counters_ = counters;
+    transaction_->committed(outcome);
+  }
+  void failed(const Error& error) override { transaction_->commit_failed(error); }
+
+ private:
+  const std::shared_ptr<OpenTransaction> transaction_;
+};
+
 OpenTransaction::OpenTransaction(const TransactionGround& ground, const TransactionCall& first,
                                  std::function<void(const std::optional<Error>&)> over)
-    : ground_(ground), kind_(first.opens), key_(first.ticket.key(first.user)), user_(first.user), opened_(first.begun),
+    : ground_(ground), key_(first.ticket.key(first.user)), user_(first.user), opened_(first.begun),
       leadership_timeout_(first.leadership_timeout), told_over_(std::move(over)), begun_with_(first.counters),
-      begun_anew_(opened_.time_since_epoch().count()), counters_(first.counters) {}
+      begun_anew_(opened_.time_since_epoch().count()),
+      kind_(first.opens == Opens::Immediate && asks_for_concurrent(first.request) ? Opens::Concurrent : first.opens),
+      counters_(first.counters) {}
 
 OpenTransaction::~OpenTransaction() { release(); }
 
@@ -190,8 +230,28 @@ bool OpenTransaction::next_statement() {
   const pb::Request& request = call_->request;
   while (at_ < request.statements_size() && request.statements(at_).sql().empty()) ++at_;
   if (at_ == request.statements_size()) return finish();
+  const pb::Statement& text = request.statements(at_);
+  const auto pragma = text.describe() ? std::nullopt : sql::leading_concurrent_pragma(text.sql());
+  return pragma ? become_concurrent(*pragma) : begin_statement();
+}
+
+bool OpenTransaction::begin_statement() {
   if (!reader_) return know_leadership();
   return then(view_ ? &OpenTransaction::find_uses : &OpenTransaction::read);
+}
+
+bool OpenTransaction::become_concurrent(const sql::StatementFacts& pragma) {
+  if (!is_on(pragma)) return fail_statement(kPragmaValue, SQLITE_ERROR);
+  if (kind_ == Opens::Deferred || kind_ == Opens::Immediate) {
+    if (!uses_.used.empty()) return fail_statement(kPragmaTooLate, SQLITE_ERROR);
+    kind_ = Opens::Concurrent;
+    leave_turn();
+  }
+  // In a longer text SQLite ignores it.
+  if ((sql::examine(call_->request.statements(at_).sql()) & sql::kMany) != 0) return begin_statement();
+  results().nothing({});
+  ++at_;
+  return then(&OpenTransaction::next_statement);
 }
 
 // ---- the first state that it sees
@@ -346,6 +406,10 @@ Result<> OpenTransaction::renew_view() {
   view_->end();
   mark_ = ground_.gate.mark();
   RQ_CHECK(reader_->renew());
+  if (reader_->outdated()) {
+    RQ_TRY(sql::PinnedRead reader, ground_.pool.pin(reader_.get()));
+    reader_ = std::make_shared<sql::PinnedRead>(std::move(reader));
+  }
   return view_.begin(reader_->reader(), {ground_.settings(), begun_with_});
 }
 
@@ -377,12 +441,23 @@ bool OpenTransaction::find_uses() {
   const sql::TableUse use = uses_of_statement();
   const bool writes = !use.written.empty();
   if (writes && kind_ == Opens::ReadOnly) return fail_statement(kReadOnly, SQLITE_READONLY);
-  const bool held = holds_all_ && uses_.used.contains(use.used) && uses_.written.contains(use.written);
+  const bool held = holds_all_ && uses_.covers(use);
   use_ = use;
   if (turn_ && !held) return hold_tables();
   if (turn_ || !writes) return then(&OpenTransaction::execute);
+  // More than rows cannot be repeated within a batch, and a returned key would nearly always differ in the repeat.
+  if (kind_ == Opens::Concurrent && !use.written.is_all() && !use.returns_new_key) return write_concurrently();
   turn_for_this_ = true;
   return take_turn();
+}
+
+// A leadership transfer waits for those that have begun to write, and lets no others begin.
+bool OpenTransaction::write_concurrently() {
+  if (writes_concurrently_.exchange(true)) return then(&OpenTransaction::execute);
+  const std::optional<Error> refusal = ground_.refuses_turns();
+  if (!refusal) return then(&OpenTransaction::execute);
+  writes_concurrently_ = false;
+  return fail_statement("database is locked: " + refusal->text(), SQLITE_BUSY);
 }
 
 // As in SQLite, the first statement that uses a table decides which state the transaction sees, not a PRAGMA or a
@@ -407,13 +482,13 @@ sql::TableUse OpenTransaction::uses_of_statement() {
 
 std::shared_ptr<Gate::Turn> OpenTransaction::new_turn() {
   return ground_.gate.turn([weak = weak_from_this()](const Error& why) {
-    const Errc code = is_final(why.code) ? why.code : Errc::TransactionTimeout;
+    const Errc code = ends_transaction(why.code) ? why.code : Errc::TransactionTimeout;
     if (const auto self = weak.lock()) self->end({code, why.detail});
   });
 }
 
 bool OpenTransaction::take_turn() {
-  if (std::optional<Error> refusal = ground_.refuses_turns()) {
+  if (std::optional<Error> refusal = writes_concurrently_ ? ground_.refuses_writes() : ground_.refuses_turns()) {
     if (!turn_for_this_) return give_up(*std::move(refusal));
     turn_for_this_ = false;
     return fail_statement("database is locked: " + refusal->text(), SQLITE_BUSY);
@@ -430,6 +505,11 @@ bool OpenTransaction::take_turn() {
 bool OpenTransaction::turn_taken() {
   if (asked_) {
     has_turn_ = true;
+    if (kind_ == Opens::Concurrent) {
+      kind_ = Opens::Deferred;
+      fell_back_ = true;
+      ++ground_.counts.fallbacks;
+    }
     return turn_for_this_ ? hold_tables() : then(&OpenTransaction::next_statement);
   }
   leave_turn();
@@ -460,33 +540,35 @@ bool OpenTransaction::tables_held() {
     return then(&OpenTransaction::find_uses);
   }
   ++ground_.counts.moved;
-  const Result<bool> same = move_view(Schema::Same);
-  if (!same) return give_up(same.error());
-  if (*same) return then(&OpenTransaction::find_uses);
+  Result<std::optional<Error>> conflict = move_view(Schema::Same);
+  if (!conflict) return give_up(conflict.error());
+  if (!*conflict) return then(&OpenTransaction::find_uses);
+  if (fell_back_) return give_up(**std::move(conflict));
   // It has only read so far: it may read on, in the view that it has.
   if (!just_taken || view_->changed()) return give_up({Errc::TransactionLost, std::string(kChanged)});
   leave_turn();
   return fail_statement(kChanged, SQLITE_BUSY);
 }
 
-// A newer view in which all was as the client has seen it takes the place of this one.
-Result<bool> OpenTransaction::move_view(Schema schema) {
+// A newer view in which all was as the client has seen it takes the place of this one. Otherwise returns the conflict.
+Result<std::optional<Error>> OpenTransaction::move_view(Schema schema) {
   const Gate::Mark mark = ground_.gate.mark();
   RQ_TRY(sql::PinnedRead reader, ground_.pool.pin(reader_.get()));
   auto pinned = std::make_shared<sql::PinnedRead>(std::move(reader));
   Views::View view = ground_.views.take();
-  Result<bool> same = false;
-  if (const Result<> begun = view.begin(pinned->reader(), {ground_.settings(), begun_with_}); !begun)
-    same = fail(begun.error());
-  else if (schema == Schema::Any || view.schema_version() == view_.schema_version())
-    same = view->repeat(*view_, {.deadline = opened_ + ground_.limits.total});
-  if (same && *same) {
+  auto conflict = [&]() -> Result<std::optional<Error>> {
+    RQ_CHECK(view.begin(pinned->reader(), {ground_.settings(), begun_with_}));
+    if (schema == Schema::Same && view->schema() != view_->schema()) return schema_conflict();
+    RQ_TRY(const bool same, view->repeat(*view_, {.deadline = opened_ + ground_.limits.total}));
+    return same ? std::nullopt : std::optional(conflict_at(view->last_sql()));
+  }();
+  if (conflict && !*conflict) {
     std::swap(view, view_);
     std::swap(pinned, reader_);
     mark_ = mark;
   }
   ground_.views.give_back(std::move(view));
-  return same;
+  return conflict;
 }
 
 bool OpenTransaction::execute() {
@@ -495,7 +577,8 @@ bool OpenTransaction::execute() {
   const SteadyTime deadline = limited ? std::min(end, ground_.clock.now() + ground_.write_timeout) : end;
   uses_.add(std::exchange(use_, {}));
   const executor::PrivateView::Context context{.wall_ms = unix_ms(ground_.clock.wall()),
-                                               .seed = random_bytes16(ground_.rng)};
+                                               .seed = random_bytes16(ground_.rng),
+                                               .concurrent = kind_ == Opens::Concurrent};
   const command::Outcome none;
   call_->progress.begin(at_, none, ground_.clock.now());
   Result<executor::PrivateView::Ran> ran = [&] {
@@ -511,6 +594,7 @@ bool OpenTransaction::execute() {
   // It may have met pages that were lost meanwhile.
   if (std::optional<Error> refusal = ground_.refuses()) return give_up(*std::move(refusal));
   counters_ = view_->counters();
+  if (kind_ == Opens::Concurrent && view_->changed()) counters_.last_insert_rowid = 0;  // known only after COMMIT
   if (ran->went == Went::Commit) {
     commit_element_ = std::move(ran->outcome);
     return commit();
@@ -535,6 +619,7 @@ bool OpenTransaction::commit() {
     return end_here();
   }
   if (std::optional<Error> refusal = ground_.refuses_writes()) return give_up(*std::move(refusal));
+  if (kind_ == Opens::Concurrent) return commit_concurrently();
   if (!turn_) return give_up({Errc::Internal, "a transaction wrote without holding the write lock"});
   Result<Gate::Pass> pass = turn_->commit();
   if (!pass) return give_up({Errc::TransactionTimeout, pass.error().detail});
@@ -548,6 +633,23 @@ bool OpenTransaction::commit() {
   const SteadyTime begun = call_->begun;
   ground_.propose(std::move(unit), begun, std::make_shared<Commit>(self, *std::move(pass)));
   release();
+  return false;
+}
+
+// The snapshot is released first: while the COMMIT waits, it must not keep the WAL from being reset.
+bool OpenTransaction::commit_concurrently() {
+  const auto commit = std::make_shared<ConcurrentCommit>(shared_from_this());
+  commit->transcript = view_->take_transcript();
+  commit->uses = std::move(uses_);
+  commit->key = key_;
+  release();
+  {
+    const std::lock_guard lock(mutex_);
+    committing_ = !over_;
+    submitted_ = commit;
+  }
+  if (!committing_) return give_up({});
+  ground_.committer.submit(commit);
   return false;
 }
 
@@ -571,8 +673,7 @@ void OpenTransaction::committed(const command::Outcome& outcome) {
 
 void OpenTransaction::commit_failed(const Error& error) {
   ++ground_.counts.lost;
-  if (surely_without_effect(error.code))
-    return answer_failure({Errc::TransactionLost, "the transaction was not committed: " + error.text()});
+  if (surely_without_effect(error.code)) return answer_failure(not_committed(error));
   answer_failure({Errc::LeadershipLost, {}});
 }
 
@@ -652,23 +753,36 @@ bool OpenTransaction::give_up(Error why) {
     over_ = why;
     over_now_ = true;
   }
-  if (reads_ && !is_final(why.code)) why = {Errc::TransactionLost, "the transaction was rolled back: " + why.text()};
-  ++(why.code == Errc::TransactionTimeout ? ground_.counts.timed_out : ground_.counts.lost);
+  if (reads_ && !ends_transaction(why.code))
+    why = {Errc::TransactionLost, "the transaction was rolled back: " + why.text()};
+  count_failure(why.code);
   leave_turn();
   answer_failure(std::move(why));
   release();
   return false;
 }
 
+void OpenTransaction::count_failure(Errc code) {
+  TransactionCounts& counts = ground_.counts;
+  ++(code == Errc::TransactionTimeout    ? counts.timed_out
+     : code == Errc::TransactionConflict ? counts.conflicts
+                                         : counts.lost);
+}
+
 bool OpenTransaction::end(Error why) {
   {
-    const std::lock_guard lock(mutex_);
-    if (over_ || committing_) return false;
+    std::unique_lock lock(mutex_);
+    if (over_) return false;
+    if (committing_) {
+      const std::shared_ptr<Committer::Commit> submitted = submitted_.lock();
+      lock.unlock();
+      return submitted && ground_.committer.withdraw(submitted, why);
+    }
     over_ = why;
     over_now_ = true;
     if (call_) return true;  // who is on it sees it
   }
-  ++(why.code == Errc::TransactionTimeout ? ground_.counts.timed_out : ground_.counts.lost);
+  count_failure(why.code);
   leave_turn();
   if (told_over_) std::exchange(told_over_, nullptr)(why);
   ground_.soon([self = shared_from_this()] { self->release(); });

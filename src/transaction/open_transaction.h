@@ -5,6 +5,9 @@
 // under way, for the log) it takes no thread. One that only reads does so on a reader, without a view, as long as it
 // does nothing but plain reads; short ones run on the thread of whoever asks, where that may be.
 //
+// A concurrent transaction writes in its view without the write lock, and hands its COMMIT to the committer
+// (transaction/committer.h). It becomes a locking one before a statement for which that would not work.
+//
 // Threads: run() and end() from any. One thread at a time is on it: one of the read pool where the view is used, else
 // whoever brought the news. Kept alive by what is under way; its owner is Transactions.
 #pragma once
@@ -29,7 +32,9 @@
 #include "replica/replica.h"
 #include "sql/read_pool.h"
 #include "sql/row_pieces.h"
+#include "sql/statement_facts.h"
 #include "sql/table_use.h"
+#include "transaction/committer.h"
 #include "transaction/gate.h"
 #include "sql/statements.h"
 #include "transaction/transaction_options.h"
@@ -41,7 +46,7 @@ namespace rq::transaction {
 // One request of a client in a transaction. The owner derives from it; kept alive until finished().
 class TransactionCall {
  public:
-  enum class Opens : std::uint8_t { None, Deferred, Immediate, ReadOnly };
+  enum class Opens : std::uint8_t { None, Deferred, Immediate, ReadOnly, Concurrent };
 
   virtual ~TransactionCall() = default;
   // Exactly once, from any thread, must not block; `open` and `counters` are set by then. Errors: session/backend.h.
@@ -71,6 +76,7 @@ bool is_commit(const pb::Request& request);
 struct TransactionCounts {
   std::atomic<std::int64_t> opened{0}, committed{0}, rolled_back{0}, timed_out{0}, lost{0}, busy{0}, moved{0},
       refused{0};  // refused: tells of a bug in the gate
+  std::atomic<std::int64_t> conflicts{0}, fallbacks{0};  // of concurrent transactions
 };
 
 // An open transaction as operators see it.
@@ -88,6 +94,7 @@ struct TransactionGround {
   replica::Replica& replica;
   sql::ReadPool& pool;
   Gate& gate;
+  Committer& committer;
   Views& views;
   WalLimit& wal_limit;
   const Clock& clock;
@@ -116,7 +123,8 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
 
   // Errc::Busy: another request is under way.
   void run(std::shared_ptr<TransactionCall> call);
-  // Rolls it back, unless its COMMIT is on its way. Doesn't wait. False: it had ended, or is being committed.
+  // Rolls it back, unless its COMMIT is on its way. Doesn't wait. False: it had ended, or is being committed. A COMMIT
+  // that still waits for the committer is withdrawn.
   bool end(Error why);
   TransactionFacts facts() const;
   // Ends it if its owner has lost the access that one of its requests needed. run() checks this, too.
@@ -131,12 +139,14 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
     return SteadyTime(SteadyTime::duration(begun_anew_.load(std::memory_order_relaxed))) + ground_.limits.total;
   }
   bool reads() const { return reads_.load(std::memory_order_relaxed); }  // holds a state of the database fast
+  bool writes_concurrently() const { return writes_concurrently_.load(std::memory_order_relaxed); }
   bool has_turn() const { return has_turn_.load(std::memory_order_relaxed); }
 
  private:
   using Step = bool (OpenTransaction::*)();  // true: the next one follows at once
   class Cancellation;
   class Commit;
+  class ConcurrentCommit;
 
   void go_on();    // from here
   void proceed();  // on a thread where the next step may run
@@ -149,6 +159,8 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   // Steps, and what they end with.
   bool begin_request();
   bool next_statement();
+  bool begin_statement();
+  bool become_concurrent(const sql::StatementFacts& pragma);
   bool know_leadership();
   bool take_connection();
   bool begin_reading();
@@ -156,12 +168,14 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   bool read_on();
   bool begin_view();
   bool find_uses();
+  bool write_concurrently();
   bool take_turn();
   bool turn_taken();
   bool hold_tables();
   bool tables_held();
   bool execute();
   bool commit();
+  bool commit_concurrently();
   void commit_nothing();
   bool finish();
   bool end_here();
@@ -174,7 +188,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   sql::TableUse uses_of_statement();
   Result<> renew_view();
   enum class Schema : std::uint8_t { Same, Any };
-  Result<bool> move_view(Schema schema);
+  Result<std::optional<Error>> move_view(Schema schema);
   void refresh_unused_view();
   std::shared_ptr<Gate::Turn> new_turn();
   void leave_turn();
@@ -183,6 +197,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   void commit_failed(const Error& error);
   std::shared_ptr<TransactionCall> take_call();
   void answer();
+  void count_failure(Errc code);
   void answer_failure(Error why);
   sql::ResultWriter results();
   void answer_error(std::string_view text, int code);
@@ -190,7 +205,6 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   bool is_over() const { return over_now_.load(std::memory_order_acquire); }
 
   const TransactionGround& ground_;
-  const Opens kind_;
   const std::string key_, user_;
   const SteadyTime opened_;
   const std::chrono::nanoseconds leadership_timeout_;
@@ -200,20 +214,23 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   // Whether this node led at a moment since the transaction began.
   enum class Leadership : std::uint8_t { Open, Asked, Awaited, Known };
 
-  mutable std::mutex mutex_;               // guards these six
+  mutable std::mutex mutex_;               // guards these seven
   std::string last_sql_;                   // for facts()
   std::shared_ptr<TransactionCall> call_;  // under way; null: it is idle
   std::optional<Error> over_;              // it was ended, and why
   bool committing_ = false;                // or it is past that
+  std::weak_ptr<Committer::Commit> submitted_;
   Leadership leadership_ = Leadership::Open;
   // Of the first request of each kind: the kind decides which permissions a request needs.
   std::array<std::function<bool()>, pb::Request::Kind_ARRAYSIZE> revoked_;
 
   std::atomic<bool> over_now_{false};  // over_ is set: for those who hold no lock
-  std::atomic<bool> reads_{false}, has_turn_{false};
+  std::atomic<bool> reads_{false}, has_turn_{false}, writes_concurrently_{false};
   std::atomic<SteadyTime::rep> begun_anew_;  // with each piece of rows
 
   // Of whoever is on it.
+  Opens kind_;
+  bool fell_back_ = false;  // it was concurrent, and has become a locking one
   Meeting meeting_;
   Step step_ = nullptr;
   bool here_ = false;  // on the thread of the one who asked, which is not to be held up

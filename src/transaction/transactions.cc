@@ -11,6 +11,7 @@
 #include "command/unit.h"
 #include "sql/result_writer.h"
 #include "sql/statement_facts.h"
+#include "transaction/no_effect.h"
 
 namespace rq::transaction {
 namespace {
@@ -62,9 +63,19 @@ Transactions::Transactions(const TransactionOptions& options, Surroundings aroun
                      done();
                    });
                  }),
+      committer_host_({.replica = around_.replica,
+                       .pool = around_.pool,
+                       .views = views_,
+                       .settings = around_.settings,
+                       .refuses = around_.refuses,
+                       .refuses_writes = around_.refuses_writes,
+                       .propose = around_.propose_batch}),
+      committer_(std::make_shared<Committer>(around_.gate, around_.clock, committer_host_,
+                                             Committer::Limits{.validation = options.turn})),
       ground_{.replica = around_.replica,
               .pool = around_.pool,
               .gate = around_.gate,
+              .committer = *committer_,
               .views = views_,
               .wal_limit = wal_limit_,
               .clock = around_.clock,
@@ -146,7 +157,7 @@ void Transactions::over(const std::string& key, const std::optional<Error>& why)
   gone = std::move(found->second);
   open_.erase(found);
   // Else nothing has happened, and the same request may come again.
-  if (why && why->code != Errc::TransactionTimeout && why->code != Errc::TransactionLost) return;
+  if (why && !ends_transaction(why->code)) return;
   ended_[key] = {now, why};
   ended_order_.emplace_back(now, key);
   while (ended_order_.size() > kEndedMax || ended_order_.front().first + kEndedKept < now) {
@@ -205,8 +216,9 @@ void Transactions::look_at_hand_over(SteadyTime now) {
     const std::lock_guard lock(mutex_);
     if (!hand_over_) return;
     // A COMMIT has left the gate while it still waits for its place in the log, which a transfer would refuse it.
-    const bool commits = std::ranges::any_of(open_, [](const auto& entry) { return entry.second->is_committing(); });
-    if ((quiet && !commits) || now >= hand_over_at_) {
+    const bool writers = std::ranges::any_of(
+        open_, [](const auto& entry) { return entry.second->is_committing() || entry.second->writes_concurrently(); });
+    if ((quiet && !writers) || now >= hand_over_at_) {
       due = std::exchange(hand_over_, nullptr);
       no_turns_until_ = now + kHandOverLasts;
     }
@@ -220,8 +232,11 @@ void Transactions::stop() {
     if (std::exchange(stopping_, true)) return;
     changed_.notify_all();
   }
-  end_all({Errc::TransactionLost,
-           "the transaction was rolled back because the leader is shutting down; retry the transaction"});
+  const Error why{Errc::TransactionLost,
+                  "the transaction was rolled back because the leader is shutting down; retry the transaction"};
+  committer_->stop(why);
+  end_all(why);
+  committer_host_.stop();
   thread_.join();
   wal_limit_.stop();
   // What was to be done soon is done here: whoever comes later does it himself.
@@ -341,7 +356,10 @@ Transactions::Stats Transactions::stats() const {
               .busy = counts_.busy,
               .moved = counts_.moved,
               .refused = counts_.refused,
-              .gate = around_.gate.stats()};
+              .conflicts = counts_.conflicts,
+              .fallbacks = counts_.fallbacks,
+              .gate = around_.gate.stats(),
+              .committer = committer_->stats()};
   const SteadyTime now = around_.clock.now();
   const std::lock_guard lock(mutex_);
   stats.open = open_.size();

@@ -9,7 +9,7 @@
 // What became of a COMMIT whose answer was lost stands in the log itself: ask() has it said there, for good.
 //
 // Threads: all functions from any. Own thread `transactions`: deadlines, of the gate too, the WAL's size, and what ends
-// views.
+// views. Own thread `committer-0`: validates concurrent transactions.
 #pragma once
 
 #include <condition_variable>
@@ -22,6 +22,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "transaction/committer_host.h"
 #include "transaction/open_transaction.h"
 #include "transaction/transaction_options.h"
 
@@ -42,6 +43,7 @@ class Transactions {
     std::function<std::uint64_t()> wal_bytes;
     std::function<Result<>()> checkpoint = {};  // called on the apply thread
     std::function<void(pb::Request request, SteadyTime begun, std::shared_ptr<executor::SqlWaiter> waiter)> propose;
+    std::function<void(std::vector<Committer::Unit> units)> propose_batch;
     std::function<void(const TransactionCall& call, const command::Outcome& outcome)> ran;
   };
   Transactions(const TransactionOptions& options, Surroundings around);
@@ -63,7 +65,9 @@ class Transactions {
     std::size_t open = 0, reading = 0;  // reading: hold a state of the database fast
     std::chrono::nanoseconds oldest{0};
     std::int64_t opened = 0, committed = 0, rolled_back = 0, timed_out = 0, lost = 0, busy = 0, moved = 0, refused = 0;
+    std::int64_t conflicts = 0, fallbacks = 0;
     Gate::Stats gate;
+    Committer::Stats committer;
   };
   Stats stats() const;
   std::vector<TransactionFacts> list() const;
@@ -93,6 +97,8 @@ class Transactions {
   SystemRng rng_;
   Views views_;
   WalLimit wal_limit_;
+  CommitterHost committer_host_;
+  const std::shared_ptr<Committer> committer_;
   TransactionCounts counts_;
   const TransactionGround ground_;
 

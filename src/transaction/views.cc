@@ -1,7 +1,5 @@
 #include "transaction/views.h"
 
-#include <engine.h>
-
 #include <algorithm>
 #include <utility>
 
@@ -10,8 +8,9 @@ namespace rq::transaction {
 Result<> Views::View::begin(sql::Reader& reader, const executor::PrivateView::Setting& setting) {
   RQ_CHECK(view_->begin(reader, setting));
   sql::Connection& connection = view_->connection();
-  if (std::exchange(connection_, &connection) != &connection) uses_ = std::make_unique<sql::TableUses>(connection);
-  schema_version_ = rq_schema_version(reader.connection().handle());
+  if (connection_ != &connection || schema_ != view_->schema()) uses_ = std::make_unique<sql::TableUses>(connection);
+  connection_ = &connection;
+  schema_ = view_->schema();
   return {};
 }
 

@@ -21,21 +21,19 @@ class Views {
    public:
     View() = default;
     executor::PrivateView* operator->() const { return view_.get(); }
-    const executor::PrivateView& operator*() const { return *view_; }
+    executor::PrivateView& operator*() const { return *view_; }
     explicit operator bool() const { return view_ != nullptr; }
 
     // Begins it on what `reader` shows. Errors: those of PrivateView::begin().
     Result<> begin(sql::Reader& reader, const executor::PrivateView::Setting& setting);
     sql::TableUse uses_of(const pb::Request& request) { return uses_->of(request); }
-    // Of the schema that it began with.
-    std::int64_t schema_version() const { return schema_version_; }
 
    private:
     friend class Views;
     std::unique_ptr<executor::PrivateView> view_;
     sql::Connection* connection_ = nullptr;  // whose tables uses_ knows
     std::unique_ptr<sql::TableUses> uses_;
-    std::int64_t schema_version_ = 0;
+    executor::PrivateView::SchemaId schema_;  // for which it knows them
     SteadyTime given_back_;
   };
 

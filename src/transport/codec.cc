@@ -42,6 +42,7 @@ constexpr std::array kErrors = {
     Errc::KeyReused,
     Errc::TransactionTimeout,
     Errc::TransactionLost,
+    Errc::TransactionConflict,
 };
 
 std::uint32_t number_of(Errc code) {

@@ -1,0 +1,40 @@
+#include "transaction/conflict.h"
+
+#include <string>
+
+#include "base/go_text.h"
+
+namespace rq::transaction {
+namespace {
+
+constexpr std::size_t kShownSqlBytes = 200;
+
+Error conflict(const std::string& cause) {
+  return {Errc::TransactionConflict,
+          "database is locked (SQLITE_BUSY_SNAPSHOT): " + cause +
+              "; nothing was committed. Retry the transaction with BEGIN IMMEDIATE or tx=immediate, which cannot "
+              "conflict"};
+}
+
+// Does not cut a UTF-8 character.
+std::string shown_part(std::string_view sql) {
+  if (sql.size() <= kShownSqlBytes) return std::string(sql);
+  std::size_t size = kShownSqlBytes;
+  while (size > 0 && (static_cast<unsigned char>(sql[size]) & 0xc0) == 0x80) --size;
+  return std::string(sql.substr(0, size)) + "...";
+}
+
+}  // namespace
+
+Error conflict_at(std::string_view sql) {
+  return conflict("another write has changed the result of \"" + shown_part(sql) + "\"");
+}
+
+Error schema_conflict() { return conflict("the schema has changed since the transaction began"); }
+
+Error validation_timeout(std::chrono::nanoseconds limit) {
+  return conflict("repeating the statements at COMMIT took longer than " + go_duration_text(limit) +
+                  " (-tx-turn-timeout)");
+}
+
+}  // namespace rq::transaction

@@ -1,0 +1,16 @@
+// The errors of a concurrent transaction that cannot be committed as its client saw it. Pure.
+#pragma once
+
+#include <chrono>
+#include <string_view>
+
+#include "base/error.h"
+
+namespace rq::transaction {
+
+// All have the code Errc::TransactionConflict and advise a retry that cannot conflict.
+Error conflict_at(std::string_view sql);  // the response of this statement would be different now
+Error schema_conflict();
+Error validation_timeout(std::chrono::nanoseconds limit);
+
+}  // namespace rq::transaction
