@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <unordered_set>
 #include <utility>
 #include <vector>
 
@@ -18,10 +19,14 @@
 #include "executor/unit_steps.h"
 #include "executor/writer.h"
 #include "sql/heap_meter.h"
+#include "sql/short_reads.h"
 #include "sql/view_vfs.h"
 
 namespace rq::executor {
 namespace {
+
+constexpr std::size_t kShortPages = 128;
+constexpr std::size_t kLongTextsMax = 1024;
 
 class Vfs final : public ledger::WriterVfs {
  public:
@@ -73,12 +78,26 @@ std::optional<Digest> digest_of(const command::Outcome& outcome) {
 
 // By what SQLite has in memory of a database.
 struct Fingerprint {
-  PrivateView::SchemaId schema;
+  std::int64_t schema = 0;
+  std::uint64_t file_generation = 0;  // a loaded database may have the same schema version
   std::uint64_t statistics = 0;
   std::uint32_t extensions = 0;
   unsigned page_bytes = 0;
   bool operator==(const Fingerprint&) const = default;
 };
+
+Result<std::uint64_t> hash_of_schema(Writer& writer) {
+  const Guard::Trusted trusted(writer.guard());
+  sql::Connection& connection = writer.connection();
+  RQ_TRY(sql::Statement objects,
+         connection.prepare("SELECT sql FROM main.sqlite_schema WHERE substr(name, 1, 7) <> 'sqlite_'",
+                            sql::Connection::Reuse::Fresh));
+  std::uint64_t hash = 0;  // a sum, because VACUUM reorders them
+  int code = objects.step();
+  for (; code == SQLITE_ROW; code = objects.step()) hash += XXH3_64bits(objects.text(0).data(), objects.text(0).size());
+  if (code != SQLITE_DONE) return fail(writer.classify(code, connection.error(code)));
+  return hash;
+}
 
 class SqlPrivateView final : public PrivateView {
  public:
@@ -88,6 +107,7 @@ class SqlPrivateView final : public PrivateView {
   Result<> begin(sql::Reader& reader, const Setting& setting) override;
   void end() override;
   Result<Ran> run(pb::Request request, const Context& context, const Limits& limits, bool setting) override;
+  Result<std::optional<Ran>> run_if_short(pb::Request& request, const Context& context, bool setting) override;
   Result<bool> repeat(const PrivateView& earlier, const Limits& limits) override;
   Transcript take_transcript() override;
   Result<Validation> validate(Transcript transcript, const Limits& limits) override;
@@ -98,14 +118,18 @@ class SqlPrivateView final : public PrivateView {
   bool changed() const override { return steps_.changes_data(); }
   pb::Request unit(Term term, std::string_view key) const override;
   sql::Counters counters() const override { return counters_of(*writer_); }
-  SchemaId schema() const override { return made_for_.schema; }
+  std::uint64_t schema() const override { return schema_; }
+  const ledger::Registers& settings() const override { return begun_with_; }
   std::size_t texts() const override { return past_.size(); }
   std::size_t text_bytes() const override { return text_bytes_; }
   sql::Connection& connection() override { return writer_->connection(); }
 
  private:
   using Past = Transcript::Text;
+  Past& add_text(pb::Request&& request, const Context& context, bool setting);
   Result<Ran> run(Past& past, const Limits& limits);
+  Result<Ran> run(Past& past, EntryRun& entry);
+  Result<> restore(const Limits& limits);
   Result<bool> run_again(Past then, const Limits& limits);
   void forget_texts();
   Went went(const command::Outcome& outcome) const;
@@ -115,8 +139,11 @@ class SqlPrivateView final : public PrivateView {
   Vfs vfs_;
   std::unique_ptr<Writer> writer_;
   Fingerprint made_for_;
+  std::uint64_t schema_ = 0;
   ledger::Registers begun_with_;
-  bool under_way_ = false;
+  sql::Reader* reader_ = nullptr;  // null: no transaction is in progress
+  bool abandoned_ = false;         // a statement was stopped at an arbitrary point: restore()
+  std::unordered_set<std::size_t> long_texts_;  // hashes of those that were not short
   bool statistics_ = false;         // the transaction has touched the tables of ANALYZE
   std::uint64_t schema_stamp_ = 0;  // when it began
   UnitSteps steps_;
@@ -127,13 +154,14 @@ class SqlPrivateView final : public PrivateView {
 Result<> SqlPrivateView::begin(sql::Reader& reader, const Setting& setting) {
   end();
   sqlite3* const db = reader.connection().handle();
-  const Fingerprint now{.schema = {rq_schema_version(db), reader.file_generation()},
+  const Fingerprint now{.schema = rq_schema_version(db),
+                        .file_generation = reader.file_generation(),
                         .statistics = rq_statistics_stamp(db),
                         .extensions = setting.settings.extensions,
                         .page_bytes = rq_page_bytes(db)};
   if (now != made_for_) writer_.reset();
   file_.pin(reader.connection());
-  under_way_ = true;
+  reader_ = &reader;
   ledger::Registers registers = setting.settings;
   registers.last_insert_rowid = setting.counters.last_insert_rowid;
   registers.changes = setting.counters.changes;
@@ -143,12 +171,14 @@ Result<> SqlPrivateView::begin(sql::Reader& reader, const Setting& setting) {
   if (writer_) {
     writer_->restore(registers);
   } else {
-    RQ_TRY(writer_, Writer::open({.path = file_.path(),
-                                  .clock = options_.clock,
-                                  .statements_cached = 256,
-                                  .cache_kib = options_.cache_kib,
-                                  .spill_pages = 1},  // as soon as the cache is full
-                                 vfs_, registers));
+    RQ_TRY(auto writer, Writer::open({.path = file_.path(),
+                                      .clock = options_.clock,
+                                      .statements_cached = 256,
+                                      .cache_kib = options_.cache_kib,
+                                      .spill_pages = 1},  // as soon as the cache is full
+                                     vfs_, registers));
+    RQ_TRY(schema_, hash_of_schema(*writer));
+    writer_ = std::move(writer);
     writer_->guard().set_private_view();
     made_for_ = now;
   }
@@ -158,7 +188,8 @@ Result<> SqlPrivateView::begin(sql::Reader& reader, const Setting& setting) {
 }
 
 void SqlPrivateView::end() {
-  if (!std::exchange(under_way_, false)) return;
+  if (std::exchange(reader_, nullptr) == nullptr) return;
+  abandoned_ = false;
   if (writer_) {
     writer_->end_deferral();  // while SQLite still knows whether statements were compiled by it
     writer_->rollback();
@@ -180,23 +211,70 @@ void SqlPrivateView::forget_texts() {
   text_bytes_ = 0;
 }
 
-Result<PrivateView::Ran> SqlPrivateView::run(pb::Request request, const Context& context, const Limits& limits,
-                                             bool setting) {
+SqlPrivateView::Past& SqlPrivateView::add_text(pb::Request&& request, const Context& context, bool setting) {
   Past& past = past_.emplace_back();
   past.request = std::move(request);
   past.context = context;
   past.setting = setting;
   text_bytes_ += past.request.ByteSizeLong() + sizeof(Past);
-  return run(past, limits);
+  return past;
+}
+
+Result<PrivateView::Ran> SqlPrivateView::run(pb::Request request, const Context& context, const Limits& limits,
+                                             bool setting) {
+  if (abandoned_) RQ_CHECK(restore(limits));
+  return run(add_text(std::move(request), context, setting), limits);
+}
+
+Result<std::optional<PrivateView::Ran>> SqlPrivateView::run_if_short(pb::Request& request, const Context& context,
+                                                                     bool setting) {
+  const std::size_t hash = std::hash<std::string>()(request.statements(0).sql());
+  if (long_texts_.contains(hash)) return std::nullopt;
+  const std::size_t bytes_before = text_bytes_;
+  Past& past = add_text(std::move(request), context, setting);
+  const AnswerClock clock(*options_.clock, past.instants);
+  EntryRun entry{*writer_, clock, sql::kShortSteps, nullptr, options_.encoders};
+  entry.result_bytes_max = sql::kShortResultBytes;
+  file_.limit_pages(kShortPages);
+  std::optional<Result<Ran>> ran = sql::with_short_compiles([&] { return run(past, entry); });
+  abandoned_ = !ran || entry.exceeded || file_.exceeded_pages();
+  file_.limit_pages(sql::ViewFile::kUnlimited);
+  if (!abandoned_) return *ran ? Result<std::optional<Ran>>(**std::move(ran)) : fail(ran->error());
+  if (long_texts_.size() >= kLongTextsMax) long_texts_.clear();
+  long_texts_.insert(hash);
+  request = std::move(past.request);
+  past_.pop_back();
+  text_bytes_ = bytes_before;
+  return std::nullopt;
+}
+
+// On the same snapshot the writes do what they did before. What the reads return now does not matter.
+Result<> SqlPrivateView::restore(const Limits& limits) {
+  sql::Reader& reader = *reader_;
+  const std::size_t bytes = text_bytes_;
+  Transcript transcript = take_transcript();
+  RQ_CHECK(begin(reader, transcript.setting));
+  for (Past& past : transcript.texts) {
+    Past again = past;
+    RQ_TRY(const Ran ran, run(again, limits));
+    if (ran.went != past.went) return fail(Errc::Canceled, "interrupted");
+  }
+  past_ = std::move(transcript.texts);
+  text_bytes_ = bytes;
+  return {};
 }
 
 Result<PrivateView::Ran> SqlPrivateView::run(Past& past, const Limits& limits) {
-  RQ_ASSERT(under_way_);
-  RQ_ASSERT(steps_.ended() == UnitSteps::End::None);
-  RQ_ASSERT(past.request.statements_size() == 1);
   const AnswerClock clock(*options_.clock, past.instants);
   EntryRun entry{*writer_, clock, options_.steps_max, limits.cancellation, options_.encoders};
   entry.deadline = limits.deadline;
+  return run(past, entry);
+}
+
+Result<PrivateView::Ran> SqlPrivateView::run(Past& past, EntryRun& entry) {
+  RQ_ASSERT(reader_ != nullptr && !abandoned_);
+  RQ_ASSERT(steps_.ended() == UnitSteps::End::None);
+  RQ_ASSERT(past.request.statements_size() == 1);
   entry.open = &steps_;
   entry.omits_insert_id = past.context.concurrent;
   const Writer::Draws draws(*writer_);
@@ -249,9 +327,8 @@ Result<bool> SqlPrivateView::repeat(const PrivateView& earlier, const Limits& li
 }
 
 PrivateView::Transcript SqlPrivateView::take_transcript() {
-  Transcript transcript{.schema = schema(),
-                        .before = {begun_with_.last_insert_rowid, begun_with_.changes, begun_with_.total_changes},
-                        .texts = std::move(past_)};
+  const sql::Counters counters{begun_with_.last_insert_rowid, begun_with_.changes, begun_with_.total_changes};
+  Transcript transcript{.schema = schema_, .setting = {begun_with_, counters}, .texts = std::move(past_)};
   end();
   return transcript;
 }
@@ -259,10 +336,12 @@ PrivateView::Transcript SqlPrivateView::take_transcript() {
 // The savepoint is the one that the unit has when it is applied: full-text tables write their buffers at each.
 Result<PrivateView::Validation> SqlPrivateView::validate(Transcript transcript, const Limits& limits) {
   forget_texts();
-  if (transcript.schema != schema()) return Validation::SchemaChanged;
+  // Either decides which tables a statement writes, and only the former ones are locked.
+  if (transcript.schema != schema_ || !same_settings(transcript.setting.settings, begun_with_))
+    return Validation::SchemaChanged;
   RQ_CHECK(writer_->savepoint(0));
-  writer_->set_counters(transcript.before.last_insert_rowid, transcript.before.changes,
-                        transcript.before.total_changes);
+  const sql::Counters& before = transcript.setting.counters;
+  writer_->set_counters(before.last_insert_rowid, before.changes, before.total_changes);
   bool same = true;
   for (auto then = transcript.texts.begin(); same && then != transcript.texts.end(); ++then) {
     RQ_TRY(same, run_again(std::move(*then), limits));

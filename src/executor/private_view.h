@@ -74,11 +74,6 @@ class PrivateView {
     bool more = false;  // something stands behind the COMMIT or ROLLBACK in the text: it was not run
   };
 
-  struct SchemaId {
-    std::int64_t version = 0;
-    std::uint64_t file_generation = 0;  // a loaded database may have the same version
-    bool operator==(const SchemaId&) const = default;
-  };
   // All that a transaction has run, and what its client has seen. It needs no snapshot.
   struct Transcript {
     struct Digest {
@@ -94,14 +89,14 @@ class PrivateView {
       Went went = Went::Well;
       sql::Counters after;
     };
-    SchemaId schema;
-    sql::Counters before;
+    std::uint64_t schema = 0;
+    Setting setting;
     std::vector<Text> texts;
   };
   enum class Validation : std::uint8_t {
     Same,           // its changes stay in the view; unit() and counters() are those of the repeat
     Differs,        // at last_sql(); the view is as it was before
-    SchemaChanged,  // the view is as it was before
+    SchemaChanged,  // or a setting of the cluster; the view is as it was before
     ViewLost,       // it differs at last_sql(), and SQLite has rolled back everything: end() the view
   };
 
@@ -117,6 +112,11 @@ class PrivateView {
   // it doesn't. The text may hold several statements, savepoints too. What a stream has set (PRAGMA foreign_keys) comes
   // first, before anything that writes: `setting` says that it is that, since within a transaction it would do nothing.
   virtual Result<Ran> run(pb::Request request, const Context& context, const Limits& limits, bool setting = false) = 0;
+
+  // The same for a thread that must not be held up (sql/short_reads.h). nullopt: the statement is not short and has no
+  // effect. `request` is unchanged then, and must go to run() next, which first restores the view by repeating the
+  // earlier statements.
+  virtual Result<std::optional<Ran>> run_if_short(pb::Request& request, const Context& context, bool setting) = 0;
 
   // Runs what was run in `earlier`, which stands on an older snapshot, with the same times and random numbers. True:
   // the client would have seen the same, so this view takes the place of the other one. False: end() this one; the
@@ -140,7 +140,10 @@ class PrivateView {
   static pb::Request question(std::string_view key, Index since);
 
   virtual sql::Counters counters() const = 0;
-  virtual SchemaId schema() const = 0;  // at begin()
+  // As they were at begin(). The first is a hash of the user's part of the schema, which VACUUM, ANALYZE and the first
+  // idempotency record do not change.
+  virtual std::uint64_t schema() const = 0;
+  virtual const ledger::Registers& settings() const = 0;
   // What is kept for unit() and repeat(), for limits: texts that were run, and about how many bytes they are.
   virtual std::size_t texts() const = 0;
   virtual std::size_t text_bytes() const = 0;

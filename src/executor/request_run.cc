@@ -51,6 +51,7 @@ sql::Format stored_format(const EntryRun& entry, const pb::Request& request, Req
 sql::Format client_format(const EntryRun& entry, const pb::Request& request) {
   sql::Format format = sql::format_of(request, entry.encoders);
   format.omits_insert_id = entry.omits_insert_id;
+  format.limits.bytes_max = entry.result_bytes_max;
   return format;
 }
 
@@ -536,6 +537,7 @@ Result<> RequestRun::step_rows(Piece& piece) {
   if (written) return {};
   const Errc code = written.error().code;
   if (code != Errc::BadRequest && code != Errc::TooLarge) return judge(writer_.connection().last_code());
+  if (code == Errc::TooLarge) entry_.exceeded = true;
   // Only the answer failed: the statement runs to its end as it does where nobody listens.
   int rc = SQLITE_ROW;
   while (rc == SQLITE_ROW && sqlite3_stmt_busy(piece.statement.handle()) != 0) rc = piece.statement.step();
@@ -571,6 +573,7 @@ Result<> RequestRun::judge(int code) {
         timed_out_ = number_;
         return sql_error("timeout", code);
       case sql::Stop::Steps:
+        entry_.exceeded = true;
         return sql_error("statement stopped after " + std::to_string(entry_.steps_max) + " steps", code);
       case sql::Stop::Canceled:
       case sql::Stop::None:

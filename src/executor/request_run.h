@@ -55,6 +55,8 @@ struct EntryRun {
   // Of a private view: the transaction is under way before the request, and goes on behind it.
   UnitSteps* open = nullptr;
   bool omits_insert_id = false;  // as in sql::Format
+  std::size_t result_bytes_max = sql::kResultMax;
+  bool exceeded = false;  // out: a statement has reached steps_max or result_bytes_max
   UndonePieces undone_pieces;
   bool statistics = false;              // tables of ANALYZE were touched
   std::map<std::uint32_t, int> undone;  // proposal -> how often it lost the transaction

@@ -19,7 +19,6 @@ namespace {
 
 constexpr std::size_t kRememberedMax = 1024;
 constexpr std::size_t kRememberedBytes = 4096;  // longer texts are not remembered
-constexpr std::size_t kShortResultBytes = 1U << 20;  // of a run with a limit on its steps
 constexpr std::string_view kWriteRefused = "attempt to change database via query operation";
 // PRAGMAs that reach beyond this connection and its request when they set something: files, the protection of the
 // schema.

@@ -12,6 +12,7 @@ namespace rq::sql {
 inline constexpr std::uint64_t kShortSteps = 4000;  // of SQLite: about 100 microseconds
 // Longer texts take milliseconds to compile, which no budget stops.
 inline constexpr std::size_t kShortBytes = 32u << 10;
+inline constexpr std::size_t kShortResultBytes = 1U << 20;
 
 // While it exists, a statement fails to compile once this thread has spent about `bytes` of memory on compiling, which
 // takes about a millisecond per MiB. If exceeded(), discard what was found out and repeat the work in the read pool.

@@ -168,7 +168,10 @@ Result<> TableUses::follow_schema() {
   RQ_TRY(Statement touch, connection_.prepare("SELECT 1 FROM sqlite_schema WHERE 0"));
   if (const int code = touch.step(); code != SQLITE_DONE) return fail(connection_.error(code));
   const std::uint64_t now = rq_schema_stamp(connection_.handle());
-  if (now != std::exchange(schema_, now)) known_.clear();
+  const std::uint64_t settings = rq_cascade_settings(connection_.handle());
+  if (now != schema_ || settings != settings_) known_.clear();
+  schema_ = now;
+  settings_ = settings;
   return {};
 }
 

@@ -23,7 +23,7 @@
 
 namespace rq::sql {
 
-// Of one connection, which must outlive it. Remembers texts until the schema is another one.
+// Of one connection, which must outlive it. Remembers texts until the schema or a relevant setting changes.
 class TableUses {
  public:
   // Where the texts will run. In the log a function may also write from within a SELECT; in a view that is refused.
@@ -38,6 +38,7 @@ class TableUses {
   Connection& connection_;
   const Place place_;
   std::uint64_t schema_ = 0;  // that the texts were compiled for (rq_schema_stamp)
+  std::uint64_t settings_ = 0;  // and rq_cascade_settings
   std::unordered_map<std::string, TableUse> known_;
 };
 

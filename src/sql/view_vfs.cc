@@ -107,6 +107,7 @@ struct ViewFile::Parts {
   int write(const void* in, int bytes, std::uint64_t at);
   int failed(int code, std::string_view what);
   int check_room(std::uint64_t more);
+  int count_page();
 
   const std::uint64_t bytes_max;
   sqlite3* reader = nullptr;
@@ -116,6 +117,8 @@ struct ViewFile::Parts {
   std::unordered_map<unsigned, std::uint32_t> spilled;  // page -> its place there
   Scratch journal{kMemoryMax};
   std::optional<Error> error;
+  std::size_t pages_left = kUnlimited;
+  bool exceeded_pages = false;
 };
 
 int ViewFile::Parts::failed(int code, std::string_view what) {
@@ -131,7 +134,14 @@ int ViewFile::Parts::check_room(std::uint64_t more) {
   return SQLITE_FULL;
 }
 
+int ViewFile::Parts::count_page() {
+  if (exceeded_pages || pages_left-- > 0) return SQLITE_OK;
+  exceeded_pages = true;
+  return failed(SQLITE_INTERRUPT, "too many pages");
+}
+
 int ViewFile::Parts::read(void* out, int bytes, std::uint64_t at) {
+  if (const int code = count_page(); code != SQLITE_OK) return code;
   if (reader == nullptr || page_bytes == 0)
     return std::memset(out, 0, static_cast<std::size_t>(bytes)), SQLITE_IOERR_SHORT_READ;
   const auto page = static_cast<unsigned>(at / page_bytes) + 1;
@@ -155,6 +165,7 @@ int ViewFile::Parts::read(void* out, int bytes, std::uint64_t at) {
 
 // Always whole pages.
 int ViewFile::Parts::write(const void* in, int bytes, std::uint64_t at) {
+  if (const int code = count_page(); code != SQLITE_OK) return code;
   if (page_bytes == 0) page_bytes = static_cast<unsigned>(bytes);  // the first page of an empty database
   RQ_ASSERT(static_cast<unsigned>(bytes) == page_bytes);
   RQ_ASSERT(at % page_bytes == 0);
@@ -328,6 +339,12 @@ void ViewFile::unpin() {
   parts_->spilled.clear();
   parts_->spill.truncate(0);
 }
+
+void ViewFile::limit_pages(std::size_t pages) {
+  parts_->pages_left = pages;
+  parts_->exceeded_pages = false;
+}
+bool ViewFile::exceeded_pages() const { return parts_->exceeded_pages; }
 
 void ViewFile::set_time(std::int64_t unix_ms) { now_ms = unix_ms + kJulianEpochMs; }
 std::optional<Error> ViewFile::take_error() { return std::exchange(parts_->error, std::nullopt); }

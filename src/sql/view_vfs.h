@@ -9,6 +9,7 @@
 // Threads: one at a time uses it, its connection and the reader.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -33,6 +34,12 @@ class ViewFile {
   // connection on it is in a transaction. SQLite notices by itself that pages it has cached are old.
   void pin(Connection& reader);
   void unpin();
+
+  // After so many more pages, the next one to be read or written fails once, with Errc::Canceled. This stops what
+  // SQLite does within a single step, such as emptying a table.
+  static constexpr std::size_t kUnlimited = SIZE_MAX;
+  void limit_pages(std::size_t pages);
+  bool exceeded_pages() const;  // since the last limit_pages()
 
   // What `now` is for connections of this VFS on the calling thread.
   static void set_time(std::int64_t unix_ms);

@@ -55,6 +55,8 @@ int rq_writes_virtual_tables(sqlite3_stmt* statement);
 int rq_counts(sqlite3_stmt* statement);
 /* Whether it is an INSERT with RETURNING into a table that has an INTEGER PRIMARY KEY. */
 int rq_returns_new_key(sqlite3_stmt* statement);
+/* Differs when a setting differs that decides which tables a statement uses: foreign_keys, recursive_triggers. */
+sqlite3_uint64 rq_cascade_settings(sqlite3* db);
 
 /* The variables of a statement that have names: those with their first character, and the places. */
 void rq_each_name(sqlite3_stmt* statement, void (*see)(void* context, int place, const char* name), void* context);

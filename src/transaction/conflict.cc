@@ -30,7 +30,7 @@ Error conflict_at(std::string_view sql) {
   return conflict("another write has changed the result of \"" + shown_part(sql) + "\"");
 }
 
-Error schema_conflict() { return conflict("the schema has changed since the transaction began"); }
+Error schema_conflict() { return conflict("the schema or a setting has changed since the transaction began"); }
 
 Error validation_timeout(std::chrono::nanoseconds limit) {
   return conflict("repeating the statements at COMMIT took longer than " + go_duration_text(limit) +

@@ -42,6 +42,9 @@ constexpr std::string_view kPragmaTooLate =
 constexpr std::string_view kPragmaValue = "PRAGMA concurrent cannot be turned off; omit it for a locking transaction";
 
 constexpr std::size_t kRefreshTextsMax = 32;  // each is run again
+// Of a transaction whose statements may run on a network thread.
+constexpr int kShortRequestStatements = 16;
+constexpr std::size_t kShortTransactionTexts = 64;
 
 bool is_on(const sql::StatementFacts& pragma) {
   return pragma.pragma_form == sql::PragmaForm::Read || sql::pragma_truth(pragma.pragma_value);
@@ -203,7 +206,9 @@ void OpenTransaction::run(std::shared_ptr<TransactionCall> call) {
   const bool changed = view_ && view_->changed();
   if (reader_ && !changed && call_->request.kind() != pb::Request::EXECUTE && is_commit(call_->request))
     return commit_nothing();
-  here_ = call_->reads_here && kind_ == Opens::ReadOnly && !view_ && !rows_;
+  short_ = short_ && kind_ != Opens::ReadOnly && call_->request.statements_size() <= kShortRequestStatements &&
+           call_->request.ByteSizeLong() <= sql::kShortBytes && (!view_ || view_->texts() < kShortTransactionTexts);
+  here_ = call_->reads_here && (short_ || (kind_ == Opens::ReadOnly && !view_ && !rows_));
   here_ ? go_on() : proceed();
 }
 
@@ -437,8 +442,15 @@ bool OpenTransaction::find_uses() {
   if (ends && (facts & sql::kMany) != 0 && goes_on_behind_end(text.sql()))
     return fail_statement(kBehindEnd, SQLITE_ERROR);
   if (setting) return then(&OpenTransaction::execute);
-  if (!ends) refresh_unused_view();
-  const sql::TableUse use = uses_of_statement();
+  if (!ends && has_unused_old_view()) {
+    if (here_) return elsewhere(&OpenTransaction::find_uses);
+    view_is_old_ = false;
+    (void)move_view(Schema::Any);  // if it cannot be moved, the older state is as consistent
+  }
+  const auto find = [this] { return uses_of_statement(); };
+  const std::optional<sql::TableUse> found = here_ ? sql::with_short_compiles(find) : find();
+  if (!found) return elsewhere(&OpenTransaction::find_uses);
+  const sql::TableUse& use = *found;
   const bool writes = !use.written.empty();
   if (writes && kind_ == Opens::ReadOnly) return fail_statement(kReadOnly, SQLITE_READONLY);
   const bool held = holds_all_ && uses_.covers(use);
@@ -461,11 +473,9 @@ bool OpenTransaction::write_concurrently() {
 }
 
 // As in SQLite, the first statement that uses a table decides which state the transaction sees, not a PRAGMA or a
-// SAVEPOINT of an earlier request. If the view cannot be moved, the older state is as consistent.
-void OpenTransaction::refresh_unused_view() {
-  if (!std::exchange(view_is_old_, false) || has_read_ || !uses_.used.empty() || view_->texts() > kRefreshTextsMax)
-    return;
-  (void)move_view(Schema::Any);
+// SAVEPOINT of an earlier request.
+bool OpenTransaction::has_unused_old_view() const {
+  return view_is_old_ && !has_read_ && uses_.used.empty() && view_->texts() <= kRefreshTextsMax;
 }
 
 // What doesn't compile in the view can't change anything there, whatever it may do elsewhere.
@@ -532,6 +542,7 @@ bool OpenTransaction::hold_tables() {
 
 bool OpenTransaction::tables_held() {
   if (!held_) return give_up({Errc::TransactionTimeout, held_.error().detail});
+  if (here_ && *held_ == Gate::View::Move && view_->texts() != 0) return elsewhere(&OpenTransaction::tables_held);
   holds_all_ = true;
   const bool just_taken = std::exchange(turn_for_this_, false);
   if (*held_ == Gate::View::Good) return then(&OpenTransaction::execute);
@@ -559,6 +570,7 @@ Result<std::optional<Error>> OpenTransaction::move_view(Schema schema) {
   auto conflict = [&]() -> Result<std::optional<Error>> {
     RQ_CHECK(view.begin(pinned->reader(), {ground_.settings(), begun_with_}));
     if (schema == Schema::Same && view->schema() != view_->schema()) return schema_conflict();
+    if (fell_back_ && !executor::same_settings(view->settings(), view_->settings())) return schema_conflict();
     RQ_TRY(const bool same, view->repeat(*view_, {.deadline = opened_ + ground_.limits.total}));
     return same ? std::nullopt : std::optional(conflict_at(view->last_sql()));
   }();
@@ -571,26 +583,48 @@ Result<std::optional<Error>> OpenTransaction::move_view(Schema schema) {
   return conflict;
 }
 
+executor::PrivateView::Context OpenTransaction::new_context() const {
+  return {.wall_ms = unix_ms(ground_.clock.wall()),
+          .seed = random_bytes16(ground_.rng),
+          .concurrent = kind_ == Opens::Concurrent};
+}
+
 bool OpenTransaction::execute() {
+  short_ = short_ && !use_.written.is_all();
+  if (!short_) return elsewhere(&OpenTransaction::execute_in_pool);
+  const command::Outcome none;
+  call_->progress.begin(at_, none, ground_.clock.now());
+  Result<std::optional<executor::PrivateView::Ran>> ran = view_->run_if_short(statement_, new_context(), sets_);
+  call_->progress.end(ran && *ran ? (*ran)->outcome : none, ground_.clock.now());
+  if (!ran) return executed(fail(ran.error()));
+  if (*ran) return executed(**std::move(ran));
+  short_ = false;
+  return elsewhere(&OpenTransaction::execute_in_pool);
+}
+
+bool OpenTransaction::execute_in_pool() {
   const SteadyTime end = opened_ + ground_.limits.total;
   const bool limited = ground_.write_timeout.count() > 0 && !use_.written.empty();
   const SteadyTime deadline = limited ? std::min(end, ground_.clock.now() + ground_.write_timeout) : end;
-  uses_.add(std::exchange(use_, {}));
-  const executor::PrivateView::Context context{.wall_ms = unix_ms(ground_.clock.wall()),
-                                               .seed = random_bytes16(ground_.rng),
-                                               .concurrent = kind_ == Opens::Concurrent};
   const command::Outcome none;
   call_->progress.begin(at_, none, ground_.clock.now());
   Result<executor::PrivateView::Ran> ran = [&] {
     const Cancellation cancellation(*this, *call_);
-    return view_->run(std::move(statement_), context, {.deadline = deadline, .cancellation = &cancellation}, sets_);
+    return view_->run(std::move(statement_), new_context(), {.deadline = deadline, .cancellation = &cancellation},
+                      sets_);
   }();
   call_->progress.end(ran ? ran->outcome : none, ground_.clock.now());
   using Went = executor::PrivateView::Went;
   if (deadline < end && (!ran || ran->went == Went::Lost) && ground_.clock.now() >= deadline)
     return give_up({Errc::TransactionTimeout, std::string(kWriteTimeout)});
   if (!ran && ground_.clock.now() >= end) return give_up({Errc::TransactionTimeout, std::string(kTooLong)});
+  return executed(std::move(ran));
+}
+
+bool OpenTransaction::executed(Result<executor::PrivateView::Ran>&& ran) {
+  using Went = executor::PrivateView::Went;
   if (!ran) return give_up(ran.error());
+  uses_.add(std::exchange(use_, {}));
   // It may have met pages that were lost meanwhile.
   if (std::optional<Error> refusal = ground_.refuses()) return give_up(*std::move(refusal));
   counters_ = view_->counters();

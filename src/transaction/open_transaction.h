@@ -3,7 +3,8 @@
 // Its statements run in a private view (executor/private_view.h). What it may write, and when, the gate says
 // (transaction/gate.h). COMMIT puts what lasted into the log as one write. While it waits (for its turn, for writes
 // under way, for the log) it takes no thread. One that only reads does so on a reader, without a view, as long as it
-// does nothing but plain reads; short ones run on the thread of whoever asks, where that may be.
+// does nothing but plain reads; short ones run on the thread of whoever asks, where that may be. So do statements in a
+// view, until the first one that is not short.
 //
 // A concurrent transaction writes in its view without the write lock, and hands its COMMIT to the committer
 // (transaction/committer.h). It becomes a locking one before a statement for which that would not work.
@@ -58,7 +59,7 @@ class TransactionCall {
   Opens opens = Opens::None;
   // An answer was lost on its way. If the transaction is open it ends here; the outcome is that of its COMMIT.
   bool asks = false;
-  bool reads_here = false;  // short reads may run on the thread that calls run()
+  bool reads_here = false;  // short statements may run on the thread that calls run()
   std::string user;
   std::function<bool()> revoked;  // true once the caller has lost the access that this request needs; may be null
   SteadyTime begun;
@@ -174,6 +175,8 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   bool hold_tables();
   bool tables_held();
   bool execute();
+  bool execute_in_pool();
+  bool executed(Result<executor::PrivateView::Ran>&& ran);
   bool commit();
   bool commit_concurrently();
   void commit_nothing();
@@ -189,7 +192,8 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   Result<> renew_view();
   enum class Schema : std::uint8_t { Same, Any };
   Result<std::optional<Error>> move_view(Schema schema);
-  void refresh_unused_view();
+  bool has_unused_old_view() const;
+  executor::PrivateView::Context new_context() const;
   std::shared_ptr<Gate::Turn> new_turn();
   void leave_turn();
   void release();
@@ -234,6 +238,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   Meeting meeting_;
   Step step_ = nullptr;
   bool here_ = false;  // on the thread of the one who asked, which is not to be held up
+  bool short_ = true;  // all requests so far were small, and their statements short
   Result<> asked_;     // answers
   Result<Gate::View> held_ = Gate::View::Good;
   std::shared_ptr<sql::PinnedRead> first_reader_;

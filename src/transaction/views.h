@@ -33,7 +33,7 @@ class Views {
     std::unique_ptr<executor::PrivateView> view_;
     sql::Connection* connection_ = nullptr;  // whose tables uses_ knows
     std::unique_ptr<sql::TableUses> uses_;
-    executor::PrivateView::SchemaId schema_;  // for which it knows them
+    std::uint64_t schema_ = 0;  // for which it knows them
     SteadyTime given_back_;
   };
 
