@@ -163,6 +163,17 @@ TEST_F(SessionTest, ALostTransactionRefusesStatementsUntilItsClientEndsIt) {
   }
 }
 
+TEST_F(SessionTest, AConflictIsAnErrorOfTheCommitAndLeavesTheSessionUsable) {
+  EXPECT_EQ(run("BEGIN CONCURRENT; a; COMMIT; PRAGMA concurrent"), "...e");
+  run("BEGIN CONCURRENT; a");
+  EXPECT_EQ(asked(), (Requests{"RT a", "concurrent:RT a"}));
+  node.failures = {Errc::TransactionConflict};
+  EXPECT_EQ(run("COMMIT; b", OnError::Continue), "ea");
+  EXPECT_EQ(report.outcomes[0].result.error->code, SQLITE_BUSY_SNAPSHOT);
+  EXPECT_FALSE(report.lost);
+  EXPECT_EQ(run("ROLLBACK; b"), "..");
+}
+
 TEST_F(SessionTest, RollbackSucceedsWhateverTheNodeSays) {
   for (const Errc code : {Errc::TransactionLost, Errc::LeaderNotFound, Errc::LeadershipLost}) {
     run("BEGIN");

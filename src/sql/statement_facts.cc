@@ -139,6 +139,8 @@ std::optional<Begin> begin_of(std::string_view sql) {
   if (is("transaction")) {
     token = next_token(sql, at);
     if (is("readonly")) begin = Begin::ReadOnly;
+    // As the transaction's name, which SQLite ignores: for clients whose own parser refuses BEGIN CONCURRENT.
+    if (is("concurrent") && begin == Begin::Deferred) begin = Begin::Concurrent;
     if (token.kind == Token::Kind::Word || token.kind == Token::Kind::Quoted) token = next_token(sql, at);  // its name
   }
   while (token.kind == Token::Kind::Semicolon) token = next_token(sql, at);
@@ -152,7 +154,7 @@ void erase_concurrent(std::string& sql) {
     std::size_t at = 0;
     next_token(facts.text, at);
     const std::string_view word = next_token(facts.text, at).text;
-    std::fill_n(sql.begin() + (word.data() - sql.data()), word.size(), ' ');
+    if (same_name(word, "concurrent")) std::fill_n(sql.begin() + (word.data() - sql.data()), word.size(), ' ');
   }
 }
 

@@ -101,6 +101,25 @@ TEST(StatementFacts, HowATransactionBegins) {
     EXPECT_EQ(begin_of(sql), std::nullopt);
 }
 
+TEST(StatementFacts, BeginConcurrentBecomesWhatSqliteUnderstands) {
+  for (const char* sql : {"begin Concurrent", "BEGIN CONCURRENT TRANSACTION t;", "BEGIN DEFERRED TRANSACTION concurrent"})
+    EXPECT_EQ(begin_of(sql), Begin::Concurrent) << sql;
+  EXPECT_EQ(begin_of("BEGIN IMMEDIATE TRANSACTION concurrent"), Begin::Immediate);
+  EXPECT_EQ(begin_of("BEGIN TRANSACTION \"concurrent\""), Begin::Deferred);
+  EXPECT_EQ(begin_of("BEGIN CONCURENT"), std::nullopt);
+  const std::string rest = "; SELECT '; BEGIN CONCURRENT'; END; BEGIN TRANSACTION concurrent; BEGIN CONCURRENT x";
+  std::string script = "BEGIN /* concurrent */ concurrent" + rest;
+  erase_concurrent(script);
+  EXPECT_EQ(script, "BEGIN /* concurrent */           " + rest);
+}
+
+TEST(StatementFacts, PragmaConcurrentCountsOnlyAtTheStartOfAText) {
+  for (const char* sql : {"PRAGMA concurrent", " /* a */ pragma main.CONCURRENT = 1; SELECT 1"})
+    EXPECT_TRUE(leading_concurrent_pragma(sql)) << sql;
+  for (const char* sql : {"", "PRAGMA concurrently", "EXPLAIN PRAGMA concurrent", "SELECT 1; PRAGMA concurrent"})
+    EXPECT_FALSE(leading_concurrent_pragma(sql)) << sql;
+}
+
 TEST(StatementFacts, VariablesHaveThePlacesThatSqliteGivesThem) {
   const auto names = [](std::string_view sql) {
     std::string out;

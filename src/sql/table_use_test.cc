@@ -54,6 +54,21 @@ class TableUseTest : public ::testing::Test {
   std::unique_ptr<TableUses> uses_;
 };
 
+TEST_F(TableUseTest, WhatItRemembersFollowsTheForeignKeySetting) {
+  run("PRAGMA foreign_keys=OFF");
+  EXPECT_FALSE(uses_->of("DELETE FROM parent").written.meets({"grandchild"}));
+  run("PRAGMA foreign_keys=ON");
+  EXPECT_TRUE(uses_->of("DELETE FROM parent").written.meets({"grandchild"}));
+}
+
+TEST_F(TableUseTest, NoticesAnInsertThatMayReturnANewKey) {
+  for (const char* sql : {"INSERT INTO a(v) VALUES(1) RETURNING v", "SELECT 1; REPLACE INTO b SELECT * FROM a RETURNING *"})
+    EXPECT_TRUE(uses_->of(sql).returns_new_key) << sql;
+  for (const char* sql : {"INSERT INTO a(v) VALUES(1)", "INSERT INTO log VALUES(1) RETURNING *",
+                          "UPDATE a SET id = id + 1 RETURNING id", "EXPLAIN INSERT INTO a(v) VALUES(1)"})
+    EXPECT_FALSE(uses_->of(sql).returns_new_key) << sql;
+}
+
 TEST_F(TableUseTest, NamesWhatIsReadAndWhatIsChanged) {
   expect("SELECT v FROM b", {"b"}, {});
   expect("SELECT count(*) FROM B, main.A", {"a", "b"}, {});
