@@ -91,6 +91,9 @@ constexpr Row kRows[] = {
     {Mutant::HoldOlderTerm, "hold-older-term", "a leader holds entries of earlier terms like its own"},
     {Mutant::AnswerAfterHold, "answer-after-hold", "a leader that was deposed during a hold still acknowledges writes"},
     {Mutant::ReadAfterHold, "read-after-hold", "a deposed leader serves the reads that waited for apply"},
+    {Mutant::SkipReads, "skip-reads", "the reads of a concurrent transaction are not repeated"},
+    {Mutant::SkipFailedStatements, "skip-failed", "its failed statements are not repeated"},
+    {Mutant::IgnorePrevious, "ignore-previous", "a unit takes effect without its predecessor in the batch"},
 };
 
 // An engine with one bug around it; everything else passes through.
@@ -310,6 +313,7 @@ class LazyFile final : public WrappedFile {
 }  // namespace
 
 std::uint64_t first_seed(Mutant mutant) {
+  if (mutant >= Mutant::SkipReads) return kTenthGeneration;
   if (mutant >= Mutant::StopWithoutReports) return kHoldSeeds;
   if (mutant >= Mutant::IgnoreGap) return kUpgradeSeeds;
   if (mutant >= Mutant::ConfirmEarly) return kEighthGeneration;

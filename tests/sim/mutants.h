@@ -102,6 +102,10 @@ enum class Mutant : std::uint8_t {
   HoldOlderTerm,
   AnswerAfterHold,
   ReadAfterHold,
+  // concurrent transactions
+  SkipReads,
+  SkipFailedStatements,
+  IgnorePrevious,
 };
 
 std::string_view name_of(Mutant mutant);

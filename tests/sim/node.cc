@@ -4,6 +4,7 @@
 #include <cmath>
 
 #include "executor/attempt.h"
+#include "executor/settings.h"
 #include "executor/supervised_run.h"
 #include "ledger/effect.h"
 #include "replica/group.h"
@@ -200,6 +201,7 @@ Node::Boot Node::boot() {
   options.wal_bytes_hard = own_.wal_bytes_hard;
   options.capture = shared_.settings.capture;
   options.journal_bytes = own_.journal_bytes;
+  if (shared_.settings.unchained_units) options.apply_rules = executor::kChainedUnits - 1;
   options.readers = beside_executor_.get();
   options.listener = beside_executor_.get();
   auto executor = executor::Executor::open(options);
@@ -855,6 +857,7 @@ Result<> Node::apply_entry(const raft::Entry& entry, const std::vector<std::shar
                      replica::is_hold_entry(entry) ||
                      (shared_.is(Mutant::SkipApply) && slot_ == 1 && entry.index.value % 11 == 0);
   RQ_CHECK(skips ? executor_->skip(entry.index, entry.term) : apply_group(entry, waiters));
+  applied_term_ = entry.term;
   applied_until(entry.index);
   return {};
 }

@@ -19,6 +19,7 @@
 #include "executor/executor.h"
 #include "ledger/ledger.h"
 #include "replica/driver.h"
+#include "sim/concurrent_counts.h"
 #include "sim/data_checks.h"
 #include "sim/journal_checks.h"
 #include "sim/mutants.h"
@@ -29,6 +30,7 @@
 #include "sql/reader.h"
 #include "store/disk_watch.h"
 #include "store/gap.h"
+#include "transaction/committer.h"
 #include "transaction/gate.h"
 #include "support/disk_vfs.h"
 #include "support/memory_disk.h"
@@ -63,6 +65,7 @@ struct Shared {
   Receiver* receiver = nullptr;                               // of the changes that are delivered
   LongWrites* long_writes = nullptr;                          // null: the seed has none
   std::function<void(Node&)> died;                            // of one; told to the operator
+  ConcurrentCounts concurrent{};
 
   bool is(Mutant wanted) const { return mutant == wanted; }
   void found(const RaftChecks::Found& wrong) {
@@ -176,6 +179,7 @@ class Node final : public replica::Outputs {
   void rot_database(std::uint64_t chance);                  // a page of the table that nobody reads
   std::vector<std::string> column(const std::string& sql);  // the first one, of the state as it is here
   std::shared_ptr<transaction::Gate> gate() const;                // of this life
+  transaction::Committer& committer();                            // likewise
   void connect(std::weak_ptr<Connected> one) {
     std::erase_if(connected_, [](const auto& other) { return other.expired(); });
     connected_.push_back(std::move(one));
@@ -268,6 +272,7 @@ class Node final : public replica::Outputs {
   };
   using FetchSlot = std::unique_ptr<Fetch> Node::*;
   struct Gated;
+  class Committing;
   class Sender;
   class Supervision;
   class BesideExecutor;  // reads the database, and hears what entries did
@@ -350,6 +355,8 @@ class Node final : public replica::Outputs {
   void forge_reports();
   void begin_gate();
   void end_gate();
+  void begin_committer();
+  void end_committer();
   void let_go();
   void begin_sender();
   void tick_gate();
@@ -385,6 +392,7 @@ class Node final : public replica::Outputs {
   std::unique_ptr<test::SeededRng> driver_rng_;
   std::unique_ptr<cluster::ProofBook> book_;
   std::shared_ptr<Gated> gated_;
+  std::shared_ptr<Committing> committing_;
   std::vector<std::weak_ptr<Connected>> connected_;
   std::shared_ptr<Sender> sender_;
   std::shared_ptr<Supervision> supervision_;
@@ -417,6 +425,7 @@ class Node final : public replica::Outputs {
 
   std::deque<ApplyInput> apply_queue_;
   bool apply_busy_ = false;
+  Term applied_term_;  // of the last entry that was applied here
   std::optional<Error> apply_error_;
   bool poisoned_ = false;
   std::vector<std::pair<Index, replica::ReadDone>> reads_waiting_;

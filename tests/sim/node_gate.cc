@@ -29,6 +29,7 @@ struct Node::Gated {
 void Node::begin_gate() {
   gated_ = std::make_shared<Gated>(
       *this, transaction::Gate::Limits{.turn = shared_.settings.turn, .wait = shared_.settings.turn});
+  if (shared_.settings.concurrent) begin_committer();
 }
 
 std::shared_ptr<transaction::Gate> Node::gate() const { return {gated_, &gated_->gate}; }
@@ -37,6 +38,7 @@ void Node::end_gate() {
   if (gated_ == nullptr) return;
   gated_->log.node = nullptr;
   let_go();
+  end_committer();
 }
 
 // The process ends, or the database file is exchanged.

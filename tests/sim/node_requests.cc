@@ -52,7 +52,9 @@ void Node::park(const std::shared_ptr<Call>& call, const Error& last) {
 void Node::run(const std::shared_ptr<Call>& call) {
   if (call->way == Call::Way::Local) return guard(Instant{50}, [this, call] { read_now(call); });
   if (call->way == Call::Way::Log) {
-    const bool gated = shared_.settings.transactions && !call->request.read_only() && leads();
+    // The committer may outlast a term, so it must also know of a write that arrives just before an election is won.
+    const bool gated = shared_.settings.transactions && !call->request.read_only() &&
+                       (leads() || shared_.settings.concurrent);
     return gated ? pass_gate(call) : enter_log(call);
   }
   input([this, call] {

@@ -100,7 +100,8 @@ class Run {
                     .entries = shared_.checks.last_committed().value,
                     .events = world_.events_run(),
                     .virtual_seconds = static_cast<double>(world_.now().count()) / 1e6,
-                    .gave_up = clients_.gave_up()};
+                    .gave_up = clients_.gave_up(),
+                    .concurrent = shared_.concurrent};
     return verdict;
   }
 

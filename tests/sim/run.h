@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "sim/concurrent_counts.h"
 #include "sim/mutants.h"
 
 namespace rq::sim {
@@ -22,6 +23,7 @@ struct Verdict {
   std::uint64_t entries = 0, events = 0;
   double virtual_seconds = 0;
   bool gave_up = false;  // a history was too large to be judged
+  ConcurrentCounts concurrent;
 };
 
 Verdict run(const RunOptions& options);

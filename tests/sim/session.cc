@@ -1,6 +1,7 @@
 #include "sim/session.h"
 
 #include "sql/table_use.h"
+#include "transaction/conflict.h"
 
 namespace rq::sim {
 namespace {
@@ -15,11 +16,28 @@ pb::Request request_of(const std::string& sql) {
   return request;
 }
 
+class ConcurrentCommit final : public transaction::Committer::Commit {
+ public:
+  ConcurrentCommit(World& world, Session::Answer answer) : world_(world), answer_(std::move(answer)) {}
+  void rejected(const Error& why) override { respond(fail(why)); }
+  void applied(command::Outcome&& outcome) override { respond(std::move(outcome)); }
+  void failed(const Error& error) override { respond(fail(error)); }
+
+ private:
+  void respond(Result<command::Outcome> result) {
+    if (!answer_) return world_.violated("the committer has responded twice to one COMMIT");
+    world_.after(kStatementTakes,
+                 [answer = std::exchange(answer_, nullptr), result = std::move(result)] { answer(result); });
+  }
+
+  World& world_;
+  Session::Answer answer_;
+};
+
 }  // namespace
 
-Session::Session(Shared& shared, Node& node, bool immediate, std::string key)
-    : shared_(shared), node_(node), life_(node.life()), immediate_(immediate), key_(std::move(key)),
-      gate_(node.gate()) {}
+Session::Session(Shared& shared, Node& node, Kind kind, std::string key)
+    : shared_(shared), node_(node), life_(node.life()), kind_(kind), key_(std::move(key)), gate_(node.gate()) {}
 
 Session::~Session() {
   if (turn_) turn_->end();
@@ -66,7 +84,7 @@ void Session::run(std::string sql, Answer answer) {
   watch_client();
   sql_ = std::move(sql);
   answer_ = std::move(answer);
-  if (immediate_ && !turn_) return take_turn();
+  if (kind_ == Kind::Immediate && !turn_) return take_turn();
   view_ ? find_uses() : know_leadership();
 }
 
@@ -109,7 +127,8 @@ void Session::find_uses() {
   const sql::TableUse uses = sql::TableUses(view_->connection()).of(sql_);
   uses_.add(node_.seen_by_gate(uses));
   if (has_turn_) return hold();
-  uses.written.empty() ? execute() : take_turn();
+  const bool concurrently = kind_ == Kind::Concurrent && !uses.written.is_all() && !uses.returns_new_key;
+  uses.written.empty() || concurrently ? execute() : take_turn();
 }
 
 void Session::take_turn() {
@@ -121,6 +140,11 @@ void Session::take_turn() {
       if (self->over_) return;
       if (!taken) return self->over(taken.error());
       self->has_turn_ = true;
+      if (self->kind_ == Kind::Concurrent) {
+        self->kind_ = Kind::Deferred;
+        self->fell_back_ = true;
+        ++self->shared_.concurrent[ConcurrentCounts::Fallback];
+      }
       self->view_ ? self->hold() : self->know_leadership();
     });
   });
@@ -141,17 +165,23 @@ void Session::move() {
   const auto earlier_reader = std::move(reader_);
   const auto earlier = std::move(view_);
   if (const Result<> begun = renew_view(); !begun) return over(begun.error());
+  // The tables that its earlier writes reach through triggers were found in the earlier schema.
+  if (fell_back_ && view_->schema() != earlier->schema()) return over(transaction::schema_conflict());
   const Result<bool> same = view_->repeat(*earlier, {});
   if (!same) return over(same.error());
   if (!*same) return over({Errc::Busy, "others have changed what it has read"});
   find_uses();
 }
 
-void Session::execute() {
+Result<executor::PrivateView::Ran> Session::run_in_view(const std::string& sql) {
   const std::int64_t wall = unix_ms(node_.clock().wall());
   std::string seed;
   for (int i = 0; i < 16; ++i) seed += static_cast<char>(shared_.world.below(256));
-  Result<executor::PrivateView::Ran> ran = view_->run(request_of(sql_), {.wall_ms = wall, .seed = seed}, {});
+  return view_->run(request_of(sql), {.wall_ms = wall, .seed = seed, .concurrent = kind_ == Kind::Concurrent}, {});
+}
+
+void Session::execute() {
+  Result<executor::PrivateView::Ran> ran = run_in_view(sql_);
   if (!ran) return over(ran.error());
   // As the product does: it may have met pages that were lost meanwhile.
   if (node_.executor().stopped() || node_.quarantined()) return over({Errc::Busy, "nothing is served here"});
@@ -166,6 +196,7 @@ void Session::commit(Answer answer) {
     roll_back();
     return answer(command::Outcome{});
   }
+  if (kind_ == Kind::Concurrent) return commit_concurrently(std::move(answer));
   Result<transaction::Gate::Pass> pass = turn_->commit();
   if (!pass) {
     over(pass.error());
@@ -180,6 +211,24 @@ void Session::commit(Answer answer) {
   node_.enter_log(call);
   turn_->end();
   over({Errc::Canceled, "committed"});
+}
+
+void Session::commit_concurrently(Answer answer) {
+  using View = executor::PrivateView;
+  if (const Result<View::Ran> ran = run_in_view("COMMIT"); !ran) {
+    over(ran.error());
+    return answer(fail(ran.error()));
+  }
+  const auto commit = std::make_shared<ConcurrentCommit>(shared_.world, std::move(answer));
+  commit->transcript = view_->take_transcript();
+  commit->uses = uses_;
+  commit->key = key_;
+  std::erase_if(commit->transcript.texts, [this](const View::Transcript::Text& text) {
+    return (shared_.is(Mutant::SkipReads) && text.request.statements(0).sql().starts_with("SELECT")) ||
+           (shared_.is(Mutant::SkipFailedStatements) && text.went == View::Went::Failed);
+  });
+  over({Errc::Canceled, "committed"});
+  node_.committer().submit(commit);
 }
 
 }  // namespace rq::sim

@@ -1,5 +1,6 @@
 // Session: one transaction that a client holds open, as the node that leads serves it: a private view of its database,
 // the gate for what it uses and writes, one unit in the log (docs/design/0019-transactions.md).
+// A concurrent one writes without the gate, and its COMMIT goes to the node's committer.
 //
 // It ends with the process; when the gate takes its turn away; when its client is silent for too long.
 #pragma once
@@ -19,7 +20,9 @@ class Session final : public Connected, public std::enable_shared_from_this<Sess
  public:
   using Answer = std::function<void(const Result<command::Outcome>&)>;
 
-  Session(Shared& shared, Node& node, bool immediate, std::string key);
+  enum class Kind : std::uint8_t { Deferred, Immediate, Concurrent };
+
+  Session(Shared& shared, Node& node, Kind kind, std::string key);
   ~Session();
 
   // One after the other. An error: the transaction is over, and had no effect.
@@ -41,13 +44,16 @@ class Session final : public Connected, public std::enable_shared_from_this<Sess
   void take_turn();
   void hold();
   void move();
+  Result<executor::PrivateView::Ran> run_in_view(const std::string& sql);
   void execute();
+  void commit_concurrently(Answer answer);
   void watch_client();
 
   Shared& shared_;
   Node& node_;
   const std::uint64_t life_;
-  const bool immediate_;
+  Kind kind_;
+  bool fell_back_ = false;  // it was concurrent, and has become a locking one
   const std::string key_;
   const std::shared_ptr<transaction::Gate> gate_;
   std::shared_ptr<transaction::Gate::Turn> turn_;

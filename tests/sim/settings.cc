@@ -47,6 +47,13 @@ void draw_long_writes(Settings& s, test::SeededRng& rng) {
   s.membership = milliseconds(pick(rng, {0, 0, 1500}));
 }
 
+void draw_concurrent_transactions(Settings& s, test::SeededRng& rng) {
+  s.concurrent = true;
+  s.committer_delay = std::max<Instant>(s.think, milliseconds(10)) / pick(rng, {1, 1, 4, 100});
+  s.refuse_unit_one_in = pick(rng, {0u, 5u, 20u});
+  s.unchained_units = rng.below(5) == 0;
+}
+
 }  // namespace
 
 Settings Settings::draw(std::uint64_t seed) {
@@ -126,6 +133,7 @@ Settings Settings::draw(std::uint64_t seed) {
   s.delivery_batch = pick<std::size_t>(rng, {1, 3, 10});
   s.delivery_interval = milliseconds(pick(rng, {100, 300, 1000}));
   s.sessions = seed >= kNinthGeneration;
+  if (seed >= kTenthGeneration) draw_concurrent_transactions(s, rng);
   if (seed >= kHoldSeeds && seed < kHoldSeedsEnd) draw_long_writes(s, rng);
   if (seed < kUpgradeSeeds || seed >= kUpgradeSeedsEnd) return s;
   fault(s.upgrade, 1, {200, 600, 1500});
@@ -190,6 +198,7 @@ std::string Settings::text() const {
   if (delivery) out += delivery_snapshot ? " and delivered behind the present rows" : " and delivered";
   if (sessions) out += "; sessions";
   if (transactions) out += "; transactions with a turn of " + std::to_string(turn.count() / 1000) + " ms";
+  if (concurrent) out += unchained_units ? ", also concurrent ones in batches of one" : ", also concurrent ones";
   return out;
 }
 

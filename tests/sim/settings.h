@@ -21,7 +21,8 @@ inline constexpr std::uint64_t kEighthGeneration = 1u << 28;   // and changes th
 inline constexpr std::uint64_t kUpgradeSeeds = 1u << 29, kUpgradeSeedsEnd = 1u << 30;
 // Likewise for long writes that are held and stopped.
 inline constexpr std::uint64_t kHoldSeeds = 1u << 30, kHoldSeedsEnd = 1u << 31;
-inline constexpr std::uint64_t kNinthGeneration = 20'812'000'000;  // and requests of sessions; --fresh draws these
+inline constexpr std::uint64_t kNinthGeneration = 20'812'000'000;  // and requests of sessions
+inline constexpr std::uint64_t kTenthGeneration = 20'812'500'000;  // and concurrent transactions; --fresh draws these
 
 struct Settings {
   // the cluster
@@ -70,6 +71,10 @@ struct Settings {
   Instant upgrade{0};                      // a node restarts with another version of SQLite
   Instant check_delay{0};                  // of an integrity check
   Instant long_writes{0};                  // mean time between two of them
+  bool concurrent = false;                 // tenth generation: concurrent transactions
+  Instant committer_delay{0};              // before the committer's thread runs a batch
+  unsigned refuse_unit_one_in = 0;         // the log refuses a single unit of a batch; 0: never
+  bool unchained_units = false;            // the cluster is bootstrapped with apply rules that lack pb::Unit::previous
   // no other faults than outages and crashes: then it is timed how soon the cluster serves again
   bool disks_only = false;
   unsigned drop_permille = 0, duplicate_permille = 0, straggle_permille = 0;  // of messages

@@ -15,6 +15,7 @@
 #include <cstdlib>
 #include <ctime>
 #include <fstream>
+#include <sstream>
 #include <string>
 #include <vector>
 
@@ -29,9 +30,12 @@ using namespace rq::sim;
 struct Tally {
   unsigned passed = 0, failed = 0;
   std::uint64_t operations = 0, acknowledged = 0, transactions = 0, faults = 0;
+  unsigned concurrent_seeds = 0;
+  ConcurrentCounts concurrent;
 };
 
 constexpr int kFound = 3, kUnequal = 4;
+constexpr unsigned kSeedsForAllPaths = 20;  // so many must take every path of concurrent transactions
 constexpr rlim_t kCpuSecondsMax = 40;  // a run takes about a quarter of a second
 
 // In a process of its own: a broken assertion ends that one only. 0: fine.
@@ -56,6 +60,8 @@ int run_apart(const RunOptions& options, std::string& what, Tally* tally = nullp
     } else {
       report = std::to_string(verdict.operations) + " " + std::to_string(verdict.acknowledged) + " " +
                std::to_string(verdict.transactions) + " " + std::to_string(verdict.faults);
+      for (std::size_t path = 0; path < ConcurrentCounts::kNames.size(); ++path)
+        report += " " + std::to_string(verdict.concurrent[path]);
     }
     if (write(pipe_ends[1], report.data(), report.size()) < 0) code = 1;
     std::fflush(stdout);
@@ -75,13 +81,15 @@ int run_apart(const RunOptions& options, std::string& what, Tally* tally = nullp
     return kFound;
   }
   if (WEXITSTATUS(status) == 0 && tally) {
-    unsigned long long operations = 0, acknowledged = 0, transactions = 0, faults = 0;
-    if (std::sscanf(what.c_str(), "%llu %llu %llu %llu", &operations, &acknowledged, &transactions, &faults) == 4) {
-      tally->operations += operations;
-      tally->acknowledged += acknowledged;
-      tally->transactions += transactions;
-      tally->faults += faults;
-    }
+    std::istringstream numbers(what);
+    const auto add = [&numbers](std::uint64_t& sum) {
+      std::uint64_t number = 0;
+      if (numbers >> number) sum += number;
+    };
+    for (std::uint64_t* sum : {&tally->operations, &tally->acknowledged, &tally->transactions, &tally->faults})
+      add(*sum);
+    for (std::size_t path = 0; path < ConcurrentCounts::kNames.size(); ++path) add(tally->concurrent[path]);
+    if (options.seed >= kTenthGeneration) ++tally->concurrent_seeds;
   }
   return WEXITSTATUS(status);
 }
@@ -97,6 +105,20 @@ void judge(std::uint64_t seed, Tally& tally) {
   std::fflush(stdout);
 }
 
+// False: the seeds have missed a path.
+bool report_concurrent(const Tally& tally) {
+  if (tally.concurrent_seeds == 0) return true;
+  bool complete = true;
+  std::printf("concurrent transactions in %u seeds:\n", tally.concurrent_seeds);
+  for (std::size_t path = 0; path < ConcurrentCounts::kNames.size(); ++path) {
+    const bool missed = tally.concurrent[path] == 0 && tally.concurrent_seeds >= kSeedsForAllPaths;
+    std::printf("%8llu %s%s\n", static_cast<unsigned long long>(tally.concurrent[path]),
+                ConcurrentCounts::kNames[path].data(), missed ? ": NOT TESTED" : "");
+    complete = complete && !missed;
+  }
+  return complete;
+}
+
 int report(const Tally& tally, std::chrono::steady_clock::time_point begun) {
   const double seconds = std::chrono::duration<double>(std::chrono::steady_clock::now() - begun).count();
   std::printf(
@@ -105,7 +127,7 @@ int report(const Tally& tally, std::chrono::steady_clock::time_point begun) {
       tally.passed, tally.failed, static_cast<unsigned long long>(tally.operations),
       static_cast<unsigned long long>(tally.acknowledged), static_cast<unsigned long long>(tally.transactions),
       static_cast<unsigned long long>(tally.faults), (tally.passed + tally.failed) * 60 / std::max(seconds, 0.001));
-  return tally.failed == 0 ? 0 : 1;
+  return report_concurrent(tally) && tally.failed == 0 ? 0 : 1;
 }
 
 int story(const RunOptions& options) {
@@ -170,7 +192,7 @@ constexpr std::string_view kUsage =
     "from 16777216 on writes that are done once, from 67108864 on the journal of changes, from 134217728 on\n"
     "transactions that clients hold open, from 268435456 on changes that are delivered. Seeds from 536870912 to\n"
     "1073741823 add rolling upgrades of SQLite, those from 1073741824 to 2147483647 long writes that are stopped.\n"
-    "Seeds from 20812000000 on add requests of sessions.\n";
+    "Seeds from 20812000000 on add requests of sessions, from 20812500000 on concurrent transactions.\n";
 
 int usage(std::FILE* where, int code) { return std::fputs(kUsage.data(), where), code; }
 

@@ -1,6 +1,8 @@
 #include "sim/transaction_clients.h"
 
 #include "command/unit.h"
+#include "executor/settings.h"
+#include "transaction/conflict.h"
 
 namespace rq::sim {
 namespace {
@@ -9,6 +11,7 @@ namespace {
 // its elements, in order.
 constexpr unsigned kTables = 3, kRows = 2, kLists = 2;
 constexpr unsigned kListsFrom = 100;
+constexpr unsigned kCounter = 50;                 // one row that is incremented and never read
 constexpr Instant kPatience = milliseconds(600);  // with an answer
 
 std::string number(std::uint64_t value) { return std::to_string(value); }
@@ -64,6 +67,22 @@ struct TransactionClients::Running {
   std::uint64_t answers = 0;
   bool slow = false;  // its client thinks for long
   bool over = false;
+  enum class Style : std::uint8_t {
+    Mixed,
+    Blind,    // only writes whose responses never differ
+    Perhaps,  // one write, which reaches a register only while a trigger exists
+  } style = Style::Mixed;
+};
+
+struct TransactionClients::Statement {
+  enum class Kind : std::uint8_t {
+    Read,
+    Write,
+    Probe,  // fails if the object has the value, so its failure is a read
+  } kind;
+  unsigned object;
+  std::uint64_t value;
+  std::string sql;
 };
 
 void TransactionClients::set_up(std::function<void()> done) {
@@ -84,6 +103,11 @@ void TransactionClients::set_up(std::function<void()> done) {
   statements.push_back(
       "CREATE TRIGGER IF NOT EXISTS tx_always AFTER UPDATE ON tx_by_trigger BEGIN UPDATE tx_1 SET "
       "v=new.v, had=had||new.v||',' WHERE k=0; END");
+  if (shared_.settings.concurrent) {
+    statements.emplace_back("CREATE TABLE IF NOT EXISTS tx_empty(x CHECK(x IS NULL))");
+    statements.emplace_back("CREATE TABLE IF NOT EXISTS tx_counter(k INTEGER PRIMARY KEY, n INTEGER, had TEXT)");
+    statements.emplace_back("INSERT OR IGNORE INTO tx_counter VALUES(0, 0, '')");
+  }
   clients_.ask(request_of(pb::Request::EXECUTE, statements), Call::Way::Log,
                [this, done](const Result<command::Outcome>& result) {
                  if (result) return done();
@@ -92,7 +116,22 @@ void TransactionClients::set_up(std::function<void()> done) {
 }
 
 void TransactionClients::start() {
-  for (unsigned client = 0; client < 3 + world().below(3); ++client) next(client);
+  const unsigned least = shared_.settings.concurrent ? 5 : 3;
+  for (unsigned client = 0; client < least + world().below(3); ++client) next(client);
+  if (shared_.settings.unchained_units)
+    world().after(world().between(shared_.settings.storm / 4, shared_.settings.storm), [this] { raise_apply_rules(); });
+}
+
+// As the leader does at the end of a rolling upgrade. The proposal may be lost.
+void TransactionClients::raise_apply_rules() {
+  pb::Proposal proposal;
+  proposal.set_apply_rules(executor::kChainedUnits);
+  if (Node* const leader = shared_.leader()) leader->propose(proposal);
+}
+
+void TransactionClients::note_writes(const Transaction& acknowledged) {
+  for (const Access& access : acknowledged.accesses)
+    if (access.kind == Access::Kind::Write) newest_[access.object] = access.values.front();
 }
 
 void TransactionClients::next(unsigned client) {
@@ -118,6 +157,7 @@ void TransactionClients::single(unsigned client, const std::string& sql, std::ve
                    world().violated("a single write failed: " + result->results);
                  history_[place].end = now();
                  if (result && sure) history_[place].fate = Fate::Acknowledged;
+                 if (result && sure) note_writes(history_[place]);
                  next(client);
                });
 }
@@ -176,35 +216,81 @@ void TransactionClients::transact(unsigned client) {
       .client = client, .place = history_.size(), .statements_left = 1 + world().below(5), .slow = world().one_in(6)});
   one->key = number(++transactions_);
   one->key.insert(0, 16 - one->key.size(), 't');
-  one->session = std::make_shared<Session>(shared_, *node, world().one_in(4), one->key);
+  Session::Kind kind = world().one_in(4) ? Session::Kind::Immediate : Session::Kind::Deferred;
+  if (shared_.settings.concurrent) {
+    if (!world().one_in(5)) kind = Session::Kind::Concurrent;
+    const std::uint64_t die = world().below(12);
+    one->style = die < 4 ? Running::Style::Blind : die == 4 ? Running::Style::Perhaps : Running::Style::Mixed;
+    if (one->style == Running::Style::Perhaps) one->statements_left = 1;
+    one->slow = one->slow && world().one_in(4);  // with the write lock it would keep all others from committing
+  }
+  one->session = std::make_shared<Session>(shared_, *node, kind, one->key);
   history_.push_back({.name = "transaction " + number(transactions_), .call = now(), .end = now()});
   go_on(one);
+}
+
+TransactionClients::Statement TransactionClients::next_statement(Running& one) {
+  const auto objects = all_objects();
+  const unsigned object = objects[world().below(objects.size())];
+  if (one.style != Running::Style::Mixed || (shared_.settings.concurrent && world().one_in(3)))
+    return concurrent_statement(one, object);
+  if (!world().one_in(2)) return {Statement::Kind::Read, object, 0, read_sql(object)};
+  const std::uint64_t value = ++values_;
+  return {Statement::Kind::Write, object, value, write_sql(object, value)};
+}
+
+// The statements that only seeds with concurrent transactions have. Locking transactions run them too.
+TransactionClients::Statement TransactionClients::concurrent_statement(Running& one, unsigned object) {
+  using Kind = Statement::Kind;
+  const std::uint64_t value = ++values_;
+  if (one.style == Running::Style::Perhaps)
+    return {Kind::Write, object_of(2, 0), value, "UPDATE tx_perhaps SET v=" + number(value)};
+  if (one.style == Running::Style::Blind && world().one_in(2))
+    return {Kind::Write, object, value, write_sql(object, value)};
+  if (one.style == Running::Style::Blind)
+    return {Kind::Write, kCounter, value, "UPDATE tx_counter SET n=n+1, had=had||'" + number(value) + ",'"};
+  // The table gets a row, which its constraint rejects, only if the register has the expected value.
+  if (object < kListsFrom && !world().one_in(6))
+    return {Kind::Probe, object, newest_[object],
+            "INSERT INTO tx_empty SELECT 1 FROM " + table_of(object) + row_of(object) +
+                " AND v=" + number(newest_[object])};
+  if (object >= kListsFrom && world().one_in(2))  // a concurrent transaction falls back to locking
+    return {Kind::Write, object, value, write_sql(object, value) + " RETURNING n"};
+  return {Kind::Write, object_of(1, 0), value, "UPDATE tx_by_trigger SET v=" + number(value)};
+}
+
+// False: the response is wrong.
+bool TransactionClients::note_response(Running& one, const Statement& statement, const std::string& results) {
+  Transaction& mine = history_[one.place];
+  if (statement.kind == Statement::Kind::Probe && results.find("CHECK constraint failed") != std::string::npos) {
+    ++shared_.concurrent[ConcurrentCounts::FailedStatement];
+    mine.accesses.push_back({Access::Kind::Read, statement.object, {statement.value}});
+    return true;
+  }
+  if (results.find("\"error\"") != std::string::npos)
+    return world().violated("a statement of " + mine.name + " failed: " + results), false;
+  if (statement.kind != Statement::Kind::Read) return true;
+  std::optional<Access> access = seen(statement.object, results);
+  if (!access) return world().violated("a read of " + mine.name + " answered " + results), false;
+  mine.accesses.push_back(*std::move(access));
+  return true;
 }
 
 // The next statement; its answer, or none within the client's patience.
 void TransactionClients::go_on(const std::shared_ptr<Running>& one) {
   if (one->statements_left-- == 0) return commit(one);
-  const auto objects = all_objects();
-  const unsigned object = objects[world().below(objects.size())];
-  const bool writes = world().one_in(2);
-  const std::uint64_t value = writes ? ++values_ : 0;
+  const Statement statement = next_statement(*one);
   // Noted before it runs: nobody else may ever see it, unless it is committed.
-  if (writes) history_[one->place].accesses.push_back({Access::Kind::Write, object, {value}});
+  if (statement.kind == Statement::Kind::Write)
+    history_[one->place].accesses.push_back({Access::Kind::Write, statement.object, {statement.value}});
   const std::uint64_t answer = ++one->answers;
-  one->session->run(writes ? write_sql(object, value) : read_sql(object),
-                    [this, one, object, writes, answer](const Result<command::Outcome>& result) {
+  one->session->run(statement.sql,
+                    [this, one, statement, answer](const Result<command::Outcome>& result) {
                       if (one->over || one->answers != answer) return;
                       ++one->answers;
-                      Transaction& mine = history_[one->place];
                       if (!result) return over(one, Fate::Refused);
-                      mine.end = now();
-                      if (result->results.find("\"error\"") != std::string::npos)
-                        return world().violated("a statement of " + mine.name + " failed: " + result->results);
-                      if (!writes) {
-                        std::optional<Access> access = seen(object, result->results);
-                        if (!access) return world().violated("a read of " + mine.name + " answered " + result->results);
-                        mine.accesses.push_back(*std::move(access));
-                      }
+                      history_[one->place].end = now();
+                      if (!note_response(*one, statement, result->results)) return;
                       if (world().one_in(40)) return over(one, Fate::Refused);  // the client is never heard of again
                       world().after(one->slow ? world().between(milliseconds(50), milliseconds(400))
                                               : world().around(shared_.settings.think / 4),
@@ -225,6 +311,7 @@ void TransactionClients::commit(const std::shared_ptr<Running>& one) {
   const auto told = [this, one, answer](const Result<command::Outcome>& result) {
     if (one->answers != answer) return;
     ++one->answers;
+    if (!result && result.error().code == Errc::TransactionConflict) return conflicted(one, result.error());
     if (!result) return ask_fate(one);
     --asking_;
     switch (command::fate_of(*result)) {
@@ -238,7 +325,20 @@ void TransactionClients::commit(const std::shared_ptr<Running>& one) {
     }
   };
   one->session->commit(told);
-  world().after(kPatience, [told] { told(fail(Errc::Timeout)); });
+  // The status request of an impatient client may overtake its COMMIT.
+  const bool impatient = shared_.settings.concurrent && world().one_in(10);
+  world().after(impatient ? world().around(shared_.settings.committer_delay / 2) : kPatience,
+                [told] { told(fail(Errc::Timeout)); });
+}
+
+// The client relies on the error and sends no status request.
+void TransactionClients::conflicted(const std::shared_ptr<Running>& one, const Error& why) {
+  --asking_;
+  const bool schema = why.detail == transaction::schema_conflict().detail;
+  ++shared_.concurrent[schema ? ConcurrentCounts::SchemaConflict : ConcurrentCounts::Conflict];
+  if (!schema && one->style != Running::Style::Mixed)
+    return world().violated(history_[one->place].name + " has read nothing and conflicts: " + why.text());
+  over(one, Fate::Refused);
 }
 
 // The log itself says it, by any node.
@@ -254,6 +354,8 @@ void TransactionClients::ask_fate(const std::shared_ptr<Running>& one) {
                  const command::Fate fate = command::fate_of(*result);
                  if (fate == command::Fate::Forgotten)
                    return world().violated("nobody knows what became of " + history_[one->place].name);
+                 if (fate == command::Fate::Refused)
+                   return world().violated(history_[one->place].name + " met another state than it had seen");
                  over(one, fate == command::Fate::Done ? Fate::Acknowledged : Fate::Refused);
                });
 }
@@ -261,8 +363,12 @@ void TransactionClients::ask_fate(const std::shared_ptr<Running>& one) {
 void TransactionClients::over(const std::shared_ptr<Running>& one, Fate fate) {
   one->over = true;
   Transaction& mine = history_[one->place];
+  if (fate == Fate::Acknowledged && one->style == Running::Style::Perhaps) fate = Fate::Open;
   mine.fate = fate;
-  if (fate == Fate::Acknowledged) mine.end = now();
+  if (fate == Fate::Acknowledged) {
+    mine.end = now();
+    note_writes(mine);
+  }
   world().trace(mine.name + number(static_cast<std::uint64_t>(fate)));
   next(one->client);
 }
@@ -277,6 +383,12 @@ void TransactionClients::check(Node& node) {
     if (object < kListsFrom) values = parse_list(rows.front());
     for (const std::string& row : rows)
       if (object >= kListsFrom) values.push_back(std::stoull(row));
+  }
+  if (shared_.settings.concurrent) {
+    const auto counter = node.column("SELECT had FROM tx_counter UNION ALL SELECT n FROM tx_counter");
+    if (counter.size() != 2) return world().violated("the row of tx_counter is gone");
+    versions[kCounter] = parse_list(counter[0]);
+    if (counter[1] != number(versions[kCounter].size())) return world().violated("an increment is lost");
   }
   if (const auto wrong = check_serializable(history_, versions)) world().violated(*wrong);
 }

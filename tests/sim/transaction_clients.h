@@ -2,6 +2,7 @@
 // of them saw is one history, which must be serializable (sim/serializability.h).
 #pragma once
 
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -26,16 +27,23 @@ class TransactionClients {
 
  private:
   struct Running;  // a transaction of a client
+  struct Statement;
 
   void next(unsigned client);
   void transact(unsigned client);
+  Statement next_statement(Running& one);
+  Statement concurrent_statement(Running& one, unsigned object);
+  bool note_response(Running& one, const Statement& statement, const std::string& results);
   void go_on(const std::shared_ptr<Running>& one);
   void commit(const std::shared_ptr<Running>& one);
+  void conflicted(const std::shared_ptr<Running>& one, const Error& why);
   void ask_fate(const std::shared_ptr<Running>& one);
   void over(const std::shared_ptr<Running>& one, Fate fate);
   void write_once(unsigned client);
   void read_all(unsigned client);
   void change_schema(unsigned client);
+  void raise_apply_rules();
+  void note_writes(const Transaction& acknowledged);
   void single(unsigned client, const std::string& sql, std::vector<Access> accesses, bool sure);
   Node* contact();
   std::int64_t now() const { return world().now().count(); }
@@ -44,6 +52,7 @@ class TransactionClients {
   Shared& shared_;
   Clients& clients_;
   std::vector<Transaction> history_;
+  std::map<unsigned, std::uint64_t> newest_;  // object -> the value of its last acknowledged write
   std::uint64_t values_ = 0, transactions_ = 0;
   std::size_t asking_ = 0, committed_ = 0;
   bool stopped_ = false;

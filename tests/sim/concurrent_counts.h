@@ -1,0 +1,45 @@
+// How often concurrent transactions took each of their paths. A path that no seed takes is not tested.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <string_view>
+
+namespace rq::sim {
+
+class ConcurrentCounts {
+ public:
+  enum Path : std::uint8_t {
+    Committed,
+    SharedBatch,
+    UnchainedBatch,
+    Conflict,
+    SchemaConflict,
+    Fallback,
+    FailedStatement,
+    Overtaken,
+    RefusedProposal,
+    LostPredecessor,
+  };
+  static constexpr std::array<std::string_view, LostPredecessor + 1> kNames = {
+      "committed by the committer",
+      "batches of several units",
+      "batches under older apply rules",
+      "conflicts",
+      "schema conflicts",
+      "fallbacks to locking",
+      "statements that failed on a constraint",
+      "units overtaken by a status request",
+      "refused proposals",
+      "units without effect because of their predecessor",
+  };
+
+  std::uint64_t& operator[](std::size_t path) { return counts_[path]; }
+  std::uint64_t operator[](std::size_t path) const { return counts_[path]; }
+
+ private:
+  std::array<std::uint64_t, kNames.size()> counts_{};
+};
+
+}  // namespace rq::sim
