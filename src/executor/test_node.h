@@ -69,4 +69,51 @@ class Node {
   std::int64_t runs_ = 0;
 };
 
+// One more private view of a node's database, with a snapshot of its own.
+class OtherView {
+ public:
+  explicit OtherView(Node& node) : node_(node), view_(PrivateView::make({.clock = &node.rig().clock()})) {
+    Result<std::unique_ptr<sql::Reader>> reader = sql::Reader::open(
+        {.path = "/data/db.sqlite", .vfs = node.rig().options().base_vfs, .clock = &node.rig().clock()});
+    EXPECT_TRUE(reader) << reader.error().text();
+    if (reader) reader_ = *std::move(reader);
+  }
+  void begin(const sql::Counters& counters = {}) {
+    end();
+    ASSERT_TRUE(reader_->begin_snapshot());
+    begun_ = true;
+    const Result<> begun = view_->begin(*reader_, {node_.settings(), counters});
+    ASSERT_TRUE(begun) << begun.error().text();
+  }
+  void end() {
+    view_->end();
+    if (std::exchange(begun_, false)) reader_->end_snapshot();
+  }
+  PrivateView::Ran run(const pb::Request& request, const PrivateView::Context& context, bool setting = false) {
+    Result<PrivateView::Ran> ran = view_->run(request, context, {}, setting);
+    EXPECT_TRUE(ran) << ran.error().text();
+    return ran ? *std::move(ran) : PrivateView::Ran{.outcome = {}, .went = PrivateView::Went::Lost};
+  }
+  PrivateView::Transcript take_transcript() {
+    PrivateView::Transcript transcript = view_->take_transcript();
+    end();
+    return transcript;
+  }
+  PrivateView& operator*() { return *view_; }
+  PrivateView* operator->() { return view_.get(); }
+
+ private:
+  Node& node_;
+  std::unique_ptr<sql::Reader> reader_;
+  const std::unique_ptr<PrivateView> view_;
+  bool begun_ = false;
+};
+
+// Of the statement with this number.
+inline PrivateView::Context context_of(int number, bool concurrent = true) {
+  return {.wall_ms = kWallMs + std::int64_t{number} * 1000,
+          .seed = key_of("seed" + std::to_string(number)),
+          .concurrent = concurrent};
+}
+
 }  // namespace rq::executor::test

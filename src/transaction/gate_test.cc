@@ -40,11 +40,11 @@ class GateTest : public ::testing::Test {
   // One transaction as its owner sees it.
   struct Transaction {
     explicit Transaction(Gate& gate) : turn(gate.turn([this](const Error& why) { lost = why.code; })) {}
-    void take() {
-      turn->take([this](const Result<>& told) {
-        taken = told ? "yes" : told.error().code == Errc::Busy ? "busy" : "no";
-      });
+    std::function<void(const Result<>&)> note_taken() {
+      return [this](const Result<>& told) { taken = told ? "yes" : told.error().code == Errc::Busy ? "busy" : "no"; };
     }
+    void take() { turn->take(note_taken()); }
+    void take_next() { turn->take_next(note_taken()); }
     void hold(const sql::TableUse& uses) {
       held = "";
       turn->hold(uses, view, [this](const Result<Gate::View>& told) {
@@ -327,6 +327,63 @@ TEST_F(GateTest, ATurnThatIsDroppedEnds) {
   }
   EXPECT_EQ(order_, "a ");
   EXPECT_FALSE(gate_.stats().taken);
+}
+
+TEST_F(GateTest, TheCommitterGoesBeforeWaitingTransactionsAndAfterHeldBackWrites) {
+  Transaction holder(gate_), waiting(gate_), committer(gate_);
+  begin(holder, writes("a"));
+  waiting.take();
+  committer.turn->take_next([this](const Result<>& taken) { order_ += taken ? "committer " : "failed "; });
+  write("a", writes("a"));
+  holder.turn->end();
+  EXPECT_EQ(order_, "a committer ");
+  EXPECT_EQ(waiting.taken, "");
+  committer.hold(writes("a"));
+  EXPECT_EQ(committer.held, "") << "the write is not applied yet";
+  passes_.clear();
+  EXPECT_EQ(committer.held, "move");
+}
+
+TEST_F(GateTest, TheCommitterNeverTimesOutButTransactionsAfterItDo) {
+  Transaction holder(gate_), waiting(gate_), committer(gate_);
+  begin(holder, writes("a"));
+  ASSERT_TRUE(holder.turn->commit());
+  waiting.take();
+  committer.take_next();
+  EXPECT_EQ(gate_.next_deadline(), clock_.now() + seconds(5));
+  pass_time(std::chrono::hours(24));
+  EXPECT_EQ(waiting.taken, "busy");
+  EXPECT_EQ(committer.taken, "");
+  EXPECT_EQ(gate_.next_deadline(), SteadyTime::max());
+  holder.turn->end();
+  EXPECT_EQ(committer.taken, "yes");
+}
+
+TEST_F(GateTest, AnIdleHolderLosesTheWriteLockToTheCommitter) {
+  Transaction holder(gate_), committer(gate_);
+  begin(holder, writes("a"));
+  committer.take_next();
+  EXPECT_EQ(gate_.next_deadline(), clock_.now() + seconds(5));
+  pass_time(seconds(5));
+  EXPECT_EQ(holder.lost, Errc::Timeout);
+  EXPECT_EQ(committer.taken, "yes");
+}
+
+TEST_F(GateTest, TheCommitterAlternatesWithTransactions) {
+  std::array locking{Transaction(gate_), Transaction(gate_)};
+  auto round = std::make_unique<Transaction>(gate_);
+  round->take_next();
+  for (Transaction& one : locking) one.take();
+  for (Transaction& one : locking) {
+    ASSERT_EQ(round->taken, "yes");
+    EXPECT_EQ(one.taken, "");
+    round = std::make_unique<Transaction>(gate_);
+    round->take_next();
+    EXPECT_EQ(one.taken, "yes");
+    EXPECT_EQ(round->taken, "");
+    one.turn->end();
+  }
+  EXPECT_EQ(round->taken, "yes");
 }
 
 // Writers and transactions of many threads: between a view and its commit nobody else is in the log of table "a".
