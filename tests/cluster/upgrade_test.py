@@ -277,6 +277,23 @@ def test_a_directory_under_the_fifth_rules():
             node.execute("INSERT INTO t(v) SELECT uuid4() WHERE 'a' REGEXP 'a'")
 
 
+def test_a_directory_of_feature_version_6():
+    """Replay applies its interactive transactions, and BEGIN CONCURRENT in its log remains a syntax error."""
+    for power_cut in (False, True):
+        with Cluster(1) as c:
+            node = c.nodes[0]
+            open_old(node, "6efa11e", power_cut)
+            assert node.rows("SELECT id, v FROM t ORDER BY id") == [
+                [1, "deferred"],
+                [3, 1438791190100806693],
+                [4, "pragma"],
+            ]
+            assert node.rows("SELECT t FROM child") == [[1]]
+            wait_for(lambda: proof(c)["apply_rules"] > 6, "the current feature version")
+            node.execute("INSERT INTO t(v) VALUES('concurrent')", "COMMIT", query="?tx=concurrent")
+            assert node.rows("SELECT id FROM t WHERE v = 'concurrent'") == [[5]]
+
+
 def test_a_directory_under_the_second_rules():
     for power_cut in (False, True):
         with Cluster(1) as c:
