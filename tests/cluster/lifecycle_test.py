@@ -292,6 +292,28 @@ def test_an_idle_leader_keeps_its_lease_with_a_long_heartbeat_timeout():
         assert "leader lease" not in leader.log()
 
 
+def test_a_restart_needs_no_election_timeout_and_disturbs_no_leader():
+    with Cluster(3, ["-raft-heartbeat-timeout", "2m", "-raft-election-timeout", "2m"]) as c:
+        leader = c.start().leader()
+        leader.execute("CREATE TABLE t(v)")
+        term = leader.status()["store"]["raft"]["term"]
+        for follower in c.followers():
+            follower.kill()
+            follower.start().wait_ready()
+            follower.execute("INSERT INTO t VALUES(1)")
+        assert [n.status()["store"]["raft"]["term"] for n in c.nodes] == [term] * 3 and c.leader() is leader
+        for _ in range(5):  # nodes that start together may split the vote
+            c.wait_equal_index()
+            for node in c.nodes:
+                node.process.send_signal(signal.SIGSTOP)  # so that none sees another one die
+            for node in c.nodes:
+                node.kill()
+            for node in c.nodes:
+                node.start()
+            for node in c.nodes:
+                assert node.wait_ready(30).rows("SELECT count(*) FROM t") == [[2]]
+
+
 def test_remove_on_shutdown():
     with Cluster(3, args=["-raft-cluster-remove-shutdown"]) as c:
         c.start()
