@@ -70,6 +70,17 @@ class Rqbench(unittest.TestCase):
         self.assertEqual(bench(self.node, "-d", "200ms", "-c", "3", "-q", "INSERT INTO t VALUES('x')").returncode, 0)
         self.assertEqual(bench(self.node, "-p", "/db/query", "-n", "5", "SELECT 1").returncode, 0)
 
+    def test_retries_a_conflict_as_an_immediate_transaction(self):
+        self.node.execute("CREATE TABLE c(n)", "INSERT INTO c VALUES(0)")
+        for sql, conflicts in (("UPDATE c SET n = n + 1", False), ("UPDATE c SET n = n + 1 RETURNING n", True)):
+            self.node.execute("UPDATE c SET n = 0")
+            done = bench(self.node, "-n", "100", "-c", "8", "-p", "/db/request", "-tx", "concurrent", sql)
+            self.assertEqual(done.returncode, 0, done.stdout)
+            counted = self.node.status()["store"]["transactions"]["conflicts"]
+            self.assertEqual(counted > 0, conflicts)
+            self.assertIn("Conflicts: %d of 100 transactions\n" % counted, done.stdout)
+            self.assertEqual(self.node.rows("SELECT n FROM c"), [[100]])
+
     def test_counts_errors(self):
         done = bench(self.node, "-n", "3", "INSERT INTO nowhere VALUES(1)")
         self.assertEqual(done.returncode, 1)
