@@ -77,6 +77,43 @@ def register(ops, initial=None, states_max=500_000):
     return ["no order of the %d calls explains what the reads saw" % len(kept)]
 
 
+@dataclasses.dataclass
+class Transaction:
+    """Steps on counters that start at 0: ("read", key, value seen), ("add", key, amount), ("set", key, value)."""
+
+    start: float
+    steps: list = dataclasses.field(default_factory=list)
+    end: float = INFINITY  # when its commit was acknowledged
+    outcome: str = "rolled back"  # or "committed", or "unknown"
+
+
+def strictly_serializable(transactions, order, final):
+    """`transactions` by ID; `order`: the IDs as the database recorded them; `final`: the counters by key."""
+    bad, stored = [], set(order)
+    if len(stored) != len(order):
+        bad.append("a transaction was applied twice")
+    for i, transaction in transactions.items():
+        if transaction.outcome != "unknown" and (transaction.outcome == "committed") != (i in stored):
+            found = "stored" if i in stored else "lost"
+            bad.append("transaction %s was reported as %s and is %s" % (i, transaction.outcome, found))
+    if not stored <= set(transactions):
+        return bad + ["transactions that nobody ran: %s" % sorted(stored - set(transactions))[:5]]
+    state, latest_start = dict.fromkeys(final, 0), -INFINITY
+    for i in order:
+        transaction = transactions[i]
+        if transaction.end < latest_start:
+            bad.append("transaction %s follows one that began after its commit" % i)
+        latest_start = max(latest_start, transaction.start)
+        for kind, key, value in transaction.steps:
+            if kind != "read":
+                state[key] = value + (state[key] if kind == "add" else 0)
+            elif value != state[key]:
+                bad.append("transaction %s read %s from counter %s, which was %s" % (i, value, key, state[key]))
+    if state != final:
+        bad.append("the counters are %s instead of %s" % (final, state))
+    return bad[:10]
+
+
 def appended_list(ops, final):
     """Appends and whole reads of one list: `final` is its last state (a list), reads carry lists."""
     bad = []

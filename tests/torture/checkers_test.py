@@ -145,5 +145,34 @@ class Others(unittest.TestCase):
         self.assertIsNone(checkers.recovery([(0, 3)], 1))
 
 
+class StrictlySerializable(unittest.TestCase):
+    def check(self, first, second, order, final, outcome="committed", second_start=0):
+        end = second_start + 1 if outcome == "committed" else INFINITY
+        transactions = {
+            1: checkers.Transaction(0, first, 1, "committed"),
+            2: checkers.Transaction(second_start, second, end, outcome),
+        }
+        return checkers.strictly_serializable(transactions, order, dict(enumerate(final)))
+
+    def test_outcomes(self):
+        add = [("add", 0, 1)]
+        self.assertEqual(self.check(add, add, [2, 1], [2]), [])
+        self.assertEqual(self.check(add, add, [1], [1], "unknown"), [])
+        self.assertEqual(self.check(add, add, [1, 2], [2], "unknown"), [])
+        self.assertIn("lost", self.check(add, add, [1], [1])[0])
+        self.assertIn("stored", self.check(add, add, [1, 2], [2], "rolled back")[0])
+        self.assertIn("twice", self.check(add, add, [1, 2, 2], [3])[0])
+        self.assertIn("nobody ran", self.check(add, add, [1, 2, 3], [2])[0])
+        self.assertIn("instead of", self.check(add, add, [1, 2], [1])[0])
+
+    def test_anomalies(self):
+        update = [("read", 0, 0), ("set", 0, 1)]
+        self.assertEqual(self.check(update, [("read", 0, 1), ("set", 0, 2)], [1, 2], [2]), [])
+        self.assertIn("read 0", self.check(update, update, [1, 2], [1])[0])
+        skew = [("read", 0, 0), ("set", 1, 1)], [("read", 1, 0), ("set", 0, 1)]
+        self.assertIn("read 0", self.check(*skew, [1, 2], [1, 1])[0])
+        self.assertIn("began after", self.check([], [], [2, 1], [0], second_start=2)[0])
+
+
 if __name__ == "__main__":
     unittest.main()

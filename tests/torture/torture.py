@@ -9,6 +9,7 @@ A round is a new cluster with a mix of faults and settings drawn from its seed, 
 The seed decides what is done, not what the operating system makes of it: a second run is much alike, not the same.
 """
 import argparse
+import collections
 import contextlib
 import os
 import random
@@ -292,6 +293,7 @@ class Figures:
     def __init__(self):
         self.slots, self.gaps, self.recoveries, self.acknowledged, self.calls = [], [], {}, 0, 0
         self.rss = self.fds = self.undecided = self.faults = 0
+        self.transactions = collections.Counter()
 
     def add(self, clients, breaker, watch, begin, end, jobs):
         lost = [(at, until) for at, until, _, majority in breaker.events if majority]
@@ -307,6 +309,8 @@ class Figures:
         self.calls += clients.calls
         self.rss, self.fds = max(self.rss, watch.rss), max(self.fds, watch.fds)
         self.undecided += sum(getattr(job, "undecided", 0) for job in jobs)
+        for job in jobs:
+            self.transactions.update(getattr(job, "counts", {}))
         return share, gap, at
 
     def show(self):
@@ -329,6 +333,7 @@ class Figures:
             "%d faults; %d calls, %d writes acknowledged; at most %d MiB and %d files a node; %d histories undecided"
             % (self.faults, self.calls, self.acknowledged, self.rss >> 20, self.fds, self.undecided)
         )
+        print("transactions: " + ", ".join("%d %s" % (n, kind) for kind, n in sorted(self.transactions.items())))
         print("until the next write, by fault: median, worst (times)")
         for kind, seconds in sorted(self.recoveries.items()):
             print("  %-32s %6.3f %7.3f  (%d)" % (kind, statistics.median(seconds), max(seconds), len(seconds)))
@@ -366,6 +371,7 @@ def draw(seed, options, small_disks):
             workloads.Registers(),
             workloads.Lists(),
             workloads.Chain(),
+            workloads.Transactions(),
             workloads.Probe(),
         ]
     return rng, kinds, args, jobs

@@ -2,6 +2,7 @@
 
 Every answer but a clear success means "maybe". Each workload has tables of its own, so one run carries all of them.
 """
+import collections
 import contextlib
 import http.client
 import json
@@ -26,6 +27,7 @@ class Client:
 
     def __init__(self, timeout):
         self.timeout, self.connections = timeout, {}
+        self.transaction = None  # the ID in the last response
 
     def call(self, node, path, body, content="application/json"):
         key = (node.host, node.http)
@@ -42,6 +44,7 @@ class Client:
             connection.close()
             raise Failed(str(error)) from error
         self.connections[key] = connection
+        self.transaction = response.headers.get("X-Rqlite-Transaction")
         if response.status != 200:
             raise Failed("%d %s" % (response.status, text[:200]))
         answer = json.loads(text)
@@ -320,6 +323,82 @@ class Chain(Workload):
         return checkers.chained_rows(
             [tuple(r) for r in ask("SELECT seq, prev, v, hash FROM chain ORDER BY seq")], self.acknowledged
         )
+
+
+class Transactions(Workload):
+    """Transactions of all modes read and write a few counters. Each also inserts its ID, which records their order."""
+
+    threads, keys = 5, 8
+    modes = ("concurrent",) * 4 + ("immediate", "deferred", "plain")
+    sql = {
+        "read": "SELECT v FROM cell WHERE k=:key",
+        "add": "UPDATE cell SET v=v+:value WHERE k=:key",
+        "set": "UPDATE cell SET v=:value WHERE k=:key",
+    }
+
+    def __init__(self):
+        super().__init__()
+        self.history, self.counts = {}, collections.Counter()
+
+    def tables(self):
+        return [
+            "CREATE TABLE cell(k INTEGER PRIMARY KEY, v INTEGER)",
+            "INSERT INTO cell VALUES" + ", ".join("(%d, 0)" % k for k in range(self.keys)),
+            "CREATE TABLE committed(sequence INTEGER PRIMARY KEY, id INTEGER)",
+        ]
+
+    def statement(self, kind, key, value):
+        return [self.sql[kind], {"key": key} if kind == "read" else {"key": key, "value": value}]
+
+    def run_once(self, client, node, rng):
+        i, mode = self.number(), rng.choice(self.modes)
+        transaction = self.history[i] = checkers.Transaction(time.monotonic())
+        kinds = ("add", "set") if mode == "plain" else ("read", "add", "add", "set")
+        steps = [(rng.choice(kinds), rng.randrange(self.keys), rng.randrange(10**6)) for _ in range(rng.randint(1, 4))]
+        record = ["INSERT INTO committed(id) VALUES(?)", i]
+        try:
+            if mode == "plain":
+                transaction.steps, transaction.outcome = steps, "unknown"
+                client.execute(node, *[self.statement(*step) for step in steps], record, query="&transaction")
+            else:
+                self.interactive(client, node, mode, steps, record, transaction)
+            transaction.outcome, transaction.end = "committed", time.monotonic()
+            return True
+        except Failed as failure:
+            if "SQLITE_BUSY_SNAPSHOT" in str(failure):
+                mode += " with a conflict"
+            raise
+        finally:
+            with self.lock:
+                self.counts["%s %s" % (mode, transaction.outcome)] += 1
+
+    def interactive(self, client, node, mode, steps, record, transaction):
+        path = "/db/request?timeout=%ds&tx=" % client.timeout
+        client.call(node, path + mode, [])
+        path += client.transaction
+        try:
+            for kind, key, value in steps:
+                result = client.call(node, path, [self.statement(kind, key, value)])[0]
+                transaction.steps.append((kind, key, result["values"][0][0] if kind == "read" else value))
+            client.call(node, path, [record])
+        except Failed:
+            with contextlib.suppress(Failed):
+                client.call(node, path, ["ROLLBACK"])
+            raise
+        transaction.outcome = "unknown"
+        for attempts_left in (2, 1, 0):  # a repeated COMMIT reports the outcome
+            try:
+                client.call(node, path, ["COMMIT"])
+                return
+            except Failed as failure:
+                if str(failure).startswith("409 "):
+                    transaction.outcome = "rolled back"
+                if transaction.outcome != "unknown" or not attempts_left:
+                    raise
+
+    def check(self, ask):
+        order = [r[0] for r in ask("SELECT id FROM committed ORDER BY sequence")]
+        return checkers.strictly_serializable(self.history, order, dict(ask("SELECT k, v FROM cell")))
 
 
 class Probe(Workload):
