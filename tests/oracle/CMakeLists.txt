@@ -6,6 +6,6 @@ set_target_properties(plain_sqlite PROPERTIES PREFIX "" C_VISIBILITY_PRESET defa
 
 add_test(NAME oracle_manual COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/differences.py)
 add_test(NAME oracle_programs
-         COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py --seeds 1-560 --shrink 3)
+         COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py --seeds 1-640 --shrink 3)
 set_tests_properties(oracle_manual oracle_programs PROPERTIES LABELS oracle TIMEOUT 900
   ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;RQLITE=$<TARGET_FILE:rqlite>;RQ_PLAIN_SQLITE=$<TARGET_FILE:plain_sqlite>")

@@ -3,6 +3,7 @@ end shows with the outcome on SQLite. It raises Mismatch at the first difference
 
 import base64
 import contextlib
+import dataclasses
 import json
 import os
 import re
@@ -253,18 +254,18 @@ class Tickets(Client):
         expect("autocommit", outcome.autocommit, self.ticket is None)
 
 
-def compare_session(step, outcome, results, transaction):
+def compare_session(step, outcome, results, transaction, counters=api_counters):
     """Of /db/session, which has results only for the statements that ran."""
     if outcome.commit_error:
         compare_error(step.statements[-1], outcome.commit_error, results.pop() if results else None)
-    compare(step, outcome, results + [None] * (len(step.statements) - len(results)), api_counters)
+    compare(step, outcome, results + [None] * (len(step.statements) - len(results)), counters)
     expect("autocommit", "none" if outcome.autocommit else "open", transaction)
 
 
 class Session(Client):
     """/db/session."""
 
-    token = None
+    token, counters = None, staticmethod(api_counters)
 
     def send(self, node, parameters, body):
         path = "/db/session?exact&" + parameters + (f"&session={self.token}" if self.token else "")
@@ -281,7 +282,23 @@ class Session(Client):
         response = self.send(step.node, "transaction" if step.on_error == ATOMIC else f"on_error={step.on_error}", body)
         pairs = zip(response["results"], response["statements"], strict=True)
         results = [api_result(result, place.get("code")) for result, place in pairs]
-        compare_session(step, outcome, results, response["transaction"])
+        compare_session(step, outcome, results, response["transaction"], self.counters)
+
+
+class ConcurrentSession(Session):
+    """/db/session with BEGIN CONCURRENT in place of each deferred BEGIN. Responses in a transaction omit the rowid."""
+
+    @staticmethod
+    def counters(statement, expected):
+        omitted = "rowid" if expected.began_in_transaction else None
+        return {name: value for name, value in api_counters(statement, expected).items() if name != omitted}
+
+    def run(self, step, outcome):
+        def concurrent(statement):
+            deferred = statement.verb == "BEGIN" and not statement.may_write and "WRONG" not in statement.words
+            return dataclasses.replace(statement, sql="BEGIN CONCURRENT") if deferred else statement
+
+        super().run(dataclasses.replace(step, statements=tuple(map(concurrent, step.statements))), outcome)
 
 
 # --- The shell and the console
@@ -354,4 +371,4 @@ class Console(Client):
 
 
 CLIENTS = {"v2": Hrana2, "v3": Hrana, "ws": HranaWebSocket, "tx": Tickets, "session": Session}
-CLIENTS |= {"shell": Shell, "console": Console}
+CLIENTS |= {"shell": Shell, "console": Console, "concurrent": ConcurrentSession}

@@ -11,6 +11,7 @@ FORMS = {  # and their kinds of requests
     "ws": (*HRANA, "cursor"),
     "tx": ("request",),
     "session": ("list", "script"),
+    "concurrent": ("list", "script"),
     "shell": ("-e", "-f"),
     "console": ("script",),
 }
@@ -155,6 +156,8 @@ class Generator:
         self.features = {name for name, chance in FEATURES.items() if self.chance(chance)}
         if form == "tx":
             self.features = self.features - CONNECTION_STATE | {"transactions"}
+        if form == "concurrent":
+            self.features |= {"transactions"}
         if self.features & {"full text", "explain"}:  # SQLite counts writes to the index; EXPLAIN clears changes()
             self.features -= {"counters"}
         if form == "console":
@@ -282,6 +285,7 @@ class Generator:
         count = self.random.randint(2, 12) if self.form == "shell" else self.pick(1, 1, 1, 2, 3, 4, 6)
         on_error = {
             "session": self.pick(STOP, CONTINUE, ROLLBACK, ATOMIC),
+            "concurrent": self.pick(STOP, CONTINUE, CONTINUE, ROLLBACK),
             "shell": self.pick(STOP, SKIP, SKIP),
             "console": self.pick(ROLLBACK, ROLLBACK, ROLLBACK, ATOMIC),
         }.get(self.form, STOP if via == "sequence" else CONTINUE)
