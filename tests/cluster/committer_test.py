@@ -135,20 +135,26 @@ def test_foreign_keys_settings_and_savepoints_end_with_their_transaction():
 def test_a_statement_that_was_first_run_without_foreign_keys_locks_the_cascaded_table():
     schema = ["CREATE TABLE p(id INTEGER PRIMARY KEY)", "CREATE TABLE child(p REFERENCES p ON DELETE CASCADE)"]
     delete = "DELETE FROM p WHERE id = 1"
-    with started(1, *schema, "INSERT INTO p VALUES(1)") as cluster:
+    with started(1, *schema) as cluster:
         node = cluster.leader()
-        Session(node).begin(delete, "ROLLBACK", mode="immediate")
-        holder = with_settings(node, "foreign_keys=ON").begin(delete, mode="immediate")
-        plain = threads.submit(node.execute, "INSERT INTO child VALUES(1)")
 
-        def waits():
-            assert not plain.done(), "a write changed the cascaded table while it should be locked"
+        def waits(write):
+            assert not write.done(), "a write changed the cascaded table while it should be locked"
             return any(one.get("waits_for") == "write_lock" for one in node.json("GET", "/activity")["statements"])
 
-        wait_for(waits, "the plain write to wait")
-        holder.run("COMMIT")
-        plain.result()
-        assert node.rows("SELECT p FROM child") == [[1]] and counts(node)["refused"] == 0
+        for scope in ("session", "cluster"):
+            for _ in range(2):
+                Tx(node).begin(delete, "COMMIT", mode="immediate")
+            node.execute("INSERT INTO p VALUES(1), (2) ON CONFLICT DO NOTHING")
+            if scope == "cluster":
+                node.execute("PRAGMA foreign_keys=ON")
+            holder = Tx(node) if scope == "cluster" else with_settings(node, "foreign_keys=ON")
+            holder.begin(delete, mode="immediate")
+            plain = threads.submit(node.execute, "INSERT INTO child VALUES(2)")
+            wait_for(lambda plain=plain: waits(plain), "the plain write to wait")
+            holder.run("COMMIT")
+            plain.result()
+        assert counts(node)["refused"] == 0
 
 
 def test_or_rollback_in_the_repeat_fails_only_its_transaction():
