@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The COMMIT of concurrent transactions: batches, waiting for the write lock, leader changes and the WAL."""
 
+import functools
 import os
 import signal
 import threading
@@ -135,26 +136,26 @@ def test_foreign_keys_settings_and_savepoints_end_with_their_transaction():
 def test_a_statement_that_was_first_run_without_foreign_keys_locks_the_cascaded_table():
     schema = ["CREATE TABLE p(id INTEGER PRIMARY KEY)", "CREATE TABLE child(p REFERENCES p ON DELETE CASCADE)"]
     delete = "DELETE FROM p WHERE id = 1"
-    with started(1, *schema) as cluster:
-        node = cluster.leader()
 
-        def waits(write):
-            assert not write.done(), "a write changed the cascaded table while it should be locked"
-            return any(one.get("waits_for") == "write_lock" for one in node.json("GET", "/activity")["statements"])
+    def waits(node, write):
+        assert not write.done(), "a write changed the cascaded table while it should be locked"
+        return any(one.get("waits_for") == "write_lock" for one in node.json("GET", "/activity")["statements"])
 
-        for scope in ("session", "cluster"):
+    for scope in ("cluster", "session"):
+        with started(1, *schema) as cluster:
+            node = cluster.leader()
             for _ in range(2):
                 Tx(node).begin(delete, "COMMIT", mode="immediate")
-            node.execute("INSERT INTO p VALUES(1), (2) ON CONFLICT DO NOTHING")
+            node.execute("INSERT INTO p VALUES(1), (2)")
             if scope == "cluster":
                 node.execute("PRAGMA foreign_keys=ON")
             holder = Tx(node) if scope == "cluster" else with_settings(node, "foreign_keys=ON")
             holder.begin(delete, mode="immediate")
             plain = threads.submit(node.execute, "INSERT INTO child VALUES(2)")
-            wait_for(lambda plain=plain: waits(plain), "the plain write to wait")
+            wait_for(functools.partial(waits, node, plain), "the plain write to wait")
             holder.run("COMMIT")
             plain.result()
-        assert counts(node)["refused"] == 0
+            assert counts(node)["refused"] == 0
 
 
 def test_or_rollback_in_the_repeat_fails_only_its_transaction():
