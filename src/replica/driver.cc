@@ -89,7 +89,7 @@ Result<> Driver::start(DriverStart start) {
   // A lone voter has nobody to wait for.
   if (conf_.voters.size() == 1 && conf_.is_voter(self_) && !conf_.joint()) RQ_CHECK(engine_->campaign());
   probes_left_ = conf_.voters.size() > 1 && conf_.is_voter(self_) ? timing_.election_ticks : 0;
-  start_term_ = engine_->term();
+  probed_term_ = engine_->term();
   return {};
 }
 
@@ -629,12 +629,11 @@ void Driver::peer_dead(RaftId peer) {
   if (broken_ || engine_->leader() != peer || peer == self_) return;
   log::info("store", "the leader's process exited, starting an election");
   check(engine_->leader_died());
-  if (!conf_.is_voter(self_)) return;
-  std::vector<RaftId> voters = conf_.voters;
-  std::erase(voters, peer);
-  std::ranges::sort(voters);
-  const auto rank = std::ranges::find(voters, self_) - voters.begin();
-  campaign_at_ = now_ + rank * kRankDelay;
+  if (conf_.is_voter(self_)) campaign_at_ = now_ + rank_delay(peer);
+}
+
+std::chrono::nanoseconds Driver::rank_delay(RaftId without) const {
+  return kRankDelay * std::ranges::count_if(conf_.voters, [&](RaftId id) { return id < self_ && id != without; });
 }
 
 void Driver::note_election() {
@@ -647,12 +646,12 @@ void Driver::note_election() {
 
 // If all members have restarted, waiting for the election timeout would only prolong the outage. Pre-votes disturb no
 // leader: members that have one ignore them.
-void Driver::probe_after_start() {
+void Driver::probe_after_start(SteadyTime now) {
   if (probes_left_ == 0) return;
-  const bool election_begun = engine_->term() != start_term_;
-  if (--probes_left_ > 0 && !election_begun) return check(engine_->campaign());
-  probes_left_ = 0;
-  if (campaigns(last_role_)) note_election();
+  if (--probes_left_ == 0) return campaigns(last_role_) ? note_election() : void();
+  // An election has begun. If its votes are split, the voters try again one after the other.
+  if (std::exchange(probed_term_, engine_->term()) != engine_->term()) probe_at_ = now + 2 * (kRankDelay + rank_delay({}));
+  if (now >= probe_at_) check(engine_->campaign());
 }
 
 void Driver::log_role(const raft::Status& status) const {
@@ -782,7 +781,7 @@ void Driver::hand_over_when_stalled(SteadyTime now) {
 
 void Driver::on_tick(SteadyTime now) {
   check(engine_->tick());
-  if (!engine_->leader()) probe_after_start();
+  if (!engine_->leader()) probe_after_start(now);
   check_lease(now);
   promote_learners();
   leave_stuck_joint();

@@ -195,7 +195,8 @@ class Driver {
   void on_role();
   void log_role(const raft::Status& status) const;
   void note_election();
-  void probe_after_start();
+  void probe_after_start(SteadyTime now);
+  std::chrono::nanoseconds rank_delay(RaftId without) const;
   void on_tick(SteadyTime now);
   void check_lease(SteadyTime now);
   void promote_learners();
@@ -262,7 +263,8 @@ class Driver {
   std::optional<SteadyTime> last_leader_contact_;
   std::optional<SteadyTime> campaign_at_;
   int probes_left_ = 0;  // ticks after the start at which it asks for pre-votes
-  Term start_term_;
+  Term probed_term_;
+  SteadyTime probe_at_;
   raft::Role last_role_ = raft::Role::Follower;
   RaftId last_leader_;
   Term last_term_;

@@ -509,6 +509,16 @@ TEST_F(DriverTest, ARestartedVoterAsksForPreVotesUntilItKnowsALeader) {
   EXPECT_EQ(engine->campaigns, 2);
 }
 
+TEST_F(DriverTest, ItLetsAnElectionFinishAndTriesAgainAfterASplitVote) {
+  start();
+  become(raft::Role::Candidate, 0, 2);
+  run(timing.tick);
+  run(timing.tick);
+  EXPECT_EQ(engine->campaigns, 0);
+  run(timing.tick);
+  EXPECT_EQ(engine->campaigns, 1);
+}
+
 TEST_F(DriverTest, ItDoesSoForOneElectionTimeoutAtMost) {
   start();
   for (int tick = 0; tick < 3 * timing.election_ticks; ++tick) run(timing.tick);
