@@ -267,6 +267,7 @@ Step plan(const Situation& situation, Statements statements) {
     case Kind::Commit:
       return local_error(SQLITE_ERROR, "cannot commit - no transaction is active");
     case Kind::Rollback:
+      if (state.conflicted) return {};
       return local_error(SQLITE_ERROR, "cannot rollback - no transaction is active");
     case Kind::Release:
     case Kind::RollbackTo:

@@ -265,6 +265,7 @@ void Session::reply_ready() {
 void Session::record(Outcome&& outcome) {
   const Statement& statement = rest().front();
   const bool was_open = state_.nesting.open();
+  if (task_ == Task::Run) state_.conflicted = false;
   if (task_ == Task::Run && !outcome.failure && !stops(outcome.result)) {
     // In a transaction SQLite ignores foreign_keys, and the transaction itself keeps defer_foreign_keys.
     const bool of_transaction = sql::same_name(statement.facts.pragma_name, "foreign_keys") ||
@@ -332,13 +333,18 @@ void Session::take_failure(const Error& error) {
     stopped_ = true;
     return;
   }
-  if (error.code == Errc::TransactionConflict) {  // expected, so an ordinary error: the connection stays usable
-    report_.rolled_back = true;
-    abort("the transaction was rolled back after a conflict");
-    return record(error_outcome(SQLITE_BUSY_SNAPSHOT, error.text()));
-  }
+  if (error.code == Errc::TransactionConflict) return take_conflict(error);
   lose(error);
   record({.failure = report_.lost});
+}
+
+// Clients expect it, so it is an ordinary error of the statement, and their connection stays usable.
+void Session::take_conflict(const Error& error) {
+  report_.rolled_back = true;
+  record(error_outcome(SQLITE_BUSY_SNAPSHOT, error.text()));
+  if (step_.mode != Mode::End) return abort("the transaction was rolled back after a conflict");
+  state_.end_transaction();
+  state_.conflicted = true;
 }
 
 // Without COMMIT nothing of the transaction can have taken effect, whatever the error.

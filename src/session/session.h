@@ -126,6 +126,7 @@ class Session {
   void take_interactive(std::vector<Outcome>&& outcomes, std::string ticket);
   void record(Outcome&& outcome);
   void count(const std::optional<command::Counters>& counters, std::size_t first);
+  void take_conflict(const Error& error);
   void lose(const Error& error);
   void abort(std::string reason);
 

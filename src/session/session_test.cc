@@ -168,10 +168,16 @@ TEST_F(SessionTest, AConflictIsAnErrorOfTheCommitAndLeavesTheSessionUsable) {
   run("BEGIN CONCURRENT; a");
   EXPECT_EQ(asked(), (Requests{"RT a", "concurrent:RT a"}));
   node.failures = {Errc::TransactionConflict};
-  EXPECT_EQ(run("COMMIT; b", OnError::Continue), "ea");
+  EXPECT_EQ(run("COMMIT; b"), "e");
   EXPECT_EQ(report.outcomes[0].result.error->code, SQLITE_BUSY_SNAPSHOT);
-  EXPECT_FALSE(report.lost);
-  EXPECT_EQ(run("ROLLBACK; b"), "..");
+  EXPECT_FALSE(report.lost || state.nesting.open());
+  EXPECT_EQ(run("ROLLBACK; ROLLBACK"), ".e");
+}
+
+TEST_F(SessionTest, AConflictBeforeTheCommitAbortsTheTransaction) {
+  run("BEGIN CONCURRENT; a");
+  node.failures = {Errc::TransactionConflict};
+  EXPECT_EQ(run("b; c; ROLLBACK; d", OnError::Continue), "ea..");
 }
 
 TEST_F(SessionTest, RollbackSucceedsWhateverTheNodeSays) {

@@ -29,6 +29,9 @@ struct State {
   // Why the transaction ended although the client did not end it; empty otherwise. Until the client does, its
   // statements are refused: they must not run outside of the transaction that they were meant for.
   std::string aborted;
+  // The last statement was a COMMIT that conflicted. The transaction has ended, but a ROLLBACK succeeds: in SQLite it
+  // would still be open, and some clients rely on that.
+  bool conflicted = false;
 
   // `statement` is a Kind::Setting.
   void set(const Statement& statement);
@@ -46,11 +49,15 @@ void save(const State& state, Message& message) {
   message.set_transaction(state.ticket);
   for (const std::string& name : state.nesting.savepoints()) message.add_savepoints(name);
   message.set_aborted(state.aborted);
+  message.set_conflicted(state.conflicted);
 }
 
 template <class Message>
 State load(const Message& message) {
-  State state{.counters = command::counters_in(message), .ticket = message.transaction(), .aborted = message.aborted()};
+  State state{.counters = command::counters_in(message),
+              .ticket = message.transaction(),
+              .aborted = message.aborted(),
+              .conflicted = message.conflicted()};
   for (const std::string& sql : message.settings())
     for (const Statement& statement : split(sql))
       if (statement.kind == Kind::Setting) state.set(statement);

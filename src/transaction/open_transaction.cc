@@ -628,14 +628,16 @@ bool OpenTransaction::executed(Result<executor::PrivateView::Ran>&& ran) {
   // It may have met pages that were lost meanwhile.
   if (std::optional<Error> refusal = ground_.refuses()) return give_up(*std::move(refusal));
   counters_ = view_->counters();
-  if (kind_ == Opens::Concurrent && view_->changed()) counters_.last_insert_rowid = 0;  // known only after COMMIT
+  const bool undone = ran->went == Went::Rollback || ran->went == Went::Lost;
+  // Known only after COMMIT, and never if its response is lost.
+  if (kind_ == Opens::Concurrent && view_->changed() && !undone) counters_.last_insert_rowid = 0;
   if (ran->went == Went::Commit) {
     commit_element_ = std::move(ran->outcome);
     return commit();
   }
   command::append(outcome_, ran->outcome);
   ++at_;
-  if (ran->went == Went::Rollback || ran->went == Went::Lost) {
+  if (undone) {
     ++ground_.counts.rolled_back;
     return end_here();
   }
