@@ -948,8 +948,8 @@ components:
       name: tx
       in: query
       description: >-
-        `begin`, `immediate` or `readonly` opens an interactive transaction. The ID from the response header
-        `X-Rqlite-Transaction` continues it, until a `COMMIT` or `ROLLBACK` statement.
+        `begin`, `immediate`, `concurrent` or `readonly` opens an interactive transaction. The ID from the response
+        header `X-Rqlite-Transaction` continues it, until a `COMMIT` or `ROLLBACK` statement.
       schema: {type: string, minLength: 1}
     IdempotencyKey:
       name: Idempotency-Key
@@ -1131,7 +1131,9 @@ components:
       content:
         text/plain: {schema: {type: string}}
     RolledBack:
-      description: The interactive transaction was rolled back. Run it again from its start.
+      description: >-
+        The interactive transaction was rolled back. Run it again from its start, with `tx=immediate` if the message
+        contains `SQLITE_BUSY_SNAPSHOT` (a conflict of a concurrent transaction).
       content:
         text/plain: {schema: {type: string}}
     TooLarge:

@@ -13,6 +13,7 @@ SEARCH_TERMS = {
     "docs/api.md": ["CORS"],
     "docs/backup.md": ["retention"],
     "docs/cdc.md": ["change data capture", "webhook", "at-least-once"],
+    "docs/concurrent-transactions.md": ["BEGIN CONCURRENT", "optimistic", "conflict", "SQLITE_BUSY_SNAPSHOT"],
     "docs/guarantees.md": ["consistency", "isolation", "atomic"],
     "docs/load-balancing.md": ["load balancer", "health check"],
     "docs/performance.md": ["latency", "throughput", "benchmark"],

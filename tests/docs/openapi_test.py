@@ -301,6 +301,16 @@ def call_administration(client):
     client.call("getStatus", "?key=store.ready")
 
 
+def test_a_conflict_matches_its_schema():
+    with Cluster(1) as cluster:
+        client = Client(cluster.start().nodes[0])
+        client.call("execute", "", ["CREATE TABLE t(v)"])
+        client.call("execute", "?tx=concurrent", ["INSERT INTO t VALUES(1)"])
+        transaction = client.response.getheader("X-Rqlite-Transaction")
+        client.call("execute", "", ["ALTER TABLE t ADD w"])
+        assert b"SQLITE_BUSY_SNAPSHOT" in client.call("execute", "?tx=" + transaction, ["COMMIT"], status=409)
+
+
 def test_every_operation_succeeds_and_matches_its_schemas():
     with Cluster(1, ["-watch"]) as cluster:
         client = Client(cluster.start().nodes[0])
