@@ -253,6 +253,26 @@ def test_a_transaction_stays_open(console):
     assert not browser.complaints()
 
 
+def test_a_concurrent_transaction_shows_its_conflict(console):
+    node, browser = console.node, console.browser
+    node.execute("CREATE TABLE t(n INT)", "INSERT INTO t VALUES(5)")
+    run_sql(browser, node, "BEGIN CONCURRENT; SELECT n FROM t; UPDATE t SET n = n * 2", 3)
+    browser.wait(".held", "Transaction open")
+    node.execute("UPDATE t SET n = 6")
+    browser.click("COMMIT", ".held")
+    assert "SELECT n FROM t" in browser.wait(".result.failed", "SQLITE_BUSY_SNAPSHOT")
+    browser.wait(".results > .hint", "rolled back")
+    assert "conflict" in browser.wait(".held", "Transaction aborted")
+    assert node.rows("SELECT n FROM t") == [[6]]
+
+    browser.click("Run")  # a new BEGIN needs no ROLLBACK
+    browser.wait(".held", "Transaction open")
+    browser.click("COMMIT", ".held")
+    wait_for(lambda: not browser.find(".held").is_displayed(), "the commit")
+    assert node.rows("SELECT n FROM t") == [[12]]
+    assert not browser.complaints()
+
+
 def test_a_script_stops_at_an_error_in_its_transaction(console):
     """The judge is plain SQLite, whose executescript() stops at the first error."""
     node, browser = console.node, console.browser
