@@ -1,6 +1,7 @@
 """libsql: Python's DB-API over the Rust client. A transaction begins by itself in front of the first write."""
 import libsql
 
+from contention import Client, check_retries
 from flows import AUTH, BLOB, FLOAT, INT64, TEXT, main, own_cluster, raises
 
 
@@ -43,6 +44,14 @@ def errors(address):
     c.execute("INSERT INTO e VALUES(1)")
     raises(Exception, lambda: c.execute("INSERT INTO e VALUES(1)"), "UNIQUE constraint failed: e.v")
     c.commit()
+
+
+def first_value(connection, sql):
+    return (connection.execute(sql).fetchall() or [[None]])[0][0]
+
+
+def concurrent_transactions(address):
+    check_retries(Client("Python with libsql", address, connect, first_value))
 
 
 def auth():
@@ -90,7 +99,8 @@ def a_transaction_whose_leader_died_can_be_retried():
         retry_on_the_same_connection(cluster, lambda: cluster.followers()[0].http_addr, replace_leader)
 
 
-main(
-    [execute_and_types, transactions, errors],
-    [auth, a_transaction_that_timed_out_can_be_retried, a_transaction_whose_leader_died_can_be_retried],
-)
+if __name__ == "__main__":
+    main(
+        [execute_and_types, transactions, errors, concurrent_transactions],
+        [auth, a_transaction_that_timed_out_can_be_retried, a_transaction_whose_leader_died_can_be_retried],
+    )

@@ -20,6 +20,7 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "../cluster"))
 from harness import BINARY, Cluster, Node  # noqa: E402
+from manual import write_examples  # noqa: E402
 from recorder import Recorder  # noqa: E402
 
 FOLDER = os.path.abspath(os.environ.get("RQ_CLIENTS_DIR", os.path.join(HERE, "../../build/clients")))
@@ -68,6 +69,16 @@ class Python:
         return [python, os.path.join(HERE, self.program)], versions.get(name, "?")
 
 
+class StandardLibrary:
+    """A Python program that needs no package."""
+
+    def __init__(self, program: str) -> None:
+        self.program = program
+
+    def install(self, folder: str) -> tuple[list[str], str]:
+        return [sys.executable, os.path.join(HERE, self.program)], sys.version.split()[0]
+
+
 class Npm:
     def __init__(self, source, package, *more):
         self.source, self.package, self.more = source, package, more
@@ -93,6 +104,7 @@ class Npm:
             )
         shutil.copy(os.path.join(HERE, "flows.js"), folder)
         program = shutil.copytree(os.path.join(HERE, self.source), folder, dirs_exist_ok=True) + "/main.js"
+        write_examples(self.source, folder)
         self.build(node, folder)
         with open(os.path.join(folder, "node_modules", self.package, "package.json"), encoding="utf-8") as f:
             return [node, program], json.load(f)["version"]
@@ -117,6 +129,7 @@ class Go:
     def install(self, folder):
         go = tool("go")
         shutil.copy(os.path.join(HERE, self.source, "main.go"), folder)
+        write_examples(self.source, folder)
         if not os.path.exists(os.path.join(folder, "go.sum")):
             with contextlib.suppress(FileNotFoundError):
                 os.remove(os.path.join(folder, "go.mod"))
@@ -134,6 +147,7 @@ class Cargo:
     def install(self, folder):
         cargo = tool("cargo")
         shutil.copytree(os.path.join(HERE, self.source), folder, dirs_exist_ok=True)
+        write_examples(self.source, folder)
         call(
             "cargo fetch",
             [cargo, "fetch"]
@@ -157,6 +171,7 @@ def build(command, folder):
 
 
 CLIENTS = {
+    "urllib": StandardLibrary("http_test.py"),
     "pyrqlite": Python("pyrqlite_test.py", "pyrqlite"),
     "rqdb": Python("rqdb_test.py", "rqdb"),
     "sqlalchemy-rqlite": Python("sqlalchemy_test.py", "sqlalchemy-rqlite"),

@@ -2,7 +2,9 @@
 from sqlalchemy import create_engine, event, func, inspect, select, text
 from sqlalchemy.orm import Session
 
+from contention import Client, check_retries
 from flows import TEXT, main, raises
+from manual import python_transact
 from sqlalchemy_models import library
 
 Base, Author, Book = library("sa_")
@@ -79,4 +81,29 @@ def reflection(address):
     assert i.get_foreign_keys("sa_books")[0]["referred_table"] == "sa_authors"
 
 
-main([orm, nested_transactions, core, reflection])
+def first_value(connection, sql):
+    result = connection.exec_driver_sql(sql)
+    return result.scalar() if result.returns_rows else None
+
+
+def concurrent_transactions(address):
+    check_retries(Client("SQLAlchemy", address, engine, first_value))
+
+
+def new_objects_in_a_concurrent_transaction(address):
+    e = engine(address)
+    Base.metadata.drop_all(e)
+    Base.metadata.create_all(e)
+
+    def add(connection):
+        with Session(connection) as session:
+            session.add(Author(name="new", books=[Book(title="one")]))
+            session.commit()
+
+    python_transact("SQLAlchemy")(e, add)
+    with Session(e) as session:
+        assert session.execute(select(Author.id, Book.author_id).join(Book)).all() == [(1, 1)]
+
+
+if __name__ == "__main__":
+    main([orm, nested_transactions, core, reflection, concurrent_transactions, new_objects_in_a_concurrent_transaction])

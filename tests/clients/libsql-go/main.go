@@ -3,12 +3,15 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"database/sql"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	_ "github.com/tursodatabase/libsql-client-go/libsql"
 )
@@ -123,6 +126,53 @@ func failures(address string) error {
 	return nil
 }
 
+// Workers increment one counter through transact, which is extracted from the manual. Their first attempts all write
+// before any commits, which the write lock would not allow, so all but one of those must conflict.
+func concurrentTransactions(address string) error {
+	const workers, rounds = 4, 10
+	ctx, db := context.Background(), open(address, "")
+	defer db.Close()
+	if err := run(db, "DROP TABLE IF EXISTS contended", "CREATE TABLE contended(n)", "INSERT INTO contended VALUES(0)"); err != nil {
+		return err
+	}
+	var attempts atomic.Int32
+	var written sync.WaitGroup
+	written.Add(workers)
+	increment := func(conn *sql.Conn) error {
+		if attempts.Add(1) <= workers {
+			defer written.Wait()
+			defer written.Done()
+		}
+		var n int
+		if err := conn.QueryRowContext(ctx, "SELECT n FROM contended").Scan(&n); err != nil {
+			return err
+		}
+		_, err := conn.ExecContext(ctx, "UPDATE contended SET n = ?", n+1)
+		return err
+	}
+	results := make(chan error, workers)
+	for i := 0; i < workers; i++ {
+		go func() {
+			var err error
+			for round := 0; round < rounds && err == nil; round++ {
+				err = transact(ctx, db, increment)
+			}
+			results <- err
+		}()
+	}
+	for i := 0; i < workers; i++ {
+		if err := <-results; err != nil {
+			return err
+		}
+	}
+	var total int
+	err := db.QueryRow("SELECT n FROM contended").Scan(&total)
+	if err != nil || total != workers*rounds || attempts.Load() < workers*rounds+workers-1 {
+		return fmt.Errorf("total %d after %d attempts, %w", total, attempts.Load(), err)
+	}
+	return nil
+}
+
 func auth(address string) error {
 	token := base64.URLEncoding.EncodeToString([]byte("app:pw-app"))
 	if err := run(open(address, "?authToken="+token), "DROP TABLE IF EXISTS gone", "CREATE TABLE gone(v)"); err != nil {
@@ -154,6 +204,9 @@ func main() {
 			report("executeAndTypes"+where, executeAndTypes(address))
 			report("transactions"+where, transactions(address))
 			report("failures"+where, failures(address))
+			if os.Getenv("RQ_RECORDS") == "" { // concurrent requests cannot be replayed in sequence
+				report("concurrentTransactions"+where, concurrentTransactions(address))
+			}
 		}
 	}
 	for _, scheme := range schemes {

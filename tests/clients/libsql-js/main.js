@@ -11,11 +11,63 @@ const { sqliteTable, integer, text } = require('drizzle-orm/sqlite-core')
 const { eq } = require('drizzle-orm')
 
 const { TEXT, fails, run, overBothTransports } = require('./flows')
+const transact = require('./retry') // these two are extracted from the manual
+const transactWithDrizzle = require('./retry_drizzle')
 
 const { RQ_FOLLOWER, RQ_LEADER, RQ_AUTH } = process.env
 
 const open = (url, options) => createClient({ url, ...options })
 const values = result => result.rows.map(row => Array.from(row))
+
+// Workers increment one counter through `retry`. Their first attempts all write before any commits, which the write
+// lock would not allow, so all but one of those must conflict.
+async function checkRetries (client, retry, read, write) {
+  const WORKERS = 4; const ROUNDS = 10
+  await client.batch(['DROP TABLE IF EXISTS contended', 'CREATE TABLE contended(id INTEGER PRIMARY KEY, n INTEGER)',
+    'INSERT INTO contended VALUES(1, 0)'], 'write')
+  let attempts = 0; let written = 0; let release
+  const allHaveWritten = new Promise(resolve => { release = resolve })
+  await Promise.all(Array.from({ length: WORKERS }, async () => {
+    for (let i = 0; i < ROUNDS; ++i) {
+      await retry(async tx => {
+        ++attempts
+        await write(tx, await read(tx) + 1)
+        if (++written === WORKERS) release()
+        await allHaveWritten
+      })
+    }
+  }))
+  await fails(retry(async tx => { await write(tx, 0); throw new Error('not a conflict') }), 'not a conflict')
+  assert.strictEqual(await retry(read), WORKERS * ROUNDS)
+  assert(attempts >= WORKERS * ROUNDS + WORKERS - 1, `${attempts} attempts`)
+}
+
+const concurrentFlows = {
+  async concurrentTransactions (url) {
+    const client = open(url)
+    await checkRetries(client, work => transact(client, work),
+      async tx => (await tx.execute('SELECT n FROM contended')).rows[0].n,
+      (tx, n) => tx.execute({ sql: 'UPDATE contended SET n=?', args: [n] }))
+    const inserted = await transact(client, tx => tx.execute('INSERT INTO contended(n) VALUES(0)'))
+    assert.strictEqual(inserted.lastInsertRowid, undefined)
+  },
+
+  async concurrentTransactionsWithDrizzle (url) {
+    const client = open(url)
+    const db = drizzle(client)
+    const contended = sqliteTable('contended', { id: integer('id').primaryKey(), n: integer('n') })
+    await checkRetries(client, work => transactWithDrizzle(db, work),
+      async tx => (await tx.select().from(contended))[0].n, (tx, n) => tx.update(contended).set({ n }))
+    // RETURNING falls back to locking, so the INSERT reports the conflict instead of the COMMIT.
+    let attempts = 0
+    const inserted = await transactWithDrizzle(db, async tx => {
+      const [{ n }] = await tx.select().from(contended)
+      if (++attempts === 1) await client.execute('UPDATE contended SET n=-1')
+      return tx.insert(contended).values({ n }).returning()
+    })
+    assert.deepStrictEqual([attempts, inserted], [2, [{ id: 2, n: -1 }]])
+  }
+}
 
 const flows = {
   async executeAndTypes (url) {
@@ -213,4 +265,5 @@ const once = {
 }
 
 if (process.env.RQ_RECORDS) delete flows.counters  // what runs at the same time can't be played one after the other
+else Object.assign(flows, concurrentFlows)
 run(overBothTransports(flows), once)

@@ -1,8 +1,13 @@
 //! libsql: the remote client, on which those for Python, PHP and others stand.
+use std::cell::Cell;
 use std::env::var;
 use std::process::exit;
 
 use libsql::{params, Builder, Connection, TransactionBehavior, Value};
+
+mod retry {
+    include!("../retry.rs"); // extracted from the manual
+}
 
 const TEXT: &str = "žluťoučký 漢字 🦀 'quoted' \"twice\" \\ \n end";
 
@@ -76,6 +81,37 @@ async fn errors(address: &str) -> Outcome {
     Ok(())
 }
 
+/// Workers increment one counter. Their first attempts all write before any commits, which the write lock would not
+/// allow, so all but one of those must conflict.
+async fn concurrent_transactions(address: &str) -> Outcome {
+    const WORKERS: i64 = 3;
+    const ROUNDS: i64 = 10;
+    let db = Builder::new_remote(format!("http://{address}"), String::new()).build().await?;
+    let c = db.connect()?;
+    c.execute_batch("DROP TABLE IF EXISTS contended; CREATE TABLE contended(n); INSERT INTO contended VALUES(0)")
+        .await?;
+    let (attempts, all_have_written) = (&Cell::new(0), &tokio::sync::Barrier::new(WORKERS as usize));
+    let increment = |c: Connection| async move {
+        let first = attempts.replace(attempts.get() + 1) < WORKERS;
+        let n: i64 = c.query("SELECT n FROM contended", ()).await?.next().await?.expect("a row").get(0)?;
+        c.execute("UPDATE contended SET n = ?", [n + 1]).await?;
+        if first {
+            all_have_written.wait().await;
+        }
+        Ok(())
+    };
+    let worker = || async {
+        for _ in 0..ROUNDS {
+            retry::transact(&db, increment).await?;
+        }
+        libsql::Result::Ok(())
+    };
+    tokio::try_join!(worker(), worker(), worker())?;
+    assert_eq!(number(&c, "SELECT n FROM contended").await?, WORKERS * ROUNDS);
+    assert!(attempts.get() >= WORKERS * ROUNDS + WORKERS - 1);
+    Ok(())
+}
+
 async fn auth(address: &str) -> Outcome {
     let c = connect(address, "YXBwOnB3LWFwcA==").await?; // app:pw-app
     c.execute_batch("DROP TABLE IF EXISTS rs; CREATE TABLE rs(v)").await?;
@@ -99,6 +135,9 @@ async fn main() {
         all &= report(&format!("execute_and_types at a {place}"), execute_and_types(&address).await);
         all &= report(&format!("transactions at a {place}"), transactions(&address).await);
         all &= report(&format!("errors at a {place}"), errors(&address).await);
+        if var("RQ_RECORDS").is_err() {
+            all &= report(&format!("concurrent_transactions at a {place}"), concurrent_transactions(&address).await);
+        }
     }
     all &= report("auth", auth(&var("RQ_AUTH").unwrap()).await);
     exit(if all { 0 } else { 1 });

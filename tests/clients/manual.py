@@ -1,0 +1,35 @@
+"""Extracts the retry functions from docs/concurrent-transactions.md, so that the tests run what readers copy."""
+
+import re
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+PAGE = Path(__file__).resolve().parents[2] / "docs/concurrent-transactions.md"
+
+
+def example(heading: str) -> str:
+    """The first code block after the heading."""
+    _, section = PAGE.read_text(encoding="utf-8").split(f"\n### {heading}\n")
+    return str(re.findall(r"^```\w+\n(.*?)^```$", section, re.M | re.S)[0])
+
+
+def python_transact(heading: str) -> Callable[..., Any]:
+    names: dict[str, Callable[..., Any]] = {}
+    exec(example(heading), names)
+    return names["transact"]
+
+
+def write_examples(source: str, folder: str) -> None:
+    """Writes the modules that the program in the directory `source` imports into its build directory."""
+    export = "module.exports = transact\n"
+    files = {
+        "libsql-js": {
+            "retry.js": example("JavaScript and TypeScript") + export,
+            "retry_drizzle.js": example("Drizzle") + export,
+        },
+        "libsql-go": {"retry.go": "package main\n\n" + example("Go")},
+        "libsql-rs": {"retry.rs": example("Rust")},
+    }
+    for name, code in files.get(source, {}).items():
+        Path(folder, name).write_text(code, encoding="utf-8")
