@@ -262,10 +262,10 @@ def test_a_concurrent_transaction_shows_its_conflict(console):
     browser.click("COMMIT", ".held")
     assert "SELECT n FROM t" in browser.wait(".result.failed", "SQLITE_BUSY_SNAPSHOT")
     browser.wait(".results > .hint", "rolled back")
-    assert "conflict" in browser.wait(".held", "Transaction aborted")
+    wait_for(lambda: not browser.find(".held").is_displayed(), "the end of the transaction")
     assert node.rows("SELECT n FROM t") == [[6]]
 
-    browser.click("Run")  # a new BEGIN needs no ROLLBACK
+    browser.click("Run")
     browser.wait(".held", "Transaction open")
     browser.click("COMMIT", ".held")
     wait_for(lambda: not browser.find(".held").is_displayed(), "the commit")
