@@ -34,8 +34,13 @@ def ends_deferring(program, step, statement, result):
     return result.deferring and not result.began_in_transaction and result.autocommit and not usual
 
 
+def sets(pragma):
+    return "=" in pragma.sql or "(" in pragma.sql
+
+
 def early_snapshot(program, step, statement, result):
-    is_read = "pragma" in statement.kind and result.columns
+    # Some return no columns. Only a concurrent transaction keeps that snapshot for a later write.
+    is_read = "pragma" in statement.kind and (result.columns or (program.form == "concurrent" and not sets(statement)))
     return is_read and not result.autocommit and not result.has_snapshot and len(program.users) > 1
 
 
