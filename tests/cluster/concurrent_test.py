@@ -45,17 +45,28 @@ def test_a_session_is_usable_after_a_conflict():
     with started(2, *COUNTER) as cluster:
         node = cluster.followers()[0]
         for kind in SESSIONS:
-            for way_out in (["ROLLBACK"], ["BEGIN CONCURRENT", "COMMIT"]):
-                session = kind(node)
-                session.run("PRAGMA foreign_keys=ON")
+            session = kind(node)
+            session.run("PRAGMA foreign_keys=ON")
+
+            def conflict_at(sql, session=session):
                 session.begin("SELECT n FROM c", "DELETE FROM c")
                 node.execute(INCREMENT)
-                session.conflict()
+                session.conflict(sql)
+
+            conflict_at("COMMIT")  # ends the transaction, and one ROLLBACK is still accepted
+            session.run("ROLLBACK")
+            assert "no transaction is active" in session.failure("ROLLBACK").message
+            conflict_at("COMMIT")
+            session.failure("COMMIT")
+            conflict_at("COMMIT")
+            assert session.run("SELECT count(*) FROM c") == [[1]]
+            for way_out in (["ROLLBACK"], ["BEGIN CONCURRENT", "COMMIT"]):
+                conflict_at("DROP TABLE c")  # the rest of the transaction must not run in autocommit mode
                 assert "conflict" in session.failure("DELETE FROM c").message
                 for sql in way_out:
                     session.run(sql)
                 assert session.run("SELECT count(*) FROM c") == [[1]]
-                assert session.run("PRAGMA foreign_keys") == [[1]]
+            assert session.run("PRAGMA foreign_keys") == [[1]]
 
 
 def test_the_shell():

@@ -10,7 +10,17 @@ import itertools
 import os
 import threading
 
-from connections import FRONT_ENDS, FailedError, Session, Tx, commit_together, counts, feature_version, threads
+from connections import (
+    FRONT_ENDS,
+    FailedError,
+    Pipeline,
+    Session,
+    Tx,
+    commit_together,
+    counts,
+    feature_version,
+    threads,
+)
 from harness import BINARY, Cluster, Skip, assert_equal_databases, run_tests, wait_for
 
 INCREMENT = "UPDATE c SET n = n + 1"
@@ -76,8 +86,13 @@ def test_a_new_leader_with_old_followers():
         for _ in range(2):
             losers[0].conflict()
         assert losers[1].failure("COMMIT").code == "TRANSACTION_ABORTED"
-        old.execute(f"BEGIN CONCURRENT; {INCREMENT}; COMMIT")
-        assert old.rows("SELECT n FROM c") == [[10]]
+        for kind in (Session, Pipeline):  # an old node accepts the token or baton that follows a conflict
+            session = kind(new).begin("SELECT n FROM c", INCREMENT)
+            old.execute(f"BEGIN CONCURRENT; {INCREMENT}; COMMIT")
+            session.conflict()
+            session.node = old
+            session.run(INCREMENT)
+        assert old.rows("SELECT n FROM c") == [[13]]
         assert_equal_databases(cluster)
 
 
