@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <array>
 #include <atomic>
 #include <thread>
 
@@ -29,23 +31,6 @@ TEST(Mailbox, WaitsNoLongerThanTheDeadline) {
   std::vector<int> out;
   EXPECT_TRUE(box.take(out, std::chrono::steady_clock::now() + std::chrono::milliseconds(5)));
   EXPECT_TRUE(out.empty());
-}
-
-TEST(Mailbox, WhoStaysAwakeSeesMailAndTheEnd) {
-  constexpr auto kLong = std::chrono::hours(1);
-  Mailbox<int> box;
-  std::vector<int> out;
-  std::thread writer([&] { box.post(1); });
-  box.stay_awake(kLong);
-  EXPECT_TRUE(box.try_take(out));
-  writer.join();
-  box.stay_awake(std::chrono::milliseconds(1));
-  EXPECT_FALSE(box.try_take(out));
-  std::thread closer([&] { box.close(); });
-  box.stay_awake(kLong);
-  closer.join();
-  EXPECT_FALSE(box.take(out));
-  box.stay_awake(kLong);  // closed it stays
 }
 
 TEST(Mailbox, GivesWhatIsLeftAfterClosingThenEnds) {
@@ -112,6 +97,57 @@ TEST(Mailbox, AThreadMayWakeTheReaderLater) {
   mailbox.close();
   EXPECT_FALSE(mailbox.post_soon(1));
   reader.join();
+}
+
+// Values are writer * kEach + a rising number. The reader and its substitutes share state that has no lock.
+TEST(Mailbox, SubstitutesAndTheReaderTakeTurnsAndKeepTheOrder) {
+  static constexpr int kWriters = 3, kEach = 5000;
+  struct Consumer final : Mailbox<int>::Substitute {
+    bool accepts(const std::vector<int>& values) override {
+      return std::ranges::none_of(values, [](int value) { return value % 10 == 0; });
+    }
+    bool handle(std::vector<int>& values) noexcept override {
+      EXPECT_TRUE(accepts(values));
+      substituted += static_cast<int>(values.size());
+      consume(values);
+      return values.front() % 7 == 0;
+    }
+    void consume(const std::vector<int>& values) {
+      EXPECT_FALSE(busy.exchange(true));
+      for (const int value : values) EXPECT_EQ(value % kEach, next.at(static_cast<std::size_t>(value / kEach))++);
+      std::this_thread::yield();
+      consumed += static_cast<int>(values.size());
+      busy = false;
+    }
+    std::array<int, kWriters> next{};
+    int substituted = 0;
+    std::atomic<int> consumed{0};
+    std::atomic<bool> busy{false};
+  } consumer;
+  Mailbox<int> box(consumer);
+  // Some deadlines pass while a substitute works. With the others, a lost wake-up would hang the test.
+  std::thread reader([&] {
+    std::vector<int> values;
+    for (int round = 0;; ++round) {
+      const auto patience = round % 2 == 0 ? std::chrono::microseconds(20) : std::chrono::hours(1);
+      if (!box.take(values, std::chrono::steady_clock::now() + patience)) return;
+      consumer.consume(values);
+    }
+  });
+  std::vector<std::thread> writers;
+  for (int writer = 0; writer < kWriters; ++writer)
+    writers.emplace_back([&, writer] {
+      for (int i = 0; i < kEach; ++i) {
+        const int before = consumer.consumed;
+        EXPECT_TRUE(i % 5 == 1 ? box.post(writer * kEach + i) : box.post_or_handle(writer * kEach + i));
+        while (consumer.consumed == before) std::this_thread::sleep_for(std::chrono::microseconds(1));
+      }
+    });
+  for (std::thread& writer : writers) writer.join();
+  while (consumer.consumed < kWriters * kEach) std::this_thread::yield();
+  box.close();
+  reader.join();
+  EXPECT_GT(consumer.substituted, 0);
 }
 
 }  // namespace

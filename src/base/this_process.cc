@@ -1,29 +1,17 @@
 #include "base/this_process.h"
 
 #include <pthread.h>
-#include <sched.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <fstream>
 #include <iterator>
-#include <limits>
 #include <sstream>
 #include <vector>
 
 namespace rq {
 namespace {
-
-constexpr double kNone = std::numeric_limits<double>::infinity();
-
-double of_folder(const std::string& folder) {
-  double quota = 0, period = 0;
-  if (std::ifstream(folder + "/cpu.max") >> quota >> period) return quota / period;  // "max 100000": no number
-  if (std::ifstream(folder + "/cpu.cfs_quota_us") >> quota && std::ifstream(folder + "/cpu.cfs_period_us") >> period)
-    return quota > 0 ? quota / period : kNone;
-  return kNone;
-}
 
 // Version 2 throttles a group above memory.high and kills it above memory.max; both files hold "max" for no limit.
 // Version 1 reports in memory.stat the limit that results from all groups above, even those a container cannot see.
@@ -76,12 +64,6 @@ std::uint64_t stack_bytes() {  // of a new thread
 
 }  // namespace
 
-double processor_quota(const std::string& groups, const std::string& mounted) {
-  double least = kNone;
-  for (const std::string& folder : folders_of("cpu", groups, mounted)) least = std::min(least, of_folder(folder));
-  return least;
-}
-
 std::uint64_t memory_quota(const std::string& groups, const std::string& mounted) {
   std::uint64_t least = UINT64_MAX;
   for (const std::string& folder : folders_of("memory", groups, mounted))
@@ -105,13 +87,6 @@ MemoryLimit memory_limit(unsigned threads) {
   lower_to(RLIMIT_DATA, stacks, "RLIMIT_DATA minus thread stacks");
   lower_to(RLIMIT_AS, stacks + kArenaBytes + memory_in_use().address_space, "RLIMIT_AS minus thread stacks and code");
   return least;
-}
-
-double processors() {
-  const std::string groups = own_groups();
-  cpu_set_t set;
-  const int count = sched_getaffinity(0, sizeof set, &set) == 0 ? CPU_COUNT(&set) : CPU_SETSIZE;  // more than fit
-  return std::min<double>(count, processor_quota(groups, "/sys/fs/cgroup"));
 }
 
 Memory memory_in_use() {

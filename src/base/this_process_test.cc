@@ -2,7 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <cmath>
 #include <filesystem>
 #include <fstream>
 
@@ -16,39 +15,20 @@ class ThisProcessTest : public testing::Test {
     std::filesystem::create_directories(file.parent_path());
     std::ofstream(file) << text;
   }
-  double quota(const std::string& groups) const { return processor_quota(groups, top_); }
   void TearDown() override { std::filesystem::remove_all(top_); }
 
   const std::string top_ = testing::TempDir() + "this_process_test";
 };
 
-TEST_F(ThisProcessTest, TheNarrowestGroupCounts) {
-  write("a/b/cpu.max", "max 100000\n");
-  write("a/cpu.max", "150000 100000\n");
-  EXPECT_DOUBLE_EQ(quota("0::/a/b\n"), 1.5);
-  write("a/b/cpu.max", "50000 100000\n");
-  EXPECT_DOUBLE_EQ(quota("0::/a/b\n"), 0.5);
-}
-
 TEST_F(ThisProcessTest, AContainerFindsItsOwnAtTheTop) {
-  write("cpu.max", "200000 100000\n");
-  EXPECT_DOUBLE_EQ(quota("0::/\n"), 2);
-  EXPECT_DOUBLE_EQ(quota("0::/../../elsewhere\n"), 2);
-}
-
-TEST_F(ThisProcessTest, Version1) {
-  write("cpu/docker/1/cpu.cfs_quota_us", "25000\n");
-  write("cpu/docker/1/cpu.cfs_period_us", "100000\n");
-  write("cpu/cpu.cfs_quota_us", "-1\n");
-  write("cpu/cpu.cfs_period_us", "100000\n");
-  EXPECT_DOUBLE_EQ(quota("5:memory:/docker/1\n4:cpu,cpuacct:/docker/1\n"), 0.25);
-  EXPECT_TRUE(std::isinf(quota("5:memory:/docker/1\n4:cpu,cpuacct:/\n")));
+  write("memory.max", "2048\n");
+  EXPECT_EQ(memory_quota("0::/\n", top_), 2048U);
+  EXPECT_EQ(memory_quota("0::/../../elsewhere\n", top_), 2048U);
 }
 
 TEST_F(ThisProcessTest, NothingToReadIsNoQuota) {
-  EXPECT_TRUE(std::isinf(quota("")));
-  EXPECT_TRUE(std::isinf(quota("nonsense\n::\n0::/a\n0::a\n")));
-  EXPECT_GT(processors(), 0);
+  EXPECT_EQ(memory_quota("", top_), UINT64_MAX);
+  EXPECT_EQ(memory_quota("nonsense\n::\n0::/a\n0::a\n", top_), UINT64_MAX);
 }
 
 TEST_F(ThisProcessTest, TheLowestMemoryLimitOfVersion2Counts) {

@@ -54,7 +54,10 @@ void NetThread::wake_later(Sleeper& sleeper) {
   const SteadyTime now = std::chrono::steady_clock::now();
   if (sleeper_ == &sleeper) return now < wake_by_ ? void() : wake();
   wake();
-  net::post(context, [this] { wake(); });
+  net::post(context, [this] {
+    serve(nullptr);
+    if (Sleeper* const waiting = std::exchange(sleeper_, nullptr)) waiting->wake_or_substitute();
+  });
   sleeper_ = &sleeper;
   wake_by_ = now + kWakeWithin;
 }

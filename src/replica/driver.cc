@@ -26,6 +26,8 @@ constexpr std::chrono::nanoseconds kCommitPatience = std::chrono::seconds(30);
 // When the leader is known to be dead the voters stand for election this far apart: at once they would split the votes.
 constexpr auto kRankDelay = std::chrono::milliseconds(50);
 
+constexpr std::size_t kRoutineBytes = 256u << 10;
+
 bool campaigns(raft::Role role) { return role == raft::Role::Candidate || role == raft::Role::PreCandidate; }
 
 }  // namespace
@@ -71,6 +73,8 @@ Result<> Driver::start(DriverStart start) {
   conf_index_ = start.log.membership.index;
   log_first_ = start.log.first;
   bootstrapped_ = start.log.snapshot.index.value != 0;
+  handed_over_ = start.handed_over;
+  note_conf_entries(start.entries);
   raft::StartState state{
       .hard_state = start.log.hard_state,
       .conf_state = conf_,
@@ -181,7 +185,7 @@ void Driver::propose_group() {
   if (!index && index.error().code == Errc::Busy && !uncommitted_.empty()) return;  // tried again when some commit
   Uncommitted entry{.index = index ? *index : Index{}, .term = engine_->term(), .bytes = bytes, .proposed = now};
   if (index) {
-    pace_.formed(*index, count, now);
+    pace_.formed(*index, count);
     stats_.groups.add();
     stats_.proposals.add(static_cast<std::int64_t>(count));
     stats_.group_bytes.add(static_cast<std::int64_t>(bytes));
@@ -281,6 +285,32 @@ void Driver::read_index(ReadDone done, SteadyTime deadline) {
   reads_.add(std::move(done), deadline);
 }
 
+// ---- what is quick
+
+bool Driver::is_routine(SteadyTime now) const {
+  return started_ && !broken_ && now < next_tick_ && engine_->leader() && queued_bytes_ <= kRoutineBytes &&
+         newest_conf_entry_ <= handed_over_ && conf_waits_.empty() && !conf_.joint() && !restoring_ && !transfer_;
+}
+
+bool Driver::is_routine(const raft::Message& message) const {
+  using enum raft::MessageType;
+  std::size_t bytes = 0;
+  for (const raft::Entry& entry : message.entries) {
+    if (entry.type != raft::EntryType::Normal) return false;
+    bytes += entry.payload->size();
+  }
+  const raft::MessageType type = message.type;
+  return (type == Append || type == AppendResponse || type == Heartbeat || type == HeartbeatResponse) &&
+         !message.reject && message.term == last_term_ && bytes <= kRoutineBytes;
+}
+
+bool Driver::is_routine(const Proposal& proposal) { return proposal.bytes.size() <= kRoutineBytes; }
+
+void Driver::note_conf_entries(const std::vector<raft::Entry>& entries) {
+  for (const raft::Entry& entry : entries)
+    if (entry.type == raft::EntryType::ConfChange) newest_conf_entry_ = std::max(newest_conf_entry_, entry.index);
+}
+
 // ---- carrying out Readys
 
 void Driver::check(const Result<>& result) {
@@ -302,14 +332,17 @@ void Driver::carry_out() {
 void Driver::send(std::vector<raft::Message>&& messages) {
   if (messages.empty()) return;
   const std::vector<RaftId> delivered = feeding_.pass(messages, now_);
+  if (last_role_ == raft::Role::Leader && !conf_.joint()) deferral_.filter(messages, conf_.voters.size() / 2, now_);
   if (!messages.empty()) outputs_.send(std::move(messages));
   for (const RaftId peer : delivered) engine_->report_snapshot(peer, true);
 }
 
 void Driver::carry_out(raft::Ready&& ready) {
+  if (!ready.reads.empty()) deferral_.read_confirmed();
   // What is sent first costs nothing: the leader's own sync and its followers' run side by side.
   send(std::move(ready.messages));
   last_ready_ = ready.number;
+  note_conf_entries(ready.entries);
   holds_->set_leader_term(leads() ? engine_->term() : Term{});
   if (ready.snapshot) holds_->log_replaced(ready.snapshot->index);
   if (const Result<> noted = holds_->appended(ready.entries); !noted) return check(noted);
@@ -368,7 +401,8 @@ void Driver::note_persisted(std::uint64_t ready_number) {
 
 void Driver::hand_over(std::vector<raft::Entry>&& committed) {
   if (committed.empty()) return;
-  holds_->committed(committed.back().index);
+  handed_over_ = committed.back().index;
+  holds_->committed(handed_over_);
   std::vector<ApplyItem> items;
   items.reserve(committed.size());
   for (raft::Entry& entry : committed) {
@@ -587,6 +621,8 @@ void Driver::restored(Index index) { check(engine_->snapshot_installed(index)); 
 void Driver::note_contact(const raft::Message& message, SteadyTime now) {
   if (leads()) contacts_[message.from] = now;
   if (leads() && message.type == raft::MessageType::AppendResponse && !message.reject) wrote_[message.from] = now;
+  if (message.type == raft::MessageType::HeartbeatResponse && conf_.is_voter(message.from))
+    deferral_.responded(message.from);
   if (message.from == engine_->leader()) last_leader_contact_ = now;
 }
 
@@ -650,7 +686,8 @@ void Driver::probe_after_start(SteadyTime now) {
   if (probes_left_ == 0) return;
   if (--probes_left_ == 0) return campaigns(last_role_) ? note_election() : void();
   // An election has begun. If its votes are split, the voters try again one after the other.
-  if (std::exchange(probed_term_, engine_->term()) != engine_->term()) probe_at_ = now + 2 * (kRankDelay + rank_delay({}));
+  if (std::exchange(probed_term_, engine_->term()) != engine_->term())
+    probe_at_ = now + 2 * (kRankDelay + rank_delay({}));
   if (now >= probe_at_) check(engine_->campaign());
 }
 
@@ -673,6 +710,7 @@ void Driver::on_role() {
   last_role_ = status.role;
   last_leader_ = status.leader;
   last_term_ = status.term;
+  if (won || lost) deferral_ = {};
   if (won) {
     led_since_ = now_;
     contacts_.clear();
@@ -814,7 +852,8 @@ void Driver::run(SteadyTime now) {
   propose_groups();
   reads_.issue(*engine_, leads(), now);
   carry_out();
-  if (broken_) stand_still(now);
+  if (broken_) return stand_still(now);
+  if (std::vector<raft::Message> due = deferral_.take_due(now); !due.empty()) outputs_.send(std::move(due));
 }
 
 // Others may elect another leader, and we would not hear of it: so we lead no more in anybody's eyes, ours included.
@@ -823,6 +862,7 @@ void Driver::stand_still(SteadyTime now) {
   next_tick_ = now + timing_.tick;
   campaign_at_.reset();
   held_until_.reset();
+  deferral_ = {};
   fail_all(*broken_);
   const bool alone = conf_.voters == std::vector{self_} && conf_.voters_outgoing.empty();
   if (alone || std::exchange(stood_down_, true)) return;
@@ -844,7 +884,8 @@ raft::Status Driver::status() const {
 }
 
 SteadyTime Driver::next_deadline() const {
-  return std::min({next_tick_, campaign_at_.value_or(SteadyTime::max()), held_until_.value_or(SteadyTime::max())});
+  return std::min({next_tick_, campaign_at_.value_or(SteadyTime::max()), held_until_.value_or(SteadyTime::max()),
+                   deferral_.next_deadline()});
 }
 
 void Driver::log_failed(const Error& error) {

@@ -24,6 +24,7 @@
 #include "base/types.h"
 #include "raft/engine.h"
 #include "raft/state_machine.h"
+#include "replica/deferral.h"
 #include "replica/feeding.h"
 #include "replica/membership.h"
 #include "replica/outputs.h"
@@ -129,6 +130,12 @@ class Driver {
   // 0: to the best follower. Done when another one is known to lead.
   void transfer(RaftId to, SteadyTime deadline, ConfDone done);
 
+  // Whether proposals, reads, persisted() and run(now) are certain to be quick: no tick is due, no membership changes,
+  // which would wait for the disk, and nothing large waits. The same for a message or proposal.
+  bool is_routine(SteadyTime now) const;
+  bool is_routine(const raft::Message& message) const;
+  static bool is_routine(const Proposal& proposal);
+
   // The state machine stands at `index`, and has answered all up to there. To be said before run().
   void applied(Index index) { pace_.applied(index, clock_.now()); }
   // Runs the clock and everything that waits; call after any batch of inputs and at next_deadline().
@@ -151,7 +158,6 @@ class Driver {
   // Leader: when each peer was heard last; those that were never heard are not in it.
   const std::unordered_map<RaftId, SteadyTime>& contacts() const { return contacts_; }
   SteadyTime led_since() const { return led_since_; }
-  bool lone_writer(SteadyTime now) const { return pace_.lone_writer(now); }
 
   // Errc::Internal says which invariant of driver.cc or feeding.cc doesn't hold. For tests and simulation, between any
   // two calls; takes time in proportion to what waits.
@@ -194,6 +200,7 @@ class Driver {
   void on_snapshot(raft::SnapshotDescriptor&& descriptor, PersistItem& item);
   void on_role();
   void log_role(const raft::Status& status) const;
+  void note_conf_entries(const std::vector<raft::Entry>& entries);
   void note_election();
   void probe_after_start(SteadyTime now);
   std::chrono::nanoseconds rank_delay(RaftId without) const;
@@ -262,6 +269,8 @@ class Driver {
   SteadyTime led_since_;
   std::optional<SteadyTime> last_leader_contact_;
   std::optional<SteadyTime> campaign_at_;
+  Deferral deferral_;
+  Index newest_conf_entry_, handed_over_;
   int probes_left_ = 0;  // ticks after the start at which it asks for pre-votes
   Term probed_term_;
   SteadyTime probe_at_;

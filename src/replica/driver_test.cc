@@ -382,6 +382,25 @@ TEST_F(DriverTest, AMembershipIsDurableBeforeItIsActedOn) {
   EXPECT_EQ(outputs.persisted_now.size(), 1u);
 }
 
+// The commit of a membership change waits for the wal thread, which could be the substitute.
+TEST_F(DriverTest, NothingIsRoutineAroundAMembershipChangeOrATick) {
+  start();
+  EXPECT_FALSE(driver.is_routine(clock.now()));
+  become(raft::Role::Follower, 2, 2);
+  EXPECT_TRUE(driver.is_routine(clock.now()));
+  EXPECT_FALSE(driver.is_routine(clock.now() + timing.tick));
+  raft::Entry entry{.index = Index{2}, .term = Term{2}, .payload = std::make_shared<const std::string>()};
+  raft::Message append{.type = raft::MessageType::Append, .term = Term{2}, .entries = {entry}};
+  EXPECT_TRUE(driver.is_routine(append));
+  append.entries[0].type = raft::EntryType::ConfChange;
+  EXPECT_FALSE(driver.is_routine(append));
+  engine->say({.entries = append.entries});
+  run();
+  EXPECT_FALSE(driver.is_routine(clock.now()));
+  commit(entry);  // another leader's has replaced it
+  EXPECT_TRUE(driver.is_routine(clock.now()));
+}
+
 TEST_F(DriverTest, ASecretIsProposedOnlyToTheMembershipThatConfirmedSupport) {
   lead();
   driver.set_secret({.peer_key = 8}, Index{0}, clock.now() + 1h, note_conf());

@@ -16,8 +16,7 @@ void Pace::arrived() {
   if (returning_ > 0) --returning_;
 }
 
-void Pace::formed(Index group, std::size_t writes, SteadyTime now) {
-  lone_writer_ = writes == 1 && unanswered_ == 0 && now - answered_ < kReturn;
+void Pace::formed(Index group, std::size_t writes) {
   under_way_.push_back({group, writes});
   unanswered_ += writes;
   held_since_.reset();
@@ -41,7 +40,5 @@ std::optional<SteadyTime> Pace::hold_back(std::size_t waiting, SteadyTime now) {
   held_since_.reset();
   return std::nullopt;
 }
-
-bool Pace::lone_writer(SteadyTime now) const { return lone_writer_ && (unanswered_ > 0 || now - answered_ < kReturn); }
 
 }  // namespace rq::replica

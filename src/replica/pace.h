@@ -18,15 +18,13 @@ namespace rq::replica {
 class Pace {
  public:
   void arrived();  // one more write waits
-  void formed(Index group, std::size_t writes, SteadyTime now);
+  void formed(Index group, std::size_t writes);
   void applied(Index index, SteadyTime now);  // all up to this one were answered
   void forget();                              // leadership ended: what is under way is answered by others
 
   // To be asked whenever a group of `waiting` writes could begin. nullopt: it should; else when to ask again, at the
   // latest.
   std::optional<SteadyTime> hold_back(std::size_t waiting, SteadyTime now);
-  // One client writes, and so soon after each answer that its next write is about to come.
-  bool lone_writer(SteadyTime now) const;
 
  private:
   struct Group {
@@ -38,7 +36,6 @@ class Pace {
   std::size_t returning_ = 0;   // were answered, and haven't written again
   SteadyTime answered_;         // when the last of them was
   std::optional<SteadyTime> held_since_;
-  bool lone_writer_ = false;  // as the newest group shows
 };
 
 }  // namespace rq::replica

@@ -13,7 +13,7 @@ constexpr SteadyTime kNow{1h};
 Pace answered(std::size_t writes) {
   Pace pace;
   for (std::size_t i = 0; i < writes; ++i) pace.arrived();
-  pace.formed(Index{7}, writes, kNow);
+  pace.formed(Index{7}, writes);
   pace.applied(Index{7}, kNow);
   return pace;
 }
@@ -23,23 +23,9 @@ TEST(Pace, ALoneClientIsNeverHeldBack) {
   for (std::uint64_t index = 1; index < 100; ++index) {
     pace.arrived();
     ASSERT_FALSE(pace.hold_back(1, kNow)) << index;
-    pace.formed(Index{index}, 1, kNow);
+    pace.formed(Index{index}, 1);
     pace.applied(Index{index}, kNow);
   }
-}
-
-TEST(Pace, KnowsAClientThatWritesOneWriteAfterTheOther) {
-  Pace pace = answered(1);
-  EXPECT_FALSE(pace.lone_writer(kNow));
-  pace.formed(Index{8}, 1, kNow + 100us);
-  EXPECT_TRUE(pace.lone_writer(kNow + 1s));  // however long that write takes
-  pace.applied(Index{8}, kNow + 1s);
-  EXPECT_TRUE(pace.lone_writer(kNow + 1s + 100us));
-  EXPECT_FALSE(pace.lone_writer(kNow + 1s + 1ms)) << "it has stopped";
-  pace.formed(Index{9}, 1, kNow + 1s + 1ms);
-  EXPECT_FALSE(pace.lone_writer(kNow + 1s + 1ms)) << "it takes its time";
-  pace.formed(Index{10}, 1, kNow + 1s + 1ms);
-  EXPECT_FALSE(pace.lone_writer(kNow + 1s + 1ms)) << "there are two";
 }
 
 TEST(Pace, WhoeverWasAnsweredIsWaitedForUntilHeIsBack) {
@@ -64,29 +50,29 @@ TEST(Pace, WhoeverStaysAwayIsSoonForgotten) {
 // A majority that takes long, or a long statement: what is here goes into the log meanwhile.
 TEST(Pace, WritesUnderWayAreNotWaitedForForLong) {
   Pace pace;
-  pace.formed(Index{7}, 50, kNow);
+  pace.formed(Index{7}, 50);
   SteadyTime now = kNow;
   while (const std::optional<SteadyTime> again = pace.hold_back(10, now)) {
     ASSERT_GT(*again, now);
     now = *again;
   }
   EXPECT_EQ(now, kNow + 2ms);
-  pace.formed(Index{8}, 10, kNow);
+  pace.formed(Index{8}, 10);
   EXPECT_TRUE(pace.hold_back(1, now));
 }
 
 TEST(Pace, FewAreNotWorthWaitingFor) {
   Pace pace;
-  pace.formed(Index{7}, 10, kNow);
+  pace.formed(Index{7}, 10);
   EXPECT_TRUE(pace.hold_back(39, kNow));
   EXPECT_FALSE(pace.hold_back(40, kNow));
-  pace.formed(Index{8}, 1000, kNow);
+  pace.formed(Index{8}, 1000);
   EXPECT_FALSE(pace.hold_back(256, kNow));
 }
 
 TEST(Pace, WhoLeadsNoMoreWaitsForNobody) {
   Pace pace;
-  pace.formed(Index{7}, 10, kNow);
+  pace.formed(Index{7}, 10);
   pace.forget();
   EXPECT_FALSE(pace.hold_back(1, kNow));
 }

@@ -12,7 +12,6 @@
 #include "base/contain.h"
 #include "base/log.h"
 #include "base/memory_budget.h"
-#include "base/this_process.h"
 #include "base/thread_name.h"
 #include "replica/group.h"
 #include "replica/holds.h"
@@ -25,9 +24,7 @@ namespace {
 constexpr std::size_t kReadChunkBytes = 1u << 20;
 constexpr std::size_t kNoteBytesMax = 16u << 20;
 constexpr auto kRetryPause = std::chrono::milliseconds(200);
-constexpr auto kAwake = std::chrono::microseconds(30);         // about what a sleep and its end cost
-constexpr auto kAwakeForOne = std::chrono::microseconds(200);  // longer than most disks take for a sync
-constexpr auto kViewAge = std::chrono::milliseconds(200);      // older views of indexes and peers are renewed
+constexpr auto kViewAge = std::chrono::milliseconds(200);  // older views of indexes and peers are renewed
 
 template <class... Ts>
 struct Overloaded : Ts... {
@@ -53,6 +50,7 @@ class Replica::Shell final : public Outputs {
       RQ_CHECK(replica_.append(item));
       return replica_.log_->sync();
     }
+    RQ_ASSERT(!replica_.raft_substitute_.active());  // it may be the wal thread
     std::promise<Result<>> promise;
     auto future = promise.get_future();
     if (!replica_.wal_inbox_.post({std::move(item), [&](Result<> result) { promise.set_value(std::move(result)); }}))
@@ -139,7 +137,7 @@ class Replica::Shell final : public Outputs {
 };
 
 Replica::Replica(const Options& options, Clock& clock, Rng& rng, raft::StateMachine& machine, Events& events)
-    : options_(options), may_stay_awake_(processors() >= 2), clock_(clock), machine_(machine), events_(events),
+    : options_(options), clock_(clock), machine_(machine), events_(events),
       shell_(std::make_unique<Shell>(*this)) {
   raft::Options engine_options{.id = options.self,
                                .election_ticks = options.timing.election_ticks,
@@ -265,20 +263,50 @@ void Replica::run_raft() {
   std::vector<RaftInput> inputs;
   driver_->run(clock_.now());
   publish();
-  while (raft_inbox_.take(inputs, driver_->next_deadline())) {
-    driver_->applied(applied());
-    for (RaftInput& input : inputs) handle(input);
-    driver_->run(clock_.now());
-    publish();
-    if (anybody_waits_.load(std::memory_order_relaxed)) release_waits(false);
-    stay_awake(raft_inbox_);
-  }
+  for (raft_wakes_at_ = driver_->next_deadline(); raft_inbox_.take(inputs, raft_wakes_at_);
+       raft_wakes_at_ = driver_->next_deadline())
+    drive(inputs, std::nullopt);
   driver_->fail_all({Errc::Closed, "node is stopping"});
+}
+
+// `now`: of a substitute, which must not reach the next tick.
+void Replica::drive(std::vector<RaftInput>& inputs, std::optional<SteadyTime> now) {
+  driver_->applied(applied());
+  for (RaftInput& input : inputs) handle(input);
+  driver_->run(now ? *now : clock_.now());
+  publish();
+  if (anybody_waits_.load(std::memory_order_relaxed)) release_waits(false);
+}
+
+bool Replica::RaftSubstitute::accepts(const std::vector<RaftInput>& inputs) {
+  const Driver& driver = *replica_.driver_;
+  const auto routine = [&driver](const auto& one) { return driver.is_routine(one); };
+  const Overloaded accepted{
+      [&](const Proposal& proposal) { return routine(proposal); },
+      [&](const std::vector<Proposal>& proposals) { return std::ranges::all_of(proposals, routine); },
+      [&](const std::vector<raft::Message>& messages) { return std::ranges::all_of(messages, routine); },
+      [](const Persisted&) { return true; },
+      [](const Read&) { return true; },
+      [](const auto&) { return false; },
+  };
+  now_ = replica_.clock_.now();
+  return driver.is_routine(now_) &&
+         std::ranges::all_of(inputs, [&](const RaftInput& input) { return std::visit(accepted, input); });
+}
+
+bool Replica::RaftSubstitute::handle(std::vector<RaftInput>& inputs) noexcept {
+  active_ = true;
+  run_or_crash("raft", [&] { replica_.drive(inputs, now_); });
+  active_ = false;
+  return replica_.driver_->next_deadline() < replica_.raft_wakes_at_;
 }
 
 void Replica::handle(RaftInput& input) {
   std::visit(Overloaded{
                  [&](Proposal& proposal) { driver_->propose(std::move(proposal)); },
+                 [&](std::vector<Proposal>& proposals) {
+                   for (Proposal& proposal : proposals) driver_->propose(std::move(proposal));
+                 },
                  [&](std::vector<raft::Message>& messages) { driver_->step(std::move(messages)); },
                  [&](Persisted& done) { driver_->persisted(done.engine, done.ready); },
                  [&](Read& read) { driver_->read_index(std::move(read.done), read.deadline); },
@@ -291,13 +319,6 @@ void Replica::handle(RaftInput& input) {
              input);
 }
 
-// The three threads of a write take turns, and whoever sleeps begins late. Where one client writes, one write after the
-// other, that is much of its wait. With less than two processors the time would be missing elsewhere.
-template <class T>
-void Replica::stay_awake(const Mailbox<T>& inbox) const {
-  if (may_stay_awake_) inbox.stay_awake(lone_writer_.load(std::memory_order_relaxed) ? kAwakeForOne : kAwake);
-}
-
 void Replica::publish() {
   const raft::RaftEngine& engine = driver_->engine();
   commit_.store(engine.commit().value, std::memory_order_release);
@@ -308,7 +329,6 @@ void Replica::publish() {
       applied_.load(std::memory_order_acquire) >= own_term_start_.load(std::memory_order_relaxed))
     serves_weak_.store(true, std::memory_order_release);
   const SteadyTime now = clock_.now();
-  lone_writer_.store(driver_->lone_writer(now), std::memory_order_relaxed);
   raft_passed_.store(now.time_since_epoch().count(), std::memory_order_release);
   if (!view_stale_ && !driver_->broken() && now - viewed_at_ < kViewAge) return;
   view_stale_ = false;
@@ -375,19 +395,16 @@ void Replica::propose(Proposal&& proposal) {
 }
 
 void Replica::propose(std::vector<Proposal>&& proposals) {
-  const auto shared = std::make_shared<std::vector<Proposal>>(std::move(proposals));
-  const auto propose_all = [shared](Driver& driver) {
-    for (Proposal& proposal : *shared) driver.propose(std::move(proposal));
-  };
+  RaftInput input(std::move(proposals));
   const std::optional<Error> stopped = apply_stopped_.load(std::memory_order_acquire) ? apply_error() : std::nullopt;
-  if (!stopped && raft_inbox_.post(Work(propose_all))) return;
-  for (const Proposal& proposal : *shared)
+  if (!stopped && raft_inbox_.post_or_handle(std::move(input))) return;
+  for (const Proposal& proposal : std::get<std::vector<Proposal>>(input))
     if (proposal.waiter) proposal.waiter->failed(stopped.value_or(Error{Errc::NotOpen, {}}));
 }
 
 void Replica::read_index(ReadDone done, SteadyTime deadline) {
   RaftInput input(Read{std::move(done), deadline});
-  if (!raft_inbox_.post(std::move(input))) std::get<Read>(input).done(fail(Errc::NotOpen));
+  if (!raft_inbox_.post_soon(std::move(input))) std::get<Read>(input).done(fail(Errc::NotOpen));
 }
 
 void Replica::wait_applied(Index index, SteadyTime deadline, ReadDone done) {
@@ -405,7 +422,9 @@ void Replica::wait_applied(Index index, SteadyTime deadline, ReadDone done) {
   if (applied_.load() >= index.value) release_waits(false);  // it was applied meanwhile
 }
 
-void Replica::step(std::vector<raft::Message>&& messages) { raft_inbox_.post(RaftInput(std::move(messages))); }
+void Replica::step(std::vector<raft::Message>&& messages) {
+  raft_inbox_.post_or_handle(RaftInput(std::move(messages)));
+}
 void Replica::peer_dead(RaftId peer) {
   raft_inbox_.post(Work([peer](Driver& driver) { driver.peer_dead(peer); }));
 }
@@ -483,7 +502,6 @@ void Replica::run_wal() {
   while (wal_inbox_.take(inputs)) {
     if (!write_out(inputs)) break;
     inputs.clear();  // an entry may be large
-    stay_awake(wal_inbox_);
   }
   // Broken or closed: whoever still waits is told.
   while (wal_inbox_.take(inputs))
@@ -567,7 +585,7 @@ bool Replica::write_out(std::vector<WalInput>& inputs) {
     raft_inbox_.post(RaftInput(WalFailed{result.error()}));
     return false;
   }
-  if (newest.ready != 0) raft_inbox_.post(RaftInput(newest));
+  if (newest.ready != 0) raft_inbox_.post_or_handle(RaftInput(newest));
   return true;
 }
 
@@ -616,7 +634,6 @@ void Replica::run_apply() {
       continue;
     }
     if (apply_inbox_.size() == 0) machine_.idle();
-    stay_awake(apply_inbox_);
   }
   release_waits(true);
 }

@@ -5,6 +5,9 @@
 //   fetch  reads old entries from the log for peers that lag
 //   apply  owns the state machine: applies committed entries in order
 //
+// While `raft` sleeps, a thread that brings it routine work (Driver::is_routine) runs the Driver in its place
+// (base/mailbox.h). "The raft thread" includes such a substitute, so call step() and propose(vector) without any lock.
+//
 // It knows nothing of SQL: the state machine does. examples/kv runs on it too.
 //
 // Threads: every public function may be called from any thread unless it says otherwise. Completions are called on the
@@ -211,8 +214,20 @@ class Replica {
     std::vector<raft::Entry> entries;
   };
   using Work = std::function<void(Driver&)>;
-  using RaftInput =
-      std::variant<Proposal, std::vector<raft::Message>, Persisted, Read, Work, Fetched, Restored, DiskFull, WalFailed>;
+  using RaftInput = std::variant<Proposal, std::vector<Proposal>, std::vector<raft::Message>, Persisted, Read, Work,
+                                 Fetched, Restored, DiskFull, WalFailed>;
+  class RaftSubstitute final : public Mailbox<RaftInput>::Substitute {
+   public:
+    explicit RaftSubstitute(Replica& replica) : replica_(replica) {}
+    bool accepts(const std::vector<RaftInput>& inputs) override;
+    bool handle(std::vector<RaftInput>& inputs) noexcept override;
+    bool active() const { return active_; }
+
+   private:
+    Replica& replica_;
+    SteadyTime now_;  // at which the inputs were accepted
+    bool active_ = false;
+  };
 
   struct WalInput {
     PersistItem item;
@@ -242,10 +257,9 @@ class Replica {
   void run_wal();
   void run_fetch();
   void run_apply();
+  void drive(std::vector<RaftInput>& inputs, std::optional<SteadyTime> now);
   void handle(RaftInput& input);
   void publish();
-  template <class T>
-  void stay_awake(const Mailbox<T>& inbox) const;
   bool write_out(std::vector<WalInput>& inputs);
   Result<> append(const PersistItem& item);
   Result<> write_urgent(std::vector<WalInput>& inputs, std::size_t next);
@@ -270,7 +284,6 @@ class Replica {
   void answer_behind(const Error& why, bool sound = false);
 
   const Options options_;
-  const bool may_stay_awake_;
   Clock& clock_;
   raft::StateMachine& machine_;
   Events& events_;
@@ -282,7 +295,9 @@ class Replica {
   std::unique_ptr<Driver> driver_;  // raft thread
   std::shared_ptr<Supervision> supervision_;  // apply thread
 
-  Mailbox<RaftInput> raft_inbox_;
+  RaftSubstitute raft_substitute_{*this};
+  SteadyTime raft_wakes_at_;  // raft thread
+  Mailbox<RaftInput> raft_inbox_{raft_substitute_};
   Mailbox<WalInput> wal_inbox_;
   Mailbox<raft::FetchRequest> fetch_inbox_;
   Mailbox<ApplyInput> apply_inbox_;
@@ -296,8 +311,7 @@ class Replica {
   std::atomic<bool> anybody_waits_{false};
   Index shown_to_;  // apply thread: the committed log was searched up to here for a word about a stuck entry
   std::atomic<std::size_t> apply_bytes_{0}, apply_pending_{0};
-  std::atomic<bool> stopping_{false}, leader_{false}, serves_weak_{false}, only_voter_{false}, apply_stopped_{false},
-      lone_writer_{false};
+  std::atomic<bool> stopping_{false}, leader_{false}, serves_weak_{false}, only_voter_{false}, apply_stopped_{false};
   std::atomic<SteadyTime::rep> raft_passed_{0};  // when the raft thread was seen last
   std::atomic<std::uint64_t> leader_id_{0}, applied_{0}, applied_term_{0}, commit_{0}, start_target_{0};
   std::atomic<SteadyTime::rep> leader_contact_{0};  // 0: never
