@@ -49,6 +49,15 @@ Result<Checkpointer::Progress> Checkpointer::run() {
   return Progress{static_cast<std::uint32_t>(frames), static_cast<std::uint32_t>(moved)};
 }
 
+// SQLite does this only after a pass during which nothing was committed. Under load that is the last one, which the
+// apply thread runs, and it would then wait for the pages of all.
+Result<> Checkpointer::sync_database() {
+  sqlite3_file* file = nullptr;
+  sqlite3_file_control(connection_->handle(), "main", SQLITE_FCNTL_FILE_POINTER, static_cast<void*>(&file));
+  const int rc = file->pMethods->xSync(file, SQLITE_SYNC_NORMAL);
+  return rc == SQLITE_OK ? Result<>() : fail(sql::errc_of(rc), sqlite3_errstr(rc));
+}
+
 Result<Checkpointer::Progress> Checkpointer::pass() {
   std::unique_lock lock(mutex_);
   changed_.wait(lock, [this] { return !wanted_ && !running_; });
@@ -100,6 +109,9 @@ void Checkpointer::loop() {
     running_ = true;
     lock.unlock();
     auto result = run();
+    if (result && result->moved != 0) {
+      if (const Result<> synced = sync_database(); !synced) result = fail(synced.error());
+    }
     lock.lock();
     running_ = false;
     result_ = std::move(result);

@@ -45,6 +45,7 @@ class Checkpointer {
  private:
   Result<> connect();
   Result<Progress> run();
+  Result<> sync_database();
   void loop();
 
   const std::string path_;

@@ -272,6 +272,8 @@ Result<> SqlExecutor::apply(const raft::Group& group) {
                          WallTime(std::chrono::milliseconds(group.wall_ms)));
   }
   answer(group);
+  // The WAL was restarted: the result of an earlier pass, which may not have been taken yet, says nothing about it.
+  if (shim_->wal_bytes() < wal_bytes_at_pass_) wal_bytes_at_pass_ = 0;
   if (shim_->wal_bytes() > options_.wal_bytes_soft) checkpoint_if_due();
   return {};
 }

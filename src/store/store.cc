@@ -1,7 +1,6 @@
 #include "store/store.h"
 
 #include <engine.h>
-#include <google/protobuf/io/coded_stream.h>
 
 #include <algorithm>
 #include <thread>
@@ -18,6 +17,7 @@
 #include "sql/soundness.h"
 #include "sql/statement_facts.h"
 #include "store/disk_watch.h"
+#include "store/proposal_bytes.h"
 #include "store/quarantine.h"
 #include "store/recover.h"
 #include "transaction/transactions.h"
@@ -30,21 +30,6 @@ using Waits = sql::Statements::Waits;
 
 constexpr auto kWaitPiece = std::chrono::seconds(1);
 constexpr auto kRedactTime = std::chrono::milliseconds(500);
-// What has one of these needs an entry of its own.
-constexpr std::uint32_t kOnItsOwn = sql::kTransactionControl | sql::kVacuum | sql::kPragmaSetting;
-
-// pb::Proposal{request} without copying the request into one.
-std::string proposal_bytes(const pb::Request& request) {
-  using google::protobuf::io::CodedOutputStream;
-  const std::size_t size = request.ByteSizeLong();
-  std::string bytes;
-  bytes.resize(1 + CodedOutputStream::VarintSize64(size) + size);
-  auto* out = reinterpret_cast<std::uint8_t*>(bytes.data());
-  *out++ = 1 << 3 | 2;
-  out = CodedOutputStream::WriteVarint64ToArray(size, out);
-  request.SerializeWithCachedSizesToArray(out);
-  return bytes;
-}
 
 // For SqlJob::read_term. On a node that is not the leader: a term that it never leads.
 Term read_term_of(const replica::Replica& replica) {
@@ -208,7 +193,10 @@ executor::Options Store::executor_options() {
   options.capture = options_.capture;
   options.blameless = options_.blameless;
   options.cache_kib = 8 * 1024;
-  if (options_.keeper.wal_bytes != 0) options.wal_bytes_soft = options_.keeper.wal_bytes;
+  // The keeper checkpoints a WAL of that size at its interval. Under load each checkpoint stalls the writes for several
+  // syncs, so the executor lets a small WAL grow further.
+  const std::uint64_t wal_bytes = options_.keeper.wal_bytes != 0 ? options_.keeper.wal_bytes : options.wal_bytes_soft;
+  options.wal_bytes_soft = std::max(wal_bytes, std::min<std::uint64_t>(4 * wal_bytes, 16U << 20));
   options.wal_bytes_hard = std::max(options.wal_bytes_hard, 4 * options.wal_bytes_soft);
   options.readers = connections_.get();
   options.listener = listener_.get();
@@ -246,51 +234,6 @@ Result<std::unique_ptr<Store>> Store::open(const Options& options, io::Disk& dis
       [raw = store.get()](auto done) { raw->replica_->hold_state(std::move(done)); });
   metrics.counter("store", "num_restores_start_skipped").add(store->replica_->has_state() ? 1 : 0);
   return store;
-}
-
-void Store::open_transactions() {
-  const auto propose = [this](const pb::Request& request, SteadyTime begun,
-                              std::shared_ptr<executor::SqlWaiter> waiter) {
-    const bool alone = (sql::examine(request) & kOnItsOwn) != 0;
-    replica_->propose({.bytes = proposal_bytes(request), .alone = alone, .waiter = std::move(waiter), .begun = begun});
-  };
-  // Their only PRAGMAs are settings, which end with the unit, so they can share an entry.
-  const auto propose_batch = [this](std::vector<transaction::Committer::Unit> units) {
-    std::vector<replica::Proposal> proposals;
-    for (transaction::Committer::Unit& unit : units)
-      proposals.push_back(
-          {.bytes = proposal_bytes(unit.request), .waiter = std::move(unit.waiter), .begun = clock_.now()});
-    replica_->propose(std::move(proposals));
-  };
-  const auto ran = [this](const transaction::TransactionCall& call, const command::Outcome& outcome) {
-    const std::chrono::nanoseconds took = clock_.now() - call.begun;
-    count(call.request);
-    statements_.ran(call.request, call.progress, outcome, took);
-    slow_log_.took(call.request, call.progress, took, "transaction");
-  };
-  const auto checkpoint = [this] {
-    // The executor has given up waiting for inline reads by now, and one of them would prevent the WAL's restart.
-    (void)connections_->drain(std::chrono::milliseconds(20));
-    Result<> done = executor_->checkpoint();
-    connections_->admit();
-    return done;
-  };
-  transactions_ = std::make_unique<transaction::Transactions>(
-      options_.transactions,
-      transaction::Transactions::Surroundings{.replica = *replica_,
-                                 .pool = connections_->pool(),
-                                 .gate = gate_,
-                                 .statements = statements_,
-                                 .clock = clock_,
-                                 .encoders = options_.encoders,
-                                 .settings = [this] { return settings(); },
-                                 .refuses = [this] { return serves_nothing(); },
-                                 .refuses_writes = [this] { return integrity_->writes_refused(); },
-                                 .wal_bytes = [this] { return executor_->status().wal_bytes; },
-                                 .checkpoint = checkpoint,
-                                 .propose = propose,
-                                 .propose_batch = propose_batch,
-                                 .ran = ran});
 }
 
 // Files that contradict each other are no reason to stay away as long as their content can be had again.

@@ -1,0 +1,57 @@
+// Connects interactive transactions (transaction/transactions.h) to the store's log, readers and statistics.
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "store/proposal_bytes.h"
+#include "store/store.h"
+#include "transaction/transactions.h"
+
+namespace rq::store {
+
+void Store::open_transactions() {
+  const auto propose = [this](const pb::Request& request, SteadyTime begun,
+                              std::shared_ptr<executor::SqlWaiter> waiter) {
+    const bool alone = (sql::examine(request) & kOnItsOwn) != 0;
+    replica_->propose({.bytes = proposal_bytes(request), .alone = alone, .waiter = std::move(waiter), .begun = begun});
+  };
+  // Their only PRAGMAs are settings, which end with the unit, so they can share an entry.
+  const auto propose_batch = [this](std::vector<transaction::Committer::Unit> units) {
+    std::vector<replica::Proposal> proposals;
+    for (transaction::Committer::Unit& unit : units)
+      proposals.push_back(
+          {.bytes = proposal_bytes(unit.request), .waiter = std::move(unit.waiter), .begun = clock_.now()});
+    replica_->propose(std::move(proposals));
+  };
+  const auto ran = [this](const transaction::TransactionCall& call, const command::Outcome& outcome) {
+    const std::chrono::nanoseconds took = clock_.now() - call.begun;
+    count(call.request);
+    statements_.ran(call.request, call.progress, outcome, took);
+    slow_log_.took(call.request, call.progress, took, "transaction");
+  };
+  const auto checkpoint = [this] {
+    // The executor has given up waiting for inline reads by now, and one of them would prevent the WAL's restart.
+    (void)connections_->drain(std::chrono::milliseconds(20));
+    Result<> done = executor_->checkpoint();
+    connections_->admit();
+    return done;
+  };
+  transactions_ = std::make_unique<transaction::Transactions>(
+      options_.transactions,
+      transaction::Transactions::Surroundings{.replica = *replica_,
+                                 .pool = connections_->pool(),
+                                 .gate = gate_,
+                                 .statements = statements_,
+                                 .clock = clock_,
+                                 .encoders = options_.encoders,
+                                 .settings = [this] { return settings(); },
+                                 .refuses = [this] { return serves_nothing(); },
+                                 .refuses_writes = [this] { return integrity_->writes_refused(); },
+                                 .wal_bytes = [this] { return executor_->status().wal_bytes; },
+                                 .checkpoint = checkpoint,
+                                 .propose = propose,
+                                 .propose_batch = propose_batch,
+                                 .ran = ran});
+}
+
+}  // namespace rq::store
