@@ -234,7 +234,7 @@ void Node::sql(std::shared_ptr<session::SqlCall> call) {
   if (call->transaction.ticket.empty()) return dispatch(call, SteadyTime::max());
   Parts* const parts = parts_if_open();
   if (parts == nullptr) return fail_call(*call, {Errc::NotOpen, {}});
-  parts->transactions.run(std::move(call));
+  parts->transactions.run(std::move(call), net_poster_);
 }
 
 bool Node::supports_sessions() const {

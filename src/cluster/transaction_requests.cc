@@ -43,7 +43,8 @@ std::optional<Opens> opens_of(std::string_view word) {
 
 class TransactionRequests::Served final : public TransactionCall {
  public:
-  Served(Requester requester, bool knows_conflict) : requester_(std::move(requester)), knows_conflict_(knows_conflict) {}
+  Served(Requester requester, bool knows_conflict)
+      : requester_(std::move(requester)), knows_conflict_(knows_conflict) {}
 
   void finished(Result<command::Outcome>&& result) override {
     if (!result && result.error().code == Errc::TransactionConflict && !knows_conflict_)
@@ -108,8 +109,10 @@ void TransactionRequests::serve(pb::TransactionRequest& message, PeerDoor::Respo
 // One request of a client until it is answered: tried here or at the leader, as often as it takes.
 class TransactionRequests::Attempt : public std::enable_shared_from_this<Attempt> {
  public:
-  Attempt(TransactionRequests& all, std::shared_ptr<session::SqlCall> call, command::Ticket ticket, Opens opens)
-      : all_(all), call_(std::move(call)), ticket_(std::move(ticket)), opens_(opens), begun_(all.clock_.now()),
+  Attempt(TransactionRequests& all, std::shared_ptr<session::SqlCall> call, command::Ticket ticket, Opens opens,
+          const NetPoster& net_poster)
+      : all_(all), net_poster_(net_poster), call_(std::move(call)), ticket_(std::move(ticket)), opens_(opens),
+        begun_(all.clock_.now()),
         until_(begun_ + std::min<std::chrono::nanoseconds>(kParkMax, call_->routing.timeout)) {}
   ~Attempt() {
     if (call_) tell({.failure = Error{Errc::NotOpen, {}}});  // the node is being stopped
@@ -128,6 +131,7 @@ class TransactionRequests::Attempt : public std::enable_shared_from_this<Attempt
   void abandon();
 
   TransactionRequests& all_;
+  const NetPoster& net_poster_;
   std::shared_ptr<session::SqlCall> call_;  // null: answered
   const command::Ticket ticket_;
   const Opens opens_;
@@ -161,6 +165,11 @@ class TransactionRequests::Attempt::Here final : public TransactionCall {
     attempt_->done(std::move(reply), open, index);
   }
   bool canceled() const override { return client_->canceled(); }
+  bool on_net_thread(std::function<void()> work) override {
+    if (!attempt_->net_poster_) return false;
+    attempt_->net_poster_(client_->net_thread, std::move(work));
+    return true;
+  }
 
  private:
   const std::shared_ptr<Attempt> attempt_;
@@ -259,7 +268,7 @@ void TransactionRequests::Attempt::failed(const Error& error) {
                                       : Error{Errc::TransactionLost, std::string(kNobodyKnows)}});
 }
 
-void TransactionRequests::run(std::shared_ptr<session::SqlCall> call) {
+void TransactionRequests::run(std::shared_ptr<session::SqlCall> call, const NetPoster& net_poster) {
   if (!store_.does_transactions()) return call->done({.failure = Error{Errc::Unsupported, std::string(kNotYet)}});
   const std::string& text = call->transaction.ticket;
   const std::optional<Opens> opens = opens_of(text);
@@ -268,7 +277,7 @@ void TransactionRequests::run(std::shared_ptr<session::SqlCall> call) {
   std::optional<command::Ticket> ticket = opens ? command::Ticket::make(rng_, store_.replica().applied())
                                                 : command::Ticket::parse(text);
   if (!ticket) return call->done({.failure = Error{Errc::BadRequest, std::string(kNoTicket)}});
-  std::make_shared<Attempt>(*this, std::move(call), *std::move(ticket), opens.value_or(Opens::None))->run();
+  std::make_shared<Attempt>(*this, std::move(call), *std::move(ticket), opens.value_or(Opens::None), net_poster)->run();
 }
 
 }  // namespace rq::cluster

@@ -28,7 +28,9 @@ class TransactionRequests {
  public:
   TransactionRequests(const View& view, store::Store& store, transport::Transport& transport, PeerDoor& door,
                       ResultRelay& relay, const Clock& clock, Metrics& metrics, LeaderCall::TryLater try_later);
-  void run(std::shared_ptr<session::SqlCall> call);
+  // Runs work on the network thread of that number. May be null. Must outlive the request.
+  using NetPoster = std::function<void(unsigned, std::function<void()>)>;
+  void run(std::shared_ptr<session::SqlCall> call, const NetPoster& net_poster);
 
  private:
   class Attempt;

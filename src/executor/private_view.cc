@@ -20,6 +20,7 @@
 #include "executor/writer.h"
 #include "sql/heap_meter.h"
 #include "sql/short_reads.h"
+#include "sql/table_use.h"
 #include "sql/view_vfs.h"
 
 namespace rq::executor {
@@ -122,6 +123,7 @@ class SqlPrivateView final : public PrivateView {
   const ledger::Registers& settings() const override { return begun_with_; }
   std::size_t texts() const override { return past_.size(); }
   std::size_t text_bytes() const override { return text_bytes_; }
+  sql::TableUse uses_of(const pb::Request& request) override { return uses_->of(request); }
   sql::Connection& connection() override { return writer_->connection(); }
 
  private:
@@ -138,6 +140,7 @@ class SqlPrivateView final : public PrivateView {
   sql::ViewFile file_;
   Vfs vfs_;
   std::unique_ptr<Writer> writer_;
+  std::optional<sql::TableUses> uses_;  // of the writer's connection
   Fingerprint made_for_;
   std::uint64_t schema_ = 0;
   ledger::Registers begun_with_;
@@ -179,6 +182,7 @@ Result<> SqlPrivateView::begin(sql::Reader& reader, const Setting& setting) {
                                      vfs_, registers));
     RQ_TRY(schema_, hash_of_schema(*writer));
     writer_ = std::move(writer);
+    uses_.emplace(writer_->connection());
     writer_->guard().set_private_view();
     made_for_ = now;
   }

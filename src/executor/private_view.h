@@ -8,8 +8,8 @@
 // The order: begin(), run() for each statement, then the unit's way through the log or nothing, end(). Open it once and
 // begin() again and again: what costs is kept, and made anew by itself when schema, statistics or extensions changed.
 //
-// A concurrent transaction ends with take_transcript() instead. Another view then validate()s the transcripts of a batch
-// one after the other, on the current database.
+// A concurrent transaction ends with take_transcript() instead. Another view then validate()s the transcripts of a
+// batch one after the other, on the current database.
 //
 // Threads: one at a time uses it, together with the reader that it stands on; that one is nobody else's from begin() to
 // end(), and stays in its read transaction.
@@ -31,6 +31,7 @@
 #include "ledger/ledger.h"
 #include "sql/connection.h"
 #include "sql/reader.h"
+#include "sql/table_set.h"
 
 namespace rq::executor {
 
@@ -147,7 +148,9 @@ class PrivateView {
   // What is kept for unit() and repeat(), for limits: texts that were run, and about how many bytes they are.
   virtual std::size_t texts() const = 0;
   virtual std::size_t text_bytes() const = 0;
-  // Shows the schema as the transaction sees it, for sql::use_of(). Only between begin() and end().
+  // The tables that a request would use here. Only between begin() and end().
+  virtual sql::TableUse uses_of(const pb::Request& request) = 0;
+  // Shows the schema as the transaction sees it. Only between begin() and end().
   virtual sql::Connection& connection() = 0;
 };
 

@@ -377,6 +377,19 @@ class ShortStatements : public ::testing::Test {
   std::optional<OtherView> plain_, hurried_;
 };
 
+// A view that has touched the statistics is restored on a new connection.
+TEST_F(ShortStatements, TheTablesOfAStatementAreStillKnownAfterTheConnectionWasReplaced) {
+  RowWorkload workload(1);
+  plain_->begin();
+  hurried_->begin();
+  const pb::Request write = execute({"DELETE FROM big"});
+  EXPECT_EQ((*hurried_)->uses_of(write).written, sql::TableSet{"big"});
+  Went went = Went::Well;
+  EXPECT_TRUE(run_both(workload.text("EXPLAIN QUERY PLAN ANALYZE big", false), went));
+  EXPECT_FALSE(run_both(workload.text("DELETE FROM big", false), went));
+  EXPECT_EQ((*hurried_)->uses_of(write).written, sql::TableSet{"big"});
+}
+
 TEST_F(ShortStatements, OneThatExceedsALimitLeavesNoTrace) {
   RowWorkload workload(1);
   const std::vector<std::string> kinds = long_statements();

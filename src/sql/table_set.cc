@@ -16,9 +16,10 @@ void TableSet::add(std::string_view name) {
 }
 
 void TableSet::add(const TableSet& other) {
-  if (all_) return;
+  if (contains(other)) return;
   if (other.all_) return add_all();
   std::vector<std::string> both;
+  both.reserve(names_.size() + other.names_.size());
   std::ranges::set_union(names_, other.names_, std::back_inserter(both));
   names_ = std::move(both);
 }

@@ -165,8 +165,12 @@ TableUse find(Connection& connection, std::string_view sql, TableUses::Place pla
 
 // Touching the database lets SQLite notice that another connection has changed the schema.
 Result<> TableUses::follow_schema() {
-  RQ_TRY(Statement touch, connection_.prepare("SELECT 1 FROM sqlite_schema WHERE 0"));
-  if (const int code = touch.step(); code != SQLITE_DONE) return fail(connection_.error(code));
+  // Within a transaction that has done so, only this connection can change it.
+  if (known_.empty() || sqlite3_txn_state(connection_.handle(), "main") == SQLITE_TXN_NONE ||
+      rq_schema_stamp(connection_.handle()) != schema_) {
+    RQ_TRY(Statement touch, connection_.prepare("SELECT 1 FROM sqlite_schema WHERE 0"));
+    if (const int code = touch.step(); code != SQLITE_DONE) return fail(connection_.error(code));
+  }
   const std::uint64_t now = rq_schema_stamp(connection_.handle());
   const std::uint64_t settings = rq_cascade_settings(connection_.handle());
   if (now != schema_ || settings != settings_) known_.clear();
@@ -187,6 +191,7 @@ TableUse TableUses::of(std::string_view sql) {
 }
 
 TableUse TableUses::of(const pb::Request& request) {
+  if (request.statements_size() == 1) return of(request.statements(0).sql());
   TableUse use;
   for (const pb::Statement& statement : request.statements()) {
     use.add(of(statement.sql()));

@@ -62,7 +62,8 @@ TEST_F(TableUseTest, WhatItRemembersFollowsTheForeignKeySetting) {
 }
 
 TEST_F(TableUseTest, NoticesAnInsertThatMayReturnANewKey) {
-  for (const char* sql : {"INSERT INTO a(v) VALUES(1) RETURNING v", "SELECT 1; REPLACE INTO b SELECT * FROM a RETURNING *"})
+  for (const char* sql :
+       {"INSERT INTO a(v) VALUES(1) RETURNING v", "SELECT 1; REPLACE INTO b SELECT * FROM a RETURNING *"})
     EXPECT_TRUE(uses_->of(sql).returns_new_key) << sql;
   for (const char* sql : {"INSERT INTO a(v) VALUES(1)", "INSERT INTO log VALUES(1) RETURNING *",
                           "UPDATE a SET id = id + 1 RETURNING id", "EXPLAIN INSERT INTO a(v) VALUES(1)"})

@@ -27,8 +27,8 @@ Result<Committer::Snapshot> CommitterHost::open_snapshot() {
   RQ_TRY(sql::PinnedRead reader, node_.pool.pin_urgently());
   const auto owner = std::make_shared<BatchView>(node_.views, std::move(reader));
   const ledger::Registers settings = node_.settings();
-  RQ_CHECK(owner->view.begin(owner->reader.reader(), {.settings = settings, .counters = {}}));
-  return Committer::Snapshot{.view = {owner, &*owner->view},
+  RQ_CHECK(owner->view->begin(owner->reader.reader(), {.settings = settings, .counters = {}}));
+  return Committer::Snapshot{.view = {owner, owner->view.get()},
                              .term = term,
                              .chains_units = executor::apply_rules(settings) >= executor::kChainedUnits};
 }

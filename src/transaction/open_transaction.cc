@@ -156,7 +156,14 @@ bool OpenTransaction::wait(Step next, Ask&& ask) {
 void OpenTransaction::answered() {
   if (!meeting_.is_second()) return;
   here_ = false;
-  proceed();
+  const auto resume = [weak = weak_from_this()] {
+    const std::shared_ptr<OpenTransaction> self = weak.lock();
+    if (!self) return;
+    self->here_ = true;
+    self->go_on();
+  };
+  const std::shared_ptr<TransactionCall> call = call_;  // the request may end before on_net_thread() returns
+  if (!short_ || is_over() || !call->on_net_thread(resume)) proceed();
 }
 
 // The next step may take long.
@@ -265,7 +272,7 @@ bool OpenTransaction::become_concurrent(const sql::StatementFacts& pragma) {
 bool OpenTransaction::know_leadership() {
   step_ = &OpenTransaction::take_connection;
   asked_ = {};
-  if (ground_.replica.leads_alone()) return true;
+  if (ground_.replica.leads_alone() || (is_current() && ground_.replica.may_serve_weak())) return true;
   Leadership before = Leadership::Open;
   meeting_.arrange();
   {
@@ -279,7 +286,8 @@ bool OpenTransaction::know_leadership() {
 
 void OpenTransaction::ask_leadership() {
   ground_.replica.read_index(
-      [self = shared_from_this()](const Result<Index>& index) {
+      [self = shared_from_this(), asked = ground_.clock.now()](const Result<Index>& index) {
+        if (index) self->ground_.current_as_of = asked;  // it serves all transactions that were open by then
         {
           const std::lock_guard lock(self->mutex_);
           // An error that nobody waits for is old news: it is asked once more.
@@ -401,7 +409,7 @@ bool OpenTransaction::begin_view() {
   view_ = ground_.views.take();
   // All entries of earlier terms are in the view then, and those of this one have passed the gate.
   term_ = ground_.replica.applied_term();
-  const Result<> begun = kind_ == Opens::ReadOnly ? view_.begin(reader_->reader(), {ground_.settings(), begun_with_})
+  const Result<> begun = kind_ == Opens::ReadOnly ? view_->begin(reader_->reader(), {ground_.settings(), begun_with_})
                                                   : renew_view();
   if (!begun) return give_up(begun.error());
   return then(&OpenTransaction::find_uses);
@@ -415,7 +423,7 @@ Result<> OpenTransaction::renew_view() {
     RQ_TRY(sql::PinnedRead reader, ground_.pool.pin(reader_.get()));
     reader_ = std::make_shared<sql::PinnedRead>(std::move(reader));
   }
-  return view_.begin(reader_->reader(), {ground_.settings(), begun_with_});
+  return view_->begin(reader_->reader(), {ground_.settings(), begun_with_});
 }
 
 // ---- one statement
@@ -481,7 +489,7 @@ bool OpenTransaction::has_unused_old_view() const {
 // What doesn't compile in the view can't change anything there, whatever it may do elsewhere.
 sql::TableUse OpenTransaction::uses_of_statement() {
   if (sql::examine(statement_) == sql::kExplain) return {};
-  sql::TableUse use = view_.uses_of(statement_);
+  sql::TableUse use = view_->uses_of(statement_);
   if (!use.written.is_all()) return use;
   constexpr std::uint32_t kActs = sql::kPragmaSetting | sql::kPragmaData | sql::kVacuum | sql::kAttach;
   if ((sql::examine(statement_) & kActs) != 0) return use;
@@ -568,7 +576,7 @@ Result<std::optional<Error>> OpenTransaction::move_view(Schema schema) {
   auto pinned = std::make_shared<sql::PinnedRead>(std::move(reader));
   Views::View view = ground_.views.take();
   auto conflict = [&]() -> Result<std::optional<Error>> {
-    RQ_CHECK(view.begin(pinned->reader(), {ground_.settings(), begun_with_}));
+    RQ_CHECK(view->begin(pinned->reader(), {ground_.settings(), begun_with_}));
     if (schema == Schema::Same && view->schema() != view_->schema()) return schema_conflict();
     if (fell_back_ && !executor::same_settings(view->settings(), view_->settings())) return schema_conflict();
     RQ_TRY(const bool same, view->repeat(*view_, {.deadline = opened_ + ground_.limits.total}));
@@ -768,7 +776,7 @@ bool OpenTransaction::finish() {
   {
     const std::lock_guard lock(mutex_);
     if (!over_) call = std::exchange(call_, nullptr);
-    asks = call && !reader_ && leadership_ == Leadership::Open && !ground_.replica.leads_alone();
+    asks = call && !reader_ && leadership_ == Leadership::Open && !ground_.replica.leads_alone() && !is_current();
     if (asks) leadership_ = Leadership::Asked;
   }
   if (!call) return give_up({});

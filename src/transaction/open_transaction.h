@@ -53,6 +53,8 @@ class TransactionCall {
   // Exactly once, from any thread, must not block; `open` and `counters` are set by then. Errors: session/backend.h.
   virtual void finished(Result<command::Outcome>&& result) = 0;
   virtual bool canceled() const { return false; }
+  // Runs the work on the thread that will send the response, unless the server stops first. False: there is none.
+  virtual bool on_net_thread(std::function<void()> /*work*/) { return false; }
 
   pb::Request request;  // unchanged until finished()
   command::Ticket ticket;
@@ -103,6 +105,8 @@ struct TransactionGround {
   Rng& rng;  // thread-safe
   sql::Statements& statements;
   TransactionCounts& counts;
+  // All writes that were acknowledged before this time have been applied here.
+  std::atomic<SteadyTime>& current_as_of;
   const TransactionLimits& limits;
   std::chrono::nanoseconds write_timeout;
   std::function<ledger::Registers()> settings;
@@ -186,6 +190,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   bool fail_statement(std::string_view text, int code);
 
   void ask_leadership();
+  bool is_current() const { return ground_.current_as_of.load() > opened_; }
   void ask_connection();
   void take_statement();
   sql::TableUse uses_of_statement();

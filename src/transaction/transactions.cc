@@ -83,6 +83,7 @@ Transactions::Transactions(const TransactionOptions& options, Surroundings aroun
               .rng = rng_,
               .statements = around_.statements,
               .counts = counts_,
+              .current_as_of = current_as_of_,
               .limits = options_.limits,
               .write_timeout = options_.write_timeout,
               .settings = around_.settings,

@@ -100,6 +100,7 @@ class Transactions {
   CommitterHost committer_host_;
   const std::shared_ptr<Committer> committer_;
   TransactionCounts counts_;
+  std::atomic<SteadyTime> current_as_of_{SteadyTime::min()};
   const TransactionGround ground_;
 
   mutable std::mutex mutex_;  // guards all below
