@@ -10,6 +10,12 @@
 
 #include "http/server_parts.h"
 
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wconversion"
+#pragma GCC diagnostic ignored "-Wshadow"
+#include <boost/asio/post.hpp>
+#pragma GCC diagnostic pop
+
 namespace rq::http {
 
 namespace {
@@ -118,8 +124,18 @@ void Http1Connection::on_read(const error_code& error, std::size_t size) {
   }
   handshake_over();
   reader_.arrived(size);
-  parse();
-  reader_.read();
+  parsing_ = true;
+  reader_.parse();
+  parsing_ = false;
+  const auto respond_and_read = [self = shared_from_this()] {
+    self->owner_.serve(self.get());
+    self->flush();
+    if (!self->closed_ && !self->parting_) self->reader_.read();
+  };
+  // A response that is ready waits until the other connections that are ready now have been served. Each send would
+  // otherwise wake its client and take the caches, or the processor, from the next request.
+  if (!exchanges_.empty() && exchanges_.front()->answer) return void(net::post(owner_.context, respond_and_read));
+  respond_and_read();
 }
 
 void Http1Connection::on_sink(bool lost) {
