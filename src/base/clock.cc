@@ -2,6 +2,9 @@
 
 #include <sys/random.h>
 
+#include <array>
+#include <utility>
+
 #include "base/assert.h"
 
 namespace rq {
@@ -12,10 +15,15 @@ WallTime SystemClock::wall() const {
 }
 
 std::uint64_t SystemRng::next() {
-  std::uint64_t value = 0;
-  const ssize_t got = getrandom(&value, sizeof value, 0);
-  RQ_ASSERT(got == static_cast<ssize_t>(sizeof value));
-  return value;
+  // One system call for 256 bytes, the most that getrandom() always delivers in full.
+  thread_local std::array<std::uint64_t, 32> values;
+  thread_local std::size_t left = 0;
+  if (left == 0) {
+    const ssize_t got = getrandom(values.data(), sizeof values, 0);
+    RQ_ASSERT(got == static_cast<ssize_t>(sizeof values));
+    left = values.size();
+  }
+  return std::exchange(values[--left], 0);
 }
 
 }  // namespace rq

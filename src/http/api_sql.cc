@@ -10,6 +10,8 @@
 namespace rq::http {
 namespace {
 
+constexpr int kManyStatements = 8, kManyStatementsMax = 2000;
+
 constexpr std::string_view kNotKnownYet =
     "the outcome of the commit is not known yet; retry COMMIT with the same transaction ID to find out";
 constexpr auto kQueueFullWait = std::chrono::seconds(10);
@@ -49,6 +51,13 @@ bool is_plain_text(std::string_view content_type) { return content_type.starts_w
 }  // namespace
 
 void Api::DbCall::done(SqlReply&& reply) {
+  // Freed on the thread that will allocate the next ones (base/block_cache.h), unless that would hold it up.
+  if (request.statements_size() >= kManyStatements && request.statements_size() <= kManyStatementsMax &&
+      reply.outcome.raft_index != 0) {
+    auto statements = std::make_shared<google::protobuf::RepeatedPtrField<pb::Statement>>();
+    statements->Swap(request.mutable_statements());
+    exchange_->on_net_thread([unused = std::move(statements)] {});
+  }
   if ((request.render() & command::kTimings) != 0) reply.outcome.elapsed = api_.clock_.now() - begun_;
   // Asked to redirect, and nowhere to: rqlite v10 answers 500 then.
   if (routing.redirect && reply.failure && reply.failure->code == Errc::LeaderNotFound)

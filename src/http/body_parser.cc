@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <charconv>
 #include <cmath>
+#include <cstring>
 #include <map>
 #include <vector>
 
@@ -43,7 +44,11 @@ std::string valid_utf8(std::string_view text) {
 }
 
 bool is_ascii(std::string_view text) {
-  return std::ranges::none_of(text, [](char c) { return static_cast<unsigned char>(c) >= 0x80; });
+  std::uint64_t bits = 0;
+  for (std::uint64_t word = 0; text.size() >= sizeof word; text.remove_prefix(sizeof word), bits |= word)
+    std::memcpy(&word, text.data(), sizeof word);
+  for (const char c : text) bits |= static_cast<unsigned char>(c);
+  return (bits & 0x8080808080808080) == 0;
 }
 
 std::string clean(std::string_view text) { return is_ascii(text) ? std::string(text) : valid_utf8(text); }
@@ -311,8 +316,8 @@ Result<std::size_t> parse(std::string& body, pb::Request& request, bool keep_emp
   Handler handler(request, keep_empty, bytes_max);
   Reader reader;
   InsituStringStream stream(body.data());
-  constexpr unsigned kFlags = kParseInsituFlag | kParseNumbersAsStringsFlag | kParseStopWhenDoneFlag |
-                              kParseIterativeFlag;
+  // Recursion is safe: the handler refuses a fifth level of nesting.
+  constexpr unsigned kFlags = kParseInsituFlag | kParseNumbersAsStringsFlag | kParseStopWhenDoneFlag;
   const ParseResult parsed = reader.Parse<kFlags>(stream, handler);
   if (handler.done()) return handler.elements();
   if (!parsed.IsError()) return fail(Errc::BadRequest, "invalid request");

@@ -16,7 +16,8 @@
 namespace rq::io {
 namespace {
 
-constexpr std::size_t kZeroChunk = 1u << 20;
+// Linux caches a file in units as large as the writes that made it, and each later small sync walks a whole unit.
+constexpr std::size_t kZeroChunk = 32u << 10;
 constexpr int kPiecesMax = 64;  // of one pwritev
 constexpr std::uint64_t kWriteOutBytes = 8u << 20;
 

@@ -46,6 +46,7 @@ struct Connection::Cache {
   ~Cache() { clear(); }
 
   CachedStatement* find(std::string_view text) {
+    if (!order.empty() && order.front()->text == text) return order.front()->on_loan ? nullptr : order.front();
     const auto found = by_text.find(text);
     if (found == by_text.end() || found->second->on_loan) return nullptr;
     order.splice(order.begin(), order, found->second->place);

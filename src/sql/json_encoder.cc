@@ -254,16 +254,18 @@ class JsonEncoder final : public Encoder {
 
   // As in rqlite, these are the connection's counters, even if this statement did not set them.
   void changes(std::string& out, std::uint32_t render, const Effect& effect, const Stopwatch& watch) const override {
-    out += '{';
-    const std::size_t begin = out.size();
-    if (effect.counters.last_insert_rowid != 0) {
-      out += "\"last_insert_id\":";
-      append_integer(out, effect.counters.last_insert_rowid);
-    }
-    if (effect.counters.changes != 0) {
-      out += out.size() == begin ? "\"rows_affected\":" : ",\"rows_affected\":";
-      append_integer(out, effect.counters.changes);
-    }
+    std::array<char, 80> text;  // appended in one piece
+    char* end = text.data();
+    const auto put = [&](std::string_view key, std::int64_t value) {
+      if (value == 0) return;
+      if (end != text.data() + 1) *end++ = ',';
+      end = std::to_chars(std::ranges::copy(key, end).out, text.data() + text.size(), value).ptr;
+    };
+    *end++ = '{';
+    put(R"("last_insert_id":)", effect.counters.last_insert_rowid);
+    put(R"("rows_affected":)", effect.counters.changes);
+    const std::size_t begin = out.size() + 1;
+    out.append(text.data(), static_cast<std::size_t>(end - text.data()));
     append_time(out, watch, out.size() != begin);
     if (is_associative(render)) out += out.size() == begin ? "\"rows\":null" : ",\"rows\":null";
     out += '}';

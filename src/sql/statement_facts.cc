@@ -318,7 +318,7 @@ bool StatementScanner::next(StatementFacts& facts) {
     if (token.kind == Token::Kind::Semicolon) {
       end = cursor - 1;
       next = cursor;
-    } else {
+    } else if (rest_.size() > kQueriesMax || rest_.find(';', cursor) != std::string_view::npos) {
       bool may_end = !trigger;
       for (token = next_token(rest_, at); token.kind != Token::Kind::End; token = next_token(rest_, at)) {
         if (after_as && token.text == "(" && token.kind == Token::Kind::Symbol) ++facts.queries;
@@ -425,7 +425,9 @@ std::uint32_t examine(std::string_view sql, bool loaded) {
 
 std::uint32_t examine(const pb::Request& request) {
   std::uint32_t bits = 0;
-  for (const pb::Statement& statement : request.statements()) bits |= examine(statement.sql(), request.load());
+  std::optional<std::string_view> previous;
+  for (const pb::Statement& statement : request.statements())
+    if (std::exchange(previous, statement.sql()) != statement.sql()) bits |= examine(statement.sql(), request.load());
   return bits;
 }
 

@@ -51,7 +51,9 @@ struct StatementFacts {
   // Of PRAGMA only; as written, without quotes (doubled quotes stay): compare with same_name().
   std::string_view pragma_schema, pragma_name, pragma_value;
   PragmaForm pragma_form = PragmaForm::Read;
-  std::uint32_t queries = 0;  // WITH name AS (...), ...: how many; what else has AS and a bracket counts, too
+  // WITH name AS (...), ...: how many; what else has AS and a bracket counts, too. May be 0 if the text is too short to
+  // have more than kQueriesMax.
+  std::uint32_t queries = 0;
 };
 
 class StatementScanner {

@@ -102,7 +102,8 @@ TEST(StatementFacts, HowATransactionBegins) {
 }
 
 TEST(StatementFacts, BeginConcurrentBecomesWhatSqliteUnderstands) {
-  for (const char* sql : {"begin Concurrent", "BEGIN CONCURRENT TRANSACTION t;", "BEGIN DEFERRED TRANSACTION concurrent"})
+  for (const char* sql :
+       {"begin Concurrent", "BEGIN CONCURRENT TRANSACTION t;", "BEGIN DEFERRED TRANSACTION concurrent"})
     EXPECT_EQ(begin_of(sql), Begin::Concurrent) << sql;
   EXPECT_EQ(begin_of("BEGIN IMMEDIATE TRANSACTION concurrent"), Begin::Immediate);
   EXPECT_EQ(begin_of("BEGIN TRANSACTION \"concurrent\""), Begin::Deferred);

@@ -52,6 +52,7 @@ class Scratch {
       if (const int code = move_to_file(); code != SQLITE_OK) return code;
     }
     if (file_) return file()->pMethods->xWrite(file(), in, static_cast<int>(bytes), static_cast<sqlite3_int64>(at));
+    if (at == memory_.size()) return memory_.append(static_cast<const char*>(in), bytes), SQLITE_OK;
     if (memory_.size() < size_) memory_.resize(size_);
     std::memcpy(memory_.data() + at, in, bytes);
     return SQLITE_OK;
@@ -61,7 +62,7 @@ class Scratch {
     size_ = std::min(size_, size);
     if (size_ == 0) {
       close();
-      if (memory_.capacity() > kMemoryKept) std::vector<char>().swap(memory_);
+      if (memory_.capacity() > kMemoryKept) std::string().swap(memory_);
     }
     if (!file_) memory_.resize(size_);
   }
@@ -86,12 +87,12 @@ class Scratch {
                                       static_cast<sqlite3_int64>(at));
     }
     if (code != SQLITE_OK) return close(), code;
-    std::vector<char>().swap(memory_);
+    std::string().swap(memory_);
     return SQLITE_OK;
   }
 
   const std::size_t memory_max_;
-  std::vector<char> memory_;
+  std::string memory_;
   std::uint64_t size_ = 0;
   std::unique_ptr<std::max_align_t[]> file_;  // an sqlite3_file of the system's VFS
 };
