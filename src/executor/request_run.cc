@@ -518,6 +518,8 @@ Result<> RequestRun::step_statement(Piece& piece) {
     left_some_ = !done && rq_keeps_its_work(piece.statement.handle()) == 0;
   }
   if (writer_.guard().take_statistics()) entry_.statistics = true;
+  // Modules report an interrupt in many ways, and a function may ignore it.
+  if (open_ != nullptr && connection.stopped() == sql::Stop::Steps) entry_.exceeded = true;
   connection.disarm();
   lasts_ = done ? !piece.reads : rq_keeps_its_work(piece.statement.handle()) != 0;
   if (!done) writer_.capture().statement_failed(piece.statement.handle());
@@ -573,7 +575,6 @@ Result<> RequestRun::judge(int code) {
         timed_out_ = number_;
         return sql_error("timeout", code);
       case sql::Stop::Steps:
-        entry_.exceeded = true;
         return sql_error("statement stopped after " + std::to_string(entry_.steps_max) + " steps", code);
       case sql::Stop::Canceled:
       case sql::Stop::None:

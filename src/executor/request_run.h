@@ -56,7 +56,7 @@ struct EntryRun {
   UnitSteps* open = nullptr;
   bool omits_insert_id = false;  // as in sql::Format
   std::size_t result_bytes_max = sql::kResultMax;
-  bool exceeded = false;  // out: a statement has reached steps_max or result_bytes_max
+  bool exceeded = false;  // out, in a view: a statement has reached steps_max or result_bytes_max
   UndonePieces undone_pieces;
   bool statistics = false;              // tables of ANALYZE were touched
   std::map<std::uint32_t, int> undone;  // proposal -> how often it lost the transaction

@@ -389,7 +389,7 @@ TEST_F(DriverTest, NothingIsRoutineAroundAMembershipChangeOrATick) {
   become(raft::Role::Follower, 2, 2);
   EXPECT_TRUE(driver.is_routine(clock.now()));
   EXPECT_FALSE(driver.is_routine(clock.now() + timing.tick));
-  raft::Entry entry{.index = Index{2}, .term = Term{2}, .payload = std::make_shared<const std::string>()};
+  raft::Entry entry{.term = Term{2}, .index = Index{2}, .payload = std::make_shared<const std::string>()};
   raft::Message append{.type = raft::MessageType::Append, .term = Term{2}, .entries = {entry}};
   EXPECT_TRUE(driver.is_routine(append));
   append.entries[0].type = raft::EntryType::ConfChange;

@@ -1,5 +1,6 @@
 // The server's operator new and delete: malloc and free, with a cache of small blocks for each thread
-// (base/block_cache.h). The standard library's array and nothrow forms call these. Sanitizers keep their own.
+// (base/block_cache.h). The standard library's array and nothrow forms call these. Sanitizer and fuzzing builds
+// keep their own.
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__) && !defined(__clang__)
 
 #include <malloc.h>
