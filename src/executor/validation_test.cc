@@ -35,11 +35,12 @@ class RowWorkload {
 
   static pb::Request schema() {
     std::vector<std::string> all = test::kSchema;
+    const char* const recursive =
+        "CREATE TRIGGER ac AFTER INSERT ON auto WHEN new.v='again' AND new.id%3 "
+        "BEGIN INSERT INTO auto(v) VALUES('again'); END";
     all.insert(all.end(), {"CREATE VIRTUAL TABLE fts USING fts5(body)", "CREATE VIRTUAL TABLE fts4 USING fts4(body)",
                            "CREATE TRIGGER ft AFTER INSERT ON t BEGIN INSERT INTO fts VALUES('of t '||new.v); END",
-                           "CREATE TABLE auto(id INTEGER PRIMARY KEY AUTOINCREMENT, v)",
-                           "CREATE TRIGGER ac AFTER INSERT ON auto WHEN new.v='again' AND new.id%3 "
-                           "BEGIN INSERT INTO auto(v) VALUES('again'); END"});
+                           "CREATE TABLE auto(id INTEGER PRIMARY KEY AUTOINCREMENT, v)", recursive});
     return execute(all);
   }
 
@@ -306,7 +307,8 @@ std::string costly_to_compile() {
   std::string sql = "WITH c0(x) AS NOT MATERIALIZED (SELECT count(*) FROM p)";
   for (int i = 1; i <= 10; ++i) {
     const std::string part = "SELECT x FROM c" + std::to_string(i - 1);
-    sql += ", c" + std::to_string(i) + "(x) AS NOT MATERIALIZED (" + part + " UNION ALL " + part + ")";
+    sql += ", c" + std::to_string(i) + "(x) AS NOT MATERIALIZED (";
+    sql.append(part).append(" UNION ALL ").append(part).append(")");
   }
   return sql + " SELECT x FROM c10 LIMIT 1";
 }

@@ -94,6 +94,8 @@ Result<> Driver::start(DriverStart start) {
   if (conf_.voters.size() == 1 && conf_.is_voter(self_) && !conf_.joint()) RQ_CHECK(engine_->campaign());
   probes_left_ = conf_.voters.size() > 1 && conf_.is_voter(self_) ? timing_.election_ticks : 0;
   probed_term_ = engine_->term();
+  // A running leader is heard first. Otherwise a quorum that restarts together would replace it.
+  probe_at_ = clock_.now() + (timing_.heartbeat_ticks + 1) * timing_.tick;
   return {};
 }
 
@@ -289,7 +291,11 @@ void Driver::read_index(ReadDone done, SteadyTime deadline) {
 
 bool Driver::is_routine(SteadyTime now) const {
   return started_ && !broken_ && now < next_tick_ && engine_->leader() && queued_bytes_ <= kRoutineBytes &&
-         newest_conf_entry_ <= handed_over_ && conf_waits_.empty() && !conf_.joint() && !restoring_ && !transfer_;
+         !changes_membership() && !restoring_ && !transfer_;
+}
+
+bool Driver::changes_membership() const {
+  return newest_conf_entry_ > handed_over_ || !conf_waits_.empty() || conf_.joint();
 }
 
 bool Driver::is_routine(const raft::Message& message) const {
@@ -332,7 +338,9 @@ void Driver::carry_out() {
 void Driver::send(std::vector<raft::Message>&& messages) {
   if (messages.empty()) return;
   const std::vector<RaftId> delivered = feeding_.pass(messages, now_);
-  if (last_role_ == raft::Role::Leader && !conf_.joint()) deferral_.filter(messages, conf_.voters.size() / 2, now_);
+  // A member that is being removed must hear of the commit while it is still connected.
+  if (last_role_ == raft::Role::Leader && !changes_membership())
+    deferral_.filter(messages, conf_.voters.size() / 2, now_);
   if (!messages.empty()) outputs_.send(std::move(messages));
   for (const RaftId peer : delivered) engine_->report_snapshot(peer, true);
 }

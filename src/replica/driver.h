@@ -200,6 +200,7 @@ class Driver {
   void on_snapshot(raft::SnapshotDescriptor&& descriptor, PersistItem& item);
   void on_role();
   void log_role(const raft::Status& status) const;
+  bool changes_membership() const;
   void note_conf_entries(const std::vector<raft::Entry>& entries);
   void note_election();
   void probe_after_start(SteadyTime now);

@@ -519,6 +519,8 @@ TEST_F(DriverTest, VotersFollowADeadLeaderOneAfterTheOther) {
 
 TEST_F(DriverTest, ARestartedVoterAsksForPreVotesUntilItKnowsALeader) {
   start();
+  for (int tick = 0; tick < timing.heartbeat_ticks; ++tick) run(timing.tick);
+  EXPECT_EQ(engine->campaigns, 0);
   run(timing.tick);
   run(timing.tick);
   EXPECT_EQ(engine->campaigns, 2);
@@ -541,7 +543,7 @@ TEST_F(DriverTest, ItLetsAnElectionFinishAndTriesAgainAfterASplitVote) {
 TEST_F(DriverTest, ItDoesSoForOneElectionTimeoutAtMost) {
   start();
   for (int tick = 0; tick < 3 * timing.election_ticks; ++tick) run(timing.tick);
-  EXPECT_EQ(engine->campaigns, timing.election_ticks - 1);
+  EXPECT_EQ(engine->campaigns, timing.election_ticks - timing.heartbeat_ticks - 1);
 }
 
 TEST_F(DriverTest, AStalledOrFullLeaderHandsOver) {

@@ -18,6 +18,7 @@ void Store::open_transactions() {
   // Their only PRAGMAs are settings, which end with the unit, so they can share an entry.
   const auto propose_batch = [this](std::vector<transaction::Committer::Unit> units) {
     std::vector<replica::Proposal> proposals;
+    proposals.reserve(units.size());
     for (transaction::Committer::Unit& unit : units)
       proposals.push_back(
           {.bytes = proposal_bytes(unit.request), .waiter = std::move(unit.waiter), .begun = clock_.now()});

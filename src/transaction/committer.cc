@@ -146,6 +146,7 @@ void Committer::run_batch(Gate::Turn& turn, const sql::TableUse& locked) {
   } else {
     const auto shared = std::make_shared<SharedPass>(*std::move(pass), batch.accepted.size());
     std::vector<Unit> units;
+    units.reserve(batch.accepted.size());
     for (auto& [commit, unit] : batch.accepted)
       units.push_back({std::move(unit), std::make_shared<UnitWaiter>(shared, std::move(commit))});
     host_.propose(std::move(units));

@@ -725,9 +725,9 @@ def test_queued_writes_do_not_touch_each_other():
 
 
 def test_memory_of_a_large_request_goes_back_to_the_system():
-    def resident_mb(node):
+    def resident_mb(node, field="VmRSS"):
         with open("/proc/%d/status" % node.process.pid) as status:
-            return int(re.search(r"VmRSS:\s+(\d+) kB", status.read())[1]) / 1024
+            return int(re.search(field + r":\s+(\d+) kB", status.read())[1]) / 1024
 
     with Cluster(1) as c:
         n = c.nodes[0].start().wait_ready()
@@ -736,8 +736,10 @@ def test_memory_of_a_large_request_goes_back_to_the_system():
         n.json("POST", "/db/execute", ["INSERT INTO t VALUES(1)"] * 300_000)
         assert resident_mb(n) > before + 60
         wait_for(lambda: resident_mb(n) < before + 40, "the memory to go back")
+        with open("/proc/%d/clear_refs" % n.process.pid, "w") as f:
+            f.write("5")  # resets the peak: the value may be freed before its response arrives
         n.json("POST", "/db/execute", [["INSERT INTO t VALUES(?)", "x" * 100_000_000]])
-        assert resident_mb(n) > before + 60
+        assert resident_mb(n, "VmHWM") > before + 60
         wait_for(lambda: resident_mb(n) < before + 60, "the memory of a long value to go back")
 
 

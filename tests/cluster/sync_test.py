@@ -167,6 +167,7 @@ def test_a_part_of_the_database_that_can_not_be_read():
             c.leader().execute("CREATE TABLE t(v)", "INSERT INTO t(v) VALUES(randomblob(100000))")
             c.wait_equal_index()
             assert n.request("POST", "/snapshot")[0] == 200
+            wait_for(lambda: os.path.getsize(os.path.join(n.dir, "db.sqlite")) > 100000, "the checkpoint")
             line = "is quarantined and does not serve its database" if size > 1 else "no other node has a copy"
             with failing([n], calls="pread64", path="db.sqlite"):
 
