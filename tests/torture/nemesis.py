@@ -66,7 +66,8 @@ class Nemesis:
                     (
                         n
                         for n in self.cluster.members()
-                        if n.alive() and n.json("GET", "/status", timeout=1)["store"]["raft"]["state"] == "Leader"
+                        if n.alive()
+                        and n.json("GET", "/status", timeout=1)["store"].get("raft", {}).get("state") == "Leader"
                     ),
                     None,
                 ),

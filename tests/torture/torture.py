@@ -275,6 +275,10 @@ def check_round(cluster, jobs, breaker, scratch):
         bad += ["%s: %s" % (type(job).__name__.lower(), text) for text in job.check(ask)]
     if breaker.backups:
         bad += checkers.bank(breaker.backups, workloads.Bank.accounts * workloads.Bank.each)
+    if "other_engine" in breaker.kinds:
+        # Unused bytes of pages may differ until the nodes have copied the baseline. What remains is reported below.
+        with contextlib.suppress(AssertionError):
+            wait_for(lambda: len({bytes(masked_image(node)) for node in nodes}) == 1, "equal files", 30, 0.5)
     bad += equal_databases(nodes, scratch) + equal_proofs(nodes)
     for node in nodes:
         bad += [
