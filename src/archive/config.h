@@ -56,11 +56,23 @@ struct RestoreConfig {
   std::vector<std::string> remarks;
 };
 
+// The file of -history. Unknown keys are errors here: a misspelled "key_file" would leave the archive unencrypted.
+struct HistoryConfig {
+  Target target;  // its name is a prefix without a final "/"; in a directory it may be empty
+  std::chrono::nanoseconds interval = std::chrono::seconds(1);
+  std::chrono::nanoseconds keep = std::chrono::days(30);
+  std::string key_file;  // age identities; empty: no encryption
+  std::vector<std::string> remarks;
+
+  std::string location() const;  // for messages: "s3://bucket/prefix" or "/mnt/history"
+};
+
 using Environment = std::function<const char*(const char* name)>;  // std::getenv
 
 // `file`: its bytes, in any encoding that text::decode() knows by itself.
 Result<BackupConfig> parse_backup_config(std::string_view file, const Environment& environment);
 Result<RestoreConfig> parse_restore_config(std::string_view file, const Environment& environment);
+Result<HistoryConfig> parse_history_config(std::string_view file, const Environment& environment);
 
 Result<std::unique_ptr<Place>> open(const Target& target, io::Disk& disk, const Clock& clock, Use use);
 
