@@ -5,6 +5,7 @@
 #include <initializer_list>
 
 #include "base/expand.h"
+#include "base/letters.h"
 #include "text/config_object.h"
 #include "text/decoder.h"
 
@@ -30,13 +31,17 @@ constexpr std::string_view kAllKeys[] = {
     "interval",           "no_compress", "vacuum", "timestamp", "keep", "restore", "timeout", "continue_on_failure",
     "continue_if_missing"};
 
-Result<> check_version(ConfigObject& keys) {
-  for (const std::string_view key : kAllKeys) (void)keys.find(key);
+Result<> take_version(ConfigObject& keys) {
   const Value* const version = keys.find("version");
   if (version == nullptr) return {};
   if (!version->IsInt()) return keys.wrong("version", "a number");
   if (version->GetInt() > 1) return fail(Errc::BadRequest, "invalid version");
   return {};
+}
+
+Result<> check_version(ConfigObject& keys) {
+  for (const std::string_view key : kAllKeys) (void)keys.find(key);
+  return take_version(keys);
 }
 
 // Without "://" an endpoint is one of https.
@@ -117,14 +122,26 @@ Result<> take_directory(ConfigObject& sub, Target& target) {
   return {};
 }
 
-Result<Target> take_target(ConfigObject& keys, std::vector<std::string>& remarks) {
-  Target target;
+// Sets the type and returns the object "sub".
+Result<const Value*> take_type(ConfigObject& keys, Target& target) {
   RQ_TRY(target.type, keys.text("type"));
   if (target.type != "s3" && target.type != "gcs" && target.type != "azure" && target.type != "file")
     return fail(Errc::BadRequest, "unsupported storage type");
   const Value* const object = keys.find("sub");
   if (object == nullptr) return fail(Errc::BadRequest, "unexpected end of JSON input: sub is missing");
   if (!object->IsObject()) return keys.wrong("sub", "an object");
+  return object;
+}
+
+void remark_on_endpoint(const Target& target, std::vector<std::string>& remarks) {
+  const auto endpoint = target.options.find("endpoint");
+  if (endpoint != target.options.end() && is_plain(endpoint->second))
+    remarks.push_back("the database is transferred via " + endpoint->second + " without encryption");
+}
+
+Result<Target> take_target(ConfigObject& keys, std::vector<std::string>& remarks) {
+  Target target;
+  RQ_TRY(const Value* const object, take_type(keys, target));
   ConfigObject sub(*object, "sub.");
   RQ_CHECK(target.type == "file" ? take_directory(sub, target) : take_object_store(sub, target));
   if (target.type != "file") {
@@ -133,9 +150,7 @@ Result<Target> take_target(ConfigObject& keys, std::vector<std::string>& remarks
     target.name = normal;
   }
   sub.name_unknown(remarks);
-  const auto endpoint = target.options.find("endpoint");
-  if (endpoint != target.options.end() && is_plain(endpoint->second))
-    remarks.push_back("the database is transferred via " + endpoint->second + " without encryption");
+  remark_on_endpoint(target, remarks);
   return target;
 }
 
@@ -160,6 +175,106 @@ Result<Keep> take_keep(ConfigObject& keys, bool timestamp) {
   if (!timestamp)
     return fail(Errc::BadRequest, "keep requires \"timestamp\": true; without it there is only one backup file");
   return keep;
+}
+
+// A variable without a value must not move the history archive or turn off its encryption.
+Result<> check_history_variables(std::string_view file, const Environment& environment) {
+  static constexpr char kMark = '\x01';
+  std::string marked;
+  const Environment marking = [&](const char* name) {
+    const char* const value = environment(name);
+    if (value != nullptr && *value != '\0') return value;
+    marked = kMark + std::string(name) + kMark;
+    return marked.c_str();
+  };
+  rapidjson::Document document;
+  std::vector<std::string> ignored;
+  if (!parse(file, marking, document, ignored))
+    return fail(Errc::BadRequest, "a variable outside a JSON string is not set or is empty; set it or remove it");
+  const auto check = [](const Value& object, const std::string& where, std::string_view key) -> Result<> {
+    const Value* const value = ConfigObject(object, where).find(key);
+    const std::string_view text = value != nullptr && value->IsString() ? text_of(*value) : std::string_view();
+    const std::size_t mark = text.find(kMark);
+    if (mark == std::string_view::npos) return {};
+    const std::string name(text.substr(mark + 1, text.find(kMark, mark + 1) - mark - 1));
+    return fail(Errc::BadRequest,
+                where + std::string(key) + " uses the variable " + name + ", which is not set or is empty");
+  };
+  RQ_CHECK(check(document, "", "key_file"));
+  const Value* const sub = ConfigObject(document, "").find("sub");
+  if (sub == nullptr || !sub->IsObject()) return {};
+  for (const std::string_view key : {"dir", "path", "name", "bucket", "container", "account", "endpoint"})
+    RQ_CHECK(check(*sub, "sub.", key));
+  return {};
+}
+
+Result<> refuse_unknown_keys(const Value& object, const std::string& where,
+                             const std::vector<std::string_view>& known) {
+  std::vector<std::string_view> seen;
+  for (const auto& member : object.GetObject()) {
+    const std::string_view name = text_of(member.name);
+    const auto is_it = [name](std::string_view key) { return equal_but_case(key, name); };
+    std::string shown = where + std::string(name);
+    if (std::ranges::any_of(seen, is_it)) return fail(Errc::BadRequest, "duplicate key " + shown);
+    seen.push_back(name);
+    if (std::ranges::any_of(known, is_it)) continue;
+    shown += "; the valid keys are ";
+    for (const std::string_view key : known) shown.append(key == known.front() ? "" : ", ").append(key);
+    return fail(Errc::BadRequest, "unknown key " + shown);
+  }
+  return {};
+}
+
+std::vector<std::string_view> sub_keys(const std::string& type) {
+  if (type == "s3")
+    return {"bucket", "path", "region", "endpoint", "access_key_id", "secret_access_key", "force_path_style"};
+  if (type == "gcs") return {"bucket", "name", "project_id", "credentials_path", "endpoint"};
+  if (type == "azure") return {"account", "container", "name", "access_key", "endpoint"};
+  return {"dir", "name"};
+}
+
+// A relative path would mean different files to the server and to a command that runs in another directory.
+Result<> check_absolute(const std::string& key, const std::string& path) {
+  if (path.starts_with('/') && path.find('\0') == std::string::npos) return {};
+  // The value is not shown: it may be a secret key that was put in place of its file name.
+  return fail(Errc::BadRequest, key + " must be an absolute path, without \"~\"");
+}
+
+Result<Target> take_history_target(ConfigObject& keys) {
+  Target target;
+  RQ_TRY(const std::string type, keys.text("type"));
+  if (type != "s3" && type != "gcs" && type != "azure" && type != "file")
+    return keys.wrong("type", R"("s3", "gcs", "azure" or "file")");
+  if (keys.find("sub") == nullptr) return fail(Errc::BadRequest, "sub is missing");
+  RQ_TRY(const Value* const object, take_type(keys, target));
+  RQ_CHECK(refuse_unknown_keys(*object, "sub.", sub_keys(type)));
+  ConfigObject sub(*object, "sub.");
+  if (type == "file") {
+    RQ_TRY(std::string dir, sub.needed_text("dir"));
+    RQ_CHECK(check_absolute("sub.dir", dir));
+    while (dir.size() > 1 && dir.ends_with('/')) dir.pop_back();
+    target.options.emplace("dir", std::move(dir));
+    RQ_TRY(target.name, sub.text("name"));
+    if (target.name.empty()) return target;
+  } else {
+    RQ_CHECK(take_object_store(sub, target));
+  }
+  const Result<std::string> normal = normal_name(target.name);
+  if (!normal || std::ranges::any_of(*normal, [](unsigned char c) { return c < ' '; }))
+    return sub.wrong(type == "s3" ? "path" : "name", R"(a prefix such as "history/prod", not a URL and without "..")");
+  target.name = *normal;
+  if (target.name.ends_with('/')) target.name.pop_back();
+  return target;
+}
+
+// A bare number would count as nanoseconds, or be meant as a number of files as in -auto-backup.
+Result<nanoseconds> take_history_duration(ConfigObject& keys, std::string_view key, nanoseconds standard,
+                                          nanoseconds least, nanoseconds most, std::string_view wanted) {
+  const Value* const value = keys.find(key);
+  if (value == nullptr) return standard;
+  const std::optional<nanoseconds> parsed = value->IsString() ? parse_duration(text_of(*value)) : std::nullopt;
+  if (!parsed || *parsed < least || *parsed > most) return keys.wrong(key, wanted);
+  return *parsed;
 }
 
 }  // namespace
@@ -214,6 +329,34 @@ Result<RestoreConfig> parse_restore_config(std::string_view file, const Environm
   if (!which.empty() && which != "latest") return keys.wrong("restore", "\"latest\", or left out");
   out.latest = which == "latest";
   keys.name_unknown(out.remarks);
+  return out;
+}
+
+std::string HistoryConfig::location() const {
+  if (target.type != "file") return target.shown(target.name);
+  const std::string& dir = target.options.at("dir");
+  if (target.name.empty()) return dir;
+  return dir + (dir.ends_with('/') ? "" : "/") + target.name;
+}
+
+Result<HistoryConfig> parse_history_config(std::string_view file, const Environment& environment) {
+  using namespace std::chrono_literals;
+  HistoryConfig out;
+  rapidjson::Document document;
+  RQ_CHECK(parse(file, environment, document, out.remarks));
+  RQ_CHECK(refuse_unknown_keys(document, "", {"version", "type", "sub", "interval", "keep", "key_file"}));
+  RQ_CHECK(check_history_variables(file, environment));
+  ConfigObject keys(document, "");
+  RQ_CHECK(take_version(keys));
+  RQ_TRY(out.target, take_history_target(keys));
+  RQ_TRY(out.interval, take_history_duration(keys, "interval", out.interval, 10ms, 1h,
+                                             R"(a duration with a unit from "10ms" to "1h", such as "1s")"));
+  // The upper limit keeps the sum of a time and `keep` within 64 bits of nanoseconds.
+  RQ_TRY(out.keep, take_history_duration(keys, "keep", out.keep, 1s, std::chrono::days(36500),
+                                         R"(a duration with a unit from "1s" to "36500d", such as "30d")"));
+  RQ_TRY(out.key_file, keys.text("key_file"));
+  if (keys.find("key_file") != nullptr) RQ_CHECK(check_absolute("key_file", out.key_file));
+  if (out.key_file.empty()) remark_on_endpoint(out.target, out.remarks);
   return out;
 }
 
