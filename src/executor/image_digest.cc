@@ -26,6 +26,7 @@ Result<> ImageDigest::begin() {
   if (page_bytes_ < 512 || (page_bytes_ & (page_bytes_ - 1)) != 0 || head.size() < page_bytes_)
     return fail(Errc::Corrupt, "the database has no page size");
   free_.resize(total_ / page_bytes_ + 1);
+  trunk_.resize(free_.size());
   return read_free_list(ledger::first_trunk(head));
 }
 
@@ -35,7 +36,7 @@ Result<> ImageDigest::read_free_list(std::uint32_t trunk) {
     const ledger::Trunk list = ledger::parse_trunk(content);
     sum_ += ledger::trunk_hash(trunk, list);
     trunks_ += ledger::page_hash(trunk, content);
-    free_[trunk] = true;
+    free_[trunk] = trunk_[trunk] = true;
     for (const std::uint32_t leaf : list.leaves)
       if (leaf > 1 && leaf < free_.size()) free_[leaf] = true;
     trunk = list.next;
@@ -55,15 +56,23 @@ void ImageDigest::add(std::uint32_t page, std::string_view content) {
 }
 
 Result<bool> ImageDigest::step(std::size_t bytes) {
-  if (page_bytes_ == 0) RQ_CHECK(begin());
-  if (done_ >= total_) return true;
-  const std::size_t size = std::max<std::size_t>(bytes / page_bytes_, 1) * page_bytes_;
-  RQ_TRY(const std::string piece, machine_.read_image(id_, done_, size));
-  if (piece.empty() || piece.size() % page_bytes_ != 0) return fail(Errc::Corrupt, "the database ends early");
-  for (std::size_t at = 0; at < piece.size(); at += page_bytes_)
-    add(static_cast<std::uint32_t>((done_ + at) / page_bytes_ + 1), std::string_view(piece).substr(at, page_bytes_));
-  done_ += piece.size();
+  RQ_CHECK(next(bytes));
   return done_ >= total_;
+}
+
+Result<std::string> ImageDigest::next(std::size_t bytes) {
+  if (page_bytes_ == 0) RQ_CHECK(begin());
+  if (done_ >= total_) return std::string();
+  const std::size_t size = std::max<std::size_t>(bytes / page_bytes_, 1) * page_bytes_;
+  RQ_TRY(std::string piece, machine_.read_image(id_, done_, size));
+  if (piece.empty() || piece.size() % page_bytes_ != 0) return fail(Errc::Corrupt, "the database ends early");
+  for (std::size_t at = 0; at < piece.size(); at += page_bytes_) {
+    const auto page = static_cast<std::uint32_t>((done_ + at) / page_bytes_ + 1);
+    add(page, std::string_view(piece).substr(at, page_bytes_));
+    if (free_[page] && !trunk_[page]) piece.replace(at, page_bytes_, page_bytes_, '\0');
+  }
+  done_ += piece.size();
+  return piece;
 }
 
 std::uint64_t ImageDigest::value() const { return ledger::database_hash(sum_, total_ / page_bytes_); }

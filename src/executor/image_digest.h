@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -21,6 +22,9 @@ class ImageDigest {
       : machine_(machine), id_(snapshot.id), total_(snapshot.bytes) {}
 
   Result<bool> step(std::size_t bytes);  // reads about that much; true: nothing is left
+  // Like step(), but returns what it read, with zeros for the leaves of the free list: they may hold deleted rows, and
+  // SQLite never reads them.
+  Result<std::string> next(std::size_t bytes);
   std::uint64_t value() const;           // once step() said so
   // Also covers the unused bytes of the free list's trunk pages. SQLite reuses such a page without clearing it, so
   // files that different versions wrote stay equal from now on only if this value is equal.
@@ -37,7 +41,7 @@ class ImageDigest {
   const std::uint64_t id_, total_;
   std::uint64_t done_ = 0, sum_ = 0, trunks_ = 0;
   std::uint32_t page_bytes_ = 0;
-  std::vector<bool> free_;  // by page number
+  std::vector<bool> free_, trunk_;  // by page number
 };
 
 }  // namespace rq::executor

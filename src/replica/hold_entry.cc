@@ -10,6 +10,21 @@ static_assert(static_cast<int>(Reason::Timeout) == pb::Hold::Stop::TIMEOUT);
 static_assert(static_cast<int>(Reason::Skip) == pb::Hold::Stop::SKIP);
 static_assert(static_cast<int>(Reason::Memory) == pb::Hold::Stop::MEMORY);
 
+void fill(pb::Hold::Stop& out, const raft::Stop& stop) {
+  out.set_proposal(stop.statement.proposal);
+  out.set_statement(stop.statement.statement);
+  out.set_reason(static_cast<pb::Hold::Stop::Reason>(stop.reason));
+  out.set_rest(stop.rest);
+}
+
+Result<raft::Stop> decode_stop(const pb::Hold::Stop& stop) {
+  if (static_cast<unsigned>(stop.reason()) > static_cast<unsigned>(Reason::Memory))
+    return fail(Errc::Unsupported, "a hold entry requires a newer version; upgrade rqlited");
+  return raft::Stop{.statement = {stop.proposal(), stop.statement()},
+                    .reason = static_cast<Reason>(stop.reason()),
+                    .rest = stop.rest()};
+}
+
 std::string encode(const HoldEntry& entry) {
   pb::GroupEntry group;
   pb::Hold& hold = *group.mutable_hold();
@@ -17,13 +32,7 @@ std::string encode(const HoldEntry& entry) {
   hold.set_release(entry.release);
   hold.set_for_skip(entry.for_skip);
   hold.set_stopped_entries(entry.stopped_entries);
-  for (const raft::Stop& stop : entry.stops) {
-    pb::Hold::Stop& out = *hold.add_stops();
-    out.set_proposal(stop.statement.proposal);
-    out.set_statement(stop.statement.statement);
-    out.set_reason(static_cast<pb::Hold::Stop::Reason>(stop.reason));
-    out.set_rest(stop.rest);
-  }
+  for (const raft::Stop& stop : entry.stops) fill(*hold.add_stops(), stop);
   return group.SerializeAsString();
 }
 
@@ -37,11 +46,7 @@ Result<HoldEntry> decode_hold_entry(std::string_view payload) {
                   .for_skip = hold.for_skip(),
                   .stopped_entries = static_cast<std::uint16_t>(hold.stopped_entries())};
   for (const pb::Hold::Stop& stop : hold.stops()) {
-    if (static_cast<unsigned>(stop.reason()) > static_cast<unsigned>(Reason::Memory))
-      return fail(Errc::Unsupported, "a hold entry requires a newer version; upgrade rqlited");
-    entry.stops.push_back({.statement = {stop.proposal(), stop.statement()},
-                           .reason = static_cast<Reason>(stop.reason()),
-                           .rest = stop.rest()});
+    RQ_TRY(entry.stops.emplace_back(), decode_stop(stop));
   }
   return entry;
 }

@@ -9,6 +9,10 @@
 #include "raft/engine.h"
 #include "raft/supervisor.h"
 
+namespace rq::pb {
+class Hold_Stop;
+}
+
 namespace rq::replica {
 
 struct HoldEntry {
@@ -25,6 +29,9 @@ inline bool is_hold_entry(std::string_view payload) { return payload.starts_with
 inline bool is_hold_entry(const raft::Entry& entry) {
   return entry.type == raft::EntryType::Normal && is_hold_entry(*entry.payload);
 }
+
+void fill(pb::Hold_Stop& out, const raft::Stop& stop);
+Result<raft::Stop> decode_stop(const pb::Hold_Stop& stop);  // Errc::Unsupported
 
 std::string encode(const HoldEntry& entry);
 Result<HoldEntry> decode_hold_entry(std::string_view payload);  // Errc::Corrupt, Errc::Unsupported

@@ -185,6 +185,10 @@ class Replica {
   void fresh_view(std::function<void(const View&)> done);  // asks the raft thread
   std::uint64_t log_bytes() const { return log_->disk_bytes(); }
   Index log_first() const { return log_->first(); }
+  // As wal::Log::read(). Waits for the disk.
+  Result<std::vector<raft::Entry>> read_log(Index first, Index last, std::size_t bytes_max) const {
+    return log_->read(first, last, bytes_max);
+  }
   LogOutline log_outline() const { return outline_of(*log_, commit()); }
   const Stats& stats() const { return driver_->stats(); }
 

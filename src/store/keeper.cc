@@ -114,10 +114,22 @@ std::chrono::nanoseconds Keeper::jittered() {
   return std::chrono::nanoseconds(interval + rng_.next() % std::max<std::uint64_t>(interval, 1));
 }
 
+// The last index that the history archive allows to be cut.
+Index Keeper::cut_limit() const {
+  const Index needed = archived();
+  const std::uint64_t bytes = replica_.log_bytes();
+  if (bytes >= backlog_bytes_ || (needed && needed < replica_.log_first())) return Index{UINT64_MAX};
+  const Result<std::uint64_t> free = disk_.free_bytes(options_.dir);
+  if (!free || bytes > (*free + bytes) / 4) return Index{UINT64_MAX};
+  return Index{needed ? needed.value - 1 : 0};
+}
+
 bool Keeper::due() {
   const Index applied = executor_.applied_index();
   if (applied <= applied_taken_) return false;
-  if (replica_.log_bytes() > options_.log_bytes_max / 2 && applied.value > cut_applied_.load() + 64) return true;
+  if (replica_.log_bytes() > options_.log_bytes_max / 2 &&
+      std::min(applied, cut_limit()).value > cut_applied_.load() + 64)
+    return true;
   const SteadyTime now = clock_.now();
   if (now < check_at_) return false;
   check_at_ = now + jittered();
@@ -137,10 +149,12 @@ Result<bool> Keeper::take(std::uint64_t trailing) {
   };
   if (const Result<> synced = executor_.make_durable(); !synced) return failed(synced.error());
   const SteadyTime synced_at = clock_.now();
-  const Result<Index> first = replica_.cut_log(executor_.durable_index(), trailing, options_.log_bytes_max);
+  const Index limit = cut_limit();
+  const Result<Index> first = replica_.cut_log(std::min(executor_.durable_index(), limit), trailing,
+                                               options_.log_bytes_max);
   if (!first) return failed(first.error());
   applied_taken_ = status.applied;
-  cut_applied_ = status.applied.value;
+  cut_applied_ = std::min(status.applied, limit).value;
   commits_taken_ = status.commits;
   if (!wrote) return false;
   replica_.on_apply_thread([this] { executor_.begin_checkpoint(); });

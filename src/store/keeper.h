@@ -57,6 +57,12 @@ class Keeper {
   // An entry that runs VACUUM or optimize was applied; on the apply thread.
   void maintained(executor::Maintenance kind, WallTime sealed);
 
+  // Keeps the log from archived() on for the history archive, while the log takes at most `bytes_max` and a quarter of
+  // the free disk. Until set_archived() is called, that is the whole log.
+  void retain_for_archive(std::uint64_t bytes_max) { backlog_bytes_ = bytes_max; }
+  void set_archived(Index index) { archived_ = index.value; }
+  Index archived() const { return Index{archived_.load()}; }  // 0: unknown
+
   struct Facts {
     Index index;  // of the last snapshot; 0: none yet
     Term term;
@@ -73,6 +79,7 @@ class Keeper {
   void run();
   void work(std::vector<Request> requests);
   bool due();
+  Index cut_limit() const;
   Result<bool> take(std::uint64_t trailing);
   Result<> withhold_log(std::uint64_t trailing);
   void propose_maintenance();
@@ -96,6 +103,7 @@ class Keeper {
   bool unknown_before_ = false;  // no snapshot was taken by this process, and there is something from before
   SteadyTime vacuum_again_, optimize_again_;
   std::atomic<std::uint64_t> cut_applied_{0};
+  std::atomic<std::uint64_t> backlog_bytes_{0}, archived_{0};
 
   mutable std::mutex mutex_;  // guards all below
   std::condition_variable changed_;

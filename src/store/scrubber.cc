@@ -51,6 +51,11 @@ Scrubber::State Scrubber::newest() const {
   return state_;
 }
 
+bool Scrubber::busy() const {
+  const std::lock_guard lock(mutex_);
+  return busy_;
+}
+
 bool Scrubber::pause_until(SteadyTime time) {
   std::unique_lock lock(mutex_);
   while (!stop_ && clock_.now() < time) changed_.wait_for(lock, time - clock_.now());

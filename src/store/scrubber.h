@@ -38,6 +38,7 @@ class Scrubber {
   void begin(Index index);  // the machine stands there now
   void forget();            // the state was exchanged: what was found is of no use
   State newest() const;
+  bool busy() const;  // begin() would do nothing
 
  private:
   void run();

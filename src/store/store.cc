@@ -28,6 +28,7 @@ namespace {
 
 using Waits = sql::Statements::Waits;
 
+constexpr const char* kReadOnly = "this node serves a past state from the history archive and is read-only";
 constexpr auto kWaitPiece = std::chrono::seconds(1);
 constexpr auto kRedactTime = std::chrono::milliseconds(500);
 
@@ -397,6 +398,7 @@ void Store::load_image(const pb::LoadImage& image, std::function<void(Result<Ind
   // Another may have led and written since the backup was chosen.
   if (held_ && !(replica_->may_serve_weak() && is_untouched())) return done(fail(Errc::NotLeader));
   if (!replica_->is_leader()) return done(fail(no_leader_here()));
+  if (read_only_ && !held_) return done(fail(Errc::Sql, kReadOnly));
   pb::Proposal proposal;
   *proposal.mutable_load_image() = image;
   const auto loaded = [this, done = std::move(done)](const Result<Index>& index) {
@@ -549,6 +551,11 @@ Error Store::no_leader_here() const { return {replica_->leader() ? Errc::NotLead
 // Why no row of this database may get out. Whoever leads answers in this node's stead, reads of level none too.
 bool Store::is_untouched() const { return executor_->status().chain == ledger::kFirstChain; }
 
+std::optional<Error> Store::writes_refused() const {
+  if (read_only_.load(std::memory_order_relaxed)) return Error{Errc::Sql, kReadOnly};
+  return integrity_->writes_refused();
+}
+
 std::optional<Error> Store::serves_nothing() {
   const bool stopped = database_failed();
   if (integrity_->copying() && another_leads()) return Error{Errc::NotLeader, {}};  // its rows are getting old
@@ -641,7 +648,7 @@ void Store::wait_for_min_index(const std::shared_ptr<SqlJob>& job, SteadyTime de
 void Store::write(const std::shared_ptr<SqlJob>& job, bool read_only) {
   if (!replica_->is_leader()) return job->finish(fail(no_leader_here()));
   if (!read_only) {
-    if (auto refused = integrity_->writes_refused()) return job->finish(fail(*std::move(refused)));
+    if (auto refused = writes_refused()) return job->finish(fail(*std::move(refused)));
   }
   pb::Request& request = job->request;
   request.set_read_only(read_only);

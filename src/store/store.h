@@ -165,6 +165,8 @@ class Store {
   // ready to lead; load_image() replaces an untouched database only. For one that is about to be restored: what were
   // written before that would be lost.
   void hold(bool held) { held_ = held; }
+  // Permanently refuses writes, and loads unless the store is held.
+  void set_read_only() { read_only_ = true; }
   bool is_untouched() const;  // no entry applied so far has written anything
   // as the cluster has it set, here and now
   bool foreign_keys() const { return connections_->settings().get().second.foreign_keys; }
@@ -185,6 +187,7 @@ class Store {
   void begin_checkpoint() {
     replica_->on_apply_thread([this] { executor_->begin_checkpoint(); });
   }
+  Keeper& keeper() { return *keeper_; }
   Keeper::Facts keeper_facts() const { return keeper_->facts(); }
   // Replaces the database, on all members, by an image that lies complete and durable in the staging folder of a
   // majority. Only the leader does it; errors as of a write.
@@ -254,6 +257,7 @@ class Store {
   Error no_leader_here() const;
   bool another_leads() const { return !replica_->is_leader() && replica_->leader(); }
   std::optional<Error> serves_nothing();
+  std::optional<Error> writes_refused() const;
   bool give_up_database(const std::string& why);
   bool database_failed();
 
@@ -269,7 +273,7 @@ class Store {
   std::unique_ptr<ObservedExecutor> machine_;
   const std::unique_ptr<ReadConnections> connections_;
   std::atomic<bool> database_failed_{false};  // and the replica was told
-  std::atomic<bool> held_{false};
+  std::atomic<bool> held_{false}, read_only_{false};
   std::atomic<bool> does_once_{false}, does_transactions_{false}, supports_sessions_{false};
   mutable std::mutex settings_mutex_;  // guards settings_
   ledger::Registers settings_;

@@ -47,7 +47,7 @@ void Store::open_transactions() {
                                               .encoders = options_.encoders,
                                               .settings = [this] { return settings(); },
                                               .refuses = [this] { return serves_nothing(); },
-                                              .refuses_writes = [this] { return integrity_->writes_refused(); },
+                                              .refuses_writes = [this] { return writes_refused(); },
                                               .wal_bytes = [this] { return executor_->status().wal_bytes; },
                                               .checkpoint = checkpoint,
                                               .propose = propose,
