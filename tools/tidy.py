@@ -32,6 +32,7 @@ BANNED = {
     r"std::thread\b(?!::id)": (
         "src/replica/",
         "src/archive/uploader",
+        "src/history/archiver",
         "src/http/",
         "src/net/names.cc",
         "src/sql/read_pool",

@@ -1,0 +1,326 @@
+#include "history/archiver.h"
+
+#include <algorithm>
+
+#include "base/contain.h"
+#include "base/go_text.h"
+#include "base/log.h"
+#include "base/thread_name.h"
+#include "history/base_file.h"
+#include "history/maintenance.h"
+#include "history/rules.h"
+
+namespace rq::history {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::nanoseconds;
+
+constexpr nanoseconds kLook = milliseconds(50);  // how often a node checks whether it has become the leader
+constexpr nanoseconds kRetryMin = milliseconds(100), kRetryMax = std::chrono::seconds(2);
+// Each attempt at a base makes every node hash its database.
+constexpr nanoseconds kBaseRetryMin = std::chrono::seconds(1), kBaseRetryMax = std::chrono::minutes(10);
+constexpr nanoseconds kTidyEvery = std::chrono::hours(1), kTidyRetry = std::chrono::minutes(1);
+constexpr nanoseconds kPackedStay = std::chrono::hours(1);
+constexpr auto kLastWrites = milliseconds(500);
+
+bool is_interruption(const Error& error) {
+  return error.code == Errc::NotLeader || error.code == Errc::LeaderNotFound || error.code == Errc::LeadershipLost ||
+         error.code == Errc::TransferInProgress || error.code == Errc::Canceled || error.code == Errc::NotOpen;
+}
+
+Mark restorable_end(const Timeline& timeline) {
+  const std::vector<Range> all = ranges(timeline);
+  return all.empty() ? Mark() : all.back().to;
+}
+
+}  // namespace
+
+// What the thread `history-base` remembers.
+struct Archiver::Upkeep {
+  std::optional<Base> newest;
+  nanoseconds applied_at_base{0}, upload_time{0}, base_retry = kBaseRetryMin;
+  SteadyTime base_at, tidy_at;
+  WallTime store_now;
+  TimelineId packed;
+  std::uint64_t pack_from = 0, packed_runs = 0;
+};
+
+Archiver::Archiver(Options options, store::Store& store, const Clock& clock)
+    : options_(std::move(options)), store_(store), clock_(clock), log_(store, stopping_) {}
+
+Result<std::unique_ptr<Archiver>> Archiver::start(Options options, store::Store& store, const Clock& clock) {
+  std::unique_ptr<Archiver> self(new Archiver(std::move(options), store, clock));
+  RQ_TRY(self->log_storage_, archive::open_storage(self->options_.config, archive::Use::Write));
+  RQ_TRY(self->base_storage_, archive::open_storage(self->options_.config, archive::Use::Write));
+  self->writer_thread_ = std::thread([raw = self.get()] { keep_running("history", [raw] { raw->write_segments(); }); });
+  self->base_thread_ = std::thread([raw = self.get()] { keep_running("history-base", [raw] { raw->keep_up(); }); });
+  return self;
+}
+
+void Archiver::stop() {
+  if (!writer_thread_.joinable()) return;
+  (void)sync(Goal::Archived, clock_.now() + kLastWrites);
+  {
+    const std::lock_guard lock(mutex_);
+    stopping_ = true;
+  }
+  changed_.notify_all();
+  log_storage_->cancel();
+  base_storage_->cancel();
+  writer_thread_.join();
+  base_thread_.join();
+}
+
+bool Archiver::pause(nanoseconds time) {
+  std::unique_lock lock(mutex_);
+  return !changed_.wait_for(lock, time, [this] { return stopping_.load(); });
+}
+
+// Logs the first failure and the recovery.
+void Archiver::report(std::string& slot, const std::string& what, const Result<>& result) {
+  if (!result && is_interruption(result.error())) return;
+  const std::string text = result ? "" : "cannot " + what + ": " + result.error().text();
+  std::unique_lock lock(mutex_);
+  const std::string before = std::exchange(slot, text);
+  lock.unlock();
+  if (before.empty() && !text.empty()) log::warn("history", text + "; retrying");
+  if (!before.empty() && text.empty()) log::info("history", "able to " + what + " again");
+}
+
+// ---- for other threads
+
+Archiver::Status Archiver::status() const {
+  const Index applied = store_.replica().applied();
+  const std::int64_t now = unix_ms(clock_.wall());
+  const bool leader = store_.replica().is_leader();
+  const std::lock_guard lock(mutex_);
+  if (!leader || !leading_) return {.leader = leader};
+  Status status{.leader = true, .timeline = timeline_, .base_upload = base_upload_};
+  if (!reached(Goal::Restorable, applied))
+    status.unrestorable = milliseconds(std::max<std::int64_t>(now - restorable_until_ms_, 0));
+  status.error = !log_error_.empty() ? log_error_ : !base_error_.empty() ? base_error_ : tidy_error_;
+  return status;
+}
+
+bool Archiver::reached(Goal goal, Index index) const {
+  if (!leading_ || !timeline_) return false;
+  return index <= (goal == Goal::Archived ? timeline_->tail.end : restorable_end(*timeline_)).index;
+}
+
+Result<> Archiver::sync(Goal goal, SteadyTime deadline) {
+  if (!store_.replica().is_leader()) return fail(Errc::NotLeader);
+  RQ_TRY(const Index index, await<Index>(stopping_, [&](auto done) { store_.replica().read_index(done, deadline); }));
+  if (store_.is_untouched()) return {};
+  std::unique_lock lock(mutex_);
+  step_wanted_ = true;
+  changed_.notify_all();
+  while (!reached(goal, index)) {
+    if (stopping_) return fail(Errc::Canceled);
+    if (!store_.replica().is_leader()) return fail(Errc::NotLeader);
+    if (clock_.now() >= deadline) {
+      const bool archived = reached(Goal::Archived, index);
+      const std::string& error = archived ? base_error_ : log_error_;
+      return fail(Errc::Timeout, std::string(archived ? "the writes are archived, but their base is not uploaded yet"
+                                                      : "the latest writes are not archived yet") +
+                                     (error.empty() ? "" : ": " + error));
+    }
+    changed_.wait_for(lock, kLook);
+  }
+  return {};
+}
+
+// ---- the thread `history`
+
+void Archiver::write_segments() {
+  name_this_thread("history");
+  std::optional<Writer> writer;
+  nanoseconds retry = kRetryMin;
+  while (!stopping_) {
+    const SteadyTime began = clock_.now();
+    if (!has_work()) {
+      writer.reset();
+      std::unique_lock lock(mutex_);
+      leading_ = current_ = false;
+      changed_.wait_for(lock, kLook);
+      continue;
+    }
+    if (!writer) {
+      const replica::MembershipRecord record = store_.replica().view().record;
+      writer.emplace(*log_storage_, log_, rng_,
+                     Writer::Options{.cluster = record.earlier.empty() ? record.cluster_id : record.earlier.front(),
+                                     .engine = store_.executor().status().engine,
+                                     .release = options_.release});
+      begin_leading();
+    }
+    const Result<bool> more = write_segment(*writer);
+    report(log_error_, "archive to " + options_.config.location(), more ? Result<>() : fail(more.error()));
+    if (!more) {
+      pause(std::exchange(retry, std::min(2 * retry, kRetryMax)));
+      continue;
+    }
+    retry = kRetryMin;
+    std::unique_lock lock(mutex_);
+    // It wakes up regularly so that a long interval does not hide a change of leadership.
+    while (!*more && !stopping_ && !step_wanted_ && !refresh_wanted_ && store_.replica().is_leader()) {
+      const nanoseconds left = began + options_.config.interval - clock_.now();
+      if (left <= nanoseconds(0)) break;
+      changed_.wait_for(lock, std::min(left, 4 * kLook));
+    }
+  }
+}
+
+// If the store is unreachable, the age of the oldest write must not begin at zero with each leader.
+void Archiver::begin_leading() {
+  std::int64_t oldest = unix_ms(clock_.wall());
+  if (const Index archived = store_.keeper().archived()) {
+    const Index first = std::max(archived.next(), log_.first()), last = store_.replica().applied();
+    const auto entries = first <= last ? log_.read(first, last, 64U << 10) : std::vector<raft::Entry>();
+    for (const raft::Entry& entry : entries.value_or(std::vector<raft::Entry>())) {
+      if (entry.type != raft::EntryType::Normal) continue;
+      const Result<replica::GroupView> group = replica::read_group(*entry.payload);
+      if (group && !group->seed.empty()) oldest = std::min(oldest, group->wall_ms);
+    }
+  }
+  const std::lock_guard lock(mutex_);
+  leading_ = true;
+  timeline_.reset();
+  restorable_until_ms_ = oldest;
+  log_error_ = base_error_ = tidy_error_ = "";
+}
+
+Result<bool> Archiver::write_segment(Writer& writer) {
+  const std::int64_t now = unix_ms(clock_.wall());
+  const Index applied = store_.replica().applied();
+  {
+    const std::lock_guard lock(mutex_);
+    step_wanted_ = false;
+    if (std::exchange(refresh_wanted_, false)) writer.refresh();
+    if (reached(Goal::Restorable, applied)) restorable_until_ms_ = now;
+  }
+  Result<bool> more = writer.step();
+  const std::lock_guard lock(mutex_);
+  timeline_ = writer.timeline();
+  current_ = more && !refresh_wanted_;
+  changed_.notify_all();
+  if (!timeline_) return more;
+  // The next leader needs the last entry with a seed to recognize the timeline.
+  store_.keeper().set_archived(timeline_->tail.seed_index);
+  if (reached(Goal::Restorable, applied))
+    restorable_until_ms_ = now;
+  else if (!timeline_->bases.empty())
+    restorable_until_ms_ = std::min(now, std::max(restorable_until_ms_, restorable_end(*timeline_).time_ms));
+  return more;
+}
+
+// ---- the thread `history-base`
+
+void Archiver::keep_up() {
+  name_this_thread("history-base");
+  yield_to_requests();
+  Upkeep upkeep;
+  while (const std::optional<Timeline> timeline = await_timeline()) {
+    if (clock_.now() >= upkeep.base_at) {
+      const Result<> taken = take_base_if_due(*timeline, upkeep);
+      report(base_error_, "upload a base", taken);
+      if (!taken) upkeep.base_at = clock_.now() + upkeep.base_retry;
+      const bool failed = !taken && !is_interruption(taken.error());
+      upkeep.base_retry = failed ? std::min(2 * upkeep.base_retry, kBaseRetryMax) : kBaseRetryMin;
+    }
+    const Result<> tidied = tidy_if_due(*timeline, upkeep);
+    if (!tidied) {
+      report(tidy_error_, "pack and expire the archive", tidied);
+      upkeep.tidy_at = std::min(upkeep.tidy_at, clock_.now() + kTidyRetry);
+    }
+  }
+}
+
+// Returns after the next step of the writer, or after a second. Nothing: the node is stopping.
+std::optional<Timeline> Archiver::await_timeline() {
+  std::unique_lock lock(mutex_);
+  base_upload_.reset();
+  while (!stopping_) {
+    changed_.wait_for(lock, std::chrono::seconds(1));
+    if (current_ && !stopping_) return timeline_;
+  }
+  return std::nullopt;
+}
+
+void Archiver::refresh() {
+  const std::lock_guard lock(mutex_);
+  refresh_wanted_ = true;
+  current_ = false;
+  changed_.notify_all();
+}
+
+Result<> Archiver::take_base_if_due(const Timeline& timeline, Upkeep& upkeep) {
+  const auto apply_time = [this] { return nanoseconds(store_.replica().stats().apply.snapshot().sum); };
+  if (!timeline.bases.empty() && (!upkeep.newest || upkeep.newest->name != timeline.bases.back())) {
+    Result<Base> newest = Reader(*base_storage_).base(timeline.bases.back());
+    if (!newest && !is_unreadable(newest.error())) return fail(newest.error());
+    upkeep.newest = newest ? std::optional(*std::move(newest)) : std::nullopt;
+    upkeep.applied_at_base = apply_time();
+  }
+  const auto keep = std::chrono::ceil<milliseconds>(options_.config.keep);
+  const std::string why = base_due(timeline, {.newest = upkeep.newest,
+                                              .engine = store_.executor().status().engine,
+                                              .keep = keep,
+                                              .now_ms = unix_ms(clock_.wall()),
+                                              .apply_time = apply_time() - upkeep.applied_at_base,
+                                              .upload_time = upkeep.upload_time});
+  if (why.empty() || store_.integrity().scrubber().busy()) return {};  // the nodes would ignore a second scrub
+  const SteadyTime began = clock_.now();
+  const nanoseconds applied_before = apply_time();
+  const auto progress = [this](std::uint64_t done, std::uint64_t total) {
+    const std::lock_guard lock(mutex_);
+    base_upload_ = {"base", done, total};
+  };
+  BaseTaker taker(*base_storage_, store_, clock_, rng_, stopping_,
+                  {.release = options_.release,
+                   .keep = keep,
+                   .agreed_scrub = options_.agreed_scrub,
+                   .progress = progress,
+                   .pause = [this](nanoseconds time) { return pause(time); }});
+  RQ_TRY(const Base base, taker.take(timeline));
+  RQ_CHECK(sync(Goal::Archived, clock_.now() + kBaseRetryMax));
+  if (const Status now = status(); !now.timeline || now.timeline->id != timeline.id) return fail(Errc::Canceled);
+  const Result<> published = publish(*base_storage_, base);
+  refresh();
+  RQ_CHECK(published);
+  upkeep.newest = base;
+  upkeep.applied_at_base = applied_before;
+  upkeep.upload_time = clock_.now() - began;
+  log::info("history", "uploaded a base of " + friendly_size(base.bytes) + " at index " +
+                           std::to_string(base.name.mark.index.value) + " because " + why +
+                           (base.agreed ? "" : "; no majority has confirmed it"));
+  return {};
+}
+
+Result<> Archiver::tidy_if_due(const Timeline& timeline, Upkeep& upkeep) {
+  const nanoseconds keep = options_.config.keep;
+  const bool scheduled = clock_.now() >= upkeep.tidy_at;
+  const std::uint64_t runs = (timeline.tail.number + 1) / kPackSegments;
+  if (upkeep.packed != timeline.id) upkeep.pack_from = upkeep.packed_runs = 0;
+  if (!scheduled && runs == upkeep.packed_runs) return {};
+  upkeep.packed = timeline.id;
+  upkeep.packed_runs = runs;
+  if (scheduled) {
+    upkeep.tidy_at = clock_.now() + std::min(kTidyEvery, keep / 4);
+    RQ_TRY(upkeep.store_now, probe(*base_storage_, rng_));
+  }
+  RQ_TRY(upkeep.pack_from, pack(*base_storage_, timeline, upkeep.pack_from,
+                                {.remove_before = upkeep.store_now - std::min(kPackedStay, keep)}));
+  if (!scheduled) return {};
+  RQ_TRY(const std::vector<TimelineId> ids, Reader(*base_storage_).timeline_ids());
+  Result<> result;
+  for (const TimelineId id : ids) {
+    const milliseconds keep_min = id == timeline.id ? std::chrono::ceil<milliseconds>(keep) : milliseconds(0);
+    const Result<std::size_t> expired = expire(*base_storage_, id, {clock_.wall(), upkeep.store_now, keep_min});
+    if (!expired && (id == timeline.id || !is_unreadable(expired.error()))) result = fail(expired.error());
+  }
+  refresh();  // this is also how an idle cluster notices that its timeline was removed
+  report(tidy_error_, "pack and expire the archive", result);
+  return result;
+}
+
+}  // namespace rq::history

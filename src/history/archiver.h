@@ -1,0 +1,91 @@
+// Archiver: keeps the history archive up to date while this node is the leader.
+//
+// Threads: `history` writes segments; `history-base` takes bases, packs and expires. Each has its own Storage, and
+// nothing that serves clients ever waits for them. Public functions may be called from any thread.
+// Crash behavior: nothing is stored locally; the next leader reads the archive and continues.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <condition_variable>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <thread>
+
+#include "archive/storage.h"
+#include "history/base_taker.h"
+#include "history/replay.h"
+#include "history/store_log.h"
+#include "history/writer.h"
+
+namespace rq::history {
+
+class Archiver {
+ public:
+  struct Options {
+    archive::HistoryConfig config;
+    std::string release;
+    std::function<AgreedScrub()> agreed_scrub;
+  };
+  // Errors: those of archive::open_storage().
+  static Result<std::unique_ptr<Archiver>> start(Options options, store::Store& store, const Clock& clock);
+  Archiver(const Archiver&) = delete;
+  Archiver& operator=(const Archiver&) = delete;
+  ~Archiver() { stop(); }
+  void stop();  // first archives the last writes, if that takes less than half a second; may be called twice
+
+  struct Status {
+    bool leader = false;  // the rest is empty on other nodes
+    std::optional<Timeline> timeline;
+    std::chrono::milliseconds unrestorable{0};  // the age of the oldest write that is not restorable
+    std::string error;
+    std::optional<Progress> base_upload;
+  };
+  Status status() const;
+
+  enum class Goal : std::uint8_t { Archived, Restorable };
+  // Waits until this holds for all writes that were acknowledged before the call. Errc::Timeout, whose detail says
+  // what is missing; Errc::NotLeader; Errc::Canceled.
+  Result<> sync(Goal goal, SteadyTime deadline);
+
+ private:
+  Archiver(Options options, store::Store& store, const Clock& clock);
+  bool has_work() const { return log_.leads() && !store_.is_untouched(); }
+  bool pause(std::chrono::nanoseconds time);
+  void report(std::string& slot, const std::string& what, const Result<>& result);
+  bool reached(Goal goal, Index index) const;
+
+  void write_segments();
+  void begin_leading();
+  Result<bool> write_segment(Writer& writer);
+
+  struct Upkeep;
+  void keep_up();
+  std::optional<Timeline> await_timeline();
+  Result<> take_base_if_due(const Timeline& timeline, Upkeep& upkeep);
+  Result<> tidy_if_due(const Timeline& timeline, Upkeep& upkeep);
+  void refresh();
+
+  const Options options_;
+  store::Store& store_;
+  const Clock& clock_;
+  SystemRng rng_;
+  std::atomic<bool> stopping_{false};
+  StoreLog log_;
+  std::unique_ptr<archive::Storage> log_storage_, base_storage_;
+
+  mutable std::mutex mutex_;  // guards all below
+  std::condition_variable changed_;
+  bool leading_ = false;
+  std::optional<Timeline> timeline_;
+  bool current_ = false;  // the last step succeeded, and saw all changes of `history-base`
+  bool refresh_wanted_ = false, step_wanted_ = false;
+  std::int64_t restorable_until_ms_ = 0;  // all writes before this time are
+  std::string log_error_, base_error_, tidy_error_;
+  std::optional<Progress> base_upload_;
+  std::thread writer_thread_, base_thread_;
+};
+
+}  // namespace rq::history

@@ -1,0 +1,119 @@
+#include "history/base_taker.h"
+
+#include <algorithm>
+
+#include "base/assert.h"
+#include "base/go_text.h"
+#include "executor/image_digest.h"
+#include "history/base_file.h"
+#include "ledger/effect.h"
+#include "replica/group.h"
+#include "sql/extensions.h"
+
+namespace rq::history {
+namespace {
+
+using std::chrono::milliseconds;
+using Pinned = std::shared_ptr<const raft::MachineSnapshot>;  // released with the last copy
+
+constexpr auto kVerdictTime = std::chrono::seconds(15);  // in addition to the time that a scrub takes
+constexpr milliseconds kPollMin{20}, kPollMax{1000};
+
+// The callback of a proposal runs on the apply thread before the next entry, so the state is that of this one.
+Result<Pinned> pin_at_scrub(store::Store& store, const std::atomic<bool>& stopping) {
+  pb::ProofMark mark;
+  mark.set_scrub(true);
+  return await<Pinned>(stopping, [&](auto done) {
+    store.propose_proof(mark, [done, &machine = store.replica().machine()](const Result<Index>& index) {
+      if (!index) return done(fail(index.error()));
+      Result<raft::MachineSnapshot> snapshot = machine.snapshot();
+      if (!snapshot) return done(fail(snapshot.error()));
+      RQ_ASSERT(snapshot->index == *index);
+      const auto owner = std::make_shared<const raft::MachineSnapshot>(*std::move(snapshot));
+      done(Pinned(owner.get(), [&machine, owner](const raft::MachineSnapshot*) { machine.release(owner->id); }));
+    });
+  });
+}
+
+}  // namespace
+
+class BaseTaker::Image final : public backup::Source {
+ public:
+  Image(BaseTaker& taker, const raft::MachineSnapshot& pinned)
+      : taker_(taker), digest_(taker.store_.replica().machine(), pinned) {}
+
+  Result<Piece> next() override {
+    store::Store& store = taker_.store_;
+    if (taker_.stopping_) return fail(Errc::Canceled);
+    if (!store.replica().is_leader()) return fail(Errc::NotLeader);
+    const std::uint64_t wal = store.executor().status().wal_bytes;
+    RQ_TRY(const std::uint64_t free, store.disk().free_bytes(store.data_dir()));
+    if (wal > (free + wal) / 4)
+      return fail(Errc::NoSpace, "SQLite's WAL has grown to " + friendly_size(wal) +
+                                     ", a quarter of the free disk space, during the upload");
+    RQ_TRY(std::string bytes, digest_.next(backup::kPieceBytes));
+    taker_.options_.progress(digest_.done(), digest_.total());
+    return Piece{std::move(bytes), digest_.done() == digest_.total()};
+  }
+  void cancel() override {}
+  std::uint64_t digest() const { return digest_.value(); }
+
+ private:
+  BaseTaker& taker_;
+  executor::ImageDigest digest_;
+};
+
+Result<Base> BaseTaker::take(const Timeline& timeline) {
+  RQ_TRY(Pinned pinned, pin_at_scrub(store_, stopping_));
+  const SteadyTime pinned_at = clock_.now();
+  RQ_TRY(Base base, describe(timeline, *pinned));
+  {
+    Image image(*this, *pinned);
+    RQ_CHECK(upload_image(storage_, base, image));
+    base.digest = image.digest();
+  }
+  pinned.reset();
+  const Result<bool> agreed = await_majority(base, pinned_at);
+  if (!agreed) {
+    (void)storage_.remove(base.name.image_file());  // otherwise retention does
+    return fail(agreed.error());
+  }
+  base.agreed = *agreed;
+  return base;
+}
+
+Result<Base> BaseTaker::describe(const Timeline& timeline, const raft::MachineSnapshot& pinned) {
+  RQ_ASSERT(pinned.index > timeline.tail.end.index);
+  RQ_TRY(const ledger::Line line, ledger::decode(std::string_view(pinned.data).substr(0, ledger::kLineBytes)));
+  RQ_TRY(const std::vector<raft::Entry> entries, log_.read(pinned.index, pinned.index, 0));
+  RQ_TRY(const replica::GroupView group, replica::read_group(*entries.front().payload));
+  RQ_TRY(const sql::Extensions extensions, sql::find_extensions(line.position.registers.extensions));
+  Base base{.name = {timeline.id, {pinned.index, group.wall_ms}, timeline.tail.number + 1, rng_.next()},
+            .position = line.position,
+            .seed = std::string(group.seed),
+            .bytes = pinned.bytes,
+            .release = options_.release,
+            .keep = options_.keep};
+  for (const sql::ExtensionFile& file : extensions->files)
+    base.extensions += (base.extensions.empty() ? "" : ", ") + file.name;
+  return base;
+}
+
+// False: there is no verdict, for example because the nodes run different versions of SQLite.
+Result<bool> BaseTaker::await_majority(const Base& base, SteadyTime pinned_at) {
+  if (base.position.chain == ledger::kUnknownChain) return false;
+  const SteadyTime deadline = pinned_at + kVerdictTime +
+                              std::chrono::seconds(4 * base.bytes / store::Integrity::kScrubBytesPerSecond);
+  for (milliseconds poll = kPollMin;; poll = std::min(kPollMax, poll * 3 / 2)) {
+    const AgreedScrub scrub = options_.agreed_scrub();
+    if (scrub.index == base.name.mark.index && scrub.engine == base.position.engine) {
+      if (scrub.digest == base.digest) return true;
+      return fail(Errc::Corrupt, "this node's database differs from that of the majority");
+    }
+    if (!store_.replica().is_leader()) return fail(Errc::NotLeader);
+    if (scrub.index >= base.name.mark.index || clock_.now() >= deadline) return false;
+    if (!options_.pause(poll)) return fail(Errc::Canceled);
+  }
+}
+
+}  // namespace rq::history

@@ -1,0 +1,209 @@
+#include "history/reader.h"
+
+#include <algorithm>
+#include <ranges>
+#include <tuple>
+
+#include "history/rules.h"
+
+namespace rq::history {
+namespace {
+
+constexpr std::uint64_t kLostSegmentsMax = 3 * kPackSegments;  // at the end of a timeline that is still readable
+
+tl::unexpected<Error> missing(const std::string& name) { return fail(Errc::Corrupt, name + " is missing"); }
+
+}  // namespace
+
+Result<std::string> Reader::file(const std::string& name) {
+  std::string bytes;
+  RQ_CHECK(storage_.read(name, [&](std::string_view chunk) -> Result<> {
+    if (bytes.size() + chunk.size() > kFileBytesMax) return fail(Errc::Corrupt, name + " is damaged: it is too large");
+    bytes += chunk;
+    return {};
+  }));
+  return bytes;
+}
+
+Result<std::vector<TimelineId>> Reader::timeline_ids() {
+  RQ_TRY(const std::vector<archive::StoredFile> files, storage_.list(std::string(kTimelinesDirectory)));
+  std::vector<TimelineId> ids;
+  for (const archive::StoredFile& file : files)
+    if (const auto id = parse_id(std::string_view(file.name).substr(kTimelinesDirectory.size() + 1))) ids.push_back(*id);
+  return ids;
+}
+
+Result<Catalog> Reader::catalog() {
+  RQ_TRY(const std::vector<TimelineId> ids, timeline_ids());
+  Catalog catalog;
+  for (const TimelineId id : ids) {
+    Result<Timeline> one = timeline(id);
+    if (one)
+      catalog.timelines.push_back(*std::move(one));
+    else if (is_unreadable(one.error()))
+      catalog.unreadable.push_back({id, one.error()});
+    else if (one.error().code != Errc::NotFound)  // it was forgotten in the meantime
+      return fail(one.error());
+  }
+  std::ranges::sort(catalog.timelines, {}, [](const Timeline& timeline) {
+    return std::tuple(timeline.tail.end.time_ms, timeline.tail.end.index, timeline.id);
+  });
+  return catalog;
+}
+
+// The last number for which there is evidence, even if its file is gone.
+Result<std::optional<std::uint64_t>> Reader::last_segment(const Timeline& timeline) {
+  std::optional<std::uint64_t> last;
+  for (const BaseName& base : timeline.bases) last = std::max(last.value_or(0), base.segment);
+  const std::uint64_t first_group = last.value_or(0) / kGroupSegments;
+  for (std::uint64_t group = first_group;; ++group) {
+    RQ_TRY(const std::vector<archive::StoredFile> files, storage_.list(group_directory(timeline.id, group)));
+    for (const archive::StoredFile& file : files)
+      if (const auto log = parse_log_file(timeline.id, file.name)) last = std::max(last.value_or(0), log->last());
+    if (files.empty() && group > first_group) return last;
+  }
+}
+
+Result<Timeline> Reader::timeline(TimelineId id) {
+  Timeline timeline;
+  timeline.id = id;
+  RQ_TRY(const std::vector<archive::StoredFile> files, storage_.list(bases_directory(id)));
+  for (const archive::StoredFile& file : files)
+    if (const auto base = parse_base_file(id, file.name); base && file.name == base->manifest_file())
+      timeline.bases.push_back(*base);
+  std::ranges::stable_sort(timeline.bases, {}, [](const BaseName& base) { return base.mark.index; });
+  RQ_TRY(const std::optional<std::uint64_t> last, last_segment(timeline));
+  if (!last) {
+    RQ_TRY(const std::optional<archive::StoredFile> marker, storage_.find(timeline_file(id)));
+    if (marker) return missing(segment_file(id, 0));
+    return fail(Errc::NotFound, "the archive has no timeline " + id_text(id));
+  }
+  Result<Segment> tail = segment(id, *last);
+  if (!tail && tail.error().code != Errc::Corrupt) return fail(tail.error());
+  if (!tail) timeline.lost_tail = tail.error().text();
+  for (std::uint64_t lost = 1; !tail; ++lost) {
+    if (lost > std::min(*last, kLostSegmentsMax)) return fail(Errc::Corrupt, timeline.lost_tail);
+    tail = segment(id, *last - lost);
+    if (!tail && !is_unreadable(tail.error())) return fail(tail.error());
+  }
+  timeline.predecessor = TimelineId{tail->content.predecessor()};
+  timeline.cluster = tail->content.cluster();
+  timeline.lineage = tail->content.lineage();
+  timeline.tail = Tail::of(*tail);
+  RQ_CHECK(read_events(timeline));
+  return timeline;
+}
+
+// Each segment names the last earlier one that has events, so the others need not be read.
+Result<> Reader::read_events(Timeline& timeline) {
+  const std::uint64_t first = timeline.bases.empty() ? 0 : timeline.bases.front().segment;
+  for (std::uint64_t link = timeline.tail.events; link > first;) {
+    const Result<Segment> found = segment(timeline.id, link - 1);
+    if (!found && !is_unreadable(found.error())) return fail(found.error());
+    if (!found) {
+      timeline.lost_events = found.error().text();
+      break;
+    }
+    const auto& events = found->content.events();
+    timeline.events.insert(timeline.events.end(), events.rbegin(), events.rend());
+    link = found->content.earlier_events();
+  }
+  std::ranges::reverse(timeline.events);
+  return {};
+}
+
+Result<bool> Reader::read_pack(const std::string& name) {
+  if (name == pack_name_) return true;
+  pack_name_.clear();
+  pack_ = {};
+  const Result<std::string> bytes = file(name);
+  if (!bytes) return bytes.error().code == Errc::NotFound ? Result<bool>(false) : fail(bytes.error());
+  pack_ = decode_pack(*bytes, name);
+  pack_name_ = name;
+  return true;
+}
+
+// Packing frees the names of its segments, and a writer that was paused may use one again. So a segment's own file
+// counts only if there is still no pack after it has been read.
+Result<Segment> Reader::segment(TimelineId id, std::uint64_t number) {
+  const std::string pack = pack_file(id, number), name = segment_file(id, number);
+  const Result<std::string> own = pack == pack_name_ ? std::string() : file(name);
+  if (!own && own.error().code != Errc::NotFound && !is_unreadable(own.error())) return fail(own.error());
+  RQ_TRY(const bool packed, read_pack(pack));
+  if (packed && !pack_) return fail(pack_.error());
+  if (packed) return decode_segment(id, number, pack_->segments(static_cast<int>(number % kPackSegments)), pack);
+  if (!own) return own.error().code == Errc::NotFound ? missing(name) : fail(own.error());
+  return decode_segment(id, number, *own, name);
+}
+
+Result<Base> Reader::base(const BaseName& name) {
+  const Result<std::string> bytes = file(name.manifest_file());
+  if (!bytes) return bytes.error().code == Errc::NotFound ? missing(name.manifest_file()) : fail(bytes.error());
+  return decode_base(name, *bytes);
+}
+
+Result<Mark> Reader::resolve(const Timeline& timeline, const Point& point,
+                             std::optional<std::int64_t> complete_until_ms) {
+  const auto refuse = [&] { return fail(not_restorable(timeline, point)); };
+  if (point.kind == Point::Kind::Latest) {
+    if (!timeline.lost_tail.empty() || bases_for(timeline, timeline.tail.end.index).empty()) return refuse();
+    return timeline.tail.end;
+  }
+  const bool by_time = point.kind == Point::Kind::Time;
+  if (!by_time && bases_for(timeline, point.index).empty()) return refuse();
+  const auto bases = std::views::reverse(timeline.bases);
+  const auto base = std::ranges::find_if(bases, [&](const BaseName& name) {
+    return by_time ? name.mark.time_ms <= point.time_ms : name.mark.index <= point.index;
+  });
+  if (base == bases.end()) return refuse();
+  Mark reached = base->mark;
+  for (Cursor cursor(*this, timeline, base->segment); by_time || reached.index < point.index;) {
+    RQ_TRY(const Cursor::Entry* const entry, cursor.next());
+    if (entry == nullptr) {
+      const std::int64_t until = std::max(reached.time_ms, complete_until_ms.value_or(reached.time_ms));
+      if (!by_time || point.time_ms > until || !timeline.lost_tail.empty()) return refuse();
+      break;
+    }
+    if (entry->mark.index <= reached.index) continue;
+    if (by_time && entry->mark.time_ms > point.time_ms) break;
+    if (entry->load() != nullptr) return refuse();
+    reached = entry->mark;
+  }
+  return reached;
+}
+
+const pb::HistoryEvent* Cursor::Entry::load() const {
+  for (const pb::HistoryEvent& event : segment->events())
+    if (event.kind() == pb::HistoryEvent::LOAD && Index{event.index()} == mark.index) return &event;
+  return nullptr;
+}
+
+Result<> Cursor::next_segment() {
+  const std::string previous = std::move(segment_.sha256);
+  segment_ = {};
+  position_ = 0;
+  RQ_TRY(Segment segment, reader_.segment(id_, next_number_));
+  const pb::HistorySegment& content = segment.content;
+  if (entry_.mark.index && (content.previous() != previous || Index{content.first_index()} != entry_.mark.index.next()))
+    return fail(Errc::Corrupt, segment_file(id_, next_number_) + " does not continue the segment before it");
+  entry_.mark = {Index{content.first_index() - 1}, content.previous_ms()};
+  segment_ = std::move(segment);
+  ++next_number_;
+  return {};
+}
+
+Result<const Cursor::Entry*> Cursor::next() {
+  if (position_ == segment_.content.entries_size()) {
+    if (next_number_ > last_number_) return nullptr;
+    RQ_CHECK(next_segment());
+  }
+  entry_.segment = &segment_.content;
+  entry_.stored = &segment_.content.entries(position_++);
+  entry_.ends_segment = position_ == segment_.content.entries_size();
+  RQ_TRY(entry_.group, replica::read_group(entry_.stored->payload()));
+  entry_.mark.index = entry_.mark.index.next();
+  if (!entry_.group.seed.empty()) entry_.mark.time_ms = entry_.group.wall_ms;
+  return &entry_;
+}
+
+}  // namespace rq::history

@@ -1,0 +1,79 @@
+// Reader: reads a history archive while others write, pack and expire it. Cursor: the entries of one timeline in order.
+//
+// Threads: one at a time; all calls block on the storage. Memory: one pack and one segment.
+// Errors: those of archive::Storage and of format.h. A file that must exist and does not is Errc::Corrupt.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "archive/storage.h"
+#include "history/timeline.h"
+#include "replica/group.h"
+
+namespace rq::history {
+
+// The error concerns the content of a file, so repeating the call would not help.
+inline bool is_unreadable(const Error& error) {
+  return error.code == Errc::Corrupt || error.code == Errc::Unsupported || error.code == Errc::Unauthorized;
+}
+
+class Reader {
+ public:
+  explicit Reader(archive::Storage& storage) : storage_(storage) {}
+  archive::Storage& storage() { return storage_; }
+
+  Result<std::vector<TimelineId>> timeline_ids();
+  Result<Catalog> catalog();
+  Result<Timeline> timeline(TimelineId id);  // Errc::NotFound: the archive has no such timeline
+  Result<Segment> segment(TimelineId id, std::uint64_t number);
+  Result<Base> base(const BaseName& name);
+  Result<std::string> file(const std::string& name);  // Errc::NotFound: it does not exist
+
+  // The state that a point means. A time after the last entry is accepted up to `complete_until_ms`, if the caller
+  // knows that nothing was written until then. Errc::NotFound: it is not restorable (rules.h).
+  Result<Mark> resolve(const Timeline& timeline, const Point& point, std::optional<std::int64_t> complete_until_ms = {});
+
+ private:
+  Result<std::optional<std::uint64_t>> last_segment(const Timeline& timeline);
+  Result<> read_events(Timeline& timeline);
+  Result<bool> read_pack(const std::string& name);
+
+  archive::Storage& storage_;
+  std::string pack_name_;  // of the cached pack
+  Result<pb::HistoryPack> pack_;
+};
+
+class Cursor {
+ public:
+  struct Entry {
+    Mark mark;
+    const pb::HistorySegment* segment = nullptr;  // these are valid until the next call
+    const pb::HistoryEntry* stored = nullptr;
+    replica::GroupView group;  // without a seed if the entry is not a group of proposals
+    bool ends_segment = false;
+
+    const pb::HistoryEvent* load() const;  // null if the entry does not replace the database
+  };
+
+  // Begins at the first entry of segment `first` and ends with the timeline's tail.
+  Cursor(Reader& reader, const Timeline& timeline, std::uint64_t first)
+      : reader_(reader), id_(timeline.id), next_number_(first), last_number_(timeline.tail.number) {}
+  // Null at the end. Verifies that each segment continues the one before it.
+  Result<const Entry*> next();
+
+ private:
+  Result<> next_segment();
+
+  Reader& reader_;
+  const TimelineId id_;
+  std::uint64_t next_number_;
+  const std::uint64_t last_number_;
+  Segment segment_;
+  int position_ = 0;  // of the next entry in segment_
+  Entry entry_;
+};
+
+}  // namespace rq::history

@@ -1,0 +1,160 @@
+#include "history/requests.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "base/go_text.h"
+#include "base/hex.h"
+#include "history/proposals.h"
+
+namespace rq::history {
+namespace {
+
+void append_value(std::string& out, const pb::Value& value) {
+  switch (value.kind_case()) {
+    case pb::Value::kInteger:
+      out += std::to_string(value.integer());
+      return;
+    case pb::Value::kReal:
+      if (!std::isinf(value.real())) return append_json_double(out, value.real());
+      out += value.real() < 0 ? "-9e999" : "9e999";
+      return;
+    case pb::Value::kText:
+      return append_json_string(out, value.text());
+    case pb::Value::kBlob:
+      out += R"({"base64":")";
+      append_base64(out, value.blob());
+      out += "\"}";
+      return;
+    case pb::Value::KIND_NOT_SET:
+      out += "null";
+  }
+}
+
+// An array, or an object if some have names; the others are then named by their number.
+std::string parameters_json(const pb::Statement& statement) {
+  const bool named = std::ranges::any_of(statement.parameters(), [](const auto& one) { return !one.name().empty(); });
+  std::string out = named ? "{" : "[";
+  for (int i = 0; i < statement.parameters_size(); ++i) {
+    const pb::Parameter& parameter = statement.parameters(i);
+    if (i > 0) out += ',';
+    if (named) {
+      append_json_string(out, parameter.name().empty() ? std::to_string(i + 1) : parameter.name());
+      out += ':';
+    }
+    append_value(out, parameter.value());
+  }
+  return out + (named ? "}" : "]");
+}
+
+std::string literal(const pb::Value& value) {
+  std::string out;
+  if (value.has_text()) {
+    for (const char c : value.text()) out.append(c == '\'' ? 2 : 1, c);
+    return "'" + out + "'";
+  }
+  if (value.has_blob()) return "x'" + hex_of(value.blob()) + "'";
+  if (value.kind_case() == pb::Value::KIND_NOT_SET) return "NULL";
+  append_value(out, value);
+  return out;
+}
+
+}  // namespace
+
+Result<std::vector<Write>> writes_of(const Cursor::Entry& entry) {
+  std::vector<Write> writes;
+  int position = -1;
+  for (const std::string_view bytes : entry.group.proposals) {
+    ++position;
+    if (!is_write(bytes)) continue;
+    pb::Proposal proposal;
+    if (!proposal.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
+      return fail(Errc::Corrupt, "cannot decode a request of entry " + std::to_string(entry.mark.index.value));
+    if (proposal.request().statements().empty()) continue;
+    const bool stopped = entry.stored->skipped() || proposal.request().timed_out_unit() != 0 ||
+                         std::ranges::any_of(entry.stored->stops(), [position](const pb::Hold::Stop& stop) {
+                           return stop.reason() == pb::Hold::Stop::SKIP ||
+                                  stop.proposal() == static_cast<std::uint32_t>(position);
+                         });
+    writes.push_back({position, std::move(*proposal.mutable_request()), stopped});
+  }
+  return writes;
+}
+
+std::string printable(std::string_view text) {
+  std::string out;
+  for (std::size_t i = 0; i < text.size(); ++i) {
+    const auto c = static_cast<unsigned char>(text[i]);
+    const bool c1 = c == 0xc2 && i + 1 < text.size() && static_cast<unsigned char>(text[i + 1]) < 0xa0;
+    if (c == '\n') {
+      out += "\\n";
+    } else if (c1) {
+      out += "\\u00" + hex_of(text.substr(++i, 1));
+    } else if ((c < ' ' && c != '\t') || c == 0x7f) {
+      out += "\\x" + hex_of(text.substr(i, 1));
+    } else {
+      out += text[i];
+    }
+  }
+  return out;
+}
+
+std::string to_text(const pb::Statement& statement) {
+  std::string text = statement.sql();
+  const char* separator = "  -- ";
+  for (const pb::Parameter& parameter : statement.parameters()) {
+    text += std::exchange(separator, ", ");
+    text += (parameter.name().empty() ? "" : parameter.name() + " = ") + literal(parameter.value());
+  }
+  return printable(text);
+}
+
+std::string json_members(const Write& write) {
+  std::string out = "\"statements\":[";
+  for (const pb::Statement& statement : write.request.statements()) {
+    out += out.back() == '[' ? "{\"sql\":" : ",{\"sql\":";
+    append_json_string(out, statement.sql());
+    out += ",\"parameters\":" + parameters_json(statement) + "}";
+  }
+  return out + (write.stopped ? "],\"stopped\":true" : "]");
+}
+
+std::string_view kind_of(const pb::HistoryEvent& event) {
+  switch (event.kind()) {
+    case pb::HistoryEvent::LOAD:
+      return parse_load_name(event.name()) ? "restore" : "load";
+    case pb::HistoryEvent::SKIP:
+      return "skip";
+    case pb::HistoryEvent::NEW_CHAIN:
+      return "new_chain";
+    case pb::HistoryEvent::EXTENSIONS:
+      return "extensions";
+    case pb::HistoryEvent::CLOCK:
+      return "clock";
+    default:
+      return "unknown";
+  }
+}
+
+std::string describe(const pb::HistoryEvent& event) {
+  switch (event.kind()) {
+    case pb::HistoryEvent::LOAD:
+      if (const std::optional<RestoreSource> source = parse_load_name(event.name()))
+        return "the database was restored to index " + std::to_string(source->index.value) + " of timeline " +
+               id_text(source->timeline);
+      return "the database was replaced by a load";
+    case pb::HistoryEvent::SKIP:
+      return "the entry was skipped";
+    case pb::HistoryEvent::NEW_CHAIN:
+      return "the cluster restarted its checksums";
+    case pb::HistoryEvent::EXTENSIONS:
+      return "the SQLite extensions changed";
+    case pb::HistoryEvent::CLOCK:
+      return "the leader's clock went back from " + time_text(event.previous_ms()) +
+             ", so times around this entry are ambiguous; indexes are exact";
+    default:
+      return "an event of a newer version";
+  }
+}
+
+}  // namespace rq::history

@@ -1,0 +1,154 @@
+#include "history/rules.h"
+
+#include <algorithm>
+#include <ranges>
+
+#include "base/assert.h"
+#include "ledger/effect.h"
+
+namespace rq::history {
+namespace {
+
+constexpr std::chrono::milliseconds kBaseEvery = std::chrono::hours(24);
+constexpr auto kAgreeAgain = std::chrono::hours(1);
+constexpr auto kReplayTimeMax = std::chrono::minutes(5);
+constexpr int kUploadFactor = 10;  // bases that are not urgent take at most about a tenth of the time
+
+// The last state that a replay from this base reaches.
+Mark reach_of(const Timeline& timeline, const BaseName& base) {
+  const auto load = std::ranges::find_if(timeline.events, [&](const pb::HistoryEvent& event) {
+    return event.kind() == pb::HistoryEvent::LOAD && Index{event.index()} > base.mark.index;
+  });
+  if (load != timeline.events.end()) return {Index{load->index() - 1}, load->previous_ms()};
+  return timeline.tail.end.index > base.mark.index ? timeline.tail.end : base.mark;
+}
+
+bool is_after(const Mark& mark, const Point& point) {
+  return point.kind == Point::Kind::Index ? mark.index > point.index
+                                          : point.kind == Point::Kind::Time && mark.time_ms > point.time_ms;
+}
+
+Mark start_of(const Timeline& timeline) {
+  return timeline.bases.empty() ? timeline.tail.end : timeline.bases.front().mark;
+}
+
+std::string cause_of(const Timeline& timeline, const Point& point) {
+  if (timeline.bases.empty()) return "the timeline has no base yet";
+  if (is_after(start_of(timeline), point)) return "it is before the oldest base";
+  const Mark& end = timeline.tail.end;
+  const bool beyond = point.kind == Point::Kind::Index  ? point.index > end.index
+                      : point.kind == Point::Kind::Time ? point.time_ms > end.time_ms
+                                                        : !timeline.lost_tail.empty();
+  if (!beyond) return "the database was replaced by a load or restore, and no base of the new one precedes it";
+  if (!timeline.lost_tail.empty()) return timeline.lost_tail;
+  return "it is after the last archived entry, which the point `latest` selects";
+}
+
+tl::unexpected<Error> must_choose(const std::string& why, std::span<const Timeline* const> timelines) {
+  std::string text = why + "; choose a timeline by its ID:";
+  for (const Timeline* const timeline : timelines) {
+    text += "\n  " + id_text(timeline->id) + "  " + describe(start_of(*timeline)) + " to " +
+            describe(timeline->tail.end) + (timeline->bases.empty() ? ", no base" : "");
+  }
+  return fail(Errc::BadRequest, text);
+}
+
+}  // namespace
+
+std::vector<Range> ranges(const Timeline& timeline) {
+  std::vector<Range> out;
+  for (const BaseName& base : timeline.bases)
+    if (out.empty() || !out.back().contains(base.mark.index)) out.push_back({base.mark, reach_of(timeline, base)});
+  return out;
+}
+
+std::vector<BaseName> bases_for(const Timeline& timeline, Index index) {
+  std::vector<BaseName> out;
+  for (const BaseName& base : std::views::reverse(timeline.bases))
+    if (base.mark.index <= index && index <= reach_of(timeline, base).index) out.push_back(base);
+  return out;
+}
+
+std::vector<Mark> nearest(const Timeline& timeline, const Point& point) {
+  const std::vector<Range> all = ranges(timeline);
+  const auto later = std::ranges::find_if(all, [&](const Range& range) { return is_after(range.from, point); });
+  std::vector<Mark> out;
+  if (later != all.begin()) out.push_back(std::prev(later)->to);
+  if (later != all.end()) out.push_back(later->from);
+  return out;
+}
+
+Error not_restorable(const Timeline& timeline, const Point& point) {
+  std::string text = describe(point) + " is not restorable in timeline " + id_text(timeline.id) + ": " +
+                     cause_of(timeline, point);
+  const std::vector<Mark> marks = nearest(timeline, point);
+  if (marks.size() == 1) text += "; the nearest restorable point is " + describe(marks[0]);
+  if (marks.size() == 2) text += "; the nearest restorable points are " + describe(marks[0]) + " and " + describe(marks[1]);
+  if (timeline.predecessor && (timeline.bases.empty() || is_after(start_of(timeline), point)))
+    text += "; earlier states may be in timeline " + id_text(timeline.predecessor);
+  return {Errc::NotFound, text};
+}
+
+Result<const Timeline*> choose_timeline(const Catalog& catalog, const Point& point) {
+  if (!catalog.unreadable.empty()) {
+    const Catalog::Unreadable& first = catalog.unreadable.front();
+    return fail(first.why.code, "cannot read timeline " + id_text(first.id) + ": " + first.why.text() +
+                                    (catalog.timelines.empty() ? "" : "; to use another one, choose it by its ID"));
+  }
+  if (catalog.timelines.empty()) return fail(Errc::NotFound, "the archive is empty");
+  // A timeline without a base matters only as the last one: then the states before it are not the latest.
+  std::vector<const Timeline*> line;
+  for (const Timeline& timeline : catalog.timelines)
+    if (!timeline.bases.empty() || &timeline == &catalog.timelines.back()) line.push_back(&timeline);
+  for (std::size_t i = 1; i < line.size(); ++i) {
+    if (line[i]->lineage != line[0]->lineage) return must_choose("the archive contains unrelated databases", line);
+    if (start_of(*line[i]).time_ms < line[i - 1]->tail.end.time_ms)
+      return must_choose("the timelines of the archive overlap in time", line);
+    // Times order the timelines only as long as they agree with what each one knows of its origin.
+    for (std::size_t earlier = 0; earlier < i; ++earlier)
+      if (line[earlier]->predecessor == line[i]->id) return must_choose("a timeline ends before its predecessor", line);
+  }
+  if (point.kind == Point::Kind::Index) {
+    std::vector<const Timeline*> covering = line;
+    std::erase_if(covering, [&](const Timeline* timeline) {
+      return point.index < start_of(*timeline).index || point.index > timeline->tail.end.index;
+    });
+    if (covering.size() > 1) return must_choose("several timelines contain " + describe(point), covering);
+    if (covering.size() == 1) return covering.front();
+  }
+  for (const Timeline* const timeline : std::views::reverse(line))
+    if (!is_after(start_of(*timeline), point)) return timeline;
+  return line.front();
+}
+
+std::string base_due(const Timeline& timeline, const BaseFacts& facts) {
+  if (timeline.bases.empty()) return "the timeline has none";
+  if (!facts.newest) return "the last one is damaged";
+  const Base& base = *facts.newest;
+  RQ_ASSERT(base.name == timeline.bases.back());
+  for (const pb::HistoryEvent& event : timeline.events)
+    if (event.kind() != pb::HistoryEvent::CLOCK && Index{event.index()} > base.name.mark.index)
+      return "a replay cannot cross or prove entry " + std::to_string(event.index());
+  if (base.position.engine != facts.engine) return "SQLite was upgraded";
+  if (base.keep != facts.keep) return "keep was changed";
+  // A base from the future, after a jump of the clock, must not delay the next one.
+  const std::chrono::milliseconds age(std::abs(facts.now_ms - base.name.mark.time_ms));
+  if (!base.agreed && age >= kAgreeAgain && age >= kUploadFactor * facts.upload_time)
+    return "no majority confirmed the last one";
+  const bool changed = timeline.tail.chain == ledger::kUnknownChain ? timeline.tail.end.index > base.name.mark.index
+                                                                    : timeline.tail.chain != base.position.chain;
+  if (changed && age >= std::min(kBaseEvery, facts.keep)) return "it is scheduled";
+  if (facts.apply_time > kReplayTimeMax && facts.apply_time > kUploadFactor * facts.upload_time)
+    return "a replay would take long";
+  return {};
+}
+
+std::size_t expired_bases(std::span<const BaseAge> bases, std::chrono::milliseconds keep) {
+  // It stops at the first base that is too young, because a later one can only look old through a wrong clock.
+  std::size_t expired = 0;
+  for (std::size_t i = 0; i < bases.size() && bases[i].by_our_clock > keep && bases[i].by_store_clock > keep; ++i)
+    if (bases[i].usable) expired = i;
+  return expired;
+}
+
+}  // namespace rq::history
