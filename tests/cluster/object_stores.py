@@ -1,9 +1,9 @@
-"""Stand-ins for S3 and Google Cloud Storage on 127.0.0.1, as far as backups use them.
+"""Stand-ins for S3, Google Cloud Storage and Azure on 127.0.0.1, as far as backups and the history archive use them.
 
-Written from the documentation of the two: requests of S3 are signed with AWS Signature Version 4, those of Google carry
-a token that a signed statement was exchanged for; both are verified. Objects come whole or in parts, have metadata and
-an ETag, can be listed and removed. Faults are attributes of the server. Python 3 standard library only, and openssl for
-a key.
+Requests of S3 are signed with AWS Signature Version 4, those of Azure with Shared Key, and those of Google carry a
+token that a signed statement was exchanged for; all are verified. Objects come whole or in parts, have metadata and an
+ETag, can be created only if absent, listed and removed. Faults are attributes of the server. Python 3 standard library
+only, and openssl for a key.
 """
 
 import base64
@@ -13,6 +13,7 @@ import hmac
 import http.server
 import json
 import os
+import re
 import subprocess
 import threading
 import time
@@ -48,6 +49,10 @@ class Store:
     """A server with buckets; `objects`: {"bucket/name": Object}."""
 
     meta_prefix = copy_header = ""
+    create_header = ("If-None-Match", "*")
+    exists_error = (412, "PreconditionFailed", "At least one of the pre-conditions you specified did not hold")
+    no_bucket_error = (404, "NoSuchBucket", "The specified bucket does not exist")
+    no_object_error = (404, "NoSuchKey", "The specified key does not exist.")
 
     def __init__(self, buckets=("backups",)):
         self.buckets, self.objects, self.uploads = set(buckets), {}, {}
@@ -56,6 +61,12 @@ class Store:
         self.cut_downloads = False  # every download ends in its middle
         self.last_token = None  # a continuation token on the last page of a listing
         self.fault = None  # called with each request; may raise Refused
+        self.conditions = "honor"  # of create-if-absent; "ignore" overwrites, "refuse" returns 501
+        self.lose_responses = 0  # so many PUT requests take effect, and then their connection is closed
+        self.may_list = True  # otherwise listings and missing objects return 403, as in S3 without s3:ListBucket
+        self.page_size = 2  # of listings
+        self.bytes_per_second = None  # at which bodies are received and sent
+        self.lock = threading.Lock()  # makes each request atomic
         self.clock_ahead = 0  # seconds
         self.held = threading.Event()  # while it isn't set, nobody is answered
         self.held.set()
@@ -63,6 +74,7 @@ class Store:
 
         class Handler(http.server.BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
+            disable_nagle_algorithm = True  # headers and body are separate writes
 
             def log_message(self, *_):
                 pass
@@ -84,7 +96,7 @@ class Store:
         self.server.server_close()
 
     def names(self, bucket="backups"):
-        return sorted(name[len(bucket) + 1 :] for name in self.objects if name.startswith(bucket + "/"))
+        return sorted(name[len(bucket) + 1 :] for name in list(self.objects) if name.startswith(bucket + "/"))
 
     def metadata(self, name, bucket="backups"):
         headers = self.objects[bucket + "/" + name].headers
@@ -102,7 +114,10 @@ class Store:
             request.close_connection = True
             request.connection.close()
             return
-        body = request.rfile.read(size)
+        body = b"".join(request.rfile.read(end - begin) for begin, end in self.paced(size))
+        if len(body) < size:
+            request.close_connection = True
+            return
         try:
             status, headers, content = self.serve(request, path, arguments, body)
         except Refused as refusal:
@@ -111,6 +126,10 @@ class Store:
                 '<?xml version="1.0" encoding="UTF-8"?>\n<Error><Code>%s</Code><Message>%s</Message></Error>'
                 % (refusal.code, refusal.message)
             ).encode()
+        if request.command == "PUT" and status < 300 and self.lose_responses > 0:
+            self.lose_responses -= 1
+            request.close_connection = True
+            return
         request.send_response(status)
         for name, value in headers.items():
             request.send_header(name, value)
@@ -120,16 +139,32 @@ class Store:
         if request.command == "GET" and "ETag" in headers and self.cut_downloads:
             content, request.close_connection = content[: len(content) // 2], True
         if request.command != "HEAD":
-            request.wfile.write(content)
+            for begin, end in self.paced(len(content)):
+                request.wfile.write(content[begin:end])
+
+    def paced(self, size):
+        """Ranges that cover `size` bytes, yielded no faster than `bytes_per_second`."""
+        rate = self.bytes_per_second
+        step = max(1, rate // 50 if rate else size)
+        for begin in range(0, size, step):
+            if rate and begin:
+                time.sleep(step / rate)
+            yield begin, min(size, begin + step)
 
     def serve(self, request, path, arguments, body):
         self.check(request, path, arguments, body)
         if self.fault:
             self.fault(request)
+        with self.lock:
+            return self.serve_bucket(request, path, arguments, body)
+
+    def serve_bucket(self, request, path, arguments, body):
         bucket, _, name = urllib.parse.unquote(path[1:]).partition("/")
         if bucket not in self.buckets:
-            raise Refused(404, "NoSuchBucket", "The specified bucket does not exist")
+            raise Refused(*self.no_bucket_error)
         key = bucket + "/" + name
+        if not self.may_list and request.command in ("GET", "HEAD") and key not in self.objects:
+            raise Refused(403, "AccessDenied", "Access Denied")
         if not name:
             return 200, {"Content-Type": "application/xml"}, self.listing(bucket, arguments)
         if "uploads" in arguments or "uploadId" in arguments:
@@ -141,17 +176,27 @@ class Store:
             text = "<CopyObjectResult><ETag>%s</ETag></CopyObjectResult>" % found.etag
             return 200, {"Content-Type": "application/xml"}, text.encode()
         if request.command == "PUT":
+            self.check_condition(key, request.headers)
             return self.keep(key, body, request.headers)
         if request.command == "DELETE":
             self.objects.pop(key, None)
             return 204, {}, b""
         if key not in self.objects:
-            raise Refused(404, "NoSuchKey", "The specified key does not exist.")
+            raise Refused(*self.no_object_error)
         found = self.objects[key]
         headers = dict(found.headers, ETag=found.etag)
         headers["Last-Modified"] = date_of(found.time)
         headers["Content-Length"] = str(len(found.content))
         return 200, headers, found.content
+
+    def check_condition(self, key, headers):
+        name, value = self.create_header
+        if headers.get(name) != value:
+            return
+        if self.conditions == "refuse":
+            raise Refused(501, "NotImplemented", "A header you provided implies functionality that is not implemented")
+        if self.conditions == "honor" and key in self.objects:
+            raise Refused(*self.exists_error)
 
     def keep(self, key, content, headers):
         kept = {k.lower(): v for k, v in headers.items() if k.lower().startswith(self.meta_prefix)}
@@ -191,19 +236,27 @@ class Store:
         text = "<CompleteMultipartUploadResult><ETag>%s</ETag></CompleteMultipartUploadResult>" % answer["ETag"]
         return 200, {"Content-Type": "application/xml"}, text.encode()
 
-    def listing(self, bucket, arguments):
-        """ListObjectsV2, two at a time: whoever lists must ask for the next page."""
+    def listed_names(self, bucket, arguments):
         prefix, delimiter = arguments.get("prefix", ""), arguments.get("delimiter")
         names = [name for name in self.names(bucket) if name.startswith(prefix)]
         if delimiter:
             names = [name for name in names if delimiter not in name[len(prefix) :]]
-        begin = int(arguments.get("continuation-token", 0))
-        out = "<ListBucketResult><IsTruncated>%s</IsTruncated>" % str(begin + 2 < len(names)).lower()
-        if begin + 2 < len(names):
-            out += "<NextContinuationToken>%d</NextContinuationToken>" % (begin + 2)
+        return names
+
+    def page(self, bucket, arguments, token):
+        """Names, and the token of the next page or None. Tokens are names, so removals do not shift the pages."""
+        names = [name for name in self.listed_names(bucket, arguments) if name.encode().hex() >= token]
+        return names[: self.page_size], names[self.page_size].encode().hex() if len(names) > self.page_size else None
+
+    def listing(self, bucket, arguments):
+        """ListObjectsV2, by default two at a time: whoever lists must ask for the next page."""
+        names, token = self.page(bucket, arguments, arguments.get("continuation-token", ""))
+        out = "<ListBucketResult><IsTruncated>%s</IsTruncated>" % str(bool(token)).lower()
+        if token:
+            out += "<NextContinuationToken>%s</NextContinuationToken>" % token
         elif self.last_token is not None:
             out += "<NextContinuationToken>%s</NextContinuationToken>" % self.last_token
-        for name in names[begin : begin + 2]:
+        for name in names:
             found = self.objects[bucket + "/" + name]
             modified = time.strftime("%Y-%m-%dT%H:%M:%S.000Z", time.gmtime(found.time))
             out += "<Contents><Key>%s</Key><Size>%d</Size><LastModified>%s</LastModified><ETag>%s</ETag></Contents>" % (
@@ -273,6 +326,7 @@ class S3(Store):
 
 class GoogleStorage(Store):
     meta_prefix, copy_header = "x-goog-meta-", "x-goog-copy-source"
+    create_header = ("x-goog-if-generation-match", "0")
     account = "backup@example.iam.gserviceaccount.com"
 
     def __init__(self, folder, **more):
@@ -337,3 +391,62 @@ class GoogleStorage(Store):
 
     def sub(self, **more):
         return dict(endpoint=self.url, bucket="backups", credentials_path=self.credentials, **more)
+
+
+class Azure(Store):
+    meta_prefix, copy_header = "x-ms-meta-", "x-ms-copy-source"
+    exists_error = (409, "BlobAlreadyExists", "The specified blob already exists.")
+    no_bucket_error = (404, "ContainerNotFound", "The specified container does not exist.")
+    no_object_error = (404, "BlobNotFound", "The specified blob does not exist.")
+    account, key = "example", base64.b64encode(b"the key of a test account").decode()
+    signed_headers = (
+        "content-encoding content-language content-length content-md5 content-type date if-modified-since if-match "
+        "if-none-match if-unmodified-since range"
+    ).split()
+
+    def check(self, request, path, arguments, body):
+        headers = {name.lower(): value for name, value in request.headers.items()}
+        if not body:
+            headers.pop("content-length", None)
+        lines = [request.command] + [headers.get(name, "") for name in self.signed_headers]
+        lines += sorted("%s:%s" % pair for pair in headers.items() if pair[0].startswith("x-ms-"))
+        lines += ["/" + self.account + path] + ["%s:%s" % pair for pair in sorted(arguments.items())]
+        signature = hmac.digest(base64.b64decode(self.key), "\n".join(lines).encode(), "sha256")
+        if headers.get("authorization") != "SharedKey %s:%s" % (self.account, base64.b64encode(signature).decode()):
+            raise Refused(403, "AuthenticationFailed", "Server failed to authenticate the request.")
+
+    def serve_bucket(self, request, path, arguments, body):
+        key, operation = urllib.parse.unquote(path[1:]), arguments.get("comp")
+        if key.partition("/")[0] not in self.buckets:
+            raise Refused(*self.no_bucket_error)
+        if operation == "batch":
+            return self.delete_batch(body)
+        if operation == "block":
+            self.uploads.setdefault(key, {})[arguments["blockid"]] = body
+            return 201, {}, b""
+        if operation == "blocklist":
+            content = b"".join(self.uploads[key][block.text] for block in ElementTree.fromstring(body))
+            del self.uploads[key]
+            return self.keep(key, content, request.headers)
+        return super().serve_bucket(request, path, arguments, body)
+
+    def delete_batch(self, body):
+        out = ""
+        for number, path in enumerate(re.findall(r"^DELETE (\S+) HTTP", body.decode(), re.MULTILINE)):
+            found = self.objects.pop(urllib.parse.unquote(path).lstrip("/"), None)
+            out += "--batch\r\nContent-Type: application/http\r\nContent-ID: %d\r\n\r\n" % number
+            out += "HTTP/1.1 %s\r\n\r\n" % ("202 Accepted" if found else "404 The specified blob does not exist.")
+        return 202, {"Content-Type": "multipart/mixed; boundary=batch"}, (out + "--batch--\r\n").encode()
+
+    def listing(self, bucket, arguments):
+        names, token = self.page(bucket, arguments, arguments.get("marker", ""))
+        out = "<EnumerationResults><Blobs>"
+        for name in names:
+            found = self.objects[bucket + "/" + name]
+            out += "<Blob><Name>%s</Name><Properties><Last-Modified>%s</Last-Modified>" % (name, date_of(found.time))
+            out += "<Content-Length>%d</Content-Length>" % len(found.content)
+            out += "<Content-Type>application/octet-stream</Content-Type></Properties></Blob>"
+        return (out + "</Blobs><NextMarker>%s</NextMarker></EnumerationResults>" % (token or "")).encode()
+
+    def sub(self, **more):
+        return dict(endpoint=self.url, account=self.account, access_key=self.key, container="backups", **more)
