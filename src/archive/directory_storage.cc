@@ -11,7 +11,7 @@
 #include <system_error>
 #include <utility>
 
-#include "archive/storage_name.h"
+#include "archive/storage_errors.h"
 #include "base/go_text.h"
 
 namespace rq::archive {

@@ -2,23 +2,20 @@
 #include <algorithm>
 #include <optional>
 
-#include "archive/objects_abi.h"
+#include "archive/objects_calls.h"
 #include "archive/place.h"
 
 namespace rq::archive {
 namespace {
 
-rq_text text_of(std::string_view text) { return {reinterpret_cast<const std::uint8_t*>(text.data()), text.size()}; }
-std::string_view view(rq_text text) { return {reinterpret_cast<const char*>(text.data), text.size}; }
+using objects::errc_of;
+using objects::Giving;
+using objects::pairs_of;
+using objects::text_of;
+using objects::view;
 
 std::uint64_t ms_of(std::chrono::nanoseconds timeout) {
   return static_cast<std::uint64_t>(std::chrono::ceil<std::chrono::milliseconds>(timeout).count());
-}
-
-std::vector<rq_pair> pairs_of(const std::map<std::string, std::string>& map) {
-  std::vector<rq_pair> out;
-  for (const auto& [key, value] : map) out.push_back({text_of(key), text_of(value)});
-  return out;
 }
 
 // How rqlite calls them ("x-amz-meta-x-rqlite-auto-backup-id"); Azure takes names of programming languages only.
@@ -35,53 +32,6 @@ Stored stored(const rq_object& object, const std::string& prefix) {
   }
   return out;
 }
-
-Errc errc_of(std::int32_t code) {
-  switch (code) {
-    case RQ_OBJECTS_NOT_FOUND:
-      return Errc::NotFound;
-    case RQ_OBJECTS_CANCELED:
-      return Errc::Canceled;
-    case RQ_OBJECTS_TIMEOUT:
-      return Errc::Timeout;
-    case RQ_OBJECTS_BAD_OPTIONS:
-      return Errc::BadRequest;
-    case RQ_OBJECTS_DENIED:
-      return Errc::Unauthorized;
-    default:
-      return Errc::Io;
-  }
-}
-
-// What a callback is called with, and why it gave up.
-struct Giving {
-  backup::Source* source;  // null for a copy
-  const Place::Check& check;
-  Piece piece = {};
-  std::optional<Error> failure = {};
-
-  static std::int32_t next(void* context, rq_text* out) {
-    auto& self = *static_cast<Giving*>(context);
-    while (!self.piece.last) {
-      Result<Piece> piece = self.source->next();
-      if (!piece) {
-        self.failure = piece.error();
-        return 1;
-      }
-      self.piece = *std::move(piece);
-      *out = text_of(self.piece.bytes);
-      if (!self.piece.bytes.empty()) return 0;
-    }
-    *out = {nullptr, 0};
-    return 0;
-  }
-  static std::int32_t before_commit(void* context) {
-    auto& self = *static_cast<Giving*>(context);
-    const Result<> allowed = self.check();
-    if (!allowed) self.failure = allowed.error();
-    return allowed ? 0 : 1;
-  }
-};
 
 struct Taking {
   const std::string& prefix;
@@ -176,11 +126,7 @@ Result<std::unique_ptr<Place>> open_object_store(const std::map<std::string, std
   const std::vector<rq_pair> pairs = pairs_of(options);
   rq_objects* objects = nullptr;
   const std::int32_t code = rq_objects_open(pairs.data(), pairs.size(), &objects);
-  const bool searched = option("type") == "s3" && option("access_key_id").empty();
-  auto store = std::make_unique<ObjectStore>(
-      objects, label_prefix(option("type")),
-      searched ? " (access_key_id is empty, so credentials were looked up in the environment and the instance metadata)"
-               : "");
+  auto store = std::make_unique<ObjectStore>(objects, label_prefix(option("type")), objects::credentials_hint(options));
   RQ_CHECK(store->result(code, std::nullopt));
   return std::unique_ptr<Place>(std::move(store));
 }

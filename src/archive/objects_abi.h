@@ -29,11 +29,13 @@ enum {
   RQ_OBJECTS_OK = 0,
   RQ_OBJECTS_NOT_FOUND = 1,   /* the object; of a head also its bucket, which the response does not tell apart */
   RQ_OBJECTS_CANCELED = 2,    /* by cancel() */
-  RQ_OBJECTS_TIMEOUT = 3,     /* the call's own limit */
+  RQ_OBJECTS_TIMEOUT = 3,     /* the call's own limit, or the option stall_timeout_ms */
   RQ_OBJECTS_CALLBACK = 4,    /* a callback refused to go on */
   RQ_OBJECTS_FAILED = 5,      /* the store refused or can't be reached; rq_objects_error() says why */
   RQ_OBJECTS_BAD_OPTIONS = 6, /* of open(); so does an object's name that no store takes */
-  RQ_OBJECTS_DENIED = 7       /* HTTP 403 */
+  RQ_OBJECTS_DENIED = 7,      /* HTTP 403 */
+  RQ_OBJECTS_EXISTS = 8,      /* of create() */
+  RQ_OBJECTS_UNSUPPORTED = 9  /* of create(): the store rejects the condition */
 };
 
 typedef struct {
@@ -65,6 +67,9 @@ rq_text rq_objects_error(const rq_objects*); /* of the last call, until the next
  * of an object that failed is removed if the store can be reached. */
 int32_t rq_objects_put(rq_objects*, rq_text name, const rq_pair* metadata, size_t metadata_size, uint64_t size_max,
                        rq_source source, rq_check before_commit, void* context);
+/* One request that succeeds only if there is no such object. After a lost response it is retried, and then reports
+ * RQ_OBJECTS_EXISTS. A store that ignores the condition overwrites the object. */
+int32_t rq_objects_create(rq_objects*, rq_text name, rq_text content);
 /* timeout_ms 0: none. sink null: only the head. */
 int32_t rq_objects_get(rq_objects*, rq_text name, uint64_t timeout_ms, rq_found found, rq_sink sink, void* context);
 /* Those whose names begin with `prefix` and have no '/' behind it, in no order. */

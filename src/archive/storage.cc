@@ -1,13 +1,32 @@
 #include "archive/storage.h"
 
+#include <utility>
+
 #include "archive/directory_storage.h"
+#include "archive/encrypted_storage.h"
+#include "archive/object_storage.h"
+#include "archive/watched_storage.h"
 
 namespace rq::archive {
+namespace {
+
+constexpr auto kStallTimeout = std::chrono::seconds(60);
+
+Result<std::unique_ptr<Storage>> open_unencrypted(const HistoryConfig& config, Use use) {
+  if (config.target.type != "file") return open_object_storage(config.target, kStallTimeout);
+  const std::string root = config.location();
+  return open_watched_storage([root, use] { return open_directory_storage(root, use); }, root, kStallTimeout);
+}
+
+}  // namespace
 
 Result<std::unique_ptr<Storage>> open_storage(const HistoryConfig& config, Use use) {
-  if (config.target.type != "file" || !config.key_file.empty())
-    return fail(Errc::BadRequest, "only unencrypted directories are supported");
-  return open_directory_storage(config.location(), use);
+  AgeKeys keys;
+  if (!config.key_file.empty()) {
+    RQ_TRY(keys, read_age_keys(config.key_file));
+  }
+  RQ_TRY(std::unique_ptr<Storage> storage, open_unencrypted(config, use));
+  return with_encryption(std::move(storage), std::move(keys));
 }
 
 }  // namespace rq::archive

@@ -11,6 +11,24 @@ pub enum Fail {
     Failed(String),
     Denied(String),
     BadOptions(String),
+    Exists(String),
+    Unsupported(String),
+}
+
+/// The error of a request to create an object only if it is absent.
+pub fn of_create(error: Error) -> Fail {
+    let text = explain(&error);
+    match error {
+        // 304, 412 and 409. The last is also S3's response while another writer creates the object, and Azure's if the
+        // container is disabled or being deleted.
+        Error::AlreadyExists { .. } if !text.starts_with("Container") => Fail::Exists(text),
+        Error::NotFound { .. } => Fail::Failed(text), // the bucket
+        // Some stores send the code with status 400.
+        _ if text.starts_with("NotImplemented") || error.to_string().contains("non-2xx status code: 501") => {
+            Fail::Unsupported(text)
+        }
+        _ => error.into(),
+    }
 }
 
 impl From<Error> for Fail {
@@ -95,6 +113,15 @@ mod tests {
         let body = "Server returned non-2xx status code: 403 Forbidden: <?xml version=\"1.0\"?><Error>\
                     <Code>TooSkewed</Code><Message>The server&#39;s time is &lt;another&gt;.</Message></Error>";
         assert_eq!(explain(&generic(body)), "TooSkewed: The server's time is <another>.");
+    }
+
+    #[test]
+    fn only_a_conflict_about_the_object_means_that_it_exists() {
+        let conflict = |code| Error::AlreadyExists { path: "p".into(), source: format!("<Code>{code}</Code>").into() };
+        assert!(matches!(of_create(conflict("ConditionalRequestConflict")), Fail::Exists(_)));
+        assert!(matches!(of_create(conflict("ContainerBeingDeleted")), Fail::Failed(_)));
+        assert!(matches!(of_create(generic("400 Bad Request: <Code>NotImplemented</Code>")), Fail::Unsupported(_)));
+        assert!(matches!(of_create(generic("Server returned non-2xx status code: 501 ")), Fail::Unsupported(_)));
     }
 
     #[test]

@@ -1,16 +1,17 @@
 //! The calls of one handle. Each runs on its caller's thread, which may wait for the disk between two pieces, while
 //! what is under way goes on on the runtime's.
-use crate::fail::{is_bare, Fail};
+use crate::fail::{is_bare, of_create, Fail};
 use crate::options::{self, Options, Store};
 use crate::parts::{part_bytes, Parts};
-use crate::patience::Patience;
+use crate::patience::{self, Patience};
+use crate::progress::Progress;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use object_store::list::PaginatedListOptions;
 use object_store::path::Path;
 use object_store::{
     Attribute, Attributes, GetOptions, GetResult, GetResultPayload, MultipartUpload, ObjectMeta, ObjectStore,
-    ObjectStoreExt, PutMultipartOptions, PutOptions, PutPayload,
+    ObjectStoreExt, PutMode, PutMultipartOptions, PutOptions, PutPayload,
 };
 use std::collections::HashSet;
 use std::future::Future;
@@ -23,11 +24,13 @@ use tokio::task::JoinSet;
 const PARTS_UNDER_WAY: usize = 2;
 const DELETE_TIMEOUT_MS: u64 = 60_000;
 const CLEANING_UP: Duration = Duration::from_secs(5);
+const CLEANING_UP_IF_CANCELED: Duration = Duration::from_millis(500);
 
 pub struct Handle {
     store: Arc<dyn Store>,
     runtime: &'static Runtime,
     canceled: watch::Sender<bool>,
+    progress: Option<Arc<Progress>>,
 }
 
 pub struct Found {
@@ -41,11 +44,13 @@ impl Handle {
     pub fn open(pairs: Vec<(String, String)>) -> Result<Handle, Fail> {
         let runtime = rq_runtime::runtime().map_err(Fail::Failed)?;
         let _context = runtime.enter(); // HTTP clients look for it
-        let store = options::open(&Options::new(pairs)).map_err(|fail| match fail {
+        let options = Options::new(pairs);
+        let progress = options.stall_timeout().map(|limit| Arc::new(Progress::new(limit)));
+        let store = options::open(&options, progress.clone()).map_err(|fail| match fail {
             Fail::Failed(text) => Fail::BadOptions(text),
             other => other,
         })?;
-        Ok(Handle { store, runtime, canceled: watch::Sender::new(false) })
+        Ok(Handle { store, runtime, canceled: watch::Sender::new(false), progress })
     }
 
     pub fn cancel(&self) {
@@ -59,8 +64,28 @@ impl Handle {
                 biased;
                 _ = canceled.wait_for(|canceled| *canceled) => Err(Fail::Canceled),
                 result = work => result,
+                () = self.stalled() => Err(Fail::Timeout),
             }
         })
+    }
+
+    async fn stalled(&self) {
+        let Some(progress) = &self.progress else { return std::future::pending().await };
+        progress.note(); // the time between two steps was the caller's
+        progress.stalled().await;
+    }
+
+    fn note_progress(&self) {
+        if let Some(progress) = &self.progress {
+            progress.note();
+        }
+    }
+
+    pub fn create(&self, name: &str, content: Bytes) -> Result<(), Fail> {
+        let path = Path::parse(name).map_err(object_store::Error::from)?;
+        let attributes = [(Attribute::ContentType, "application/octet-stream")].into_iter().collect();
+        let options = PutOptions { mode: PutMode::Create, attributes, ..Default::default() };
+        self.run(async { self.store.put_opts(&path, content.into(), options).await.map(drop).map_err(of_create) })
     }
 
     /// The callbacks run outside the runtime, so they may make other calls on this handle.
@@ -83,7 +108,9 @@ impl Handle {
             let options = PutOptions { attributes, ..Default::default() };
             return self.run(async { Ok(self.store.put_opts(&path, first, options).await.map(drop)?) });
         }
-        let options = PutMultipartOptions { attributes, ..Default::default() }.with_retry_policy(Arc::new(Patience));
+        // Sending a part again counts as progress, so retries need a limit. A shorter one keeps the store's error.
+        let patience = Patience(self.progress.as_ref().map_or(patience::LIMIT, |progress| progress.limit * 3 / 4));
+        let options = PutMultipartOptions { attributes, ..Default::default() }.with_retry_policy(Arc::new(patience));
         let mut upload = self.run(async { Ok(self.store.put_multipart_opts(&path, options).await?) })?;
         let result = self
             .send(&mut *upload, first, parts)
@@ -91,9 +118,20 @@ impl Handle {
             .and_then(|()| self.run(async { Ok(upload.complete().await.map(drop)?) }));
         if result.is_err() {
             // Parts that belong to nothing cost money until somebody removes them.
-            let _ = self.runtime.block_on(async { tokio::time::timeout(CLEANING_UP, upload.abort()).await });
+            let _ = self.runtime.block_on(async { tokio::time::timeout(CLEANING_UP, self.abort(upload)).await });
         }
         result
+    }
+
+    async fn abort(&self, mut upload: Box<dyn MultipartUpload>) {
+        let canceled = async {
+            let _ = self.canceled.subscribe().wait_for(|canceled| *canceled).await;
+            tokio::time::sleep(CLEANING_UP_IF_CANCELED).await;
+        };
+        tokio::select! {
+            _ = upload.abort() => {}
+            () = canceled, if self.progress.is_some() => {}
+        }
     }
 
     fn send(
@@ -110,6 +148,7 @@ impl Handle {
                 while under_way.len() >= PARTS_UNDER_WAY || (ended && !under_way.is_empty()) {
                     if let Some(sent) = under_way.join_next().await {
                         sent.map_err(|error| Fail::Failed(error.to_string()))??;
+                        self.note_progress();
                     }
                 }
                 Ok(())
@@ -132,6 +171,7 @@ impl Handle {
         self.run(within(timeout_ms, async {
             let result = self.store.get(&path).await?;
             found(&with_metadata(&result))?;
+            self.note_progress();
             // Without the feature "fs" there is no other kind.
             #[allow(irrefutable_let_patterns)]
             let GetResultPayload::Stream(mut stream) = result.payload
@@ -140,6 +180,7 @@ impl Handle {
             };
             while let Some(piece) = stream.next().await {
                 sink(&piece?)?;
+                self.note_progress();
                 tokio::task::yield_now().await; // lets a limit or a cancellation end a fast stream
             }
             Ok(())
@@ -182,6 +223,7 @@ impl Handle {
                 for object in &page.result.objects {
                     found(&plain(object))?;
                 }
+                self.note_progress();
                 // Some stores send an empty token on the last page.
                 let Some(token) = page.page_token.filter(|token| !token.is_empty()) else { return Ok(()) };
                 if !seen.insert(token.clone()) {

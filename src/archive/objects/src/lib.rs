@@ -9,6 +9,7 @@ mod options;
 mod parts;
 mod patience;
 mod profile;
+mod progress;
 mod request_timeout;
 
 use abi::*;
@@ -51,6 +52,8 @@ fn told(result: Result<(), Fail>) -> (i32, String) {
         Err(Fail::Failed(text)) => (5, text),
         Err(Fail::BadOptions(text)) => (6, text),
         Err(Fail::Denied(text)) => (7, text),
+        Err(Fail::Exists(text)) => (8, text),
+        Err(Fail::Unsupported(text)) => (9, text),
     }
 }
 
@@ -104,6 +107,11 @@ pub unsafe extern "C" fn rq_objects_put(
     };
     let check = move || accepted(before_commit(context));
     (*objects).run(|handle| handle.put(&name.string(), pairs(metadata, metadata_size), size_max, next, check))
+}
+
+#[no_mangle]
+pub unsafe extern "C" fn rq_objects_create(objects: *const RqObjects, name: Text, content: Text) -> i32 {
+    (*objects).run(|handle| handle.create(&name.string(), Bytes::copy_from_slice(content.bytes())))
 }
 
 fn show(found: Found, context: *mut c_void, object: &handle::Found) -> Result<(), Fail> {

@@ -6,11 +6,13 @@
 //!   `AWS_ENDPOINT_URL`, the profile's `endpoint_url`.
 //! - gcs: `credentials_path`, a JSON file. Without: the application default credentials.
 //! - azure: `account`, `access_key`. Without a key: the environment, the machine's identity.
+//! - `stall_timeout_ms`: a call fails with a timeout after so long without progress. Without: no such limit.
 use crate::fail::Fail;
 use crate::google;
 use crate::profile;
+use crate::progress::{Connector, Progress};
 use crate::request_timeout;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, S3ConditionalPut};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::list::PaginatedListStore;
@@ -22,6 +24,9 @@ use std::time::Duration;
 
 const SUPPORTED_CREDENTIALS: &str = "use access_key_id and secret_access_key, a profile with static keys, \
     AWS_WEB_IDENTITY_TOKEN_FILE with AWS_ROLE_ARN, or the role of the container or machine";
+
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+pub const USER_AGENT: &str = "rqlited";
 
 pub trait Store: ObjectStore + PaginatedListStore {}
 impl<T: ObjectStore + PaginatedListStore> Store for T {}
@@ -35,16 +40,20 @@ impl Options {
     pub fn get(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str)
     }
+    pub fn stall_timeout(&self) -> Option<Duration> {
+        self.get("stall_timeout_ms")?.parse().ok().map(Duration::from_millis)
+    }
     fn needed(&self, key: &str) -> Result<&str, Fail> {
         self.get(key).ok_or_else(|| Fail::BadOptions(format!("{key} is missing")))
     }
 }
 
-pub fn open(options: &Options) -> Result<Arc<dyn Store>, Fail> {
+pub fn open(options: &Options, progress: Option<Arc<Progress>>) -> Result<Arc<dyn Store>, Fail> {
+    let connector = Connector { progress, authorities: Vec::new() };
     match options.needed("type")? {
-        "s3" => s3(options),
-        "gcs" => gcs(options),
-        "azure" => azure(options),
+        "s3" => s3(options, connector),
+        "gcs" => gcs(options, connector),
+        "azure" => azure(options, connector),
         other => Err(Fail::BadOptions(format!("unknown type {other}"))),
     }
 }
@@ -56,18 +65,19 @@ fn client(endpoint: Option<&str>) -> ClientOptions {
         .with_allow_http(plain)
         .with_timeout_disabled()
         .with_read_timeout(Duration::from_secs(300))
-        .with_connect_timeout(Duration::from_secs(10))
-        .with_user_agent(reqwest::header::HeaderValue::from_static("rqlited"))
+        .with_connect_timeout(CONNECT_TIMEOUT)
+        .with_user_agent(reqwest::header::HeaderValue::from_static(USER_AGENT))
 }
 
 /// What AWS_CA_BUNDLE names counts beside the system's certificates, as the AWS tools have it.
-fn with_own_authorities(mut client: ClientOptions) -> Result<ClientOptions, Fail> {
+fn with_own_authorities(mut client: ClientOptions, connector: &mut Connector) -> Result<ClientOptions, Fail> {
     let Some(path) = env::var("AWS_CA_BUNDLE").ok().filter(|path| !path.is_empty()) else { return Ok(client) };
     let bad = |why: String| Fail::BadOptions(format!("AWS_CA_BUNDLE {path}: {why}"));
     let text = std::fs::read(&path).map_err(|error| bad(error.to_string()))?;
     for certificate in Certificate::from_pem_bundle(&text).map_err(|error| bad(error.to_string()))? {
         client = client.with_root_certificate(certificate);
     }
+    connector.authorities = reqwest::Certificate::from_pem_bundle(&text).map_err(|error| bad(error.to_string()))?;
     Ok(client)
 }
 
@@ -77,7 +87,7 @@ fn retry() -> RetryConfig {
     RetryConfig { max_retries: 5, retry_timeout: Duration::from_secs(15), backoff }
 }
 
-fn s3(options: &Options) -> Result<Arc<dyn Store>, Fail> {
+fn s3(options: &Options, mut connector: Connector) -> Result<Arc<dyn Store>, Fail> {
     let bucket = options.needed("bucket")?;
     let own_keys = options.get("access_key_id").is_some() || options.get("secret_access_key").is_some();
     // With keys of its own nothing else of the environment counts: a session's token there belongs to other keys.
@@ -107,8 +117,9 @@ fn s3(options: &Options) -> Result<Arc<dyn Store>, Fail> {
         .with_bucket_name(bucket)
         .with_virtual_hosted_style_request(style.by_host)
         .with_config(Key::DisableBulkDelete, "true") // not all that speak like S3 have it
-        .with_client_options(with_own_authorities(client(endpoint.as_deref()))?)
-        .with_http_connector(request_timeout::Connector)
+        .with_conditional_put(S3ConditionalPut::ETagMatch) // whatever AWS_CONDITIONAL_PUT says
+        .with_client_options(with_own_authorities(client(endpoint.as_deref()), &mut connector)?)
+        .with_http_connector(request_timeout::Connector(connector))
         .with_retry(retry())
         .build()?;
     Ok(Arc::new(store))
@@ -204,7 +215,7 @@ fn style(endpoint: Option<&str>, bucket: &str, by_path: bool) -> Result<Style, F
     Ok(Style { endpoint: Some(with_bucket), by_host: true })
 }
 
-fn gcs(options: &Options) -> Result<Arc<dyn Store>, Fail> {
+fn gcs(options: &Options, connector: Connector) -> Result<Arc<dyn Store>, Fail> {
     let mut builder = match options.get("credentials_path") {
         Some(path) => google::with_credentials(GoogleCloudStorageBuilder::new(), path)?,
         None => google::with_default_credentials()?,
@@ -215,12 +226,13 @@ fn gcs(options: &Options) -> Result<Arc<dyn Store>, Fail> {
     let store = builder
         .with_bucket_name(options.needed("bucket")?)
         .with_client_options(client(options.get("endpoint")))
+        .with_http_connector(connector)
         .with_retry(retry())
         .build()?;
     Ok(Arc::new(store))
 }
 
-fn azure(options: &Options) -> Result<Arc<dyn Store>, Fail> {
+fn azure(options: &Options, connector: Connector) -> Result<Arc<dyn Store>, Fail> {
     let mut builder = MicrosoftAzureBuilder::from_env().with_account(options.needed("account")?);
     if let Some(key) = options.get("access_key") {
         builder = builder.with_access_key(key);
@@ -231,6 +243,7 @@ fn azure(options: &Options) -> Result<Arc<dyn Store>, Fail> {
     let store = builder
         .with_container_name(options.needed("bucket")?)
         .with_client_options(client(options.get("endpoint")))
+        .with_http_connector(connector)
         .with_retry(retry())
         .build()?;
     Ok(Arc::new(store))

@@ -3,11 +3,11 @@ use async_trait::async_trait;
 use object_store::retry::{RetryContext, RetryFailure, RetryPolicy};
 use std::time::Duration;
 
-const LIMIT: Duration = Duration::from_secs(300);
+pub const LIMIT: Duration = Duration::from_secs(300);
 const PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
-pub struct Patience;
+pub struct Patience(pub Duration);
 
 #[async_trait]
 impl RetryPolicy for Patience {
@@ -16,7 +16,7 @@ impl RetryPolicy for Patience {
             RetryFailure::Status(status) => status.is_server_error() || matches!(status.as_u16(), 408 | 429),
             _ => true, // of the network
         };
-        if !may_pass || failed.elapsed > LIMIT {
+        if !may_pass || failed.elapsed > self.0 {
             return false;
         }
         tokio::time::sleep(PAUSE).await;

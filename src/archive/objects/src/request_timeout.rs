@@ -1,18 +1,17 @@
 //! S3 reports a request body that arrived too slowly as `400 RequestTimeout`. object_store decides about retries by
 //! status code alone, so this HTTP client changes that response to the standard code, 408.
+use crate::progress;
 use async_trait::async_trait;
-use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
-};
+use object_store::client::{HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService};
 use object_store::ClientOptions;
 use reqwest::StatusCode;
 
 #[derive(Debug)]
-pub struct Connector;
+pub struct Connector(pub progress::Connector);
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(Client(ReqwestConnector::default().connect(options)?)))
+        Ok(HttpClient::new(Client(self.0.connect(options)?)))
     }
 }
 

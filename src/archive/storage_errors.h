@@ -1,6 +1,7 @@
-// The names that a Storage accepts. Pure.
+// Errors that all kinds of Storage report alike. Pure.
 #pragma once
 
+#include <chrono>
 #include <string>
 
 #include "base/result.h"
@@ -15,6 +16,10 @@ inline Result<> check_storage_name(const std::string& name) {
       name.find('\0') == std::string::npos)
     return {};
   return fail(Errc::BadRequest, "invalid name in the history archive: \"" + name + "\"");
+}
+
+inline std::string stall_text(std::chrono::milliseconds timeout) {
+  return "timeout: no progress for " + std::to_string(std::chrono::ceil<std::chrono::seconds>(timeout).count()) + " s";
 }
 
 }  // namespace rq::archive
