@@ -1,17 +1,12 @@
 // -auto-restore: a new cluster begins with a backup (archive/downloader.h).
 //
-// The file is brought here before this node founds or joins anything. Then `restore` waits until this node leads, and
-// loads it as /db/load does, unless the database has data by then: another node was first. Until one of the two has
-// happened no client's write is taken here (Store::hold()), since the backup would replace it.
-//
-// The saved settings go into the log before the load, which keeps them: after a crash in between, the database is still
-// untouched and the restore is repeated.
+// The file is brought here before this node founds or joins anything. Then `restore` loads it (first_load.h).
 #include <atomic>
 #include <cstdlib>
-#include <future>
 #include <thread>
 
 #include "app/rqlited/auto_settings.h"
+#include "app/rqlited/first_load.h"
 #include "app/rqlited/part.h"
 #include "archive/downloader.h"
 #include "base/contain.h"
@@ -24,19 +19,7 @@ namespace {
 
 constexpr std::size_t kConfigBytesMax = 1u << 20;
 constexpr const char* kImage = "image";
-constexpr auto kAgain = std::chrono::seconds(1);
-
 constexpr auto kAfterFailure = std::chrono::seconds(5);
-
-class SettingWaiter final : public executor::SqlWaiter {
- public:
-  void applied(command::Outcome&& outcome) override { done_.set_value(Index{outcome.raft_index}); }
-  void failed(const Error& error) override { done_.set_value(fail(error)); }
-  std::future<Result<Index>> future() { return done_.get_future(); }
-
- private:
-  std::promise<Result<Index>> done_;
-};
 
 class AutoRestore final : public Part {
  public:
@@ -116,19 +99,15 @@ class AutoRestore final : public Part {
 
   void restore(store::Store& store) {
     cluster::View& view = node_->view();
-    while (!stopping_ && !view.stopping()) {
-      bool leads = false;  // with all in the database that was ever committed
-      (void)view.wait_until(clock_->now() + kAgain, [&] {
-        leads = store.replica().may_serve_weak();
-        return leads || stopping_ || !store.is_untouched();
-      });
-      if (!store.is_untouched()) {
+    FirstLoad first(*node_, store, stopping_);
+    for (FirstLoad::Turn turn = first.await_turn(); turn != FirstLoad::Turn::Stopping; turn = first.await_turn()) {
+      if (turn == FirstLoad::Turn::HasData) {
         log::info("rqlited", "different node became leader, not performing auto-restore");
         metrics_->counter("store", "num_auto_restores_skipped").add();
         return;
       }
-      if (!leads) continue;
-      const std::optional<Result<Index>> loaded = load(store);
+      image_.set_name("load-restore-" + hex_text(SystemRng().next()));
+      const std::optional<Result<Index>> loaded = first.load(folder(store) + "/" + kImage, image_, settings_.pragmas);
       if (!loaded) continue;
       if (*loaded || continue_on_failure_) return tell(*loaded);
       // Clients must not get an empty database in place of the backup.
@@ -137,47 +116,6 @@ class AutoRestore final : public Part {
                                 loaded->error().text());
       (void)view.wait_until(clock_->now() + kAfterFailure, [this] { return stopping_.load(); });
     }
-  }
-
-  // nullopt: another node may have to do it.
-  std::optional<Result<Index>> load(store::Store& store) {
-    for (const std::string& pragma : settings_.pragmas) {
-      std::optional<Result<Index>> set = outcome_of(propose_setting(store, pragma));
-      if (!set || !*set) return set;
-    }
-    image_.set_name("load-restore-" + hex_text(SystemRng().next()));
-    const std::string from = folder(store) + "/" + kImage, to = store.staging_dir() + "/" + image_.name();
-    if (!store.disk().link(from, to)) {
-      if (const Result<> moved = store.disk().rename(from, to); !moved) return fail(moved.error());
-    }
-    if (const Result<> synced = store.disk().sync_dir(store.staging_dir()); !synced) return fail(synced.error());
-    auto done = std::make_shared<std::promise<Result<Index>>>();
-    std::future<Result<Index>> future = done->get_future();
-    node_->load_image(image_, {},
-                      [done](Result<Index> result, const std::string&) { done->set_value(std::move(result)); });
-    return outcome_of(std::move(future));
-  }
-
-  // Store::run() refuses all requests while the store is held.
-  static std::future<Result<Index>> propose_setting(store::Store& store, const std::string& pragma) {
-    pb::Proposal proposal;
-    proposal.mutable_request()->set_kind(pb::Request::EXECUTE);
-    proposal.mutable_request()->add_statements()->set_sql(pragma);
-    auto waiter = std::make_shared<SettingWaiter>();
-    std::future<Result<Index>> future = waiter->future();
-    store.replica().propose({.bytes = proposal.SerializeAsString(), .alone = true, .waiter = std::move(waiter)});
-    return future;
-  }
-
-  // nullopt: this node is stopping, or no longer the leader.
-  std::optional<Result<Index>> outcome_of(std::future<Result<Index>> future) const {
-    while (future.wait_for(std::chrono::milliseconds(20)) != std::future_status::ready)
-      if (stopping_) return std::nullopt;
-    Result<Index> result = future.get();
-    const bool moved_on = !result &&
-                          (result.error().code == Errc::NotLeader || result.error().code == Errc::LeaderNotFound ||
-                           result.error().code == Errc::LeadershipLost);
-    return moved_on ? std::nullopt : std::optional(std::move(result));
   }
 
   void tell(const Result<Index>& loaded) {

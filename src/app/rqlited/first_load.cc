@@ -1,0 +1,69 @@
+#include "app/rqlited/first_load.h"
+
+#include <functional>
+
+#include "base/await.h"
+
+namespace rq::app {
+namespace {
+
+class SettingWaiter final : public executor::SqlWaiter {
+ public:
+  explicit SettingWaiter(std::function<void(Result<Index>)> done) : done_(std::move(done)) {}
+  void applied(command::Outcome&& outcome) override { done_(Index{outcome.raft_index}); }
+  void failed(const Error& error) override { done_(fail(error)); }
+
+ private:
+  const std::function<void(Result<Index>)> done_;
+};
+
+}  // namespace
+
+Result<Index> load_file(cluster::Node& node, store::Store& store, const std::string& path, const pb::LoadImage& image,
+                        const std::atomic<bool>& stopping) {
+  const std::string staged = store.staging_dir() + "/" + image.name();
+  if (!store.disk().link(path, staged)) RQ_CHECK(store.disk().rename(path, staged));
+  RQ_CHECK(store.disk().sync_dir(store.staging_dir()));
+  return await<Index>(stopping, [&](auto done) {
+    node.load_image(image, {}, [done](Result<Index> result, const std::string&) { done(std::move(result)); });
+  });
+}
+
+FirstLoad::Turn FirstLoad::await_turn() {
+  cluster::View& view = node_.view();
+  while (!stopping_ && !view.stopping()) {
+    bool leads = false;  // and has applied all that was ever committed
+    (void)view.wait_until(node_.clock().now() + std::chrono::seconds(1), [&] {
+      leads = store_.replica().may_serve_weak();
+      return leads || stopping_ || !store_.is_untouched();
+    });
+    if (!store_.is_untouched()) return Turn::HasData;
+    if (leads) return Turn::Leader;
+  }
+  return Turn::Stopping;
+}
+
+std::optional<Result<Index>> FirstLoad::load(const std::string& path, const pb::LoadImage& image,
+                                             const std::vector<std::string>& pragmas) {
+  Result<Index> result;
+  for (const std::string& pragma : pragmas)
+    if (result) result = propose_setting(pragma);
+  if (result) result = load_file(node_, store_, path, image, stopping_);
+  const Errc code = result ? Errc::Internal : result.error().code;
+  if (code == Errc::NotLeader || code == Errc::LeaderNotFound || code == Errc::LeadershipLost || code == Errc::Canceled)
+    return std::nullopt;
+  return result;
+}
+
+// Store::run() refuses all requests while the store is held.
+Result<Index> FirstLoad::propose_setting(const std::string& pragma) {
+  pb::Proposal proposal;
+  proposal.mutable_request()->set_kind(pb::Request::EXECUTE);
+  proposal.mutable_request()->add_statements()->set_sql(pragma);
+  return await<Index>(stopping_, [&](auto done) {
+    store_.replica().propose(
+        {.bytes = proposal.SerializeAsString(), .alone = true, .waiter = std::make_shared<SettingWaiter>(done)});
+  });
+}
+
+}  // namespace rq::app

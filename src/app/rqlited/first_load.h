@@ -1,0 +1,44 @@
+// FirstLoad: makes a database file the first content of a new cluster, for -auto-restore and -history-restore.
+//
+// The caller holds the store (Store::hold()) until the load has happened here or on another node, because the load
+// would replace what clients wrote before it. The settings enter the log before the load, which keeps them: after a
+// crash in between, the database is still untouched and everything is repeated.
+//
+// Threads: one, which the calls block until `stopping` is set.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "cluster/node.h"
+
+namespace rq::app {
+
+// Replaces the database on all nodes by the file at `path`, which is synced and in the data directory.
+// Errors: those of a write; Errc::Canceled.
+Result<Index> load_file(cluster::Node& node, store::Store& store, const std::string& path, const pb::LoadImage& image,
+                        const std::atomic<bool>& stopping);
+
+class FirstLoad {
+ public:
+  FirstLoad(cluster::Node& node, store::Store& store, const std::atomic<bool>& stopping)
+      : node_(node), store_(store), stopping_(stopping) {}
+
+  enum class Turn : std::uint8_t { Leader, HasData, Stopping };
+  Turn await_turn();  // Leader: of a cluster whose database is untouched
+  // Nothing: this node is stopping or no longer the leader, so another may have to do it.
+  std::optional<Result<Index>> load(const std::string& path, const pb::LoadImage& image,
+                                    const std::vector<std::string>& pragmas);
+
+ private:
+  Result<Index> propose_setting(const std::string& pragma);
+
+  cluster::Node& node_;
+  store::Store& store_;
+  const std::atomic<bool>& stopping_;
+};
+
+}  // namespace rq::app
