@@ -218,6 +218,11 @@ journal::Journal* Node::journal() const {
   return parts == nullptr ? nullptr : &parts->journal;
 }
 
+ProofValue Node::poll_agreed_scrub() {
+  Parts* const parts = parts_if_open();
+  return parts != nullptr ? parts->proof.poll_agreed_scrub() : ProofValue();
+}
+
 bool Node::wants_new_start() const {
   Parts* const parts = parts_if_open();
   return parts != nullptr && parts->recovery_numbers.wants_new_start();

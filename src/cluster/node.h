@@ -89,6 +89,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   store::Store* store_if_open() const;
   const ImageExchange* images() const;       // null: the store isn't open
   const ClientTransfers* transfers() const;  // null: the store isn't open
+  ProofValue poll_agreed_scrub();            // proof.h; index 0 while the store is not open
   // Changes, from wherever there are any (journal_exchange.h). Null: the store isn't open.
   journal::Journal* journal() const;
   // What was agreed on takes a new start of the process: the caller's matter.

@@ -172,6 +172,7 @@ void Proof::serve(const pb::ProofRequest& request, const PeerDoor::Responder& re
   if (from_leader && request.has_copy()) store_.integrity().begin_copy(decode_order(request.copy()));
   responder->reply(encode(own_answer(indexes)).SerializeAsString());
   if (!from_leader) return;
+  if (request.archived() != 0) store_.keeper().set_archived(Index{request.archived()});
   ProofBook::Agreed agreed{.chains = {}, .scrub = value(request.agreed_scrub())};
   for (const pb::ValueAt& one : request.agreed()) agreed.chains.push_back(value(one));
   const std::lock_guard lock(mutex_);
@@ -291,6 +292,7 @@ void Proof::ask_members(const std::vector<Index>& indexes) {
   pb::ProofRequest request;
   request.set_leader(view_.self().raft_id.value);
   request.set_peer_key(view_.keys().peer_key);
+  request.set_archived(store_.keeper().archived().value);
   for (const Index index : indexes) request.add_indexes(index.value);
   GapPlan plan;
   pb::ProofRequest with_order;
@@ -349,6 +351,13 @@ void Proof::go_over_to_new_rules() {
   if (!level) return;
   log::info("proof", "all nodes support feature version " + std::to_string(*level) + "; enabling it for the cluster");
   store_.propose_apply_rules(*level);
+}
+
+ProofValue Proof::poll_agreed_scrub() {
+  const std::lock_guard lock(mutex_);
+  wake_ = true;
+  changed_.notify_all();
+  return book_.agreed_scrub();
 }
 
 // ---- operations

@@ -50,6 +50,8 @@ class Proof {
 
   // GET and POST /db/proof.
   void answer(const http::ProofQuery& query, const session::Routing& routing, http::ReplyFn reply);
+  // The newest scrub on which a majority agreed. Starts the next round early, since the caller is waiting for one.
+  ProofValue poll_agreed_scrub();
 
  private:
   void run();

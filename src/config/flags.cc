@@ -19,6 +19,7 @@ Usage: rqlited [flags] <data directory>
 Commands ("rqlited COMMAND -h" describes each):
   doctor   Check a node's configuration, machine and network for problems
   import   Convert an rqlite data directory into a new one
+  history  List, search, verify and restore the archive of -history (point-in-time recovery)
   recover  Inspect a stopped node; recover from quorum loss, replica divergence or a stuck log entry
 
 Each flag can also be set by an environment variable (-http-addr is RQLITED_HTTP_ADDR) or in the configuration file

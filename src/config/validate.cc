@@ -48,17 +48,6 @@ bool is_number(std::string_view port) {
   return error == std::errc() && end == port.data() + port.size();
 }
 
-std::vector<std::string> split_list(const std::string& list) {
-  std::vector<std::string> out;
-  if (list.empty()) return out;
-  for (std::size_t at = 0; at <= list.size();) {
-    const std::size_t end = std::min(list.find(',', at), list.size());
-    out.push_back(list.substr(at, end - at));
-    at = end + 1;
-  }
-  return out;
-}
-
 Problem check_pairs(Options& o) {
   o.extensions = split_list(o.extensions_path);
   for (const std::string& path : o.extensions)
@@ -223,6 +212,17 @@ Problem check_observability(const Options& o) {
 }
 
 }  // namespace
+
+std::vector<std::string> split_list(const std::string& list) {
+  std::vector<std::string> out;
+  if (list.empty()) return out;
+  for (std::size_t at = 0; at <= list.size();) {
+    const std::size_t end = std::min(list.find(',', at), list.size());
+    out.push_back(list.substr(at, end - at));
+    at = end + 1;
+  }
+  return out;
+}
 
 Problem validate_timing(Options& o) {
   using namespace std::chrono_literals;

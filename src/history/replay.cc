@@ -34,6 +34,18 @@ Result<> remove_if_present(io::Disk& disk, const std::string& path) {
 
 }  // namespace
 
+std::string describe(const Progress& progress) {
+  const bool entries = progress.phase == "replay";
+  const auto amount = [entries](std::uint64_t value) { return entries ? std::to_string(value) : friendly_size(value); };
+  const std::string what = entries                     ? "replaying entries"
+                           : progress.phase == "base"  ? "downloading the base"
+                           : progress.phase == "hash"  ? "hashing the database"
+                           : progress.phase == "write" ? "writing the database"
+                                                       : "loading the database";
+  if (progress.done == 0) return what;
+  return what + ": " + amount(progress.done) + (progress.total == 0 ? "" : " of " + amount(progress.total));
+}
+
 // Gives an entry the stops that its release gave it on the cluster.
 class Replay::Stops final : public raft::Supervisor {
  public:

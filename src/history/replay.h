@@ -27,9 +27,10 @@ namespace rq::history {
 inline constexpr Errc kUnproven = Errc::StaleRead;
 
 struct Progress {
-  std::string phase;  // "base" and "write" count bytes, "replay" counts entries
-  std::uint64_t done = 0, total = 0;
+  std::string phase;                  // "replay" counts entries; "base", "write" and "hash" count bytes
+  std::uint64_t done = 0, total = 0;  // total 0: unknown
 };
+std::string describe(const Progress& progress);
 
 struct ReplayContext {
   Reader& reader;

@@ -13,7 +13,7 @@
 namespace rq::http {
 namespace {
 
-using Pairs = std::vector<std::pair<std::string, std::string>>;
+using Pairs = QueryPairs;
 
 int hex_value(char c) {
   if (c >= '0' && c <= '9') return c - '0';
@@ -39,22 +39,6 @@ Result<std::string> percent_decode(std::string_view text, bool plus_is_space) {
       out += static_cast<char>(high * 16 + low);
       i += 2;
     }
-  }
-  return out;
-}
-
-Result<Pairs> parse_query(std::string_view query) {
-  Pairs out;
-  if (query.find(';') != std::string_view::npos) return fail(Errc::BadRequest, "invalid semicolon separator in query");
-  while (!query.empty()) {
-    const std::size_t end = std::min(query.find('&'), query.size());
-    const std::string_view part = query.substr(0, end);
-    query.remove_prefix(std::min(end + 1, query.size()));
-    if (part.empty()) continue;
-    const std::size_t equals = std::min(part.find('='), part.size());
-    RQ_TRY(std::string key, percent_decode(part.substr(0, equals), true));
-    RQ_TRY(std::string value, percent_decode(part.substr(std::min(equals + 1, part.size())), true));
-    out.emplace_back(std::move(key), std::move(value));
   }
   return out;
 }
@@ -164,6 +148,22 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
 }
 
 }  // namespace
+
+Result<QueryPairs> parse_query(std::string_view query) {
+  Pairs out;
+  if (query.find(';') != std::string_view::npos) return fail(Errc::BadRequest, "invalid semicolon separator in query");
+  while (!query.empty()) {
+    const std::size_t end = std::min(query.find('&'), query.size());
+    const std::string_view part = query.substr(0, end);
+    query.remove_prefix(std::min(end + 1, query.size()));
+    if (part.empty()) continue;
+    const std::size_t equals = std::min(part.find('='), part.size());
+    RQ_TRY(std::string key, percent_decode(part.substr(0, equals), true));
+    RQ_TRY(std::string value, percent_decode(part.substr(std::min(equals + 1, part.size())), true));
+    out.emplace_back(std::move(key), std::move(value));
+  }
+  return out;
+}
 
 Result<Target> parse_target(std::string_view text) {
   for (const std::string_view scheme : {"http://", "https://"}) {

@@ -7,6 +7,8 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "base/result.h"
 #include "base/types.h"
@@ -35,6 +37,10 @@ struct Parameters {
   std::optional<std::string> session, on_error;
   bool close = false, brief = false;
 };
+
+// All parameters of a query string, decoded and in order. Errc::BadRequest.
+using QueryPairs = std::vector<std::pair<std::string, std::string>>;
+Result<QueryPairs> parse_query(std::string_view query);
 
 // A log index as clients send it back: digits alone. Errc::BadRequest: "NAME is not a valid index".
 Result<Index> parse_index(std::string_view name, std::string_view text);

@@ -69,6 +69,7 @@ enum class CallType : std::uint8_t {
   Hrana = 37,
   Abandon = 38,  // sent and taken by the transport itself
   ReadResult = 39,
+  History = 40,
 };
 
 struct Options {

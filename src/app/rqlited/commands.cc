@@ -11,6 +11,7 @@ struct Command {
 };
 constexpr Command kCommands[] = {
     {"doctor", doctor},
+    {"history", history_command},
     {"import", import_command},
     {"recover", recover},
 };

@@ -1,0 +1,185 @@
+// history list, log and forget: the subcommands that replay nothing.
+#include <re2/re2.h>
+
+#include <algorithm>
+
+#include "app/rqlited/history/command.h"
+#include "app/rqlited/history/json.h"
+#include "app/rqlited/history/source.h"
+#include "base/go_text.h"
+#include "history/maintenance.h"
+#include "history/requests.h"
+#include "history/rules.h"
+
+namespace rq::app {
+namespace {
+
+using history::Mark;
+using history::Point;
+using history::Timeline;
+
+std::string event_json(const pb::HistoryEvent& event) {
+  JsonTree tree;
+  put_mark(tree, {Index{event.index()}, event.time_ms()});
+  tree["kind"] = history::kind_of(event);
+  return json_of(tree);
+}
+
+std::string timeline_json(const Timeline& timeline, std::uint64_t bytes) {
+  JsonTree tree;
+  tree["id"] = id_text(timeline.id);
+  tree["predecessor"].set_raw(timeline.predecessor ? '"' + id_text(timeline.predecessor) + '"' : "null");
+  tree["bytes"] = bytes;
+  tree["ranges"].set_raw(json_array(history::ranges(timeline), range_json));
+  put_mark(tree["archived"], timeline.tail.end);
+  tree["bases"].set_raw(json_array(timeline.bases, [](const history::BaseName& base) { return to_json(base.mark); }));
+  tree["events"].set_raw(json_array(timeline.events, event_json));
+  return json_of(tree);
+}
+
+std::string timeline_text(const Timeline& timeline, std::uint64_t bytes) {
+  const std::size_t bases = timeline.bases.size();
+  std::string text = "timeline " + id_text(timeline.id) + ": " + friendly_size(bytes) + ", " + std::to_string(bases) +
+                     (bases == 1 ? " base" : " bases");
+  if (timeline.predecessor) text += ", successor of " + id_text(timeline.predecessor);
+  const std::vector<history::Range> ranges = history::ranges(timeline);
+  for (const history::Range& range : ranges)
+    text += "\n  restorable  " + describe(range.from) + " to " + describe(range.to);
+  if (ranges.empty() || ranges.back().to.index < timeline.tail.end.index)
+    text += "\n  archived    up to " + describe(timeline.tail.end) + ", which is not restorable without a later base";
+  for (const pb::HistoryEvent& event : timeline.events)
+    text += "\n  event       " + describe(Mark{Index{event.index()}, event.time_ms()}) + ": " + history::describe(event);
+  return text;
+}
+
+bool is_before(const Mark& mark, const Point& point) {
+  return point.kind == Point::Kind::Index ? mark.index < point.index : mark.time_ms < point.time_ms;
+}
+
+bool is_past(const Mark& mark, const Point& point) {
+  return point.kind == Point::Kind::Index ? mark.index > point.index : mark.time_ms > point.time_ms;
+}
+
+class LogPrinter {
+ public:
+  LogPrinter(HistoryCommand& command, const RE2& pattern) : command_(command), pattern_(pattern) {}
+
+  Result<> print(const Timeline& timeline) {
+    const Point end = Point::at(timeline.tail.end.index);
+    const auto concrete = [&end](const Point& point) { return point.kind == Point::Kind::Latest ? end : point; };
+    const Point from = concrete(command_.flags.from.value_or(Point::at({}))), to = concrete(command_.flags.to.value_or(end));
+    std::uint64_t segment = timeline.bases.empty() ? 0 : timeline.bases.front().segment;
+    for (const history::BaseName& base : timeline.bases)
+      if (is_before(base.mark, from)) segment = base.segment;
+    bool begun = false;
+    for (history::Cursor cursor(command_.reader, timeline, segment); !command_.canceled();) {
+      RQ_TRY(const history::Cursor::Entry* const entry, cursor.next());
+      if (entry == nullptr || is_past(entry->mark, to)) return {};
+      begun |= !is_before(entry->mark, from);
+      if (begun) RQ_CHECK(print(*entry));
+    }
+    return fail(Errc::Canceled);
+  }
+
+ private:
+  Result<> print(const history::Cursor::Entry& entry) {
+    const auto line = [&](const std::string& text, const std::string& members) {
+      if (!command_.flags.json)
+        return command_.print(std::to_string(entry.mark.index.value) + "  " + history::time_text(entry.mark.time_ms) +
+                              "  " + text);
+      std::string json = to_json(entry.mark);
+      json.back() = ',';
+      return command_.print(json + members + "}");
+    };
+    if (const pb::HistoryEvent* const load = entry.load()) {
+      const std::string text = "-- " + history::describe(*load);
+      if (!RE2::PartialMatch(text, pattern_)) return {};
+      return line(text, R"("event":")" + std::string(history::kind_of(*load)) + "\"");
+    }
+    RQ_TRY(const std::vector<history::Write> writes, history::writes_of(entry));
+    for (const history::Write& write : writes) {
+      const auto& statements = write.request.statements();
+      if (!command_.flags.match.empty() && std::ranges::none_of(statements, [this](const pb::Statement& statement) {
+            return RE2::PartialMatch(statement.sql(), pattern_) ||
+                   RE2::PartialMatch(history::to_text(statement), pattern_);
+          }))
+        continue;
+      if (command_.flags.json) {
+        RQ_CHECK(line({}, history::json_members(write)));
+        continue;
+      }
+      for (const pb::Statement& statement : statements)
+        RQ_CHECK(line(history::to_text(statement) + (write.stopped ? "  -- the request was stopped" : ""), {}));
+    }
+    return {};
+  }
+
+  HistoryCommand& command_;
+  const RE2& pattern_;
+};
+
+// A period of time may span several timelines; an index means only one.
+Result<std::vector<Timeline>> timelines_of_log(HistoryCommand& command) {
+  const HistoryFlags& flags = command.flags;
+  RQ_TRY(history::Catalog catalog, command.catalog());
+  if (flags.timeline) return catalog.timelines;
+  Point from = flags.from.value_or(flags.to.value_or(Point())), to = flags.to.value_or(Point());
+  if (from.kind == Point::Kind::Index) to = from;
+  if (to.kind == Point::Kind::Index) from = to;
+  RQ_TRY(const Timeline* const first, history::choose_timeline(catalog, from));
+  RQ_TRY(const Timeline* const last, history::choose_timeline(catalog, to));
+  return std::vector<Timeline>(std::min(first, last), last + 1);
+}
+
+}  // namespace
+
+Result<int> history_list(HistoryCommand& command) {
+  RQ_TRY(const history::Catalog catalog, command.catalog());
+  std::vector<std::string> items;
+  for (const Timeline& timeline : catalog.timelines) {
+    for (const std::string& warning : warnings_about(timeline)) command.warn(warning);
+    RQ_TRY(const std::uint64_t bytes, history::stored_bytes(command.reader.storage(), timeline.id));
+    if (command.flags.json)
+      items.push_back(timeline_json(timeline, bytes));
+    else
+      RQ_CHECK(command.print(timeline_text(timeline, bytes)));
+  }
+  if (command.flags.json) RQ_CHECK(command.print("{\"timelines\":" + json_array(items, std::identity()) + "}"));
+  for (const auto& [id, why] : catalog.unreadable) command.warn("cannot read timeline " + id_text(id) + ": " + why.text());
+  if (!catalog.unreadable.empty()) return 1;
+  if (catalog.timelines.empty() && !command.flags.json) RQ_CHECK(command.print("the archive is empty"));
+  return 0;
+}
+
+Result<int> history_log(HistoryCommand& command) {
+  RE2::Options options(RE2::Quiet);
+  options.set_case_sensitive(false);
+  const RE2 pattern(command.flags.match, options);
+  if (!pattern.ok()) return fail(Errc::BadRequest, "-match is not a valid regular expression: " + pattern.error());
+  RQ_TRY(const std::vector<Timeline> timelines, timelines_of_log(command));
+  const std::optional<Point>&from = command.flags.from, &to = command.flags.to;
+  if (from && to && from->kind == to->kind && is_past({from->index, from->time_ms}, *to))
+    return fail(Errc::BadRequest, "-from is after -to");
+  for (const Timeline& timeline : timelines) {
+    if (from && from->kind == Point::Kind::Index && from->index > timeline.tail.end.index)
+      return fail(history::not_restorable(timeline, *from));
+    for (const std::string& warning : warnings_about(timeline)) command.warn(warning);
+    if (timelines.size() > 1) {
+      const std::string id = id_text(timeline.id);
+      RQ_CHECK(command.print(command.flags.json ? R"({"timeline":")" + id + "\"}" : "-- timeline " + id));
+    }
+    RQ_CHECK(LogPrinter(command, pattern).print(timeline));
+  }
+  return 0;
+}
+
+Result<int> history_forget(HistoryCommand& command) {
+  archive::Storage& storage = command.reader.storage();
+  SystemRng rng;
+  RQ_TRY(const WallTime now, history::probe(storage, rng));
+  RQ_CHECK(history::forget(storage, command.flags.timeline, now - std::chrono::hours(1)));
+  RQ_CHECK(command.print("removed timeline " + id_text(command.flags.timeline)));
+  return 0;
+}
+
+}  // namespace rq::app

@@ -1,0 +1,100 @@
+#include "app/rqlited/history/command.h"
+
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+
+#include "app/rqlited/history/json.h"
+#include "app/rqlited/history/source.h"
+#include "config/validate.h"
+#include "extensions/folder.h"
+#include "history/requests.h"
+#include "store/temp_folder.h"
+
+namespace rq::app {
+
+HistoryCommand::~HistoryCommand() {
+  clear_progress();
+  std::error_code failed;
+  if (!scratch_.empty()) std::filesystem::remove_all(scratch_, failed);
+  if (failed) warn("cannot remove " + scratch_ + ": " + failed.message());
+}
+
+Result<history::Timeline> HistoryCommand::timeline_for(const history::Point& point) {
+  RQ_TRY(history::Timeline timeline, select_timeline(reader, flags.timeline, point));
+  for (const std::string& warning : warnings_about(timeline)) warn(warning);
+  return timeline;
+}
+
+Result<history::Catalog> HistoryCommand::catalog() {
+  if (!flags.timeline) return reader.catalog();
+  history::Catalog catalog;
+  RQ_TRY(catalog.timelines.emplace_back(), reader.timeline(flags.timeline));
+  return catalog;
+}
+
+Result<std::string> HistoryCommand::make_scratch(const std::string& parent) {
+  // /tmp is often in memory, and too small for a database.
+  const char* const variable = std::getenv("TMPDIR");  // NOLINT(concurrency-mt-unsafe): nothing sets variables
+  const std::string standard = variable != nullptr && *variable != '\0' ? variable : "/var/tmp";
+  const std::string& dir = !parent.empty() ? parent : !flags.tmp_dir.empty() ? flags.tmp_dir : standard;
+  std::string path = (std::filesystem::absolute(dir) / "rqlited-history-XXXXXX").string();
+  if (::mkdtemp(path.data()) == nullptr)
+    return fail(Errc::Io, "cannot create a directory in " + dir + ": " + std::generic_category().message(errno));
+  scratch_ = path;
+  return path;
+}
+
+Result<history::ReplayContext> HistoryCommand::replay_context(const std::string& parent) {
+  RQ_TRY(const std::string dir, make_scratch(parent));
+  RQ_CHECK(store::set_temp_folder(disk, dir, nullptr));
+  store::spill_into_temp_folder(nullptr);
+  RQ_CHECK(extensions::prepare(
+      disk, {.data_dir = dir, .paths = config::split_list(flags.extensions_path), .trusted = flags.extensions_trust}));
+  return history::ReplayContext{.reader = reader,
+                                .disk = disk,
+                                .clock = clock,
+                                .dir = dir,
+                                .allow_unproven = flags.unproven,
+                                .canceled = canceled_,
+                                .progress = [this](const history::Progress& progress) { show(progress); },
+                                .warn = [this](const std::string& text) { warn(text); }};
+}
+
+Result<> HistoryCommand::print(const std::string& line) {
+  clear_progress();
+  if (std::fwrite(line.data(), 1, line.size(), stdout) == line.size() && std::fputc('\n', stdout) != EOF) return {};
+  return fail(errno == EPIPE ? Errc::Closed : Errc::Io, "cannot write: " + std::generic_category().message(errno));
+}
+
+void HistoryCommand::warn(const std::string& text) {
+  clear_progress();
+  (void)std::fprintf(stderr, "warning: %s\n", text.c_str());
+}
+
+void HistoryCommand::show(const history::Progress& progress) {
+  const SteadyTime now = clock.now();
+  if (now < progress_at_) return;
+  const bool terminal = ::isatty(STDERR_FILENO) == 1;
+  progress_at_ = now + std::chrono::milliseconds(terminal || json_progress_ ? 250 : 5000);
+  if (json_progress_) {
+    JsonTree tree;
+    tree["progress"]["phase"] = progress.phase;
+    tree["progress"]["done"] = progress.done;
+    tree["progress"]["total"] = progress.total;
+    if (!print(json_of(tree)) || std::fflush(stdout) != 0) canceled_ = true;
+    return;
+  }
+  clear_progress();
+  (void)std::fprintf(stderr, terminal ? "%s" : "%s\n", describe(progress).c_str());
+  progress_shown_ = terminal;
+}
+
+void HistoryCommand::clear_progress() {
+  if (std::exchange(progress_shown_, false)) (void)std::fputs("\r\x1b[K", stderr);
+}
+
+}  // namespace rq::app

@@ -1,0 +1,71 @@
+// What the subcommands of `rqlited history` have in common. They need only the archive, never a node.
+#pragma once
+
+#include <atomic>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "archive/storage.h"
+#include "history/replay.h"
+#include "io/posix_disk.h"
+
+namespace rq::app {
+
+struct HistoryFlags {
+  std::string config, output, match, when, extensions_path, tmp_dir, auth, http_addr = "localhost:4011";
+  bool json = false, unproven = false, each_entry = false, extensions_trust = false;
+  history::TimelineId timeline;
+  std::optional<history::Point> at, from, to;
+};
+
+// Threads: the main thread; `canceled` is set by a signal.
+class HistoryCommand {
+ public:
+  HistoryCommand(HistoryFlags parsed, archive::Storage& storage, std::atomic<bool>& canceled)
+      : flags(std::move(parsed)), reader(storage), canceled_(canceled) {}
+  HistoryCommand(const HistoryCommand&) = delete;
+  HistoryCommand& operator=(const HistoryCommand&) = delete;
+  ~HistoryCommand();  // removes the scratch directory
+
+  // The timeline of -timeline, or else the one that the point means. Prints warnings about it.
+  Result<history::Timeline> timeline_for(const history::Point& point);
+  // That of -timeline, or else all.
+  Result<history::Catalog> catalog();
+
+  // Creates the scratch directory in `parent`, or in -tmp-dir if that is empty. Once.
+  Result<std::string> make_scratch(const std::string& parent = {});
+  // The same, and prepares SQLite and its extensions for replays in it.
+  Result<history::ReplayContext> replay_context(const std::string& parent = {});
+  // Reports progress as lines of JSON on standard output instead of as text on standard error.
+  void report_progress_as_json() { json_progress_ = true; }
+
+  Result<> print(const std::string& line);  // Errc::Closed: standard output is not writable
+  void warn(const std::string& text);
+  const std::atomic<bool>& canceled() const { return canceled_; }
+
+  const HistoryFlags flags;
+  history::Reader reader;
+  io::PosixDisk disk;
+  const SystemClock clock;
+
+ private:
+  void show(const history::Progress& progress);
+  void clear_progress();
+
+  std::atomic<bool>& canceled_;
+  std::string scratch_;
+  bool json_progress_ = false, progress_shown_ = false;
+  SteadyTime progress_at_ = clock.now() + std::chrono::milliseconds(500);
+};
+
+// They return the exit status. The flags that a subcommand requires are set.
+Result<int> history_list(HistoryCommand& command);
+Result<int> history_log(HistoryCommand& command);
+Result<int> history_forget(HistoryCommand& command);
+Result<int> history_find(HistoryCommand& command);
+Result<int> history_restore(HistoryCommand& command);
+Result<int> history_verify(HistoryCommand& command);
+Result<int> history_serve(HistoryCommand& command);
+
+}  // namespace rq::app

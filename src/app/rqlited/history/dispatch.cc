@@ -1,0 +1,199 @@
+// rqlited history COMMAND: flags, signals and exit status.
+#include <pthread.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <csignal>
+#include <cstdio>
+#include <thread>
+#include <variant>
+
+#include "app/rqlited/commands.h"
+#include "app/rqlited/history/command.h"
+#include "app/rqlited/history/json.h"
+#include "app/rqlited/history/restorer.h"
+#include "app/rqlited/history/source.h"
+#include "base/log.h"
+#include "config/go_flags.h"
+
+namespace rq::app {
+namespace {
+
+struct Subcommand {
+  std::string_view name, synopsis, summary;
+  std::string_view required, optional;  // flag names, each between spaces
+  Result<int> (*run)(HistoryCommand&);
+};
+
+constexpr std::array kSubcommands = {
+    Subcommand{"list", "", "Show the timelines, their restorable ranges, loads and restores", " ", " timeline json ",
+               history_list},
+    Subcommand{"log", " [-from POINT] [-to POINT] [-match REGEX]", "Print the archived write requests", " ",
+               " timeline json from to match ", history_log},
+    Subcommand{"find", " -from POINT -when SQL", "Find the first entry after which a query is true", " from when ",
+               " timeline json to each-entry unproven tmp-dir extensions-path extensions-trust ", history_find},
+    Subcommand{"restore", " -at POINT -o FILE", "Write a past state to a new SQLite file", " at o ",
+               " timeline json unproven extensions-path extensions-trust ", history_restore},
+    Subcommand{"serve", " -at POINT", "Serve a past state as a temporary read-only node", " at ",
+               " timeline http-addr auth unproven tmp-dir extensions-path extensions-trust ", history_serve},
+    Subcommand{"verify", " [-from POINT]", "Replay each base to the next one and compare the databases", " ",
+               " timeline json from tmp-dir extensions-path extensions-trust ", history_verify},
+    Subcommand{"forget", " -timeline ID", "Delete a timeline that has not been written for an hour", " timeline ", " ",
+               history_forget},
+};
+
+constexpr std::string_view kPoints = R"(
+A POINT is one of:
+  latest                 the last archived entry
+  2026-03-01T14:30:00Z   a time with a zone (RFC 3339)
+  -15m                   a time ago
+  8812                   the state after the entry with this log index
+  before:8812            the state before it
+
+Exit status: 0 on success, 1 on failure, 2 for a usage error.
+)";
+
+std::string overview() {
+  std::string text =
+      "Usage: rqlited history COMMAND -config FILE [flags]\n\n"
+      "Point-in-time recovery from the archive that a cluster writes with -history FILE. The cluster need not run.\n\n"
+      "Commands (\"rqlited history COMMAND -h\" describes each):\n";
+  for (const Subcommand& one : kSubcommands)
+    text += "  " + std::string(one.name) + std::string(9 - one.name.size(), ' ') + std::string(one.summary) + "\n";
+  return text + std::string(kPoints);
+}
+
+bool lists(std::string_view names, std::string_view name) {
+  return names.find(" " + std::string(name) + " ") != std::string_view::npos;
+}
+
+// The flags that are parsed further.
+struct Texts {
+  std::string timeline, at, from, to;
+};
+
+void declare(const Subcommand& subcommand, config::FlagSet& flags, HistoryFlags& out, Texts& texts) {
+  const auto takes = [&](const char* name) {
+    return lists(subcommand.required, name) || lists(subcommand.optional, name);
+  };
+  const auto text = [&](const char* name, std::string& value, const char* help) {
+    if (takes(name)) flags.text(name, value, help);
+  };
+  const auto boolean = [&](const char* name, bool& value, const char* help) {
+    if (takes(name)) flags.boolean(name, value, help);
+  };
+  flags.path("config", out.config, "The JSON file that the nodes are given with -history");
+  text("timeline", texts.timeline, "ID of the timeline; needed if the archive has several that could be meant");
+  text("at", texts.at, "The POINT to restore");
+  text("from", texts.from, "The POINT to begin at");
+  text("to", texts.to, "The POINT to end at; by default latest");
+  text("o", out.output, "The SQLite file to create; an existing file is never replaced");
+  text("match", out.match, "Show only requests whose SQL or parameters match this regular expression, in any case");
+  text("when", out.when, "A query that returns one number, such as SELECT count(*) < 100 FROM orders");
+  boolean("each-entry", out.each_entry, "Run the query after every entry; finds what is true for less than a second");
+  text("http-addr", out.http_addr, "Address to serve on");
+  text("auth", out.auth, "Credentials file; without it, anyone who can connect may read");
+  boolean("unproven", out.unproven, "Accept a replay that cannot be proven, as after an upgrade of SQLite");
+  text("tmp-dir", out.tmp_dir, "Directory for a temporary copy of the database; by default $TMPDIR or /var/tmp");
+  text("extensions-path", out.extensions_path, "The SQLite extensions that the cluster had");
+  boolean("extensions-trust", out.extensions_trust, "Set this if the cluster had it");
+  boolean("json", out.json, "Print JSON");
+}
+
+Result<> parse_values(const Texts& texts, const config::FlagSet& flags, HistoryFlags& out) {
+  RQ_TRY(out.timeline, parse_timeline(texts.timeline));
+  const WallTime now = SystemClock().wall();
+  for (const auto& [name, text, point] : {std::tuple("at", &texts.at, &out.at), std::tuple("from", &texts.from, &out.from),
+                                          std::tuple("to", &texts.to, &out.to)}) {
+    if (!flags.given(name)) continue;
+    RQ_TRY(*point, history::parse_point(*text, now));
+  }
+  return {};
+}
+
+std::variant<HistoryFlags, config::Exit> parse(const Subcommand& subcommand, const std::vector<std::string>& arguments) {
+  const std::string name = "rqlited history " + std::string(subcommand.name);
+  const bool has_points = subcommand.synopsis.find("POINT") != std::string_view::npos;
+  config::FlagSet flags(name, "Usage: " + name + " -config FILE" + std::string(subcommand.synopsis) + " [flags]\n\n" +
+                                  std::string(subcommand.summary) + ".\n" + std::string(has_points ? kPoints : "") +
+                                  "\nFlags:\n");
+  HistoryFlags out;
+  Texts texts;
+  declare(subcommand, flags, out, texts);
+  if (auto exit = flags.parse(arguments)) return *exit;
+  if (!flags.rest().empty())
+    return flags.wrong("unexpected argument " + config::go_quoted(flags.rest()[0]) + "; quote values that have spaces");
+  for (const auto& [flag, declared] : flags.all())
+    if ((flag == "config" || lists(subcommand.required, flag)) && declared.is_default())
+      return flags.wrong("missing -" + flag);
+  if (const Result<> parsed = parse_values(texts, flags, out); !parsed) return flags.wrong(parsed.error().text());
+  return out;
+}
+
+// The first signal lets the command remove its files. The thread runs until the process ends.
+void cancel_on_signal(const sigset_t& signals, std::shared_ptr<archive::Storage> storage,
+                      std::shared_ptr<std::atomic<bool>> canceled) {
+  std::thread([signals, storage = std::move(storage), canceled = std::move(canceled)] {
+    int signal = 0;
+    ::sigwait(&signals, &signal);
+    *canceled = true;
+    storage->cancel();
+    while (::sigwait(&signals, &signal) == 0)
+      if (signal == SIGINT) ::_exit(128 + signal);
+  }).detach();
+}
+
+Result<int> run(const Subcommand& subcommand, const HistoryFlags& flags) {
+  sigset_t signals;
+  ::sigemptyset(&signals);
+  for (const int signal : {SIGINT, SIGTERM, SIGHUP}) ::sigaddset(&signals, signal);
+  ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);  // before the storage starts threads
+  (void)std::signal(SIGPIPE, SIG_IGN);
+  log::set_level(log::Level::Error);  // a replay would repeat the cluster's messages
+  RQ_TRY(const archive::HistoryConfig config, read_history_config(flags.config));
+  RQ_TRY(const std::shared_ptr<archive::Storage> storage, archive::open_storage(config, archive::Use::Read));
+  const auto canceled = std::make_shared<std::atomic<bool>>(false);
+  cancel_on_signal(signals, storage, canceled);
+  HistoryCommand command(flags, *storage, *canceled);
+  RQ_TRY(const int status, subcommand.run(command));
+  if (std::fflush(stdout) != 0 && errno != EPIPE) return fail(Errc::Io, "cannot write to standard output");
+  return status;
+}
+
+void report(const Subcommand& subcommand, const Error& error, bool json) {
+  if (json && subcommand.run == history_restore) {
+    const auto* const known = std::ranges::find(kErrorNames, error.code, &ErrorName::code);
+    JsonTree tree;
+    tree["error"] = error.text();
+    tree["code"] = known != kErrorNames.end() ? known->name : "failed";
+    (void)std::puts(json_of(tree).c_str());
+  }
+  (void)std::fflush(stdout);
+  (void)std::fprintf(stderr, "history %s failed: %s\n", std::string(subcommand.name).c_str(), error.text().c_str());
+}
+
+}  // namespace
+
+int history_command(int argc, char** argv) {
+  const std::string name = argc > 1 ? argv[1] : "";
+  const auto* const subcommand = std::ranges::find(kSubcommands, name, &Subcommand::name);
+  if (subcommand == kSubcommands.end()) {
+    const bool help = name == "-h" || name == "-help" || name == "--help" || name == "help";
+    const std::string problem = help || name.empty() ? "" : "unknown command " + config::go_quoted(name) + "\n\n";
+    (void)std::fputs((problem + overview()).c_str(), stderr);
+    return help ? 0 : 2;
+  }
+  const auto parsed = parse(*subcommand, {argv + 2, argv + argc});
+  if (const auto* exit = std::get_if<config::Exit>(&parsed)) {
+    (void)std::fputs(exit->text.c_str(), stderr);
+    return exit->code;
+  }
+  const auto& flags = std::get<HistoryFlags>(parsed);
+  const Result<int> status = run(*subcommand, flags);
+  if (!status && status.error().code != Errc::Closed) report(*subcommand, status.error(), flags.json);
+  (void)std::fflush(nullptr);
+  ::_exit(status.value_or(1));  // not exit(): the signal thread is still running
+}
+
+}  // namespace rq::app

@@ -1,0 +1,186 @@
+// -history: the leader archives the log (history/archiver.h). -history-restore: a new cluster begins with a state from
+// that archive. The point is resolved before the node joins a cluster, but only the first leader restores it.
+#include <sqlite3.h>
+
+#include <filesystem>
+#include <thread>
+
+#include "app/rqlited/first_load.h"
+#include "app/rqlited/history/routes.h"
+#include "app/rqlited/history/source.h"
+#include "app/rqlited/server.h"
+#include "app/rqlited/version.h"
+#include "base/contain.h"
+#include "base/go_text.h"
+#include "base/log.h"
+#include "base/thread_name.h"
+#include "history/rules.h"
+
+namespace rq::app {
+namespace {
+
+constexpr auto kLogEvery = std::chrono::seconds(5), kRetryAfter = std::chrono::seconds(5);
+
+class History final : public Part {
+ public:
+  void flags(config::FlagSet& flags) override {
+    flags.topic("Backup and restore");
+    flags.path("history", file_, "JSON file that enables continuous archiving for point-in-time recovery");
+    flags.size("history-backlog", backlog_, "Raft log to retain while the history archive is unreachable");
+    flags.text("history-restore", at_, "Start a new cluster at this point of the history archive, such as latest");
+    flags.text("history-timeline", timeline_, "ID of the timeline for -history-restore");
+    flags.boolean("history-unproven", unproven_, "Let -history-restore accept a state that cannot be proven");
+    flags.boolean("history-read-only", read_only_, "With -history-restore: refuse all writes and archive nothing");
+  }
+
+  Result<> prepare(io::Disk& /*disk*/) override {
+    if (at_.empty() && (!timeline_.empty() || unproven_ || read_only_))
+      return fail(Errc::BadRequest,
+                  "-history-timeline, -history-unproven and -history-read-only require -history-restore");
+    if (file_.empty()) return at_.empty() ? Result<>() : fail(Errc::BadRequest, "-history-restore requires -history");
+    file_ = std::filesystem::absolute(file_).string();
+    RQ_TRY(config_, read_history_config(file_));
+    for (const std::string& remark : config_.remarks) log::warn("history", file_ + ": " + remark);
+    RQ_TRY(timeline_id_, parse_timeline(timeline_));
+    if (at_.empty()) return {};
+    RQ_TRY(point_, history::parse_point(at_, SystemClock().wall()));
+    return {};
+  }
+
+  void start(const Surroundings& around) override {
+    options_ = &around.options;
+    node_ = &around.node;
+    add_history_routes(around, [this] { return service_.get(); });
+  }
+
+  Result<> before_cluster(store::Store& store) override {
+    restorer(store).clean();
+    if (file_.empty()) return {};
+    if (!at_.empty()) {
+      if (const Result<> begun = begin_restore(store); !begun)
+        return fail(Errc::BadRequest, "-history-restore failed: " + begun.error().text());
+    }
+    if (read_only_) {
+      store.set_read_only();
+      return {};
+    }
+    if (const Result<> started = start_archiving(store); !started)
+      return fail(Errc::BadRequest, "cannot start archiving to " + config_.location() + ": " + started.error().text());
+    return {};
+  }
+
+  void status(JsonTree& tree) const override {
+    if (!archiver_) return;
+    const history::Archiver::Status status = archiver_->status();
+    const history::Timeline timeline = status.timeline.value_or(history::Timeline());
+    const std::vector<history::Range> ranges = history::ranges(timeline);
+    JsonTree& out = tree["history"];
+    out["destination"] = config_.location();
+    out["interval"] = go_duration_text(config_.interval);
+    out["keep"] = go_duration_text(config_.keep);
+    out["encrypted"] = !config_.key_file.empty();
+    out["leader"] = status.leader;
+    out["timeline"] = status.timeline ? id_text(timeline.id) : "";
+    out["archived_index"] = timeline.tail.end.index.value;
+    out["restorable_index"] = ranges.empty() ? std::uint64_t{0} : ranges.back().to.index.value;
+    out["unrestorable_seconds"] = std::int64_t{std::chrono::floor<std::chrono::seconds>(status.unrestorable).count()};
+    out["error"] = status.error;
+    out["segments"] = status.timeline ? timeline.tail.number + 1 : 0;
+    out["bases"] = std::uint64_t{timeline.bases.size()};
+  }
+
+  void stop() override {
+    stopping_ = true;
+    if (archiver_) archiver_->stop();
+    if (service_) service_->stop();
+    if (thread_.joinable()) thread_.join();
+  }
+
+ private:
+  Restorer restorer(store::Store& store) const { return {file_, *options_, store, stopping_}; }
+
+  Result<> start_archiving(store::Store& store) {
+    store.keeper().retain_for_archive(backlog_);
+    const auto agreed_scrub = [node = node_] {
+      const cluster::ProofValue scrub = node->poll_agreed_scrub();
+      return history::AgreedScrub{scrub.index, scrub.report.engine, scrub.report.value};
+    };
+    const std::string release = "rqlited " + std::string(build_info().commit.substr(0, 12)) + " with SQLite " +
+                                sqlite3_libversion();
+    RQ_TRY(std::unique_ptr<archive::Storage> storage, archive::open_storage(config_, archive::Use::Write));
+    RQ_TRY(archiver_, history::Archiver::start({config_, release, agreed_scrub}, store, node_->clock()));
+    service_ = std::make_unique<HistoryService>(*node_, store, *archiver_, std::move(storage), restorer(store),
+                                                stopping_);
+    return {};
+  }
+
+  Result<> begin_restore(store::Store& store) {
+    if (!options_->auto_restore.empty()) return fail(Errc::BadRequest, "it cannot be combined with -auto-restore");
+    if (!store.is_untouched()) {
+      log::info("history", "ignoring -history-restore, because this node already has data");
+      return {};
+    }
+    RQ_TRY(const std::unique_ptr<archive::Storage> storage, archive::open_storage(config_, archive::Use::Read));
+    history::Reader reader(*storage);
+    RQ_TRY(const history::Timeline timeline, select_timeline(reader, timeline_id_, point_));
+    for (const std::string& warning : warnings_about(timeline)) log::warn("history", warning);
+    RQ_TRY(const history::Mark mark, reader.resolve(timeline, point_));
+    store.hold(true);
+    thread_ = std::thread([this, &store, id = timeline.id, mark] {
+      name_this_thread("restore");
+      run_or_crash("restore", [&] { restore(store, id, mark); });
+      restorer(store).clean();
+      if (!stopping_ && !node_->view().stopping()) store.hold(false);
+    });
+    return {};
+  }
+
+  // Clients must never get an empty database instead, so this ends only with a database or with the process.
+  void restore(store::Store& store, history::TimelineId id, const history::Mark& mark) {
+    const std::string what = describe(mark) + " of timeline " + id_text(id);
+    FirstLoad first(*node_, store, stopping_);
+    while (first.await_turn() == FirstLoad::Turn::Leader) {
+      log::info("history", "restoring " + what);
+      const Result<Restorer::Restored> restored = restorer(store).run({id, mark.index}, unproven_, progress_log());
+      if (first.await_turn() != FirstLoad::Turn::Leader) return;
+      const std::optional<Result<Index>> loaded = restored
+                                                      ? first.load(restored->path, restored->image, restored->pragmas)
+                                                      : Result<Index>(fail(restored.error()));
+      if (!loaded) continue;
+      if (*loaded) return log::info("history", "restored " + what + (restored->proven ? ": proven" : ": not proven"));
+      const Error& error = loaded->error();
+      if (!restored && error.code != Errc::Io && error.code != Errc::Timeout)
+        die("-history-restore failed: " + error.text());
+      log::error("history", "-history-restore failed, retrying; this node serves no requests until it succeeds: " +
+                                error.text());
+      (void)node_->view().wait_until(node_->clock().now() + kRetryAfter, [this] { return stopping_.load(); });
+    }
+  }
+
+  std::function<void(const history::Progress&)> progress_log() const {
+    return [&clock = node_->clock(), at = node_->clock().now() + kLogEvery](const history::Progress& progress) mutable {
+      if (clock.now() < at) return;
+      at = clock.now() + kLogEvery;
+      log::info("history", describe(progress));
+    };
+  }
+
+  std::string file_, at_, timeline_;
+  std::uint64_t backlog_ = 1U << 30;
+  bool unproven_ = false, read_only_ = false;
+  archive::HistoryConfig config_;  // these three from prepare() on
+  history::Point point_;
+  history::TimelineId timeline_id_;
+  const config::Options* options_ = nullptr;  // these two from start() on
+  cluster::Node* node_ = nullptr;
+  std::atomic<bool> stopping_{false};
+  std::unique_ptr<history::Archiver> archiver_;
+  std::unique_ptr<HistoryService> service_;
+  std::thread thread_;
+};
+
+}  // namespace
+
+std::unique_ptr<Part> make_history() { return std::make_unique<History>(); }
+
+}  // namespace rq::app

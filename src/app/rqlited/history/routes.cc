@@ -1,0 +1,129 @@
+#include "app/rqlited/history/routes.h"
+
+#include <algorithm>
+#include <set>
+
+#include "base/go_text.h"
+#include "cluster/peer_call.h"
+
+namespace rq::app {
+namespace {
+
+using Kind = pb::HistoryRequest::Kind;
+
+constexpr std::chrono::nanoseconds kTimeMax = std::chrono::hours(7 * 24);  // of a restore or sync
+constexpr auto kResponseTime = std::chrono::seconds(5);
+constexpr const char* kDisabled = "point-in-time recovery is not enabled; start every node with -history FILE";
+
+Result<bool> parse_switch(const std::string& name, const std::string& value) {
+  if (value.empty() || value == "true" || value == "1") return true;
+  if (value == "false" || value == "0") return false;
+  return fail(Errc::BadRequest, name + " must be true or false");
+}
+
+// Unlike on other routes an unknown parameter is an error: a misspelled dry_run would replace the database.
+Result<> parse_restore(std::string_view query, pb::HistoryRequest& request) {
+  RQ_TRY(const http::QueryPairs pairs, http::parse_query(query));
+  std::set<std::string> seen;
+  for (const auto& [name, value] : pairs) {
+    if (!seen.insert(name).second) return fail(Errc::BadRequest, config::go_quoted(name) + " is given twice");
+    if (name == "at") {
+      request.set_at(value);
+    } else if (name == "timeline") {
+      request.set_timeline(value);
+    } else if (name == "unproven" || name == "no_undo" || name == "dry_run") {
+      RQ_TRY(const bool on, parse_switch(name, value));
+      if (name == "unproven") request.set_unproven(on);
+      if (name == "no_undo") request.set_no_undo(on);
+      if (name == "dry_run") request.set_dry_run(on);
+    } else if (name != "pretty" && name != "redirect" && name != "timeout") {
+      return fail(Errc::BadRequest, "unknown parameter " + config::go_quoted(name) +
+                                        "; a restore takes at, timeline, unproven, no_undo and dry_run");
+    }
+  }
+  return {};
+}
+
+pb::HistoryResponse forwarded(const Result<std::string>& reply, const pb::HistoryRequest& request) {
+  pb::HistoryResponse response;
+  if (reply && response.ParseFromString(*reply)) return response;
+  const Error error = reply ? Error{Errc::Corrupt, "malformed RPC response"} : reply.error();
+  if (error.code == Errc::Unsupported) return history_error(404, kDisabled);  // the leader runs an earlier release
+  if (error.code == Errc::Unauthorized) return history_error(401, error.text());
+  const bool had_no_effect = error.code == Errc::Unreachable || error.code == Errc::NotOpen || error.code == Errc::Busy;
+  if (request.kind() != pb::HistoryRequest::RESTORE || request.dry_run() || had_no_effect)
+    return history_error(503, "no response from the leader: " + error.text());
+  return history_error(503, "the restore may or may not have taken effect; see `restores` in GET /db/history: " +
+                                error.text());
+}
+
+class Routes {
+ public:
+  Routes(const Surroundings& around, std::function<HistoryService*()> service)
+      : node_(around.node), api_(around.api), service_(std::move(service)) {}
+
+  void handle(http::Call& call, Kind kind) const {
+    const http::Parameters& parameters = call.target.parameters;
+    const http::ReplyFn reply = api_.replier(call);
+    const auto respond = [reply, pretty = parameters.pretty](const pb::HistoryResponse& response) {
+      reply({.status = static_cast<int>(response.status()),
+             .body = pretty ? pretty_json(response.json()) : response.json()});
+    };
+    const std::chrono::nanoseconds timeout = std::clamp(parameters.timeout, {}, kTimeMax);
+    pb::HistoryRequest request;
+    request.set_kind(kind);
+    request.set_timeout_ms(std::chrono::ceil<std::chrono::milliseconds>(timeout).count());
+    const bool restores = kind == pb::HistoryRequest::RESTORE;
+    if (const Result<> parsed = restores ? parse_restore(call.target.raw_query, request) : Result<>(); !parsed)
+      return respond(history_error(400, parsed.error().text()));
+    if (node_.store_if_open() == nullptr) return respond(history_error(503, fixed_text(Errc::NotOpen)));
+    const std::optional<cluster::View::Leader> leader = node_.view().leader();
+    if (!leader) return respond(history_error(503, fixed_text(Errc::LeaderNotFound)));
+    if (leader->self) return serve(request, respond);
+    if (parameters.redirect) return reply({.status = 301, .redirect_to = leader->member.api_url()});
+    cluster::fill(*request.mutable_credentials(), call.credentials);
+    node_.transport().call(
+        leader->member.raft_addr, transport::CallType::History, request.SerializeAsString(),
+        node_.clock().now() + (restores ? kTimeMax : timeout) + kResponseTime,
+        [request, respond](const Result<std::string>& response) { respond(forwarded(response, request)); });
+  }
+
+  void serve(const pb::HistoryRequest& request, const HistoryService::Respond& respond) const {
+    if (!node_.view().leads()) return respond(history_error(503, fixed_text(Errc::NotLeader)));
+    HistoryService* const service = service_();
+    if (service == nullptr) return respond(history_error(404, kDisabled));
+    service->serve(request, respond);
+  }
+
+ private:
+  cluster::Node& node_;
+  http::Api& api_;
+  const std::function<HistoryService*()> service_;
+};
+
+}  // namespace
+
+void add_history_routes(const Surroundings& around, const std::function<HistoryService*()>& service) {
+  const Routes routes(around, service);
+  const auto handler = [routes](Kind kind) { return [routes, kind](http::Call& call) { routes.handle(call, kind); }; };
+  around.api.add({"/db/history", http::Match::Exact, {"GET"}, {"backup"}, handler(pb::HistoryRequest::SHOW)});
+  around.api.add({"/db/history/sync", http::Match::Exact, {"POST"}, {"backup"}, handler(pb::HistoryRequest::SYNC)});
+  around.api.add(
+      {"/db/history/restore", http::Match::Exact, {"POST"}, {"backup", "load"}, handler(pb::HistoryRequest::RESTORE)});
+  around.node.door().add<pb::HistoryRequest>(
+      {.type = transport::CallType::History,
+       .may =
+           [](const auth::Caller& caller, const pb::HistoryRequest& request) {
+             return caller.may("backup") && (request.kind() != pb::HistoryRequest::RESTORE || caller.may("load"));
+           },
+       .serve =
+           [routes](pb::HistoryRequest& request, const cluster::PeerDoor::Responder& responder) {
+             const std::int64_t most = std::chrono::floor<std::chrono::milliseconds>(kTimeMax).count();
+             request.set_timeout_ms(std::clamp<std::int64_t>(request.timeout_ms(), 0, most));
+             routes.serve(request, [responder](const pb::HistoryResponse& response) {
+               responder->reply(response.SerializeAsString());
+             });
+           }});
+}
+
+}  // namespace rq::app

@@ -1,0 +1,62 @@
+// HistoryService: the leader's side of the routes under /db/history.
+//
+// Threads: serve() and stop() from any; the work runs on `history-sync-N` and `rewind-0`.
+// Crash behavior: a restore in place is one load, so it happens completely or not at all. It is never retried.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+
+#include "app/rqlited/history/restorer.h"
+#include "base/workers.h"
+#include "cluster/node.h"
+#include "history/archiver.h"
+
+namespace rq::app {
+
+pb::HistoryResponse history_error(int status, std::string_view text);
+
+class HistoryService {
+ public:
+  using Respond = std::function<void(pb::HistoryResponse)>;
+
+  // `storage` is this object's own. `stopping` must be set before stop().
+  HistoryService(cluster::Node& node, store::Store& store, history::Archiver& archiver,
+                 std::unique_ptr<archive::Storage> storage, Restorer restorer, const std::atomic<bool>& stopping)
+      : node_(node), store_(store), archiver_(archiver), storage_(std::move(storage)), restorer_(std::move(restorer)),
+        stopping_(stopping) {}
+
+  // Does not block. `respond` is called once, on any thread.
+  void serve(const pb::HistoryRequest& request, const Respond& respond);
+  void stop();
+
+ private:
+  struct Target;
+  struct Running {
+    std::string at;
+    history::Progress progress;
+  };
+
+  pb::HistoryResponse show() const;
+  void begin_restore(const pb::HistoryRequest& request, const Respond& respond);
+  pb::HistoryResponse restore(const pb::HistoryRequest& request, const history::Point& point, history::TimelineId id);
+  pb::HistoryResponse replace_database(const Target& target, bool allow_unproven);
+  void set_progress(const history::Progress& progress);
+
+  cluster::Node& node_;
+  store::Store& store_;
+  history::Archiver& archiver_;
+  const std::unique_ptr<archive::Storage> storage_;  // these two belong to `rewind-0`
+  Restorer restorer_;
+  const std::atomic<bool>& stopping_;
+
+  mutable std::mutex mutex_;  // guards running_
+  std::optional<Running> running_;
+  Workers syncs_{"history-sync", 8, 256}, rewinds_{"rewind", 1, 8};
+};
+
+}  // namespace rq::app

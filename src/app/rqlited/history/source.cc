@@ -1,0 +1,48 @@
+#include "app/rqlited/history/source.h"
+
+#include <cstdlib>
+#include <filesystem>
+
+#include "base/letters.h"
+#include "config/go_flags.h"
+#include "history/requests.h"
+#include "history/rules.h"
+#include "io/posix_disk.h"
+
+namespace rq::app {
+
+Result<archive::HistoryConfig> read_history_config(const std::string& path) {
+  io::PosixDisk disk;
+  const Result<std::string> text = io::read_file(disk, std::filesystem::absolute(path).string(), 1U << 20);
+  if (!text) return fail(Errc::BadRequest, "cannot read the history configuration: " + text.error().text());
+  Result<archive::HistoryConfig> config = archive::parse_history_config(*text, std::getenv);
+  if (config) return config;
+  return fail(Errc::BadRequest, path + " is not a valid JSON file for -history: " + config.error().text());
+}
+
+Result<history::TimelineId> parse_timeline(std::string_view text) {
+  if (text.empty()) return history::TimelineId();
+  if (const std::optional<history::TimelineId> id = history::parse_id(lower_case(text))) return *id;
+  return fail(Errc::BadRequest, "invalid timeline " + config::go_quoted(text) +
+                                    ": an ID has 16 hexadecimal digits; `rqlited history list` shows them");
+}
+
+Result<history::Timeline> select_timeline(history::Reader& reader, history::TimelineId id,
+                                          const history::Point& point) {
+  if (id) return reader.timeline(id);
+  RQ_TRY(const history::Catalog catalog, reader.catalog());
+  RQ_TRY(const history::Timeline* const timeline, history::choose_timeline(catalog, point));
+  return *timeline;
+}
+
+std::vector<std::string> warnings_about(const history::Timeline& timeline) {
+  std::vector<std::string> warnings;
+  for (const pb::HistoryEvent& event : timeline.events)
+    if (event.kind() == pb::HistoryEvent::CLOCK)
+      warnings.push_back("at index " + std::to_string(event.index()) + " " + history::describe(event));
+  if (!timeline.lost_tail.empty()) warnings.push_back(timeline.lost_tail + "; the last writes are not restorable");
+  if (!timeline.lost_events.empty()) warnings.push_back(timeline.lost_events + "; earlier loads are unknown");
+  return warnings;
+}
+
+}  // namespace rq::app

@@ -1,0 +1,25 @@
+// What the server and the commands do alike: read the configuration of the archive, and find a point in it.
+// The calls block. Errors: Errc::BadRequest, and those of history::Reader.
+#pragma once
+
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "archive/config.h"
+#include "history/reader.h"
+
+namespace rq::app {
+
+Result<archive::HistoryConfig> read_history_config(const std::string& path);
+
+Result<history::TimelineId> parse_timeline(std::string_view text);  // 0 for an empty text
+
+// The timeline with this ID; with 0, the one that the point means.
+Result<history::Timeline> select_timeline(history::Reader& reader, history::TimelineId id, const history::Point& point);
+
+// What a reader of this timeline should know before trusting its times and ranges.
+std::vector<std::string> warnings_about(const history::Timeline& timeline);
+
+}  // namespace rq::app
