@@ -250,6 +250,7 @@ void Archiver::refresh() {
   const std::lock_guard lock(mutex_);
   refresh_wanted_ = true;
   current_ = false;
+  base_upload_.reset();
   changed_.notify_all();
 }
 

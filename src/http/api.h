@@ -81,6 +81,8 @@ class Api final : public Service {
   // `done` is called once, on any.
   void show(const std::string& target, std::function<void(int status, std::string body)> done) const;
   void keep_console_read_only() { console_read_only_ = true; }       // before the server is started
+  // A read-only node must not acknowledge a write that it would refuse later. Before the server is started.
+  void refuse_queued_writes(std::string why) { queue_refusal_ = std::move(why); }
   ReplyFn replier(const Call& call) const;                           // keeps the exchange
   auth::Authority* authority() const { return options_.authority; }  // null: everybody may do everything
   // The console's cookie is named after the cluster. Set before the server is started; called from any thread.
@@ -166,6 +168,7 @@ class Api final : public Service {
   std::string version_header_, cross_origin_;  // on each answer
   std::string challenge_;  // makes a browser ask for a password
   bool console_read_only_ = false;
+  std::string queue_refusal_;  // empty: queued writes are accepted
   std::function<std::uint64_t()> cluster_id_;
   const OwnOrigins own_origins_;
   std::atomic<SteadyTime::rep> told_foreign_{0};  // when the log said so last

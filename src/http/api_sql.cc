@@ -176,6 +176,8 @@ void Api::enqueue(Call& call) {
         exchange, 400, "Idempotency-Key cannot be used with a queued write; remove the header or the queue parameter");
   if (!parameters.tx.empty())
     return respond_error(exchange, 400, "a queued write cannot be part of a transaction; remove the queue parameter");
+  if (!queue_refusal_.empty())
+    return respond(exchange, 200, kJson, command::render_body({.error = queue_refusal_}, render_of(parameters)));
   if (!parameters.no_leader && !backend_.has_leader()) {
     metrics_.counter("http", "leader_not_found").add();
     return respond_error(exchange, 503, "leader not found");

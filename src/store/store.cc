@@ -28,7 +28,6 @@ namespace {
 
 using Waits = sql::Statements::Waits;
 
-constexpr const char* kReadOnly = "this node serves a past state from the history archive and is read-only";
 constexpr auto kWaitPiece = std::chrono::seconds(1);
 constexpr auto kRedactTime = std::chrono::milliseconds(500);
 

@@ -167,6 +167,7 @@ class Store {
   void hold(bool held) { held_ = held; }
   // Permanently refuses writes, and loads unless the store is held.
   void set_read_only() { read_only_ = true; }
+  static constexpr const char* kReadOnly = "this node serves a past state from the history archive and is read-only";
   bool is_untouched() const;  // no entry applied so far has written anything
   // as the cluster has it set, here and now
   bool foreign_keys() const { return connections_->settings().get().second.foreign_keys; }

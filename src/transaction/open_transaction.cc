@@ -509,6 +509,8 @@ bool OpenTransaction::take_turn() {
   if (std::optional<Error> refusal = writes_concurrently_ ? ground_.refuses_writes() : ground_.refuses_turns()) {
     if (!turn_for_this_) return give_up(*std::move(refusal));
     turn_for_this_ = false;
+    // Clients retry SQLITE_BUSY, which would never help on a read-only node.
+    if (refusal->code == Errc::Sql) return fail_statement(refusal->text(), SQLITE_READONLY);
     return fail_statement("database is locked: " + refusal->text(), SQLITE_BUSY);
   }
   turn_ = new_turn();

@@ -50,6 +50,7 @@ class History final : public Part {
   void start(const Surroundings& around) override {
     options_ = &around.options;
     node_ = &around.node;
+    if (read_only_) around.api.refuse_queued_writes(store::Store::kReadOnly);
     add_history_routes(around, [this] { return service_.get(); });
   }
 
