@@ -343,7 +343,11 @@ Result<HistoryConfig> parse_history_config(std::string_view file, const Environm
   using namespace std::chrono_literals;
   HistoryConfig out;
   rapidjson::Document document;
-  RQ_CHECK(parse(file, environment, document, out.remarks));
+  if (Result<> parsed = parse(file, environment, document, out.remarks); !parsed) {
+    if (document.HasParseError()) parsed.error().detail.insert(0, "invalid JSON: ");
+    for (const std::string& unset : out.remarks) parsed.error().detail += "; " + unset;
+    return fail(parsed.error());
+  }
   RQ_CHECK(refuse_unknown_keys(document, "", {"version", "type", "sub", "interval", "keep", "key_file"}));
   RQ_CHECK(check_history_variables(file, environment));
   ConfigObject keys(document, "");

@@ -60,6 +60,10 @@ TEST(HistoryConfig, RefusesUnknownAndDuplicateKeys) {
   EXPECT_EQ(error_text(with_keys(R"("keep":"30d","Keep":"1s")")), "duplicate key Keep");
 }
 
+TEST(HistoryConfig, NamesTheCauseOfInvalidJson) {
+  EXPECT_EQ(error_text(with_keys(R"("version":$V)")), "invalid JSON: Invalid value. At byte 44; variable V is not set");
+}
+
 TEST(HistoryConfig, DurationsNeedAUnitAndHaveLimits) {
   for (const std::string value : {"30", "30000000000", R"("30")", R"("")", R"("999ms")", R"("-1d")", R"("99999d")"})
     EXPECT_THAT(error_text(with_keys(R"("keep":)" + value)), StartsWith("keep must be a duration with a unit"));

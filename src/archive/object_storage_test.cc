@@ -73,7 +73,8 @@ INSTANTIATE_TEST_SUITE_P(All, ObjectStorageTest, ::testing::Values("s3", "gcs", 
 TEST(ObjectStorage, ASlowTransferIsNotAStall) {
   const FakeObjectStore store("azure");
   const auto storage = open_object_storage(store.config().target, 2s).value();
-  const std::string bytes(50'000'000, 'x');
+  std::string bytes;
+  bytes.resize(50'000'000, 'x');
   store.set(R"({"bytes_per_second":20000000})");
   ASSERT_EQ(error_text(storage->create("d/a", bytes)), "no error");
   EXPECT_TRUE(read_all(*storage, "d/a") == bytes);

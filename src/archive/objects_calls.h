@@ -19,6 +19,7 @@ inline std::string_view view(rq_text text) { return {reinterpret_cast<const char
 
 inline std::vector<rq_pair> pairs_of(const std::map<std::string, std::string>& map) {
   std::vector<rq_pair> out;
+  out.reserve(map.size());
   for (const auto& [key, value] : map) out.push_back({text_of(key), text_of(value)});
   return out;
 }
