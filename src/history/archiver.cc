@@ -22,6 +22,7 @@ constexpr nanoseconds kRetryMin = milliseconds(100), kRetryMax = std::chrono::se
 constexpr nanoseconds kBaseRetryMin = std::chrono::seconds(1), kBaseRetryMax = std::chrono::minutes(10);
 constexpr nanoseconds kTidyEvery = std::chrono::hours(1), kTidyRetry = std::chrono::minutes(1);
 constexpr nanoseconds kPackedStay = std::chrono::hours(1);
+constexpr std::uint64_t kLogGrowthMax = 32U << 20;
 constexpr auto kLastWrites = milliseconds(500);
 
 bool is_interruption(const Error& error) {
@@ -160,14 +161,19 @@ void Archiver::write_segments() {
       continue;
     }
     retry = kRetryMin;
-    std::unique_lock lock(mutex_);
-    // It wakes up regularly so that a long interval does not hide a change of leadership.
-    while (!*more && !stopping_ && !step_wanted_ && !refresh_wanted_ && store_.replica().is_leader()) {
-      const nanoseconds left = began + options_.config.interval - clock_.now();
-      if (left <= nanoseconds(0)) break;
-      changed_.wait_for(lock, std::min(left, 4 * kLook));
-    }
+    if (!*more) await_next_segment(began + options_.config.interval);
   }
+}
+
+// With a long interval, many writes make a segment due early: before their chains are forgotten or the backlog is full.
+void Archiver::await_next_segment(SteadyTime due) {
+  const replica::Replica& replica = store_.replica();
+  const std::uint64_t index_max = replica.applied().value + store::ChainRing::kEntries / 2;
+  const std::uint64_t bytes_max = replica.log_bytes() + kLogGrowthMax;
+  std::unique_lock lock(mutex_);
+  while (!stopping_ && !step_wanted_ && !refresh_wanted_ && clock_.now() < due && replica.is_leader() &&
+         replica.applied().value < index_max && replica.log_bytes() < bytes_max)
+    changed_.wait_for(lock, std::min<nanoseconds>(due - clock_.now(), 4 * kLook));
 }
 
 // If the store is unreachable, the age of the oldest write must not begin at zero with each leader.

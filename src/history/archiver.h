@@ -60,6 +60,7 @@ class Archiver {
   void write_segments();
   void begin_leading();
   Result<bool> write_segment(Writer& writer);
+  void await_next_segment(SteadyTime due);
 
   struct Upkeep;
   void keep_up();

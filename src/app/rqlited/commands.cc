@@ -1,5 +1,7 @@
 #include "app/rqlited/commands.h"
 
+#include <unistd.h>
+
 #include <string_view>
 
 namespace rq::app {
@@ -20,6 +22,9 @@ constexpr Command kCommands[] = {
 
 std::optional<int> run_command(int argc, char** argv) {
   if (argc < 2) return std::nullopt;
+  // Earlier releases took this for a data directory, and such a node must still start.
+  if (argc == 2 && std::string_view(argv[1]) == "history" && ::access("history/node.json", F_OK) == 0)
+    return std::nullopt;
   for (const Command& command : kCommands)
     if (argv[1] == command.name) return command.run(argc - 1, argv + 1);
   return std::nullopt;

@@ -16,19 +16,27 @@ namespace rq::app {
 namespace {
 
 constexpr int kPollMs = 20;
-constexpr int kPollsUntilKill = 25;  // for a child whose output is read; a server gets its own time to stop
+constexpr int kPollsUntilKill = 25;  // of a worker; a node limits the time of its own shutdown
 
 tl::unexpected<Error> system_failure(const char* what) {
   return fail(Errc::Io, std::string(what) + ": " + std::generic_category().message(errno));
 }
 
-// Between fork() and exec only async-signal-safe calls are allowed.
+void yield_to_parent() {
+  (void)::setpriority(PRIO_PROCESS, 0, 10);
+  constexpr std::string_view kFirstVictim = "1000";
+  const int fd = ::open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
+  [[maybe_unused]] const ssize_t written = fd < 0 ? 0 : ::write(fd, kFirstVictim.data(), kFirstVictim.size());
+}
+
+// Between fork() and exec only async-signal-safe calls are allowed. Here and below, `output` is -1 for a node.
 [[noreturn]] void become_child(char* const* arguments, char* const* environment, pid_t parent, int output) {
   sigset_t none;
   ::sigemptyset(&none);
   ::sigprocmask(SIG_SETMASK, &none, nullptr);  // NOLINT(concurrency-mt-unsafe): the child has one thread
   if (::prctl(PR_SET_PDEATHSIG, SIGTERM) != 0 || ::getppid() != parent) ::_exit(127);
   if (output >= 0 && (::dup2(output, STDOUT_FILENO) < 0 || ::dup2(output, STDERR_FILENO) < 0)) ::_exit(127);
+  if (output >= 0) yield_to_parent();
   if (::close_range(STDERR_FILENO + 1, ~0U, 0) != 0) {  // before Linux 5.9
     rlimit files{};
     (void)::getrlimit(RLIMIT_NOFILE, &files);
@@ -46,7 +54,7 @@ Result<pid_t> start(std::vector<std::string> arguments, int output) {
   argv.push_back(nullptr);
   std::vector<char*> environment;
   for (char** variable = environ; *variable != nullptr; ++variable)
-    if (!std::string_view(*variable).starts_with("RQLITED_")) environment.push_back(*variable);
+    if (output >= 0 || !std::string_view(*variable).starts_with("RQLITED_")) environment.push_back(*variable);
   environment.push_back(nullptr);
   const pid_t parent = ::getpid();
   const pid_t pid = ::fork();
@@ -75,7 +83,7 @@ Result<int> supervise(pid_t pid, int output, const std::atomic<bool>& stopping,
   std::string pending;
   for (int polls_since_stop = 0;; polls_since_stop += stopping ? 1 : 0) {
     if (polls_since_stop == 1) ::kill(pid, SIGTERM);
-    if (polls_since_stop == kPollsUntilKill && on_line) ::kill(pid, SIGKILL);
+    if (polls_since_stop == kPollsUntilKill && output >= 0) ::kill(pid, SIGKILL);
     if (output >= 0 && read_lines(output, pending, on_line)) continue;
     int status = 0;
     const pid_t ended = ::waitpid(pid, &status, output >= 0 ? 0 : WNOHANG);
@@ -87,15 +95,20 @@ Result<int> supervise(pid_t pid, int output, const std::atomic<bool>& stopping,
 
 }  // namespace
 
-Result<int> run_child(const std::vector<std::string>& arguments, const std::atomic<bool>& stopping,
-                      const std::function<void(std::string_view)>& on_line) {
-  std::array<int, 2> pipe{-1, -1};
-  if (on_line && ::pipe2(pipe.data(), O_CLOEXEC) != 0) return system_failure("cannot create a pipe");
+Result<int> run_worker(const std::vector<std::string>& arguments, const std::atomic<bool>& stopping,
+                       const std::function<void(std::string_view)>& on_line) {
+  std::array<int, 2> pipe{};
+  if (::pipe2(pipe.data(), O_CLOEXEC) != 0) return system_failure("cannot create a pipe");
   const Result<pid_t> pid = start(arguments, pipe[1]);
-  if (on_line) ::close(pipe[1]);
+  ::close(pipe[1]);
   Result<int> status = pid ? supervise(*pid, pipe[0], stopping, on_line) : fail(pid.error());
-  if (on_line) ::close(pipe[0]);
+  ::close(pipe[0]);
   return status;
+}
+
+Result<int> run_node(const std::vector<std::string>& arguments, const std::atomic<bool>& stopping) {
+  RQ_TRY(const pid_t pid, start(arguments, -1));
+  return supervise(pid, -1, stopping, nullptr);
 }
 
 }  // namespace rq::app

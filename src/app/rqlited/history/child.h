@@ -1,9 +1,8 @@
-// Child: another process of this executable. It receives SIGTERM when the thread that started it ends.
+// Runs `rqlited ARGUMENTS` as a child process, to its end. The child is terminated when `stopping` is set, or when the
+// calling thread dies.
 //
-// Threads: the one that started it. Errors: Errc::Io.
+// Both functions return its exit status, or 128 plus the number of the signal that killed it. Errors: Errc::Io.
 #pragma once
-
-#include <sys/types.h>
 
 #include <atomic>
 #include <functional>
@@ -15,10 +14,12 @@
 
 namespace rq::app {
 
-// Runs `rqlited ARGUMENTS` to its end, and returns its exit status, or 128 plus the number of the signal that killed it.
-// It inherits no RQLITED_* variable, so it cannot take itself for this node. When `stopping` is set, it is terminated.
-// `on_line` receives its standard output and standard error; null: it shares those of this process.
-Result<int> run_child(const std::vector<std::string>& arguments, const std::atomic<bool>& stopping,
-                      const std::function<void(std::string_view)>& on_line);
+// A worker yields the CPU to this process, and is the first to be killed when memory runs out. `on_line` receives its
+// standard output and standard error.
+Result<int> run_worker(const std::vector<std::string>& arguments, const std::atomic<bool>& stopping,
+                       const std::function<void(std::string_view)>& on_line);
+
+// A node shares the output of this process. It inherits no RQLITED_* variable, which could make it join a real cluster.
+Result<int> run_node(const std::vector<std::string>& arguments, const std::atomic<bool>& stopping);
 
 }  // namespace rq::app

@@ -50,7 +50,7 @@ Result<Restorer::Restored> Restorer::run(const history::RestoreSource& source, b
   const auto flag = [](const char* name, bool on) { return std::string(name) + (on ? "=true" : "=false"); };
   ChildOutput output{progress};
   RQ_TRY(const int status,
-         run_child({"history", "restore", "-json", "-config=" + config_file_, "-timeline=" + id_text(source.timeline),
+         run_worker({"history", "restore", "-json", "-config=" + config_file_, "-timeline=" + id_text(source.timeline),
                     "-at=" + std::to_string(source.index.value), "-o=" + path, flag("-unproven", allow_unproven),
                     "-extensions-path=" + options_.extensions_path,
                     flag("-extensions-trust", options_.extensions_trust)},
