@@ -228,8 +228,8 @@ Result<> Replay::compare_chain(const Cursor::Entry& entry) {
 
 Result<> Replay::refuse_if_unproven(const std::string& why) const {
   if (why.empty() || context_.allow_unproven) return {};
-  std::string text = "the state cannot be proven: " + why + ". Accept it with the option `unproven`, or choose a base, " +
-                     "which is always exact: " + describe(base_.name.mark);
+  std::string text = "the state cannot be proven: " + why + ". Accept it with -unproven (-history-unproven for a new " +
+                     "cluster, `unproven` in place), or choose a base, which is always exact: " + describe(base_.name.mark);
   const auto later = std::ranges::find_if(timeline_.bases, [this](const BaseName& base) {
     return base.mark.index > std::max(goal_, base_.name.mark.index);
   });

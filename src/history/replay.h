@@ -24,7 +24,7 @@
 
 namespace rq::history {
 
-inline constexpr Errc kUnproven = Errc::StaleRead;
+inline constexpr Errc kUnproven = Errc::Truncated;
 
 struct Progress {
   std::string phase;                  // "replay" counts entries; "base", "write" and "hash" count bytes

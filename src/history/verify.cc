@@ -62,7 +62,7 @@ Result<> verify(const ReplayContext& context, const Timeline& timeline, Index fr
   const Mark& end = timeline.tail.end;
   if (!timeline.lost_tail.empty()) report({end, end, Verdict::Failed, timeline.lost_tail});
   if (all.empty() || all.back().to.index < end.index)
-    report({end, end, Verdict::Failed, not_restorable(timeline, Point()).text()});
+    report({end, end, Verdict::NoBase, not_restorable(timeline, Point()).text()});
   return {};
 }
 

@@ -15,6 +15,7 @@ struct Verified {
   enum class Verdict : std::uint8_t {
     Ok,
     Unproven,  // the files are intact, but this version cannot prove a replay
+    NoBase,    // the timeline ends after a load, or at its start, before a base was uploaded
     Failed,
   };
   Mark from, to;

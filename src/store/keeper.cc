@@ -118,7 +118,7 @@ std::chrono::nanoseconds Keeper::jittered() {
 Index Keeper::cut_limit() const {
   const Index needed = archived();
   const std::uint64_t bytes = replica_.log_bytes();
-  if (bytes >= backlog_bytes_ || (needed && needed < replica_.log_first())) return Index{UINT64_MAX};
+  if (bytes >= backlog_bytes_) return Index{UINT64_MAX};
   const Result<std::uint64_t> free = disk_.free_bytes(options_.dir);
   if (!free || bytes > (*free + bytes) / 4) return Index{UINT64_MAX};
   return Index{needed ? needed.value - 1 : 0};

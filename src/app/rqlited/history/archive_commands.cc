@@ -155,7 +155,6 @@ Result<int> history_log(HistoryCommand& command) {
   RE2::Options options(RE2::Quiet);
   options.set_case_sensitive(false);
   const RE2 pattern(command.flags.match, options);
-  if (!pattern.ok()) return fail(Errc::BadRequest, "-match is not a valid regular expression: " + pattern.error());
   RQ_TRY(const std::vector<Timeline> timelines, timelines_of_log(command));
   const std::optional<Point>&from = command.flags.from, &to = command.flags.to;
   if (from && to && from->kind == to->kind && is_past({from->index, from->time_ms}, *to))

@@ -1,5 +1,6 @@
 // rqlited history COMMAND: flags, signals and exit status.
 #include <pthread.h>
+#include <re2/re2.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -103,6 +104,8 @@ void declare(const Subcommand& subcommand, config::FlagSet& flags, HistoryFlags&
 
 Result<> parse_values(const Texts& texts, const config::FlagSet& flags, HistoryFlags& out) {
   RQ_TRY(out.timeline, parse_timeline(texts.timeline));
+  if (const RE2 pattern(out.match, RE2::Quiet); !pattern.ok())
+    return fail(Errc::BadRequest, "-match is not a valid regular expression: " + pattern.error());
   const WallTime now = SystemClock().wall();
   for (const auto& [name, text, point] : {std::tuple("at", &texts.at, &out.at), std::tuple("from", &texts.from, &out.from),
                                           std::tuple("to", &texts.to, &out.to)}) {

@@ -83,6 +83,7 @@ std::string verified_line(const Timeline& timeline, const history::Verified& ver
   using Verdict = history::Verified::Verdict;
   const std::string verdict = verified.verdict == Verdict::Ok         ? "ok"
                               : verified.verdict == Verdict::Unproven ? "unproven"
+                              : verified.verdict == Verdict::NoBase   ? "no_base"
                                                                       : "failed";
   if (!json)
     return "timeline " + id_text(timeline.id) + ", " + describe(verified.from) + " to " + describe(verified.to) + ": " +
@@ -173,7 +174,9 @@ Result<int> history_verify(HistoryCommand& command) {
     if (!from && !last) continue;
     Result<> printed;
     RQ_CHECK(history::verify(context, timeline, from.value_or(timeline.tail.end.index), [&](const auto& verified) {
-      failed |= verified.verdict == history::Verified::Verdict::Failed;
+      // Once a later timeline exists, nothing can supply a missing base, and nothing recent depends on it.
+      using Verdict = history::Verified::Verdict;
+      failed |= verified.verdict == Verdict::Failed || (last && verified.verdict == Verdict::NoBase);
       if (printed) printed = command.print(verified_line(timeline, verified, flags.json));
       (void)std::fflush(stdout);
     }));
