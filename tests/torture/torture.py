@@ -27,6 +27,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../cluster"))
 import checkers  # noqa: E402
 import harness  # noqa: E402
+import history  # noqa: E402
 import nemesis  # noqa: E402
 import network  # noqa: E402
 import workloads  # noqa: E402
@@ -293,6 +294,17 @@ def check_round(cluster, jobs, breaker, scratch):
     return bad
 
 
+def check_archive(cluster, archive, breaker):
+    def balances(db):
+        if not db.execute("SELECT 1 FROM sqlite_schema WHERE name='account'").fetchall():
+            return []
+        found = [("restored", [row[0] for row in db.execute("SELECT balance FROM account")])]
+        return checkers.bank(found, workloads.Bank.accounts * workloads.Bank.each)
+
+    nodes = cluster.members()
+    return archive.check(nodes, node_backup(nodes[0])[1], balances, "other_engine" in breaker.kinds)
+
+
 class Figures:
     def __init__(self):
         self.slots, self.gaps, self.recoveries, self.acknowledged, self.calls = [], [], {}, 0, 0
@@ -385,6 +397,10 @@ def round_(seed, options, net, figures):
     base = tempfile.mkdtemp(prefix="rq-torture-", dir=os.environ.get("RQ_TEST_DIR"))
     small_disks = can_mount(base)
     rng, kinds, args, jobs = draw(seed, options, small_disks)
+    chance = random.Random(seed + " history")  # of its own, so that the seed's faults are the same either way
+    archive = history.Archive(chance) if options.history or chance.random() < 0.5 else None
+    if archive:
+        args += ["-history", archive.config]
     print(
         "seed %s: %d nodes, %s, faults %s%s"
         % (
@@ -418,6 +434,8 @@ def round_(seed, options, net, figures):
         watch.join()
         share, gap, at = figures.add(clients, breaker, watch, begin, end, jobs)
         bad = breaker.problems + clients.broken + watch.bad[:3] + check_round(cluster, jobs, breaker, base)
+        if archive and not bad:
+            bad = check_archive(cluster, archive, breaker)
         print(
             "  %d faults, %d acknowledged, availability %.1f %%, longest gap %.2f s (at %.2f), %.0f s: %s"
             % (
@@ -438,6 +456,8 @@ def round_(seed, options, net, figures):
     finally:
         report(cluster, seed, bad, options.keep)
         cluster.close()
+        if archive and not (bad and options.keep):
+            archive.remove()
         if small_disks:
             subprocess.call(["umount", "-l", base], stderr=subprocess.DEVNULL)
         shutil.rmtree(base, ignore_errors=True)
@@ -482,6 +502,7 @@ def main():
         "--short", action="store_true", help="one round of a fixed seed and one of a fresh one, 8 s each"
     )
     parser.add_argument("--keep", action="store_true", help="keep the directories of a round with violations")
+    parser.add_argument("--history", action="store_true", help="archive in every round, not in half of them")
     parser.add_argument("--verbose", action="store_true")
     options = parser.parse_args()
     network.enter_namespace()
