@@ -59,6 +59,12 @@ Result<> upload_image(archive::Storage& storage, Base& base, backup::Source& ima
 }
 
 Result<> publish(archive::Storage& storage, const Base& base) {
+  // Retention takes an image into account only if it sees it. If it did not see this one, then this listing shows the
+  // base that it keeps.
+  RQ_TRY(const std::vector<archive::StoredFile> files, storage.list(bases_directory(base.name.timeline)));
+  for (const ListedBase& other : bases_in(base.name.timeline, files))
+    if (other.name.mark.index > base.name.mark.index || other.name.segment > base.name.segment)
+      return fail(Errc::Canceled, "another leader has published a base in the meantime");
   const Result<Segment> segment = Reader(storage).segment(base.name.timeline, base.name.segment);
   if (!segment && segment.error().code == Errc::Corrupt) return fail(Errc::NotFound, segment.error().detail);
   if (!segment) return fail(segment.error());

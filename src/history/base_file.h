@@ -13,7 +13,7 @@ namespace rq::history {
 // Uploads the image, which has `base.bytes` bytes, and sets `base.sha256`.
 Result<> upload_image(archive::Storage& storage, Base& base, backup::Source& image);
 // Creates the manifest. The base's entry must already be in its timeline. Errc::NotFound: retention or `forget` has
-// removed that part of the timeline in the meantime.
+// removed that part of the timeline in the meantime; Errc::Canceled: another leader has published a base since.
 Result<> publish(archive::Storage& storage, const Base& base);
 
 // Passes the uncompressed image to `sink`. Its bytes are valid only if the call succeeds. Errc::Corrupt: the file is

@@ -38,8 +38,8 @@ Number take_number(std::string_view& text, int base = 10) {
 std::string_view last_element(std::string_view name) { return name.substr(name.rfind('/') + 1); }
 
 std::string stem_of(const BaseName& name) {
-  return bases_directory(name.timeline) + "/" + padded(name.mark.index.value, 12) + "-" +
-         std::to_string(name.segment) + "-" + std::to_string(name.mark.time_ms) + "-" + hex_text(name.random);
+  return bases_directory(name.timeline) + "/" + padded(name.mark.index.value, 12) + "-" + std::to_string(name.segment) +
+         "-" + std::to_string(name.mark.time_ms) + "-" + hex_text(name.random);
 }
 
 tl::unexpected<Error> damaged(const std::string& file, const std::string& why) {

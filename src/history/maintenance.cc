@@ -85,10 +85,13 @@ Result<> for_each_log_file(archive::Storage& storage, TimelineId id, std::uint64
   }
 }
 
-// Calls `visit` for all files of a timeline, in the order in which they can be removed: the manifests first, so that
-// writers notice; the images late, because their names tell how far the log reaches; the marker last.
+// Calls `visit` for all files of a timeline, in the order in which they can be removed: the marker before the bases
+// are listed, so that no writer attaches with a base that is missed here; then the manifests, so that attached writers
+// notice; the images last, because their names tell how far the log reaches.
 Result<> for_each_file(archive::Storage& storage, TimelineId id,
                        const std::function<Result<>(const StoredFile&)>& visit) {
+  RQ_TRY(const std::optional<StoredFile> marker, storage.find(timeline_file(id)));
+  if (marker) RQ_CHECK(visit(*marker));
   RQ_TRY(const std::vector<StoredFile> bases, storage.list(bases_directory(id)));
   std::uint64_t known_group = 0;
   std::vector<StoredFile> images;
@@ -103,8 +106,7 @@ Result<> for_each_file(archive::Storage& storage, TimelineId id,
   }
   RQ_CHECK(for_each_log_file(storage, id, 0, known_group, visit));
   for (const StoredFile& file : images) RQ_CHECK(visit(file));
-  RQ_TRY(const std::optional<StoredFile> marker, storage.find(timeline_file(id)));
-  return marker ? visit(*marker) : Result<>();
+  return {};
 }
 
 // Earlier calls have removed whole groups from the oldest on, so the first empty one is where the log begins.
@@ -128,7 +130,8 @@ Result<> remove_log_before(archive::Storage& storage, TimelineId id, std::uint64
 Result<WallTime> probe(archive::Storage& storage, Rng& rng) {
   const std::string name = std::string(kProbesDirectory) + "/" + hex_text(rng.next());
   const auto unsupported = [](const std::string& what) {
-    return fail(Errc::Unsupported, "the store " + what + ", which -history requires; use another store, or -auto-backup");
+    return fail(Errc::Unsupported,
+                "the store " + what + ", which -history requires; use another store, or -auto-backup");
   };
   // AlreadyExists: the client retried a request that had succeeded.
   if (const Result<> first = storage.create(name, "1"); !first && first.error().code != Errc::AlreadyExists) {
@@ -164,32 +167,39 @@ Result<std::uint64_t> pack(archive::Storage& storage, const Timeline& timeline, 
 
 Result<std::size_t> expire(archive::Storage& storage, TimelineId id, const ExpireOptions& options) {
   RQ_TRY(const std::vector<StoredFile> files, storage.list(bases_directory(id)));
-  std::vector<std::pair<BaseName, WallTime>> bases;
-  for (const StoredFile& file : files)
-    if (const auto name = parse_base_file(id, file.name); name && file.name == name->manifest_file())
-      bases.emplace_back(*name, file.modified);
+  const std::vector<ListedBase> bases = bases_in(id, files);
   if (bases.empty()) return 0;
-  std::ranges::stable_sort(bases, {}, [](const auto& base) { return base.first.mark.index; });
   Reader reader(storage);
-  RQ_TRY(const Base last, reader.base(bases.back().first));
+  RQ_TRY(const Base last, reader.base(bases.back().name));
   const milliseconds keep = std::max(last.keep, options.keep_min);
   std::vector<BaseAge> ages;
-  for (const auto& [name, modified] : bases) {
-    BaseAge& age = ages.emplace_back(milliseconds(unix_ms(options.now) - name.mark.time_ms),
-                                     std::chrono::floor<milliseconds>(options.store_now - modified), false);
-    if (age.by_our_clock <= keep || age.by_store_clock <= keep) break;  // later manifests need not be read
-    const Result<Base> base = reader.base(name);
+  for (const ListedBase& listed : bases) {
+    BaseAge& age = ages.emplace_back(milliseconds(unix_ms(options.now) - listed.name.mark.time_ms),
+                                     std::chrono::floor<milliseconds>(options.store_now - listed.published), false);
+    if (!age.exceeds(keep)) continue;  // its manifest need not be read
+    const Result<Base> base = reader.base(listed.name);
     if (!base && !is_unreadable(base.error())) return fail(base.error());
-    age.usable = base && base->agreed && std::ranges::count(files, name.image_file(), &StoredFile::name) == 1;
+    age.usable = base && base->agreed && listed.has_image;
   }
   const std::size_t expired = expired_bases(ages, keep);
   if (!ages[expired].usable) return 0;
-  const BaseName& kept = bases[expired].first;
-  for (const auto& [name, modified] : bases | std::views::take(expired)) RQ_CHECK(storage.remove(name.manifest_file()));
-  for (const StoredFile& file : files)  // includes images that never got a manifest
-    if (const auto name = parse_base_file(id, file.name); name && name->mark.index < kept.mark.index)
+  const BaseName& kept = bases[expired].name;
+  // A later base, even one that is not published yet, may name an earlier segment.
+  std::uint64_t first_segment = kept.segment;
+  std::vector<std::string> images;
+  for (const StoredFile& file : files) {
+    const std::optional<BaseName> name = parse_base_file(id, file.name);
+    if (!name) continue;
+    if (name->mark.index >= kept.mark.index) {
+      first_segment = std::min(first_segment, name->segment);
+    } else if (file.name == name->manifest_file()) {
       RQ_CHECK(storage.remove(file.name));
-  RQ_CHECK(remove_log_before(storage, id, kept.segment));
+    } else {
+      images.push_back(file.name);
+    }
+  }
+  for (const std::string& image : images) RQ_CHECK(storage.remove(image));
+  RQ_CHECK(remove_log_before(storage, id, first_segment));
   return expired;
 }
 
@@ -203,7 +213,11 @@ Result<> forget(archive::Storage& storage, TimelineId id, WallTime idle_since) {
   if (*written > idle_since)
     return fail(Errc::Busy, "timeline " + id_text(id) + " was written at " + time_text(unix_ms(*written)) +
                                 " and may be in use; it can be removed after an hour without writes");
-  return for_each_file(storage, id, [&](const StoredFile& file) { return storage.remove(file.name); });
+  const Result<> removed = for_each_file(storage, id,
+                                         [&](const StoredFile& file) { return storage.remove(file.name); });
+  if (removed) return {};
+  return fail(removed.error().code, removed.error().text() + "; timeline " + id_text(id) +
+                                        " may no longer be listed, so repeat the command to remove its other files");
 }
 
 Result<std::uint64_t> stored_bytes(archive::Storage& storage, TimelineId id) {

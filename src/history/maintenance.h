@@ -36,7 +36,7 @@ struct ExpireOptions {
 Result<std::size_t> expire(archive::Storage& storage, TimelineId id, const ExpireOptions& options);
 
 // Removes a timeline, even if it is unreadable. Errc::Busy: it has a file that was written after `idle_since`, by the
-// store's clock; Errc::NotFound.
+// store's clock; Errc::NotFound. After an interruption the timeline is not listed, but a second call finishes the job.
 Result<> forget(archive::Storage& storage, TimelineId id, WallTime idle_since);
 
 Result<std::uint64_t> stored_bytes(archive::Storage& storage, TimelineId id);

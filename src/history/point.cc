@@ -119,8 +119,8 @@ Result<Point> parse_point(std::string_view text, WallTime now) {
   Result<Point> point = ambiguous ? Result<Point>(fail(Errc::BadRequest)) : parse_form(lower_case(text), now);
   if (point) return point;
   const std::string& cause = point.error().detail;
-  return fail(Errc::BadRequest, "invalid point \"" + std::string(text.substr(0, kShownMax)) + "\": " +
-                                    (cause.empty() ? "" : cause + "; ") + std::string(kForms));
+  return fail(Errc::BadRequest, "invalid point \"" + std::string(text.substr(0, kShownMax)) +
+                                    "\": " + (cause.empty() ? "" : cause + "; ") + std::string(kForms));
 }
 
 std::string time_text(std::int64_t time_ms) {

@@ -36,7 +36,8 @@ bool is_read(std::string_view proposal) {
 pb::Proposal control_proposal(const replica::GroupView& group) {
   pb::Proposal proposal;
   if (group.proposals.size() != 1 || is_request(group.proposals[0])) return proposal;
-  if (!proposal.ParseFromArray(group.proposals[0].data(), static_cast<int>(group.proposals[0].size()))) proposal.Clear();
+  if (!proposal.ParseFromArray(group.proposals[0].data(), static_cast<int>(group.proposals[0].size())))
+    proposal.Clear();
   return proposal;
 }
 

@@ -15,6 +15,20 @@ tl::unexpected<Error> missing(const std::string& name) { return fail(Errc::Corru
 
 }  // namespace
 
+std::vector<ListedBase> bases_in(TimelineId id, const std::vector<archive::StoredFile>& files) {
+  std::vector<ListedBase> bases;
+  for (const archive::StoredFile& file : files) {
+    const std::optional<BaseName> name = parse_base_file(id, file.name);
+    if (name && file.name == name->manifest_file())
+      bases.push_back({*name, file.modified,
+                       std::ranges::binary_search(files, name->image_file(), {}, &archive::StoredFile::name)});
+  }
+  std::ranges::stable_sort(bases, {}, [](const ListedBase& base) { return base.name.mark.index; });
+  const auto first = std::ranges::find_if(bases, &ListedBase::has_image);
+  if (first != bases.end()) bases.erase(bases.begin(), first);
+  return bases;
+}
+
 Result<std::string> Reader::file(const std::string& name) {
   std::string bytes;
   RQ_CHECK(storage_.read(name, [&](std::string_view chunk) -> Result<> {
@@ -29,7 +43,8 @@ Result<std::vector<TimelineId>> Reader::timeline_ids() {
   RQ_TRY(const std::vector<archive::StoredFile> files, storage_.list(std::string(kTimelinesDirectory)));
   std::vector<TimelineId> ids;
   for (const archive::StoredFile& file : files)
-    if (const auto id = parse_id(std::string_view(file.name).substr(kTimelinesDirectory.size() + 1))) ids.push_back(*id);
+    if (const auto id = parse_id(std::string_view(file.name).substr(kTimelinesDirectory.size() + 1)))
+      ids.push_back(*id);
   return ids;
 }
 
@@ -42,9 +57,14 @@ Result<Catalog> Reader::catalog() {
       catalog.timelines.push_back(*std::move(one));
     else if (is_unreadable(one.error()))
       catalog.unreadable.push_back({id, one.error()});
-    else if (one.error().code != Errc::NotFound)  // it was forgotten in the meantime
+    else if (one.error().code != Errc::NotFound)
       return fail(one.error());
   }
+  // forget() removes the marker first, so what was read of a timeline that still has one is complete.
+  RQ_TRY(const std::vector<TimelineId> left, ids.empty() ? ids : timeline_ids());
+  const auto forgotten = [&left](const auto& one) { return std::ranges::find(left, one.id) == left.end(); };
+  std::erase_if(catalog.timelines, forgotten);
+  std::erase_if(catalog.unreadable, forgotten);
   std::ranges::sort(catalog.timelines, {}, [](const Timeline& timeline) {
     return std::tuple(timeline.tail.end.time_ms, timeline.tail.end.index, timeline.id);
   });
@@ -68,10 +88,7 @@ Result<Timeline> Reader::timeline(TimelineId id) {
   Timeline timeline;
   timeline.id = id;
   RQ_TRY(const std::vector<archive::StoredFile> files, storage_.list(bases_directory(id)));
-  for (const archive::StoredFile& file : files)
-    if (const auto base = parse_base_file(id, file.name); base && file.name == base->manifest_file())
-      timeline.bases.push_back(*base);
-  std::ranges::stable_sort(timeline.bases, {}, [](const BaseName& base) { return base.mark.index; });
+  for (const ListedBase& base : bases_in(id, files)) timeline.bases.push_back(base.name);
   RQ_TRY(const std::optional<std::uint64_t> last, last_segment(timeline));
   if (!last) {
     RQ_TRY(const std::optional<archive::StoredFile> marker, storage_.find(timeline_file(id)));
@@ -89,6 +106,8 @@ Result<Timeline> Reader::timeline(TimelineId id) {
   timeline.predecessor = TimelineId{tail->content.predecessor()};
   timeline.cluster = tail->content.cluster();
   timeline.lineage = tail->content.lineage();
+  timeline.sequence = tail->content.sequence();
+  timeline.begin = Index{tail->content.begin_index()};
   timeline.tail = Tail::of(*tail);
   RQ_CHECK(read_events(timeline));
   return timeline;

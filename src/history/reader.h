@@ -20,6 +20,15 @@ inline bool is_unreadable(const Error& error) {
   return error.code == Errc::Corrupt || error.code == Errc::Unsupported || error.code == Errc::Unauthorized;
 }
 
+struct ListedBase {
+  BaseName name;
+  WallTime published;  // by the store's clock
+  bool has_image = false;
+};
+// The bases in a listing of bases_directory(), by index. It omits the manifests before the first base with an image,
+// because a delayed publish() can create one after retention has removed its image and its log.
+std::vector<ListedBase> bases_in(TimelineId id, const std::vector<archive::StoredFile>& files);
+
 class Reader {
  public:
   explicit Reader(archive::Storage& storage) : storage_(storage) {}
@@ -34,7 +43,8 @@ class Reader {
 
   // The state that a point means. A time after the last entry is accepted up to `complete_until_ms`, if the caller
   // knows that nothing was written until then. Errc::NotFound: it is not restorable (rules.h).
-  Result<Mark> resolve(const Timeline& timeline, const Point& point, std::optional<std::int64_t> complete_until_ms = {});
+  Result<Mark> resolve(const Timeline& timeline, const Point& point,
+                       std::optional<std::int64_t> complete_until_ms = {});
 
  private:
   Result<std::optional<std::uint64_t>> last_segment(const Timeline& timeline);

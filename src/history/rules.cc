@@ -83,7 +83,8 @@ Error not_restorable(const Timeline& timeline, const Point& point) {
                      cause_of(timeline, point);
   const std::vector<Mark> marks = nearest(timeline, point);
   if (marks.size() == 1) text += "; the nearest restorable point is " + describe(marks[0]);
-  if (marks.size() == 2) text += "; the nearest restorable points are " + describe(marks[0]) + " and " + describe(marks[1]);
+  if (marks.size() == 2)
+    text += "; the nearest restorable points are " + describe(marks[0]) + " and " + describe(marks[1]);
   if (timeline.predecessor && (timeline.bases.empty() || is_after(start_of(timeline), point)))
     text += "; earlier states may be in timeline " + id_text(timeline.predecessor);
   return {Errc::NotFound, text};
@@ -96,24 +97,26 @@ Result<const Timeline*> choose_timeline(const Catalog& catalog, const Point& poi
                                     (catalog.timelines.empty() ? "" : "; to use another one, choose it by its ID"));
   }
   if (catalog.timelines.empty()) return fail(Errc::NotFound, "the archive is empty");
-  // A timeline without a base matters only as the last one: then the states before it are not the latest.
+  // A timeline without a base matters only if it may be the last one: then the states before it are not the latest.
   std::vector<const Timeline*> line;
-  for (const Timeline& timeline : catalog.timelines)
-    if (!timeline.bases.empty() || &timeline == &catalog.timelines.back()) line.push_back(&timeline);
+  for (auto timeline = catalog.timelines.begin(); timeline != catalog.timelines.end(); ++timeline) {
+    const auto follows = [&](const Timeline& later) { return later.sequence >= timeline->sequence; };
+    if (!timeline->bases.empty() || std::none_of(std::next(timeline), catalog.timelines.end(), follows))
+      line.push_back(&*timeline);
+  }
   for (std::size_t i = 1; i < line.size(); ++i) {
     if (line[i]->lineage != line[0]->lineage) return must_choose("the archive contains unrelated databases", line);
     if (start_of(*line[i]).time_ms < line[i - 1]->tail.end.time_ms)
       return must_choose("the timelines of the archive overlap in time", line);
-    // Times order the timelines only as long as they agree with what each one knows of its origin.
-    for (std::size_t earlier = 0; earlier < i; ++earlier)
-      if (line[earlier]->predecessor == line[i]->id) return must_choose("a timeline ends before its predecessor", line);
+    if (line[i]->sequence < line[i - 1]->sequence)
+      return must_choose("a timeline ends before one that began earlier", line);
   }
   if (point.kind == Point::Kind::Index) {
-    std::vector<const Timeline*> covering = line;
-    std::erase_if(covering, [&](const Timeline* timeline) {
-      return point.index < start_of(*timeline).index || point.index > timeline->tail.end.index;
-    });
-    if (covering.size() > 1) return must_choose("several timelines contain " + describe(point), covering);
+    // The user may mean a timeline in which the index is no longer restorable.
+    std::vector<const Timeline*> covering;
+    for (const Timeline& timeline : catalog.timelines)
+      if (timeline.begin <= point.index && point.index <= timeline.tail.end.index) covering.push_back(&timeline);
+    if (covering.size() > 1) return must_choose("several timelines have had " + describe(point), covering);
     if (covering.size() == 1) return covering.front();
   }
   for (const Timeline* const timeline : std::views::reverse(line))
@@ -144,10 +147,14 @@ std::string base_due(const Timeline& timeline, const BaseFacts& facts) {
 }
 
 std::size_t expired_bases(std::span<const BaseAge> bases, std::chrono::milliseconds keep) {
-  // It stops at the first base that is too young, because a later one can only look old through a wrong clock.
   std::size_t expired = 0;
-  for (std::size_t i = 0; i < bases.size() && bases[i].by_our_clock > keep && bases[i].by_store_clock > keep; ++i)
-    if (bases[i].usable) expired = i;
+  for (std::size_t i = 0; i < bases.size(); ++i) {
+    const BaseAge& base = bases[i];
+    // After a young base, another can look old only through a wrong clock. But a base from the far future must not
+    // suspend retention until then.
+    if (std::chrono::abs(base.by_our_clock) <= keep || std::chrono::abs(base.by_store_clock) <= keep) break;
+    if (base.usable && base.exceeds(keep)) expired = i;
+  }
   return expired;
 }
 

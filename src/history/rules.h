@@ -47,6 +47,8 @@ std::string base_due(const Timeline& timeline, const BaseFacts& facts);
 struct BaseAge {
   std::chrono::milliseconds by_our_clock{0}, by_store_clock{0};
   bool usable = false;  // its manifest is intact and agreed, and its image exists
+
+  bool exceeds(std::chrono::milliseconds keep) const { return by_our_clock > keep && by_store_clock > keep; }
 };
 // How many of a timeline's bases, oldest first, retention removes together with the log before the next one.
 std::size_t expired_bases(std::span<const BaseAge> bases, std::chrono::milliseconds keep);

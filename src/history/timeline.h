@@ -38,8 +38,10 @@ struct Tail {
 
 struct Timeline {
   TimelineId id, predecessor;
-  std::uint64_t cluster = 0;  // the ID with which the cluster that writes it was bootstrapped
-  std::uint64_t lineage = 0;  // the same for a timeline and all its successors
+  std::uint64_t cluster = 0;   // the ID with which the cluster that writes it was bootstrapped
+  std::uint64_t lineage = 0;   // the same for a timeline and all its successors
+  std::uint64_t sequence = 0;  // higher than that of every timeline that was listed when it began
+  Index begin;                 // its first entry, which retention may have removed
   Tail tail;
   std::vector<BaseName> bases;           // those with a manifest, by index
   std::vector<pb::HistoryEvent> events;  // by index; may lack those before the first base

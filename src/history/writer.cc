@@ -4,6 +4,7 @@
 #include "history/writer.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/assert.h"
 #include "base/log.h"
@@ -23,6 +24,12 @@ constexpr std::int64_t kClockToleranceMs = 1000;  // the clocks of successive le
 // A membership change may carry the cluster secret, and a replay does not need it.
 std::string_view payload_of(const raft::Entry& entry) {
   return entry.type == raft::EntryType::Normal ? std::string_view(*entry.payload) : std::string_view();
+}
+
+// 0: the log no longer has the entry.
+Term term_at(Log& log, Index index) {
+  const Result<std::vector<raft::Entry>> entries = log.read(index, index, 0);
+  return entries ? entries->front().term : Term();
 }
 
 // `visit` returns whether to continue.
@@ -76,23 +83,27 @@ Result<bool> Writer::step() {
 Result<> Writer::attach() {
   if (!probed_) RQ_CHECK(probe(storage_, rng_));
   probed_ = true;
-  RQ_TRY(const Catalog catalog, Reader(storage_).catalog());
-  RQ_TRY(const Timeline* found, furthest_continued(catalog));
-  if (found == nullptr) {
+  RQ_TRY(const Log::Position position, log_.position());
+  for (Term term = term_at(log_, position.applied);;) {
+    RQ_TRY(const Catalog catalog, Reader(storage_).catalog());
+    RQ_TRY(bool found, continue_furthest(catalog));
+    if (found) return {};
     // A node with the wrong key, or none, must not add files that the others cannot read.
     for (const Catalog::Unreadable& one : catalog.unreadable)
       if (one.why.code != Errc::Corrupt && catalog.timelines.empty()) return fail(one.why);
     // A successor may have archived entries that this node has yet to apply. The catalog was read before the marker
     // commits, so then all its entries of this log are applied here.
     RQ_TRY(const Index marker, log_.append_marker());
-    RQ_TRY(found, furthest_continued(catalog));
-    if (found == nullptr) return begin_timeline(catalog, marker);
+    // Another leader may have been in office while the catalog was being read, and have begun or continued a timeline.
+    const Term earlier = std::exchange(term, term_at(log_, marker));
+    if (!term) return fail(Errc::NotFound, "the log was compacted");
+    if (term != earlier) continue;
+    RQ_TRY(found, continue_furthest(catalog));
+    return found ? Result<>() : begin_timeline(catalog, marker);
   }
-  timeline_ = *found;
-  return {};
 }
 
-Result<const Timeline*> Writer::furthest_continued(const Catalog& catalog) {
+Result<bool> Writer::continue_furthest(const Catalog& catalog) {
   RQ_TRY(const Log::Position position, log_.position());
   const Timeline* furthest = nullptr;
   for (const Timeline& timeline : catalog.timelines) {
@@ -100,7 +111,8 @@ Result<const Timeline*> Writer::furthest_continued(const Catalog& catalog) {
     RQ_TRY(const bool ours, continues(timeline, position.applied));
     if (ours) furthest = &timeline;
   }
-  return furthest;
+  if (furthest != nullptr) timeline_ = *furthest;
+  return furthest != nullptr;
 }
 
 // Cluster ID, term and index do not identify an entry: copies of a data directory produce the same ones. A seed is
@@ -147,6 +159,9 @@ Result<> Writer::begin_timeline(const Catalog& catalog, Index first) {
   timeline.cluster = options_.cluster;
   timeline.lineage = predecessor != nullptr ? predecessor->lineage : options_.cluster;
   timeline.predecessor = predecessor != nullptr ? predecessor->id : TimelineId();
+  for (const Timeline& other : catalog.timelines) timeline.sequence = std::max(timeline.sequence, other.sequence);
+  ++timeline.sequence;
+  timeline.begin = first;
   timeline.tail.end.index = Index{first.value - 1};
   RQ_CHECK(append(timeline, first));
   RQ_CHECK(storage_.create(timeline_file(timeline.id), "rqlite++ history\n"));
@@ -190,6 +205,8 @@ Result<pb::HistorySegment> Writer::build(const Timeline& timeline, Index last) {
   segment.set_predecessor(timeline.predecessor.value);
   segment.set_lineage(timeline.lineage);
   segment.set_cluster(timeline.cluster);
+  segment.set_sequence(timeline.sequence);
+  segment.set_begin_index(timeline.begin.value);
   segment.set_engine(options_.engine);
   segment.set_release(options_.release);
   segment.set_first_index(tail.end.index.value + 1);
@@ -199,25 +216,26 @@ Result<pb::HistorySegment> Writer::build(const Timeline& timeline, Index last) {
   segment.set_seed(tail.seed);
   segment.set_seed_ms(tail.end.time_ms);
   std::size_t bytes = 0;
-  RQ_CHECK(for_each_entry(
-      log_, tail.end.index.next(), last, [&](const raft::Entry& entry, const replica::GroupView& group) -> Result<bool> {
-        pb::HistoryEntry& stored = *segment.add_entries();
-        stored.set_term(entry.term.value);
-        stored.set_chain(log_.chain(entry.index));
-        stored.set_payload(without_reads(payload_of(entry), group));
-        if (const auto outcome = outcomes_.find(entry.index); outcome != outcomes_.end()) {
-          for (const raft::Stop& stop : outcome->second.stops) replica::fill(*stored.add_stops(), stop);
-          stored.set_skipped(outcome->second.skipped);
-        }
-        if (!group.seed.empty()) {
-          add_events(segment, entry.index, group, stored.skipped());
-          segment.set_seed_index(entry.index.value);
-          segment.set_seed(group.seed.data(), group.seed.size());
-          segment.set_seed_ms(group.wall_ms);
-        }
-        bytes += sizeof stored + stored.payload().size();
-        return bytes < options_.segment_bytes;
-      }));
+  RQ_CHECK(for_each_entry(log_, tail.end.index.next(), last,
+                          [&](const raft::Entry& entry, const replica::GroupView& group) -> Result<bool> {
+                            pb::HistoryEntry& stored = *segment.add_entries();
+                            stored.set_term(entry.term.value);
+                            stored.set_chain(log_.chain(entry.index));
+                            stored.set_payload(without_reads(payload_of(entry), group));
+                            if (const auto outcome = outcomes_.find(entry.index); outcome != outcomes_.end()) {
+                              for (const raft::Stop& stop : outcome->second.stops)
+                                replica::fill(*stored.add_stops(), stop);
+                              stored.set_skipped(outcome->second.skipped);
+                            }
+                            if (!group.seed.empty()) {
+                              add_events(segment, entry.index, group, stored.skipped());
+                              segment.set_seed_index(entry.index.value);
+                              segment.set_seed(group.seed.data(), group.seed.size());
+                              segment.set_seed_ms(group.wall_ms);
+                            }
+                            bytes += sizeof stored + stored.payload().size();
+                            return bytes < options_.segment_bytes;
+                          }));
   return segment;
 }
 

@@ -67,7 +67,7 @@ class Writer {
   };
 
   Result<> attach();
-  Result<const Timeline*> furthest_continued(const Catalog& catalog);
+  Result<bool> continue_furthest(const Catalog& catalog);
   Result<bool> continues(const Timeline& timeline, Index applied);
   Result<> begin_timeline(const Catalog& catalog, Index first);
   Result<const Timeline*> find_predecessor(const Catalog& catalog, Index last);
