@@ -204,7 +204,13 @@ Result<bool> Archiver::write_segment(Writer& writer) {
     if (std::exchange(refresh_wanted_, false)) writer.refresh();
     if (reached(Goal::Restorable, applied)) restorable_until_ms_ = now;
   }
+  const Index archived_before = writer.timeline() ? Index() : store_.keeper().archived();
   Result<bool> more = writer.step();
+  if (const std::optional<Timeline>& found = writer.timeline();
+      found && !found->predecessor && archived_before && found->begin > archived_before) {
+    log::warn("history", "the previous leader was archiving, but its timeline is not in " + options_.config.location() +
+                             "; is the archive shared by all nodes? Otherwise each holds only a part of the history");
+  }
   const std::lock_guard lock(mutex_);
   timeline_ = writer.timeline();
   current_ = more && !refresh_wanted_;
