@@ -1,7 +1,7 @@
 // Clusters archive to one store with the real Writer, packing, retention, bases and Reader. Any call to the store may
 // fail or lose its response, and its caller may be suspended before it for any time while all others run. Leaders
-// change and deposed ones keep running; clusters are cloned, recovered without their last entries, restored and
-// replaced; timelines are forgotten; the clocks of the leaders and of the store jump.
+// change, also to nodes that received a snapshot, and deposed ones keep running; clusters are cloned, recovered without
+// their last entries, restored and replaced; timelines are forgotten; the clocks of the leaders and of the store jump.
 //
 // Invariants:
 //   1. A timeline is a gapless part of one committed log, and no file is overwritten.
@@ -174,8 +174,7 @@ class Model {
     const Committed& at(Index index) const { return *log.at(index.value - 1); }
     const Committed& last() const { return *log.back(); }
     bool has(const Committed& entry) const {
-      return entry.index() <= last().index() && at(entry.index()).history == entry.history &&
-             at(entry.index()).state == entry.state;
+      return entry.index() <= last().index() && at(entry.index()).state == entry.state;
     }
   };
 
@@ -298,6 +297,7 @@ class Model {
       elect(cluster, any);
     } else if (choice < 8) {
       compact(cluster, any);
+      if (one_in(2)) elect(cluster, any);
     } else if (choice < 12) {
       if (!cluster.idle) without_faults([&] { run_for_long(cluster); });
     } else if (choice < 13) {
@@ -433,6 +433,10 @@ class Model {
     if (!node.leads() && node.deposed_at) return;
     const bool beyond_backlog = faults_ && one_in(4);
     node.log_first = std::max(node.log_first, beyond_backlog ? cluster.applied : cluster.archived);
+    if (faults_ && !node.leads() && one_in(2)) {  // it receives a snapshot
+      node.log_first = cluster.applied.next();
+      node.chains_from = cluster.applied;
+    }
     note("compacted to " + std::to_string(node.log_first.value));
     for (auto& [id, truth] : timelines_) {
       if (truth.last().seed_index >= node.log_first || !cluster.has(truth.last()) || truth.outrun) continue;
@@ -449,8 +453,8 @@ class Model {
     const bool seeded = !entry.seed.empty();
     entry.time_ms = seeded ? now_ms_ + cluster.leader->skew_ms : before.time_ms;
     entry.true_ms = seeded ? now_ms_ : before.true_ms;
+    entry.last_seed = seeded ? entry.seed : before.last_seed;
     entry.seed_index = seeded ? entry.index() : before.seed_index;
-    entry.history = seeded ? mix(before.history, entry.seed) : before.history;
     entry.state = seeded ? state_after(before.state, *entry.entry.payload, entry.stops, entry.skipped) : before.state;
     entry.awaits_outcome = awaits_outcome_;
     cluster.log.push_back(&committed_.emplace_back(std::move(entry)));
@@ -690,7 +694,11 @@ class Model {
     } else if (!truth.forgetting) {
       require(file->first == truth.segments.rbegin()->first + 1 && index == truth.last().index().next(),
               "1: " + name + " leaves a gap");
-      require(cluster.has(truth.last()), "1: " + name + " continues another log");
+      const bool has_seed = truth.last().seed_index >= node->log_first;
+      require(cluster.has(truth.last()) &&
+                  (!has_seed || cluster.at(truth.last().seed_index).seed == truth.last().last_seed),
+              "1: " + name + " continues another log");
+      if (!has_seed && index == node->log_first) reach("continued after a snapshot");
     }
     for (const pb::HistoryEntry& stored : segment.content.entries()) {
       truth.entries.push_back(&cluster.at(index));
@@ -1029,7 +1037,8 @@ TEST(HistoryModel, EveryPointIsRestoredExactlyOrRefused) {
                                  "removed name reused",
                                  "stops from a later segment",
                                  "chosen among several timelines",
-                                 "asked for a timeline"})
+                                 "asked for a timeline",
+                                 "continued after a snapshot"})
     EXPECT_GT(reached[what], 0) << what;
 }
 

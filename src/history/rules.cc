@@ -13,6 +13,7 @@ constexpr std::chrono::milliseconds kBaseEvery = std::chrono::hours(24);
 constexpr auto kAgreeAgain = std::chrono::hours(1);
 constexpr auto kReplayTimeMax = std::chrono::minutes(5);
 constexpr int kUploadFactor = 10;  // bases that are not urgent take at most about a tenth of the time
+constexpr const char* kTimelineOptions = " (-timeline, -history-timeline, or the parameter timeline)";
 
 // The last state that a replay from this base reaches.
 Mark reach_of(const Timeline& timeline, const BaseName& base) {
@@ -45,7 +46,7 @@ std::string cause_of(const Timeline& timeline, const Point& point) {
 }
 
 tl::unexpected<Error> must_choose(const std::string& why, std::span<const Timeline* const> timelines) {
-  std::string text = why + "; choose a timeline by its ID:";
+  std::string text = why + "; choose a timeline by its ID" + kTimelineOptions + ":";
   for (const Timeline* const timeline : timelines) {
     text += "\n  " + id_text(timeline->id) + "  " + describe(start_of(*timeline)) + " to " +
             describe(timeline->tail.end) + (timeline->bases.empty() ? ", no base" : "");
@@ -93,8 +94,9 @@ Error not_restorable(const Timeline& timeline, const Point& point) {
 Result<const Timeline*> choose_timeline(const Catalog& catalog, const Point& point) {
   if (!catalog.unreadable.empty()) {
     const Catalog::Unreadable& first = catalog.unreadable.front();
-    return fail(first.why.code, "cannot read timeline " + id_text(first.id) + ": " + first.why.text() +
-                                    (catalog.timelines.empty() ? "" : "; to use another one, choose it by its ID"));
+    std::string text = "cannot read timeline " + id_text(first.id) + ": " + first.why.text();
+    if (!catalog.timelines.empty()) text += std::string("; to use another one, choose it by its ID") + kTimelineOptions;
+    return fail(first.why.code, text);
   }
   if (catalog.timelines.empty()) return fail(Errc::NotFound, "the archive is empty");
   // A timeline without a base matters only if it may be the last one: then the states before it are not the latest.

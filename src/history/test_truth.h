@@ -25,8 +25,8 @@ struct Committed {
   std::int64_t time_ms = 0;     // by the leader's clock; without a seed, that of the entry before
   std::int64_t true_ms = 0;     // the same by a correct clock
   std::uint64_t state = 1;      // stands for the database after the entry, and for its effect chain
-  std::uint64_t history = 0;    // a hash of all seeds up to here
   Index seed_index;             // the last entry with a seed
+  std::string last_seed;
 
   Index index() const { return entry.index; }
   Mark mark() const { return {entry.index, time_ms}; }

@@ -86,7 +86,7 @@ Result<> Writer::attach() {
   RQ_TRY(const Log::Position position, log_.position());
   for (Term term = term_at(log_, position.applied);;) {
     RQ_TRY(const Catalog catalog, Reader(storage_).catalog());
-    RQ_TRY(bool found, continue_furthest(catalog));
+    RQ_TRY(bool found, continue_furthest(catalog, Evidence::Seed));
     if (found) return {};
     // A node with the wrong key, or none, must not add files that the others cannot read.
     for (const Catalog::Unreadable& one : catalog.unreadable)
@@ -98,17 +98,21 @@ Result<> Writer::attach() {
     const Term earlier = std::exchange(term, term_at(log_, marker));
     if (!term) return fail(Errc::NotFound, "the log was compacted");
     if (term != earlier) continue;
-    RQ_TRY(found, continue_furthest(catalog));
+    RQ_TRY(found, continue_furthest(catalog, Evidence::SeedOrChain));  // the marker gives later leaders a seed
     return found ? Result<>() : begin_timeline(catalog, marker);
   }
 }
 
-Result<bool> Writer::continue_furthest(const Catalog& catalog) {
+Result<bool> Writer::continue_furthest(const Catalog& catalog, Evidence evidence) {
   RQ_TRY(const Log::Position position, log_.position());
   const Timeline* furthest = nullptr;
   for (const Timeline& timeline : catalog.timelines) {
     if (furthest != nullptr && furthest->tail.end.index >= timeline.tail.end.index) continue;
-    RQ_TRY(const bool ours, continues(timeline, position.applied));
+    const Tail& tail = timeline.tail;
+    if (!timeline.lost_tail.empty() || tail.end.index > position.applied) continue;
+    const bool has_seed = tail.seed_index >= log_.first();
+    if (!has_seed && evidence == Evidence::Seed) continue;
+    RQ_TRY(const bool ours, has_seed ? continues_seed(tail) : continues_chain(timeline, position.applied));
     if (ours) furthest = &timeline;
   }
   if (furthest != nullptr) timeline_ = *furthest;
@@ -117,9 +121,7 @@ Result<bool> Writer::continue_furthest(const Catalog& catalog) {
 
 // Cluster ID, term and index do not identify an entry: copies of a data directory produce the same ones. A seed is
 // random, so an equal seed means that the logs are equal up to there.
-Result<bool> Writer::continues(const Timeline& timeline, Index applied) {
-  const Tail& tail = timeline.tail;
-  if (!timeline.lost_tail.empty() || tail.end.index > applied || tail.seed_index < log_.first()) return false;
+Result<bool> Writer::continues_seed(const Tail& tail) {
   bool equal = true;
   RQ_CHECK(for_each_entry(log_, tail.seed_index, tail.end.index,
                           [&](const raft::Entry& entry, const replica::GroupView& group) -> Result<bool> {
@@ -132,6 +134,27 @@ Result<bool> Writer::continues(const Timeline& timeline, Index applied) {
   const bool comparable = tail.engine == options_.engine && chain != ledger::kUnknownChain &&
                           tail.chain != ledger::kUnknownChain;
   return equal && (!comparable || chain == tail.chain);
+}
+
+// The log of a node that received a snapshot begins after the last seed. An equal effect chain shows an equal database.
+Result<bool> Writer::continues_chain(const Timeline& timeline, Index applied) {
+  const Tail& tail = timeline.tail;
+  const Index first = log_.first();
+  if (tail.end.index.next() < first || timeline.cluster != options_.cluster || tail.engine != options_.engine ||
+      tail.chain == ledger::kUnknownChain)
+    return false;
+  bool equal = true;
+  std::uint64_t chain = log_.chain(tail.end.index);
+  RQ_CHECK(for_each_entry(log_, first, applied,
+                          [&](const raft::Entry& entry, const replica::GroupView& group) -> Result<bool> {
+                            if (entry.index <= tail.end.index)
+                              equal = group.seed.empty() && (entry.index < tail.end.index || entry.term == tail.term);
+                            if (!equal || !group.seed.empty()) return false;
+                            // Entries without a seed do not change it.
+                            if (chain == ledger::kUnknownChain) chain = log_.chain(entry.index);
+                            return true;
+                          }));
+  return equal && chain == tail.chain;
 }
 
 Result<const Timeline*> Writer::find_predecessor(const Catalog& catalog, Index last) {

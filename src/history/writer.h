@@ -66,9 +66,12 @@ class Writer {
     bool skipped = false;
   };
 
+  enum class Evidence : std::uint8_t { Seed, SeedOrChain };  // that a timeline ends within this node's log
+
   Result<> attach();
-  Result<bool> continue_furthest(const Catalog& catalog);
-  Result<bool> continues(const Timeline& timeline, Index applied);
+  Result<bool> continue_furthest(const Catalog& catalog, Evidence evidence);
+  Result<bool> continues_seed(const Tail& tail);
+  Result<bool> continues_chain(const Timeline& timeline, Index applied);
   Result<> begin_timeline(const Catalog& catalog, Index first);
   Result<const Timeline*> find_predecessor(const Catalog& catalog, Index last);
   Result<> scan_outcomes(Index after, Index last);

@@ -138,11 +138,15 @@ Result<int> history_list(HistoryCommand& command) {
   std::vector<std::string> items;
   for (const Timeline& timeline : catalog.timelines) {
     for (const std::string& warning : warnings_about(timeline)) command.warn(warning);
-    RQ_TRY(const std::uint64_t bytes, history::stored_bytes(command.reader.storage(), timeline.id));
+    RQ_TRY(const history::Inventory files, history::inventory(command.reader.storage(), timeline));
+    for (const std::string& name : files.first_missing)
+      command.warn(name + " is missing, so some of the listed states may not be restorable; run `history verify`");
+    if (files.missing > files.first_missing.size())
+      command.warn(std::to_string(files.missing - files.first_missing.size()) + " more files are missing");
     if (command.flags.json)
-      items.push_back(timeline_json(timeline, bytes));
+      items.push_back(timeline_json(timeline, files.bytes));
     else
-      RQ_CHECK(command.print(timeline_text(timeline, bytes)));
+      RQ_CHECK(command.print(timeline_text(timeline, files.bytes)));
   }
   if (command.flags.json) RQ_CHECK(command.print("{\"timelines\":" + json_array(items, std::identity()) + "}"));
   for (const auto& [id, why] : catalog.unreadable) command.warn("cannot read timeline " + id_text(id) + ": " + why.text());

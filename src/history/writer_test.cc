@@ -1,0 +1,196 @@
+// Particular histories of a Writer, maintenance and a Reader: damaged files, and schedules that are too rare for
+// model_test.cc to find with its usual number of seeds.
+#include "history/writer.h"
+
+#include <gtest/gtest.h>
+
+#include "archive/test_storage.h"
+#include "archive/test_storage_helpers.h"
+#include "history/base_file.h"
+#include "history/maintenance.h"
+#include "history/reader.h"
+#include "history/rules.h"
+#include "history/test_entries.h"
+
+namespace rq::history {
+namespace {
+
+using archive::testing::error_code;
+using archive::testing::MemoryStorage;
+using Call = MemoryStorage::Call;
+using namespace std::chrono_literals;
+
+class HistoryWriter : public ::testing::Test {
+ protected:
+  HistoryWriter() {
+    log_.append_payload("");
+    EXPECT_TRUE(writer_.step());
+    id_ = timeline().id;
+    EXPECT_TRUE(publish(storage_, upload_base(timeline().tail.number + 1)));
+  }
+
+  const Timeline& timeline() const { return writer_.timeline().value(); }  // NOLINT(bugprone-unchecked-optional-access)
+  Timeline read_timeline() { return Reader(storage_).timeline(id_).value(); }
+  void write(std::uint64_t segments) {
+    for (; segments > 0; --segments) {
+      log_.append({fixture::request_of("write")});
+      ASSERT_TRUE(writer_.step());
+    }
+  }
+  Base upload_base(std::uint64_t segment) {
+    const Index index = log_.append_marker().value();
+    Base base{.name = {id_, {index, log_.time_ms}, segment, rng_.next()},
+              .position = {.index = index},
+              .seed = std::string(16, 's'),
+              .bytes = 5,
+              .keep = 1h,
+              .agreed = true};
+    archive::testing::ChunkedSource source("image");
+    EXPECT_TRUE(upload_image(storage_, base, source));
+    writer_.refresh();
+    EXPECT_TRUE(writer_.step());
+    writer_.refresh();
+    return base;
+  }
+  void expire_later() {
+    const WallTime later = clock_.wall() + 10h;
+    EXPECT_TRUE(expire(storage_, id_, {later, later}));
+  }
+  // The timeline that a new leader with this log writes.
+  TimelineId continued_by(fixture::VectorLog log, std::uint64_t cluster = 1) {
+    archive::testing::MemoryFiles copy = files_;
+    MemoryStorage storage(copy, clock_);
+    log.term = log.term.next();
+    log.append_payload("");
+    Writer writer(storage, log, rng_, {.cluster = cluster});
+    EXPECT_TRUE(writer.step());
+    return writer.timeline().value_or(Timeline()).id;
+  }
+  // A storage that calls `action` once, before the first call of this kind whose name contains `part`.
+  MemoryStorage interrupted(Call kind, const std::string& part, const std::function<void()>& action) {
+    return {files_, clock_, [=, done = false](Call call, const std::string& name) mutable {
+              if (call == kind && name.find(part) != std::string::npos && !std::exchange(done, true)) action();
+              return MemoryStorage::Fault();
+            }};
+  }
+
+  archive::testing::MemoryFiles files_;
+  fixture::ManualClock clock_;
+  MemoryStorage storage_{files_, clock_};
+  test::SeededRng rng_{1};
+  fixture::VectorLog log_{2};
+  Writer writer_{storage_, log_, rng_, {.cluster = 1}};
+  TimelineId id_;
+};
+
+TEST_F(HistoryWriter, ContinuesOnlyItsOwnLog) {
+  fixture::VectorLog clone = log_;
+  clone.reseed(3);
+  clone.append({fixture::request_of("write")});
+  write(1);
+  EXPECT_EQ(continued_by(log_), id_);
+  EXPECT_NE(continued_by(clone), id_);
+  fixture::VectorLog diverged = log_;
+  diverged.chains[log_.last()] = 2;
+  EXPECT_NE(continued_by(diverged), id_);
+}
+
+TEST_F(HistoryWriter, ContinuesAfterASnapshotIfTheChainsAreEqual) {
+  fixture::VectorLog joined = log_;
+  joined.first_index = log_.last().next();
+  EXPECT_EQ(continued_by(joined), id_);
+  EXPECT_NE(continued_by(joined, 2), id_);
+  joined.chains.clear();  // it was restarted
+  EXPECT_EQ(continued_by(joined), id_);
+  for (const std::uint64_t chain : {0U, 2U}) {
+    joined.chain_of_all = chain;
+    EXPECT_NE(continued_by(joined), id_);
+  }
+  fixture::VectorLog too_late = log_;
+  too_late.first_index = too_late.append_marker().value().next();
+  EXPECT_NE(continued_by(too_late), id_);
+}
+
+TEST_F(HistoryWriter, DoesNotContinueATimelineThatIsBeingForgotten) {
+  MemoryStorage forgetting = interrupted(Call::Remove, "/log/", [this] {
+    write(1);
+    EXPECT_NE(timeline().id, id_);
+  });
+  EXPECT_EQ(error_code(forget(forgetting, id_, clock_.wall() - 1ms)), Errc::Busy);
+  EXPECT_TRUE(forget(forgetting, id_, clock_.wall()));
+  for (const auto& [name, file] : files_) EXPECT_EQ(name.find(id_text(id_)), std::string::npos) << name;
+  EXPECT_EQ(error_code(forget(storage_, id_, clock_.wall())), Errc::NotFound);
+}
+
+TEST_F(HistoryWriter, RetentionKeepsTheSegmentsThatALaterBaseNames) {
+  const std::uint64_t stale = timeline().tail.number + 1;
+  write(3);
+  const Base kept = upload_base(timeline().tail.number + 1), later = upload_base(stale);
+  MemoryStorage publishing = interrupted(Call::Create, ".json", [&] {
+    EXPECT_TRUE(publish(storage_, kept));
+    expire_later();
+  });
+  EXPECT_TRUE(publish(publishing, later));
+  EXPECT_EQ(read_timeline().bases, (std::vector{kept.name, later.name}));
+  write(1);
+  EXPECT_TRUE(Reader(storage_).resolve(read_timeline(), Point::at(log_.last())));
+  EXPECT_EQ(error_code(publish(storage_, upload_base(stale))), Errc::Canceled);
+}
+
+TEST_F(HistoryWriter, ABaseThatExpiredBeforeItWasPublishedIsNotListed) {
+  const Base late = upload_base(timeline().tail.number + 1), kept = upload_base(timeline().tail.number + 1);
+  MemoryStorage publishing = interrupted(Call::Create, ".json", [&] {
+    EXPECT_TRUE(publish(storage_, kept));
+    expire_later();
+  });
+  EXPECT_TRUE(publish(publishing, late));
+  EXPECT_EQ(read_timeline().bases, std::vector{kept.name});
+  expire_later();
+  EXPECT_FALSE(files_.contains(late.name.manifest_file()));
+}
+
+TEST_F(HistoryWriter, ADamagedLastSegmentEndsTheTimeline) {
+  write(3);
+  files_.at(segment_file(id_, timeline().tail.number)).bytes.pop_back();
+  const Timeline damaged = read_timeline();
+  Reader reader(storage_);
+  EXPECT_EQ(damaged.tail.end.index.next(), log_.last());
+  EXPECT_TRUE(reader.resolve(damaged, Point::at(damaged.tail.end.index)));
+  EXPECT_EQ(error_code(reader.resolve(damaged, Point())), Errc::NotFound);
+  EXPECT_EQ(error_code(reader.resolve(damaged, Point::at_time(log_.time_ms), log_.time_ms)), Errc::NotFound);
+  EXPECT_NE(continued_by(log_), id_);
+}
+
+TEST_F(HistoryWriter, TheInventoryNamesMissingFiles) {
+  write(kPackSegments + 20);
+  const Base base = upload_base(timeline().tail.number + 1);
+  ASSERT_TRUE(publish(storage_, base));
+  for (int pass = 0; pass < 2; ++pass)
+    ASSERT_TRUE(pack(storage_, timeline(), 0, {.remove_before = clock_.wall() + 1h}));
+  ASSERT_FALSE(files_.contains(segment_file(id_, 50)));
+  std::uint64_t bytes = 0;
+  for (const auto& [name, file] : files_) bytes += file.bytes.size();
+  const Timeline whole = read_timeline();
+  EXPECT_EQ(inventory(storage_, whole).value().bytes, bytes);
+  EXPECT_EQ(inventory(storage_, whole).value().missing, 0U);
+  const std::vector<std::string> lost = {segment_file(id_, 105), base.name.image_file()};
+  for (const std::string& name : lost) files_.erase(name);
+  EXPECT_EQ(inventory(storage_, whole).value().first_missing, lost);
+  files_.erase(pack_file(id_, 0));
+  EXPECT_EQ(inventory(storage_, whole).value().missing, 2 + kPackSegments - whole.bases.front().segment);
+  EXPECT_LT(inventory(storage_, whole).value().first_missing.size(), 10U);
+}
+
+TEST_F(HistoryWriter, RefusesAStoreThatOverwrites) {
+  MemoryStorage overwriting(files_, clock_, [this](Call call, const std::string& name) {
+    if (call == Call::Create) files_.erase(name);
+    return MemoryStorage::Fault();
+  });
+  const std::size_t files = files_.size();
+  log_.append({fixture::request_of("write")});
+  EXPECT_EQ(error_code(Writer(overwriting, log_, rng_, {}).step()), Errc::Unsupported);
+  EXPECT_EQ(files_.size(), files);
+}
+
+}  // namespace
+}  // namespace rq::history
