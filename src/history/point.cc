@@ -58,12 +58,13 @@ class Scanner {
   bool failed_ = false;
 };
 
-// The offset from UTC. A space stands for the "+" that a query string has lost.
-std::chrono::minutes scan_zone(Scanner& in) {
+// The offset from UTC. A space stands for the "+" that a query string has lost, unless it could stand for the ":"
+// before the seconds.
+std::chrono::minutes scan_zone(Scanner& in, bool after_seconds) {
   const bool space = in.take(" ");
   if (in.take("z") || in.take("utc")) return {};
   const bool west = in.take("-");
-  if (!west && !in.take("+") && !space) in.expect("+");
+  if (!west && !in.take("+") && !(space && after_seconds)) in.expect("+");
   std::chrono::minutes offset = std::chrono::hours(in.number(2, 23));
   if (in.take(":") || !in.at_end()) offset += std::chrono::minutes(in.number(2, 59));
   return west ? -offset : offset;
@@ -85,13 +86,14 @@ Result<Point> parse_time(std::string_view text) {
   milliseconds time = hours(in.number(2, 23));
   in.expect(":");
   time += minutes(in.number(2, 59));
-  if (in.take(":")) {
+  const bool has_seconds = in.take(":");
+  if (has_seconds) {
     time += seconds(in.number(2, 59));
     if (in.take(".") || in.take(",")) time += milliseconds(in.milliseconds());
   }
   if (!in.failed() && in.at_end())
     return fail(Errc::BadRequest, "it has no time zone; append Z for UTC, or an offset such as +01:00");
-  time -= scan_zone(in);
+  time -= scan_zone(in, has_seconds);
   if (in.failed() || !in.at_end()) return fail(Errc::BadRequest);
   return Point::at_time((sys_days(date) + time).time_since_epoch().count());
 }
