@@ -8,6 +8,9 @@ the last thing that it prints is what its last comment shows.
 A line that begins with `$ ` is a command (a backslash at its end continues it, as does a here-document), what follows
 is its answer, word for word; `...` stands for anything. A program's last comment says what it `prints`. The node
 answers at localhost:4001 as far as the page can tell.
+
+The node of a page that uses history.json archives to a directory with that file. A command that ends with `&` runs
+until the page is finished. See ExampleValues for log indexes and other values that differ between runs.
 """
 import contextlib
 import glob
@@ -124,6 +127,54 @@ def fits(wanted, got):
     return re.fullmatch(pattern, got.strip(), re.S) is not None
 
 
+class ExampleValues:
+    """The words that a page lists in `<!-- example values: ... -->`, such as log indexes. The first output that shows
+    one determines its real value, which replaces it in later commands and must appear in later output. On such a page,
+    a timestamp stands for any other."""
+
+    TIME = r"\d{4}-\d\d-\d\dT[\d:.]+Z"
+
+    def __init__(self, text):
+        listed = re.search(r"<!-- example values: (.*?) -->", text)
+        self.real = dict.fromkeys(listed[1].split()) if listed else {}
+
+    def fill_in(self, text):
+        return re.sub(r"\w+", lambda word: self.real.get(word[0]) or word[0], text)
+
+    def fits(self, wanted, got):
+        if not self.real:
+            return fits(wanted, got)
+        pattern = ""
+        for part in re.split(r"(\.\.\.|%s|\w+)" % self.TIME, wanted.strip()):
+            if part in self.real and self.real[part] is None:
+                pattern += ("(?P=v%s)" if "<v%s>" % part in pattern else r"(?P<v%s>\w+)") % part
+            elif re.fullmatch(self.TIME, part):
+                pattern += self.TIME
+            else:
+                pattern += ".*?" if part == "..." else re.escape(self.real.get(part) or part)
+        match = re.fullmatch(pattern, got.strip(), re.S)
+        if match:
+            self.real.update({name[1:]: value for name, value in match.groupdict().items()})
+        return match is not None
+
+
+def history_flags(folder):
+    path = os.path.join(folder, "history.json")
+    with open(path, "w", encoding="utf-8") as file:
+        json.dump({"type": "file", "sub": {"dir": os.path.join(folder, "history")}}, file)
+    return ["-history", path]
+
+
+@contextlib.contextmanager
+def in_background(command, folder, environment):
+    process = subprocess.Popen(["bash", "-c", "exec " + command], cwd=folder, env=environment, stdin=subprocess.DEVNULL)
+    try:
+        yield
+    finally:
+        process.terminate()
+        process.wait(30)
+
+
 def run_page(path):
     """Number of commands that were run."""
     text = read(path)
@@ -131,8 +182,10 @@ def run_page(path):
     if not shown:
         return 0
     with contextlib.ExitStack() as stack:
-        cluster = stack.enter_context(Cluster(1, ["-watch"] if "/db/changes" in text else []))
         folder = stack.enter_context(tempfile.TemporaryDirectory())
+        flags = ["-watch"] if "/db/changes" in text else []
+        flags += history_flags(folder) if "-config history.json" in text else []
+        cluster = stack.enter_context(Cluster(1, flags))
         cluster.start()
         node = cluster.nodes[0]
         followers = stack.enter_context(Followers(text, folder, node.http_addr))
@@ -144,8 +197,12 @@ def run_page(path):
             HOME=folder,
             GOCACHE=os.path.expanduser("~/.cache/go-build"),  # or Go compiles its own library first
         )
+        values, past_port = ExampleValues(text), str(harness.free_port())
         for command, wanted in shown:
-            real = command.replace("localhost:4001", node.http_addr)
+            real = re.sub(r"\b4011\b", past_port, values.fill_in(command).replace("localhost:4001", node.http_addr))
+            if real.endswith(" &"):
+                stack.enter_context(in_background(real[:-2], folder, environment))
+                continue
             done = subprocess.run(
                 ["bash", "-c", real],
                 cwd=folder,
@@ -157,7 +214,7 @@ def run_page(path):
                 check=False,
             )
             got = done.stdout.decode("utf-8", "replace").replace(node.http_addr, "localhost:4001")
-            assert fits(wanted, got), "%s\n$ %s\nshown:  %s\nprinted: %s" % (
+            assert values.fits(wanted, got), "%s\n$ %s\nshown:  %s\nprinted: %s" % (
                 os.path.relpath(path, TOP),
                 command,
                 wanted,

@@ -17,6 +17,7 @@ SEARCH_TERMS = {
     "docs/guarantees.md": ["consistency", "isolation", "atomic"],
     "docs/load-balancing.md": ["load balancer", "health check"],
     "docs/performance.md": ["latency", "throughput", "benchmark"],
+    "docs/point-in-time-recovery.md": ["point-in-time recovery", "PITR", "continuous archiving", "encrypt", "RPO"],
     "docs/read-consistency.md": ["consistency"],
     "docs/recovery.md": ["disaster recovery", "quorum", "corruption"],
     "docs/replication.md": ["quorum", "high availability"],
