@@ -78,6 +78,10 @@ struct Segment {
 
   Index last() const { return Index{content.first_index() + static_cast<std::uint64_t>(content.entries_size()) - 1}; }
 };
+// No replay crosses such an entry: the archive lacks the file of a load, and a process has one set of extensions.
+inline bool is_barrier(const pb::HistoryEvent& event) {
+  return event.kind() == pb::HistoryEvent::LOAD || event.kind() == pb::HistoryEvent::EXTENSIONS;
+}
 std::string encode(const pb::HistorySegment& segment);
 std::string sha256_of(std::string_view bytes);
 // `source`: the file that the bytes came from.

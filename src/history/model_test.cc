@@ -788,7 +788,7 @@ class Model {
       if (entry == nullptr || entry->mark.index > restored.mark.index.next())
         return fail(Errc::Corrupt, "the log does not continue the base");
       if (entry->mark.index <= restored.mark.index) continue;
-      if (entry->load() != nullptr) return fail(Errc::NotFound, "a load is in the way");
+      if (entry->barrier() != nullptr) return fail(Errc::NotFound, "a load is in the way");
       restored.mark = entry->mark;
       restored.state = state_after(restored.state, entry->stored->payload(), stops_of(*entry->stored),
                                    entry->stored->skipped());

@@ -176,7 +176,8 @@ Result<Mark> Reader::resolve(const Timeline& timeline, const Point& point,
   });
   if (base == bases.end()) return refuse();
   Mark reached = base->mark;
-  for (Cursor cursor(*this, timeline, base->segment); by_time || reached.index < point.index;) {
+  for (Cursor cursor(*this, timeline, base->segment, Cursor::Purpose::Search);
+       by_time || reached.index < point.index;) {
     RQ_TRY(const Cursor::Entry* const entry, cursor.next());
     if (entry == nullptr) {
       const std::int64_t until = std::max(reached.time_ms, complete_until_ms.value_or(reached.time_ms));
@@ -185,15 +186,15 @@ Result<Mark> Reader::resolve(const Timeline& timeline, const Point& point,
     }
     if (entry->mark.index <= reached.index) continue;
     if (by_time && entry->mark.time_ms > point.time_ms) break;
-    if (entry->load() != nullptr) return refuse();
+    if (entry->barrier() != nullptr) return refuse();
     reached = entry->mark;
   }
   return reached;
 }
 
-const pb::HistoryEvent* Cursor::Entry::load() const {
+const pb::HistoryEvent* Cursor::Entry::barrier() const {
   for (const pb::HistoryEvent& event : segment->events())
-    if (event.kind() == pb::HistoryEvent::LOAD && Index{event.index()} == mark.index) return &event;
+    if (is_barrier(event) && Index{event.index()} == mark.index) return &event;
   return nullptr;
 }
 
@@ -201,6 +202,8 @@ Result<> Cursor::next_segment() {
   const std::string previous = std::move(segment_.sha256);
   segment_ = {};
   position_ = 0;
+  if (purpose_ == Purpose::Search && reader_.observer_)
+    reader_.observer_(next_number_ - first_number_, last_number_ + 1 - first_number_);
   RQ_TRY(Segment segment, reader_.segment(id_, next_number_));
   const pb::HistorySegment& content = segment.content;
   if (entry_.mark.index && (content.previous() != previous || Index{content.first_index()} != entry_.mark.index.next()))

@@ -5,8 +5,10 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "archive/storage.h"
@@ -33,6 +35,9 @@ class Reader {
  public:
   explicit Reader(archive::Storage& storage) : storage_(storage) {}
   archive::Storage& storage() { return storage_; }
+  // Called before each segment that resolve() or a searching Cursor reads. It may stop before `total`.
+  using Observer = std::function<void(std::uint64_t done, std::uint64_t total)>;
+  void observe_searches(Observer observer) { observer_ = std::move(observer); }
 
   Result<std::vector<TimelineId>> timeline_ids();
   Result<Catalog> catalog();
@@ -47,11 +52,14 @@ class Reader {
                        std::optional<std::int64_t> complete_until_ms = {});
 
  private:
+  friend class Cursor;
+
   Result<std::optional<std::uint64_t>> last_segment(const Timeline& timeline);
   Result<> read_events(Timeline& timeline);
   Result<bool> read_pack(const std::string& name);
 
   archive::Storage& storage_;
+  Observer observer_;
   std::string pack_name_;  // of the cached pack
   Result<pb::HistoryPack> pack_;
 };
@@ -65,12 +73,15 @@ class Cursor {
     replica::GroupView group;  // without a seed if the entry is not a group of proposals
     bool ends_segment = false;
 
-    const pb::HistoryEvent* load() const;  // null if the entry does not replace the database
+    const pb::HistoryEvent* barrier() const;  // null if a replay can cross the entry
   };
 
+  enum class Purpose : std::uint8_t { Replay, Search };  // a replay reports its own progress
+
   // Begins at the first entry of segment `first` and ends with the timeline's tail.
-  Cursor(Reader& reader, const Timeline& timeline, std::uint64_t first)
-      : reader_(reader), id_(timeline.id), next_number_(first), last_number_(timeline.tail.number) {}
+  Cursor(Reader& reader, const Timeline& timeline, std::uint64_t first, Purpose purpose = Purpose::Replay)
+      : reader_(reader), id_(timeline.id), purpose_(purpose), first_number_(first), last_number_(timeline.tail.number),
+        next_number_(first) {}
   // Null at the end. Verifies that each segment continues the one before it.
   Result<const Entry*> next();
 
@@ -79,8 +90,9 @@ class Cursor {
 
   Reader& reader_;
   const TimelineId id_;
+  const Purpose purpose_;
+  const std::uint64_t first_number_, last_number_;
   std::uint64_t next_number_;
-  const std::uint64_t last_number_;
   Segment segment_;
   int position_ = 0;  // of the next entry in segment_
   Entry entry_;

@@ -36,8 +36,12 @@ Result<> remove_if_present(io::Disk& disk, const std::string& path) {
 
 std::string describe(const Progress& progress) {
   const bool entries = progress.phase == "replay";
-  const auto amount = [entries](std::uint64_t value) { return entries ? std::to_string(value) : friendly_size(value); };
+  const bool segments = progress.phase == "search";
+  const auto amount = [&](std::uint64_t value) {
+    return entries || segments ? std::to_string(value) : friendly_size(value);
+  };
   const std::string what = entries                     ? "replaying entries"
+                           : segments                  ? "reading the log's segments"
                            : progress.phase == "base"  ? "downloading the base"
                            : progress.phase == "hash"  ? "hashing the database"
                            : progress.phase == "write" ? "writing the database"
@@ -117,13 +121,13 @@ Result<> Replay::open_executor() {
   if (executor_) return {};
   RQ_CHECK(ledger::install(context_.disk, ledger::paths_in(dir_), image_, base_.position));
   Result<std::unique_ptr<executor::Executor>> opened = executor::Executor::open({.disk = &context_.disk,
-                                                                                .clock = &context_.clock,
-                                                                                .dir = dir_,
-                                                                                .cache_kib = 32 << 10,
-                                                                                .journal_bytes = 16U << 20,
-                                                                                .wal_bytes_soft = 32U << 20,
-                                                                                .wal_bytes_hard = 48U << 20,
-                                                                                .listener = &listener_});
+                                                                                 .clock = &context_.clock,
+                                                                                 .dir = dir_,
+                                                                                 .cache_kib = 32 << 10,
+                                                                                 .journal_bytes = 16U << 20,
+                                                                                 .wal_bytes_soft = 32U << 20,
+                                                                                 .wal_bytes_hard = 48U << 20,
+                                                                                 .listener = &listener_});
   if (!opened && opened.error().code == Errc::Unsupported && !base_.extensions.empty())
     return fail(Errc::Unsupported, opened.error().text() + "; the cluster used these extensions: " + base_.extensions +
                                        "; pass the same -extensions-path and -extensions-trust as it had");
@@ -148,7 +152,7 @@ Result<const Cursor::Entry*> Replay::next_entry() {
 
 Result<const Cursor::Entry*> Replay::step(std::vector<command::Outcome>* results) {
   RQ_TRY(const Cursor::Entry* const entry, next_entry());
-  if (entry == nullptr || entry->load() != nullptr)
+  if (entry == nullptr || entry->barrier() != nullptr)
     return fail(not_restorable(timeline_, Point::at(std::max(goal_, mark_.index.next()))));
   RQ_CHECK(apply(*entry, results));
   return entry;
@@ -206,7 +210,8 @@ Result<> Replay::note_doubt(const Cursor::Entry& entry) {
     const executor::Status status = executor_->status();
     if (status.chain != ledger::kUnknownChain) return {};
     doubt_ = status.engine != base_.position.engine
-                 ? "it was written by " + base_.release + ", and this rqlited has another SQLite, which may give other results"
+                 ? "it was written by " + base_.release +
+                       ", and this rqlited has another SQLite, which may give other results"
                  : "the cluster was upgrading SQLite and had no checksums (the entry was archived by " +
                        entry.segment->release() + ")";
   }
@@ -229,7 +234,8 @@ Result<> Replay::compare_chain(const Cursor::Entry& entry) {
 Result<> Replay::refuse_if_unproven(const std::string& why) const {
   if (why.empty() || context_.allow_unproven) return {};
   std::string text = "the state cannot be proven: " + why + ". Accept it with -unproven (-history-unproven for a new " +
-                     "cluster, `unproven` in place), or choose a base, which is always exact: " + describe(base_.name.mark);
+                     "cluster, `unproven` in place), or choose a base, which is always exact: " +
+                     describe(base_.name.mark);
   const auto later = std::ranges::find_if(timeline_.bases, [this](const BaseName& base) {
     return base.mark.index > std::max(goal_, base_.name.mark.index);
   });
@@ -242,7 +248,7 @@ Result<std::string> Replay::prove() {
   while (unchecked_ && doubt_.empty()) {
     const Result<const Cursor::Entry*> entry = next_entry();
     if (!entry && !is_unreadable(entry.error())) return fail(entry.error());
-    if (entry && *entry != nullptr && (*entry)->load() == nullptr) {
+    if (entry && *entry != nullptr && (*entry)->barrier() == nullptr) {
       RQ_CHECK(apply(**entry, nullptr));
       context_.progress({"replay", mark_.index.value - base_.name.mark.index.value, 0});
     } else {

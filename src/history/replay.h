@@ -27,7 +27,7 @@ namespace rq::history {
 inline constexpr Errc kUnproven = Errc::Truncated;
 
 struct Progress {
-  std::string phase;                  // "replay" counts entries; "base", "write" and "hash" count bytes
+  std::string phase;                  // "search" counts segments, "replay" entries, and the others bytes
   std::uint64_t done = 0, total = 0;  // total 0: unknown
 };
 std::string describe(const Progress& progress);

@@ -269,6 +269,14 @@ TEST_F(HistoryReplay, AMissingSegmentLeavesAHoleUpToTheNextBase) {
   EXPECT_EQ(verdicts(), (std::vector{Verdict::Failed, Verdict::Ok}));
 }
 
+TEST_F(HistoryReplay, VerifyMissesTheOldestImage) {
+  const Base oldest = take_base();
+  insert();
+  take_base();
+  files_.erase(oldest.name.image_file());
+  EXPECT_EQ(verdicts(), (std::vector{Verdict::Ok, Verdict::Failed}));
+}
+
 TEST_F(HistoryReplay, ABaseOfAnotherLogIsRefused) {
   take_base([](Base& base, std::string&) { base.seed[0] ^= 1; });
   insert();

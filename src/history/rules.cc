@@ -17,10 +17,10 @@ constexpr const char* kTimelineOptions = " (-timeline, -history-timeline, or the
 
 // The last state that a replay from this base reaches.
 Mark reach_of(const Timeline& timeline, const BaseName& base) {
-  const auto load = std::ranges::find_if(timeline.events, [&](const pb::HistoryEvent& event) {
-    return event.kind() == pb::HistoryEvent::LOAD && Index{event.index()} > base.mark.index;
+  const auto barrier = std::ranges::find_if(timeline.events, [&](const pb::HistoryEvent& event) {
+    return is_barrier(event) && Index{event.index()} > base.mark.index;
   });
-  if (load != timeline.events.end()) return {Index{load->index() - 1}, load->previous_ms()};
+  if (barrier != timeline.events.end()) return {Index{barrier->index() - 1}, barrier->previous_ms()};
   return timeline.tail.end.index > base.mark.index ? timeline.tail.end : base.mark;
 }
 
@@ -40,7 +40,15 @@ std::string cause_of(const Timeline& timeline, const Point& point) {
   const bool beyond = point.kind == Point::Kind::Index  ? point.index > end.index
                       : point.kind == Point::Kind::Time ? point.time_ms > end.time_ms
                                                         : !timeline.lost_tail.empty();
-  if (!beyond) return "the database was replaced by a load or restore, and no base of the new one precedes it";
+  if (!beyond) {
+    const auto events = std::views::reverse(timeline.events);
+    const auto barrier = std::ranges::find_if(events, [&](const pb::HistoryEvent& event) {
+      return is_barrier(event) && !is_after({Index{event.index()}, event.time_ms()}, point);
+    });
+    if (barrier != events.end() && barrier->kind() == pb::HistoryEvent::EXTENSIONS)
+      return "the SQLite extensions changed, and no base with the new ones precedes it";
+    return "the database was replaced by a load or restore, and no base of the new one precedes it";
+  }
   if (!timeline.lost_tail.empty()) return timeline.lost_tail;
   return "it is after the last archived entry, which the point `latest` selects";
 }

@@ -20,7 +20,7 @@ struct Range {
   bool operator==(const Range&) const = default;
 };
 
-// The restorable states, in order. A range begins at a base and ends before a load, or with the timeline.
+// The restorable states, in order. A range begins at a base and ends before a barrier, or with the timeline.
 std::vector<Range> ranges(const Timeline& timeline);
 // The bases from which a replay reaches the index, nearest first. Empty: it is not restorable.
 std::vector<BaseName> bases_for(const Timeline& timeline, Index index);

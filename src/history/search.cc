@@ -92,13 +92,13 @@ Result<Pass> found_at_start(const Timeline& timeline, const Mark& start, const T
                                       ? "the query is already true at " + describe(start) + "; start earlier"
                                       : "the query fails at " + describe(start) + ": " + test.error);
   }
-  const auto load = std::ranges::find_if(timeline.events.rbegin(), timeline.events.rend(), [&](const auto& event) {
-    return event.kind() == pb::HistoryEvent::LOAD && Index{event.index()} <= start.index;
+  const auto barrier = std::ranges::find_if(timeline.events.rbegin(), timeline.events.rend(), [&](const auto& event) {
+    return is_barrier(event) && Index{event.index()} <= start.index;
   });
-  if (load == timeline.events.rend())
+  if (barrier == timeline.events.rend())
     return fail(Errc::Corrupt, "the query changes before " + describe(start) + ", where the archive is incomplete");
   Pass pass;
-  pass.found = {.mark = {Index{load->index()}, load->time_ms()}, .load = *load, .error = test.error};
+  pass.found = {.mark = {Index{barrier->index()}, barrier->time_ms()}, .barrier = *barrier, .error = test.error};
   return pass;
 }
 

@@ -21,8 +21,8 @@ struct Found {
   Mark mark;
   std::vector<Write> writes;
   std::vector<command::Outcome> results;  // by Write::position
-  // The entry replaced the database, and the query was true at the next base.
-  std::optional<pb::HistoryEvent> load;
+  // No replay crosses the entry, and the query was true at the next base.
+  std::optional<pb::HistoryEvent> barrier;
   std::string error;  // the query did not become true, but began to fail with this
 };
 

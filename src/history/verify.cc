@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "history/maintenance.h"
 #include "history/rules.h"
 
 namespace rq::history {
@@ -40,6 +41,12 @@ Result<> verify(const ReplayContext& context, const Timeline& timeline, Index fr
                 const std::function<void(const Verified&)>& report) {
   using Verdict = Verified::Verdict;
   const std::vector<Range> all = ranges(timeline);
+  // No replay misses the image of the oldest base, because without it that base is not listed.
+  std::vector<std::string> missing;
+  if (!all.empty() && from <= all.front().from.index) {
+    RQ_TRY(const Inventory files, inventory(context.reader.storage(), timeline));
+    missing = files.first_missing;
+  }
   for (std::size_t i = 0; i < timeline.bases.size(); ++i) {
     const BaseName& base = timeline.bases[i];
     const BaseName* const next = i + 1 < timeline.bases.size() ? &timeline.bases[i + 1] : nullptr;
@@ -57,8 +64,11 @@ Result<> verify(const ReplayContext& context, const Timeline& timeline, Index fr
       done = read_log(context, timeline, base, next != nullptr ? next->mark.index : timeline.tail.end.index);
     if (!done && !is_unreadable(done.error()) && done.error().code != Errc::NotFound) return done;
     if (!done) verified = {verified.from, verified.to, Verdict::Failed, done.error().text()};
+    std::erase_if(missing, [&](const std::string& name) { return verified.detail.find(name) != std::string::npos; });
     report(verified);
   }
+  for (const std::string& name : missing)
+    report({all.front().from, all.back().to, Verdict::Failed, name + " is missing"});
   const Mark& end = timeline.tail.end;
   if (!timeline.lost_tail.empty()) report({end, end, Verdict::Failed, timeline.lost_tail});
   if (all.empty() || all.back().to.index < end.index)

@@ -161,6 +161,31 @@ TEST_F(HistoryWriter, ADamagedLastSegmentEndsTheTimeline) {
   EXPECT_NE(continued_by(log_), id_);
 }
 
+TEST_F(HistoryWriter, AChangeOfExtensionsEndsARange) {
+  pb::Proposal change;
+  change.set_extensions(5);
+  const Index before = log_.last(), changed = log_.append({change});
+  write(1);
+  const Timeline read = read_timeline();
+  EXPECT_EQ(ranges(read).back().to.index, before);
+  for (const Point& point : {Point(), Point::at(changed), Point::at_time(log_.time_ms)})
+    EXPECT_NE(archive::testing::error_text(Reader(storage_).resolve(read, point)).find("extensions changed"),
+              std::string::npos);
+}
+
+TEST_F(HistoryWriter, OnlyASearchReportsItsSegments) {
+  write(2);
+  const Timeline read = read_timeline();
+  Reader reader(storage_);
+  std::string reported;
+  reader.observe_searches([&](std::uint64_t done, std::uint64_t total) {
+    reported += std::to_string(done) + "/" + std::to_string(total) + " ";
+  });
+  EXPECT_TRUE(Cursor(reader, read, 0).next());
+  EXPECT_TRUE(reader.resolve(read, Point::at(log_.last())));
+  EXPECT_EQ(reported, "0/3 1/3 2/3 ");
+}
+
 TEST_F(HistoryWriter, TheInventoryNamesMissingFiles) {
   write(kPackSegments + 20);
   const Base base = upload_base(timeline().tail.number + 1);

@@ -48,7 +48,8 @@ std::string timeline_text(const Timeline& timeline, std::uint64_t bytes) {
   if (ranges.empty() || ranges.back().to.index < timeline.tail.end.index)
     text += "\n  archived    up to " + describe(timeline.tail.end) + ", which is not restorable without a later base";
   for (const pb::HistoryEvent& event : timeline.events)
-    text += "\n  event       " + describe(Mark{Index{event.index()}, event.time_ms()}) + ": " + history::describe(event);
+    text += "\n  event       " + describe(Mark{Index{event.index()}, event.time_ms()}) + ": " +
+            history::describe(event);
   return text;
 }
 
@@ -67,12 +68,14 @@ class LogPrinter {
   Result<> print(const Timeline& timeline) {
     const Point end = Point::at(timeline.tail.end.index);
     const auto concrete = [&end](const Point& point) { return point.kind == Point::Kind::Latest ? end : point; };
-    const Point from = concrete(command_.flags.from.value_or(Point::at({}))), to = concrete(command_.flags.to.value_or(end));
+    const Point from = concrete(command_.flags.from.value_or(Point::at({}))),
+                to = concrete(command_.flags.to.value_or(end));
     std::uint64_t segment = timeline.bases.empty() ? 0 : timeline.bases.front().segment;
     for (const history::BaseName& base : timeline.bases)
       if (is_before(base.mark, from)) segment = base.segment;
     bool begun = false;
-    for (history::Cursor cursor(command_.reader, timeline, segment); !command_.canceled();) {
+    history::Cursor cursor(command_.reader, timeline, segment, history::Cursor::Purpose::Search);
+    while (!command_.canceled()) {
       RQ_TRY(const history::Cursor::Entry* const entry, cursor.next());
       if (entry == nullptr || is_past(entry->mark, to)) return {};
       begun |= !is_before(entry->mark, from);
@@ -91,10 +94,10 @@ class LogPrinter {
       json.back() = ',';
       return command_.print(json + members + "}");
     };
-    if (const pb::HistoryEvent* const load = entry.load()) {
-      const std::string text = "-- " + history::describe(*load);
+    if (const pb::HistoryEvent* const barrier = entry.barrier()) {
+      const std::string text = "-- " + history::describe(*barrier);
       if (!RE2::PartialMatch(text, pattern_)) return {};
-      return line(text, R"("event":")" + std::string(history::kind_of(*load)) + "\"");
+      return line(text, R"("event":")" + std::string(history::kind_of(*barrier)) + "\"");
     }
     RQ_TRY(const std::vector<history::Write> writes, history::writes_of(entry));
     for (const history::Write& write : writes) {
@@ -149,7 +152,8 @@ Result<int> history_list(HistoryCommand& command) {
       RQ_CHECK(command.print(timeline_text(timeline, files.bytes)));
   }
   if (command.flags.json) RQ_CHECK(command.print("{\"timelines\":" + json_array(items, std::identity()) + "}"));
-  for (const auto& [id, why] : catalog.unreadable) command.warn("cannot read timeline " + id_text(id) + ": " + why.text());
+  for (const auto& [id, why] : catalog.unreadable)
+    command.warn("cannot read timeline " + id_text(id) + ": " + why.text());
   if (!catalog.unreadable.empty()) return 1;
   if (catalog.timelines.empty() && !command.flags.json) RQ_CHECK(command.print("the archive is empty"));
   return 0;

@@ -23,7 +23,9 @@ struct HistoryFlags {
 class HistoryCommand {
  public:
   HistoryCommand(HistoryFlags parsed, archive::Storage& storage, std::atomic<bool>& canceled)
-      : flags(std::move(parsed)), reader(storage), canceled_(canceled) {}
+      : flags(std::move(parsed)), reader(storage), canceled_(canceled) {
+    reader.observe_searches([this](std::uint64_t done, std::uint64_t total) { show({"search", done, total}); });
+  }
   HistoryCommand(const HistoryCommand&) = delete;
   HistoryCommand& operator=(const HistoryCommand&) = delete;
   ~HistoryCommand();  // removes the scratch directory

@@ -60,7 +60,8 @@ Result<std::string> results_json(command::Outcome outcome) {
 
 Result<> print_found(HistoryCommand& command, const history::Found& found) {
   std::string text = describe(found.mark);
-  if (found.load) text += "\n  " + history::describe(*found.load) + "; writes that followed it may also be the cause";
+  if (found.barrier)
+    text += "\n  " + history::describe(*found.barrier) + "; writes that followed it may also be the cause";
   std::vector<std::string> requests;
   for (const history::Write& write : found.writes) {
     RQ_TRY(const std::string results, results_json(found.results[static_cast<std::size_t>(write.position)]));
@@ -74,7 +75,7 @@ Result<> print_found(HistoryCommand& command, const history::Found& found) {
   put_mark(tree, found.mark);
   tree["before"] = before;
   tree["requests"].set_raw(json_array(requests, std::identity()));
-  if (found.load) tree["event"] = history::kind_of(*found.load);
+  if (found.barrier) tree["event"] = history::kind_of(*found.barrier);
   if (!found.error.empty()) tree["query_error"] = found.error;
   return command.print(json_of(tree));
 }
@@ -122,7 +123,8 @@ Result<int> history_restore(HistoryCommand& command) {
   RQ_TRY(const Mark mark, command.reader.resolve(timeline, point));
   RQ_TRY(const std::unique_ptr<history::Replay> replay, history::Replay::at(context, timeline, mark.index));
   const std::string settings = settings_label(replay->settings()), file = context.dir + "/restored.sqlite";
-  if (!replay->base().agreed) command.warn("no majority of the nodes confirmed the base at " + describe(replay->base().name.mark));
+  if (!replay->base().agreed)
+    command.warn("no majority of the nodes confirmed the base at " + describe(replay->base().name.mark));
   RQ_TRY(const std::string doubt, replay->save(file));
   RQ_CHECK(move_without_replacing(command.disk, file, path));
   JsonTree tree;
@@ -165,7 +167,8 @@ Result<int> history_verify(HistoryCommand& command) {
     catalog.timelines = {*chosen};
   }
   if (catalog.timelines.empty() && catalog.unreadable.empty()) return fail(Errc::NotFound, "the archive is empty");
-  for (const auto& [id, why] : catalog.unreadable) command.warn("cannot read timeline " + id_text(id) + ": " + why.text());
+  for (const auto& [id, why] : catalog.unreadable)
+    command.warn("cannot read timeline " + id_text(id) + ": " + why.text());
   bool failed = !catalog.unreadable.empty();
   RQ_TRY(const history::ReplayContext context, command.replay_context());
   for (const Timeline& timeline : catalog.timelines) {

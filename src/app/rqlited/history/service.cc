@@ -161,6 +161,8 @@ pb::HistoryResponse HistoryService::restore(const pb::HistoryRequest& request, c
   const std::optional<history::Timeline> own = archiver_.status().timeline;
   if (!id && !own) return history_error(404, "this cluster has not archived anything yet; name a timeline");
   history::Reader reader(*storage_);
+  if (!request.dry_run())
+    reader.observe_searches([this](std::uint64_t done, std::uint64_t total) { set_progress({"search", done, total}); });
   const Result<history::Timeline> timeline = reader.timeline(id ? id : own->id);
   if (!timeline) return failure(timeline.error());
   const bool complete = synced && own && own->id == timeline->id;
@@ -177,8 +179,8 @@ pb::HistoryResponse HistoryService::restore(const pb::HistoryRequest& request, c
 pb::HistoryResponse HistoryService::replace_database(const Target& target, bool allow_unproven) {
   const std::string what = describe(target.mark) + " of timeline " + id_text(target.timeline);
   log::info("history", "restoring the database to " + what);
-  const Result<Restorer::Restored> restored = restorer_.run(
-      {target.timeline, target.mark.index}, allow_unproven, [this](const auto& progress) { set_progress(progress); });
+  const Result<Restorer::Restored> restored = restorer_.run({target.timeline, target.mark.index}, allow_unproven,
+                                                            [this](const auto& progress) { set_progress(progress); });
   if (!restored || !node_.view().leads()) {
     const Error error = restored ? Error{Errc::NotLeader, {}} : restored.error();
     log::warn("history", "the restore failed: " + error.text());
