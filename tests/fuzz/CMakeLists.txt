@@ -1,7 +1,7 @@
 # Fuzz targets. RQ_FUZZ (preset `fuzz`, clang): one libFuzzer program for each. Else: a replay of the corpora.
 set(libraries rq_http rq_sql rq_transport rq_replica rq_wal rq_ledger rq_executor rq_auth rq_config rq_test_support
-  rq_cluster_pb rq_text rq_hrana)
-set(sources requests.cc peers.cc files.cc texts.cc)
+  rq_cluster_pb rq_text rq_hrana rq_history)
+set(sources requests.cc peers.cc files.cc texts.cc history.cc)
 add_library(fuzz_targets STATIC ${sources})
 target_compile_options(fuzz_targets PRIVATE ${RQ_WARNINGS})
 rq_precompiled(fuzz_targets)
@@ -12,7 +12,7 @@ target_compile_options(fuzz_replay PRIVATE ${RQ_WARNINGS})
 target_link_libraries(fuzz_replay PRIVATE fuzz_targets)
 if(RQ_FUZZ)
   foreach(target http_target http_body hrana_body sql_text peer_frames peer_messages log_segment ledger_files image credentials
-    flags texts hrana_message)
+    flags texts hrana_message history_files)
     add_executable(fuzz_${target} entry.cc)
     target_compile_definitions(fuzz_${target} PRIVATE RQ_FUZZ_TARGET=${target})
     target_link_options(fuzz_${target} PRIVATE -fsanitize=fuzzer)

@@ -25,6 +25,7 @@ void image(std::string_view input);          // images of databases: trunks, pag
 void credentials(std::string_view input);    // -auth files
 void flags(std::string_view input);          // command lines
 void texts(std::string_view input);          // SQL and CSV in any encoding, packed or not
+void history_files(std::string_view input);  // points in time; the names and files of a history archive
 
 inline constexpr Target kTargets[] = {
     {"http_target", http_target},
@@ -40,6 +41,7 @@ inline constexpr Target kTargets[] = {
     {"credentials", credentials},
     {"flags", flags},
     {"texts", texts},
+    {"history_files", history_files},
 };
 
 }  // namespace rq::fuzz
