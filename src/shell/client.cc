@@ -1,8 +1,10 @@
 #include "shell/client.h"
 
 #include <atomic>
+#include <condition_variable>
 #include <csignal>
 #include <ctime>
+#include <mutex>
 
 #include "base/address.h"
 #include "web/retry_after.h"
@@ -13,6 +15,7 @@ namespace {
 constexpr int kRedirectsMax = 21;
 constexpr std::chrono::seconds kListening{25};
 constexpr std::chrono::seconds kRetryTime{30};
+constexpr std::chrono::seconds kPollTime{10};
 
 bool is_redirect(int status) { return status == 301 || status == 302 || status == 307 || status == 308; }
 
@@ -159,6 +162,29 @@ Result<web::Response> Client::send(web::Request request, Patience patience, cons
   }
   settings_.log("none of the available hosts are responsive");
   return fail(Errc::Unreachable, "no host available to perform the request: " + causes);
+}
+
+Result<web::Response> Client::send_once(web::Request request) {
+  request.target = settings_.prefix + request.target;
+  return follow(current(), std::move(request), limits_for(Patience::Endless), {});
+}
+
+std::jthread Client::poll(const std::string& target, std::chrono::milliseconds interval,
+                          std::function<void(const web::Response&)> received) const {
+  if (!settings_.open_another) return {};
+  auto opened = settings_.open_another();
+  if (!opened) return {};
+  return std::jthread([http = *std::move(opened), host = current(), target = settings_.prefix + target, interval,
+                       received = std::move(received)](const std::stop_token& stop) {
+    const std::stop_callback cancel(stop, [&] { http->cancel(); });
+    std::mutex mutex;
+    std::condition_variable_any stopped;
+    std::unique_lock lock(mutex);
+    while (!stopped.wait_for(lock, stop, interval, [&] { return stop.stop_requested(); })) {
+      const Result<web::Response> response = http->exchange(host, {.target = target}, {.whole = kPollTime});
+      if (response && response->status == 200) received(*response);
+    }
+  });
 }
 
 bool Client::pause(std::chrono::nanoseconds time) const {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "web/client.h"
@@ -17,6 +18,7 @@ class Client {
     std::chrono::nanoseconds timeout{};
     std::function<void(const std::string&)> log;  // lines for stderr
     bool interruptible = false;                   // SIGINT ends a request (Errc::Canceled) and not the process
+    std::function<Result<std::unique_ptr<web::Client>>()> open_another;  // for poll(); may be unset
   };
   Client(web::Client& http, Settings settings);
 
@@ -26,6 +28,14 @@ class Client {
   // Targets have no leading slash ("db/query?q=..."). The error Unreachable: no host took it. Timeout and Closed say in
   // their detail that the request may have been done. A 503 with Retry-After is retried for up to 30 s.
   Result<web::Response> send(web::Request request, Patience patience = Patience::Whole, const web::BodySink& sink = {});
+
+  // Sends the request to the current host with no timeout, retry or failover. Errors: those of web::Client::exchange.
+  Result<web::Response> send_once(web::Request request);
+
+  // Requests `target` from the current host over a separate connection every `interval`, and passes each response with
+  // status 200 to `received`, on a new thread. Ends when the result is destroyed. Failures are ignored.
+  std::jthread poll(const std::string& target, std::chrono::milliseconds interval,
+                    std::function<void(const web::Response&)> received) const;
 
   // One host, the target as it is (with the slash); no failover. For what concerns that very node.
   Result<web::Response> ask(const web::Endpoint& host, const std::string& target);

@@ -60,6 +60,7 @@ const std::vector<Session::Command>& Session::commands() {
       {".headers", "[on|off]", "Show setting, or turn the header line on or off in csv, tabs and list mode",
        &Session::run_headers, kOnOff, true},
       {".help", "", "Show this message", &Session::run_help},
+      {".history", "", "Show the restorable points in time, and past rewinds", &Session::run_history, {}, true},
       {".import",
        "FILE TABLE [--header] [--skip N] [--sep C] [--trim] [--null TEXT] [--encoding NAME]",
        "Import a CSV file into TABLE atomically",
@@ -95,6 +96,12 @@ const std::vector<Session::Command>& Session::commands() {
        "Load using SQLite file or SQL dump contained in FILE",
        &Session::run_restore,
        {"FILE", "--encoding"}},
+      {".rewind",
+       "POINT [--dry-run] [--timeline ID] [--unproven] [--no-undo]",
+       "Restore the database on all nodes to an earlier POINT",
+       &Session::run_rewind,
+       {"latest", "--dry-run", "--timeline", "--unproven", "--no-undo"},
+       true},
       {".schema", "", "Show CREATE statements for all tables", &Session::run_schema},
       {".show", "", "Show the current values for various settings", &Session::run_show},
       {".snapshot", "[TRAILINGLOGS]", "Request a Raft snapshot and log truncation on connected node",
@@ -250,6 +257,7 @@ void Session::run_help(const std::string& argument) {
         "\n"
         "Input files can be UTF-8 or UTF-16, and gzip-compressed. For other encodings, pass\n"
         "--encoding NAME to .read, .import or .restore.\n"
+        "A POINT is latest, a time with a zone (2026-03-01T14:05:00Z), -15m, a log index, or before:INDEX.\n"
         "Additional output modes: box, table, markdown, html, insert [TABLE], tabs, list.\n"
         "A statement can span lines. It ends at a semicolon, or at the end of a line if it is complete.\n"
         "Press Tab to complete commands and names.\n");

@@ -53,6 +53,11 @@ void wipe_progress() {
   if (std::exchange(progress_is_shown, false)) std::fputs("\r\x1b[K", stderr);
 }
 
+void show_progress(std::string_view text) {
+  progress_is_shown = true;
+  std::fputs(("\r\x1b[K" + std::string(text)).c_str(), stderr);
+}
+
 std::string Progress::line(std::string_view what, std::uint64_t done, std::uint64_t total,
                            std::chrono::duration<double> since) {
   std::string out(what);
@@ -78,8 +83,7 @@ void Progress::show(std::uint64_t done, std::uint64_t total) {
   const auto now = std::chrono::steady_clock::now();
   if (now - begin_ < std::chrono::milliseconds(500) || now - last_ < std::chrono::milliseconds(100)) return;
   last_ = now;
-  progress_is_shown = true;
-  std::fputs(("\r\x1b[K" + line(what_, done, total, now - begin_)).c_str(), stderr);
+  show_progress(line(what_, done, total, now - begin_));
 }
 
 Result<std::unique_ptr<FileSource>> FileSource::open(const std::string& path) {

@@ -18,6 +18,8 @@ Result<std::string> read_file(const std::string& path);
 
 // Takes the line of a transfer away, if there is one: before anything is printed.
 void wipe_progress();
+// Replaces that line with `text`. For a terminal only.
+void show_progress(std::string_view text);
 
 // Shows bytes, share and rate of a transfer on stderr when that is a terminal, at most ten times a second, from the
 // first half second on. The line is taken away at the end.

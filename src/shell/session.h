@@ -181,6 +181,11 @@ class Session {
   void run_activity(const std::string& argument);
   void run_cancel(const std::string& argument);
   void run_top(const std::string& argument);
+  // recovery_commands.cc
+  void report_history_error(const web::Response& response, std::string_view permissions);
+  void run_history(const std::string& argument);
+  void run_rewind(const std::string& argument);
+  void rewind_to(const std::string& target, const std::string& index);
   // cluster_commands.cc
   void run_cluster(const std::string& argument);
   void run_sysdump(const std::string& argument);

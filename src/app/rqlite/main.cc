@@ -161,14 +161,17 @@ int run(const Options& options) {
   if (!hosts) return refuse(hosts.error(), style);
   const auto header = authorization(options);
   if (!header) return refuse(header.error(), style);
-  const auto http = open_client({.tls = {.cert_file = options.client_cert,
-                                         .key_file = options.client_key,
-                                         .ca_file = options.ca_cert,
-                                         .verify_server = !options.insecure},
-                                 .authorization = *header,
-                                 .proxy_of = [](const web::Endpoint& to) {
-                                   return proxy_url(to.tls, to.address.host, to.address.port, environment);
-                                 }});
+  const auto open_http = [&] {
+    return open_client({.tls = {.cert_file = options.client_cert,
+                                .key_file = options.client_key,
+                                .ca_file = options.ca_cert,
+                                .verify_server = !options.insecure},
+                        .authorization = *header,
+                        .proxy_of = [](const web::Endpoint& to) {
+                          return proxy_url(to.tls, to.address.host, to.address.port, environment);
+                        }});
+  };
+  const auto http = open_http();
   if (!http) return refuse(http.error(), style);
   Client client(**http, {.hosts = *hosts,
                          .prefix = options.prefix,
@@ -178,7 +181,8 @@ int run(const Options& options) {
                                wipe_progress();
                                log::write(log::Level::Info, "client", text);
                              },
-                         .interruptible = style == Style::Interactive});
+                         .interruptible = style == Style::Interactive,
+                         .open_another = open_http});
   const auto settings = settings_of(options, style);
   if (!settings) return refuse(settings.error(), style);
   Session session(client, *settings);

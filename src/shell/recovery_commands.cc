@@ -1,0 +1,133 @@
+// .history and .rewind (docs/point-in-time-recovery.md).
+#include <unistd.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdlib>
+#include <thread>
+
+#include "shell/confirm.h"
+#include "shell/files.h"
+#include "shell/recovery_text.h"
+#include "shell/session.h"
+
+namespace rq::shell {
+namespace {
+
+constexpr std::chrono::milliseconds kProgressInterval{500};
+constexpr std::string_view kRewindPermissions = "the backup and load permissions";
+
+Json body_of(const web::Response& response) { return Json::parse(response.body).value_or(Json()); }
+
+std::string restored_text(const Json& restored) {
+  return point_text(restored) + " of timeline " + restored["timeline"].text();
+}
+
+std::string question(const Rewind& rewind, const Json& restored) {
+  std::string text = "The database on all nodes will be replaced with its state at\n  " + restored_text(restored) +
+                     "\nAll later writes will be removed from it. ";
+  text += rewind.no_undo ? "With --no-undo, they may be lost permanently.\n" : "You can undo this.\n";
+  if (rewind.unproven) text += "With --unproven, the result may differ from the original state.\n";
+  return text;
+}
+
+// A node sends these statuses before it proposes the restored database. Any other can follow the proposal.
+bool changed_nothing(const web::Response& response) {
+  return (response.status >= 400 && response.status < 500) ||
+         (response.status == 500 && body_of(response).has("error"));
+}
+
+// The calling thread must print nothing until the result is destroyed.
+std::jthread show_restore_progress(const Client& client) {
+  if (::isatty(STDERR_FILENO) != 1) return {};
+  return client.poll("db/history", kProgressInterval, [](const web::Response& response) {
+    const Json history = body_of(response);
+    if (history.has("restore")) show_progress("rewind: " + restore_progress_text(history["restore"]));
+  });
+}
+
+}  // namespace
+
+void Session::report_history_error(const web::Response& response, std::string_view permissions) {
+  if (response.status == 401)
+    return error(settings_.has_user
+                     ? "unauthorized: the user name or password is wrong, or the user lacks " + std::string(permissions)
+                     : unauthorized(),
+                 2);
+  const Json body = body_of(response);
+  if (!body.has("error")) {
+    if (response.status == 404)
+      return error("this node's release does not support point-in-time recovery; connect to an upgraded node", 2);
+    if (response.status == 200) return error("the response is not one of /db/history; check the host and port", 2);
+    return error(status_problem(response, StatusForm::Plain), 2);
+  }
+  std::string text = body["error"].text();
+  for (const Json& point : body["nearest"].elements()) text += "\n  nearest restorable point: " + point_text(point);
+  if (response.status == 409 && text.find("no_undo") != std::string::npos) text += "\n  The option is --no-undo.";
+  if (response.status == 409 && text.find("unproven") != std::string::npos) text += "\n  The option is --unproven.";
+  error(text, response.status == 503 ? 2 : 1);
+}
+
+void Session::run_history(const std::string& argument) {
+  if (!argument.empty()) return error(".history takes no argument; to restore a point, use .rewind POINT");
+  const Result<web::Response> response = client_.send({.method = "GET", .target = "db/history"});
+  if (!response) return error(response.error());
+  const Json history = body_of(*response);
+  if (response->status != 200 || !history.has("ranges"))
+    return report_history_error(*response, "the backup permission");
+  put(settings_.render.mode == Mode::Json ? std::string(trimmed(response->body)) + "\n" : history_text(history));
+}
+
+void Session::run_rewind(const std::string& argument) {
+  std::string_view text = trimmed(argument);
+  if (text.ends_with(';')) text.remove_suffix(1);
+  Result<Rewind> rewind = Rewind::parse(argument_words(text));
+  if (!rewind) return error(rewind.error());
+  if (refused_in_transaction(".rewind")) return;
+
+  Rewind preview = *rewind;
+  preview.dry_run = true;
+  const Result<web::Response> response = client_.send(
+      {.method = "POST", .target = preview.target(), .repeatable = true}, Client::Patience::Endless);
+  if (!response) return error(response.error());
+  const Json restored = body_of(*response)["restored"];
+  if (response->status != 200 || !restored.has("index")) return report_history_error(*response, kRewindPermissions);
+  if (rewind->dry_run) return print("Would rewind to " + restored_text(restored) + ".\n");
+  if (settings_.style == Style::Interactive && !confirm(question(*rewind, restored), "rewind"))
+    return error("not confirmed; nothing was changed");
+
+  // A point such as -15m has moved since the dry run.
+  rewind->point = restored["index"].text();
+  rewind->timeline = restored["timeline"].text();
+  rewind_to(rewind->target(), rewind->point);
+}
+
+void Session::rewind_to(const std::string& target, const std::string& index) {
+  const Result<web::Response> response = [&] {
+    const std::jthread progress = show_restore_progress(client_);
+    return client_.send_once({.method = "POST", .target = target});
+  }();
+  schema_read_ = {};
+  if (!response && response.error().code == Errc::Unreachable)
+    return error(response.error().text() + "; the rewind was not started", 2);
+  if (response && changed_nothing(*response)) return report_history_error(*response, kRewindPermissions);
+
+  const Json body = response ? body_of(*response) : Json();
+  if (!response || response->status != 200 || !body.has("restored")) {
+    if (!response && response.error().code == Errc::Canceled) print("\n");  // after the terminal's ^C
+    const std::string cause = !response           ? response.error().text()
+                              : body.has("error") ? body["error"].text()
+                                                  : "server responded with " + response->status_text();
+    return error(cause +
+                     "\n  The outcome of the rewind is unknown, and it may still be running. Run .history until no "
+                     "rewind is in progress.\n  If it then lists a new rewind that restored index " +
+                     index + ", this one succeeded. Otherwise, run .rewind again.",
+                 2);
+  }
+  written_ = std::max<std::uint64_t>(written_, std::strtoull(body["raft_index"].text().c_str(), nullptr, 10));
+  print("Rewound to " + restored_text(body["restored"]) +
+        (body["restored"]["proven"].truth() ? ": proven.\n" : ": not proven.\n"));
+  if (!body["undo"].text().empty()) print("To undo: .rewind " + body["undo"].text() + "\n");
+}
+
+}  // namespace rq::shell

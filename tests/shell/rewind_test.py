@@ -1,0 +1,213 @@
+""".history and .rewind, in scripts and at a terminal.
+
+usage: rewind_test.py [name...]
+"""
+
+import contextlib
+import json
+import os
+import pty
+import re
+import select
+import subprocess
+import threading
+
+from fake_server import FakeServer
+from real_server import SHELL, each, harness, shell, write
+
+# isort: split
+from history_harness import archiving_cluster, sync
+from object_stores import Refused
+
+UNKNOWN = "The outcome of the rewind is unknown"
+POINT = {"index": 7, "time": "2026-03-01T14:05:00Z", "timeline": "00000000000000ab"}
+
+
+def add(node, value):
+    """Inserts a row, waits until it is restorable, and returns its log index."""
+    index = node.json("POST", "/db/execute?raft_index", [["INSERT INTO t(v) VALUES(?)", value]])["raft_index"]
+    sync(node)
+    return index
+
+
+def values(node):
+    return [value for (value,) in node.rows("SELECT v FROM t ORDER BY id")]
+
+
+class Terminal:
+    def __init__(self, port):
+        self.fd, other = pty.openpty()
+        command = ["setsid", "--ctty", SHELL, "-p", str(port)]
+        environment = {"TERM": "xterm", "PATH": os.environ["PATH"]}
+        self.process = subprocess.Popen(command, stdin=other, stdout=other, stderr=other, env=environment)
+        os.close(other)
+
+    def __enter__(self):
+        self.keys("", "> $")
+        return self
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.wait()
+        os.close(self.fd)
+
+    def keys(self, text, pattern):
+        """Types the text, and returns the output up to the pattern."""
+        os.write(self.fd, text.encode())
+        seen = ""
+        while not re.search(pattern, seen, re.DOTALL):
+            assert select.select([self.fd], [], [], 60)[0], f"no {pattern!r} in {seen!r}"
+            seen += os.read(self.fd, 65536).decode()
+        return seen
+
+
+def test_rewind_and_undo_through_a_follower():
+    with archiving_cluster(2) as (cluster, _, _):
+        node = cluster.followers()[0]
+        first, second = add(node, "a"), add(node, "b")
+        code, out, _ = shell(node, "-e", f".rewind {first} --dry-run")
+        time = re.fullmatch(rf"Would rewind to index {first} \((\S+)\) of timeline [0-9a-f]{{16}}\.\n", out)[1]
+        assert (code, values(node)) == (0, ["a", "b"])
+
+        commands = each(".consistency none", f".rewind before:{second};", "SELECT group_concat(v) FROM t")
+        code, out, err = shell(node, "-m", "csv", *commands)
+        assert (code, err) == (0, "") and ": proven.\n" in out and out.endswith("\na\n"), (code, out, err)
+        undo = re.search(r"To undo: (.*)", out)[1]
+        out = shell(node, "-e", ".history")[1]
+        assert re.search(rf"^restorable:\n  index \d+ .* to index \d+ .*^rewinds:\n.*to undo: {undo}\n", out, re.S | re.M)
+        assert len(json.loads(shell(node, "-m", "json", "-e", ".history")[1])["restores"]) == 1
+
+        assert shell(node, "-e", undo)[0] == 0 and values(node) == ["a", "b"]
+        spaced = time.replace("T", " ").replace("Z", "+00:00")
+        assert shell(node, "-e", f".rewind {spaced}")[0] == 0 and values(node) == ["a"]
+
+
+def test_mistakes_change_nothing():
+    with archiving_cluster(1) as (cluster, _, _):
+        node = cluster.nodes[0]
+        index = add(node, "a")
+        add(node, "b")
+        for command, message in (
+            (".rewind", "please specify a point"),
+            (".rewind lastest", "before:"),
+            (".rewind 2026-03-01 14:05:00", "zone"),
+            (".rewind 2001-01-01T00:00:00Z", "nearest restorable point: index"),
+            (f".rewind {index} --dryrun", "unknown option '--dryrun'"),
+            (f".rewind {index} -dry-run", "-dry-run"),
+            (f".rewind {index} --timeline --dry-run", "--timeline requires an ID"),
+            (f".rewind {index} --timeline 00000000000000ab", "00000000000000ab"),
+            (f".history {index}", "takes no argument"),
+        ):
+            code, out, err = shell(node, "-e", command)
+            assert (code, out) == (1, "") and message in err, (command, code, out, err)
+        code, _, err = shell(node, *each("BEGIN", f".rewind {index}", "ROLLBACK"))
+        assert code == 1 and ".rewind cannot run inside a transaction" in err, err
+        assert values(node) == ["a", "b"] and not sync(node)["restores"]
+
+
+def test_permissions_and_a_node_without_history():
+    with harness.Cluster(1) as cluster:
+        node = cluster.nodes[0]
+        users = [{"username": name, "password": "p", "perms": [name]} for name in ("backup", "load", "all")]
+        users.append({"username": "*", "perms": ["ready"]})
+        node.start(extra=["-auth", write(node, "users.json", json.dumps(users))]).wait_ready()
+        for login, command, expected, message in (
+            ([], ".history", 2, "start the shell with -u USER"),
+            (["-u", "load:p"], ".history", 2, "lacks the backup permission"),
+            (["-u", "load:p"], ".rewind latest", 2, "lacks the backup and load permissions"),
+            (["-u", "backup:p"], ".rewind latest", 2, "lacks the backup and load permissions"),
+            (["-u", "backup:p"], ".history", 1, "-history"),
+            (["-u", "all:p"], ".rewind latest", 1, "-history"),
+        ):
+            code, _, err = shell(node, *login, "-e", command)
+            assert code == expected and message in err, (login, command, code, err)
+
+
+def test_a_terminal_asks_and_restores_what_it_showed():
+    with archiving_cluster(1) as (cluster, _, _), Terminal(cluster.nodes[0].http) as terminal:
+        node = cluster.nodes[0]
+        add(node, "a")
+        terminal.keys(".rew\t", "ind $")
+        terminal.keys("la\t", "test $")
+        terminal.keys("--no\t", "-undo $")
+        assert "may be lost permanently" in terminal.keys("\r", "Type rewind to confirm: $")
+        terminal.keys("y\r", "nothing was changed.*> $")
+        for key in ("\x03", "\x04"):
+            terminal.keys(".rewind latest\rrewind\n", "to confirm: $")  # what is typed ahead does not confirm
+            terminal.keys(key, "nothing was changed.*> $")
+        assert not sync(node)["restores"]
+
+        shown = re.search(r"index \d+ \S+", terminal.keys(".rewind latest\r", "to confirm: $"))[0]
+        add(node, "b")
+        assert "Rewound to " + shown in terminal.keys("rewind\r", "To undo: .*> $")
+        assert values(node) == ["a"]
+
+
+def test_progress_and_ctrl_c():
+    with archiving_cluster(2, kind="s3") as (cluster, archive, _), Terminal(cluster.followers()[0].http) as terminal:
+        node = cluster.leader()
+        index = add(node, "a")
+        add(node, "b")
+        terminal.keys(f".rewind {index}\r", "to confirm: $")
+        released = threading.Event()
+        archive.store.server.fault = lambda request: ".sqlite.zst" in request.path and released.wait(60)
+        terminal.keys("rewind\r", "rewind: downloading the base backup")
+        terminal.keys("\x03", UNKNOWN + f".*restored index {index},.*> $")
+        terminal.keys(".history\r", f"rewind in progress: to {index}, downloading.*> $")
+        code, _, err = shell(node, "-e", f".rewind {index}")
+        assert code == 1 and UNKNOWN not in err, err
+        released.set()
+        harness.wait_for(lambda: "restore" not in node.json("GET", "/db/history"), "the end of the restore", 60, 0.05)
+        terminal.keys(".history\r", f"restored index {index}; to undo.*> $")
+        assert values(node) == ["a"]
+
+
+def test_history_shows_an_archiving_error():
+    def refuse(request):
+        if request.command == "PUT":
+            raise Refused(403, "AccessDenied", "Access Denied")
+
+    with archiving_cluster(1, kind="s3") as (cluster, archive, _):
+        node = cluster.nodes[0]
+        archive.store.server.fault = refuse
+        node.execute("INSERT INTO t(v) VALUES('a')")
+        expected = r"lag: the oldest write that is not restorable yet is \S+ old\narchiving error: \S"
+        harness.wait_for(lambda: re.search(expected, shell(node, "-e", ".history")[1]), "the error", 30, 0.2)
+
+
+def run_against(routes, command):
+    """Returns the result of the shell, and the requests to its first and its second host."""
+    with contextlib.closing(FakeServer(routes)) as first, contextlib.closing(FakeServer(routes)) as second:
+        arguments = [SHELL, "-p", str(first.port), "-a", second.address, "-e", command]
+        done = subprocess.run(arguments, capture_output=True, text=True, timeout=60, check=False, env={})
+        return done, first.paths(), second.paths()
+
+
+def test_the_request_is_sent_once_whatever_happens():
+    for failure in (
+        lambda handler: handler.hang_up(),
+        lambda handler: handler.give(503, b'{"error":"leader lost"}', **{"Retry-After": "1"}),
+        lambda handler: handler.give(504, b"<html>"),
+        lambda handler: handler.give(200, b'{"restored":'),
+    ):
+
+        def respond(handler, request, failure=failure):
+            if "dry_run" not in request.path:
+                return failure(handler)
+            return handler.give(200, json.dumps({"restored": POINT}).encode())
+
+        done, first, second = run_against({"/db/history/restore": respond}, ".rewind --no-undo -15m --unproven")
+        assert (done.returncode, done.stdout) == (2, "") and UNKNOWN in done.stderr, done
+        assert first[1:] == ["/db/history/restore?at=7&timeline=00000000000000ab&unproven&no_undo"] and not second
+
+
+def test_an_older_server():
+    routes = dict.fromkeys(("/db/history", "/db/history/restore"), lambda handler, _: handler.give(404))
+    for command in (".history", ".rewind latest"):
+        done, first, _ = run_against(routes, command)
+        assert done.returncode == 2 and "release does not support point-in-time recovery" in done.stderr, done
+        assert len(first) == 1
+
+
+if __name__ == "__main__":
+    harness.run_tests("shell rewind", globals())
