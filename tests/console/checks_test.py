@@ -5,6 +5,7 @@ usage: checks_test.py [name...]    only the checks whose names have this in them
 """
 import cluster_checks
 import data_checks
+import history_checks
 import proxy_checks
 import session_checks
 from console import Console
@@ -12,4 +13,4 @@ from harness import run_tests
 
 if __name__ == "__main__":
     with Console() as console:
-        run_tests("console", console.checks(session_checks, data_checks, proxy_checks, cluster_checks))
+        run_tests("console", console.checks(session_checks, data_checks, proxy_checks, history_checks, cluster_checks))

@@ -58,7 +58,7 @@ def test_each_user_gets_the_pages_that_work(console):
     for permissions, pages, sign in (
         (["status"], ["Settings"], "Data directory"),
         (["load", "ui"], ["Backup"], "Restore"),
-        (["backup", "status"], ["Backup", "Settings"], "Automatic backups"),
+        (["backup", "status"], ["Backup", "History", "Settings"], "Automatic backups"),
     ):
         browser.open("about:blank", "")
         console.let_in([{"username": "*", "perms": permissions}])

@@ -29,14 +29,19 @@
  * @property {Record<string, string>} [headers]
  * @property {AbortSignal} [signal]
  * @property {number} [timeout]  milliseconds until the answer begins; 0: none. 30 s if not given
+ * @property {boolean} [once]  do not retry after a 503
  */
 
 export class ApiError extends Error {
-  /** @param {string} message @param {number} status  0: there was no answer */
-  constructor(message, status) {
+  /**
+   * @param {string} message @param {number} status  0: there was no answer
+   * @param {any} [json]  the body of the response, if it is JSON
+   */
+  constructor(message, status, json) {
     super(message);
     this.name = "ApiError";
     this.status = status;
+    this.json = json;
   }
 }
 
@@ -138,7 +143,7 @@ export const api = {
  * @param {string} path
  * @param {Options} [options]
  */
-async function request(path, { method = "GET", json, body, headers = {}, signal, timeout = 30_000 } = {}) {
+async function request(path, { method = "GET", json, body, headers = {}, signal, timeout = 30_000, once } = {}) {
   const limit = new AbortController();
   const timer = timeout > 0 ? setTimeout(() => limit.abort(), timeout) : undefined;
   const stop = () => limit.abort();
@@ -149,7 +154,7 @@ async function request(path, { method = "GET", json, body, headers = {}, signal,
   if (method !== "GET" && session.csrf) all["X-Rqlite-Csrf"] = session.csrf;
   if (json !== undefined) all["Content-Type"] = "application/json";
   try {
-    const answer = await fetchWhenReady(new URL(path, globalThis.document?.baseURI), {
+    const answer = await (once ? fetch : fetchWhenReady)(new URL(path, globalThis.document?.baseURI), {
       method,
       headers: all,
       body: json === undefined ? body : JSON.stringify(json),
@@ -229,8 +234,13 @@ export function errorText(status, type, body) {
 
 /** @param {Response} answer */
 async function refusal(answer) {
-  const text = errorText(answer.status, answer.headers.get("Content-Type"), await answer.text().catch(() => ""));
+  const body = await answer.text().catch(() => "");
+  const text = errorText(answer.status, answer.headers.get("Content-Type"), body);
   if (answer.status === 401 && !answer.url.endsWith("api/login") && !(await checkSession()))
     return new ApiError("Your session has ended. Log in again; your work on this page is kept.", 401);
-  return new ApiError(text, answer.status);
+  try {
+    return new ApiError(text, answer.status, JSON.parse(body));
+  } catch {
+    return new ApiError(text, answer.status);
+  }
 }

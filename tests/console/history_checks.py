@@ -1,0 +1,165 @@
+"""Checks of the History page. Most start a cluster of their own that archives, and open a follower's console."""
+
+import contextlib
+import datetime
+import os
+import threading
+
+from browser import Keys
+from console import ALL
+
+# isort: split
+from harness import wait_for
+from history_harness import archiving_cluster, insert, sync
+from object_stores import Refused
+from secure_nodes import write_users
+from session_checks import log_in
+
+ARCHIVE, REWIND, PAST = (f"section[aria-label='{title}']" for title in ("Archive", "Rewind", "Past rewinds"))
+
+
+@contextlib.contextmanager
+def history_page(browser, args=(), kind=None):
+    """Yields the cluster, the archive and the indexes of the rows a and b."""
+    with archiving_cluster(2, args, kind) as (cluster, archive, _):
+        indexes = []
+        for value in "ab":
+            indexes.append(cluster.leader().json("POST", "/db/execute?raft_index", [insert(value)])["raft_index"])
+            sync(cluster.leader())
+        browser.open(cluster.followers()[0], "#/history")
+        browser.wait(ARCHIVE, "to index")
+        yield cluster, archive, indexes
+        browser.open("about:blank", "")
+
+
+def values(cluster):
+    return "".join(value for (value,) in cluster.leader().rows("SELECT v FROM t ORDER BY id"))
+
+
+def preview(browser, point):
+    wait_for(lambda: browser.button("Preview…").is_enabled(), "the form")
+    browser.find("input[name=point]").clear()
+    browser.find("input[name=point]").send_keys(str(point), Keys.ENTER)
+
+
+def confirm(browser):
+    browser.wait("dialog", "Type rewind to confirm")
+    browser.find("dialog input").send_keys("rewin", Keys.ENTER)
+    assert not browser.button("Rewind", "dialog").is_enabled()
+    browser.find("dialog input").send_keys("d", Keys.ENTER)
+
+
+def test_history_explains_how_to_enable_it(console):
+    console.browser.open(console.node, "#/history")
+    assert "-history FILE" in console.browser.wait("main", "Point-in-time recovery is disabled")
+
+
+def test_history_rewinds_to_what_it_showed_and_undoes(console):
+    browser = console.browser
+    with history_page(browser) as (cluster, _, _):
+        preview(browser, "latest")
+        browser.click("Cancel", "dialog")
+        preview(browser, "latest")
+        shown = browser.wait("dialog strong", "index")
+        assert not browser.barriers(), browser.barriers()
+        cluster.leader().execute(insert("c"))
+        assert not sync(cluster.leader())["restores"]
+        confirm(browser)
+        browser.wait(REWIND, f"Rewound to {shown}: proven.")
+        assert values(cluster) == "ab"
+
+        browser.click("Undo…", PAST)
+        confirm(browser)
+        browser.wait(PAST + " tbody tr:nth-child(2)")
+        wait_for(lambda: browser.button("Preview…").is_enabled(), "the end of the undo")
+        assert values(cluster) == "abc"
+        assert not browser.complaints()
+        assert not browser.barriers(), browser.barriers()
+        browser.look(390, 800, "dark")
+        assert browser.run("return document.documentElement.scrollWidth <= innerWidth")
+
+
+def test_history_points_that_are_wrong_and_time_zones(console):
+    browser = console.browser
+    with history_page(browser) as (cluster, _, _):
+        preview(browser, "2026-03-01 14:05:00")
+        assert "zone" in browser.wait(REWIND + " [role=alert]")
+        browser.driver.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": "Asia/Kathmandu"})
+        try:
+            pick = "arguments[0].value = '2001-02-03T04:05:06'; arguments[0].dispatchEvent(new Event('input'))"
+            browser.run(pick, browser.find("input[type=datetime-local]"))
+            assert browser.find("input[name=point]").get_property("value") == "2001-02-03 04:05:06+05:45"
+            browser.click("Preview…")
+            browser.wait(REWIND, "The nearest restorable points")
+            browser.find(".outcome button").click()
+            index, _, time = browser.wait("dialog strong", "+05:45)").removeprefix("index ").partition(" ")
+        finally:
+            browser.driver.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": ""})
+        oldest = sync(cluster.leader())["ranges"][0]["from"]
+        apart = datetime.datetime.fromisoformat(oldest["time"]) - datetime.datetime.fromisoformat(time.strip("()"))
+        assert int(index) == oldest["index"] and abs(apart.total_seconds()) < 0.001, (index, time, oldest)
+        assert values(cluster) == "ab"
+
+
+def test_history_shows_progress_after_a_reload_and_errors(console):
+    def refuse(request):
+        if request.command == "PUT":
+            raise Refused(403, "AccessDenied", "Access Denied")
+
+    browser = console.browser
+    with history_page(browser, kind="s3") as (cluster, archive, (first, _)):
+        preview(browser, first)
+        browser.wait("dialog")
+        released = threading.Event()
+        archive.store.server.fault = lambda request: ".sqlite.zst" in request.path and released.wait(60)
+        confirm(browser)
+        browser.wait(".progress", f"Rewinding to {first}: downloading the base backup")
+        browser.driver.refresh()
+        browser.wait(".progress", f"Rewinding to {first}: downloading the base backup")
+        assert not browser.button("Preview…").is_enabled()
+        released.set()
+        browser.wait(".progress", "The rewind has ended")
+        browser.wait(PAST, "before:")
+        assert values(cluster) == "a"
+
+        archive.store.server.fault = refuse
+        cluster.leader().execute(insert("c"))
+        browser.wait(ARCHIVE, "Archiving error")
+        browser.wait(ARCHIVE, "The oldest write that is not restorable yet is")
+
+
+def test_history_reports_an_unknown_outcome(console):
+    browser = console.browser
+    with history_page(browser, kind="s3") as (cluster, archive, (first, _)):
+        preview(browser, first)
+        browser.wait("dialog")
+        archive.store.server.held.clear()
+        confirm(browser)
+        browser.wait(".progress", f"Rewinding to {first}")
+        cluster.leader().kill()
+        browser.wait(REWIND, "The outcome is unknown")
+        browser.wait(ARCHIVE, "This page may be out of date")
+
+
+def test_history_respects_permissions(console):
+    browser = console.browser
+    users = os.path.join(console.cluster.base, "history-users.json")
+    with history_page(browser, ["-auth", write_users(users, ALL)]) as (cluster, _, (first, _)):
+        leader = cluster.leader()
+        leader.json("POST", f"/db/history/restore?at={first}")
+        ann = {"username": "ann", "password": "p", "perms": ["backup", "load"]}
+        write_users(users, [ann, {"username": "bob", "password": "p", "perms": ["backup"]}])
+        for node in cluster.nodes:
+            wait_for(lambda node=node: node.request("GET", "/db/history")[0] == 401, "the new users", pause=0.1)
+        browser.driver.refresh()
+        browser.wait("main", "requires these permissions: backup")
+        log_in(browser, "bob", "p")
+        browser.wait(REWIND, "Rewinding also requires the load permission")
+        assert "before:" in browser.text(PAST) and not browser.text("main button")
+
+        browser.driver.delete_all_cookies()
+        browser.driver.refresh()
+        log_in(browser, "ann", "p")
+        browser.click("Undo…", PAST)
+        confirm(browser)
+        browser.wait(REWIND, "Rewound to")
