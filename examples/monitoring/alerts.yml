@@ -50,6 +50,23 @@ groups:
           unless max by (job) (rqlite_vars_uploader_last_success_time) > 0
         for: 10m
         annotations: {summary: "every backup since the nodes started has failed: see /status?key=auto_backups"}
+      # Only nodes with -history have this metric, and only the leader's is above 0.
+      - alert: RqliteHistoryLags        # keep the threshold above the archive's interval
+        expr: max by (job) (rqlite_history_unrestorable_seconds) > 300
+        for: 1m
+        annotations:
+          summary: "the writes of the last {{ $value | humanizeDuration }} are not restorable: see /db/history"
+      # Writes can stay restorable while base backups or retention fail.
+      - alert: RqliteHistoryFailing
+        expr: max by (job) (rqlite_history_failing) == 1
+        for: 10m
+        annotations: {summary: "archiving for point-in-time recovery is failing: see /db/history"}
+      - alert: RqliteHistoryDisabledOnNode
+        expr: >
+          (rqlite_raft_is_voter == 1 unless on (job, instance) rqlite_history_unrestorable_seconds)
+          and on (job) rqlite_history_unrestorable_seconds
+        for: 10m
+        annotations: {summary: "{{ $labels.instance }} runs without -history: nothing is archived while it is the leader"}
       - alert: RqliteErrors
         expr: sum by (instance) (rate(rqlite_http_requests_total{code=~"5.."}[5m])) > 1
         for: 5m

@@ -64,3 +64,39 @@ tests:
           - exp_labels: {job: rqlite, instance: c}
             exp_annotations: {summary: "c has detected replica divergence: see /db/proof"}
       - {eval_time: 90m, alertname: RqliteReplicaDiverged}
+  - name: the archive is unreachable for 20 minutes, and the leader changes meanwhile
+    interval: 1m
+    input_series:
+      - {series: 'rqlite_history_unrestorable_seconds{job="rqlite", instance="a"}', values: 0+60x10 0x19}
+      - {series: 'rqlite_history_unrestorable_seconds{job="rqlite", instance="b"}', values: 0x10 660+60x9 0x9}
+      - {series: 'rqlite_history_failing{job="rqlite", instance="a"}', values: 1x10 0x19}
+      - {series: 'rqlite_history_failing{job="rqlite", instance="b"}', values: 0x10 1x9 0x9}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: RqliteHistoryLags}
+      - {eval_time: 5m, alertname: RqliteHistoryFailing}
+      - eval_time: 11m
+        alertname: RqliteHistoryLags
+        exp_alerts:
+          - exp_labels: {job: rqlite}
+            exp_annotations: {summary: "the writes of the last 11m 0s are not restorable: see /db/history"}
+      - eval_time: 11m
+        alertname: RqliteHistoryFailing
+        exp_alerts:
+          - exp_labels: {job: rqlite}
+            exp_annotations: {summary: "archiving for point-in-time recovery is failing: see /db/history"}
+      - {eval_time: 22m, alertname: RqliteHistoryLags}
+      - {eval_time: 22m, alertname: RqliteHistoryFailing}
+  - name: a voter and a read replica lack -history, and so does all of another cluster
+    interval: 1m
+    input_series:
+      - {series: 'rqlite_raft_is_voter{job="rqlite", instance="a"}', values: 1x20}
+      - {series: 'rqlite_history_unrestorable_seconds{job="rqlite", instance="a"}', values: 0x20}
+      - {series: 'rqlite_raft_is_voter{job="rqlite", instance="b"}', values: 1x20}
+      - {series: 'rqlite_raft_is_voter{job="rqlite", instance="c"}', values: 0x20}
+      - {series: 'rqlite_raft_is_voter{job="other", instance="d"}', values: 1x20}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: RqliteHistoryDisabledOnNode
+        exp_alerts:
+          - exp_labels: {job: rqlite, instance: b}
+            exp_annotations: {summary: "b runs without -history: nothing is archived while it is the leader"}

@@ -17,6 +17,7 @@
 #include "base/go_text.h"
 #include "io/posix_disk.h"
 #include "ops/certificates.h"
+#include "ops/history_check.h"
 #include "ops/node_client.h"
 #include "ops/probe.h"
 #include "store/node_file.h"
@@ -84,6 +85,7 @@ class Doctor {
                                       const Result<web::Response>& response, int other_status = 200);
   void look_at_apply(const std::string& apply_json);
   void look_at_members(const NodeClient& client, const std::string& nodes_json);
+  void look_at_history(const NodeClient& client, const std::string& nodes_json);
   void compare_clocks(const NodeClient& client, const std::string& peer, const std::string& api_url);
 
   const config::Options& options_;
@@ -390,6 +392,33 @@ void Doctor::look_at_members(const NodeClient& client, const std::string& nodes_
          "use an odd number of voters");
 }
 
+void Doctor::look_at_history(const NodeClient& client, const std::string& nodes_json) {
+  rapidjson::Document document;
+  document.Parse<rapidjson::kParseIterativeFlag>(nodes_json.data(), nodes_json.size());
+  if (document.HasParseError() || !document.IsObject()) return;
+  const auto body_of = [](const Result<web::Response>& response) {
+    return response && response->status == 200 ? std::optional(response->body) : std::nullopt;
+  };
+  const std::string target = "/status?key=history";
+  std::vector<HistoryStatus> nodes{{options_.node_id, false, body_of(client.get(target, "status", 2 * kProbeTime))}};
+  std::optional<web::Response> from_leader;
+  for (const auto& [id, node] : document.GetObject()) {
+    if (!node.IsObject()) continue;
+    const bool leader = node.HasMember("leader") && node["leader"].IsTrue();
+    if (id.GetString() == options_.node_id) {
+      nodes.front().leader = leader;
+      continue;
+    }
+    HistoryStatus& peer = nodes.emplace_back(HistoryStatus{id.GetString(), leader, {}});
+    if (node.HasMember("api_addr") && node["api_addr"].IsString())
+      peer.json = body_of(client.get_from_peer(node["api_addr"].GetString() + target, kProbeTime));
+    // Other nodes get no credentials, but this node forwards the request to the leader.
+    if (leader && !peer.json)
+      if (const auto response = client.get("/db/history", "backup", 2 * kProbeTime)) from_leader = *response;
+  }
+  for (const Finding& finding : check_history(nodes, from_leader)) told_(finding);
+}
+
 void Doctor::look_at_cluster() {
   area_ = "cluster";
   for (const std::string& addr : options_.join) {
@@ -431,8 +460,10 @@ void Doctor::look_at_running_node() {
                                 client.get("/status?key=store.apply", "status", 2 * kProbeTime)))
     look_at_apply(apply->body);
   if (const auto nodes = usable(client, "the membership check",
-                                client.get("/nodes?nonvoters&timeout=2s", "status", 2 * kProbeTime)))
+                                client.get("/nodes?nonvoters&timeout=2s", "status", 2 * kProbeTime))) {
     look_at_members(client, nodes->body);
+    look_at_history(client, nodes->body);
+  }
 }
 
 }  // namespace

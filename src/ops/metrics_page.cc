@@ -16,6 +16,7 @@
 #include "ops/certificates.h"
 #include "ops/counters.h"
 #include "ops/exposition.h"
+#include "ops/history_metrics.h"
 #include "ops/status.h"
 #include "transaction/transactions.h"
 
@@ -354,6 +355,9 @@ std::string metrics_text(const MetricsSources& sources, const std::optional<repl
     put_transactions(out, *store);
     put_database(out, *store);
     put_journal(out, sources.node);
+    JsonTree status;
+    if (sources.module_status) sources.module_status(status);
+    put_history_metrics(out, status);
   }
   put_counters(out, sources.counters);
   return out.take();

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "base/clock.h"
+#include "base/json_tree.h"
 #include "base/metrics.h"
 #include "base/workers.h"
 #include "cluster/node.h"
@@ -27,6 +28,7 @@ struct MetricsSources {
   std::string commit;
   WallTime started;
   std::string http_cert, node_cert;  // files; empty: no TLS on that port
+  std::function<void(JsonTree&)> module_status;  // writes the blocks of /status that the server's modules own
 };
 
 // What `sources` names must outlive the API's server.

@@ -1,0 +1,131 @@
+#include "ops/history_check.h"
+
+#include <rapidjson/document.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <utility>
+
+#include "base/go_text.h"
+
+namespace rq::ops {
+namespace {
+
+using Level = Finding::Level;
+
+// A write may stay unrestorable for this long in addition to the archive's interval.
+constexpr std::chrono::seconds kToleratedLag{60};
+
+struct Archiving {
+  bool enabled = false;
+  std::string destination;  // empty if unknown
+  bool encrypted = false;
+  std::string keep;
+  std::chrono::nanoseconds interval{};
+  std::chrono::seconds lag{};
+  std::string error;
+};
+
+// Accepts the status block and the body of GET /db/history, which share the fields for the lag and the error.
+std::optional<Archiving> parse(const std::string& json) {
+  rapidjson::Document document;
+  document.Parse<rapidjson::kParseIterativeFlag>(json.data(), json.size());
+  if (document.HasParseError() || !document.IsObject()) return std::nullopt;
+  const auto text = [&document](const char* name) -> std::string {
+    return document.HasMember(name) && document[name].IsString() ? document[name].GetString() : "";
+  };
+  const auto lag = document.FindMember("unrestorable_seconds");
+  if (lag == document.MemberEnd() || !lag->value.IsNumber()) return Archiving{};
+  return Archiving{.enabled = true,
+                   .destination = text("destination"),
+                   .encrypted = document.HasMember("encrypted") && document["encrypted"].IsTrue(),
+                   .keep = text("keep"),
+                   .interval = parse_go_duration(text("interval")).value_or(std::chrono::nanoseconds()),
+                   .lag = std::chrono::seconds(static_cast<std::int64_t>(std::clamp(lag->value.GetDouble(), 0.0, 1e9))),
+                   .error = text("error")};
+}
+
+std::optional<Archiving> state_of(const HistoryStatus& node, const std::optional<web::Response>& from_leader) {
+  if (node.json) return parse(*node.json);
+  if (!node.leader || !from_leader) return std::nullopt;
+  if (from_leader->status == 404) return Archiving{};
+  return from_leader->status == 200 ? parse(from_leader->body) : std::nullopt;
+}
+
+std::string settings_text(const Archiving& state) {
+  if (!state.enabled) return "runs without -history";
+  if (state.destination.empty()) return "archives";
+  return "archives to " + state.destination + " (" + (state.encrypted ? "encrypted" : "not encrypted") + ", keep " +
+         state.keep + ")";
+}
+
+bool differ(const Archiving& one, const Archiving& other) {
+  if (one.enabled != other.enabled) return true;
+  return !one.destination.empty() && !other.destination.empty() && settings_text(one) != settings_text(other);
+}
+
+Finding finding(Level level, std::string text, std::string advice = {}) {
+  return {.level = level, .area = "history", .text = std::move(text), .advice = std::move(advice)};
+}
+
+Finding check_leader(const std::string& node, const Archiving& state, std::chrono::nanoseconds interval) {
+  if (!state.enabled)
+    return finding(Level::Bad, "nothing is being archived, because the leader " + node + " runs without -history",
+                   "restart it with -history, or transfer leadership with .stepdown in the shell");
+  const std::string lag = state.lag.count() == 0
+                              ? "no write has been unrestorable for more than a second"
+                              : "the oldest write that is not restorable is " + go_duration_text(state.lag) + " old";
+  if (!state.error.empty())
+    return finding(Level::Bad, "archiving fails on the leader " + node + ": " + state.error + "; " + lag,
+                   "check the destination and the credentials in the -history file; the leader retries automatically");
+  if (state.lag > interval + kToleratedLag)
+    return finding(Level::Warning, lag,
+                   "run .history in the shell to see whether a base backup is being uploaded; otherwise check the "
+                   "leader's connection to the archive");
+  return finding(Level::Ok, lag);
+}
+
+}  // namespace
+
+std::vector<Finding> check_history(const std::vector<HistoryStatus>& nodes,
+                                   const std::optional<web::Response>& from_leader) {
+  std::vector<std::optional<Archiving>> states;
+  states.reserve(nodes.size());
+  for (const HistoryStatus& node : nodes) states.push_back(state_of(node, from_leader));
+  if (std::ranges::none_of(states, [](const auto& state) { return state && state->enabled; })) return {};
+  const std::optional<Archiving>& own = states.front();
+  if (!own) return {};
+
+  std::vector<Finding> findings;
+  std::string not_compared;
+  for (std::size_t i = 1; i < nodes.size(); ++i) {
+    const std::optional<Archiving>& state = states[i];
+    if (state && differ(*own, *state))
+      findings.push_back(finding(
+          Level::Warning,
+          "node " + nodes[i].node + " " + settings_text(*state) + ", but this node " + settings_text(*own),
+          "start all nodes with the same -history file: the settings of whichever node is the leader apply"));
+    else if (!state || (state->enabled && state->destination.empty()))
+      not_compared += (not_compared.empty() ? "" : ", ") + nodes[i].node;
+  }
+  if (findings.empty() && not_compared.empty())
+    findings.push_back(finding(Level::Ok, "every node " + settings_text(*own)));
+  if (!not_compared.empty())
+    findings.push_back(finding(Level::Ok, "this node " + settings_text(*own) + "; run doctor on " + not_compared +
+                                              " to compare, because their status is not readable from here"));
+
+  const auto leader = std::ranges::find_if(nodes, &HistoryStatus::leader);
+  if (leader == nodes.end()) return findings;  // the membership check reports it
+  if (const std::optional<Archiving>& state = states[static_cast<std::size_t>(leader - nodes.begin())]) {
+    findings.push_back(check_leader(leader->node, *state, std::max(state->interval, own->interval)));
+  } else {
+    findings.push_back(finding(Level::Warning, "the check of the archive is skipped: only the leader knows its state",
+                               "run doctor on the leader " + leader->node +
+                                   ", or set RQLITE_USER and RQLITE_PASSWORD to a user with the backup permission"));
+    findings.back().skipped = true;
+  }
+  return findings;
+}
+
+}  // namespace rq::ops
