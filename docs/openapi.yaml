@@ -377,6 +377,89 @@ paths:
         "500": {$ref: "#/components/responses/Failed"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
+  /db/history:
+    get:
+      operationId: getHistory
+      summary: Show the restorable points in time
+      tags: [backup]
+      x-permissions: [[backup]]
+      parameters:
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/redirect"
+      responses:
+        "200": {$ref: "#/components/responses/History"}
+        "301": {$ref: "#/components/responses/Redirect"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "404": {$ref: "#/components/responses/NoHistory"}
+        "503": {$ref: "#/components/responses/HistoryUnavailable"}
+  /db/history/sync:
+    post:
+      operationId: syncHistory
+      summary: Wait until every acknowledged write is restorable
+      tags: [backup]
+      x-permissions: [[backup]]
+      parameters:
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/redirect"
+      responses:
+        "200": {$ref: "#/components/responses/History"}
+        "301": {$ref: "#/components/responses/Redirect"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NoHistory"}
+        "503": {$ref: "#/components/responses/HistoryUnavailable"}
+  /db/history/restore:
+    post:
+      operationId: restoreHistory
+      summary: Restore the database on all nodes to a point in time
+      tags: [backup]
+      x-permissions: [[backup, load]]
+      description: >-
+        The response is sent when the restore has finished, which can take hours. Never retry it automatically. After a
+        503 or a lost connection the outcome is unknown, and `GET /db/history` shows it.
+      parameters:
+        - name: at
+          in: query
+          required: true
+          description: "`latest`, an RFC 3339 time with a zone, a time ago, a log index, or `before:INDEX`."
+          schema: {type: string, examples: ["2026-03-01T14:05:00Z", -15m, "8812", "before:8812"]}
+        - name: timeline
+          in: query
+          description: Restore from this timeline instead of the cluster's own.
+          schema: {$ref: "#/components/schemas/Timeline"}
+        - name: unproven
+          in: query
+          description: Accept a state that cannot be proven to equal the original.
+          schema: {$ref: "#/components/schemas/Switch"}
+        - name: no_undo
+          in: query
+          description: Proceed even if the current state is not restorable.
+          schema: {$ref: "#/components/schemas/Switch"}
+        - name: dry_run
+          in: query
+          description: Only resolve the point, and change nothing.
+          schema: {$ref: "#/components/schemas/Switch"}
+        - $ref: "#/components/parameters/pretty"
+        - $ref: "#/components/parameters/redirect"
+      responses:
+        "200":
+          description: The database was restored, or the point was resolved with `dry_run`.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/RestoreResponse"}}
+        "301": {$ref: "#/components/responses/Redirect"}
+        "400": {$ref: "#/components/responses/RestoreError"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404":
+          description: The point is not restorable, or the leader runs without `-history`.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/NotRestorable"}}
+        "409": {$ref: "#/components/responses/RestoreError"}
+        "500": {$ref: "#/components/responses/RestoreError"}
+        "503": {$ref: "#/components/responses/HistoryUnavailable"}
+
   /nodes:
     get:
       operationId: listNodes
@@ -1160,6 +1243,26 @@ components:
         Retry-After: {description: Seconds to wait if the node is overloaded., schema: {type: string}}
       content:
         text/plain: {schema: {type: string}}
+    History:
+      description: The state of the archive, according to the leader.
+      content:
+        application/json: {schema: {$ref: "#/components/schemas/History"}}
+    NoHistory:
+      description: The leader runs without `-history`.
+      content:
+        application/json: {schema: {$ref: "#/components/schemas/Error"}}
+    HistoryUnavailable:
+      description: There is no leader, the leader was lost, or `timeout` has passed.
+      content:
+        application/json: {schema: {$ref: "#/components/schemas/Error"}}
+        text/plain: {schema: {type: string}}
+    RestoreError:
+      description: >-
+        Nothing was changed. The point is misspelled or a parameter is unknown (400); another restore is running, the
+        current state is not restorable, or the state cannot be proven (409); or the archive is damaged (500).
+      content:
+        application/json: {schema: {$ref: "#/components/schemas/Error"}}
+        text/plain: {schema: {type: string}}
     ActivityError:
       description: The ID is missing (400), unknown (404) or cannot be canceled (409), or a node is unavailable (503).
       content:
@@ -1296,6 +1399,78 @@ components:
         error: {type: string}
         first_index: {$ref: "#/components/schemas/Index"}
         last_index: {$ref: "#/components/schemas/Index"}
+
+    Timeline: {type: string, pattern: "^[0-9a-f]{16}$"}
+    Point:
+      type: object
+      required: [index, time]
+      properties:
+        index: {$ref: "#/components/schemas/Index"}
+        time: {type: string, format: date-time}
+    History:
+      type: object
+      required: [timeline, ranges, archived, restorable, unrestorable_seconds, restores, error]
+      properties:
+        timeline: {oneOf: [{$ref: "#/components/schemas/Timeline"}, {type: "null"}]}
+        ranges:
+          type: array
+          items:
+            type: object
+            required: [from, to]
+            properties:
+              from: {$ref: "#/components/schemas/Point"}
+              to: {$ref: "#/components/schemas/Point"}
+        archived: {oneOf: [{$ref: "#/components/schemas/Point"}, {type: "null"}]}
+        restorable: {oneOf: [{$ref: "#/components/schemas/Point"}, {type: "null"}]}
+        unrestorable_seconds: {type: number, description: The age of the oldest write that is not restorable yet.}
+        restores: {type: array, description: Oldest first., items: {$ref: "#/components/schemas/PastRestore"}}
+        error: {type: string, description: Why archiving fails; empty while it works.}
+        base_upload:
+          type: object
+          description: Present while a base backup is being uploaded. In bytes.
+          required: [done, total]
+          properties:
+            done: {type: integer, format: int64}
+            total: {type: integer, format: int64}
+        restore:
+          type: object
+          description: Present while a restore runs.
+          required: [at, phase, done, total]
+          properties:
+            at: {type: string}
+            phase: {type: string, enum: [search, base, replay, write, load, archive]}
+            done: {type: integer, format: int64}
+            total: {type: integer, format: int64, description: 0 if unknown.}
+    PastRestore:
+      type: object
+      required: [index, time, timeline, restored_index, undo]
+      properties:
+        index: {$ref: "#/components/schemas/Index"}
+        time: {type: string, format: date-time}
+        timeline: {$ref: "#/components/schemas/Timeline"}
+        restored_index: {$ref: "#/components/schemas/Index"}
+        undo: {type: string, description: The value of `at` that undoes this restore.}
+    RestoreResponse:
+      type: object
+      description: With `dry_run`, there is no `proven`, `raft_index` or `undo`.
+      required: [restored]
+      properties:
+        restored:
+          type: object
+          required: [index, time, timeline]
+          properties:
+            index: {$ref: "#/components/schemas/Index"}
+            time: {type: string, format: date-time}
+            timeline: {$ref: "#/components/schemas/Timeline"}
+            proven: {type: boolean}
+        raft_index: {$ref: "#/components/schemas/Index"}
+        undo: {type: string, description: The value of `at` that undoes this restore.}
+    NotRestorable:
+      type: object
+      required: [error]
+      properties:
+        error: {type: string}
+        nearest: {type: array, items: {$ref: "#/components/schemas/Point"}}
 
     Node:
       type: object

@@ -18,6 +18,8 @@ import threading
 
 import proof_test
 from harness import Cluster, Node, free_port, run_tests, wait_for
+from history_harness import Archive
+from history_stores import Directory
 from web_socket import HANDSHAKE
 
 PIPELINE = {"requests": [{"type": "execute", "stmt": {"sql": "SELECT 1"}}, {"type": "close"}]}
@@ -43,6 +45,9 @@ REQUESTS = {
     "/db/backup": [("GET", "?noleader", None), ("GET", "?fmt=sql", None)],
     "/db/changes": [("GET", "", None), ("GET", "?since=2", None)],
     "/db/execute": [("POST", "", [WRITE]), ("POST", "?queue", [WRITE])],
+    "/db/history": [("GET", "", None)],
+    "/db/history/restore": [("POST", "?at=latest&dry_run", None), ("POST", "?at=2001-01-01T00:00:00Z&no_undo", None)],
+    "/db/history/sync": [("POST", "?timeout=1s", None)],
     "/db/load": [("POST", "", WRITE)],
     "/db/proof": [("GET", "", None)],
     "/db/query": [("POST", "?level=" + level, ["SELECT 1"]) for level in ("none", "weak", "linearizable", "strong")],
@@ -91,6 +96,7 @@ def all_features(base):
     return [
         *("-auth", write("users.json", users)),
         *("-auto-backup", write("backup.json", {**store, "interval": "1s"})),
+        *Archive(Directory(os.path.join(base, "history")), base).flags,
         *("-cdc-config", "file:" + os.path.join(base, "changes.json"), "-watch"),
         *("-otlp-endpoint", f"127.0.0.1:{free_port()}", "-otlp-insecure", "-otlp-interval", "100ms"),
         *("-extensions-path", os.path.join(extensions, "ext1"), "-fk", "-slow-query-log", "1s"),

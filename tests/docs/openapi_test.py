@@ -20,6 +20,8 @@ import yaml
 TOP = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tests/cluster"))
 from harness import Cluster, run_tests, wait_for  # noqa: E402
+from history_harness import Archive  # noqa: E402
+from history_stores import Directory  # noqa: E402
 
 METHODS = {"get", "head", "post", "put", "patch", "delete"}
 PERMISSIONS = {"query", "execute", "backup", "load", "status", "ready", "snapshot", "remove", "leader-ops", "ui"}
@@ -48,6 +50,7 @@ SAMPLES = {
     "streamChanges": ("?fmt=json", None),
     "load": ("", b"SELECT 1;"),
     "boot": ("", b"This is not a database file, so it is rejected."),
+    "restoreHistory": ("?at=latest&dry_run=true", None),
     "removeNode": ("", {"id": "nobody"}),
     "checkConsistency": ("?scrub=true", None),
     "cancel": ("", {"id": "nothing"}),
@@ -196,6 +199,7 @@ def test_query_parameters_are_those_that_the_server_parses():
     parsed = set(re.findall(r'(?:flag\(|text\(|\(pairs, )"(\w+)"', source))
     parsed -= {"retries"}  # has no effect
     parsed |= {"seconds"}  # the profiler parses it
+    parsed |= {"at", "timeline", "unproven", "no_undo", "dry_run"}  # call_history() shows that the route accepts them
     documented = {value["name"] for value in walk(DOCUMENT) if value.get("in") == "query"}
     assert parsed == documented, parsed ^ documented
 
@@ -284,6 +288,18 @@ def call_activity(client):
     client.call("cancel", "", {}, status=400)
 
 
+def call_history(client):
+    index = client.call("execute", "?raft_index=true", ["INSERT INTO t VALUES(1)"])["raft_index"]
+    timeline = client.call("syncHistory", "?timeout=30s&pretty=true")["timeline"]
+    client.call("restoreHistory", "?at=latest&dry_run=true&pretty=true")
+    query = f"?at={index}&timeline={timeline}&unproven=true&no_undo=true"
+    undo = client.call("restoreHistory", query)["undo"]
+    assert client.call("getHistory", "?pretty=true")["restores"][-1]["undo"] == undo
+    client.call("restoreHistory", "?at=yesterday", status=400)
+    client.call("restoreHistory", "?at=latest&dryrun=true", status=400)
+    assert client.call("restoreHistory", "?at=2001-01-01T00:00:00Z", status=404)["nearest"]
+
+
 def call_administration(client):
     image = client.call("backup", "?fmt=delete&noleader=true")
     client.call("backup", "?fmt=sql&tables=a&compress=true")
@@ -313,6 +329,7 @@ def test_a_conflict_matches_its_schema():
 
 def test_every_operation_succeeds_and_matches_its_schemas():
     with Cluster(1, ["-watch"]) as cluster:
+        cluster.nodes[0].args += Archive(Directory(Path(cluster.base, "history")), cluster.base).flags
         client = Client(cluster.start().nodes[0])
         wait_for(lambda: client.node.status("journal.on") is True, "change capture to start")
         for name in OPERATIONS:
@@ -320,6 +337,7 @@ def test_every_operation_succeeds_and_matches_its_schemas():
         call_sql(client)
         call_changes(client)
         call_activity(client)
+        call_history(client)
         call_administration(client)
         assert client.succeeded == OPERATIONS.keys(), OPERATIONS.keys() - client.succeeded
 
@@ -329,6 +347,10 @@ def test_responses_of_a_follower_with_and_without_a_leader():
         leader, client = cluster.start().leader(), Client(cluster.followers()[0])
         for name in ("execute", "queryMany", "request", "backup", "load", "removeNode", "transferLeadership"):
             client.call(name, "?redirect=true", SAMPLES.get(name, ("", None))[1], status=301)
+        for name in ("getHistory", "syncHistory", "restoreHistory"):
+            query = SAMPLES.get(name, ("",))[0]
+            client.call(name, query, status=404)
+            client.call(name, query + ("&" if query else "?") + "redirect=true", status=301)
         leader.kill()
         wait_for(lambda: client.node.leader() == "", "the follower to lose its leader")
         assert any("error" in node for node in client.call("listNodes", "?ver=2&nonvoters=true")["nodes"])
