@@ -1464,7 +1464,8 @@ components:
             timeline: {$ref: "#/components/schemas/Timeline"}
             proven: {type: boolean}
         raft_index: {$ref: "#/components/schemas/Index"}
-        undo: {type: string, description: The value of `at` that undoes this restore.}
+        undo: {type: [string, "null"], description: "The value of `at` that undoes this restore, if there is one."}
+        warning: {type: string}
     NotRestorable:
       type: object
       required: [error]

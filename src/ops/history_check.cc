@@ -102,10 +102,10 @@ std::vector<Finding> check_history(const std::vector<HistoryStatus>& nodes,
   for (std::size_t i = 1; i < nodes.size(); ++i) {
     const std::optional<Archiving>& state = states[i];
     if (state && differ(*own, *state))
-      findings.push_back(finding(
-          Level::Warning,
-          "node " + nodes[i].node + " " + settings_text(*state) + ", but this node " + settings_text(*own),
-          "start all nodes with the same -history file: the settings of whichever node is the leader apply"));
+      findings.push_back(
+          finding(Level::Warning,
+                  "node " + nodes[i].node + " " + settings_text(*state) + ", but this node " + settings_text(*own),
+                  "start all nodes with the same -history file: the settings of whichever node is the leader apply"));
     else if (!state || (state->enabled && state->destination.empty()))
       not_compared += (not_compared.empty() ? "" : ", ") + nodes[i].node;
   }

@@ -128,6 +128,7 @@ void Session::rewind_to(const std::string& target, const std::string& index) {
   print("Rewound to " + restored_text(body["restored"]) +
         (body["restored"]["proven"].truth() ? ": proven.\n" : ": not proven.\n"));
   if (!body["undo"].text().empty()) print("To undo: .rewind " + body["undo"].text() + "\n");
+  if (!body["warning"].text().empty()) note(body["warning"].text());
 }
 
 }  // namespace rq::shell

@@ -6,6 +6,7 @@ import os
 import threading
 
 from browser import Keys
+
 from console import ALL
 
 # isort: split

@@ -74,7 +74,8 @@ def test_rewind_and_undo_through_a_follower():
         assert (code, err) == (0, "") and ": proven.\n" in out and out.endswith("\na\n"), (code, out, err)
         undo = re.search(r"To undo: (.*)", out)[1]
         out = shell(node, "-e", ".history")[1]
-        assert re.search(rf"^restorable:\n  index \d+ .* to index \d+ .*^rewinds:\n.*to undo: {undo}\n", out, re.S | re.M)
+        assert re.search(r"\nrestorable:\n  index \d+ \S+ to index \d+ ", out), out
+        assert re.search(rf"\nrewinds:\n.* restored index {second - 1}; to undo: {undo}\n", out), out
         assert len(json.loads(shell(node, "-m", "json", "-e", ".history")[1])["restores"]) == 1
 
         assert shell(node, "-e", undo)[0] == 0 and values(node) == ["a", "b"]
@@ -199,6 +200,13 @@ def test_the_request_is_sent_once_whatever_happens():
         done, first, second = run_against({"/db/history/restore": respond}, ".rewind --no-undo -15m --unproven")
         assert (done.returncode, done.stdout) == (2, "") and UNKNOWN in done.stderr, done
         assert first[1:] == ["/db/history/restore?at=7&timeline=00000000000000ab&unproven&no_undo"] and not second
+
+
+def test_a_result_with_a_warning_and_no_undo_point():
+    result = {"restored": POINT | {"proven": False}, "raft_index": 9, "undo": None, "warning": "not archived yet"}
+    done, _, _ = run_against({"/db/history/restore": result}, ".rewind 7 --no-undo --unproven")
+    assert done.stdout == "Rewound to index 7 (2026-03-01T14:05:00Z) of timeline 00000000000000ab: not proven.\n"
+    assert (done.returncode, done.stderr) == (0, "note: not archived yet\n")
 
 
 def test_an_older_server():

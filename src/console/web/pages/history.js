@@ -8,7 +8,7 @@ import { rewindForm } from "./history/rewind.js";
 /**
  * @typedef {import("../lib/point.js").Point} Point
  * @typedef {import("../lib/el.js").Child} Child
- * @typedef {Point & {timeline: string, restored_index: number, undo?: string}} Restore
+ * @typedef {Point & {timeline: string, restored_index: number, undo: string | null}} Restore
  * @typedef {object} History  the response to GET /db/history
  * @property {string | null} timeline
  * @property {{from: Point, to: Point}[]} ranges

@@ -10,7 +10,10 @@ import { pointText, zoned } from "../../lib/point.js";
  * @typedef {Point & {timeline: string, proven?: boolean}} Restored
  */
 
-/** @param {URLSearchParams} query @param {AbortSignal} [signal] @returns {Promise<{restored: Restored}>} */
+/**
+ * @param {URLSearchParams} query @param {AbortSignal} [signal]
+ * @returns {Promise<{restored: Restored, warning?: string}>}
+ */
 const restore = (query, signal) =>
   api.post(`../db/history/restore?${query}`, undefined, { signal, timeout: 0, once: true });
 
@@ -120,9 +123,10 @@ export function rewindForm(signal, changed) {
     enter("waiting");
     changed();
     try {
-      const { restored } = await restore(query);
+      const { restored, warning } = await restore(query);
       const text = `Rewound to ${pointText(restored)}: ${restored.proven ? "proven" : "not proven"}.`;
       if (signal.aborted) notify(text);
+      if (warning) notify(warning, "warn");
       outcome.replaceChildren(el("p", { class: "badge good", text: "Done" }), el("p", { text }));
       element.reset();
     } catch (error) {
