@@ -31,7 +31,7 @@ class OpsPages final : public Part {
               .executable = executable(),
               .started = around.started};
     ops::add_metrics_page({around.node, around.api, around.server, around.workers, around.metrics, facts_.commit,
-                           around.started, around.options.http_cert, around.options.node_cert});
+                           around.started, around.options.http_cert, around.options.node_cert, around.module_status});
     ops::add_debug_vars(around.api, around.metrics, around.node, around.command_line);
     profiles_.emplace(around.command_line).add_to(around.api);
   }

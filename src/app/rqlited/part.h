@@ -6,6 +6,7 @@
 // the other way round. All but the two for /status are called at most once, and one after the other.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -35,6 +36,7 @@ struct Surroundings {
   http::Api& api;
   http::Server& server;
   Workers& workers;  // for what may wait for the disk, which a net thread must not
+  std::function<void(JsonTree&)> module_status;  // calls status() of all modules; on a worker, while the node is open
 };
 
 class Part {

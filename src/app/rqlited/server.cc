@@ -215,7 +215,11 @@ void Server::start_parts() {
     }
     if (discovery_) discovery_->status(tree["disco"]);
   });
-  const Surroundings around{options_, shown_arguments_, started_, clock_, metrics_, *node_, *api_, *http_, workers_};
+  const auto module_status = [this](JsonTree& tree) {
+    for (const auto& part : parts_) part->status(tree);
+  };
+  const Surroundings around{options_, shown_arguments_, started_, clock_,   metrics_,
+                            *node_,   *api_,            *http_,   workers_, module_status};
   for (const auto& part : parts_) part->start(around);
   for (const auto& route : api_->stats()) log::debug("http", "route registered, path=" + route->endpoint);
 }
