@@ -1252,7 +1252,7 @@ components:
       content:
         application/json: {schema: {$ref: "#/components/schemas/Error"}}
     HistoryUnavailable:
-      description: There is no leader, the leader was lost, or `timeout` has passed.
+      description: There is no leader, the leader was lost, the archive is unreachable, or `timeout` has passed.
       content:
         application/json: {schema: {$ref: "#/components/schemas/Error"}}
         text/plain: {schema: {type: string}}
@@ -1422,7 +1422,7 @@ components:
               to: {$ref: "#/components/schemas/Point"}
         archived: {oneOf: [{$ref: "#/components/schemas/Point"}, {type: "null"}]}
         restorable: {oneOf: [{$ref: "#/components/schemas/Point"}, {type: "null"}]}
-        unrestorable_seconds: {type: number, description: The age of the oldest write that is not restorable yet.}
+        unrestorable_seconds: {type: integer, description: The age of the oldest write that is not restorable yet.}
         restores: {type: array, description: Oldest first., items: {$ref: "#/components/schemas/PastRestore"}}
         error: {type: string, description: Why archiving fails; empty while it works.}
         base_upload:
@@ -1465,7 +1465,7 @@ components:
             proven: {type: boolean}
         raft_index: {$ref: "#/components/schemas/Index"}
         undo: {type: [string, "null"], description: "The value of `at` that undoes this restore, if there is one."}
-        warning: {type: string}
+        warning: {type: string, description: Present if the restore is not archived yet.}
     NotRestorable:
       type: object
       required: [error]

@@ -21,6 +21,8 @@ constexpr auto kRules = std::to_array<Rule>({
     {"store", "receiving a snapshot from", "", "snapshot", ""},
     {"store", "node recovered successfully", "", "restore", ""},
     {"rqlited", "auto-restore: ", "", "restore", ""},
+    {"history", "restoring the database to ", "", "restore", ""},
+    {"history", "restored ", "", "restore", ""},
     {"proof", "resynchronized: ", "", "restore", ""},
     {"import", "imported ", "", "upgrade", ""},
     {"upgrade", "", "", "upgrade", ""},

@@ -26,8 +26,8 @@ void put_history_metrics(Exposition& out, const JsonTree& status) {
             integer("archived_index"));
   out.gauge("rqlite_history_restorable_index", "Leader: index of the last restorable log entry.",
             integer("restorable_index"));
-  out.counter("rqlite_history_segments_total", "Log segments that this node has archived.", integer("segments"));
-  out.counter("rqlite_history_bases_total", "Base backups that this node has archived.", integer("bases"));
+  out.gauge("rqlite_history_segments", "Leader: log segments written since the timeline began.", integer("segments"));
+  out.gauge("rqlite_history_bases", "Leader: base backups that the timeline retains.", integer("bases"));
 }
 
 }  // namespace rq::ops

@@ -31,10 +31,11 @@ std::string question(const Rewind& rewind, const Json& restored) {
   return text;
 }
 
-// A node sends these statuses before it proposes the restored database. Any other can follow the proposal.
+// A node sends these errors before it proposes the restored database. Any other can follow the proposal.
 bool changed_nothing(const web::Response& response) {
-  return (response.status >= 400 && response.status < 500) ||
-         (response.status == 500 && body_of(response).has("error"));
+  const Json body = body_of(response);
+  return (response.status >= 400 && response.status < 500) || (response.status == 500 && body.has("error")) ||
+         body["error"].text().starts_with("the database was not changed");
 }
 
 // The calling thread must print nothing until the result is destroyed.
@@ -120,8 +121,8 @@ void Session::rewind_to(const std::string& target, const std::string& index) {
                                                   : "server responded with " + response->status_text();
     return error(cause +
                      "\n  The outcome of the rewind is unknown, and it may still be running. Run .history until no "
-                     "rewind is in progress.\n  If it then lists a new rewind that restored index " +
-                     index + ", this one succeeded. Otherwise, run .rewind again.",
+                     "rewind is in progress\n  and the lag is less than a second. If it then lists a new rewind that restored index " +
+                     index + ", this one succeeded.\n  Otherwise, run .rewind again.",
                  2);
   }
   written_ = std::max<std::uint64_t>(written_, std::strtoull(body["raft_index"].text().c_str(), nullptr, 10));

@@ -34,7 +34,7 @@ std::string percentage(const Json& progress) {
 
 std::string lag_text(const Json& seconds) {
   const double lag = std::min(number_of(seconds), 1e9);
-  if (lag <= 0) return "none";
+  if (lag < 1) return "less than a second";
   const auto age = std::chrono::round<std::chrono::milliseconds>(std::chrono::duration<double>(lag));
   return "the oldest write that is not restorable yet is " + go_duration_text(age) + " old";
 }

@@ -37,7 +37,7 @@ def test_an_outage_of_the_store():
         served = {name for name in metrics(leader).types if name.startswith("rqlite_history_")}
         assert served == set(re.findall(r"^\| `(rqlite_history_\w+)`", manual, re.MULTILINE))
         assert [line[:6] for line in history_lines(follower)] == ["[ ok ]"] * 2
-        assert sample(leader, "rqlite_history_bases_total") >= 1
+        assert sample(leader, "rqlite_history_bases") >= 1
 
         archive.store.server.fault = refuse
         index = leader.json("POST", "/db/execute?raft_index", [insert(1)])["raft_index"]
@@ -48,12 +48,12 @@ def test_an_outage_of_the_store():
             expected = rf"\[BAD!\] history: archiving fails on the leader {leader.id}: .*not restorable is \d+s old"
             assert code == 1 and re.search(expected, output), output
 
-        segments = sample(leader, "rqlite_history_segments_total")
+        segments = sample(leader, "rqlite_history_segments")
         archive.store.server.fault = None
         sync(leader, "90s")
         wait_for(lambda: sample(leader, LAG) == sample(leader, "rqlite_history_failing") == 0, "no lag", pause=0.1)
         assert sample(leader, "rqlite_history_archived_index") >= index
-        assert sample(leader, "rqlite_history_segments_total") > segments
+        assert sample(leader, "rqlite_history_segments") > segments
 
 
 def test_nodes_that_differ():

@@ -122,6 +122,8 @@ def test_history_shows_progress_after_a_reload_and_errors(console):
         browser.wait(".progress", "The rewind has ended")
         browser.wait(PAST, "before:")
         assert values(cluster) == "a"
+        events = cluster.leader().json("GET", "/console/api/events")["events"]
+        assert [one["kind"] for one in events if "restored the database to" in one["text"]] == ["restore"], events
 
         archive.store.server.fault = refuse
         cluster.leader().execute(insert("c"))

@@ -131,7 +131,10 @@ function archive({ timeline, ranges, archived, unrestorable_seconds: lag, error,
   const pairs = [
     ["Restorable", spans.length > 0 ? spans : "Nothing yet"],
     ["Archived up to", archived ? pointText(archived) : "Nothing yet"],
-    ["Lag", lag > 0 ? `The oldest write that is not restorable yet is ${duration(lag * 1000)} old` : "None"],
+    [
+      "Lag",
+      lag > 0 ? `The oldest write that is not restorable yet is ${duration(lag * 1000)} old` : "Less than a second",
+    ],
     ["Timeline", timeline ? el("code", { text: timeline }) : "Begins with the first write"],
   ];
   if (upload) pairs.push(["Base backup", `Uploading: ${bytes(upload.done)} of ${bytes(upload.total)}`]);
@@ -159,7 +162,7 @@ function progress() {
     else bar.removeAttribute("value");
     if (restore) setText(text, `Rewinding to ${restore.at}: ${kPhases[restore.phase] ?? restore.phase}…`);
     else if (waiting) setText(text, "Rewinding…");
-    else setText(text, "The rewind has ended. It succeeded if it is listed below; otherwise see the leader's log.");
+    else setText(text, "The rewind has ended. It succeeded if it is listed below; otherwise see the Events page.");
   };
   return { element, draw };
 }

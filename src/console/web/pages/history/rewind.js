@@ -19,7 +19,10 @@ const restore = (query, signal) =>
 
 /** A node sends these errors before it proposes the restored database. @param {unknown} error */
 const changedNothing = (error) =>
-  error instanceof ApiError && ((error.status >= 400 && error.status < 500) || (error.status === 500 && error.json));
+  error instanceof ApiError &&
+  ((error.status >= 400 && error.status < 500) ||
+    (error.status === 500 && error.json) ||
+    error.message.startsWith("the database was not changed"));
 
 /** @param {Restored} restored @param {URLSearchParams} query */
 function confirmRewind(restored, query) {
