@@ -74,7 +74,7 @@ Finding check_leader(const std::string& node, const Archiving& state, std::chron
     return finding(Level::Bad, "nothing is being archived, because the leader " + node + " runs without -history",
                    "restart it with -history, or transfer leadership with .stepdown in the shell");
   const std::string lag = state.lag.count() == 0
-                              ? "no write has been unrestorable for more than a second"
+                              ? "all writes older than a second are restorable"
                               : "the oldest write that is not restorable is " + go_duration_text(state.lag) + " old";
   if (!state.error.empty())
     return finding(Level::Bad, "archiving fails on the leader " + node + ": " + state.error + "; " + lag,

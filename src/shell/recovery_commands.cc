@@ -63,7 +63,6 @@ void Session::report_history_error(const web::Response& response, std::string_vi
     return error(status_problem(response, StatusForm::Plain), 2);
   }
   std::string text = body["error"].text();
-  for (const Json& point : body["nearest"].elements()) text += "\n  nearest restorable point: " + point_text(point);
   if (response.status == 409 && text.find("no_undo") != std::string::npos) text += "\n  The option is --no-undo.";
   if (response.status == 409 && text.find("unproven") != std::string::npos) text += "\n  The option is --unproven.";
   error(text, response.status == 503 ? 2 : 1);
@@ -121,7 +120,8 @@ void Session::rewind_to(const std::string& target, const std::string& index) {
                                                   : "server responded with " + response->status_text();
     return error(cause +
                      "\n  The outcome of the rewind is unknown, and it may still be running. Run .history until no "
-                     "rewind is in progress\n  and the lag is less than a second. If it then lists a new rewind that restored index " +
+                     "rewind is in progress\n  and the lag is less than a second. If it then lists a new rewind that "
+                     "restored index " +
                      index + ", this one succeeded.\n  Otherwise, run .rewind again.",
                  2);
   }

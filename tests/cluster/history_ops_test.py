@@ -88,7 +88,7 @@ def test_a_follower_whose_peers_require_a_user():
         for node in cluster.nodes:
             wait_for(lambda node=node: node.request("GET", "/status")[0] == 401, "the new users", pause=0.1)
         settings, lag = history_lines(follower)
-        assert "; run doctor on n1 to compare" in settings and lag.startswith("[ ok ] history: no write"), lag
+        assert "; run doctor on n1 to compare" in settings and lag.startswith("[ ok ] history: all writes"), lag
         write_users(path, [watcher])
         assert "the check of the archive is skipped" in history_lines(follower)[-1]
 

@@ -11,6 +11,7 @@ import re
 import select
 import subprocess
 import threading
+import time
 
 from fake_server import FakeServer
 from real_server import SHELL, each, harness, shell, write
@@ -54,9 +55,10 @@ class Terminal:
     def keys(self, text, pattern):
         """Types the text, and returns the output up to the pattern."""
         os.write(self.fd, text.encode())
-        seen = ""
+        seen, deadline = "", time.monotonic() + 30
         while not re.search(pattern, seen, re.DOTALL):
-            assert select.select([self.fd], [], [], 60)[0], f"no {pattern!r} in {seen!r}"
+            left = deadline - time.monotonic()
+            assert left > 0 and select.select([self.fd], [], [], left)[0], f"no {pattern!r} in {seen[-1000:]!r}"
             seen += os.read(self.fd, 65536).decode()
         return seen
 
@@ -66,7 +68,7 @@ def test_rewind_and_undo_through_a_follower():
         node = cluster.followers()[0]
         first, second = add(node, "a"), add(node, "b")
         code, out, _ = shell(node, "-e", f".rewind {first} --dry-run")
-        time = re.fullmatch(rf"Would rewind to index {first} \((\S+)\) of timeline [0-9a-f]{{16}}\.\n", out)[1]
+        moment = re.fullmatch(rf"Would rewind to index {first} \((\S+)\) of timeline [0-9a-f]{{16}}\.\n", out)[1]
         assert (code, values(node)) == (0, ["a", "b"])
 
         commands = each(".consistency none", f".rewind before:{second};", "SELECT group_concat(v) FROM t")
@@ -79,7 +81,7 @@ def test_rewind_and_undo_through_a_follower():
         assert len(json.loads(shell(node, "-m", "json", "-e", ".history")[1])["restores"]) == 1
 
         assert shell(node, "-e", undo)[0] == 0 and values(node) == ["a", "b"]
-        spaced = time.replace("T", " ").replace("Z", "+00:00")
+        spaced = moment.replace("T", " ").replace("Z", "+00:00")
         assert shell(node, "-e", f".rewind {spaced}")[0] == 0 and values(node) == ["a"]
 
 
@@ -92,7 +94,7 @@ def test_mistakes_change_nothing():
             (".rewind", "please specify a point"),
             (".rewind lastest", "before:"),
             (".rewind 2026-03-01 14:05:00", "zone"),
-            (".rewind 2001-01-01T00:00:00Z", "nearest restorable point: index"),
+            (".rewind 2001-01-01T00:00:00Z", "nearest restorable point is index"),
             (f".rewind {index} --dryrun", "unknown option '--dryrun'"),
             (f".rewind {index} -dry-run", "-dry-run"),
             (f".rewind {index} --timeline --dry-run", "--timeline requires an ID"),
@@ -152,9 +154,9 @@ def test_progress_and_ctrl_c():
         terminal.keys(f".rewind {index}\r", "to confirm: $")
         released = threading.Event()
         archive.store.server.fault = lambda request: ".sqlite.zst" in request.path and released.wait(60)
-        terminal.keys("rewind\r", "rewind: downloading the base backup")
+        terminal.keys("rewind\r", "rewind: (searching the archive|downloading the base backup)")
         terminal.keys("\x03", UNKNOWN + f".*restored index {index},.*> $")
-        terminal.keys(".history\r", f"rewind in progress: to {index}, downloading.*> $")
+        terminal.keys(".history\r", f"rewind in progress: to {index}, .*> $")
         code, _, err = shell(node, "-e", f".rewind {index}")
         assert code == 1 and UNKNOWN not in err, err
         released.set()
@@ -207,6 +209,13 @@ def test_a_result_with_a_warning_and_no_undo_point():
     done, _, _ = run_against({"/db/history/restore": result}, ".rewind 7 --no-undo --unproven")
     assert done.stdout == "Rewound to index 7 (2026-03-01T14:05:00Z) of timeline 00000000000000ab: not proven.\n"
     assert (done.returncode, done.stderr) == (0, "note: not archived yet\n")
+
+
+def test_progress_has_a_percentage_if_the_total_is_known():
+    restore = {"at": "7", "phase": "replay", "done": 31, "total": 0}
+    for total, expected in ((0, "replaying the log\n"), (100, "replaying the log, 31%\n")):
+        done, _, _ = run_against({"/db/history": {"ranges": [], "restore": restore | {"total": total}}}, ".history")
+        assert "rewind in progress: to 7, " + expected in done.stdout, done
 
 
 def test_an_older_server():
