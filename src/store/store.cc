@@ -484,7 +484,7 @@ void Store::propose_anything(const pb::Proposal& proposal, std::shared_ptr<execu
 bool Store::ready() const {
   if (!replica_->caught_up_with_start() || replica_->wants_state() || integrity_->quarantined() || executor_->stopped())
     return false;
-  if (held_ && !another_leads()) return false;
+  if (held_ && (long_hold_ || !another_leads())) return false;
   const replica::View view = replica_->view();
   return !view.broken && replica_->applied() >= view.conf_index;
 }

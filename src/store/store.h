@@ -165,6 +165,8 @@ class Store {
   // ready to lead; load_image() replaces an untouched database only. For one that is about to be restored: what were
   // written before that would be lost.
   void hold(bool held) { held_ = held; }
+  // While it is held, this node is then also not ready as a follower: for a restore that the leader has yet to prepare.
+  void expect_long_hold() { long_hold_ = true; }
   // Permanently refuses writes, and loads unless the store is held.
   void set_read_only() { read_only_ = true; }
   static constexpr const char* kReadOnly = "this node serves a past state from the history archive and is read-only";
@@ -274,7 +276,7 @@ class Store {
   std::unique_ptr<ObservedExecutor> machine_;
   const std::unique_ptr<ReadConnections> connections_;
   std::atomic<bool> database_failed_{false};  // and the replica was told
-  std::atomic<bool> held_{false}, read_only_{false};
+  std::atomic<bool> held_{false}, long_hold_{false}, read_only_{false};
   std::atomic<bool> does_once_{false}, does_transactions_{false}, supports_sessions_{false};
   mutable std::mutex settings_mutex_;  // guards settings_
   ledger::Registers settings_;

@@ -127,6 +127,7 @@ class History final : public Part {
     for (const std::string& warning : warnings_about(timeline)) log::warn("history", warning);
     RQ_TRY(const history::Mark mark, reader.resolve(timeline, point_));
     store.hold(true);
+    store.expect_long_hold();
     thread_ = std::thread([this, &store, id = timeline.id, mark] {
       name_this_thread("restore");
       run_or_crash("restore", [&] { restore(store, id, mark); });

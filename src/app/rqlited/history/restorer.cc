@@ -48,6 +48,7 @@ Result<Restorer::Restored> Restorer::run(const history::RestoreSource& source, b
   RQ_CHECK(store_.disk().make_dirs(directory()));
   const std::string path = directory() + "/db.sqlite";
   const auto flag = [](const char* name, bool on) { return std::string(name) + (on ? "=true" : "=false"); };
+  progress({"base", 0, 0});
   ChildOutput output{progress};
   RQ_TRY(const int status,
          run_worker({"history", "restore", "-json", "-config=" + config_file_, "-timeline=" + id_text(source.timeline),
