@@ -64,7 +64,7 @@ def test_list():
     (span,) = timeline["ranges"]
     assert span["from"] == timeline["bases"][0] and span["from"]["index"] < it.rows[0], timeline
     assert span["to"] == timeline["archived"] and span["to"]["index"] >= it.last, timeline
-    own = [name for name in it.archive.store.names() if timeline["id"] in name]
+    own = [name for name in it.archive.files() if timeline["id"] in name]
     assert timeline["bytes"] == sum(len(it.archive.store.read(name)) for name in own), timeline
     text = it.archive.run("list").stdout
     assert timeline["id"] in text and span["to"]["time"] in text, text
@@ -181,7 +181,7 @@ def test_serve_refuses_writes_on_every_route():
         ("/v3/pipeline", pipeline),
         ("/v3/cursor", batch),
     ]
-    files = it.archive.store.names()
+    files = it.archive.files()
     with tempfile.TemporaryDirectory() as scratch, it.archive.serve(it.rows[-1], "-tmp-dir", scratch) as past:
         for level in ("none", "weak", "linearizable", "strong"):
             assert past.rows("SELECT count(*) FROM t", level) == [[30]], level
@@ -207,7 +207,7 @@ def test_serve_refuses_writes_on_every_route():
         assert os.listdir(scratch)
         assert past.stop(signal.SIGINT) == 0
         assert os.listdir(scratch) == []
-    assert it.archive.store.names() == files
+    assert it.archive.files() == files
 
 
 def test_serve_with_users_and_with_a_bad_point():
@@ -286,18 +286,18 @@ def test_forget_deletes_only_one_timeline_that_is_not_in_use():
         old = sync(node)["timeline"]
         wipe(cluster)
         assert "hour" in archive.error("forget", "-timeline", old)  # the store's clock says that it is new
-        for name in archive.store.names():
+        for name in archive.files():
             os.utime(archive.store.path / name, (time.time() - 7200,) * 2)
         model.write(node.start().wait_ready(), TABLE, insert("new"))
         new = sync(node)["timeline"]
-        files = archive.store.names()
+        files = archive.files()
         assert "hour" in archive.error("forget", "-timeline", new)
         for timeline in ("1" * 16, old[:8], "", ".", f"{old}/.."):
             assert archive.run("forget", "-timeline", timeline, code=(1, 2)).stderr
-        assert archive.store.names() == files
+        assert archive.files() == files, files
 
         archive.run("forget", "-timeline", old)
-        assert archive.store.names() == [name for name in files if old not in name]
+        assert archive.files() == [name for name in files if old not in name]
         archive.check_latest(model)
 
 

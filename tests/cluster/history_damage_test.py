@@ -82,7 +82,7 @@ def kinds_of_damage(draw, name, files):
 def damage_every_file(encrypted):
     draw = random.Random(SEED)
     with two_bases(encrypted) as (_, archive, model, early, late):
-        files = {name: archive.store.read(name) for name in archive.store.names()}
+        files = {name: archive.store.read(name) for name in archive.files()}
         newest, last = archive.segments()[-1], archive.timeline()["archived"]["index"]
         moment = archive.check(model, early[-1])["time"]
         points = {moment: archive.restore(moment)[0]["index"], "latest": last} | ({late[0]: late[0]} if LONG else {})
@@ -138,7 +138,9 @@ def test_what_a_damaged_base_and_a_damaged_segment_cost():
                 done = archive.run("verify", code=1)
                 assert os.path.basename(second) in done.stdout + done.stderr, done
         with replaced(store, {first: None}):
-            assert os.path.basename(first) in archive.restore_error(early[0])
+            assert archive.restore_error(early[0])
+            done = archive.run("verify", code=1)
+            assert os.path.basename(first) in done.stdout + done.stderr, done
             archive.check(model, late[-1])
 
         segment = segment_with(archive, b"early1")
@@ -150,6 +152,7 @@ def test_what_a_damaged_base_and_a_damaged_segment_cost():
                 archive.run("verify", "-from", late[0])
         with replaced(store, {segment: None}):
             archive.check(model, early[0])
+            assert os.path.basename(segment) in archive.run("list").stderr
             assert archive.run("log", code=(0, 1)).stderr, "log must report the hole"
 
         node = cluster.nodes[0].start().wait_ready()
@@ -190,7 +193,7 @@ def test_encryption_and_key_rotation():
         assert node.status("history")["encrypted"]
         assert Path(old_key).read_text().split()[-1] not in node.log() + node.request("GET", "/status")[1]
         node.stop()
-        old_files = store.names()
+        old_files = archive.files()
         for name in old_files:
             assert store.read(name).startswith(AGE_HEADER) and decrypt(store.read(name), old_key).returncode == 0, name
 
@@ -210,7 +213,7 @@ def test_encryption_and_key_rotation():
         rotated = archive.changed(key_file=str(both))
         node.args = rotated.flags
         (late,) = write_segments(model, node.start().wait_ready(), 1, "rotated")
-        new_files = set(store.names()) - set(old_files)
+        new_files = set(archive.files()) - set(old_files)
         assert new_files and len(rotated.timelines()) == 1
         for name in new_files:
             assert decrypt(store.read(name), new).returncode == 0, name
@@ -229,13 +232,13 @@ def test_a_node_with_the_wrong_key_reports_it_and_destroys_nothing():
         sync(node)
         (index,) = write_segments(model, node, 1)
         node.stop()
-        files = {name: store.read(name) for name in store.names()}
+        files = {name: store.read(name) for name in archive.files()}
         for key in (new_key(cluster.base), None):
             node.args = archive.changed(key_file=key).flags
             model.write(node.start().wait_ready(), insert("with the wrong key"))
             wait_for(lambda: "key" in node.status("history")["error"], "an error about the key")
             node.stop()
-            assert {name: store.read(name) for name in store.names() if not name.startswith("probes/")} == files
+            assert {name: store.read(name) for name in archive.files()} == files
         node.args = archive.flags
         sync(node.start().wait_ready())
         archive.check(model, index)

@@ -110,7 +110,7 @@ def test_a_store_without_create_if_absent_gets_nothing():
             status, body = node.request("POST", "/db/history/sync?timeout=100ms")
             assert status == 503 and "-auto-backup" in body, (status, body)
             wait_for(lambda n=node: n.status("history")["unrestorable_seconds"] > 0, "a reported lag", pause=0.05)
-            assert [name for name in archive.store.names() if not name.startswith("probes/")] == []
+            assert archive.files() == []
 
 
 def test_a_lost_response_neither_repeats_nor_skips_entries():
@@ -178,6 +178,43 @@ def test_a_copied_data_directory_begins_its_own_timeline():
             write_segments(side, node.start().wait_ready(), 1, "restarted")
             assert sync(node)["timeline"] == timeline
             archive.check_latest(side, "-timeline", timeline)
+
+
+def test_a_base_that_the_majority_contradicts_is_discarded():
+    with archiving_cluster(3) as (cluster, archive, model):
+        corrupt = cluster.followers()[0]
+        model.write(cluster.leader(), "CREATE TABLE idle(v)", "INSERT INTO idle VALUES('correct value')")
+        cluster.wait_equal_index()
+        corrupt.stop()
+        file = Path(corrupt.dir, "db.sqlite")
+        assert file.read_bytes().count(b"correct value") == 1
+        file.write_bytes(file.read_bytes().replace(b"correct value", b"corrupt value"))
+        corrupt.args = archive.changed(keep="7d").flags  # makes a base due
+        corrupt.start().wait_ready()
+        assert cluster.leader().request("POST", "/leader", {"id": corrupt.id})[0] == 200
+        wait_for(lambda: list(Path(corrupt.dir).glob("quarantine-*")), "the corrupt node to resynchronize", 60, 0.05)
+
+        model.write_through_failover(cluster.live, insert("later"))
+        wait_for(lambda: sync(corrupt), "a sync")
+        for base in archive.timeline()["bases"]:
+            archive.check(model, base["index"])
+        archive.check_latest(model)
+        archive.run("verify")
+
+
+def test_a_leader_without_history_leaves_no_hole():
+    with archiving_cluster(2) as (cluster, archive, model):
+        archiving, (other,) = cluster.leader(), cluster.followers()
+        other.stop()
+        other.args = []
+        other.start().wait_ready()
+        transfer_leadership(cluster, other)
+        index = model.write(other, insert("not archived yet"))
+        wait_for(lambda: archiving.request("POST", "/db/history/sync")[0] == 404, "404 from this leader")
+        transfer_leadership(cluster, archiving)
+        sync(archiving)
+        assert len(archive.timeline()["ranges"]) == 1
+        archive.check(model, index)
 
 
 def recover_alone(cluster, node):
@@ -264,7 +301,7 @@ def test_retention_keeps_the_window_and_the_newest_state():
 
         def expired():
             write_segments(model, node, 10)
-            names = archive.store.names()
+            names = archive.files()
             return not any(name.startswith((first_base, first_segment)) for name in names)
 
         wait_for(expired, "the removal of the first base, segment and pack", 60)
@@ -289,7 +326,7 @@ def test_a_short_retention_spares_other_timelines():
         (lost_index,) = write_segments(lost_model, node, 1)
         lost = sync(node)["timeline"]
         wipe(cluster)
-        lost_files = archive.store.names()
+        lost_files = archive.files()
 
         # The new cluster has a short `keep`. Its retention must not apply that to the lost cluster's timeline.
         node.args, model = archive.changed(keep="1s").flags, Model()
@@ -297,7 +334,7 @@ def test_a_short_retention_spares_other_timelines():
         new = sync(node)["timeline"]
         (first_base,) = [name for name in archive.bases() if new in name]
         wait_for(lambda: write_segments(model, node, 1) and first_base not in archive.bases(), "retention", pause=0.1)
-        assert set(lost_files) <= set(archive.store.names())
+        assert set(lost_files) <= set(archive.files())
         archive.check(lost_model, lost_index, "-timeline", lost)
         assert_same(archive.restore("latest", "-timeline", new)[1], model.latest(), "the new timeline")
 

@@ -124,6 +124,10 @@ class Archive:
         assert report["proven"] and report["index"] >= model.last_index(), (model.last_index(), report)
         return report
 
+    def files(self):
+        """The names in the store, without the short-lived ones with which a leader tests it."""
+        return [name for name in self.store.names() if not name.startswith("probes/")]
+
     def segments(self):
         return [name for name in self.store.names() if SEGMENT.fullmatch(name)]
 

@@ -197,6 +197,35 @@ def test_random_indexes_and_times_under_load_with_leader_kills():
         archive.run("verify")
 
 
+def test_counters_settings_and_change_capture_carry_over_a_base():
+    with archiving_cluster(1) as (cluster, archive, model):
+        node = cluster.leader()
+        node.execute("PRAGMA foreign_keys=ON")
+        node.execute("CREATE TABLE child(parent REFERENCES t(id) ON DELETE CASCADE)", "INSERT INTO t VALUES(77, 0)")
+        node.stop()
+        changes = Path(cluster.base, "changes.jsonl")
+        node.args = [*archive.changed(keep="7d").flags, "-cdc-config", f"file:{changes}"]  # makes a base due
+        node.start().wait_ready()
+        wait_for(lambda: len(archive.bases()) == 2, "the second base")
+
+        def check(children):
+            sync(node)
+            report, found = archive.restore("latest")
+            assert report["proven"] and [parent for _, parent in found["child"][1]] == children, (report, found)
+            assert_same(found, node_contents(node), "the node")
+
+        node.execute("INSERT INTO child VALUES(last_insert_rowid())")
+        check([77])
+        session = node.json("POST", "/db/session", ["PRAGMA foreign_keys=OFF; INSERT INTO t VALUES(5, 0)"])["session"]
+        orphan = ["INSERT INTO child VALUES(last_insert_rowid() + 1)"]
+        results_of(node.json("POST", f"/db/session?session={session}", orphan))
+        check([77, 6])
+        node.execute("DELETE FROM t")
+        wait_for(lambda: "DELETE" in changes.read_text(), "the delivery of the changes")
+        check([6])
+        archive.run("verify")
+
+
 def test_stopped_writes_have_no_effect_on_the_replay():
     with archiving_cluster(1, ["-write-timeout", "60s"]) as (cluster, archive, model):
         node, indexes = cluster.leader(), []

@@ -294,16 +294,35 @@ def test_all_nodes_are_lost_under_load_and_a_new_cluster_continues():
         assert survivor.rows("PRAGMA foreign_keys") == [[1]]
 
 
+def test_the_next_leader_finishes_the_restore_of_a_new_cluster():
+    with archiving_cluster(3, kind="s3") as (cluster, archive, model):
+        write_segments(model, cluster.leader(), 1)
+        wipe(cluster)
+        with Blockade(archive.store, "GET", r"\.sqlite\.zst") as blockade:
+            bootstrap(cluster, ["-history-restore", "latest"])
+            blockade.wait_caught()
+            for node in cluster.nodes:
+                assert not node.ready(), node.id
+            first = cluster.leader()
+            early = background.submit(cluster.followers()[0].request, "POST", "/db/execute", [TABLE])
+            first.kill()
+        for node in cluster.live():
+            node.wait_ready()
+        assert '"results":[{}]' not in early.result()[1], "a write ran on the empty database"
+        first.start(extra=["-history-restore", "latest"]).wait_ready()
+        assert_cluster_has(cluster, model.latest(), "after the restore")
+
+
 def test_an_empty_new_cluster_hides_nothing():
     with archiving_cluster(1) as (cluster, archive, model):
         node = cluster.leader()
         (index,) = write_segments(model, node, 1)
         lost = archive.timeline()["id"]
         wipe(cluster)
-        before = archive.store.names()
+        before = archive.files()
         node.start().wait_ready().rows("SELECT 1", "strong")
         assert sync(node)["timeline"] is None
-        assert [name for name in archive.store.names() if not name.startswith("probes/")] == before
+        assert archive.files() == before
         archive.check_latest(model)
 
         # An application starts, finds no tables and creates them.
