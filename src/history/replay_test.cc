@@ -277,6 +277,23 @@ TEST_F(HistoryReplay, VerifyMissesTheOldestImage) {
   EXPECT_EQ(verdicts(), (std::vector{Verdict::Ok, Verdict::Failed}));
 }
 
+TEST_F(HistoryReplay, VerifyIgnoresABaseThatExpiresMeanwhile) {
+  take_base();
+  insert();
+  const Base expiring = take_base();
+  insert();
+  take_base();
+  const Use use(*this);
+  std::vector<Verdict> verdicts;
+  ASSERT_TRUE(verify(use.context, use.timeline, Index(), [&](const Verified& one) {
+    verdicts.push_back(one.verdict);
+    files_.erase(expiring.name.manifest_file());
+    files_.erase(expiring.name.image_file());
+  }));
+  EXPECT_EQ(verdicts, (std::vector{Verdict::Ok, Verdict::Ok}));
+  EXPECT_EQ(warnings_.size(), 1U);
+}
+
 TEST_F(HistoryReplay, ABaseOfAnotherLogIsRefused) {
   take_base([](Base& base, std::string&) { base.seed[0] ^= 1; });
   insert();

@@ -63,6 +63,13 @@ Result<> verify(const ReplayContext& context, const Timeline& timeline, Index fr
     if (done && (verified.verdict == Verdict::Unproven || range.to != timeline.tail.end))
       done = read_log(context, timeline, base, next != nullptr ? next->mark.index : timeline.tail.end.index);
     if (!done && !is_unreadable(done.error()) && done.error().code != Errc::NotFound) return done;
+    if (!done) {
+      RQ_TRY(const std::optional<archive::StoredFile> manifest, context.reader.storage().find(base.manifest_file()));
+      if (!manifest) {
+        context.warn("the base at " + describe(base.mark) + " expired while it was being verified");
+        continue;
+      }
+    }
     if (!done) verified = {verified.from, verified.to, Verdict::Failed, done.error().text()};
     std::erase_if(missing, [&](const std::string& name) { return verified.detail.find(name) != std::string::npos; });
     report(verified);
