@@ -596,7 +596,7 @@ class Model {
       if (!newest && !is_unreadable(newest.error())) return fail(newest.error());
       if (newest) facts.newest = *newest;
     }
-    if (!settling_ && one_in(2)) facts.apply_time = std::chrono::hours(1);
+    if (settling_ ? leader_clocks_jump_ : one_in(2)) facts.apply_time = std::chrono::hours(1);
     maybe_suspend("base", 4);
     if (base_due(timeline, facts).empty() || !node.leads()) return {};
     const Committed& entry = append(cluster, {fixture::marker_proposal()});
@@ -687,7 +687,7 @@ class Model {
     const Cluster& cluster = node->cluster;
     Index index{segment.content.first_index()};
     if (truth.entries.empty()) {
-      truth = {.id = id, .cluster = cluster.number, .family = cluster.family, .keep_ms = cluster.keep_ms};
+      truth = {.id = id, .family = cluster.family, .keep_ms = cluster.keep_ms};
       const auto other = continuable_at_.find(&cluster.at(index));
       if (other != continuable_at_.end())
         require(!timelines_.at(other->second).alive(), "5: a leader began a timeline although it could continue one");
@@ -706,6 +706,7 @@ class Model {
       if (!stored.stops().empty() && cluster.at(segment.last()).awaits_outcome) reach("stops from a later segment");
       index = index.next();
     }
+    truth.cluster = cluster.number;
     truth.segments[file->first] = {segment.sha256, segment.last()};
     if (file->first > first_number_ && file->first % kGroupSegments == 0) reach("new directory");
   }
@@ -839,7 +840,7 @@ class Model {
 
   void check_nothing_hidden(const Restored& restored, const Point& point, const std::vector<Extent>& before) {
     const TrueTimeline& chosen = timelines_.at(restored.timeline);
-    if (!chosen.contains(restored.mark.index)) return;
+    if (!chosen.contains(restored.mark.index) || chosen.ranges().empty()) return;
     const Committed& entry = chosen.at(restored.mark.index);
     for (const auto& [other, last] : before) {
       if (other == &chosen || !other->alive()) continue;
@@ -855,8 +856,8 @@ class Model {
       require(other->family == chosen.family, what + ", which is unrelated");
       if (point.kind == Point::Kind::Index && other->contains(point.index))
         require(other->at(point.index).state == entry.state, what + ", which has that index too");
-      if (point.kind == Point::Kind::Time)
-        require(point.time_ms <= base->name.mark.time_ms || point.time_ms >= last->time_ms, what + " at that time");
+      const std::int64_t both_from = std::max(base->name.mark.time_ms, chosen.ranges().front().from.time_ms);
+      require(both_from >= std::min(last->time_ms, chosen.last().time_ms), what + ", which overlaps it");
     }
   }
 

@@ -73,7 +73,10 @@ class HistoryReplay : public ::testing::Test {
   Index write(const std::string& sql) { return log_.append({request_of(sql)}); }
   Index insert() { return write("INSERT INTO t(v) VALUES(random())"); }
   // NOLINTBEGIN(bugprone-unchecked-optional-access): SetUp() creates both
-  void archive() { ASSERT_TRUE(writer_->step()); }
+  void archive() {
+    while (writer_->step().value()) {
+    }
+  }
   const Timeline& written() const { return writer_->timeline().value(); }
   // NOLINTEND(bugprone-unchecked-optional-access)
 

@@ -60,7 +60,7 @@ struct TrueBase {
 // A timeline, as the first creation of each of its files has defined it.
 struct TrueTimeline {
   TimelineId id;
-  std::size_t cluster = 0;  // that began it
+  std::size_t cluster = 0;  // that wrote its last segment
   std::size_t family = 0;   // the same for clusters whose data has a common origin
   std::int64_t keep_ms = 0;
   std::vector<const Committed*> entries;

@@ -73,6 +73,8 @@ Result<bool> Writer::step() {
   attached_ = false;  // unless all of the following succeeds
   RQ_TRY(const Log::Position position, log_.position());
   if (timeline_->tail.end.index < position.applied) {
+    // A leader in between may have begun a successor, which this timeline must not overtake.
+    if (term_at(log_, position.applied) != term_) return true;
     RQ_CHECK(scan_outcomes(timeline_->tail.end.index, position.committed));
     RQ_CHECK(append(*timeline_, position.applied));
   }
@@ -84,7 +86,7 @@ Result<> Writer::attach() {
   if (!probed_) RQ_CHECK(probe(storage_, rng_));
   probed_ = true;
   RQ_TRY(const Log::Position position, log_.position());
-  for (Term term = term_at(log_, position.applied);;) {
+  for (term_ = term_at(log_, position.applied);;) {
     RQ_TRY(const Catalog catalog, Reader(storage_).catalog());
     RQ_TRY(bool found, continue_furthest(catalog, Evidence::Seed));
     if (found) return {};
@@ -95,9 +97,9 @@ Result<> Writer::attach() {
     // commits, so then all its entries of this log are applied here.
     RQ_TRY(const Index marker, log_.append_marker());
     // Another leader may have been in office while the catalog was being read, and have begun or continued a timeline.
-    const Term earlier = std::exchange(term, term_at(log_, marker));
-    if (!term) return fail(Errc::NotFound, "the log was compacted");
-    if (term != earlier) continue;
+    const Term earlier = std::exchange(term_, term_at(log_, marker));
+    if (!term_) return fail(Errc::NotFound, "the log was compacted");
+    if (term_ != earlier) continue;
     RQ_TRY(found, continue_furthest(catalog, Evidence::SeedOrChain));  // the marker gives later leaders a seed
     return found ? Result<>() : begin_timeline(catalog, marker);
   }

@@ -84,6 +84,7 @@ class Writer {
   Rng& rng_;
   const Options options_;
   bool probed_ = false, attached_ = false;
+  Term term_;  // in which the archive was read
   std::optional<Timeline> timeline_;
   std::map<Index, Outcome> outcomes_;  // from the entries after scanned_after_, up to scanned_to_
   Index scanned_after_, scanned_to_;

@@ -111,6 +111,21 @@ TEST_F(HistoryWriter, ContinuesAfterASnapshotIfTheChainsAreEqual) {
   EXPECT_NE(continued_by(too_late), id_);
 }
 
+TEST_F(HistoryWriter, AReelectedLeaderContinuesTheSuccessorOfItsTimeline) {
+  log_.term = log_.term.next();
+  log_.append_payload("");
+  log_.first_index = log_.append({fixture::request_of("write")});
+  Writer other(storage_, log_, rng_, {.cluster = 1});
+  ASSERT_TRUE(other.step());
+  log_.first_index = Index{2};
+  log_.term = log_.term.next();
+  log_.append_payload("");
+  write(2);
+  EXPECT_NE(timeline().id, id_);
+  EXPECT_EQ(timeline().predecessor, id_);
+  EXPECT_EQ(timeline().tail.end.index, log_.last());
+}
+
 TEST_F(HistoryWriter, DoesNotContinueATimelineThatIsBeingForgotten) {
   MemoryStorage forgetting = interrupted(Call::Remove, "/log/", [this] {
     write(1);
