@@ -68,7 +68,7 @@ Result<> publish(archive::Storage& storage, const Base& base) {
   const Result<Segment> segment = Reader(storage).segment(base.name.timeline, base.name.segment);
   if (!segment && segment.error().code == Errc::Corrupt) return fail(Errc::NotFound, segment.error().detail);
   if (!segment) return fail(segment.error());
-  const Result<> created = storage.create(base.name.manifest_file(), encode(base));
+  Result<> created = storage.create(base.name.manifest_file(), encode(base));
   if (!created && created.error().code == Errc::AlreadyExists) return {};  // no other writer knows the name
   return created;
 }

@@ -112,6 +112,7 @@ TEST_F(HistoryWriter, ContinuesAfterASnapshotIfTheChainsAreEqual) {
 }
 
 TEST_F(HistoryWriter, AReelectedLeaderContinuesTheSuccessorOfItsTimeline) {
+  write(1);
   log_.term = log_.term.next();
   log_.append_payload("");
   log_.first_index = log_.append({fixture::request_of("write")});
@@ -135,6 +136,32 @@ TEST_F(HistoryWriter, DoesNotContinueATimelineThatIsBeingForgotten) {
   EXPECT_TRUE(forget(forgetting, id_, clock_.wall()));
   for (const auto& [name, file] : files_) EXPECT_EQ(name.find(id_text(id_)), std::string::npos) << name;
   EXPECT_EQ(error_code(forget(storage_, id_, clock_.wall())), Errc::NotFound);
+}
+
+TEST_F(HistoryWriter, APackOverridesASegmentThatADelayedCloneCreated) {
+  write(1);
+  fixture::VectorLog clone = log_;
+  clone.reseed(3);
+  clone.append({fixture::request_of("another write")});
+  const std::uint64_t number = timeline().tail.number + 1;
+  std::string genuine;
+  MemoryStorage delayed = interrupted(Call::Create, "/log/", [&] {
+    write(kPackSegments);
+    genuine = files_.at(segment_file(id_, number)).bytes;
+    for (int pass = 0; pass < 2; ++pass) EXPECT_TRUE(pack(storage_, timeline(), 0, {.remove_before = WallTime::max()}));
+  });
+  EXPECT_EQ(error_code(Writer(delayed, clone, rng_, {.cluster = 1}).step()), Errc::AlreadyExists);
+  ASSERT_NE(files_.at(segment_file(id_, number)).bytes, genuine);
+  EXPECT_EQ(Reader(storage_).segment(id_, number).value().sha256, sha256_of(genuine));
+}
+
+TEST_F(HistoryWriter, RetentionNeedsBothClocks) {
+  ASSERT_TRUE(publish(storage_, upload_base(timeline().tail.number + 1)));
+  const WallTime now = clock_.wall(), later = now + 10h;
+  EXPECT_EQ(expire(storage_, id_, {now, later}).value(), 0U);
+  EXPECT_EQ(expire(storage_, id_, {later, now}).value(), 0U);
+  EXPECT_EQ(expire(storage_, id_, {later, later, 11h}).value(), 0U);
+  EXPECT_EQ(expire(storage_, id_, {later, later}).value(), 1U);
 }
 
 TEST_F(HistoryWriter, RetentionKeepsTheSegmentsThatALaterBaseNames) {
