@@ -27,31 +27,8 @@ class Collector final : public executor::SqlWaiter {
   command::Outcome& outcome_;
 };
 
-Result<> remove_if_present(io::Disk& disk, const std::string& path) {
-  const Result<> removed = disk.remove(path);
-  return !removed && removed.error().code == Errc::NotFound ? Result<>() : removed;
-}
-
-}  // namespace
-
-std::string describe(const Progress& progress) {
-  const bool entries = progress.phase == "replay";
-  const bool segments = progress.phase == "search";
-  const auto amount = [&](std::uint64_t value) {
-    return entries || segments ? std::to_string(value) : friendly_size(value);
-  };
-  const std::string what = entries                     ? "replaying entries"
-                           : segments                  ? "reading the log's segments"
-                           : progress.phase == "base"  ? "downloading the base"
-                           : progress.phase == "hash"  ? "hashing the database"
-                           : progress.phase == "write" ? "writing the database"
-                                                       : "loading the database";
-  if (progress.done == 0) return what;
-  return what + ": " + amount(progress.done) + (progress.total == 0 ? "" : " of " + amount(progress.total));
-}
-
 // Gives an entry the stops that its release gave it on the cluster.
-class Replay::Stops final : public raft::Supervisor {
+class Stops final : public raft::Supervisor {
  public:
   Stops(raft::Stops stops, const std::atomic<bool>& canceled) : stops_(std::move(stops)), canceled_(canceled) {}
   std::optional<raft::Stops> begin(raft::Run& /*run*/, raft::Run::Kind /*kind*/, Index /*index*/,
@@ -67,6 +44,29 @@ class Replay::Stops final : public raft::Supervisor {
   const raft::Stops stops_;
   const std::atomic<bool>& canceled_;
 };
+
+Result<> remove_if_present(io::Disk& disk, const std::string& path) {
+  const Result<> removed = disk.remove(path);
+  return !removed && removed.error().code == Errc::NotFound ? Result<>() : removed;
+}
+
+}  // namespace
+
+std::string describe(const Progress& progress) {
+  const bool entries = progress.phase == "replay";
+  const bool segments = progress.phase == "search";
+  const auto amount = [&](std::uint64_t value) {
+    return entries || segments ? std::to_string(value) : friendly_size(value);
+  };
+  std::string what = entries                     ? "replaying entries"
+                     : segments                  ? "reading the log's segments"
+                     : progress.phase == "base"  ? "downloading the base"
+                     : progress.phase == "hash"  ? "hashing the database"
+                     : progress.phase == "write" ? "writing the database"
+                                                 : "loading the database";
+  if (progress.done == 0) return what;
+  return what + ": " + amount(progress.done) + (progress.total == 0 ? "" : " of " + amount(progress.total));
+}
 
 Replay::Replay(const ReplayContext& context, const Timeline& timeline, Base base)
     : context_(context), timeline_(timeline), base_(std::move(base)), dir_(context.dir + "/replay"),

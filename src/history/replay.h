@@ -6,7 +6,7 @@
 // Archived SQL may need any amount of time and memory, so a node that serves clients never runs a Replay itself.
 // Threads: one at a time. Crash behavior: the directory is of no further use.
 // Errors: those of Reader and Executor; Errc::NotFound: the state is not restorable; Errc::Corrupt: a chain differs;
-// Errc::StaleRead (kUnproven): the state cannot be proven; Errc::Canceled. No call is valid after an error.
+// kUnproven: the state cannot be proven; Errc::Canceled. No call is valid after an error.
 #pragma once
 
 #include <atomic>
@@ -24,7 +24,7 @@
 
 namespace rq::history {
 
-inline constexpr Errc kUnproven = Errc::Truncated;
+inline constexpr Errc kUnproven = Errc::Truncated;  // the evidence is incomplete
 
 struct Progress {
   std::string phase;                  // "search" counts segments, "replay" entries, and the others bytes
@@ -72,7 +72,6 @@ class Replay {
   Result<std::string> save(const std::string& path);  // a complete and synced SQLite file, in the context's directory
 
  private:
-  class Stops;
   struct SettingsListener final : executor::Listener {
     void settings_changed(const ledger::Registers& changed) override { registers = changed; }
     ledger::Registers registers;

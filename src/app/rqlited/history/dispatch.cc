@@ -107,15 +107,17 @@ Result<> parse_values(const Texts& texts, const config::FlagSet& flags, HistoryF
   if (const RE2 pattern(out.match, RE2::Quiet); !pattern.ok())
     return fail(Errc::BadRequest, "-match is not a valid regular expression: " + pattern.error());
   const WallTime now = SystemClock().wall();
-  for (const auto& [name, text, point] : {std::tuple("at", &texts.at, &out.at), std::tuple("from", &texts.from, &out.from),
-                                          std::tuple("to", &texts.to, &out.to)}) {
+  for (const auto& [name, text, point] :
+       {std::tuple("at", &texts.at, &out.at), std::tuple("from", &texts.from, &out.from),
+        std::tuple("to", &texts.to, &out.to)}) {
     if (!flags.given(name)) continue;
     RQ_TRY(*point, history::parse_point(*text, now));
   }
   return {};
 }
 
-std::variant<HistoryFlags, config::Exit> parse(const Subcommand& subcommand, const std::vector<std::string>& arguments) {
+std::variant<HistoryFlags, config::Exit> parse(const Subcommand& subcommand,
+                                               const std::vector<std::string>& arguments) {
   const std::string name = "rqlited history " + std::string(subcommand.name);
   const bool has_points = subcommand.synopsis.find("POINT") != std::string_view::npos;
   config::FlagSet flags(name, "Usage: " + name + " -config FILE" + std::string(subcommand.synopsis) + " [flags]\n\n" +

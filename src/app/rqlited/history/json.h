@@ -19,7 +19,7 @@ template <class Items, class Render>
 std::string json_array(const Items& items, const Render& render) {
   std::string out;
   for (const auto& item : items)
-    if (const std::string one = render(item); !one.empty()) out += (out.empty() ? "" : ",") + one;
+    if (const std::string& one = render(item); !one.empty()) out += (out.empty() ? "" : ",") + one;
   return "[" + out + "]";
 }
 

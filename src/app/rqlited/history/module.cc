@@ -153,8 +153,8 @@ class History final : public Part {
       const Error& error = loaded->error();
       if (!restored && error.code != Errc::Io && error.code != Errc::Timeout)
         die("-history-restore failed: " + error.text());
-      log::error("history", "-history-restore failed, retrying; this node serves no requests until it succeeds: " +
-                                error.text());
+      log::error("history",
+                 "-history-restore failed, retrying; this node serves no requests until it succeeds: " + error.text());
       (void)node_->view().wait_until(node_->clock().now() + kRetryAfter, [this] { return stopping_.load(); });
     }
   }

@@ -23,9 +23,9 @@ struct ErrorName {
   Errc code;
   std::string_view name;
 };
-inline constexpr std::array kErrorNames = {
-    ErrorName{Errc::NotFound, "not_restorable"}, ErrorName{history::kUnproven, "unproven"},
-    ErrorName{Errc::Io, "io"}, ErrorName{Errc::Timeout, "timeout"}, ErrorName{Errc::NoSpace, "no_space"}};
+inline constexpr std::array kErrorNames = {ErrorName{Errc::NotFound, "not_restorable"},
+                                           ErrorName{history::kUnproven, "unproven"}, ErrorName{Errc::Io, "io"},
+                                           ErrorName{Errc::Timeout, "timeout"}, ErrorName{Errc::NoSpace, "no_space"}};
 
 class Restorer {
  public:

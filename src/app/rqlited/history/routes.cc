@@ -53,8 +53,8 @@ pb::HistoryResponse forwarded(const Result<std::string>& reply, const pb::Histor
   const bool had_no_effect = error.code == Errc::Unreachable || error.code == Errc::NotOpen || error.code == Errc::Busy;
   if (request.kind() != pb::HistoryRequest::RESTORE || request.dry_run() || had_no_effect)
     return history_error(503, "no response from the leader: " + error.text());
-  return history_error(503, "the restore may or may not have taken effect; see `restores` in GET /db/history: " +
-                                error.text());
+  return history_error(
+      503, "the restore may or may not have taken effect; see `restores` in GET /db/history: " + error.text());
 }
 
 class Routes {

@@ -2,7 +2,6 @@
 // The calls block. Errors: Errc::BadRequest, and those of history::Reader.
 #pragma once
 
-
 #include <string>
 #include <string_view>
 #include <vector>
