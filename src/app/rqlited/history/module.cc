@@ -1,5 +1,5 @@
 // -history: the leader archives the log (history/archiver.h). -history-restore: a new cluster begins with a state from
-// that archive. The point is resolved before the node joins a cluster, but only the first leader restores it.
+// that archive. Every empty node checks the point, but only the first leader restores it.
 #include <sqlite3.h>
 
 #include <filesystem>
@@ -92,12 +92,19 @@ class History final : public Part {
 
   void stop() override {
     stopping_ = true;
+    if (source_storage_) source_storage_->cancel();
     if (archiver_) archiver_->stop();
     if (service_) service_->stop();
     if (thread_.joinable()) thread_.join();
   }
 
  private:
+  struct Source {
+    history::TimelineId timeline;
+    history::Mark mark;
+    std::vector<std::string> warnings;
+  };
+
   Restorer restorer(store::Store& store) const { return {file_, *options_, store, stopping_}; }
 
   Result<> start_archiving(store::Store& store) {
@@ -121,35 +128,42 @@ class History final : public Part {
       log::info("history", "ignoring -history-restore, because this node already has data");
       return {};
     }
-    RQ_TRY(const std::unique_ptr<archive::Storage> storage, archive::open_storage(config_, archive::Use::Read));
-    history::Reader reader(*storage);
-    RQ_TRY(const history::Timeline timeline, select_timeline(reader, timeline_id_, point_));
-    for (const std::string& warning : warnings_about(timeline)) log::warn("history", warning);
-    RQ_TRY(const history::Mark mark, reader.resolve(timeline, point_));
+    RQ_TRY(source_storage_, archive::open_storage(config_, archive::Use::Read));
+    // Other nodes may have restored the point already, and begun a timeline in which it means nothing.
+    if (const Result<Source> source = find_source(); !source) {
+      if (options_->join.empty() && options_->disco_mode.empty()) return fail(source.error());
+      log::warn("history",
+                "-history-restore will fail unless another node restores the cluster: " + source.error().text());
+    }
     store.hold(true);
     store.expect_long_hold();
-    thread_ = std::thread([this, &store, id = timeline.id, mark] {
+    thread_ = std::thread([this, &store] {
       name_this_thread("restore");
-      run_or_crash("restore", [&] { restore(store, id, mark); });
+      run_or_crash("restore", [&] { restore(store); });
       restorer(store).clean();
       if (!stopping_ && !node_->view().stopping()) store.hold(false);
     });
     return {};
   }
 
+  Result<Source> find_source() {
+    history::Reader reader(*source_storage_);
+    RQ_TRY(const history::Timeline timeline, select_timeline(reader, timeline_id_, point_));
+    RQ_TRY(const history::Mark mark, reader.resolve(timeline, point_));
+    return Source{timeline.id, mark, warnings_about(timeline)};
+  }
+
   // Clients must never get an empty database instead, so this ends only with a database or with the process.
-  void restore(store::Store& store, history::TimelineId id, const history::Mark& mark) {
-    const std::string what = describe(mark) + " of timeline " + id_text(id);
+  void restore(store::Store& store) {
     FirstLoad first(*node_, store, stopping_);
     while (first.await_turn() == FirstLoad::Turn::Leader) {
-      log::info("history", "restoring " + what);
-      const Result<Restorer::Restored> restored = restorer(store).run({id, mark.index}, unproven_, progress_log());
+      const Result<Restorer::Restored> restored = build(store);
       if (first.await_turn() != FirstLoad::Turn::Leader) return;
       const std::optional<Result<Index>> loaded = restored
                                                       ? first.load(restored->path, restored->image, restored->pragmas)
                                                       : Result<Index>(fail(restored.error()));
       if (!loaded) continue;
-      if (*loaded) return log::info("history", "restored " + what + (restored->proven ? ": proven" : ": not proven"));
+      if (*loaded) return log::info("history", "restored " + what_ + (restored->proven ? ": proven" : ": not proven"));
       const Error& error = loaded->error();
       if (!restored && error.code != Errc::Io && error.code != Errc::Timeout)
         die("-history-restore failed: " + error.text());
@@ -157,6 +171,14 @@ class History final : public Part {
                  "-history-restore failed, retrying; this node serves no requests until it succeeds: " + error.text());
       (void)node_->view().wait_until(node_->clock().now() + kRetryAfter, [this] { return stopping_.load(); });
     }
+  }
+
+  Result<Restorer::Restored> build(store::Store& store) {
+    RQ_TRY(const Source source, find_source());
+    for (const std::string& warning : source.warnings) log::warn("history", warning);
+    what_ = describe(source.mark) + " of timeline " + id_text(source.timeline);
+    log::info("history", "restoring " + what_);
+    return restorer(store).run({source.timeline, source.mark.index}, unproven_, progress_log());
   }
 
   std::function<void(const history::Progress&)> progress_log() const {
@@ -178,6 +200,8 @@ class History final : public Part {
   std::atomic<bool> stopping_{false};
   std::unique_ptr<history::Archiver> archiver_;
   std::unique_ptr<HistoryService> service_;
+  std::unique_ptr<archive::Storage> source_storage_;  // these three are for -history-restore
+  std::string what_;
   std::thread thread_;
 };
 
