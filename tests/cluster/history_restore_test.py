@@ -224,7 +224,7 @@ def test_no_undo_restores_although_the_present_is_not_restorable():
         archive.check_latest(model)
 
 
-def test_a_restore_in_place_rewinds_idempotency_keys_and_resets_subscribers():
+def test_a_restore_in_place_rewinds_keys_but_not_settings_and_resets_subscribers():
     with archiving_cluster(1, ["-watch"]) as (cluster, archive, model):
         node = cluster.leader()
         point = model.write(node, "CREATE TABLE ids(id INTEGER PRIMARY KEY AUTOINCREMENT)")
@@ -235,11 +235,13 @@ def test_a_restore_in_place_rewinds_idempotency_keys_and_resets_subscribers():
 
         first = keyed_insert()
         assert keyed_insert() == first
+        node.execute("PRAGMA foreign_keys=ON")
         with contextlib.closing(http.client.HTTPConnection(node.http_addr, timeout=30)) as subscriber:
             subscriber.request("GET", f"/db/changes?since={point}")
             stream = subscriber.getresponse()
             rewind(node, point)
             assert any(b"reset" in line for line in stream)
+        assert node.rows("PRAGMA foreign_keys") == [[1]]
         again = keyed_insert()
         assert again["raft_index"] > first["raft_index"] and again["results"] == first["results"], (first, again)
 
