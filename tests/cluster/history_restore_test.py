@@ -311,7 +311,9 @@ def test_the_next_leader_finishes_the_restore_of_a_new_cluster():
         for node in cluster.live():
             node.wait_ready()
         assert '"results":[{}]' not in early.result()[1], "a write ran on the empty database"
-        first.start(extra=["-history-restore", "latest"]).wait_ready()
+
+        # A node that comes late joins even if the point cannot be resolved any more.
+        first.start(join=[node.raft_addr for node in cluster.live()], extra=["-history-restore", "1"]).wait_ready()
         assert_cluster_has(cluster, model.latest(), "after the restore")
 
 
@@ -348,6 +350,7 @@ def test_an_empty_new_cluster_hides_nothing():
 def test_a_bad_history_restore_never_serves_an_empty_database():
     with archiving_cluster(1) as (cluster, archive, model):
         (index,) = write_segments(model, cluster.leader(), 1)
+        lost = archive.timeline()["id"]
         wipe(cluster)
         empty = archive.changed(type="file", sub={"dir": cluster.base, "name": "nothing"})
         for flags, word in [
@@ -364,10 +367,15 @@ def test_a_bad_history_restore_never_serves_an_empty_database():
             cluster.nodes.append(node)
             assert node.start().process.wait(30) in (1, 2) and word in node.log(), (flags, node.log())
 
+        # A node that may join others finds out only when it becomes the leader.
+        node = cluster.nodes[0]
+        node.start(join=[node.raft_addr], extra=["-bootstrap-expect", "1", "-history-restore", str(index + 1000)])
+        assert node.process.wait(30) == 1 and "nearest" in node.log(), node.log()
+
         # The refused starts must not count as data.
-        node = cluster.nodes[3]
-        node.args = [*archive.flags, "-history-restore", str(index)]
-        assert_same(node_contents(node.start().wait_ready()), model.at(index), "after a corrected point")
+        for node in (cluster.nodes[0], cluster.nodes[3]):
+            node.args = [*archive.flags, "-history-restore", str(index), "-history-timeline", lost]
+            assert_same(node_contents(node.start().wait_ready()), model.at(index), "after a corrected point")
 
 
 if __name__ == "__main__":
