@@ -256,6 +256,9 @@ Result<std::string> Replay::prove() {
     }
   }
   RQ_CHECK(refuse_if_unproven(doubt_));
+  // Once retention has freed the names of the segments, a suspended copy of the cluster may use them for other entries.
+  RQ_TRY(const std::optional<archive::StoredFile> manifest, context_.reader.storage().find(base_.name.manifest_file()));
+  if (!manifest) return fail(Errc::NotFound, "the base at " + describe(base_.name.mark) + " expired during the replay");
   return doubt_;
 }
 

@@ -297,6 +297,16 @@ TEST_F(HistoryReplay, VerifyIgnoresABaseThatExpiresMeanwhile) {
   EXPECT_EQ(warnings_.size(), 1U);
 }
 
+TEST_F(HistoryReplay, FailsIfItsBaseExpiresMeanwhile) {
+  const Base base = take_base();
+  const Index index = insert();
+  archive();
+  const Use use(*this);
+  const std::unique_ptr<Replay> replay = Replay::at(use.context, use.timeline, index).value();
+  files_.erase(base.name.manifest_file());
+  EXPECT_EQ(error_code(replay->prove()), Errc::NotFound);
+}
+
 TEST_F(HistoryReplay, ABaseOfAnotherLogIsRefused) {
   take_base([](Base& base, std::string&) { base.seed[0] ^= 1; });
   insert();
