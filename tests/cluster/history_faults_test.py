@@ -339,6 +339,21 @@ def test_a_short_retention_spares_other_timelines():
         assert_same(archive.restore("latest", "-timeline", new)[1], model.latest(), "the new timeline")
 
 
+def test_a_directory_that_is_not_shared_is_reported():
+    with archiving_cluster(3, kind="file", start=False) as (cluster, archive, model):
+        first, sharing, apart = cluster.nodes
+        apart.args = archive.changed(sub={"dir": os.path.join(cluster.base, "local")}).flags
+        model.write(cluster.start().leader(), TABLE)
+        sync(first)
+        (index,) = write_segments(model, first, 1)
+        # The poll that compares this entry also tells the followers how far the archive is.
+        wait_for(lambda: all(n["index"] >= index for n in first.json("GET", "/db/proof")["nodes"]), "a poll")
+        for node in (sharing, apart):
+            transfer_leadership(cluster, node)
+            sync(node)
+        assert [node.id for node in cluster.nodes if "shared by all nodes?" in node.log()] == [apart.id]
+
+
 def test_a_clock_that_jumps_ahead_deletes_nothing():
     with archiving_cluster(1, kind="file", keep="1h") as (cluster, archive, model):
         node = cluster.leader()
