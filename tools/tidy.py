@@ -39,6 +39,7 @@ BANNED = {
         "src/transport/",
         "src/auth/authority",
         "src/cluster/",
+        "src/database/",
         "src/changes/feed",
         "src/console/live",
         "src/app/",

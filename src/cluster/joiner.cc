@@ -3,7 +3,6 @@
 #include <future>
 
 #include "base/log.h"
-#include "cluster/extension_change.h"
 #include "cluster/peer_call.h"
 #include "transport/frames.h"
 #include "web/client.h"

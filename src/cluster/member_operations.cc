@@ -1,7 +1,6 @@
 #include "cluster/member_operations.h"
 
 #include "base/log.h"
-#include "cluster/extension_change.h"
 #include "cluster/join_rules.h"
 #include "cluster/peer_call.h"
 #include "cluster/replies.h"

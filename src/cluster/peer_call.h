@@ -9,6 +9,7 @@
 #include "cluster/cluster.pb.h"
 #include "cluster/view.h"
 #include "session/backend.h"
+#include "sql/extensions.h"
 #include "transport/transport.h"
 
 namespace rq::cluster {
@@ -27,6 +28,22 @@ inline void fill(pb::Member& out, const replica::Member& in) { out.ParseFromStri
 inline void fill(pb::Reader& out, const View& view) {
   out.set_peer_key(view.keys().peer_key);
   out.set_raft_id(view.self().raft_id.value);
+}
+
+inline void fill(pb::ExtensionSet& out, const sql::ExtensionSet& in) {
+  out.set_id(in.id);
+  out.set_trusted(in.trusted);
+  for (const sql::ExtensionFile& file : in.files) {
+    pb::ExtensionSet::File& to = *out.add_files();
+    to.set_name(file.name);
+    to.set_digest(file.digest);
+  }
+}
+
+inline sql::ExtensionSet extension_set(const pb::ExtensionSet& in) {
+  sql::ExtensionSet out{.id = in.id(), .trusted = in.trusted(), .files = {}, .folder = {}};
+  for (const pb::ExtensionSet::File& file : in.files()) out.files.push_back({file.name(), file.digest()});
+  return out;
 }
 
 // Answers a call that has no more to tell than whether it was done.

@@ -50,7 +50,7 @@ struct Activity::Cancel {
   bool of_console = false;  // every failure is 404
 };
 
-Activity::Activity(cluster::Node& node, http::Api& api, Members& members, Rng& rng)
+Activity::Activity(database::Node& node, http::Api& api, Members& members, Rng& rng)
     : node_(node), api_(api), members_(members), local_(rng) {
   members.serve_activity(
       [this](const pb::LookRequest& request, const Members::Reply& reply) { serve(request, reply); });

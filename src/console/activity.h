@@ -7,16 +7,16 @@
 #include <string>
 
 #include "base/workers.h"
-#include "cluster/node.h"
 #include "console/local_activity.h"
 #include "console/members.h"
+#include "database/node.h"
 #include "http/api.h"
 
 namespace rq::console {
 
 class Activity {
  public:
-  Activity(cluster::Node& node, http::Api& api, Members& members, Rng& rng);  // adds the routes
+  Activity(database::Node& node, http::Api& api, Members& members, Rng& rng);  // adds the routes
   void add_console_routes();  // /console/api/statements and cancel, of earlier releases
   void stop() { workers_.stop(); }
 
@@ -32,7 +32,7 @@ class Activity {
   void send(const Cancel& cancel);
   void respond(const Cancel& cancel, const std::vector<Answer>& answers) const;
 
-  cluster::Node& node_;
+  database::Node& node_;
   http::Api& api_;
   Members& members_;
   const LocalActivity local_;

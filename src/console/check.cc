@@ -72,7 +72,7 @@ class Check::Sink final : public http::BodySink, public std::enable_shared_from_
   bool image_ = false;
 };
 
-Check::Check(cluster::Node& node, http::Api& api, Workers& workers) : node_(node), api_(api), workers_(workers) {
+Check::Check(database::Node& node, http::Api& api, Workers& workers) : node_(node), api_(api), workers_(workers) {
   api.add({"/console/api/check", http::Match::Exact, {"POST"}, {"ui", "load"}, nullptr, {.opener = [this](auto& call) {
              return open(call);
            }}});

@@ -8,21 +8,21 @@
 #include <memory>
 
 #include "base/workers.h"
-#include "cluster/node.h"
+#include "database/node.h"
 #include "http/api.h"
 
 namespace rq::console {
 
 class Check {
  public:
-  Check(cluster::Node& node, http::Api& api, Workers& workers);  // adds the route
+  Check(database::Node& node, http::Api& api, Workers& workers);  // adds the route
 
  private:
   class Sink;
   std::shared_ptr<http::BodySink> open(http::Call& call);
   void answer(http::Exchange& exchange, const http::Upload& upload, std::uint64_t bytes) const;
 
-  cluster::Node& node_;
+  database::Node& node_;
   http::Api& api_;
   Workers& workers_;
 };

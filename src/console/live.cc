@@ -62,7 +62,7 @@ struct Live::Heard {
   std::size_t waiting = 0;  // for answers of this round
 };
 
-Live::Live(cluster::Node& node, Members& members, http::Api& api, const http::Server& server, Workers& workers,
+Live::Live(database::Node& node, Members& members, http::Api& api, const http::Server& server, Workers& workers,
            WallTime started)
     : node_(node), members_(members), api_(api), workers_(workers), started_(started),
       events_(node.identity().node_id, node.clock(), [] {}), sampler_(node, api, server), observer_(node, events_),

@@ -20,13 +20,13 @@
 #include <vector>
 
 #include "base/workers.h"
-#include "cluster/node.h"
 #include "console/audience.h"
 #include "console/event_log.h"
 #include "console/members.h"
 #include "console/observer.h"
 #include "console/sampler.h"
 #include "console/state.h"
+#include "database/node.h"
 #include "http/api.h"
 
 namespace rq::console {
@@ -35,7 +35,7 @@ class Live {
  public:
   static constexpr std::size_t kSamples = 900;
 
-  Live(cluster::Node& node, Members& members, http::Api& api, const http::Server& server, Workers& workers,
+  Live(database::Node& node, Members& members, http::Api& api, const http::Server& server, Workers& workers,
        WallTime started);
   ~Live() { stop(); }
   void stop();
@@ -72,7 +72,7 @@ class Live {
   void show_history(http::Call& call);
   void show_events(http::Call& call);
 
-  cluster::Node& node_;
+  database::Node& node_;
   Members& members_;
   http::Api& api_;
   Workers& workers_;

@@ -48,7 +48,7 @@ Result<pb::LookResponse> response_in(const Result<std::string>& payload) {
 
 }  // namespace
 
-Members::Members(cluster::Node& node) : node_(node) {
+Members::Members(database::Node& node) : node_(node) {
   node.door().add<pb::LookRequest>(
       {.type = CallType::Console, .serve = [this](pb::LookRequest& request, const auto& responder) {
          serve(request, [responder](const Result<pb::LookResponse>& said) {

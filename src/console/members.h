@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "cluster/node.h"
 #include "console/console.pb.h"
+#include "database/node.h"
 
 namespace rq::console {
 
@@ -25,7 +25,7 @@ struct Answer {
 
 class Members {
  public:
-  explicit Members(cluster::Node& node);
+  explicit Members(database::Node& node);
 
   // A server must not block. It calls `reply` once, on any thread. Without one, a request gets Errc::Unsupported.
   using Reply = std::function<void(Result<pb::LookResponse>)>;
@@ -42,7 +42,7 @@ class Members {
  private:
   void serve(const pb::LookRequest& request, Reply reply) const;
 
-  cluster::Node& node_;
+  database::Node& node_;
   Server activity_, console_;
 };
 

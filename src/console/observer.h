@@ -6,15 +6,15 @@
 #include <set>
 #include <string>
 
-#include "cluster/node.h"
 #include "console/console.pb.h"
 #include "console/event_log.h"
+#include "database/node.h"
 
 namespace rq::console {
 
 class Observer {
  public:
-  Observer(const cluster::Node& node, EventLog& events) : node_(node), events_(events) {}
+  Observer(const database::Node& node, EventLog& events) : node_(node), events_(events) {}
   void look(const pb::Sample& sample);
 
  private:
@@ -22,7 +22,7 @@ class Observer {
   void look_at_counters();
   void look_at_snapshots();
 
-  const cluster::Node& node_;
+  const database::Node& node_;
   EventLog& events_;
   std::map<std::string, bool> members_;  // of which this node, as leader, knew a second ago; whether they vote
   std::set<std::uint64_t> silent_;

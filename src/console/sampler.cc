@@ -165,8 +165,8 @@ void Sampler::put_raft(pb::Sample& out, store::Store& store) {
 }
 
 void Sampler::put_messages(pb::Sample& out) {
-  for (const cluster::MessageCounts::Sent& sent : node_.sent().all()) {
-    using Counts = cluster::MessageCounts;
+  for (const database::MessageCounts::Sent& sent : node_.sent().all()) {
+    using Counts = database::MessageCounts;
     const auto count = [&](Counts::Kind kind) {
       const std::string name = "to " + std::to_string(sent.to.value) + " " + std::to_string(kind);
       return static_cast<std::uint32_t>(rate(name, sent.of[kind]) + 0.5f);

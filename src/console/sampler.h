@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "base/histogram.h"
-#include "cluster/node.h"
 #include "console/console.pb.h"
+#include "database/node.h"
 #include "http/api.h"
 #include "http/server.h"
 
@@ -16,7 +16,7 @@ namespace rq::console {
 
 class Sampler {
  public:
-  Sampler(cluster::Node& node, const http::Api& api, const http::Server& server)
+  Sampler(database::Node& node, const http::Api& api, const http::Server& server)
       : node_(node), api_(api), server_(server) {}
 
   // To be called about once a second. May wait for the disk, and shortly for the raft thread.
@@ -32,7 +32,7 @@ class Sampler {
   void put_raft(pb::Sample& out, store::Store& store);
   void put_messages(pb::Sample& out);
 
-  cluster::Node& node_;
+  database::Node& node_;
   const http::Api& api_;
   const http::Server& server_;
   SteadyTime last_;

@@ -42,7 +42,7 @@ std::string events_text(const pb::LookResponse& said) {
 
 }  // namespace
 
-Support::Support(cluster::Node& node, http::Api& api, Live& live) : node_(node), api_(api), live_(live) {
+Support::Support(database::Node& node, http::Api& api, Live& live) : node_(node), api_(api), live_(live) {
   live.tell_later([this](const pb::LookRequest& request, std::function<void(std::vector<pb::File>)> done) {
     if (!request.support()) return done({});
     collect(std::move(done));

@@ -7,22 +7,22 @@
 
 #include <functional>
 
-#include "cluster/node.h"
 #include "console/live.h"
+#include "database/node.h"
 #include "http/api.h"
 
 namespace rq::console {
 
 class Support {
  public:
-  Support(cluster::Node& node, http::Api& api, Live& live);  // adds the route, and what this node tells others
+  Support(database::Node& node, http::Api& api, Live& live);  // adds the route, and what this node tells others
 
  private:
   // Adds this node's pages, then calls `done`, once, on any thread.
   void collect(std::function<void(std::vector<pb::File>)> done) const;
   void show(http::Call& call);
 
-  cluster::Node& node_;
+  database::Node& node_;
   http::Api& api_;
   Live& live_;
 };

@@ -1,4 +1,4 @@
-// Backend: what the HTTP API needs from the node. cluster::Node implements it; tests use a fake.
+// Backend: what the HTTP API needs from the node. database::Node implements it; tests use a fake.
 //
 // Threads: every method is called on a net thread and must not block it. Completions (done, reply functions) may be
 // called once, from any thread, also before the method returns.

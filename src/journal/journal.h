@@ -80,7 +80,7 @@ struct Piece {
   WallTime committed{};         // when the entry's leader made it: equal on all members; whole milliseconds
   bool schema_changed = false;  // the entry created, altered or dropped something; in the last piece only
   std::string reset;            // why the tables are to be read anew; empty: no need
-  // Of a reset: changes up to this index are missing, no member has them any more (cluster/journal_exchange.h). Else
+  // Of a reset: changes up to this index are missing, no member has them any more (database/journal_exchange.h). Else
   // the entry itself replaced all of the database.
   bool missing = false;
   std::vector<Table> tables;

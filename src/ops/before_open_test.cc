@@ -7,7 +7,7 @@
 #include <map>
 #include <mutex>
 
-#include "cluster/node.h"
+#include "database/node.h"
 #include "http/api.h"
 #include "ops/counters.h"
 #include "ops/metrics_page.h"
@@ -50,8 +50,8 @@ class BeforeOpen : public testing::Test {
   BeforeOpen() {
     transport_ = *transport::Transport::listen(
         {.bind_addr = "127.0.0.1:0", .advertised_addr = "127.0.0.1:0", .self = RaftId{1}}, metrics_);
-    node_ = std::make_unique<cluster::Node>(
-        cluster::Identity{.node_id = "n1", .raft_id = RaftId{1}, .raft_addr = "a:1", .api_addr = "a:2"}, *transport_,
+    node_ = std::make_unique<database::Node>(
+        database::Identity{.node_id = "n1", .raft_id = RaftId{1}, .raft_addr = "a:1", .api_addr = "a:2"}, *transport_,
         nullptr, clock_, metrics_);
     api_ = std::make_unique<http::Api>(http::ApiOptions(), *node_, clock_, metrics_);
     server_ = *http::Server::listen("127.0.0.1:0", 1, {});
@@ -92,7 +92,7 @@ class BeforeOpen : public testing::Test {
   SystemClock clock_;
   Metrics metrics_;
   std::unique_ptr<transport::Transport> transport_;
-  std::unique_ptr<cluster::Node> node_;
+  std::unique_ptr<database::Node> node_;
   std::unique_ptr<http::Api> api_;
   std::unique_ptr<http::Server> server_;
   Profiles profiles_{{}};

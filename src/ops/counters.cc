@@ -44,7 +44,7 @@ std::string debug_vars(const Metrics& metrics, const std::vector<std::string>& c
 
 }  // namespace
 
-void add_debug_vars(http::Api& api, Metrics& metrics, const cluster::Node& node,
+void add_debug_vars(http::Api& api, Metrics& metrics, const database::Node& node,
                     std::vector<std::string> command_line) {
   const auto answer = [&api, &metrics, &node, line = std::move(command_line)](http::Call& call) {
     refresh_counters(metrics, node);
@@ -53,7 +53,7 @@ void add_debug_vars(http::Api& api, Metrics& metrics, const cluster::Node& node,
   api.add({"/debug/vars", http::Match::Exact, {}, {"status"}, answer});
 }
 
-void refresh_counters(Metrics& metrics, const cluster::Node& node) {
+void refresh_counters(Metrics& metrics, const database::Node& node) {
   metrics.counter("process", "num_exceptions").set(exceptions_noted());
   const store::Store* store = node.store_if_open();
   if (store == nullptr) return;

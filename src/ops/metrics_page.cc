@@ -276,7 +276,7 @@ void put_database(Exposition& out, const store::Store& store) {
   out.counter("rqlite_db_read_waits_total", "Reads that waited for a connection.", std::uint64_t{pool.waits});
 }
 
-void put_journal(Exposition& out, const cluster::Node& node) {
+void put_journal(Exposition& out, const database::Node& node) {
   const auto journal = node.journal();
   if (journal == nullptr) return;
   const auto held = journal->held();

@@ -12,7 +12,7 @@
 #include "base/json_tree.h"
 #include "base/metrics.h"
 #include "base/workers.h"
-#include "cluster/node.h"
+#include "database/node.h"
 #include "http/api.h"
 #include "http/server.h"
 #include "replica/replica.h"
@@ -20,7 +20,7 @@
 namespace rq::ops {
 
 struct MetricsSources {
-  const cluster::Node& node;
+  const database::Node& node;
   http::Api& api;
   const http::Server& server;
   Workers& workers;

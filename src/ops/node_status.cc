@@ -6,7 +6,7 @@
 
 #include "base/go_text.h"
 #include "base/memory_budget.h"
-#include "cluster/client_transfers.h"
+#include "database/client_transfers.h"
 #include "ops/status.h"
 #include "transaction/transactions.h"
 
@@ -114,7 +114,7 @@ std::string peers_list(const replica::View& view) {
   return out + "]";
 }
 
-void put_raft(JsonTree& tree, const config::Options& options, const cluster::Node& node, const store::Store& store,
+void put_raft(JsonTree& tree, const config::Options& options, const database::Node& node, const store::Store& store,
               const replica::View& view) {
   const replica::Replica& replica = store.replica();
   const bool leads = view.role == raft::Role::Leader;
@@ -175,9 +175,9 @@ void put_raft(JsonTree& tree, const config::Options& options, const cluster::Nod
 }
 
 // Beyond rqlite v10: databases that clients are sending, while they do.
-std::string uploads_list(const cluster::ClientTransfers& transfers) {
+std::string uploads_list(const database::ClientTransfers& transfers) {
   std::string out = "[";
-  for (const cluster::ClientTransfers::Progress& upload : transfers.uploads()) {
+  for (const database::ClientTransfers::Progress& upload : transfers.uploads()) {
     if (out.size() > 1) out += ',';
     out += "{\"bytes\":" + std::to_string(upload.bytes) + ",\"state\":\"" +
            (upload.checking ? "checking" : "receiving") + "\"}";
@@ -186,9 +186,9 @@ std::string uploads_list(const cluster::ClientTransfers& transfers) {
 }
 
 // Beyond rqlite v10: whole databases that this node is fetching from others.
-std::string fetches_list(const cluster::ImageExchange& images) {
+std::string fetches_list(const database::ImageExchange& images) {
   std::string out = "[";
-  for (const cluster::ImageExchange::Progress& fetch : images.progress()) {
+  for (const database::ImageExchange::Progress& fetch : images.progress()) {
     if (out.size() > 1) out += ',';
     JsonTree entry;
     entry["what"] = fetch.what;
@@ -265,7 +265,7 @@ void put_memory(JsonTree& tree) {
 }
 
 // Beyond rqlite v10: which changes this node holds (journal/journal.h).
-void put_journal(JsonTree& tree, const cluster::Node& node) {
+void put_journal(JsonTree& tree, const database::Node& node) {
   const auto journal = node.journal();
   if (journal == nullptr) return;
   const auto held = journal->held();
@@ -278,7 +278,7 @@ void put_journal(JsonTree& tree, const cluster::Node& node) {
   tree["dropped"] = held.dropped;
 }
 
-void put_store(JsonTree& tree, const config::Options& options, const cluster::Node& node, const store::Store& store,
+void put_store(JsonTree& tree, const config::Options& options, const database::Node& node, const store::Store& store,
                const store::DatabaseFacts& database) {
   const replica::View view = store.replica().view();
   const replica::Replica& replica = store.replica();
@@ -398,7 +398,7 @@ void put_sqlite(JsonTree& tree, const config::Options& options, const store::Sto
   put_pool(tree["conn_pool_stats"]["rw"], 1, 1, 0, 0);
 }
 
-void put_peers(JsonTree& tree, const cluster::Node& node) {
+void put_peers(JsonTree& tree, const database::Node& node) {
   for (const transport::Transport::PoolStats& pool : node.transport().pool_stats()) {
     JsonTree& connections = tree["conn_pool_stats"][pool.addr];
     connections["idle"] = pool.idle;
@@ -411,7 +411,7 @@ void put_peers(JsonTree& tree, const cluster::Node& node) {
 
 }  // namespace
 
-void put_node(JsonTree& tree, const config::Options& options, const cluster::Node& node) {
+void put_node(JsonTree& tree, const config::Options& options, const database::Node& node) {
   put_peers(tree["http"]["cluster"], node);
   put_memory(tree["memory"]);
   const store::Store* store = node.store_if_open();

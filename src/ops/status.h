@@ -13,8 +13,8 @@
 #include "base/json_tree.h"
 #include "base/metrics.h"
 #include "base/workers.h"
-#include "cluster/node.h"
 #include "config/options.h"
+#include "database/node.h"
 #include "http/api.h"
 
 namespace rq::ops {
@@ -33,6 +33,6 @@ void put_process(JsonTree& tree, const ProcessFacts& facts, WallTime now);  // b
 void put_network(JsonTree& tree);                                           // addresses of this machine
 
 // cluster, mux, store and more; little of it before the store is open.
-void put_node(JsonTree& tree, const config::Options& options, const cluster::Node& node);
+void put_node(JsonTree& tree, const config::Options& options, const database::Node& node);
 
 }  // namespace rq::ops

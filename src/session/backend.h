@@ -1,4 +1,4 @@
-// The SQL interface of a node: what a front end asks, and what it gets back. cluster::Node implements it.
+// The SQL interface of a node: what a front end asks, and what it gets back. database::Node implements it.
 //
 // Threads: Backend::sql() is called on a net thread and does not block. SqlCall::done() is called exactly once, from
 // any thread, possibly before sql() returns.

@@ -1,5 +1,5 @@
 // One member's part in closing a gap in the effect chain after an upgrade of SQLite. The leader's part is
-// cluster/gap_rules.h; the reasons are in docs/design/0006-proof.md.
+// database/gap_rules.h; the reasons are in docs/design/0006-proof.md.
 //
 // Threads: none of its own; one caller at a time. Time is passed in.
 // Crash: nothing is stored. A member that restarts keeps its own database, and the leader repeats its order.

@@ -1,6 +1,6 @@
 // Integrity: whether this node's database is that of the others, as far as this node alone is concerned: it remembers
 // the effect chains of the newest entries, hashes the whole database when an entry asks for it, and goes into
-// quarantine. Comparing is the business of cluster/proof.h.
+// quarantine. Comparing is the business of database/proof.h.
 //
 // Quarantine: the node serves nothing from its database, keeps the evidence aside (quarantine.h) and asks for another
 // member's state; when that stands in the place of its own it serves again. It goes on storing the log and voting. A
@@ -68,7 +68,7 @@ class Integrity {
   IntegrityCheck& check() { return check_; }
   const IntegrityCheck& check() const { return check_; }
 
-  // Pauses apply until the source's database has replaced this one; cluster/image_exchange.h fetches it. None of these
+  // Pauses apply until the source's database has replaced this one; database/image_exchange.h fetches it. None of these
   // waits for the disk.
   void begin_copy(const CopyOrder& order);
   std::optional<CopyOrder> take_copy_order();  // of the copy in progress; returned once

@@ -5,7 +5,7 @@
 namespace rq::upgrade {
 namespace {
 
-Answer state_of(const cluster::Node& node, std::uint64_t cluster_id, std::uint64_t process) {
+Answer state_of(const database::Node& node, std::uint64_t cluster_id, std::uint64_t process) {
   const cluster::View& view = node.view();
   const std::uint64_t in_log = view.cluster_id();
   Answer answer{.kind = Answer::Kind::Member,
@@ -32,7 +32,7 @@ Answer state_of(const cluster::Node& node, std::uint64_t cluster_id, std::uint64
 
 }  // namespace
 
-void answer_as_member(cluster::Node& node, std::uint64_t cluster_id, Rng& rng) {
+void answer_as_member(database::Node& node, std::uint64_t cluster_id, Rng& rng) {
   const std::uint64_t process = rng.next() | 1;
   node.door().add<pb::FormRequest>(
       {.type = transport::CallType::Form,

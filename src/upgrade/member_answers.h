@@ -4,11 +4,11 @@
 
 #include <cstdint>
 
-#include "cluster/node.h"
+#include "database/node.h"
 
 namespace rq::upgrade {
 
 // Once, when the store is open. `cluster_id` as in node.json: the log may have none yet.
-void answer_as_member(cluster::Node& node, std::uint64_t cluster_id, Rng& rng);
+void answer_as_member(database::Node& node, std::uint64_t cluster_id, Rng& rng);
 
 }  // namespace rq::upgrade

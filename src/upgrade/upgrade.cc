@@ -5,8 +5,8 @@
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
-#include "cluster/image_server.h"
 #include "cluster/peer_call.h"
+#include "database/image_server.h"
 #include "import/placement.h"
 #include "import/snapshots.h"
 #include "ledger/recovery.h"
@@ -128,7 +128,7 @@ void Upgrade::add_calls(cluster::PeerDoor& door) {
 }
 
 Result<std::string> Upgrade::piece(const pb::ReadCopyRequest& request) const {
-  if (request.size() == 0 || request.size() > cluster::kImagePieceBytes)
+  if (request.size() == 0 || request.size() > database::kImagePieceBytes)
     return fail(Errc::BadRequest, "the chunk size must be between 1 byte and 1 MiB");
   RQ_TRY(const std::optional<StoredCopy> copy, read_copy(disk_, options_.dir));
   if (!copy || copy->claim.cluster_id != request.cluster_id())
@@ -136,7 +136,7 @@ Result<std::string> Upgrade::piece(const pb::ReadCopyRequest& request) const {
   const ledger::Paths paths = ledger::paths_in(import::copy_in(options_.dir));
   RQ_TRY(const auto file, disk_.open(request.ledger() ? paths.ledger : paths.database, io::OpenMode::ReadOnly));
   RQ_TRY(std::string bytes, file->read_at(request.offset(), request.size()));
-  return cluster::packed_piece(std::move(bytes), request.offset(), request.zstd());
+  return database::packed_piece(std::move(bytes), request.offset(), request.zstd());
 }
 
 // ---- asking others
@@ -396,7 +396,7 @@ Result<> Upgrade::fetch_next() {
   }
   if (fetch_) return {};
   const ledger::Paths paths = ledger::paths_in(import::staging_in(options_.dir));
-  cluster::ImageSource source;
+  database::ImageSource source;
   source.addr = copying_->from.raft_addr;
   source.bytes = fetching_ledger_ ? claim.ledger_bytes : claim.database_bytes;
   source.identity = std::to_string(claim.cluster_id) + (fetching_ledger_ ? " ledger" : " database");
@@ -410,13 +410,13 @@ Result<> Upgrade::fetch_next() {
     request.set_size(static_cast<std::uint32_t>(size));
     return request.SerializeAsString();
   };
-  fetch_ = std::make_unique<cluster::ImageFetch>(transport_, disk_, clock_, cluster::ImageFetchOptions{},
-                                                 std::move(source), fetching_ledger_ ? paths.ledger : paths.database,
-                                                 [this](Result<> result) {
-                                                   const std::lock_guard lock(mutex_);
-                                                   fetched_ = std::move(result);
-                                                   changed_.notify_all();
-                                                 });
+  fetch_ = std::make_unique<database::ImageFetch>(transport_, disk_, clock_, database::ImageFetchOptions{},
+                                                  std::move(source), fetching_ledger_ ? paths.ledger : paths.database,
+                                                  [this](Result<> result) {
+                                                    const std::lock_guard lock(mutex_);
+                                                    fetched_ = std::move(result);
+                                                    changed_.notify_all();
+                                                  });
   return {};
 }
 

@@ -18,8 +18,8 @@
 
 #include "base/metrics.h"
 #include "base/workers.h"
-#include "cluster/image_fetch.h"
 #include "cluster/peer_door.h"
+#include "database/image_fetch.h"
 #include "discovery/names.h"
 #include "http/backend.h"
 #include "import/import.h"
@@ -101,7 +101,7 @@ class Upgrade {
   std::optional<SteadyTime> import_again_;  // after an error that may pass
   std::optional<Step> copying_;
   SteadyTime copy_again_;
-  std::unique_ptr<cluster::ImageFetch> fetch_;
+  std::unique_ptr<database::ImageFetch> fetch_;
   std::optional<Result<>> fetched_;  // guarded by mutex_
   bool fetching_ledger_ = false;
   SteadyTime tell_again_;

@@ -10,7 +10,7 @@ target_compile_options(rq_sim PRIVATE ${RQ_WARNINGS})
 rq_precompiled(rq_sim TEST)
 rq_unity(rq_sim)
 target_include_directories(rq_sim PUBLIC ${CMAKE_SOURCE_DIR}/tests)
-target_link_libraries(rq_sim PUBLIC rq_cluster rq_changes rq_store rq_replica rq_executor rq_sql rq_transport rq_test_support
+target_link_libraries(rq_sim PUBLIC rq_database rq_changes rq_store rq_replica rq_executor rq_sql rq_transport rq_test_support
   GTest::gtest)
 add_executable(sim sim.cc)
 target_compile_options(sim PRIVATE ${RQ_WARNINGS})

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "cluster/gap_messages.h"
+#include "database/gap_messages.h"
 
 namespace rq::sim {
 namespace {
@@ -10,7 +10,7 @@ namespace {
 constexpr Instant kInterval = milliseconds(200), kHandOverPause = milliseconds(1000);
 constexpr std::size_t kAgreedTold = 8;
 
-using Step = cluster::GapPlan::Step;
+using Step = database::GapPlan::Step;
 
 }  // namespace
 
@@ -48,7 +48,7 @@ void Auditor::tick() {
 // ---- the leader
 
 void Auditor::lead(Node& leader) {
-  cluster::ProofBook& book = leader.book();
+  database::ProofBook& book = leader.book();
   std::vector<RaftId> ids;
   for (const replica::Member& member : leader.driver().record().members.all()) ids.push_back(member.raft_id);
   book.set_members(ids);
@@ -68,10 +68,10 @@ void Auditor::judge(Node& leader) {
 }
 
 void Auditor::close_gap(Node& leader) {
-  const cluster::GapPlan plan = leader.book().plan_gap(leader.driver().conf(), leader.clock().now());
+  const database::GapPlan plan = leader.book().plan_gap(leader.driver().conf(), leader.clock().now());
   const std::pair step(plan.step, plan.member);
   if (plan.step != Step::None && std::exchange(step_noted_, step) != step)
-    world_.note(leader.name() + ": " + cluster::describe(plan, leader.driver().record().members.all()));
+    world_.note(leader.name() + ": " + database::describe(plan, leader.driver().record().members.all()));
   if (plan.step == Step::Blocked && !shared_.database_rotted && !shared_.check_unreadable)
     world_.violated("no file is corrupt, and none is accepted as the baseline");
   if (plan.member == leader.raft_id()) obey(leader, plan);
@@ -94,15 +94,15 @@ void Auditor::close_gap_unchecked(Node& leader) {
   leader.propose(proposal);
 }
 
-void Auditor::obey(Node& member, const cluster::GapPlan& plan) {
+void Auditor::obey(Node& member, const database::GapPlan& plan) {
   if (plan.step == Step::Check) member.begin_check(plan.check_number);
   if (plan.step != Step::Copy) return;
   trusted_ |= plan.order.trusted;
   member.begin_copy(plan.order);
 }
 
-cluster::ProofAnswer Auditor::answer_of(const Node& node, const std::vector<Index>& indexes) const {
-  cluster::ProofAnswer answer = node.proof_answer(indexes);
+database::ProofAnswer Auditor::answer_of(const Node& node, const std::vector<Index>& indexes) const {
+  database::ProofAnswer answer = node.proof_answer(indexes);
   if (shared_.is(Mutant::IgnoreGap) && answer.in_gap()) answer.now.report.value = 1;
   return answer;
 }
@@ -145,7 +145,8 @@ void Auditor::check(Node& node) {
     const auto found = node.chains().find(index);
     return found == node.chains().end() ? std::nullopt : std::optional(found->second);
   };
-  const cluster::ProofBook::Finding found = node.book().check(engine, chain_at, answer_of(node, {}).comparable_scrub());
+  const database::ProofBook::Finding found = node.book().check(engine, chain_at,
+                                                               answer_of(node, {}).comparable_scrub());
   if (found.proven) node.proven();
   if (found.differs) differs(node, *found.differs);
 }
@@ -204,7 +205,7 @@ void Auditor::operate(Node& leader) {
 // A scrub that found all equal: what rotted somewhere is healed, written over, or everybody's by now.
 void Auditor::conclude(Node& leader) {
   const Index scrubbed = leader.book().scrub_index();
-  const cluster::ProofReports& reports = leader.book().scrub_reports();
+  const database::ProofReports& reports = leader.book().scrub_reports();
   const auto own = reports.find(leader.raft_id());
   const auto chain = leader.chains().find(scrubbed);
   if (own == reports.end() || chain == leader.chains().end() || chain->second == 0) return;

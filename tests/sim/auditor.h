@@ -1,13 +1,13 @@
-// Auditor: what cluster/proof does in the server around each node's cluster::ProofBook, as events: it asks, answers and
-// acts on what the book finds; who differs hands over or gives its state up. Where nobody can tell, its operator looks
-// and trusts a node.
+// Auditor: what database/proof does in the server around each node's ProofBook, as events: it asks, answers
+// and acts on what the book finds; who differs hands over or gives its state up. Where nobody can tell, its operator
+// looks and trusts a node.
 #pragma once
 
 #include <map>
 #include <string>
 #include <vector>
 
-#include "cluster/proof_book.h"
+#include "database/proof_book.h"
 #include "sim/node.h"
 
 namespace rq::sim {
@@ -29,9 +29,9 @@ class Auditor {
   void propose_when_due(Node& leader);
   void close_gap(Node& leader);
   void close_gap_unchecked(Node& leader);
-  void obey(Node& member, const cluster::GapPlan& plan);
+  void obey(Node& member, const database::GapPlan& plan);
   void hand_over(Node& node, RaftId to, const std::string& why);
-  cluster::ProofAnswer answer_of(const Node& node, const std::vector<Index>& indexes) const;
+  database::ProofAnswer answer_of(const Node& node, const std::vector<Index>& indexes) const;
   void check(Node& node);
   void differs(Node& node, const std::string& why);
   void operate(Node& leader);
@@ -45,7 +45,7 @@ class Auditor {
   Index demanded_at_;
   bool trusted_ = false;      // an operator chose: who is sound may have to give its state up
   Node* to_trust_ = nullptr;  // as soon as it leads
-  std::pair<cluster::GapPlan::Step, RaftId> step_noted_;
+  std::pair<database::GapPlan::Step, RaftId> step_noted_;
   std::map<Node*, Instant> hand_over_again_;
 };
 

@@ -20,13 +20,13 @@ namespace {
 
 const std::string kDir = "/data", kLogDir = "/data/raft";
 constexpr Instant kRetry = milliseconds(200), kPollRun = milliseconds(8);
-constexpr cluster::ProofTiming kProofTiming{.scrub_interval = milliseconds(1200),
-                                            .contradiction_after = milliseconds(1500),
-                                            .propose_pause = milliseconds(1200),
-                                            .suspicion_pause = milliseconds(2000),
-                                            .copy_scrub_pause = milliseconds(2000),
-                                            .trust_for = milliseconds(4000),
-                                            .silent_after = milliseconds(2000)};
+constexpr database::ProofTiming kProofTiming{.scrub_interval = milliseconds(1200),
+                                             .contradiction_after = milliseconds(1500),
+                                             .propose_pause = milliseconds(1200),
+                                             .suspicion_pause = milliseconds(2000),
+                                             .copy_scrub_pause = milliseconds(2000),
+                                             .trust_for = milliseconds(4000),
+                                             .silent_after = milliseconds(2000)};
 // as in app/rqlited/main.cc
 constexpr Instant kLookEvery = milliseconds(250), kStartAgain = seconds(2), kAgeMin = seconds(5);
 constexpr std::uint64_t kDropOneIn = 16;  // calls to a file with lost pages: some are dropped from memory
@@ -279,7 +279,7 @@ Node::Boot Node::boot() {
   begin_sender();
   log_cut_at_ = applied;
   restore_index_ = Index{};
-  book_ = std::make_unique<cluster::ProofBook>(raft_id_, kProofTiming, shared_.metrics, clock_.now());
+  book_ = std::make_unique<database::ProofBook>(raft_id_, kProofTiming, shared_.metrics, clock_.now());
   copy_.emplace(milliseconds(300), seconds(2));
   if (const auto mark = store::read_quarantine_mark(*seen_disk_, kDir); mark && *mark) {
     quarantined_ = true;

@@ -14,8 +14,8 @@
 #include <variant>
 #include <vector>
 
-#include "cluster/forwarding.h"
-#include "cluster/proof_book.h"
+#include "database/forwarding.h"
+#include "database/proof_book.h"
 #include "executor/executor.h"
 #include "ledger/ledger.h"
 #include "replica/driver.h"
@@ -30,10 +30,10 @@
 #include "sql/reader.h"
 #include "store/disk_watch.h"
 #include "store/gap.h"
-#include "transaction/committer.h"
-#include "transaction/gate.h"
 #include "support/disk_vfs.h"
 #include "support/memory_disk.h"
+#include "transaction/committer.h"
+#include "transaction/gate.h"
 #include "wal/log.h"
 
 namespace rq::sim {
@@ -195,8 +195,8 @@ class Node final : public replica::Outputs {
   const std::map<Index, std::uint64_t>& chains() const { return chains_; }
   Index chain_newest() const { return chains_.empty() ? Index{} : chains_.rbegin()->first; }
   std::uint64_t engine_fingerprint() const { return executor_->status().engine; }
-  cluster::ProofBook& book() { return *book_; }
-  cluster::ProofAnswer proof_answer(const std::vector<Index>& indexes) const;
+  database::ProofBook& book() { return *book_; }
+  database::ProofAnswer proof_answer(const std::vector<Index>& indexes) const;
   void quarantine(const std::string& why);
   bool is_marked();
   bool quarantined() const { return quarantined_; }
@@ -362,7 +362,7 @@ class Node final : public replica::Outputs {
   void tick_gate();
   void pass_gate(const std::shared_ptr<Call>& call);
   void run(const std::shared_ptr<Call>& call);
-  void decide(const std::shared_ptr<Call>& call, const cluster::NextStep& next);
+  void decide(const std::shared_ptr<Call>& call, const database::NextStep& next);
   void park(const std::shared_ptr<Call>& call, const Error& last);
   void forward(const std::shared_ptr<Call>& call);
   void watch_connection(Node& target, std::uint64_t life, const std::shared_ptr<bool>& answered,
@@ -390,7 +390,7 @@ class Node final : public replica::Outputs {
   std::unique_ptr<wal::Log> log_;
   std::unique_ptr<replica::Driver> driver_;
   std::unique_ptr<test::SeededRng> driver_rng_;
-  std::unique_ptr<cluster::ProofBook> book_;
+  std::unique_ptr<database::ProofBook> book_;
   std::shared_ptr<Gated> gated_;
   std::shared_ptr<Committing> committing_;
   std::vector<std::weak_ptr<Connected>> connected_;

@@ -21,29 +21,29 @@ void Node::serve(const std::shared_ptr<Call>& call) {
   job->request = call->request;
   job->done = [this, call, life = life_](Result<command::Outcome> result) {
     if (result || life != life_) return call->finish(std::move(result));
-    decide(call, cluster::after_local_failure(result.error(), call->request, call->parked_until != Instant::max()));
+    decide(call, database::after_local_failure(result.error(), call->request, call->parked_until != Instant::max()));
   };
   run(job);
 }
 
-void Node::decide(const std::shared_ptr<Call>& call, const cluster::NextStep& next) {
+void Node::decide(const std::shared_ptr<Call>& call, const database::NextStep& next) {
   switch (next.what) {
-    case cluster::NextStep::What::Forward:
+    case database::NextStep::What::Forward:
       return forward(call);
-    case cluster::NextStep::What::Park:
+    case database::NextStep::What::Park:
       return park(call, next.error);
-    case cluster::NextStep::What::Tell:
+    case database::NextStep::What::Tell:
       return call->failed(call->open ? Error{Errc::LeadershipLost, {}} : next.error);
   }
 }
 
 void Node::park(const std::shared_ptr<Call>& call, const Error& last) {
   if (call->parked_until == Instant::max())
-    call->parked_until = world_.now() + std::chrono::duration_cast<Instant>(cluster::kParkMax);
-  call->open |= cluster::is_open(last.code) && call->request.kind() != pb::Request::QUERY;
+    call->parked_until = world_.now() + std::chrono::duration_cast<Instant>(database::kParkMax);
+  call->open |= database::is_open(last.code) && call->request.kind() != pb::Request::QUERY;
   if (world_.now() >= call->parked_until)
-    return call->failed(call->open ? Error{Errc::LeadershipLost, {}} : cluster::told_after_waiting(last));
-  guard(std::chrono::duration_cast<Instant>(cluster::kParkedPause), [this, call] {
+    return call->failed(call->open ? Error{Errc::LeadershipLost, {}} : database::told_after_waiting(last));
+  guard(std::chrono::duration_cast<Instant>(database::kParkedPause), [this, call] {
     if (call->done) serve(call);  // else its client has gone
   });
 }
@@ -125,8 +125,8 @@ void Node::forward(const std::shared_ptr<Call>& call) {
     if (result) return call->finish(result);
     const bool open_again = shared_.is(Mutant::ForwardOpenWrite) &&
                             (result.error().code == Errc::LeadershipLost || result.error().code == Errc::Closed);
-    decide(call, open_again ? cluster::NextStep{cluster::NextStep::What::Park, result.error()}
-                            : cluster::after_forwarding_failed(result.error(), call->request));
+    decide(call, open_again ? database::NextStep{database::NextStep::What::Park, result.error()}
+                            : database::after_forwarding_failed(result.error(), call->request));
   };
   auto there = std::make_shared<Call>();
   there->way = call->way;

@@ -1,11 +1,11 @@
 // The sender of changes of a node (-cdc-config): the product's decisions (changes/delivery_rules.h) and its way to the
-// records that other members have (cluster/journal_reader.h), done in virtual time as changes/delivery does them.
+// records that other members have (database/journal_reader.h), done in virtual time as changes/delivery does them.
 #include "changes/delivery_rules.h"
 #include "changes/present_rows.h"
-#include "cluster/capture_rules.h"
-#include "cluster/journal_answers.h"
-#include "cluster/journal_reader.h"
 #include "cluster/test_peers.h"
+#include "database/capture_rules.h"
+#include "database/journal_answers.h"
+#include "database/journal_reader.h"
 #include "replica/holds.h"
 #include "sim/node.h"
 #include "sim/receiver.h"
@@ -100,7 +100,7 @@ class Node::Sender final : public cluster::View, public cluster::CallsOnly {
   using Next = std::optional<Step>;  // none: it comes later
 
   journal::Journal& journal() const { return node_.executor_->journal(); }
-  cluster::StoppedEntries stopped_entries() const {
+  database::StoppedEntries stopped_entries() const {
     return [&node = node_] { return node.driver_->holds().stopped_entries(); };
   }
   SteadyTime now() const { return node_.clock_.now(); }
@@ -151,10 +151,9 @@ class Node::Sender final : public cluster::View, public cluster::CallsOnly {
       rows_.reset();
       read_to_ = *read.behind;
       read_at_ = now();
-      reader_ = is(Mutant::OwnJournalOnly)
-                    ? journal().read(read_to_)
-                    : std::make_unique<cluster::JournalReader>(*this, journal(), *this, node_.clock_, stopped_entries(),
-                                                               read_to_);
+      reader_ = is(Mutant::OwnJournalOnly) ? journal().read(read_to_)
+                                           : std::make_unique<database::JournalReader>(
+                                                 *this, journal(), *this, node_.clock_, stopped_entries(), read_to_);
     }
     return poll(now() + read.patience);
   }
@@ -287,7 +286,7 @@ class Node::Sender final : public cluster::View, public cluster::CallsOnly {
     node_.shared_.network.send(node_.slot_, leader->slot_, [leader] {
       if (leader->leads() && leader->sender_) leader->sender_->capture_.wanted(leader->clock_.now());
     });
-    if (capture_.due(node_.leads(), journal().held().on, now()) != cluster::CaptureRules::Switch::On) return;
+    if (capture_.due(node_.leads(), journal().held().on, now()) != database::CaptureRules::Switch::On) return;
     pb::JournalMark mark;
     mark.set_capture(2);
     propose(mark, [](const Result<Index>&) {});
@@ -298,8 +297,8 @@ class Node::Sender final : public cluster::View, public cluster::CallsOnly {
   const changes::CdcConfig config_;
   const changes::BatchForm form_;
   DeliveryRules rules_;
-  cluster::JournalAnswers answers_;  // for other members
-  cluster::CaptureRules capture_{kCaptureKept};
+  database::JournalAnswers answers_;  // for other members
+  database::CaptureRules capture_{kCaptureKept};
 
   bool busy_ = false;          // it leads, and a step is under way
   Term term_;                  // in which it delivers

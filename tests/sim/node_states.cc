@@ -38,18 +38,18 @@ void Node::scrub(Index index) {
   executor_->release(snapshot->id);
 }
 
-cluster::ProofAnswer Node::proof_answer(const std::vector<Index>& indexes) const {
+database::ProofAnswer Node::proof_answer(const std::vector<Index>& indexes) const {
   const std::uint64_t engine = engine_fingerprint();
-  cluster::ProofAnswer out{.known = {},
-                           .quarantined = quarantined_,
-                           .scrub = {scrubbed_.index, {engine, scrubbed_.hash}},
-                           .gap_until = executor_->status().gap_until,
-                           .copy_of = copy_of_,
-                           .scrub_exact = scrubbed_.exact_hash,
-                           .scrub_failed = scrubbed_.index && scrubbed_.hash == 0,
-                           .takes_orders = true,
-                           .check = check_,
-                           .copy = copy_->report(clock_.now())};
+  database::ProofAnswer out{.known = {},
+                            .quarantined = quarantined_,
+                            .scrub = {scrubbed_.index, {engine, scrubbed_.hash}},
+                            .gap_until = executor_->status().gap_until,
+                            .copy_of = copy_of_,
+                            .scrub_exact = scrubbed_.exact_hash,
+                            .scrub_failed = scrubbed_.index && scrubbed_.hash == 0,
+                            .takes_orders = true,
+                            .check = check_,
+                            .copy = copy_->report(clock_.now())};
   out.now.report.engine = engine;
   if (!chains_.empty()) out.now = {chains_.rbegin()->first, {engine, chains_.rbegin()->second}};
   for (const Index index : indexes)

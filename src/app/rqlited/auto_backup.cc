@@ -27,7 +27,7 @@ std::uint64_t cluster_label(const replica::MembershipRecord& record) {
 
 class ThisDatabase final : public archive::Database {
  public:
-  ThisDatabase(const cluster::Node& node, store::Store& store, const Clock& clock)
+  ThisDatabase(const database::Node& node, store::Store& store, const Clock& clock)
       : node_(node), store_(store), clock_(clock) {}
 
   bool leads() const override {
@@ -51,7 +51,7 @@ class ThisDatabase final : public archive::Database {
   }
 
  private:
-  const cluster::Node& node_;
+  const database::Node& node_;
   store::Store& store_;
   const Clock& clock_;
 };
@@ -112,7 +112,7 @@ class AutoBackup final : public Part {
   std::string file_;
   Clock* clock_ = nullptr;  // these from start() on
   Metrics* metrics_ = nullptr;
-  const cluster::Node* node_ = nullptr;
+  const database::Node* node_ = nullptr;
   std::optional<ThisDatabase> database_;
   std::unique_ptr<archive::Uploader> uploader_;
 };

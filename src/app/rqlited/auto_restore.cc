@@ -127,7 +127,7 @@ class AutoRestore final : public Part {
   }
 
   std::string file_;
-  cluster::Node* node_ = nullptr;  // these from start() on
+  database::Node* node_ = nullptr;  // these from start() on
   Clock* clock_ = nullptr;
   Metrics* metrics_ = nullptr;
   pb::LoadImage image_;  // these three are the thread's

@@ -27,7 +27,7 @@ constexpr auto kLastTime = std::chrono::milliseconds(500);  // the same while th
 
 class ThisNode final : public changes::Leadership {
  public:
-  ThisNode(const cluster::Node& node, store::Store& store, const Clock& clock, const std::atomic<bool>& stopping)
+  ThisNode(const database::Node& node, store::Store& store, const Clock& clock, const std::atomic<bool>& stopping)
       : node_(node), store_(store), clock_(clock), stopping_(stopping) {}
 
   Term leads() const override {
@@ -76,7 +76,7 @@ class ThisNode final : public changes::Leadership {
     return answer.get();
   }
 
-  const cluster::Node& node_;
+  const database::Node& node_;
   store::Store& store_;
   const Clock& clock_;
   const std::atomic<bool>& stopping_;
@@ -179,7 +179,7 @@ class Cdc final : public Part {
   }
 
   std::string value_, dir_;
-  cluster::Node* node_ = nullptr;  // these from start() on
+  database::Node* node_ = nullptr;  // these from start() on
   Clock* clock_ = nullptr;
   Metrics* metrics_ = nullptr;
   changes::CdcConfig config_;

@@ -19,7 +19,7 @@ class SettingWaiter final : public executor::SqlWaiter {
 
 }  // namespace
 
-Result<Index> load_file(cluster::Node& node, store::Store& store, const std::string& path, const pb::LoadImage& image,
+Result<Index> load_file(database::Node& node, store::Store& store, const std::string& path, const pb::LoadImage& image,
                         const std::atomic<bool>& stopping) {
   const std::string staged = store.staging_dir() + "/" + image.name();
   if (!store.disk().link(path, staged)) RQ_CHECK(store.disk().rename(path, staged));

@@ -13,18 +13,18 @@
 #include <string>
 #include <vector>
 
-#include "cluster/node.h"
+#include "database/node.h"
 
 namespace rq::app {
 
 // Replaces the database on all nodes by the file at `path`, which is synced and in the data directory.
 // Errors: those of a write; Errc::Canceled.
-Result<Index> load_file(cluster::Node& node, store::Store& store, const std::string& path, const pb::LoadImage& image,
+Result<Index> load_file(database::Node& node, store::Store& store, const std::string& path, const pb::LoadImage& image,
                         const std::atomic<bool>& stopping);
 
 class FirstLoad {
  public:
-  FirstLoad(cluster::Node& node, store::Store& store, const std::atomic<bool>& stopping)
+  FirstLoad(database::Node& node, store::Store& store, const std::atomic<bool>& stopping)
       : node_(node), store_(store), stopping_(stopping) {}
 
   enum class Turn : std::uint8_t { Leader, HasData, Stopping };
@@ -36,7 +36,7 @@ class FirstLoad {
  private:
   Result<Index> propose_setting(const std::string& pragma);
 
-  cluster::Node& node_;
+  database::Node& node_;
   store::Store& store_;
   const std::atomic<bool>& stopping_;
 };

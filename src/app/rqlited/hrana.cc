@@ -13,8 +13,8 @@
 #include "base/memory_budget.h"
 #include "base/spill.h"
 #include "cluster/peer_call.h"
-#include "cluster/result_relay.h"
-#include "cluster/sql_permission.h"
+#include "database/result_relay.h"
+#include "database/sql_permission.h"
 #include "hrana/connection.h"
 #include "hrana/service.h"
 #include "hrana/warnings.h"
@@ -120,7 +120,7 @@ class Hrana final : public Part {
          .counter = nullptr,
          .may =
              [](const auth::Caller& caller, const pb::HranaRequest& message) {
-               return cluster::may_run(caller, static_cast<pb::Request::Kind>(message.kind()));
+               return database::may_run(caller, static_cast<pb::Request::Kind>(message.kind()));
              },
          .serve = [this](pb::HranaRequest& message, auto responder) { serve(message, std::move(responder)); }});
   }
@@ -198,7 +198,7 @@ void Hrana::authenticate(const std::string& token, bool cross_site,
     metrics.counter("http", permitted ? "auth_ok" : "auth_fail").add();
     if (!permitted) return done(fail(Errc::Unauthorized));
     const pb::Request::Kind kind = session::widest_kind([&](std::string_view name) { return caller->may(name); });
-    const auto keeps_permissions = [kind](const auth::Caller& now) { return cluster::may_run(now, kind); };
+    const auto keeps_permissions = [kind](const auth::Caller& now) { return database::may_run(now, kind); };
     done(hrana::Identity{
         .credentials = credentials,
         .kind = kind,

@@ -16,9 +16,9 @@
 #include "base/metrics.h"
 #include "base/result.h"
 #include "base/workers.h"
-#include "cluster/node.h"
 #include "config/go_flags.h"
 #include "config/options.h"
+#include "database/node.h"
 #include "http/api.h"
 #include "http/server.h"
 #include "io/disk.h"
@@ -32,7 +32,7 @@ struct Surroundings {
   WallTime started;
   Clock& clock;
   Metrics& metrics;
-  cluster::Node& node;  // node.store_if_open() is null until the database is open
+  database::Node& node;  // node.store_if_open() is null until the database is open
   http::Api& api;
   http::Server& server;
   Workers& workers;  // for what may wait for the disk, which a net thread must not

@@ -155,14 +155,14 @@ void Server::listen_to_nodes(bool talks_to_peers) {
   Result<std::unique_ptr<auth::Authority>> users = authority(options_);
   if (!users) die(users.error().text());
   authority_ = *std::move(users);
-  const cluster::Identity identity{.node_id = options_.node_id,
-                                   .raft_id = identity_.raft_id,
-                                   .raft_addr = options_.raft_adv_addr,
-                                   .api_addr = options_.http_adv_addr,
-                                   .https = !options_.http_cert.empty(),
-                                   .read_replica = options_.raft_non_voter,
-                                   .version = kVersion};
-  node_ = std::make_unique<cluster::Node>(identity, *transport_, authority_.get(), clock_, metrics_);
+  const database::Identity identity{.node_id = options_.node_id,
+                                    .raft_id = identity_.raft_id,
+                                    .raft_addr = options_.raft_adv_addr,
+                                    .api_addr = options_.http_adv_addr,
+                                    .https = !options_.http_cert.empty(),
+                                    .read_replica = options_.raft_non_voter,
+                                    .version = kVersion};
+  node_ = std::make_unique<database::Node>(identity, *transport_, authority_.get(), clock_, metrics_);
   if (talks_to_peers) {
     transport_->start(node_->handlers());
     log::info("cluster", "service listening on " + options_.raft_adv_addr);

@@ -23,9 +23,9 @@
 #include "auth/authority.h"
 #include "cluster/formation.h"
 #include "cluster/leader_reporter.h"
-#include "cluster/node.h"
-#include "cluster/recovery.h"
 #include "config/options.h"
+#include "database/node.h"
+#include "database/recovery.h"
 #include "discovery/names.h"
 #include "http/api.h"
 #include "http/server.h"
@@ -114,13 +114,13 @@ class Server {
   bool old_files_ = false;  // of rqlite are still there, and nobody has been told yet that they may go
   std::unique_ptr<auth::Authority> authority_;
   std::unique_ptr<transport::Transport> transport_;
-  std::unique_ptr<cluster::Node> node_;
+  std::unique_ptr<database::Node> node_;
   std::unique_ptr<http::Api> api_;  // its statistics outlive the exchanges that the server still holds at the end
   std::unique_ptr<http::Server> http_;
   std::unique_ptr<store::Store> store_;
   std::unique_ptr<upgrade::Upgrade> upgrade_;
-  std::unique_ptr<cluster::Recovery> recovery_;
-  cluster::Recovery::End recovery_end_ = cluster::Recovery::End::Start;
+  std::unique_ptr<database::Recovery> recovery_;
+  database::Recovery::End recovery_end_ = database::Recovery::End::Start;
   std::unique_ptr<Discovery> discovery_;  // null: no -disco-mode
   std::unique_ptr<cluster::LeaderReporter> reporter_;
   Workers workers_{"ops", 1, 1000};  // for pages that need the disk

@@ -45,11 +45,11 @@ std::shared_ptr<discovery::Names> Server::other_nodes() const {
 
 // Before the store is opened. The grace period is as long as a joining node would keep trying.
 Result<> Server::await_recovery() {
-  RQ_TRY(recovery_, cluster::Recovery::open(*node_, disk_, options_.data_dir));
+  RQ_TRY(recovery_, database::Recovery::open(*node_, disk_, options_.data_dir));
   // An empty node applies the file in the process that this one replaced.
   if (legacy_ && recovery_->started_empty()) metrics_.counter("store", "num_recoveries").add();
   RQ_TRY(recovery_end_, recovery_->run(options_.join_interval * options_.join_attempts));
-  upgraded_ = recovery_end_ == cluster::Recovery::End::Restart;
+  upgraded_ = recovery_end_ == database::Recovery::End::Restart;
   return {};
 }
 
@@ -74,7 +74,7 @@ Result<> Server::form_cluster() {
   const bool promised = promise && promise->founder != identity_.raft_id;
   // Without data, and yet not free to found a cluster: the one that it belongs to feeds it.
   const bool bound = !has_data && (promised || identity_.cluster_id != 0);
-  const bool joins_recovered = recovery_end_ == cluster::Recovery::End::Join;
+  const bool joins_recovered = recovery_end_ == database::Recovery::End::Join;
   const bool alone = !has_data && !bound && !names && !by_key && !joins_recovered;
   if (alone && options_.raft_non_voter)
     return fail(Errc::BadRequest, "cannot create a new non-voting node without joining it to an existing cluster");

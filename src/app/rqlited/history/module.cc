@@ -110,7 +110,7 @@ class History final : public Part {
   Result<> start_archiving(store::Store& store) {
     store.keeper().retain_for_archive(backlog_);
     const auto agreed_scrub = [node = node_] {
-      const cluster::ProofValue scrub = node->poll_agreed_scrub();
+      const database::ProofValue scrub = node->poll_agreed_scrub();
       return history::AgreedScrub{scrub.index, scrub.report.engine, scrub.report.value};
     };
     const std::string release = "rqlited " + std::string(build_info().commit.substr(0, 12)) + " with SQLite " +
@@ -196,7 +196,7 @@ class History final : public Part {
   history::Point point_;
   history::TimelineId timeline_id_;
   const config::Options* options_ = nullptr;  // these two from start() on
-  cluster::Node* node_ = nullptr;
+  database::Node* node_ = nullptr;
   std::atomic<bool> stopping_{false};
   std::unique_ptr<history::Archiver> archiver_;
   std::unique_ptr<HistoryService> service_;

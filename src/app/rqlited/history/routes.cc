@@ -96,7 +96,7 @@ class Routes {
   }
 
  private:
-  cluster::Node& node_;
+  database::Node& node_;
   http::Api& api_;
   const std::function<HistoryService*()> service_;
 };

@@ -13,7 +13,7 @@
 
 #include "app/rqlited/history/restorer.h"
 #include "base/workers.h"
-#include "cluster/node.h"
+#include "database/node.h"
 #include "history/archiver.h"
 
 namespace rq::app {
@@ -25,7 +25,7 @@ class HistoryService {
   using Respond = std::function<void(pb::HistoryResponse)>;
 
   // `storage` is this object's own. `stopping` must be set before stop().
-  HistoryService(cluster::Node& node, store::Store& store, history::Archiver& archiver,
+  HistoryService(database::Node& node, store::Store& store, history::Archiver& archiver,
                  std::unique_ptr<archive::Storage> storage, Restorer restorer, const std::atomic<bool>& stopping)
       : node_(node), store_(store), archiver_(archiver), storage_(std::move(storage)), restorer_(std::move(restorer)),
         stopping_(stopping) {}
@@ -47,7 +47,7 @@ class HistoryService {
   pb::HistoryResponse replace_database(const Target& target, bool allow_unproven);
   void set_progress(const history::Progress& progress);
 
-  cluster::Node& node_;
+  database::Node& node_;
   store::Store& store_;
   history::Archiver& archiver_;
   const std::unique_ptr<archive::Storage> storage_;  // these two belong to `rewind-0`

@@ -1,0 +1,183 @@
+// Node: this server in its cluster. It serves SQL here or forwards it to the leader, passes Raft's messages on, and
+// holds the parts that do the rest: each says in its own header what it does.
+//
+// Forwarding: a request that had no effect (not sent, or answered "not leader") is parked and tried again when the
+// leadership settles, within its own timeout; a read, and a write that is done once, also when its leader went away in
+// the middle. Another write whose fate is unknown is never repeated.
+//
+// Threads: public functions from any thread unless said otherwise. Own thread `cluster`: parked requests, and whatever
+// the parts look after now and then. Lifetime: made before the store is open (HTTP answers "store not open" until
+// open() was called); the transport must have stopped before it ends.
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "auth/authority.h"
+#include "base/clock.h"
+#include "base/metrics.h"
+#include "cluster/founding_calls.h"
+#include "cluster/membership.h"
+#include "cluster/peer_door.h"
+#include "cluster/reaper.h"
+#include "database/image_exchange.h"
+#include "database/message_counts.h"
+#include "database/proof.h"
+#include "database/result_relay.h"
+#include "http/backend.h"
+#include "journal/journal.h"
+#include "store/store.h"
+#include "transport/transport.h"
+
+namespace rq::database {
+
+class ClientTransfers;
+
+struct Identity {
+  std::string node_id;
+  RaftId raft_id;
+  std::string raft_addr;  // advertised
+  std::string api_addr;   // advertised, host:port
+  bool https = false;
+  bool read_replica = false;
+  std::string version = "10";
+};
+
+struct NodeOptions {
+  cluster::ReapLimits reap;
+  // -raft-heartbeat-timeout: who was heard within it is there
+  std::chrono::nanoseconds contact = std::chrono::seconds(1);
+  bool shut_down_when_removed = false;
+  bool foreign_keys = false;   // -fk: the cluster is to enforce them
+  bool wants_changes = false;  // this node has a use for them: the cluster is to capture what changes
+  ImageOptions images;
+  ProofOptions proof;
+  // As whom this node announces itself where users must say who they are (-join-as); may be null.
+  std::function<session::Credentials()> credentials;
+};
+
+class Node final : public http::Backend, public replica::Replica::Events {
+ public:
+  // `on_net_thread(i, work)` runs work on the HTTP server's net thread i.
+  using NetPoster = std::function<void(unsigned, std::function<void()>)>;
+
+  Node(Identity identity, transport::Transport& transport, auth::Authority* authority, Clock& clock, Metrics& metrics);
+  ~Node() override;
+
+  void set_net_poster(NetPoster poster) { net_poster_ = std::move(poster); }  // before the HTTP server takes requests
+  transport::Transport::Handlers handlers();                                  // for the transport; call once
+  // The store is started; from now on requests are served. Once.
+  void open(store::Store& store, const NodeOptions& options);
+  void cancel_waits() { membership_.stop_waits(); }  // a stop signal: View::wait_until() ends
+  void stop_parking();  // a stop has begun: who waits for a leader is told that there is none
+  // Has this node removed from the cluster, within 2.2 s; before close().
+  Result<> leave(const session::Credentials& credentials);
+  void close();  // before the store stops; parked requests fail. Twice is fine
+
+  cluster::View& view() { return membership_; }
+  const cluster::View& view() const { return membership_; }
+  cluster::PeerDoor& door() { return door_; }  // where parts add what they answer to other nodes
+  ResultRelay& relay() { return relay_; }
+  cluster::FoundingCalls& founding_calls() { return founding_calls_; }
+  store::Store* store_if_open() const;
+  const ImageExchange* images() const;       // null: the store isn't open
+  const ClientTransfers* transfers() const;  // null: the store isn't open
+  ProofValue poll_agreed_scrub();            // proof.h; index 0 while the store is not open
+  // Changes, from wherever there are any (journal_exchange.h). Null: the store isn't open.
+  journal::Journal* journal() const;
+  // What was agreed on takes a new start of the process: the caller's matter.
+  bool wants_new_start() const;
+  // Why this node serves little or nothing until its process is replaced; /readyz says it.
+  void set_disk_failure(std::string why);
+  // What a recovery with peers.json is waiting for, reported by /readyz; empty: nothing.
+  void set_recovery_obstacle(std::string why);
+  // This node requests no votes while its log ends before `floor` (recovery_rules.h). Call before the store starts.
+  void set_election_floor(replica::LogPoint floor) { election_floor_ = floor; }
+
+  const Identity& identity() const { return identity_; }
+  const transport::Transport& transport() const { return transport_; }
+  transport::Transport& transport() { return transport_; }
+  const MessageCounts& sent() const { return sent_; }
+  Clock& clock() const { return clock_; }
+  Metrics& metrics() const { return metrics_; }
+
+  // http::Backend
+  void sql(std::shared_ptr<session::SqlCall> call) override;
+  bool supports_sessions() const override;
+  bool has_leader() const override;
+  void nodes(const http::NodesQuery& query, http::ReplyFn reply) override;
+  void leader(bool pretty, std::chrono::nanoseconds timeout, http::ReplyFn reply) override;
+  void step_down(std::string node_id, bool wait, const session::Routing& routing, http::ReplyFn reply) override;
+  void remove_node(std::string node_id, const session::Routing& routing, http::ReplyFn reply) override;
+  void snapshot(std::uint64_t trailing, http::ReplyFn reply) override;
+  void reap(http::ReplyFn reply) override;
+  void ready(const http::ReadyQuery& query, http::ReplyFn reply) override;
+  void backup(const http::BackupQuery& query, const session::Routing& routing,
+              std::function<void(http::BackupReply&&)> done) override;
+  Result<std::string> leader_url() const override;
+  Result<std::shared_ptr<http::UploadWriter>> begin_upload(const http::UploadOptions& options) override;
+  Result<> may_boot() const override;
+  void load_image(const pb::LoadImage& image, const session::Routing& routing,
+                  std::function<void(Result<Index> result, std::string served_by)> done) override;
+  void proof(const http::ProofQuery& query, const session::Routing& routing, http::ReplyFn reply) override;
+
+  // Replica::Events (raft thread; state_wanted(): apply thread)
+  void send(std::vector<raft::Message>&& messages) override;
+  void membership_changed(const replica::MembershipRecord& record, const raft::ConfState& conf) override;
+  void role_changed(const raft::Status& status) override;
+  void state_wanted(Index at_least) override;
+
+ private:
+  class LocalJob;
+  class PeerJob;
+  struct Parts;  // all that works on the store
+  struct Parked {
+    std::shared_ptr<session::SqlCall> call;
+    SteadyTime until;  // give up then
+    Error last;
+  };
+
+  Parts* parts_if_open() const { return open_.load(std::memory_order_acquire); }
+  void dispatch(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until);
+  void forward(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until);
+  void forwarded(const std::shared_ptr<session::SqlCall>& call, const std::string& leader_addr, SteadyTime parked_until,
+                 Result<std::string>&& response);
+  void park(const std::shared_ptr<session::SqlCall>& call, SteadyTime until, Error last);
+  void try_later(std::function<void()> work);
+  void wake();
+  void run_cluster_thread();
+  void receive(std::vector<raft::Message>&& messages);
+  void add_sql_calls(store::Store& store);
+
+  const Identity identity_;
+  transport::Transport& transport_;
+  Clock& clock_;
+  Metrics& metrics_;
+  NetPoster net_poster_;
+  MessageCounts sent_;
+  replica::LogPoint election_floor_;
+  cluster::Membership membership_;
+  cluster::PeerDoor door_;
+  cluster::FoundingCalls founding_calls_;
+  ResultRelay relay_;
+  std::unique_ptr<Parts> parts_;       // until the end: late answers may refer to them
+  std::atomic<Parts*> open_{nullptr};  // parts_ while the store is open
+
+  std::mutex mutex_;  // guards all below
+  std::condition_variable changed_;
+  std::vector<Parked> parked_;
+  std::vector<std::function<void()>> waiting_for_leader_;  // tried again with the parked requests
+  std::string disk_failure_;                               // empty: none
+  std::string recovery_obstacle_;
+  bool stopping_ = false, wake_ = false, parking_ = true;
+  std::thread thread_;
+};
+
+}  // namespace rq::database

@@ -1,0 +1,60 @@
+#include "database/parts.h"
+
+#include "replica/holds.h"
+
+#include "transaction/transactions.h"
+
+namespace rq::database {
+namespace {
+
+constexpr auto kTidyEvery = std::chrono::seconds(5);
+
+}  // namespace
+
+Node::Parts::Parts(const PartsContext& c, const NodeOptions& options)
+    : store(c.store), clock(c.clock), images(std::make_shared<ImageExchange>(c.membership, c.store, c.transport, c.door,
+                                                                             c.clock, c.metrics, options.images)),
+      transfers(c.store, c.door, c.clock, c.metrics),
+      leader_transfers(c.membership, c.store, transfers, *images, c.transport, c.door, c.clock, c.metrics),
+      operations(c.membership, c.store.replica(), c.store.transactions(), c.transport, c.door, c.clock, c.metrics,
+                 c.try_later),
+      probe(c.membership, c.version, c.store.replica(), c.transport, c.door, c.clock, c.metrics),
+      foreign_keys(options.foreign_keys, c.membership, c.store, c.transport, c.door, c.clock),
+      extension_change(c.membership, c.store, c.transport, c.door, c.clock),
+      readiness(c.membership, c.store, foreign_keys, extension_change, c.transport, c.clock),
+      proof(c.membership, c.store, c.transport, c.door, c.clock, c.metrics, options.proof),
+      announcer(c.membership, c.store.replica(), c.transport, c.clock, options.credentials),
+      departure(c.membership, c.store.replica(), c.transport, c.clock, options.shut_down_when_removed),
+      reaper(c.membership, c.store.replica(), c.clock, c.metrics, options.reap, options.contact),
+      recovery_numbers(c.membership, c.store, c.transport, c.clock),
+      secret_rollout(c.membership, c.store.replica(), c.transport, c.clock),
+      entry_skip(c.membership, c.store, c.transport, c.door, c.clock),
+      capture_switch(options.wants_changes, c.membership, c.store, c.transport, c.door, c.clock),
+      journal(c.membership, c.store.journal(), c.transport, c.door, c.clock,
+              [&replica = c.store.replica()] { return replica.holds().stopped_entries(); }),
+      transactions(c.membership, c.store, c.transport, c.door, c.relay, c.clock, c.metrics, c.try_later),
+      tidy_at(c.clock.now() + kTidyEvery) {}
+
+void Node::Parts::look() {
+  announcer.look();
+  extension_change.look();
+  departure.look();
+  recovery_numbers.look();
+  secret_rollout.look();
+  transfers.tidy();
+  reaper.look();
+  capture_switch.look();
+  journal.look();
+  entry_skip.look();
+  if (clock.now() < tidy_at) return;
+  images->tidy();
+  tidy_at = clock.now() + kTidyEvery;
+}
+
+void Node::Parts::stop() {
+  journal.stop();
+  transfers.stop();
+  images->stop();
+}
+
+}  // namespace rq::database

@@ -1,0 +1,52 @@
+#include "database/readiness.h"
+
+#include <algorithm>
+
+#include "cluster/cluster.pb.h"
+#include "cluster/replies.h"
+
+namespace rq::database {
+
+void Readiness::answer(const http::ReadyQuery& query, const cluster::View::Leader& leader, http::ReplyFn reply) {
+  const SteadyTime deadline = clock_.now() + query.timeout;
+  if (leader.self) return check_here(query.sync, deadline, store_.replica().commit().value, std::move(reply));
+  transport_.call(leader.member.raft_addr, transport::CallType::NodeMeta, pb::NodeMetaRequest().SerializeAsString(),
+                  deadline, [this, sync = query.sync, deadline, reply = std::move(reply)](Result<std::string> answer) {
+                    pb::NodeMetaResponse meta;
+                    if (answer && !meta.ParseFromString(*answer))
+                      answer = fail(Errc::Internal, "malformed RPC response");
+                    if (answer) return check_here(sync, deadline, meta.commit_index(), reply);
+                    reply(cluster::text_reply(
+                        503, "[+]node ok\n[+]leader not contactable: " + cluster::no_answer_text(answer.error())));
+                  });
+}
+
+// As what it is to be: a node that is to vote is a learner until it has what the others have. A read replica stays one:
+// it takes part when it has all that the leader had at first.
+bool Readiness::takes_part(std::uint64_t leader_commit) {
+  const RaftId self = view_.self().raft_id;
+  const std::vector<replica::Member> members = view_.members();
+  const auto known = std::ranges::find(members, self, &replica::Member::raft_id);
+  if (known == members.end()) return false;
+  if (!known->read_replica) return view_.conf().is_voter(self);
+  std::uint64_t unasked = 0;
+  followed_from_.compare_exchange_strong(unasked, leader_commit);
+  return store_.replica().applied().value >= followed_from_;
+}
+
+void Readiness::check_here(bool sync, SteadyTime deadline, std::uint64_t leader_commit, http::ReplyFn reply) {
+  const std::string so_far = "[+]node ok\n[+]leader ok";
+  if (!takes_part(leader_commit) || !store_.ready() || !foreign_keys_.settled() || !extension_change_.settled())
+    return reply(cluster::text_reply(503, so_far + "\n[+]store not ready"));
+  if (const auto error = store_.replica().apply_error())
+    return reply(cluster::text_reply(503, so_far + "\n[+]store ok\n[+]db not ok: (" + error->text() + ", [])"));
+  if (!sync) return reply(cluster::text_reply(200, so_far + "\n[+]store ok\n[+]db ok"));
+  store_.replica().wait_applied(
+      Index{std::max<std::uint64_t>(leader_commit, 1)}, deadline,
+      [reply = std::move(reply), so_far](const Result<Index>& result) {
+        if (!result) return reply(cluster::text_reply(503, so_far + "\n[+]store ok\n[+]sync " + result.error().text()));
+        reply(cluster::text_reply(200, so_far + "\n[+]store ok\n[+]sync ok\n[+]db ok"));
+      });
+}
+
+}  // namespace rq::database

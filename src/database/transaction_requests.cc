@@ -1,0 +1,283 @@
+#include "database/transaction_requests.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "auth/revocation.h"
+#include "cluster/peer_call.h"
+#include "command/counters.h"
+#include "command/outcome.h"
+#include "database/forwarding.h"
+#include "database/sql_permission.h"
+#include "database/sql_response.h"
+#include "sql/statement_facts.h"
+#include "transaction/transactions.h"
+
+namespace rq::database {
+namespace {
+
+using command::Transaction;
+using transaction::TransactionCall;
+using transport::CallType;
+using Opens = TransactionCall::Opens;
+
+constexpr std::string_view kNotYet =
+    "interactive transactions are not supported until all nodes have been upgraded; the request was not executed";
+constexpr std::string_view kNoTicket =
+    "tx must be begin, deferred, immediate, exclusive, concurrent, readonly or a transaction ID";
+constexpr std::string_view kOnlyReads =
+    "tx=immediate takes the write lock; open the transaction on /db/execute or /db/request";
+constexpr std::string_view kNobodyKnows = "a response of the transaction was lost between nodes; retry the transaction";
+
+std::optional<Opens> opens_of(std::string_view word) {
+  if (word == Transaction::kBegin || word == Transaction::kDeferred) return Opens::Deferred;
+  if (word == Transaction::kImmediate || word == Transaction::kExclusive) return Opens::Immediate;
+  if (word == Transaction::kReadOnly) return Opens::ReadOnly;
+  if (word == Transaction::kConcurrent) return Opens::Concurrent;
+  return std::nullopt;
+}
+
+}  // namespace
+
+// ---- at the leader, for another node
+
+class TransactionRequests::Served final : public TransactionCall {
+ public:
+  Served(Requester requester, bool knows_conflict)
+      : requester_(std::move(requester)), knows_conflict_(knows_conflict) {}
+
+  void finished(Result<command::Outcome>&& result) override {
+    if (!result && result.error().code == Errc::TransactionConflict && !knows_conflict_)
+      result = fail(Errc::TransactionLost, result.error().detail);
+    if (!result) return requester_.responder->reply(fail(result.error()));
+    pb::TransactionResponse response;
+    response.set_open(open);
+    response.set_raft_index(result->raft_index);
+    command::put(counters, *response.mutable_counters());
+    send_outcome(requester_, request, *std::move(result), std::move(response));
+  }
+  bool canceled() const override { return requester_.responder->canceled(); }
+
+ private:
+  const Requester requester_;
+  const bool knows_conflict_;
+};
+
+TransactionRequests::TransactionRequests(const cluster::View& view, store::Store& store,
+                                         transport::Transport& transport, cluster::PeerDoor& door, ResultRelay& relay,
+                                         const Clock& clock, Metrics& metrics, cluster::LeaderCall::TryLater try_later)
+    : view_(view), authority_(door.authority()), store_(store), transport_(transport), relay_(relay), clock_(clock),
+      metrics_(metrics), try_later_(std::move(try_later)) {
+  door.add<pb::TransactionRequest>(
+      {.type = CallType::Transaction,
+       .counter = nullptr,
+       .may = [](const auth::Caller& caller,
+                 const pb::TransactionRequest& message) { return may_run(caller, message.request().kind()); },
+       .serve = [this](pb::TransactionRequest& message,
+                       cluster::PeerDoor::Responder responder) { serve(message, std::move(responder)); }});
+}
+
+std::function<bool()> TransactionRequests::revocation_check(const std::string& username, const std::string& password,
+                                                            pb::Request::Kind kind) const {
+  if (authority_ == nullptr) return nullptr;
+  return auth::revocation_check(*authority_, username, password,
+                                [kind](const auth::Caller& caller) { return may_run(caller, kind); });
+}
+
+void TransactionRequests::serve(pb::TransactionRequest& message, cluster::PeerDoor::Responder responder) {
+  const std::optional<command::Ticket> ticket = command::Ticket::parse(message.ticket());
+  if (!ticket || message.opens() > static_cast<std::uint32_t>(Opens::ReadOnly))
+    return responder->reply(fail(Errc::BadRequest, "malformed RPC request"));
+  if (const Result<> room = reserve_for(message.request(), *responder); !room)
+    return responder->reply(fail(room.error()));
+  auto call = std::make_shared<Served>(Requester{std::move(responder), message.fetches() ? &relay_ : nullptr},
+                                       message.knows_conflict());
+  call->request.Swap(message.mutable_request());
+  call->ticket = *ticket;
+  call->opens = message.concurrent() ? Opens::Concurrent : static_cast<Opens>(message.opens());
+  call->asks = message.asks();
+  call->user = message.credentials().username();
+  call->revoked = revocation_check(call->user, message.credentials().password(), call->request.kind());
+  call->begun = clock_.now();
+  call->leadership_timeout = std::chrono::nanoseconds(message.linearizable_timeout_ns());
+  call->counters = command::counters_in(message.counters());
+  store_.transactions().run(std::move(call));
+}
+
+// ---- where the client is
+
+// One request of a client until it is answered: tried here or at the leader, as often as it takes.
+class TransactionRequests::Attempt : public std::enable_shared_from_this<Attempt> {
+ public:
+  Attempt(TransactionRequests& all, std::shared_ptr<session::SqlCall> call, command::Ticket ticket, Opens opens,
+          const NetPoster& net_poster)
+      : all_(all), net_poster_(net_poster), call_(std::move(call)), ticket_(std::move(ticket)), opens_(opens),
+        begun_(all.clock_.now()),
+        until_(begun_ + std::min<std::chrono::nanoseconds>(kParkMax, call_->routing.timeout)) {}
+  ~Attempt() {
+    if (call_) tell({.failure = Error{Errc::NotOpen, {}}});  // the node is being stopped
+  }
+
+  void run();
+
+ private:
+  class Here;
+
+  void forward();
+  void answered(Result<std::string>&& response, const std::string& leader_addr);
+  void done(session::SqlReply&& reply, bool open, std::uint64_t raft_index);
+  void failed(const Error& error);
+  void tell(session::SqlReply&& reply) { std::exchange(call_, nullptr)->done(std::move(reply)); }
+  void abandon();
+
+  TransactionRequests& all_;
+  const NetPoster& net_poster_;
+  std::shared_ptr<session::SqlCall> call_;  // null: answered
+  const command::Ticket ticket_;
+  const Opens opens_;
+  const SteadyTime begun_;
+  SteadyTime until_;           // then it is given up
+  bool on_net_thread_ = true;  // at first
+  bool asks_ = false;          // an answer was lost: what became of the transaction is all that is of interest
+};
+
+class TransactionRequests::Attempt::Here final : public TransactionCall {
+ public:
+  explicit Here(std::shared_ptr<Attempt> attempt) : attempt_(std::move(attempt)), client_(attempt_->call_) {
+    request.Swap(&client_->request);
+    ticket = attempt_->ticket_;
+    opens = attempt_->opens_;
+    asks = attempt_->asks_;
+    user = client_->routing.credentials.username;
+    revoked = attempt_->all_.revocation_check(user, client_->routing.credentials.password, request.kind());
+    begun = attempt_->begun_;
+    leadership_timeout = client_->linearizable_timeout;
+    counters = client_->transaction.counters;
+  }
+  void finished(Result<command::Outcome>&& result) override {
+    client_->request.Swap(&request);
+    if (!result) return attempt_->failed(result.error());
+    command::report_lost_results(*result);
+    session::SqlReply reply{.outcome = *std::move(result)};
+    if (reply.outcome.error.empty()) reply.served_by = attempt_->all_.view_.self().api_addr;
+    reply.transaction.counters = counters;
+    const std::uint64_t index = reply.outcome.raft_index;
+    attempt_->done(std::move(reply), open, index);
+  }
+  bool canceled() const override { return client_->canceled(); }
+  bool on_net_thread(std::function<void()> work) override {
+    if (!attempt_->net_poster_) return false;
+    attempt_->net_poster_(client_->net_thread, std::move(work));
+    return true;
+  }
+
+ private:
+  const std::shared_ptr<Attempt> attempt_;
+  const std::shared_ptr<session::SqlCall> client_;
+};
+
+void TransactionRequests::Attempt::run() {
+  auto call = std::make_shared<Here>(shared_from_this());
+  call->reads_here = std::exchange(on_net_thread_, false);
+  all_.store_.transactions().run(std::move(call));
+}
+
+void TransactionRequests::Attempt::forward() {
+  const std::optional<cluster::View::Leader> leader = all_.view_.leader();
+  if (!leader || leader->self) return failed({Errc::LeaderNotFound, {}});  // it may be this node in a moment
+  if (call_->routing.redirect)
+    return tell({.failure = Error{Errc::NotLeader, {}}, .redirect_to = leader->member.api_url()});
+  pb::TransactionRequest message;
+  message.mutable_request()->Swap(&call_->request);
+  cluster::fill(*message.mutable_credentials(), call_->routing.credentials);
+  message.set_ticket(ticket_.text());
+  message.set_concurrent(opens_ == Opens::Concurrent);
+  message.set_opens(static_cast<std::uint32_t>(message.concurrent() ? Opens::Deferred : opens_));
+  message.set_knows_conflict(true);
+  message.set_asks(asks_);
+  message.set_fetches(true);
+  message.set_linearizable_timeout_ns(call_->linearizable_timeout.count());
+  command::put(call_->transaction.counters, *message.mutable_counters());
+  std::string payload = message.SerializeAsString();
+  message.mutable_request()->Swap(&call_->request);
+  all_.metrics_.counter("proxy", "remote_requests").add();
+  const std::string& addr = leader->member.raft_addr;
+  transport::Patience patience{.deadline = all_.clock_.now() + call_->routing.timeout, .canceled = {}};
+  if (!asks_) patience.canceled = [client = call_] { return client->canceled(); };  // that is to be known in any case
+  all_.transport_.call(
+      addr, CallType::Transaction, std::move(payload), std::move(patience),
+      [self = shared_from_this(), addr](Result<std::string> response) { self->answered(std::move(response), addr); });
+}
+
+void TransactionRequests::Attempt::answered(Result<std::string>&& response, const std::string& leader_addr) {
+  if (!response) return failed(response.error());
+  pb::TransactionResponse message;
+  session::SqlReply reply;
+  if (!take_outcome(*response, message, reply)) return failed({Errc::Internal, "malformed response from the leader"});
+  if (!message.top_level_error()) reply.served_by = leader_addr;
+  reply.transaction.counters = command::counters_in(message.counters());
+  auto deliver = [self = shared_from_this(), open = message.open(),
+                  index = message.raft_index()](session::SqlReply&& complete) {
+    if (open && self->call_->canceled()) self->abandon();
+    self->done(std::move(complete), open, index);
+  };
+  if (!message.outcome().has_held()) return deliver(std::move(reply));
+  all_.relay_.fetch(
+      leader_addr, message.outcome().held(), [client = call_] { return client->canceled(); },
+      [deliver, reply = std::move(reply)](Result<Rope> results) mutable {
+        put_fetched(std::move(results), reply.outcome);
+        deliver(std::move(reply));
+      });
+}
+
+// Nobody will ever use it again.
+void TransactionRequests::Attempt::abandon() {
+  const std::optional<cluster::View::Leader> leader = all_.view_.leader();
+  if (!leader || leader->self) return;
+  pb::TransactionRequest message;
+  message.mutable_request()->set_kind(call_->request.kind());
+  message.mutable_request()->add_statements()->set_sql("ROLLBACK");
+  cluster::fill(*message.mutable_credentials(), call_->routing.credentials);
+  message.set_ticket(ticket_.text());
+  all_.transport_.call(leader->member.raft_addr, CallType::Transaction, message.SerializeAsString(),
+                       all_.clock_.now() + std::chrono::seconds(1), [](const Result<std::string>&) {});
+}
+
+void TransactionRequests::Attempt::done(session::SqlReply&& reply, bool open, std::uint64_t raft_index) {
+  if (open) reply.transaction.ticket = ticket_.text();
+  // It was committed; what else the request answered is lost.
+  if (asks_ && !transaction::is_commit(call_->request)) {
+    reply.rendered.clear();
+    reply.outcome = {.error = "done at index " + std::to_string(raft_index) + "; the answer was lost on its way"};
+  }
+  tell(std::move(reply));
+}
+
+void TransactionRequests::Attempt::failed(const Error& error) {
+  if (error.code == Errc::NotLeader && !all_.view_.leads() && all_.view_.leader()) return forward();
+  const bool again = had_no_effect(error.code);
+  const bool lost = is_open(error.code) || error.code == Errc::Timeout;
+  if (!again && !lost) return tell({.failure = error});
+  const SteadyTime now = all_.clock_.now();
+  if (lost && !std::exchange(asks_, true))
+    until_ = std::max(until_, now + std::min<std::chrono::nanoseconds>(kParkMax, call_->routing.timeout));
+  if (now < until_) return all_.try_later_([self = shared_from_this()] { self->run(); });
+  if (!asks_) return tell({.failure = told_after_waiting(error)});
+  const bool may_have_committed = (sql::examine(call_->request) & sql::kTransactionControl) != 0;
+  tell({.failure = may_have_committed ? Error{Errc::LeadershipLost, {}}
+                                      : Error{Errc::TransactionLost, std::string(kNobodyKnows)}});
+}
+
+void TransactionRequests::run(std::shared_ptr<session::SqlCall> call, const NetPoster& net_poster) {
+  if (!store_.does_transactions()) return call->done({.failure = Error{Errc::Unsupported, std::string(kNotYet)}});
+  const std::string& text = call->transaction.ticket;
+  const std::optional<Opens> opens = opens_of(text);
+  if (opens == Opens::Immediate && call->request.kind() == pb::Request::QUERY)
+    return call->done({.failure = Error{Errc::BadRequest, std::string(kOnlyReads)}});
+  std::optional<command::Ticket> ticket = opens ? command::Ticket::make(rng_, store_.replica().applied())
+                                                : command::Ticket::parse(text);
+  if (!ticket) return call->done({.failure = Error{Errc::BadRequest, std::string(kNoTicket)}});
+  std::make_shared<Attempt>(*this, std::move(call), *std::move(ticket), opens.value_or(Opens::None), net_poster)->run();
+}
+
+}  // namespace rq::database
