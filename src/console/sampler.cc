@@ -116,7 +116,7 @@ void Sampler::put_process(pb::Sample& out) {
 void Sampler::put_store(pb::Sample& out, store::Store& store) {
   const executor::Status status = store.executor().status();
   out.set_durable(status.durable.value);
-  out.set_db_bytes(file_bytes(store.data_dir() + "/db.sqlite"));
+  out.set_db_bytes(file_bytes(store.database_path()));
   out.set_wal_bytes(status.wal_bytes);
   out.set_log_bytes(store.replica().log_bytes());
   if (const auto free = store.disk().free_bytes(store.data_dir())) out.set_disk_free(*free);

@@ -135,7 +135,7 @@ void ClientTransfers::backup(const http::BackupQuery& query, Opened done) {
     const auto held = std::make_shared<std::vector<std::shared_ptr<void>>>(1, place);
     if (!query.vacuum) held->push_back(wal_limit.track(clock_.now()));  // a vacuumed backup is streamed from a copy
     const backup::Database database{
-        .path = store_.data_dir() + "/db.sqlite", .staging_dir = staging_dir_, .disk = &disk_, .clock = &clock_};
+        .path = store_.database_path(), .staging_dir = staging_dir_, .disk = &disk_, .clock = &clock_};
     Result<std::unique_ptr<backup::Source>> source = fail(Errc::NotOpen);
     store_.with_database([&] { source = backup::open_source(database, query); });
     if (!source) return done(fail(source.error()));

@@ -242,7 +242,7 @@ void put_transactions(Exposition& out, const store::Store& store) {
 }
 
 void put_database(Exposition& out, const store::Store& store) {
-  const std::string path = store.data_dir() + "/db.sqlite";
+  const std::string path = store.database_path();
   const store::DatabaseFacts facts = store.database_facts();
   out.gauge("rqlite_db_bytes", "Database size: page count times page size.",
             std::int64_t{facts.page_count * facts.page_size});

@@ -326,7 +326,7 @@ void put_store(JsonTree& tree, const config::Options& options, const database::N
   // The database file is the snapshot: there is one, that of the durable index.
   const store::Keeper::Facts kept = store.keeper_facts();
   tree["snapshot_store"]["dir"] = dir;
-  tree["snapshot_store"]["dir_size"] = kept.index.value == 0 ? std::uint64_t{0} : file_bytes(dir + "/db.sqlite");
+  tree["snapshot_store"]["dir_size"] = kept.index.value == 0 ? std::uint64_t{0} : file_bytes(store.database_path());
   tree["snapshot_store"]["snapshots"].set_raw(kept.index.value == 0 ? "[]"
                                                                     : "[\"" + std::to_string(kept.term.value) + "-" +
                                                                           std::to_string(kept.index.value) + "-" +
@@ -362,7 +362,7 @@ void put_pool(JsonTree& tree, int max_open, int open, int busy, std::int64_t wai
 
 void put_sqlite(JsonTree& tree, const config::Options& options, const store::Store& store,
                 const store::DatabaseFacts& database) {
-  const std::string path = store.data_dir() + "/db.sqlite";
+  const std::string path = store.database_path();
   tree["version"] = database.version;
   tree["path"] = path;
   tree["size"] = file_bytes(path);

@@ -154,7 +154,7 @@ class Store::GateLog final : public transaction::Gate::Log {
 Store::Store(const Options& options, io::Disk& disk, Clock& clock, Metrics& metrics)
     : options_(options), disk_(disk), clock_(clock), listener_(std::make_unique<Listener>(*this)),
       connections_(std::make_unique<ReadConnections>(
-          ReadConnections::Options{.path = options.data_dir + "/db.sqlite",
+          ReadConnections::Options{.path = ledger::paths_in(options.data_dir).database,
                                    .clock = &clock,
                                    .pool_max = options.read_connections_max,
                                    .net_threads = options.net_threads,
@@ -168,7 +168,9 @@ Store::Store(const Options& options, io::Disk& disk, Clock& clock, Metrics& metr
                                                          }),
       slow_log_(
           options.slow_query_log, clock,
-          [this](const std::string& sql) { return SlowLog::Explained{redactor()(sql), plan_of(sql)}; },
+          [this](const std::string& sql) {
+            return SlowLog::Explained{redactor()(sql), plan_of(sql)};
+          },
           [this](std::function<void()> work) {
             return connections_->pool()
                 .submit([work = std::move(work)](sql::Reader*, const Error*) { work(); })
@@ -375,8 +377,7 @@ Result<> Store::propose_skip(Index index) {
 Result<std::unique_ptr<sql::Connection>> Store::open_for_check(sql::Purpose purpose) const {
   Result<std::unique_ptr<sql::Connection>> connection = fail(Errc::NotOpen);
   with_database([&] {
-    connection = sql::Connection::open(
-        purpose, {.path = options_.data_dir + "/db.sqlite", .clock = &clock_, .statements_cached = 0});
+    connection = sql::Connection::open(purpose, {.path = database_path(), .clock = &clock_, .statements_cached = 0});
   });
   // An index on an expression with LIKE was built under this setting.
   if (connection && purpose == sql::Purpose::Reader)

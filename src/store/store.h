@@ -24,14 +24,15 @@
 #include "executor/executor.h"
 #include "io/disk.h"
 #include "ledger/ledger.h"
+#include "ledger/recovery.h"
 #include "replica/replica.h"
-#include "transaction/gate.h"
+#include "sql/statements.h"
 #include "store/integrity.h"
 #include "store/keeper.h"
 #include "store/load_trial.h"
 #include "store/read_connections.h"
 #include "store/slow_log.h"
-#include "sql/statements.h"
+#include "transaction/gate.h"
 #include "transaction/transaction_options.h"
 
 namespace rq::transaction {
@@ -202,6 +203,7 @@ class Store {
   Result<std::string> find_damage(SteadyTime deadline) const;
   // Asks the log to pass over the entry that stops apply; `recover -skip`. Only the leader's word gets there.
   Result<> propose_skip(Index index);
+  std::string database_path() const { return ledger::paths_in(options_.data_dir).database; }
   std::string staging_dir() const { return options_.data_dir + "/staging"; }
   io::Disk& disk() { return disk_; }
   sql::ReadPool::Stats pool_stats() const { return connections_->pool().stats(); }

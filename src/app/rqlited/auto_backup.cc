@@ -41,10 +41,8 @@ class ThisDatabase final : public archive::Database {
             .settings = settings_label(store_.settings())};
   }
   Result<std::unique_ptr<backup::Source>> open(bool vacuum) override {
-    const backup::Database database{.path = store_.data_dir() + "/db.sqlite",
-                                    .staging_dir = store_.staging_dir(),
-                                    .disk = &store_.disk(),
-                                    .clock = &clock_};
+    const backup::Database database{
+        .path = store_.database_path(), .staging_dir = store_.staging_dir(), .disk = &store_.disk(), .clock = &clock_};
     Result<std::unique_ptr<backup::Source>> source = fail(Errc::NotOpen);
     store_.with_database([&] { source = backup::open_source(database, {.vacuum = vacuum, .check = !vacuum}); });
     return source;
