@@ -53,6 +53,7 @@ BANNED = {
         "src/transaction/transactions",
         "src/executor/checkpointer",
         "src/base/workers",
+        "src/base/log_scope",
         "examples/",
         "tests/",
         "bench/",

@@ -8,6 +8,7 @@
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 
 namespace rq::archive {
@@ -95,7 +96,7 @@ Uploader::Uploader(BackupConfig config, std::unique_ptr<Place> place, Clock& clo
       retention_(config_, *place_) {}
 
 void Uploader::start(Database& database) {
-  thread_ = std::thread([this, &database] { keep_running("uploader", [this, &database] { run(database); }); });
+  thread_ = start_thread([this, &database] { keep_running("uploader", [this, &database] { run(database); }); });
 }
 
 void Uploader::stop() {

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/go_text.h"
 #include "base/letters.h"
+#include "base/log_scope.h"
 #include "base/log_watch.h"
 
 namespace rq::log {
@@ -64,6 +65,8 @@ std::string text_line(Level at, std::string_view component, std::string_view tex
   line.reserve(component.size() + text.size() + 32);
   line.append("[").append(component).append("] ").append(time_text()).append(" ");
   if (component == "raft" && at < Level::Off) line.append(kMarks[static_cast<int>(at)]);
+  if (const std::string_view database = Scope::current().database(); !database.empty())
+    line.append("database=").append(database).append(" ");
   return line.append(text);
 }
 
@@ -73,6 +76,8 @@ std::string json_line(Level at, std::string_view component, std::string_view tex
   line.append(rfc3339_text(std::chrono::time_point_cast<std::chrono::milliseconds>(SystemClock().wall())));
   line.append("\",\"level\":\"").append(kNames[static_cast<int>(at)]).append("\",\"component\":");
   append_json_string(line, component);
+  if (const std::string_view database = Scope::current().database(); !database.empty())
+    append_json_string(line.append(",\"database\":"), database);
   line.append(",\"msg\":");
   append_json_string(line, text);
   return line + "}";

@@ -1,6 +1,7 @@
 #include "base/workers.h"
 
 #include "base/contain.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 
 namespace rq {
@@ -8,7 +9,7 @@ namespace rq {
 bool Workers::post(std::function<void()> task) {
   const std::lock_guard lock(mutex_);
   if (stopping_ || tasks_.size() >= waiting_max_) return false;
-  tasks_.push_back(std::move(task));
+  tasks_.emplace_back(log::in_scope(log::Scope::current(), std::move(task)));
   if (sleeping_ >= tasks_.size() || threads_.size() >= threads_max_) {
     ready_.notify_one();
   } else {

@@ -22,6 +22,7 @@
 #include "base/contain.h"
 #include "base/letters.h"
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 
 namespace rq::changes {
@@ -150,7 +151,7 @@ class Feed::Room {
 
 Feed::Feed(journal::Journal& journal, Clock& clock, FeedOptions options)
     : options_(std::move(options)), door_(std::make_shared<Door>()) {
-  thread_ = std::thread([this, &journal, &clock] {
+  thread_ = start_thread([this, &journal, &clock] {
     name_this_thread("changes");
     yield_to_requests();
     keep_running("changes", [&] { Room(journal, clock, options_, door_).run(); });

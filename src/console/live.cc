@@ -6,6 +6,7 @@
 
 #include "base/contain.h"
 #include "base/go_text.h"
+#include "base/log_scope.h"
 #include "base/log_watch.h"
 #include "base/thread_name.h"
 #include "cluster/peer_call.h"
@@ -78,7 +79,7 @@ Live::Live(database::Node& node, Members& members, http::Api& api, const http::S
   add("/console/api/live", [this](http::Call& call) { listen(call); });
   add("/console/api/history", [this](http::Call& call) { show_history(call); });
   add("/console/api/events", [this](http::Call& call) { show_events(call); });
-  thread_ = std::thread([this] { keep_running("console", [this] { run(); }); });
+  thread_ = start_thread([this] { keep_running("console", [this] { run(); }); });
 }
 
 void Live::stop() {

@@ -7,6 +7,7 @@
 #include "base/contain.h"
 #include "base/digest.h"
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 #include "cluster/cluster.pb.h"
 #include "database/image_server.h"
@@ -23,7 +24,7 @@ constexpr auto kRetryPause = std::chrono::milliseconds(200);
 ImageFetch::ImageFetch(transport::Transport& transport, io::Disk& disk, const Clock& clock, ImageFetchOptions options,
                        ImageSource source, std::string path, std::function<void(Result<>)> done)
     : transport_(transport), disk_(disk), clock_(clock), options_(options), source_(std::move(source)),
-      path_(std::move(path)), done_(std::move(done)), thread_([this] { run(); }) {}
+      path_(std::move(path)), done_(std::move(done)), thread_(start_thread([this] { run(); })) {}
 
 void ImageFetch::stop() {
   {

@@ -7,6 +7,7 @@
 
 #include "base/contain.h"
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 
 namespace rq::database {
@@ -46,7 +47,7 @@ bool is_staged_name(std::string_view name) {
 }
 
 ImageServer::ImageServer(store::Store& store, const Clock& clock, cluster::PeerDoor& door)
-    : store_(store), clock_(clock), thread_([this] { keep_running("images", [this] { run(); }); }) {
+    : store_(store), clock_(clock), thread_(start_thread([this] { keep_running("images", [this] { run(); }); })) {
   door.add<pb::ReadImageRequest>(
       {.type = transport::CallType::ReadImage,
        .serve = [this](pb::ReadImageRequest& message, cluster::PeerDoor::Responder responder) {

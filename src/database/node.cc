@@ -4,6 +4,7 @@
 
 #include "base/contain.h"
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "base/spill.h"
 #include "base/thread_name.h"
 #include "cluster/peer_call.h"
@@ -147,7 +148,7 @@ Node::Node(Identity identity, transport::Transport& transport, auth::Authority* 
     : identity_(std::move(identity)), transport_(transport), clock_(clock), metrics_(metrics),
       membership_(member_of(identity_), clock), door_(membership_, authority, metrics),
       founding_calls_(door_, membership_), relay_(transport, door_, clock),
-      thread_([this] { keep_running("cluster", [this] { run_cluster_thread(); }); }) {}
+      thread_(start_thread([this] { keep_running("cluster", [this] { run_cluster_thread(); }); })) {}
 
 Node::~Node() { close(); }
 

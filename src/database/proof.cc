@@ -5,6 +5,7 @@
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 #include "cluster/peer_call.h"
 #include "database/gap_messages.h"
@@ -71,7 +72,7 @@ Proof::Proof(const cluster::View& view, store::Store& store, transport::Transpor
              const Clock& clock, Metrics& metrics, ProofOptions options)
     : view_(view), store_(store), transport_(transport), clock_(clock), metrics_(metrics), options_(options),
       book_(view.self().raft_id, ProofTiming{.scrub_interval = options.scrub_interval}, metrics, clock.now()),
-      thread_([this] { keep_running("proof", [this] { run(); }); }) {
+      thread_(start_thread([this] { keep_running("proof", [this] { run(); }); })) {
   door.add<pb::ProofRequest>(
       {.type = CallType::Proof,
        .serve = [this](pb::ProofRequest& request, const cluster::PeerDoor::Responder& responder) {

@@ -1,6 +1,7 @@
 #include "executor/checkpointer.h"
 
 #include "base/contain.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 
 namespace rq::executor {
@@ -85,7 +86,7 @@ void Checkpointer::begin_pass() {
   const std::lock_guard lock(mutex_);
   if (wanted_ || running_) return;
   wanted_ = true;
-  if (!thread_.joinable()) thread_ = std::thread([this] { run_or_crash("checkpoint", [this] { loop(); }); });
+  if (!thread_.joinable()) thread_ = start_thread([this] { run_or_crash("checkpoint", [this] { loop(); }); });
   changed_.notify_all();
 }
 

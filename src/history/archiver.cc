@@ -5,6 +5,7 @@
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 #include "history/base_file.h"
 #include "history/maintenance.h"
@@ -54,8 +55,9 @@ Result<std::unique_ptr<Archiver>> Archiver::start(Options options, store::Store&
   std::unique_ptr<Archiver> self(new Archiver(std::move(options), store, clock));
   RQ_TRY(self->log_storage_, archive::open_storage(self->options_.config, archive::Use::Write));
   RQ_TRY(self->base_storage_, archive::open_storage(self->options_.config, archive::Use::Write));
-  self->writer_thread_ = std::thread([raw = self.get()] { keep_running("history", [raw] { raw->write_segments(); }); });
-  self->base_thread_ = std::thread([raw = self.get()] { keep_running("history-base", [raw] { raw->keep_up(); }); });
+  self->writer_thread_ = start_thread(
+      [raw = self.get()] { keep_running("history", [raw] { raw->write_segments(); }); });
+  self->base_thread_ = start_thread([raw = self.get()] { keep_running("history-base", [raw] { raw->keep_up(); }); });
   return self;
 }
 

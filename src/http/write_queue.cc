@@ -6,6 +6,7 @@
 #include "base/contain.h"
 #include "base/digest.h"
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 
 namespace rq::http {
@@ -34,7 +35,7 @@ class WriteQueue::BatchCall final : public SqlCall {
 WriteQueue::WriteQueue(const QueueOptions& options, Backend& backend, Clock& clock, Metrics& metrics)
     : options_(options), backend_(backend), clock_(clock), metrics_(metrics),
       sequence_(clock.wall().time_since_epoch().count()), id_(options.name + " " + std::to_string(sequence_)),
-      thread_([this] { keep_running("queue", [this] { run(); }); }) {}
+      thread_(start_thread([this] { keep_running("queue", [this] { run(); }); })) {}
 
 WriteQueue::~WriteQueue() { stop(std::chrono::milliseconds(0)); }
 

@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "base/contain.h"
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "base/memory_budget.h"
 #include "base/thread_name.h"
 #include "replica/group.h"
@@ -235,12 +236,12 @@ Result<> Replica::start() {
   if (has_state_ && replay_from <= start.handed_over)
     apply_inbox_.post(ApplyInput(ReplayRange{replay_from, start.handed_over}));
   commit_.store(start.log.hard_state.commit.value);
-  threads_.emplace_back([this] { run_or_crash("wal", [this] { run_wal(); }); });
-  threads_.emplace_back([this] { run_or_crash("fetch", [this] { run_fetch(); }); });
+  threads_.push_back(start_thread([this] { run_or_crash("wal", [this] { run_wal(); }); }));
+  threads_.push_back(start_thread([this] { run_or_crash("fetch", [this] { run_fetch(); }); }));
   RQ_CHECK(driver_->start(std::move(start)));  // before apply: it learns which entries are held
-  threads_.emplace_back([this] { run_or_crash("apply", [this] { run_apply(); }); });
+  threads_.push_back(start_thread([this] { run_or_crash("apply", [this] { run_apply(); }); }));
   publish();
-  threads_.emplace_back([this] { run_or_crash("raft", [this] { run_raft(); }); });
+  threads_.push_back(start_thread([this] { run_or_crash("raft", [this] { run_raft(); }); }));
   return {};
 }
 

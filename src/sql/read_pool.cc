@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/contain.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 
 namespace rq::sql {
@@ -114,10 +115,10 @@ void ReadPool::wake_one() {
   if (sleeping_ >= queue_.size() + pinned_.size() || threads_.size() >= options_.threads_max)
     return ready_.notify_one();
   const auto number = threads_.size();
-  threads_.emplace_back([this, number] {
+  threads_.push_back(start_thread([this, number] {
     name_this_thread(("read-" + std::to_string(number)).c_str());
     run();
-  });
+  }));
 }
 
 Result<> ReadPool::enqueue(Waiting waiting) {

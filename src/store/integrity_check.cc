@@ -6,6 +6,7 @@
 
 #include "base/contain.h"
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 #include "sql/soundness.h"
 
@@ -72,7 +73,7 @@ void IntegrityCheck::begin(Index number) {
   if (stopped_ || running_ || number <= report_.number) return;
   if (thread_.joinable()) thread_.join();  // it has released the lock for the last time
   canceled_ = false;
-  thread_ = std::thread([this] { run(); });
+  thread_ = start_thread([this] { run(); });
   running_ = true;
   report_ = {.number = number, .state = CheckReport::State::Running, .error = {}};
 }

@@ -6,6 +6,7 @@
 
 #include "base/contain.h"
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 #include "command/command.pb.h"
 
@@ -37,7 +38,7 @@ void Keeper::start() {
                   withheld.error().text());
   unknown_before_ = executor_.applied_index() > Index{1};
   check_at_ = clock_.now() + jittered();
-  thread_ = std::thread([this] { keep_running("snapshot", [this] { run(); }); });
+  thread_ = start_thread([this] { keep_running("snapshot", [this] { run(); }); });
 }
 
 void Keeper::stop() {

@@ -4,6 +4,7 @@
 #include <future>
 
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 #include "executor/schema_check.h"
 #include "ledger/recovery.h"
@@ -54,7 +55,7 @@ void LoadTrial::begin(std::string proposal, std::function<void(Result<>)> done) 
     const std::lock_guard lock(mutex_);
     if (!stop_ && tasks_.size() < kWaitingMax) {
       tasks_.push_back({std::move(proposal), std::move(done)});
-      if (!thread_.joinable()) thread_ = std::thread([this] { run(); });
+      if (!thread_.joinable()) thread_ = start_thread([this] { run(); });
       changed_.notify_all();
       return;
     }

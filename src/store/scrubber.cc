@@ -2,6 +2,7 @@
 
 #include "base/contain.h"
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 #include "executor/image_digest.h"
 
@@ -11,7 +12,7 @@ constexpr std::size_t kPieceBytes = 1u << 20;
 }
 
 void Scrubber::start() {
-  thread_ = std::thread([this] { run(); });
+  thread_ = start_thread([this] { run(); });
 }
 
 void Scrubber::stop() {

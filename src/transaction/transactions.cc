@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/contain.h"
+#include "base/log_scope.h"
 #include "base/memory_budget.h"
 #include "base/thread_name.h"
 #include "command/unit.h"
@@ -93,7 +94,7 @@ Transactions::Transactions(const TransactionOptions& options, Surroundings aroun
               .soon = [this](std::function<void()> work) { do_soon(std::move(work)); },
               .propose = around_.propose,
               .ran = around_.ran},
-      thread_([this] { keep_running("transactions", [this] { loop(); }); }) {}
+      thread_(start_thread([this] { keep_running("transactions", [this] { loop(); }); })) {}
 
 void Transactions::run(std::shared_ptr<TransactionCall> call) {
   if (std::optional<Error> refusal = around_.refuses()) return call->finished(fail(*std::move(refusal)));

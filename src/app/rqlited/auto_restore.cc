@@ -12,6 +12,7 @@
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 
 namespace rq::app {
@@ -65,7 +66,7 @@ class AutoRestore final : public Part {
     for (const std::string& item : settings_.unknown)
       log::warn("rqlited", "auto-restore: skipping a saved setting that this version does not support: " + item);
     store.hold(true);
-    thread_ = std::thread([this, &store] {
+    thread_ = start_thread([this, &store] {
       name_this_thread("restore");
       contained("restore", [this, &store] { restore(store); });
       store.hold(false);

@@ -12,6 +12,7 @@
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 #include "changes/delivery.h"
 #include "executor/settings.h"
@@ -158,7 +159,7 @@ class Cdc final : public Part {
 
  private:
   void begin(std::function<void()> work) {
-    thread_ = std::thread([work = std::move(work)] {
+    thread_ = start_thread([work = std::move(work)] {
       name_this_thread("cdc");
       keep_running("cdc", work);
     });

@@ -13,6 +13,7 @@
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/log_scope.h"
 #include "base/thread_name.h"
 #include "history/rules.h"
 
@@ -137,7 +138,7 @@ class History final : public Part {
     }
     store.hold(true);
     store.expect_long_hold();
-    thread_ = std::thread([this, &store] {
+    thread_ = start_thread([this, &store] {
       name_this_thread("restore");
       run_or_crash("restore", [&] { restore(store); });
       restorer(store).clean();
