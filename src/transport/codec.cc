@@ -10,7 +10,7 @@ namespace rq::transport {
 namespace {
 
 namespace wire = pb::wire;
-constexpr std::uint32_t kVersion = 1;
+constexpr std::uint32_t version_for(std::uint64_t database) { return database == 0 ? 1 : 2; }
 
 // Places are the numbers on the wire, from 1: only ever append.
 constexpr std::array kErrors = {
@@ -210,7 +210,8 @@ Result<raft::Message> decode_message(std::string_view bytes) {
 
 std::string encode(const Hello& hello) {
   wire::Hello out;
-  out.set_version(kVersion);
+  out.set_version(version_for(hello.database));
+  out.set_database(hello.database);
   out.set_channel(static_cast<std::uint32_t>(hello.channel));
   out.set_cluster_id(hello.cluster_id);
   out.set_from(hello.from.value);
@@ -223,11 +224,11 @@ std::string encode(const Hello& hello) {
 Result<Hello> decode_hello(std::string_view bytes) {
   wire::Hello in;
   if (!parse(in, bytes)) return fail(Errc::Corrupt, "malformed handshake");
-  if (in.version() != kVersion)
+  if (in.version() != version_for(in.database()))
     return fail(Errc::Unsupported, "unsupported protocol version " + std::to_string(in.version()));
   if (in.channel() != 1 && in.channel() != 2) return fail(Errc::Unsupported, "unknown channel");
   return Hello{static_cast<Channel>(in.channel()), in.cluster_id(), RaftId{in.from()}, RaftId{in.to()},
-               std::move(*in.mutable_from_addr()), in.peer_key()};
+               std::move(*in.mutable_from_addr()), in.peer_key(),   in.database()};
 }
 
 std::string encode(CallRequest&& request) {

@@ -21,6 +21,7 @@ struct Hello {
   RaftId from, to;
   std::string from_addr;
   std::uint64_t peer_key = 0;
+  std::uint64_t database = 0;  // 0: `main`
 };
 std::string encode(const Hello& hello);
 Result<Hello> decode_hello(std::string_view bytes);

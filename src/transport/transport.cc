@@ -2,16 +2,13 @@
 //   1. Everything but Link::send() runs on the peer thread.
 //   2. A call's `done` is called once: it is in calls_ until then, and whoever takes it out calls it.
 //   3. on_peer_dead(id) follows the delivery of all messages that had come from id.
+//   4. After close() nothing that was posted, dialed or timed touches this object, which may be gone.
 #include "transport/transport.h"
 
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wconversion"
 #pragma GCC diagnostic ignored "-Wshadow"
-#include <boost/asio/io_context.hpp>
-#include <boost/asio/ip/tcp.hpp>
-#include <boost/asio/ip/v6_only.hpp>
 #include <boost/asio/post.hpp>
-#include <boost/asio/steady_timer.hpp>
 #pragma GCC diagnostic pop
 
 #include <algorithm>
@@ -19,27 +16,13 @@
 #include <map>
 #include <mutex>
 #include <set>
-#include <thread>
-#include <unordered_map>
 
-#include "base/address.h"
-#include "base/contain.h"
-#include "base/log.h"
-#include "base/thread_name.h"
-#include "transport/codec.h"
-#include "transport/frames.h"
-#include "transport/link.h"
-#include "transport/name_dials.h"
+#include "base/assert.h"
+#include "base/log_scope.h"
+#include "transport/port.h"
 
 namespace rq::transport {
 namespace {
-
-namespace net = boost::asio;
-using Tcp = net::ip::tcp;
-using boost::system::error_code;
-using Acceptor = net::basic_socket_acceptor<Tcp, net::io_context::executor_type>;
-using Timer = net::steady_timer;
-using Milliseconds = std::chrono::milliseconds;
 
 constexpr auto kRetryFirst = Milliseconds(20);
 constexpr auto kRetryMax = Milliseconds(500);
@@ -47,11 +30,8 @@ constexpr auto kRetryMax = Milliseconds(500);
 // end early.
 constexpr auto kRaftSilence = std::chrono::seconds(5);
 constexpr auto kRaftConnectTimeout = Milliseconds(5000);
-constexpr auto kBindLookup = std::chrono::seconds(10);
 constexpr int kCallLinksMax = 8;
 constexpr std::size_t kCallLinkBusy = 256 * 1024;
-constexpr std::size_t kCallsServedMax = 4096;
-constexpr auto kIdleClose = std::chrono::seconds(90);  // answering side
 constexpr auto kCallerLook = Milliseconds(100);        // at whether the answer to a call is still waited for
 constexpr auto kIdleCloseAsking = std::chrono::seconds(45);
 
@@ -60,12 +40,14 @@ bool leads(raft::MessageType type) {
          type == raft::MessageType::Snapshot;
 }
 
-class TransportImpl final : public Transport, public LinkOwner, public std::enable_shared_from_this<TransportImpl> {
+class TransportImpl final : public Transport, public Endpoint {
  public:
-  TransportImpl(const Options& options, Metrics& metrics) : options_(options), metrics_(metrics), context_(1) {}
+  TransportImpl(std::shared_ptr<Port> port, std::uint64_t database, RaftId self, Metrics& metrics)
+      : port_(std::move(port)), options_(port_->options()), database_(database), self_(self), metrics_(metrics),
+        context_(port_->context()) {}
   ~TransportImpl() override { stop(); }
 
-  Result<> bind();
+  const std::shared_ptr<Port>& port() const { return port_; }
   void start(Handlers handlers) override;
   void stop() override;
   void set_cluster_id(std::uint64_t id) override;
@@ -110,29 +92,28 @@ class TransportImpl final : public Transport, public LinkOwner, public std::enab
     bool retried = false;
     std::unique_ptr<Timer> timer;
   };
-  class CallResponder;
-
-  struct DialError {
-    error_code code;   // success: of TLS, see text
-    std::string text;  // for people and clients
+  struct State {          // outlives this object
+    bool closed = false;  // peer thread
+    std::atomic<int> posted_calls{0};
   };
-  using Dialed = std::function<void(const DialError&, std::shared_ptr<Link>)>;  // link: null after an error
+
+  // For whatever runs later on the peer thread.
+  template <class Work>
+  auto while_open(Work work) const {
+    return [state = state_, work = std::move(work)](auto&&... arguments) mutable {
+      if (!state->closed) work(std::forward<decltype(arguments)>(arguments)...);
+    };
+  }
+  void close();
   void dial(const std::string& addr, Milliseconds timeout, Dialed done);
-  void accept(Acceptor& acceptor);
-  void accepted(Socket&& socket);
-  bool on_first_frame(const std::shared_ptr<Link>& link, MessageFrame&& frame);
+  bool accept_raft(const std::shared_ptr<Link>& link, const Hello& hello) override;
+  void serve_call(CallType type, std::string payload, std::shared_ptr<Responder> responder) override {
+    handlers_.on_call(type, std::move(payload), std::move(responder));
+  }
   bool is_a_copy(const Hello& hello);
   void serve_raft(const std::shared_ptr<Link>& link, const Hello& hello);
   void answer_at(RaftId from, const std::string& addr, std::uint64_t key);
-  void serve_calls(const std::shared_ptr<Link>& link);
-  bool on_request(const std::shared_ptr<Link>& link, MessageFrame&& frame);
-  void refuse(const std::shared_ptr<Link>& link, const std::string& why);
-  net::io_context& context() override { return context_; }
-  void complain(const std::string& remote, const std::string& why) override;
-  void handshake_failed(const std::string& remote, const std::string& why) override;
-  void tell_refused(const std::string& addr, const std::string& why);
-  void make_room();
-  void sweep();
+  void sweep(SteadyTime now) override;
 
   bool move_to(Peer& peer, const std::string& addr);
   void dial_peer(Peer& peer);
@@ -162,28 +143,23 @@ class TransportImpl final : public Transport, public LinkOwner, public std::enab
   void call_dialed(const std::string& addr, const DialError& error, std::shared_ptr<Link> link);
   void call_link_ended(const std::string& addr, const std::shared_ptr<Link>& link, const std::string& why);
 
-  const Options options_;
+  const std::shared_ptr<Port> port_;
+  const Options& options_;
+  const std::uint64_t database_;
+  const RaftId self_;
   Metrics& metrics_;
-  net::io_context context_;
-  NameDials name_dials_{context_};
-  std::vector<std::unique_ptr<Acceptor>> acceptors_;
+  net::io_context& context_;
+  const log::Scope scope_ = log::Scope::current();
+  const std::shared_ptr<State> state_ = std::make_shared<State>();
   Handlers handlers_;
-  std::thread thread_;
   std::atomic<std::uint64_t> cluster_id_{0};
   std::atomic<std::uint64_t> peer_key_{0};
   std::uint64_t invited_to_ = 0;  // while we belong to none: the cluster of who named our raft id last
-  bool started_ = false;
-  std::atomic<bool> stopped_{false};
-  std::unique_ptr<Timer> sweep_timer_;
-  std::set<std::shared_ptr<Link>> accepted_;
   std::map<RaftId, std::set<std::shared_ptr<Link>>> incoming_;  // raft links from each peer
   std::vector<raft::Message> received_;                         // of the read under way
   std::map<std::string, Pool> pools_;
   std::map<std::uint32_t, Call> calls_;
   std::uint32_t next_call_ = 0;
-  // Shared with the responders, which may outlive everything else.
-  const std::shared_ptr<std::atomic<std::size_t>> calls_served_ = std::make_shared<std::atomic<std::size_t>>(0);
-  SteadyTime complained_, told_refused_;
   mutable std::mutex mutex_;      // guards peers_ and stats_
   std::map<RaftId, Peer> peers_;  // the table's, and those that said hello and aren't in it yet (empty table_addr)
   std::set<RaftId> former_;       // were in the table, and were removed
@@ -191,177 +167,82 @@ class TransportImpl final : public Transport, public LinkOwner, public std::enab
   std::map<std::string, PoolStats> stats_;
 };
 
-// ---- listening
-
-Result<> TransportImpl::bind() {
-  const auto failed = [&](const std::string& why) {
-    return fail(Errc::Io, "failed to listen on " + options_.bind_addr + ": " + why);
-  };
-  const Result<Address> parsed = parse_address(options_.bind_addr);
-  if (!parsed) return failed(parsed.error().detail);
-  const auto& [host, port] = *parsed;
-  error_code error;
-  std::vector<Tcp::endpoint> endpoints;
-  if (host.empty()) {
-    endpoints.emplace_back(Tcp::v6(), port);
-  } else {
-    const Result<std::vector<std::string>> found = rq::net::addresses_of(
-        host, {.deadline = std::chrono::steady_clock::now() + kBindLookup});
-    if (!found) return failed(found.error().detail);
-    for (const std::string& address : *found) endpoints.emplace_back(net::ip::make_address(address, error), port);
-  }
-  for (const Tcp::endpoint& endpoint : endpoints) {
-    auto acceptor = std::make_unique<Acceptor>(context_.get_executor());
-    acceptor->open(endpoint.protocol(), error);
-    if (error) continue;
-    acceptor->set_option(Acceptor::reuse_address(true), error);
-    if (endpoint.address().is_v6()) acceptor->set_option(net::ip::v6_only(!host.empty()), error);
-    acceptor->bind(endpoint, error);
-    if (!error) acceptor->listen(512, error);
-    if (error && endpoint.address().is_v6() && endpoints.size() > 1) continue;
-    if (error) return failed(reason(error));
-    acceptors_.push_back(std::move(acceptor));
-  }
-  if (acceptors_.empty()) return failed(error ? reason(error) : "no address");
-  return {};
-}
-
 void TransportImpl::start(Handlers handlers) {
-  handlers_ = std::move(handlers);
-  started_ = true;
-  for (auto& acceptor : acceptors_) accept(*acceptor);
-  sweep_timer_ = std::make_unique<Timer>(context_);
-  sweep();
-  thread_ = std::thread([this] {
-    name_this_thread("peer");
-    const auto guard = net::make_work_guard(context_);
-    keep_running("peer", [this] { context_.run(); });
-  });
+  handlers_ = {.on_messages = log::in_scope(scope_, std::move(handlers.on_messages)),
+               .on_peer_dead = log::in_scope(scope_, std::move(handlers.on_peer_dead)),
+               .on_unreachable = handlers.on_unreachable,
+               .on_call = log::in_scope(scope_, std::move(handlers.on_call))};
+  net::post(context_, while_open([this] { port_->attach(database_, *this); }));
+  if (database_ == 0) port_->start();
 }
 
 void TransportImpl::stop() {
-  if (stopped_.exchange(true)) return;
-  if (!started_) return;
-  net::post(context_, [this] {
-    error_code ignored;
-    for (auto& acceptor : acceptors_) acceptor->close(ignored);
-    if (sweep_timer_) sweep_timer_->cancel();
-    for (const auto& link : accepted_) link->close();
-    accepted_.clear();
-    for (auto& [addr, pool] : pools_)
-      for (const auto& link : pool.links) link->close();
-    pools_.clear();
-    {
-      const std::lock_guard lock(mutex_);
-      for (auto& [id, peer] : peers_) {
-        if (peer.timer) peer.timer->cancel();
-        if (peer.link) peer.link->close();
-      }
-      peers_.clear();
+  port_->run([this] { close(); });
+  if (database_ == 0) return port_->stop();
+  while (state_->posted_calls != 0 && port_->running()) port_->run([] {});
+}
+
+void TransportImpl::close() {
+  if (std::exchange(state_->closed, true)) return;
+  port_->detach(database_);
+  for (const auto& [id, links] : std::exchange(incoming_, {}))
+    for (const auto& link : links) {
+      port_->forget(link);
+      link->close();
     }
-    std::vector<std::uint32_t> open;
-    for (const auto& [id, call] : calls_) open.push_back(id);
-    for (const std::uint32_t id : open) finish_call(id, fail(Errc::Closed, "node is stopping"));
-    context_.stop();
-  });
-  if (thread_.joinable()) thread_.join();
-  name_dials_.stop();
+  for (auto& [addr, pool] : pools_)
+    for (const auto& link : pool.links) link->close();
+  pools_.clear();
+  {
+    const std::lock_guard lock(mutex_);
+    for (auto& [id, peer] : peers_)
+      if (peer.link) peer.link->close();
+    peers_.clear();
+  }
+  while (!calls_.empty()) finish_call(calls_.begin()->first, fail(Errc::Closed, "node is stopping"));
 }
 
-void TransportImpl::accept(Acceptor& acceptor) {
-  acceptor.async_accept(context_, [this, &acceptor](const error_code& error, Socket socket) {
-    if (error == net::error::operation_aborted) return;
-    if (!error) (void)contained("peer", [&] { accepted(std::move(socket)); });
-    if (!error) return accept(acceptor);
-    auto timer = std::make_shared<Timer>(context_, Milliseconds(50));  // out of descriptors: not in a hurry
-    timer->async_wait([this, &acceptor, timer](const error_code& canceled) {
-      if (!canceled && !stopped_) accept(acceptor);
-    });
-  });
+void TransportImpl::dial(const std::string& addr, Milliseconds timeout, Dialed done) {
+  port_->dial(addr, timeout,
+              [state = state_, done = std::move(done)](const DialError& error, std::shared_ptr<Link> link) {
+                if (!state->closed) return done(error, std::move(link));
+                if (link) link->close();
+              });
 }
 
-void TransportImpl::accepted(Socket&& socket) {
-  metrics_.counter("mux", "num_connections_handled").add();
-  make_room();
-  if (accepted_.size() >= options_.connections_max) {
-    metrics_.counter("cluster", "num_conn_rejected").add();
-    return;  // closed by going out of scope
-  }
-  auto link = std::make_shared<Link>(*this, std::move(socket));
-  if (options_.tls_server) {
-    auto session = options_.tls_server->session({});
-    if (!session) return;
-    link->secure(std::move(session), nullptr);
-  }
-  accepted_.insert(link);
-  std::weak_ptr<Link> weak = link;
-  link->on_end = [this, weak](const error_code&, const std::string&) {
-    if (auto ended = weak.lock()) accepted_.erase(ended);
-  };
-  link->on_frame = [this, weak](MessageFrame&& frame) {
-    auto here = weak.lock();
-    return here && on_first_frame(here, std::move(frame));
-  };
-  link->start();
-}
+// ---- connections of other members
 
-// Silent strangers go before members: of those that have not said hello the oldest is closed when there are too many.
-void TransportImpl::make_room() {
-  std::size_t silent = 0;
-  std::shared_ptr<Link> oldest;
-  for (const auto& link : accepted_) {
-    if (link->on_batch_end) continue;
-    ++silent;
-    if (!oldest || link->born < oldest->born) oldest = link;
-  }
-  if (!oldest || (silent < options_.greetings_max && accepted_.size() < options_.connections_max)) return;
-  metrics_.counter("cluster", "num_conn_rejected").add();
-  accepted_.erase(oldest);
-  oldest->close();
-}
-
-bool TransportImpl::on_first_frame(const std::shared_ptr<Link>& link, MessageFrame&& frame) {
-  if (frame.type != FrameType::Hello) {
-    metrics_.counter("mux", "num_unregistered_handlers").add();
-    complain(link->remote(), "it did not begin with a handshake");
-    return false;
-  }
-  const Result<Hello> hello = decode_hello(frame.payload);
-  if (!hello) {
-    refuse(link, hello.error().text());
-    return false;
-  }
-  link->reader.set_limit(kMessageMax);
-  if (hello->channel == Channel::Call) {
-    serve_calls(link);
-    return true;
-  }
+bool TransportImpl::accept_raft(const std::shared_ptr<Link>& link, const Hello& hello) {
+  const log::InScope entered(scope_);
   const std::uint64_t cluster = cluster_id_.load();
   // A node that belongs to no cluster yet takes messages of whoever names its raft id: it has asked to be let in.
-  if ((cluster != 0 && hello->cluster_id != cluster) || !hello->from) {
-    refuse(link,
-           "the connection is meant for another cluster or node; check that the Raft address has not been reused");
+  if ((cluster != 0 && hello.cluster_id != cluster) || !hello.from) {
+    port_->refuse(
+        link, "the connection is meant for another cluster or node; check that the Raft address has not been reused");
     return false;
   }
-  if (hello->to != options_.self) {
-    refuse(link,
-           "the connection is meant for the previous member at this address; this is expected until the new node has "
-           "replaced it");
+  if (hello.to != self_) {
+    port_->refuse(
+        link,
+        "the connection is meant for the previous member at this address; this is expected until the new node has "
+        "replaced it");
     return false;
   }
-  if (!accepts(hello->peer_key)) {
-    refuse(link, hello->peer_key != 0 ? "wrong cluster secret: the two nodes have data of different clusters"
-                                      : "no cluster secret was presented; this is normal while a node catches up, "
-                                        "but a node that runs an older version must be upgraded");
+  if (!accepts(hello.peer_key)) {
+    port_->refuse(link, hello.peer_key != 0
+                            ? "wrong cluster secret: the two nodes have data of different clusters"
+                            : "no cluster secret was presented; this is normal while a node catches up, "
+                              "but a node that runs an older version must be upgraded");
     return false;
   }
-  if (is_a_copy(*hello)) {
-    refuse(link,
-           "this member is still connected from " + heard_at(hello->from) +
-               "; if its data directory was copied, stop the copy; if the node has moved, this resolves automatically");
+  if (is_a_copy(hello)) {
+    port_->refuse(
+        link,
+        "this member is still connected from " + heard_at(hello.from) +
+            "; if its data directory was copied, stop the copy; if the node has moved, this resolves automatically");
     return false;
   }
-  serve_raft(link, *hello);
+  serve_raft(link, hello);
   return true;
 }
 
@@ -375,39 +256,10 @@ bool TransportImpl::is_a_copy(const Hello& hello) {
     return false;
   if (peer->second.table_addr != hello.from_addr) return true;
   for (const auto& link : std::exchange(incoming_[hello.from], {})) {
-    accepted_.erase(link);
+    port_->forget(link);
     link->close();
   }
   return false;  // serve_raft() puts its link there
-}
-
-void TransportImpl::refuse(const std::shared_ptr<Link>& link, const std::string& why) {
-  std::string bytes;
-  append_frames(bytes, FrameType::Refused, 0, why);
-  link->send(std::move(bytes), kMessageMax);
-  complain(link->remote(), why);
-}
-
-void TransportImpl::complain(const std::string& remote, const std::string& why) {
-  const SteadyTime now = std::chrono::steady_clock::now();
-  if (now - complained_ < std::chrono::seconds(1)) return;
-  complained_ = now;
-  log::warn("mux", "connection from " + remote + " refused: " + why);
-}
-
-void TransportImpl::tell_refused(const std::string& addr, const std::string& why) {
-  const SteadyTime now = std::chrono::steady_clock::now();
-  if (now - told_refused_ < std::chrono::seconds(10)) return;
-  told_refused_ = now;
-  log::warn("mux", "node at " + addr + " refused this node's connection: " + why);
-}
-
-// Also of connections that we opened: the other side's refusal may come after our part of the handshake.
-void TransportImpl::handshake_failed(const std::string& remote, const std::string& why) {
-  const SteadyTime now = std::chrono::steady_clock::now();
-  if (now - complained_ < std::chrono::seconds(1)) return;
-  complained_ = now;
-  log::warn("mux", "TLS handshake error with " + remote + ": " + why);
 }
 
 void TransportImpl::serve_raft(const std::shared_ptr<Link>& link, const Hello& hello) {
@@ -419,7 +271,7 @@ void TransportImpl::serve_raft(const std::shared_ptr<Link>& link, const Hello& h
   std::weak_ptr<Link> weak = link;
   link->on_end = [this, weak, from](const error_code&, const std::string&) {
     const auto ended = weak.lock();
-    accepted_.erase(ended);
+    port_->forget(ended);
     if (const auto links = incoming_.find(from);
         links != incoming_.end() && links->second.erase(ended) != 0 && links->second.empty()) {
       incoming_.erase(links);
@@ -444,7 +296,8 @@ void TransportImpl::serve_raft(const std::shared_ptr<Link>& link, const Hello& h
     if (!accepts(key)) return true;  // dropped: a member sends its second hello shortly, and Raft retries
     Result<raft::Message> message = decode_message(frame.payload);
     if (!message || message->from != from) {
-      complain(remote, message ? "received a Raft message with a wrong sender or recipient" : message.error().text());
+      port_->complain(remote,
+                      message ? "received a Raft message with a wrong sender or recipient" : message.error().text());
       return false;
     }
     // Who leads was let in again since: the entry that says so can't be had without answering.
@@ -485,20 +338,8 @@ void TransportImpl::answer_at(RaftId from, const std::string& addr, std::uint64_
   }
 }
 
-// Connections that never said hello, and call connections that nobody uses, end. The asking side is the first to end an
-// idle one: a request must not meet a connection that is being closed.
-void TransportImpl::sweep() {
-  const SteadyTime now = std::chrono::steady_clock::now();
-  std::vector<std::shared_ptr<Link>> silent;
-  for (const auto& link : accepted_) {
-    if (!link->on_batch_end ? now - link->born > options_.greeting_time
-                            : link->may_idle_out && link->serving->load() == 0 && now - link->last_used > kIdleClose)
-      silent.push_back(link);
-  }
-  for (const auto& link : silent) {
-    accepted_.erase(link);
-    link->close();
-  }
+// The calling side is the first to end an idle connection: a request must not meet one that is being closed.
+void TransportImpl::sweep(SteadyTime now) {
   std::set<const Link*> asking;
   for (const auto& [id, call] : calls_) asking.insert(call.link.get());
   for (auto& [addr, pool] : pools_) {
@@ -510,82 +351,25 @@ void TransportImpl::sweep() {
       return true;
     });
   }
-  sweep_timer_->expires_after(std::chrono::seconds(1));
-  sweep_timer_->async_wait([this](const error_code& error) {
-    if (!error) sweep();
-  });
-}
-
-// ---- dialling
-
-void TransportImpl::dial(const std::string& addr, Milliseconds timeout, Dialed done) {
-  const Result<Address> parsed = parse_address(addr);
-  if (!parsed)
-    return net::post(context_, [text = "dial tcp " + addr + ": " + parsed.error().detail, done = std::move(done)] {
-      done({net::error::invalid_argument, text}, nullptr);
-    });
-  const std::string host = parsed->host.empty() ? "localhost" : parsed->host;
-  const std::uint16_t port = parsed->port;
-  auto dialled = std::make_shared<Link>(*this, Socket(context_.get_executor()));
-  auto timer = std::make_shared<Timer>(context_, timeout);
-  auto finished = std::make_shared<bool>(false);
-  // The operation under way holds the link, not this.
-  const auto finish = [weak = std::weak_ptr<Link>(dialled), timer, finished,
-                       done = std::move(done)](const DialError& error) {
-    const std::shared_ptr<Link> link = weak.lock();
-    if (!link || std::exchange(*finished, true)) return;
-    timer->cancel();
-    const bool failed = error.code || !error.text.empty();
-    if (failed) link->close();
-    done(error, failed ? nullptr : link);
-  };
-  timer->async_wait([finish, addr](const error_code& canceled) {
-    if (!canceled) finish({net::error::timed_out, "dial tcp " + addr + ": i/o timeout"});
-  });
-  const auto connected = [this, link = dialled, addr, host, finish](const error_code& error, const std::string& why) {
-    if (error) return finish({error, "dial tcp " + addr + ": " + why});
-    if (!options_.tls_client) return finish({});
-    auto session = options_.tls_client->session(host);
-    if (!session) return finish({net::error::no_memory, "dial tcp " + addr + ": out of memory"});
-    link->secure(std::move(session), [finish] { finish({}); });
-    link->on_end = [finish](const error_code&, const std::string& end) { finish({{}, end}); };
-    link->start();
-  };
-  error_code is_name;
-  const net::ip::address address = net::ip::make_address(host, is_name);
-  if (!is_name) {
-    dialled->socket().async_connect(
-        {address, port}, [connected](const error_code& error) { connected(error, "connect: " + reason(error)); });
-    return;
-  }
-  // Ends a little earlier than the timer: its reason says more than that the time is over.
-  const SteadyTime until = std::chrono::steady_clock::now() + timeout * 9 / 10;
-  name_dials_.dial(
-      host, port, until,
-      [link = dialled, finished, connected](const error_code& error, const std::string& why, Socket&& socket) {
-        if (*finished) return;
-        if (!error) link->socket() = std::move(socket);
-        connected(error, why);
-      });
 }
 
 // ---- raft messages
 
 void TransportImpl::set_cluster_id(std::uint64_t id) {
   if (cluster_id_.exchange(id) == id || id == 0) return;
-  net::post(context_, [this] {
-    const std::lock_guard lock(mutex_);
-    for (auto& [peer_id, peer] : peers_)
-      if (!peer.link && !peer.dialing) dial_peer(peer);
-  });
+  net::post(context_, while_open([this] {
+              const std::lock_guard lock(mutex_);
+              for (auto& [peer_id, peer] : peers_)
+                if (!peer.link && !peer.dialing) dial_peer(peer);
+            }));
 }
 
 void TransportImpl::set_peer_key(std::uint64_t key) {
   if (peer_key_.exchange(key) == key) return;
-  net::post(context_, [this] {
-    const std::lock_guard lock(mutex_);
-    for (auto& [id, peer] : peers_) update_hello(peer);
-  });
+  net::post(context_, while_open([this] {
+              const std::lock_guard lock(mutex_);
+              for (auto& [id, peer] : peers_) update_hello(peer);
+            }));
 }
 
 // The key is disclosed only to addresses in the member table. Any other address gets back what it presented itself.
@@ -597,9 +381,9 @@ std::uint64_t TransportImpl::key_for(const Peer& peer) const {
 void TransportImpl::send_hello(Peer& peer) {
   peer.sent_key = key_for(peer);
   std::string bytes;
-  append_frames(
-      bytes, FrameType::Hello, 0,
-      encode(Hello{Channel::Raft, cluster_to_name(), options_.self, peer.id, options_.advertised_addr, peer.sent_key}));
+  append_frames(bytes, FrameType::Hello, 0,
+                encode(Hello{Channel::Raft, cluster_to_name(), self_, peer.id, options_.advertised_addr, peer.sent_key,
+                             database_}));
   peer.link->send(std::move(bytes), kMessageMax);
 }
 
@@ -608,28 +392,28 @@ void TransportImpl::update_hello(Peer& peer) {
 }
 
 void TransportImpl::set_peers(std::vector<std::pair<RaftId, std::string>> peers) {
-  net::post(context_, [this, peers = std::move(peers)] {
-    const std::lock_guard lock(mutex_);
-    if (peers.empty() && !members_known_) return;  // belongs to no cluster yet: keeps whom it was let in by
-    members_known_ = true;
-    std::set<RaftId> wanted;
-    for (const auto& [id, addr] : peers) {
-      wanted.insert(id);
-      former_.erase(id);
-      Peer& peer = peers_[id];
-      if (std::exchange(peer.table_addr, addr) == addr) continue;
-      peer.id = id;
-      if (move_to(peer, addr)) dial_peer(peer);
-      update_hello(peer);
-    }
-    std::erase_if(peers_, [&](auto& item) {
-      const bool guest = item.second.table_addr.empty();
-      if (wanted.contains(item.first) || (guest && incoming_.contains(item.first))) return false;
-      if (!guest) former_.insert(item.first);
-      if (item.second.link) item.second.link->close();
-      return true;
-    });
-  });
+  net::post(context_, while_open([this, peers = std::move(peers)] {
+              const std::lock_guard lock(mutex_);
+              if (peers.empty() && !members_known_) return;  // belongs to no cluster yet: keeps whom it was let in by
+              members_known_ = true;
+              std::set<RaftId> wanted;
+              for (const auto& [id, addr] : peers) {
+                wanted.insert(id);
+                former_.erase(id);
+                Peer& peer = peers_[id];
+                if (std::exchange(peer.table_addr, addr) == addr) continue;
+                peer.id = id;
+                if (move_to(peer, addr)) dial_peer(peer);
+                update_hello(peer);
+              }
+              std::erase_if(peers_, [&](auto& item) {
+                const bool guest = item.second.table_addr.empty();
+                if (wanted.contains(item.first) || (guest && incoming_.contains(item.first))) return false;
+                if (!guest) former_.insert(item.first);
+                if (item.second.link) item.second.link->close();
+                return true;
+              });
+            }));
 }
 
 // True: it is somewhere else than we thought; what we had there is gone.
@@ -674,7 +458,7 @@ void TransportImpl::peer_dialed(RaftId id, std::uint64_t generation, const DialE
     } else {
       peer.told_dead = false;
       link->on_frame = [this, addr = peer.addr](MessageFrame&& frame) {
-        if (frame.type == FrameType::Refused) tell_refused(addr, frame.payload);
+        if (frame.type == FrameType::Refused) port_->tell_refused(addr, frame.payload);
         return frame.type != FrameType::Refused;
       };
       std::weak_ptr<Link> weak = link;
@@ -705,12 +489,12 @@ void TransportImpl::retry_later(Peer& peer) {
   if (!peer.timer) peer.timer = std::make_unique<Timer>(context_);
   peer.timer->expires_after(peer.retry);
   peer.retry = std::min(peer.retry * 2, kRetryMax);
-  peer.timer->async_wait([this, id = peer.id](const error_code& error) {
+  peer.timer->async_wait(while_open([this, id = peer.id](const error_code& error) {
     if (error) return;
     const std::lock_guard lock(mutex_);
     const auto found = peers_.find(id);
     if (found != peers_.end() && !found->second.link && !found->second.dialing) dial_peer(found->second);
-  });
+  }));
 }
 
 // If that was the last one, a redial tells whether the process is gone. One of the peer's may outlive ours, or only
@@ -773,18 +557,20 @@ void TransportImpl::unreachable(RaftId id) {
     if (now - peer->second.unreachable_told < Milliseconds(100)) return;
     peer->second.unreachable_told = now;
   }
-  net::post(context_, [this, id] {
-    if (handlers_.on_unreachable) handlers_.on_unreachable(id);
-  });
+  net::post(context_, while_open([this, id] {
+              if (handlers_.on_unreachable) handlers_.on_unreachable(id);
+            }));
 }
 
 // ---- calls: the asking side
 
 void TransportImpl::call(const std::string& addr, CallType type, std::string payload, Patience patience,
                          std::function<void(Result<std::string>)> done) {
-  net::post(context_, [this, addr, type, payload = std::move(payload), patience = std::move(patience),
+  ++state_->posted_calls;
+  net::post(context_, [this, state = state_, addr, type, payload = std::move(payload), patience = std::move(patience),
                        done = std::move(done)]() mutable {
-    if (stopped_) return done(fail(Errc::Closed, "node is stopping"));
+    --state->posted_calls;
+    if (state->closed) return done(fail(Errc::Closed, "node is stopping"));
     std::uint32_t id = ++next_call_;
     while (id == 0 || calls_.contains(id)) id = ++next_call_;
     Call& call = calls_[id];
@@ -804,7 +590,7 @@ void TransportImpl::watch_call(std::uint32_t id) {
   SteadyTime look = call.patience.deadline;
   if (call.patience.canceled) look = std::min(look, std::chrono::steady_clock::now() + kCallerLook);
   call.timer->expires_at(look);
-  call.timer->async_wait([this, id](const error_code& error) {
+  call.timer->async_wait(while_open([this, id](const error_code& error) {
     const auto found = calls_.find(id);
     if (error || found == calls_.end()) return;
     Call& waits = found->second;
@@ -815,7 +601,7 @@ void TransportImpl::watch_call(std::uint32_t id) {
       tell_abandoned(id);
     }
     watch_call(id);
-  });
+  }));
 }
 
 void TransportImpl::begin_call(std::uint32_t id) {
@@ -857,7 +643,7 @@ void TransportImpl::call_dialed(const std::string& addr, const DialError& error,
   };
   if (!options_.tls_client) link->start();  // else it was for the handshake
   std::string hello;
-  append_frames(hello, FrameType::Hello, 0, encode(Hello{Channel::Call, 0, options_.self, {}, {}}));
+  append_frames(hello, FrameType::Hello, 0, encode(Hello{Channel::Call, 0, self_, {}, {}, 0, database_}));
   link->send(std::move(hello), kMessageMax);
   pool.links.push_back(link);
   {
@@ -911,6 +697,7 @@ void TransportImpl::finish_call(std::uint32_t id, Result<std::string> result) {
   auto done = std::move(found->second.done);
   found->second.timer->cancel();
   calls_.erase(found);
+  const log::InScope entered(scope_);
   done(std::move(result));
 }
 
@@ -927,12 +714,12 @@ void TransportImpl::abandon_call(std::uint32_t id, Error why) {
 }
 
 void TransportImpl::cancel_calls(const std::string& addr) {
-  net::post(context_, [this, addr] {
-    std::vector<std::uint32_t> affected;
-    for (const auto& [id, call] : calls_)
-      if (call.addr == addr && call.type == CallType::Sql) affected.push_back(id);
-    for (const std::uint32_t id : affected) abandon_call(id, {Errc::Canceled, "leadership changed"});
-  });
+  net::post(context_, while_open([this, addr] {
+              std::vector<std::uint32_t> affected;
+              for (const auto& [id, call] : calls_)
+                if (call.addr == addr && call.type == CallType::Sql) affected.push_back(id);
+              for (const std::uint32_t id : affected) abandon_call(id, {Errc::Canceled, "leadership changed"});
+            }));
 }
 
 std::string TransportImpl::heard_at(RaftId id) const {
@@ -949,98 +736,18 @@ std::vector<Transport::PoolStats> TransportImpl::pool_stats() const {
   return out;
 }
 
-// ---- calls: the answering side
-
-class TransportImpl::CallResponder final : public Responder {
- public:
-  CallResponder(std::shared_ptr<std::atomic<std::size_t>> served, const std::shared_ptr<Link>& link,
-                std::uint32_t stream, MemoryBudget& budget, MemoryBudget::Reservation memory)
-      : served_(std::move(served)), serving_(link->serving), link_(link), remote_(link->remote()), stream_(stream),
-        budget_(budget), memory_(std::move(memory)) {
-    serving_->fetch_add(1);
-    // Those that were answered are swept out when they are the most of them.
-    if (link->abandoned.size() > 2 * static_cast<std::size_t>(serving_->load()) + 64)
-      std::erase_if(link->abandoned, [](const auto& one) { return one.second.expired(); });
-    link->abandoned[stream] = abandoned_;
-  }
-  ~CallResponder() override {
-    if (!answered_) reply(fail(Errc::Internal, "request was dropped"));
-  }
-  void reply(Result<std::string> result) override {
-    if (std::exchange(answered_, true)) return;
-    served_->fetch_sub(1);
-    serving_->fetch_sub(1);
-    const std::shared_ptr<Link> link = link_.lock();
-    memory_.release();  // first: the caller may send its next large request as soon as it has the response
-    if (!link || send_response(*link, stream_, std::move(result), kMessageMax)) return;
-    send_response(*link, stream_,
-                  fail(Errc::TooLarge, "the response is too large to forward; send the request directly to the leader"),
-                  2 * kMessageMax);
-  }
-  Result<> reserve_for(std::size_t items) override {
-    const std::size_t needed = memory_.bytes() + request_cost(0, items);
-    if (memory_.bytes() == 0 || memory_.try_resize(needed)) return {};
-    return fail(budget_.refuse(needed));
-  }
-  std::string peer() const override { return remote_; }
-  bool canceled() const override { return abandoned_->load(std::memory_order_relaxed) || link_.expired(); }
-
- private:
-  const std::shared_ptr<std::atomic<bool>> abandoned_ = std::make_shared<std::atomic<bool>>(false);
-  const std::shared_ptr<std::atomic<std::size_t>> served_;
-  const std::shared_ptr<std::atomic<int>> serving_;
-  const std::weak_ptr<Link> link_;
-  const std::string remote_;
-  const std::uint32_t stream_;
-  MemoryBudget& budget_;
-  MemoryBudget::Reservation memory_;
-  bool answered_ = false;
-};
-
-void TransportImpl::serve_calls(const std::shared_ptr<Link>& link) {
-  std::weak_ptr<Link> weak = link;
-  link->on_batch_end = [] {};  // also marks it as past its hello
-  link->may_idle_out = true;
-  link->reader.charge_to(*options_.budget);
-  link->next_on_frame = [this, weak](MessageFrame&& frame) {
-    auto here = weak.lock();
-    return here && on_request(here, std::move(frame));
-  };
-}
-
-bool TransportImpl::on_request(const std::shared_ptr<Link>& link, MessageFrame&& frame) {
-  if (frame.type != FrameType::Request) return false;
-  if (frame.dropped != 0)
-    return send_response(*link, frame.stream, fail(options_.budget->refuse(request_cost(frame.dropped))), kMessageMax);
-  Result<CallRequest> request = decode_request(frame.payload);
-  std::string().swap(frame.payload);
-  if (!request) {
-    complain(link->remote(), request.error().text());
-    return false;
-  }
-  if (request->type == CallType::Abandon) {
-    const auto found = link->abandoned.find(frame.stream);
-    if (const auto abandoned = found == link->abandoned.end() ? nullptr : found->second.lock()) *abandoned = true;
-    return true;
-  }
-  const std::size_t served = calls_served_->fetch_add(1);
-  auto responder = std::make_shared<CallResponder>(calls_served_, link, frame.stream, *options_.budget,
-                                                   std::move(frame.memory));
-  if (served >= kCallsServedMax)
-    responder->reply(fail(Errc::Busy, "too many requests from other nodes are in progress; retry later"));
-  else if (request->remaining_ms == 0)
-    responder->reply(fail(Errc::Timeout, "deadline passed before the request arrived"));
-  else
-    handlers_.on_call(request->type, std::move(request->payload), std::move(responder));
-  return true;
-}
-
 }  // namespace
 
 Result<std::unique_ptr<Transport>> Transport::listen(const Options& options, Metrics& metrics) {
-  auto transport = std::make_unique<TransportImpl>(options, metrics);
-  RQ_CHECK(transport->bind());
-  return std::unique_ptr<Transport>(std::move(transport));
+  auto port = std::make_shared<Port>(options, metrics);
+  RQ_CHECK(port->bind());
+  return std::unique_ptr<Transport>(std::make_unique<TransportImpl>(std::move(port), 0, options.self, metrics));
+}
+
+std::unique_ptr<Transport> Transport::for_database(Transport& main, std::uint64_t database, RaftId self,
+                                                   Metrics& metrics) {
+  RQ_ASSERT(database != 0);
+  return std::make_unique<TransportImpl>(dynamic_cast<TransportImpl&>(main).port(), database, self, metrics);
 }
 
 }  // namespace rq::transport

@@ -70,6 +70,8 @@ enum class CallType : std::uint8_t {
   Abandon = 38,  // sent and taken by the transport itself
   ReadResult = 39,
   History = 40,
+  Databases = 41,
+  Relay = 42,
 };
 
 struct Options {
@@ -114,6 +116,11 @@ class Transport {
 
   // Binds and listens; Errc::Io "failed to listen on ADDR: ...". No handler is called before start().
   static Result<std::unique_ptr<Transport>> listen(const Options& options, Metrics& metrics);
+  // The transport of another database, on the port and the thread of `main`, with connections of its own. Only one per
+  // ID may exist. Stop it before `main`. Each call of its stop() also waits for the `done` of calls made since the
+  // last.
+  static std::unique_ptr<Transport> for_database(Transport& main, std::uint64_t database, RaftId self,
+                                                 Metrics& metrics);
   virtual ~Transport() = default;
 
   virtual void start(Handlers handlers) = 0;
