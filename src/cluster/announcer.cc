@@ -69,6 +69,7 @@ void Announcer::tell(const std::string& addr, int redirects) {
   message.mutable_member()->ParseFromString(replica::encode(view_.self()));
   message.set_cluster_id(view_.cluster_id());
   message.set_supports_secret(true);
+  message.set_supports_databases(true);
   if (credentials_) fill(*message.mutable_credentials(), credentials_());
   transport_.call(addr, transport::CallType::Announce, message.SerializeAsString(), clock_.now() + kCallTime,
                   [this, redirects](const Result<std::string>& answer) {

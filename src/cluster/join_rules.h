@@ -21,6 +21,7 @@ struct JoinFacts {
   std::string other_extensions;
   std::vector<RaftId> live;     // members that the leader is in contact with
   bool lacks_secret = false;  // the cluster has a secret, and the joiner's version does not support one
+  bool lacks_databases = false;  // the cluster has a catalog of databases, which the joiner would drop
 };
 
 struct Admission {

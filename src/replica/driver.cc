@@ -435,6 +435,7 @@ Result<> Driver::apply_conf(const raft::Entry& entry) {
   if (!foreign) apply_to(record.members, change, result);
   // Also from an earlier epoch: some members may have applied this entry before the recovery.
   if (!record.secret) record.secret = secret_in(change);
+  apply_to(record.attachment, change);
   record.changed = true;
   // A new member's silence begins now, not when we were elected.
   for (const Member& member : record.members.all())
@@ -497,6 +498,20 @@ void Driver::set_secret(const ClusterSecret& secret, Index conf_index, SteadyTim
   change_membership({.steps = {{raft::ConfChangeType::AddVoter, self_}},
                      .context = secret_context(*self, record_.cluster_id, secret)},
                     deadline, std::move(done));
+}
+
+void Driver::attach(const Attachment& attachment, SteadyTime deadline, ConfDone done) {
+  if (!leads()) return done(fail(leader() ? Errc::NotLeader : Errc::LeaderNotFound));
+  const Error overtaken{Errc::Busy, "another change was made at the same time; retry"};
+  const Member* self = record_.members.find(self_);
+  if (self == nullptr || (attachment.version != 0 && attachment.version != record_.attachment.version + 1))
+    return done(fail(overtaken));
+  change_membership({.steps = {{raft::ConfChangeType::AddVoter, self_}},
+                     .context = attachment_context(*self, record_.cluster_id, attachment)},
+                    deadline, [this, attachment, overtaken, done = std::move(done)](const Result<>& result) {
+                      const bool lost = result && attachment.version != 0 && record_.attachment != attachment;
+                      done(lost ? fail(overtaken) : result);
+                    });
 }
 
 // The majority of today takes the decision, and must not leave a cluster that can take no other.

@@ -39,6 +39,15 @@ std::optional<ClusterSecret> from(const pb::ClusterSecret& in) {
   return ClusterSecret{in.peer_key(), in.session_key(), in.baton_key(), in.created_ms()};
 }
 
+void fill(pb::Attachment& out, const Attachment& attachment) {
+  out.set_version(attachment.version);
+  out.set_value(*attachment.value);
+}
+
+Attachment from(const pb::Attachment& in) {
+  return in.version() == 0 ? Attachment() : Attachment{in.version(), std::make_shared<const std::string>(in.value())};
+}
+
 template <class Repeated>
 std::vector<RaftId> ids(const Repeated& in) {
   std::vector<RaftId> out;
@@ -99,6 +108,20 @@ std::optional<ClusterSecret> secret_in(const ConfChange& change) {
   return in.ParseFromString(change.context) ? from(in.secret()) : std::nullopt;
 }
 
+std::string attachment_context(const Member& proposer, std::uint64_t epoch, const Attachment& attachment) {
+  pb::Member out;
+  fill(out, proposer);
+  out.set_epoch(epoch);
+  if (attachment.version != 0) fill(*out.mutable_attachment(), attachment);
+  return out.SerializeAsString();
+}
+
+void apply_to(Attachment& attachment, const ConfChange& change) {
+  pb::Member in;
+  if (in.ParseFromString(change.context) && in.attachment().version() > attachment.version)
+    attachment = from(in.attachment());
+}
+
 ClusterSecret keys_of(const MembershipRecord& record) {
   return record.secret.value_or(ClusterSecret{record.cluster_id, record.cluster_id, record.cluster_id});
 }
@@ -156,6 +179,7 @@ void fill(pb::MembershipRecord& out, const MembershipRecord& record) {
   out.mutable_earlier()->Assign(record.earlier.begin(), record.earlier.end());
   out.set_changed(record.changed);
   if (record.secret) fill(*out.mutable_secret(), *record.secret);
+  if (record.attachment.version != 0) fill(*out.mutable_attachment(), record.attachment);
 }
 
 std::uint32_t history(const MembershipRecord& record) {
@@ -180,7 +204,8 @@ MembershipRecord from(const pb::MembershipRecord& in) {
                           .recoveries = in.recoveries(),
                           .earlier = {in.earlier().begin(), in.earlier().end()},
                           .changed = in.changed(),
-                          .secret = from(in.secret())};
+                          .secret = from(in.secret()),
+                          .attachment = from(in.attachment())};
 }
 
 Result<MembershipRecord> decode_membership_record(std::string_view bytes) {

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -68,6 +69,20 @@ ClusterSecret random_secret(Rng& rng);
 std::string secret_context(const Member& proposer, std::uint64_t epoch, const ClusterSecret& secret);
 std::optional<ClusterSecret> secret_in(const raft::ConfChange& change);
 
+// A value that a cluster replicates with its membership, apart from the state machine: a load does not replace it, a
+// long entry does not delay it, and a recovery keeps it. Each change carries the whole value.
+struct Attachment {
+  std::uint64_t version = 0;                 // 0: there is none
+  std::shared_ptr<const std::string> value;  // null with version 0
+  bool operator==(const Attachment& other) const {
+    return version == other.version && (version == 0 || *value == *other.value);
+  }
+};
+std::string attachment_context(const Member& proposer, std::uint64_t epoch, const Attachment& attachment);
+// Takes the attachment of a committed change over, if it has a newer one. The change may be of an earlier epoch: some
+// members may have applied it before the recovery.
+void apply_to(Attachment& attachment, const raft::ConfChange& change);
+
 struct MembershipRecord {
   std::uint64_t cluster_id = 0;
   MemberTable members;
@@ -78,6 +93,7 @@ struct MembershipRecord {
   std::vector<std::uint64_t> earlier;  // clusters that this one came out of by recovery
   bool changed = false;                // members came or went since this cluster came into being
   std::optional<ClusterSecret> secret;  // none until all members support it
+  Attachment attachment;
   bool operator==(const MembershipRecord&) const = default;
 };
 // The keys in force. Until a cluster has a secret its ID serves as every key, which is what older versions expect.

@@ -475,6 +475,14 @@ void Replica::set_secret(const ClusterSecret& secret, Index conf_index, SteadyTi
   if (!posted) (*shared)(fail(Errc::NotOpen));
 }
 
+void Replica::attach(Attachment attachment, SteadyTime deadline, ConfDone done) {
+  auto shared = std::make_shared<ConfDone>(std::move(done));
+  const bool posted = raft_inbox_.post(Work([attachment = std::move(attachment), deadline, shared](Driver& driver) {
+    driver.attach(attachment, deadline, std::move(*shared));
+  }));
+  if (!posted) (*shared)(fail(Errc::NotOpen));
+}
+
 void Replica::transfer(RaftId to, SteadyTime deadline, ConfDone done) {
   auto shared = std::make_shared<ConfDone>(std::move(done));
   const bool posted = raft_inbox_.post(

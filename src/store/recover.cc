@@ -76,6 +76,11 @@ std::vector<std::string> voters_of(const replica::MembershipRecord& record, cons
   return voters;
 }
 
+Result<raft::ConfChange> conf_change_at(const wal::Log& log, Index index) {
+  RQ_TRY(const std::vector<raft::Entry> entries, log.read(index, index, 1));
+  return raft::decode_conf_change(*entries.front().payload);
+}
+
 // Empty while the log holds an unapplied change of the voters: a quorum of the present ones would prove nothing.
 Result<std::vector<std::string>> certain_voters(const wal::Log::Opened& opened,
                                                 const replica::MembershipRecord& record) {
@@ -83,8 +88,7 @@ Result<std::vector<std::string>> certain_voters(const wal::Log::Opened& opened,
   bool changing = membership.conf_state.joint();
   for (const Index index : opened.recovered.conf_entries) {
     if (index <= membership.index) continue;
-    RQ_TRY(const std::vector<raft::Entry> entries, opened.log->read(index, index, 1));
-    RQ_TRY(const raft::ConfChange change, raft::decode_conf_change(*entries.front().payload));
+    RQ_TRY(const raft::ConfChange change, conf_change_at(*opened.log, index));
     for (const raft::ConfChangeStep& step : change.steps)
       changing |= (step.type == raft::ConfChangeType::AddVoter) != membership.conf_state.is_voter(step.id);
   }
@@ -239,6 +243,12 @@ Result<bool> recover_membership(io::Disk& disk, const std::string& data_dir, Nod
   }
   const replica::Member* self = record.members.find_node(node.node_id);
   const Index commit = empty ? Index{1} : std::max({in.hard_state.commit, in.snapshot.index, in.membership.index});
+  record.attachment = before.attachment;
+  for (const Index index : in.conf_entries) {  // the new membership takes the place of these entries
+    if (index <= in.membership.index || index > commit) continue;
+    RQ_TRY(const raft::ConfChange change, conf_change_at(*opened.log, index));
+    replica::apply_to(record.attachment, change);
+  }
   // A vote of before must not count twice: no member has voted in the next term yet.
   const raft::HardState hard_state{.term = Term{in.hard_state.term.value + kTermStep}, .vote = {}, .commit = commit};
   // Who was told of changes may know entries that are lost, and whose indexes are used again.
