@@ -28,6 +28,7 @@ http::TextReply reply_of(const Result<>& result, std::string served_by, const st
   }
   if (result.error().code == Errc::LeaderNotFound) return text_reply(503, "leader not found");
   if (result.error().code == Errc::Unauthorized) return text_reply(401, unauthorized);
+  if (result.error().code == Errc::AlreadyExists) return text_reply(409, result.error().detail);
   return text_reply(500, result.error().text());
 }
 
@@ -35,9 +36,10 @@ http::TextReply reply_of(const Result<>& result, std::string served_by, const st
 
 MemberOperations::MemberOperations(const Membership& membership, replica::Replica& replica,
                                    transaction::Transactions& transactions, transport::Transport& transport,
-                                   PeerDoor& door, const Clock& clock, Metrics& metrics, LeaderCall::TryLater try_later)
+                                   PeerDoor& door, const Clock& clock, Metrics& metrics, LeaderCall::TryLater try_later,
+                                   BeforeRemoval before_removal)
     : membership_(membership), replica_(replica), transactions_(transactions), transport_(transport), clock_(clock),
-      metrics_(metrics), try_later_(std::move(try_later)) {
+      metrics_(metrics), try_later_(std::move(try_later)), before_removal_(std::move(before_removal)) {
   for (const CallType type : {CallType::Join, CallType::Announce})
     door.add<pb::JoinRequest>({.type = type,
                                .counter = counted("num_join_req"),
@@ -179,7 +181,11 @@ void MemberOperations::joined(const replica::Member& member, bool known, bool re
 // ---- removal and hand-over, at the leader
 
 void MemberOperations::remove_here(const std::string& node_id, Done done) {
-  replica_.remove(node_id, clock_.now() + kMembershipTimeout, std::move(done));
+  const auto remove = [this, node_id, done = std::move(done)](const Result<>& prepared) {
+    if (!prepared) return done(prepared);
+    replica_.remove(node_id, clock_.now() + kMembershipTimeout, done);
+  };
+  before_removal_ ? before_removal_(node_id, remove) : remove({});
 }
 
 Result<RaftId> MemberOperations::successor(const std::string& node_id) const {

@@ -19,9 +19,12 @@ namespace rq::cluster {
 
 class MemberOperations {
  public:
+  // Called on the leader before it removes a member. Its callback's error ends the removal.
+  using BeforeRemoval = std::function<void(const std::string& node_id, std::function<void(Result<>)>)>;
+
   MemberOperations(const Membership& membership, replica::Replica& replica, transaction::Transactions& transactions,
                    transport::Transport& transport, PeerDoor& door, const Clock& clock, Metrics& metrics,
-                   LeaderCall::TryLater try_later);
+                   LeaderCall::TryLater try_later, BeforeRemoval before_removal);
 
   // As http::Backend says.
   void remove(const std::string& node_id, const session::Routing& routing, http::ReplyFn reply);
@@ -45,6 +48,7 @@ class MemberOperations {
   const Clock& clock_;
   Metrics& metrics_;
   const LeaderCall::TryLater try_later_;
+  const BeforeRemoval before_removal_;  // may be null
   std::mutex mutex_;               // guards last_replaced_
   replica::Member last_replaced_;  // the newest member that came back with another id or address
 };

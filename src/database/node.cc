@@ -164,6 +164,7 @@ void Node::open(store::Store& store, const NodeOptions& options) {
                                                 .try_later = [this](auto work) { try_later(std::move(work)); }},
                                    options);
   add_sql_calls(store);
+  unready_ = options.unready;
   open_.store(parts_.get(), std::memory_order_release);
   door_.open();
   wake();
@@ -410,6 +411,7 @@ void Node::membership_changed(const replica::MembershipRecord& record, const raf
   transport_.set_peers(std::move(peers));
   if (!membership_.set(record, conf)) log::warn("store", "this node was removed from the cluster");
   wake();
+  if (observer_) observer_();
 }
 
 void Node::role_changed(const raft::Status& status) {
@@ -418,6 +420,7 @@ void Node::role_changed(const raft::Status& status) {
   if (store::Store* const store = store_if_open(); store != nullptr && status.leader != identity_.raft_id)
     store->transactions().leadership_ended();
   wake();
+  if (observer_) observer_();
   metrics_.counter("store", "leader_changes_observed").add();
   if (status.leader == identity_.raft_id)
     log::info("store", "this node (ID=" + identity_.node_id + ", addr=" + identity_.raft_addr + ") is now Leader");
@@ -540,6 +543,8 @@ void Node::ready(const http::ReadyQuery& query, http::ReplyFn reply) {
   Parts* const parts = parts_if_open();
   const std::optional<cluster::View::Leader> leader = membership_.leader();
   if (parts == nullptr || !leader) return reply(cluster::text_reply(503, node_ok + "\n[+]leader does not exist"));
+  if (const std::string why = unready_ ? unready_() : std::string(); !why.empty())
+    return reply(cluster::text_reply(503, node_ok + "\n[+]leader ok\n[+]" + why));
   parts->readiness.answer(query, *leader, std::move(reply));
 }
 

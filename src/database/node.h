@@ -61,6 +61,9 @@ struct NodeOptions {
   ProofOptions proof;
   // As whom this node announces itself where users must say who they are (-join-as); may be null.
   std::function<session::Credentials()> credentials;
+  // These two may be null. cluster::MemberOperations::BeforeRemoval; and what else /readyz waits for, empty if nothing.
+  std::function<void(const std::string&, std::function<void(Result<>)>)> before_removal;
+  std::function<std::string()> unready;
 };
 
 class Node final : public http::Backend, public replica::Replica::Events {
@@ -72,6 +75,8 @@ class Node final : public http::Backend, public replica::Replica::Events {
   ~Node() override;
 
   void set_net_poster(NetPoster poster) { net_poster_ = std::move(poster); }  // before the HTTP server takes requests
+  // Called on the raft thread when the membership record or the leader has changed. Before the store starts.
+  void set_observer(std::function<void()> observer) { observer_ = std::move(observer); }
   transport::Transport::Handlers handlers();                                  // for the transport; call once
   // The store is started; from now on requests are served. Once.
   void open(store::Store& store, const NodeOptions& options);
@@ -83,6 +88,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
 
   cluster::View& view() { return membership_; }
   const cluster::View& view() const { return membership_; }
+  replica::MembershipRecord record() const { return membership_.record(); }
   cluster::PeerDoor& door() { return door_; }  // where parts add what they answer to other nodes
   ResultRelay& relay() { return relay_; }
   cluster::FoundingCalls& founding_calls() { return founding_calls_; }
@@ -161,6 +167,8 @@ class Node final : public http::Backend, public replica::Replica::Events {
   Clock& clock_;
   Metrics& metrics_;
   NetPoster net_poster_;
+  std::function<void()> observer_;        // may be null
+  std::function<std::string()> unready_;  // from open() on
   MessageCounts sent_;
   replica::LogPoint election_floor_;
   cluster::Membership membership_;
