@@ -23,16 +23,25 @@ namespace rq::auth {
 class Caller {
  public:
   Caller(std::shared_ptr<const CredentialStore> store, const User* user) : store_(std::move(store)), user_(user) {}
-  bool may(std::string_view permission) const {
+  // In the database of the authority that identified the caller.
+  bool may(std::string_view permission) const { return may(permission, database_); }
+  bool may(std::string_view permission, std::string_view database) const {
     const User* everybody = store_->everybody();
-    return (everybody != nullptr && everybody->may(permission)) || (user_ != nullptr && user_->may(permission));
+    return (everybody != nullptr && everybody->may(permission, database)) ||
+           (user_ != nullptr && user_->may(permission, database));
   }
+  Caller in(std::string database) && {
+    database_ = std::move(database);
+    return std::move(*this);
+  }
+  const CredentialStore& users() const { return *store_; }
   // Whether both are of the same state of the file.
   bool knows_the_same_users(const Caller& other) const { return store_ == other.store_; }
 
  private:
   std::shared_ptr<const CredentialStore> store_;
   const User* user_;  // null: nobody that the file knows
+  std::string database_{kMainDatabase};
 };
 
 class Authority {

@@ -20,11 +20,8 @@ namespace {
 
 constexpr unsigned kParseFlags = rapidjson::kParseStopWhenDoneFlag | rapidjson::kParseIterativeFlag;
 constexpr std::size_t kBcryptBytes = 60, kYescryptDigest = 43;
-constexpr std::array<std::string_view, 6> kKeys = {
-    "username", "password", "password_hash", "secondary_password", "secondary_password_hash", "perms"};
-constexpr std::array<std::string_view, 14> kPermissions = {
-    "all",      "query",      "execute", "status", "ready", "backup",         "load",
-    "snapshot", "leader-ops", "remove",  "ui",     "join",  "join-read-only", "join-read-replica"};
+constexpr std::array<std::string_view, 7> kKeys = {
+    "username", "password", "password_hash", "secondary_password", "secondary_password_hash", "perms", "database"};
 
 tl::unexpected<Error> wrong_type(const rapidjson::Value& value, const std::string& into) {
   return fail(Errc::BadRequest, json_mismatch(value, into));
@@ -114,6 +111,7 @@ struct Entry {
   Password primary, secondary;
   bool has_password = false;  // a string, perhaps an empty one
   bool two_names = false;
+  bool bad_database = false;
   bool other_secret = false;  // some other key or value seems meant as the password
   std::vector<std::string> warnings;
 };
@@ -156,6 +154,9 @@ Result<Entry> read_entry(const rapidjson::Value& object) {
       if (member.value.IsString() && secret->empty()) entry.warnings.push_back(in_quotes(key) + " is empty");
     } else if (key == "perms") {
       RQ_CHECK(read_permissions(member.value, user.permissions));
+    } else if (key == "database") {
+      entry.bad_database |= repeated || !read_text(member.value, key, user.database);
+      if (user.database == kMainDatabase) user.database.clear();
     } else {
       entry.other_secret |= suggests_secret(key, member.value);
       entry.warnings.push_back("unknown key " + in_quotes(written) + " is ignored (keys: " + listed(kKeys) + ")");
@@ -173,6 +174,13 @@ std::string_view defect_of(const Entry& entry) {
   const User& user = entry.user;
   if (entry.two_names) return "it has two user names; use a separate object for each user";
   if (user.name.empty()) return "it has no \"username\"";
+  if (entry.bad_database || (!user.database.empty() && !is_database_name(user.database)))
+    return "\"database\" must be the name of one database, in lower case";
+  if (!user.database.empty() && user.name == "*") return "\"*\" cannot have a \"database\"";
+  // An older node ignores "database", and would run the user's requests on `main`.
+  const auto unscoped = [](const std::string& permission) { return permission.find('@') == std::string::npos; };
+  if (!user.database.empty() && std::ranges::any_of(user.permissions, unscoped))
+    return "with \"database\", each permission must name a database, as in \"query@NAME\"";
   if (user.name == "*" || !entry.primary.empty() || !entry.secondary.empty()) return {};
   if (!entry.has_password) return "it has no password; set \"password\" or \"password_hash\"";
   if (entry.other_secret) return "\"password\" is empty, but another key suggests that this is not intended";
@@ -185,9 +193,7 @@ void add_warnings(Entry& entry) {
   const User& user = entry.user;
   const auto warn = [&entry](std::string text) { entry.warnings.push_back(std::move(text)); };
   for (const std::string& permission : user.permissions)
-    if (std::ranges::find(kPermissions, permission) == kPermissions.end())
-      warn("unknown permission " + in_quotes(permission) + " grants nothing (permissions: " + listed(kPermissions) +
-           ")");
+    if (std::string problem = permission_problem(permission); !problem.empty()) warn(std::move(problem));
   for (const auto& [key, value] : {std::pair("username", &entry.user.name), std::pair("password", &entry.primary.text),
                                    std::pair("secondary_password", &entry.secondary.text)})
     if (!value->empty() && (is_blank(value->front()) || is_blank(value->back())))
@@ -288,6 +294,16 @@ Result<CredentialStore> CredentialStore::parse(std::string_view file) {
   in.skip();
   if (in.peek() != '\0')
     store.warnings_.push_back(in.position().text() + ": the text after the end of the array is ignored");
+  for (const auto& [name, user] : store.users_) {
+    if (user.database.empty()) continue;
+    store.has_default_databases_ = true;
+    if (const User* const everybody = store.everybody();
+        everybody != nullptr && reaches_main_data(everybody->permissions))
+      return fail(Errc::BadRequest,
+                  "user " + in_quotes(name) +
+                      R"( has a "database", so "*" must not have all, query, execute, backup or load: )"
+                      "an older node would run that user's requests on main. Write them as in \"query@main\"");
+  }
   return store;
 }
 

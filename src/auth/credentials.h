@@ -18,6 +18,8 @@
 #include <string_view>
 #include <vector>
 
+#include "auth/permissions.h"
+#include "base/database_name.h"
 #include "base/result.h"
 
 namespace rq::auth {
@@ -32,9 +34,10 @@ struct Password {
 struct User {
   std::string name;
   std::vector<Password> passwords;  // the primary one, then the secondary one if there is one
-  std::set<std::string, std::less<>> permissions;
-  bool may(std::string_view permission) const {
-    return permissions.contains(permission) || permissions.contains("all");
+  Permissions permissions;
+  std::string database;  // where its requests go that name none; empty: `main`
+  bool may(std::string_view permission, std::string_view in = kMainDatabase) const {
+    return grants(permissions, permission, in);
   }
 };
 
@@ -46,10 +49,12 @@ class CredentialStore {
   const User* find(std::string_view name) const;       // null: no such user
   const User* everybody() const { return find("*"); }  // whose permissions need no credentials
   const std::map<std::string, User, std::less<>>& users() const { return users_; }
+  bool has_default_databases() const { return has_default_databases_; }  // User::database
   // Probable mistakes, each as "line 3: ...". They contain no passwords.
   const std::vector<std::string>& warnings() const { return warnings_; }
 
  private:
+  bool has_default_databases_ = false;
   std::vector<std::string> warnings_;
   std::map<std::string, User, std::less<>> users_;
 };

@@ -1,0 +1,98 @@
+#include "auth/permissions.h"
+
+#include <algorithm>
+#include <array>
+
+#include "base/database_name.h"
+#include "base/go_text.h"
+
+namespace rq::auth {
+namespace {
+
+enum class Reach : std::uint8_t {
+  Database,  // without `@`: `main`
+  Either,    // without `@`: every database
+  Cluster,   // takes no `@`
+};
+struct Known {
+  std::string_view name;
+  Reach reach;
+};
+constexpr std::array<Known, 15> kKnown = {{{"all", Reach::Either},
+                                           {"query", Reach::Database},
+                                           {"execute", Reach::Database},
+                                           {"status", Reach::Database},
+                                           {"ready", Reach::Either},
+                                           {"backup", Reach::Database},
+                                           {"load", Reach::Database},
+                                           {"snapshot", Reach::Database},
+                                           {"leader-ops", Reach::Database},
+                                           {"remove", Reach::Cluster},
+                                           {"ui", Reach::Database},
+                                           {"join", Reach::Cluster},
+                                           {"join-read-only", Reach::Cluster},
+                                           {"join-read-replica", Reach::Cluster},
+                                           {"databases", Reach::Either}}};
+
+const Known* find_known(std::string_view name) {
+  const auto* const found = std::ranges::find(kKnown, name, &Known::name);
+  return found == kKnown.end() ? nullptr : found;
+}
+
+bool fits(std::string_view pattern, std::string_view database) {
+  return pattern.ends_with('*') ? database.starts_with(pattern.substr(0, pattern.size() - 1)) : pattern == database;
+}
+
+bool holds_in(const Permissions& held, std::string_view permission, std::string_view database) {
+  const std::string prefix = std::string(permission) + '@';
+  for (auto one = held.lower_bound(prefix); one != held.end() && one->starts_with(prefix); ++one)
+    if (fits(std::string_view(*one).substr(prefix.size()), database)) return true;
+  return false;
+}
+
+}  // namespace
+
+bool grants(const Permissions& held, std::string_view permission, std::string_view database) {
+  const bool unscoped = held.contains(permission);
+  if ((unscoped && database == kMainDatabase) || held.contains("all")) return true;
+  const Known* const known = find_known(permission);
+  if (known == nullptr) return false;
+  if (unscoped && known->reach != Reach::Database) return true;
+  if (known->reach == Reach::Cluster) return false;
+  return holds_in(held, permission, database) || (permission != "databases" && holds_in(held, "all", database));
+}
+
+Permissions permissions_in(const Permissions& held, std::string_view database) {
+  if (held.contains("all")) return {"all"};
+  Permissions out;
+  for (const Known& known : kKnown)
+    if (known.name != "all" && grants(held, known.name, database)) out.emplace(known.name);
+  return out;
+}
+
+std::string permission_problem(std::string_view text) {
+  const std::size_t at = text.find('@');
+  const Known* const known = find_known(text.substr(0, at));
+  std::string quoted;
+  append_json_string(quoted, text);
+  if (known == nullptr) {
+    std::string names;
+    for (const Known& one : kKnown) names.append(names.empty() ? "" : ", ").append(one.name);
+    return "unknown permission " + quoted + " grants nothing (permissions: " + names + ")";
+  }
+  if (at == std::string_view::npos) return {};
+  if (known->reach == Reach::Cluster)
+    return quoted + " grants nothing: this permission concerns the whole cluster, so omit the @";
+  std::string_view pattern = text.substr(at + 1);
+  if (pattern == "*") return {};
+  if (pattern.ends_with('*')) pattern.remove_suffix(1);
+  if (is_database_name(pattern)) return {};
+  return quoted + " grants nothing: after @ comes the name of a database in lower case, or its beginning and *";
+}
+
+bool reaches_main_data(const Permissions& held) {
+  return std::ranges::any_of(std::array{"all", "query", "execute", "backup", "load"},
+                             [&held](std::string_view name) { return held.contains(name); });
+}
+
+}  // namespace rq::auth

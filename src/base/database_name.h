@@ -1,0 +1,18 @@
+// The names of databases (docs/databases.md). Pure.
+#pragma once
+
+#include <algorithm>
+#include <string_view>
+
+namespace rq {
+
+inline constexpr std::string_view kMainDatabase = "main";
+
+// [a-z][a-z0-9-]{0,62}
+inline bool is_database_name(std::string_view name) {
+  const auto letter = [](char c) { return c >= 'a' && c <= 'z'; };
+  const auto allowed = [&](char c) { return letter(c) || (c >= '0' && c <= '9') || c == '-'; };
+  return !name.empty() && name.size() <= 63 && letter(name.front()) && std::ranges::all_of(name, allowed);
+}
+
+}  // namespace rq
