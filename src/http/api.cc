@@ -90,7 +90,7 @@ void Api::add_own_routes() {
   add({"/db/proof", Exact, {"GET", "POST"}, {"status"}, by<&Api::proof>()});
   add({"/snapshot", Exact, {"POST"}, {"snapshot"}, by<&Api::snapshot>(), {.typed = false}});
   add({"/reap", Exact, {"POST"}, {"snapshot"}, by<&Api::reap>()});
-  add({"/remove", Prefix, {"DELETE"}, {"remove"}, by<&Api::remove>()});
+  if (options_.database == kMainDatabase) add({"/remove", Prefix, {"DELETE"}, {"remove"}, by<&Api::remove>()});
   add({"/nodes", Prefix, {"GET"}, {"status"}, by<&Api::nodes>()});
   add({"/leader", Exact, {"GET", "POST"}, {"leader-ops"}, by<&Api::leader>()});
   add({"/readyz", Prefix, {"GET"}, {"ready"}, by<&Api::ready>()});
@@ -136,6 +136,20 @@ void Api::add(Route route) {
   }
   if (entry.route.traits.opener) opened_paths_.push_back(entry.route.path);
   entries_.push_back(std::move(entry));
+}
+
+Result<Target> Api::target_of(const Request& request) const {
+  Result<Target> target = parse_target(request.target);
+  if (!target) return target;
+  const std::optional<std::string_view> named = database_in(target->path);
+  if (named == options_.database) target->path.erase(0, kDatabasePrefix.size() + options_.database.size());
+  if (named && target->path.empty()) target->path = "/";
+  return target;
+}
+
+Credentials Api::claimed_credentials(const Request& request) const {
+  std::optional<SessionCookie> session;
+  return credentials_of(*this, request, session);
 }
 
 const Api::Entry* Api::find(std::string_view path, bool web_socket) const {
@@ -203,10 +217,12 @@ void Api::respond_empty(Exchange& exchange, int status, bool json) const {
   respond(exchange, status, json ? kJson : std::string_view(), {});
 }
 
-void Api::redirect_to_console(Exchange& exchange, int status) const {
+void Api::redirect_to_console(Exchange& exchange, std::string_view raw_path, int status) const {
   const bool shows_body = exchange.request.method == "GET" || exchange.request.method == "HEAD";
   // Browsers get a relative reference, which keeps the path prefix of a reverse proxy. Others get what rqlite sends.
-  const std::string target = exchange.request.accept.find("text/html") == std::string::npos ? "/console/" : "console/";
+  std::string target = exchange.request.accept.find("text/html") == std::string::npos ? "/console/" : "console/";
+  if (const std::string prefix = std::string(kDatabasePrefix) + options_.database; raw_path.starts_with(prefix))
+    target.insert(0, target.starts_with('/') ? prefix : raw_path == prefix ? options_.database + "/" : "");
   const std::string body = "<a href=\"" + target + "\">" + std::string(reason_of(status)) + "</a>.\n\n";
   respond(exchange, status, shows_body ? "Content-Type: text/html; charset=utf-8\r\n" : "",
           shows_body ? body : std::string(), "Location: " + target + "\r\n");
@@ -320,7 +336,7 @@ std::string_view Api::allowed_headers(const Request& request) const {
 // What comes before the permission. Null: answered already.
 const Route* Api::locate(const std::shared_ptr<Exchange>& exchange, Call& call) {
   Request& in = exchange->request;
-  Result<Target> target = parse_target(in.target);
+  Result<Target> target = target_of(in);
   const bool web_socket = in.websocket && in.method == "GET";
   const Entry* entry = target ? find(target->path, web_socket) : nullptr;
   exchange->count_for(stats_of(entry, target ? target->parameters : Parameters()), clock_.now());
@@ -337,7 +353,7 @@ const Route* Api::locate(const std::shared_ptr<Exchange>& exchange, Call& call) 
   if (path.starts_with("/console/api/")) in.by_console = true;
   if (!web_socket && (path == "/" || path.empty() || path == "/console")) {
     if (!serves("/console/")) return respond(*exchange, 404, {}, {}), nullptr;
-    return redirect_to_console(*exchange, path == "/console" ? 301 : 302), nullptr;
+    return redirect_to_console(*exchange, target->raw_path, path == "/console" ? 301 : 302), nullptr;
   }
   if (entry == nullptr) return respond(*exchange, 404, {}, {}), nullptr;
   call.exchange = exchange;
@@ -355,7 +371,7 @@ void Api::note_credentials(Call& call) const {
 // Derived from the request, so that no handler can forget it or name other permissions than its route does.
 std::function<bool()> Api::revocation_check(const Exchange& exchange) const {
   if (options_.authority == nullptr) return nullptr;
-  const Result<Target> target = parse_target(exchange.request.target);
+  const Result<Target> target = target_of(exchange.request);
   const Entry* const entry = target ? find(target->path) : nullptr;
   RQ_ASSERT(entry != nullptr);
   std::optional<SessionCookie> session;
@@ -470,7 +486,7 @@ std::shared_ptr<BodySink> Api::open(const std::shared_ptr<Exchange>& exchange) {
   const auto within = [path](const std::string& opened) { return path.find(opened) != std::string_view::npos; };
   const bool streams = path.find('%') != std::string_view::npos || std::ranges::any_of(opened_paths_, within);
   if (!streams && options_.authority == nullptr) return nullptr;
-  const Result<Target> target = parse_target(text);
+  const Result<Target> target = target_of(exchange->request);
   const Entry* entry = target ? find(target->path) : nullptr;
   if (entry == nullptr || target->bad_parameters) return nullptr;
   const Route& route = entry->route;
@@ -488,6 +504,15 @@ std::shared_ptr<BodySink> Api::open(const std::shared_ptr<Exchange>& exchange) {
   return waiting;
 }
 
+// A route that takes its body in pieces gets it whole if the request's database was not known when its head arrived.
+void Api::run(const Route& route, Call& call) {
+  if (route.handler) return route.handler(call);
+  const std::shared_ptr<BodySink> sink = route.traits.opener(call);
+  if (!sink) return;
+  sink->write(std::move(call.exchange->request.body),
+              [sink, exchange = call.exchange] { exchange->on_net_thread([sink] { sink->end(); }); });
+}
+
 void Api::handle(std::shared_ptr<Exchange> exchange) {
   Call call;
   const Route* route = locate(exchange, call);
@@ -495,11 +520,11 @@ void Api::handle(std::shared_ptr<Exchange> exchange) {
   if (route->traits.web_socket)
     return is_foreign(call, *route) ? respond_error(*exchange, 403, kForeignPage) : route->handler(call);
   if (const std::optional<bool> may = permitted_now(call, *route)) {
-    if (enter(call, *route, *may)) route->handler(call);
+    if (enter(call, *route, *may)) run(*route, call);
     return;
   }
   permitted_later(call, *route, [this, call, route](bool may) mutable {
-    if (enter(call, *route, may)) route->handler(call);
+    if (enter(call, *route, may)) run(*route, call);
   });
 }
 

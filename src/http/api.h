@@ -17,6 +17,7 @@
 
 #include "auth/authority.h"
 #include "base/clock.h"
+#include "base/database_name.h"
 #include "base/json_tree.h"
 #include "base/metrics.h"
 #include "http/backend.h"
@@ -40,6 +41,7 @@ struct ApiOptions {
   std::string advertised_addr, bind_addr;  // host:port of this API
   auth::Authority* authority = nullptr;    // null: no auth
   QueueOptions queue;
+  std::string database{kMainDatabase};  // its routes are also served under /d/NAME/
 };
 
 using May = std::function<bool(std::string_view permission)>;
@@ -87,6 +89,9 @@ class Api final : public Service {
   auth::Authority* authority() const { return options_.authority; }  // null: everybody may do everything
   // The console's cookie is named after the cluster. Set before the server is started; called from any thread.
   void name_cookie_after(std::function<std::uint64_t()> cluster_id) { cluster_id_ = std::move(cluster_id); }
+  const std::string& database() const { return options_.database; }
+  // Whom the request claims to be from. Nothing is checked.
+  Credentials claimed_credentials(const Request& request) const;
   std::string cookie_name() const { return cluster_id_ ? cookie_name_of(cluster_id_()) : std::string(kSessionCookie); }
 
   void status(JsonTree& tree) const;  // writes the member `http` of /status
@@ -116,6 +121,8 @@ class Api final : public Service {
   void add_own_routes();
   template <auto kMethod>
   auto by();
+  Result<Target> target_of(const Request& request) const;  // Target::path is without the prefix
+  static void run(const Route& route, Call& call);
   const Entry* find(std::string_view path, bool web_socket = false) const;
   EndpointStats& stats_of(const Entry* entry, const Parameters& parameters) const;
   const Route* locate(const std::shared_ptr<Exchange>& exchange, Call& call);
@@ -152,7 +159,7 @@ class Api final : public Service {
   std::shared_ptr<BodySink> load(Call& call);
   std::shared_ptr<BodySink> boot(Call& call);
   std::shared_ptr<BodySink> replace(Call& call, bool boot);
-  void redirect_to_console(Exchange& exchange, int status) const;
+  void redirect_to_console(Exchange& exchange, std::string_view raw_path, int status) const;
   void sql_answered(const std::shared_ptr<Exchange>& holder, std::uint32_t render, std::string_view type,
                     std::string_view path, std::string_view raw_query, SqlReply&& reply) const;
   Routing routing(const Call& call) const;

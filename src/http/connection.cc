@@ -31,6 +31,11 @@ void HttpExchange::respond(Response&& response) {
   take(std::move(response));
 }
 
+void HttpExchange::bind(const std::shared_ptr<Service>& to) {
+  Exchange::bind(to);
+  connection->hold(to);
+}
+
 void HttpExchange::take(Response&& response) {
   responded = true;
   answer = std::move(response);
@@ -38,20 +43,24 @@ void HttpExchange::take(Response&& response) {
 }
 
 void HttpExchange::after(std::chrono::nanoseconds time, std::function<void()> work) {
+  std::shared_ptr<Service> held = service.lock();
+  if (bound && !held) return;
   time = std::clamp<std::chrono::nanoseconds>(time, std::chrono::nanoseconds(0), std::chrono::hours(24 * 24));
   auto timer = std::make_shared<net::steady_timer>(connection->owner().context,
                                                    std::chrono::duration_cast<net::steady_timer::duration>(time));
-  timer->async_wait(
-      [timer, &owner = connection->owner(), weak = weak_from_this(), work = std::move(work)](const error_code& error) {
-        if (error) return;
-        const std::shared_ptr<HttpExchange> self = weak.lock();
-        owner.serve(self ? self->connection.get() : nullptr);
-        work();
-      });
+  timer->async_wait([timer, held = std::move(held), &owner = connection->owner(), weak = weak_from_this(),
+                     work = std::move(work)](const error_code& error) {
+    if (error) return;
+    const std::shared_ptr<HttpExchange> self = weak.lock();
+    owner.serve(self ? self->connection.get() : nullptr);
+    work();
+  });
 }
 
 void HttpExchange::on_net_thread(std::function<void()> work) {
-  connection->owner().post(shared_from_this(), std::move(work));
+  if (!bound) return connection->owner().post(shared_from_this(), std::move(work));
+  if (std::shared_ptr<Service> held = service.lock())
+    connection->owner().post(shared_from_this(), [held = std::move(held), work = std::move(work)] { work(); });
 }
 
 // ---- connection
@@ -93,6 +102,16 @@ void Http1Connection::start() {
     if (owner_.handshaking.size() > limits_.handshakes) owner_.handshaking.front()->shared_from_this()->close();
   }
   reader_.read();
+}
+
+void Http1Connection::hold(const std::shared_ptr<Service>& service) {
+  if (!closed_ && std::ranges::find(services_, service) == services_.end()) services_.push_back(service);
+}
+
+bool Http1Connection::uses(const std::shared_ptr<Service>& service) const {
+  const auto bound_to_it = [&service](const auto& exchange) { return exchange->service.lock() == service; };
+  return (reader_.in_body() && bound_to_it(reader_.incoming())) || std::ranges::any_of(exchanges_, bound_to_it) ||
+         ((writer_.streaming() || writer_.leaving()) && written_for_.lock() == service);
 }
 
 void Http1Connection::handshake_over() {
@@ -168,6 +187,7 @@ void Http1Connection::add_answers() {
       exchange->keep_alive = false;
       reader_.finish();
     }
+    written_for_ = exchange->service;
     writer_.add(*exchange, std::move(answer));
   }
 }
@@ -217,6 +237,7 @@ void Http1Connection::on_piece(Result<Piece>&& piece) {
 
 // The head of an answer is out whose rest somebody else sends. What the client asked for behind it is never answered.
 void Http1Connection::leave() {
+  const std::shared_ptr<Service> held = written_for_.lock();
   const auto rest = writer_.take_rest();
   std::unique_ptr<Outlet> outlet = stream_.leave(writer_.chunked(), writer_.take_revocation_check());
   close();
@@ -233,8 +254,8 @@ void Http1Connection::upgrade() {
                            .body = "a WebSocket handshake requires HTTP/1.1 and must not be pipelined\n"});
   exchanges_.pop_front();
   exchange->connection.reset();
-  upgraded_ = UpgradedConnection::accept(shared_from_this(), stream_, exchange->request,
-                                         std::move(*exchange->answer->upgrade), std::string(reader_.bytes()));
+  upgraded_ = UpgradedConnection::accept(shared_from_this(), stream_, *exchange, std::move(*exchange->answer->upgrade),
+                                         std::string(reader_.bytes()));
   reader_.forget();
 }
 
@@ -268,11 +289,14 @@ void Http1Connection::close() {
   reader_.drop();
   writer_.drop();
   if (const auto upgraded = std::exchange(upgraded_, nullptr)) upgraded->disconnected();
+  services_.clear();
 }
 
 void Http1Connection::sweep(SteadyTime now, bool stopping) {
   owner_.serve(this);
   if (closed_) return;
+  std::erase_if(services_, [this](const std::shared_ptr<Service>& service) { return !uses(service); });
+  if (std::ranges::any_of(services_, &Service::closed)) return reset();
   if (const std::shared_ptr<UpgradedConnection> upgraded = upgraded_) return upgraded->sweep(now, stopping);
   // An exception ended the work for it: nobody is left who could answer.
   if (!exchanges_.empty() && !exchanges_.front()->responded && exchanges_.front().use_count() == 1)

@@ -60,6 +60,7 @@ class RequestReader {
   bool reading() const { return reading_; }
   std::string_view bytes() const { return std::string_view(buffer_).substr(begin_, end_ - begin_); }  // not yet parsed
   bool in_request() const { return in_request_; }
+  const HttpExchange* incoming() const { return incoming_.get(); }
   bool in_body() const { return incoming_ != nullptr; }
   // True once for each: the client waits for "100 Continue", and all before is answered.
   bool continue_due() {

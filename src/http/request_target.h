@@ -48,6 +48,14 @@ Result<Index> parse_index(std::string_view name, std::string_view text);
 // The form of the answer that they ask for: command::Render.
 std::uint32_t render_of(const Parameters& parameters);
 
+inline constexpr std::string_view kDatabasePrefix = "/d/";
+// NAME of a path /d/NAME or /d/NAME/...; it may be no valid name.
+inline std::optional<std::string_view> database_in(std::string_view path) {
+  if (!path.starts_with(kDatabasePrefix)) return std::nullopt;
+  path.remove_prefix(kDatabasePrefix.size());
+  return path.substr(0, path.find('/'));
+}
+
 struct Target {
   std::string path;                      // percent-decoded
   std::string_view raw_path, raw_query;  // of the text that was parsed

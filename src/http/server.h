@@ -111,10 +111,19 @@ class BodySink {
   virtual void end() = 0;
 };
 
+class Service;
+
 class Exchange {
  public:
   virtual ~Exchange() {
-    if (stats != nullptr) stats->in_flight.fetch_sub(1, std::memory_order_relaxed);
+    if (stats != nullptr && (!bound || service.lock())) stats->in_flight.fetch_sub(1, std::memory_order_relaxed);
+  }
+  // For a service that can end before the server does; on the net thread, before it sees the exchange. The server then
+  // holds a reference for as long as the request, its response, a WebSocket or posted work may use the service, and
+  // drops work that is posted after the last reference has gone. So the service may be destroyed once it has expired.
+  virtual void bind(const std::shared_ptr<Service>& to) {
+    service = to;
+    bound = true;
   }
   virtual void respond(Response&& response) = 0;
   virtual bool client_gone() const = 0;  // any thread
@@ -130,6 +139,8 @@ class Exchange {
   Request request;
   MemoryBudget::Reservation memory;  // request_cost() of a large body; whoever keeps its data for longer takes it
   unsigned net_thread = 0;
+  bool bound = false;
+  std::weak_ptr<Service> service;  // if bound
   EndpointStats* stats = nullptr;
   std::string_view cross_origin;  // noted by the service: RouteTraits
   std::chrono::steady_clock::time_point begun;
@@ -142,6 +153,8 @@ class Service {
   // this function, when it refuses) answers. Its `request` has no body yet.
   virtual std::shared_ptr<BodySink> open(const std::shared_ptr<Exchange>& exchange) { return (void)exchange, nullptr; }
   virtual void handle(std::shared_ptr<Exchange> exchange) = 0;
+  // A bound service has stopped. The server ends the connections that still use it.
+  virtual bool closed() const { return false; }
   // Instead of handle(): responds to a request whose body the server cannot take. `why` is Errc::Busy or TooLarge.
   virtual void reject(const std::shared_ptr<Exchange>& exchange, const Error& why) {
     const bool busy = why.code == Errc::Busy;

@@ -46,6 +46,7 @@ class Http1Connection;
 class HttpExchange final : public Exchange, public std::enable_shared_from_this<HttpExchange> {
  public:
   void respond(Response&& response) override;
+  void bind(const std::shared_ptr<Service>& to) override;
   void take(Response&& response);  // net thread
   bool client_gone() const override { return gone.load(std::memory_order_relaxed); }
   void after(std::chrono::nanoseconds time, std::function<void()> work) override;
@@ -143,6 +144,7 @@ class Http1Connection final : public std::enable_shared_from_this<Http1Connectio
   ~Http1Connection();
 
   void start();
+  void hold(const std::shared_ptr<Service>& service);  // Exchange::bind()
   void answered();  // some exchange has its answer now
   void sweep(SteadyTime now, bool stopping);
   void close();
@@ -168,12 +170,15 @@ class Http1Connection final : public std::enable_shared_from_this<Http1Connectio
   void upgrade();
   void handshake_over();
   void forget();
+  bool uses(const std::shared_ptr<Service>& service) const;
   std::string client() const;
 
   NetThread& owner_;
   Stream stream_;
   std::optional<std::list<Http1Connection*>::iterator> handshake_;  // place in owner_.handshaking
   const Limits& limits_;
+  std::vector<std::shared_ptr<Service>> services_;  // bound ones that it may use; they outlive the members below
+  std::weak_ptr<Service> written_for_;              // of the newest response
   Exchanges exchanges_;
   RequestReader reader_{*this, owner_, stream_, limits_, exchanges_};
   AnswerWriter writer_{*this, owner_, stream_};

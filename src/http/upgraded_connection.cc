@@ -120,9 +120,10 @@ class WebSocketConnection final : public UpgradedConnection,
                                   public WebSocket,
                                   public std::enable_shared_from_this<WebSocketConnection> {
  public:
-  WebSocketConnection(std::shared_ptr<Http1Connection> connection, Stream& stream, std::string received)
-      : connection_(std::move(connection)), server_(connection_->owner().server), stream_(stream),
-        socket_(*connection_, stream, std::move(received)),
+  WebSocketConnection(std::shared_ptr<Service> service, std::shared_ptr<Http1Connection> connection, Stream& stream,
+                      std::string received)
+      : service_(std::move(service)), connection_(std::move(connection)), server_(connection_->owner().server),
+        stream_(stream), socket_(*connection_, stream, std::move(received)),
         queue_memory_(*server_.limits().budget, MemoryBudget::Use::Buffer) {}
 
   void start(const Request& request, Upgrade upgrade);
@@ -170,6 +171,7 @@ class WebSocketConnection final : public UpgradedConnection,
   bool client_hung_up();
   Wire& wire() { return socket_.next_layer(); }
 
+  const std::shared_ptr<Service> service_;  // null unless the handshake was bound to one
   const std::shared_ptr<Http1Connection> connection_;
   ServerImpl& server_;
   Stream& stream_;
@@ -376,7 +378,7 @@ void WebSocketConnection::on_written(const error_code& error, bool message_done)
 }
 
 void WebSocketConnection::post(std::function<void()> work) {
-  connection_->owner().post([connection = connection_, work = std::move(work)] {
+  connection_->owner().post([service = service_, connection = connection_, work = std::move(work)] {
     connection->owner().serve(connection.get());
     work();
   });
@@ -416,6 +418,8 @@ void WebSocketConnection::sweep(SteadyTime now, bool stopping) {
   if (!handler_) return;
   if (stopping && !handler_->busy() && queue_.empty())
     return close(CloseCode::GoingAway, "the server is shutting down");
+  if (service_ && service_->closed() && queue_.empty())
+    return close(CloseCode::GoingAway, "the database was dropped or has moved to another node");
   if (!handler_->authenticated() && now - opened_ > limits.header_time)
     return close(CloseCode::PolicyViolation, "the client did not authenticate in time");
   if (!reading_) {
@@ -443,10 +447,11 @@ bool WebSocketConnection::client_hung_up() {
 }  // namespace
 
 std::shared_ptr<UpgradedConnection> UpgradedConnection::accept(std::shared_ptr<Http1Connection> connection,
-                                                               Stream& stream, const Request& request, Upgrade upgrade,
-                                                               std::string received) {
-  const auto upgraded = std::make_shared<WebSocketConnection>(std::move(connection), stream, std::move(received));
-  upgraded->start(request, std::move(upgrade));
+                                                               Stream& stream, const Exchange& exchange,
+                                                               Upgrade upgrade, std::string received) {
+  const auto upgraded = std::make_shared<WebSocketConnection>(exchange.service.lock(), std::move(connection), stream,
+                                                              std::move(received));
+  upgraded->start(exchange.request, std::move(upgrade));
   return upgraded;
 }
 

@@ -16,10 +16,10 @@ class Http1Connection;
 
 class UpgradedConnection {
  public:
-  // Responds to the handshake in `request`. No read or write of `stream`, which belongs to `connection`, may be in
+  // Responds to the handshake in `exchange`. No read or write of `stream`, which belongs to `connection`, may be in
   // progress. `received`: the bytes that followed the request.
   static std::shared_ptr<UpgradedConnection> accept(std::shared_ptr<Http1Connection> connection, Stream& stream,
-                                                    const Request& request, Upgrade upgrade, std::string received);
+                                                    const Exchange& exchange, Upgrade upgrade, std::string received);
   virtual ~UpgradedConnection() = default;
 
   // Enforces the time limits. May close the connection.
