@@ -15,4 +15,10 @@ inline bool is_database_name(std::string_view name) {
   return !name.empty() && name.size() <= 63 && letter(name.front()) && std::ranges::all_of(name, allowed);
 }
 
+// libSQL's JavaScript client turns the URL /d/shop into /d/v2/pipeline, and its namespace `default` means `main`.
+inline bool is_reserved_database_name(std::string_view name) {
+  return name == "default" || name == "v3-protobuf" ||
+         (name.size() == 2 && name[0] == 'v' && name[1] >= '1' && name[1] <= '9');
+}
+
 }  // namespace rq
