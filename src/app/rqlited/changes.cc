@@ -88,6 +88,11 @@ class Changes final : public Part {
                   "Enable the change stream at GET /db/changes, which retains up to 1 GiB of row changes. "
                   "Setting it on one voting node is sufficient");
   }
+  std::unique_ptr<Part> for_database(const DatabaseInfo&) const override {
+    auto part = std::make_unique<Changes>();
+    part->watch_ = watch_;
+    return part;
+  }
   bool wants_changes() const override { return watch_; }
 
   void start(const Surroundings& around) override {

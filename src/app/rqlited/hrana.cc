@@ -73,6 +73,9 @@ void reply_inline(const cluster::PeerDoor::Responder& responder, pb::HranaRespon
 
 class Hrana final : public Part {
  public:
+  [[nodiscard]] std::unique_ptr<Part> for_database(const DatabaseInfo& /*database*/) const override {
+    return std::make_unique<Hrana>();
+  }
   void start(const Surroundings& around) override {
     around_.emplace(around);
     warnings_.emplace(around.node, around.clock);

@@ -16,6 +16,7 @@
 #include "base/metrics.h"
 #include "base/result.h"
 #include "base/workers.h"
+#include "catalog/catalog.h"
 #include "config/go_flags.h"
 #include "config/options.h"
 #include "database/node.h"
@@ -25,9 +26,21 @@
 
 namespace rq::app {
 
+// Which database a part serves.
+struct DatabaseInfo {
+  std::string name{kMainDatabase};
+  catalog::DatabaseId id;  // 0: `main`
+  std::string dir;         // its data directory
+  std::string node_dir;    // the node's, which is that of `main`
+  bool foreign_keys = false;
+  bool restore = false;  // catalog::Entry::restore
+  bool learner = false;
+  bool is_main() const { return !id; }
+};
+
 // The core, as parts find it. All that is named here outlives them.
 struct Surroundings {
-  const config::Options& options;
+  const config::Options& options;  // with the database's directory
   const std::vector<std::string>& command_line;
   WallTime started;
   Clock& clock;
@@ -37,6 +50,7 @@ struct Surroundings {
   http::Server& server;
   Workers& workers;  // for what may wait for the disk, which a net thread must not
   std::function<void(JsonTree&)> module_status;  // calls status() of all modules; on a worker, while the node is open
+  const DatabaseInfo& database;
 };
 
 class Part {
@@ -48,6 +62,11 @@ class Part {
   // The flags are read, nothing else was touched. An error ends the process; its detail is the last line of the log.
   // `disk` outlives the part.
   virtual Result<> prepare(io::Disk& disk) { return (void)disk, Result<>(); }
+  // The instance for another database; null: this part serves only `main`, or the process. Called on the instance of
+  // `main`, from any thread. The new one gets the calls below. It is destroyed when its database closes, and may by
+  // then have no thread, and nothing pending but work that it posted through an exchange, `server`, `workers` or
+  // `node`. An error of its before_cluster() keeps only that database closed.
+  virtual std::unique_ptr<Part> for_database(const DatabaseInfo& database) const { return (void)database, nullptr; }
   // Whether it reads the journal (journal/journal.h). While a member has such a part the cluster captures what changes:
   // a new cluster from its first entry on, another one soon after the start. Every write costs a little more then.
   virtual bool wants_changes() const { return false; }

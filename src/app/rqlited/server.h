@@ -15,8 +15,8 @@
 #include <thread>
 #include <vector>
 
+#include "app/rqlited/database.h"
 #include "app/rqlited/discovery.h"
-#include "app/rqlited/part.h"
 #include "app/rqlited/replace.h"
 #include "app/rqlited/security.h"
 #include "app/rqlited/signals.h"
@@ -43,9 +43,8 @@ class Server {
  public:
   // `parts` in the order of their start; their flags are read.
   Server(const config::Options& options, std::vector<std::string> arguments, std::vector<std::unique_ptr<Part>> parts,
-         Signals& signals)
-      : options_(options), arguments_(std::move(arguments)), signals_(signals), parts_(std::move(parts)) {}
-  ~Server() { signals_.let_go(); }
+         Signals& signals);
+  ~Server();
   int run();  // the exit code; ends the process by itself when a step of the start hangs
 
  private:
@@ -54,7 +53,6 @@ class Server {
 
   void say_what_starts() const;
   void prepare_parts();
-  bool wants_changes() const;
   void on_stop_signal();
   void on_hangup();
   Result<> start();
@@ -62,7 +60,6 @@ class Server {
   void start_edges(bool talks_to_peers);
   void listen_to_nodes(bool talks_to_peers);
   void listen_to_clients();
-  void start_parts();
   Result<> import();
   Result<> upgrade(const import::Survey& survey);
   Result<> open_store();
@@ -103,7 +100,6 @@ class Server {
   const WallTime started_ = clock_.wall();
   const SteadyTime begun_ = clock_.now();
   SystemRng rng_;
-  Metrics metrics_;
   io::PosixDisk disk_;
   std::optional<io::DirectoryLock> lock_;
   store::NodeFile identity_;
@@ -113,18 +109,14 @@ class Server {
   bool upgraded_ = false;   // the data directory is ready for a new process, as a member of its cluster
   bool old_files_ = false;  // of rqlite are still there, and nobody has been told yet that they may go
   std::unique_ptr<auth::Authority> authority_;
-  std::unique_ptr<transport::Transport> transport_;
-  std::unique_ptr<database::Node> node_;
-  std::unique_ptr<http::Api> api_;  // its statistics outlive the exchanges that the server still holds at the end
+  const Process process_{options_, shown_arguments_, started_, clock_, rng_, disk_};
+  Database main_;  // its statistics outlive the exchanges that the HTTP server still holds at the end
   std::unique_ptr<http::Server> http_;
-  std::unique_ptr<store::Store> store_;
   std::unique_ptr<upgrade::Upgrade> upgrade_;
   std::unique_ptr<database::Recovery> recovery_;
   database::Recovery::End recovery_end_ = database::Recovery::End::Start;
   std::unique_ptr<Discovery> discovery_;  // null: no -disco-mode
   std::unique_ptr<cluster::LeaderReporter> reporter_;
-  Workers workers_{"ops", 1, 1000};  // for pages that need the disk
-  const std::vector<std::unique_ptr<Part>> parts_;
 
   std::atomic<Phase> phase_{Phase::Directory};
   std::atomic<bool> stopping_{false};

@@ -45,9 +45,9 @@ std::shared_ptr<discovery::Names> Server::other_nodes() const {
 
 // Before the store is opened. The grace period is as long as a joining node would keep trying.
 Result<> Server::await_recovery() {
-  RQ_TRY(recovery_, database::Recovery::open(*node_, disk_, options_.data_dir));
+  RQ_TRY(recovery_, database::Recovery::open(main_.node(), disk_, options_.data_dir));
   // An empty node applies the file in the process that this one replaced.
-  if (legacy_ && recovery_->started_empty()) metrics_.counter("store", "num_recoveries").add();
+  if (legacy_ && recovery_->started_empty()) main_.metrics().counter("store", "num_recoveries").add();
   RQ_TRY(recovery_end_, recovery_->run(options_.join_interval * options_.join_attempts));
   upgraded_ = recovery_end_ == database::Recovery::End::Restart;
   return {};
@@ -55,18 +55,19 @@ Result<> Server::await_recovery() {
 
 // The file stays until the data is durable here. Without it, and without -join, a restart would bootstrap a cluster.
 Result<> Server::join_recovered_cluster() {
-  node_->founding_calls().only_joins();
-  RQ_CHECK(cluster::Joiner(node_->view(), *transport_, clock_, join_credentials())
+  main_.node().founding_calls().only_joins();
+  RQ_CHECK(cluster::Joiner(main_.node().view(), main_.transport(), clock_, join_credentials())
                .join({.addresses = recovery_->addresses(),
                       .attempts = std::numeric_limits<int>::max(),
                       .interval = options_.join_interval}));
-  if (!node_->view().wait_until(SteadyTime::max(), [this] { return store_->replica().applied() > Index{1}; }))
+  if (!main_.node().view().wait_until(SteadyTime::max(),
+                                      [this] { return main_.store()->replica().applied() > Index{1}; }))
     return fail(Errc::Canceled, "stopped while waiting for the cluster's data");
   return store::retire_peers_file(disk_, options_.data_dir);
 }
 
 Result<> Server::form_cluster() {
-  const bool has_data = store_->replica().has_state();
+  const bool has_data = main_.store()->replica().has_state();
   const std::shared_ptr<discovery::Names> names = other_nodes();
   const bool by_key = discovery_ && discovery_->key() != nullptr;
   RQ_TRY(const std::optional<cluster::Founding>& promise, cluster::read_founding(disk_, options_.data_dir));
@@ -84,19 +85,18 @@ Result<> Server::form_cluster() {
                              "single-node cluster. To form one cluster, stop it, empty its data directory and " +
                              "restart it with -join listing the Raft addresses of all nodes");
   if (alone) RQ_CHECK(found_alone(rng_.next() | 1));
-  const raft::ConfState stored = store_->replica().stored_conf();
-  const bool recovered = store_->replica().stored_record().recoveries != 0 && stored.is_voter(identity_.raft_id);
-  if (const Result<> started = store_->start(); !started) die(std::string(kStoreFailed) + started.error().text());
+  const raft::ConfState stored = main_.store()->replica().stored_conf();
+  const bool recovered = main_.store()->replica().stored_record().recoveries != 0 && stored.is_voter(identity_.raft_id);
   open_node();
   phase_ = Phase::Cluster;
   if (joins_recovered) return join_recovered_cluster();
   if (bound && !identity_.members.empty()) return wait_for_data();
   if (by_key) return follow_key(has_data, bound);
   if (alone || (has_data && (!names || legacy_))) return {};  // legacy: this process took the place of a member's
-  if (!options_.join.empty()) RQ_CHECK(cluster::probe_addresses(options_.join, node_->view()));
+  if (!options_.join.empty()) RQ_CHECK(cluster::probe_addresses(options_.join, main_.node().view()));
   if (bound || options_.bootstrap_expect > 0 || discovery_) {
     RQ_TRY(const cluster::Formation::End end, find_cluster(names.get()));
-    if (has_data) warn_if_separate(node_->view(), options_);
+    if (has_data) warn_if_separate(main_.node().view(), options_);
     return end == cluster::Formation::End::Free ? found_alone(rng_.next() | 1) : Result<>();
   }
   const bool single = has_data && stored.voters.size() == 1 && stored.is_voter(identity_.raft_id) &&
@@ -104,9 +104,9 @@ Result<> Server::form_cluster() {
   if (single && !recovered)
     return fail(Errc::BadRequest,
                 "node is the only node in a single-node cluster, joining other clusters not supported");
-  node_->founding_calls().only_joins();
+  main_.node().founding_calls().only_joins();
   if (!single) {
-    Result<> joined = cluster::Joiner(node_->view(), *transport_, clock_, join_credentials())
+    Result<> joined = cluster::Joiner(main_.node().view(), main_.transport(), clock_, join_credentials())
                           .join({.addresses = options_.join,
                                  .attempts = static_cast<int>(options_.join_attempts),
                                  .interval = options_.join_interval});
@@ -119,17 +119,18 @@ Result<> Server::form_cluster() {
 
 Result<> Server::found_alone(std::uint64_t cluster_id) {
   log::info("rqlited", "bootstrapping single new node");
-  replica::MembershipRecord record{.cluster_id = cluster_id, .secret = replica::random_secret(rng_)};
-  record.members.put(node_->view().self());
-  return store_->replica().bootstrap(std::move(record), {.voters = {identity_.raft_id}});
+  return main_.found(cluster_id);
 }
 
 Result<cluster::Formation::End> Server::find_cluster(discovery::Names* names) {
-  const cluster::FoundingStore store{
-      .found = [this](replica::MembershipRecord record,
-                      raft::ConfState conf) { return store_->replica().bootstrap(std::move(record), std::move(conf)); },
-      .durable = [this] { return store_->replica().applied() > Index{1}; }};
-  cluster::Formation formation(node_->view(), *transport_, node_->founding_calls(), disk_, clock_, rng_,
+  const cluster::FoundingStore store{.found =
+                                         [this](replica::MembershipRecord record, raft::ConfState conf) {
+                                           return main_.store()->replica().bootstrap(std::move(record),
+                                                                                     std::move(conf));
+                                         },
+                                     .durable = [this] { return main_.store()->replica().applied() > Index{1}; }};
+  cluster::Formation formation(main_.node().view(), main_.transport(), main_.node().founding_calls(), disk_, clock_,
+                               rng_,
                                {.expect = static_cast<std::size_t>(options_.bootstrap_expect),
                                 .timeout = options_.bootstrap_expect_timeout,
                                 .credentials = join_credentials(),
@@ -149,9 +150,9 @@ Result<> Server::follow_key(bool has_data, bool bound) {
     RQ_TRY(const cluster::Formation::End end, find_cluster(nullptr));
     if (end != cluster::Formation::End::Free) return {};
   }
-  node_->founding_calls().only_joins();
-  cluster::Joiner joiner(node_->view(), *transport_, clock_, join_credentials());
-  return cluster::KeyFormation(node_->view(), *discovery_->key(), disk_, options_.data_dir, clock_, rng_,
+  main_.node().founding_calls().only_joins();
+  cluster::Joiner joiner(main_.node().view(), main_.transport(), clock_, join_credentials());
+  return cluster::KeyFormation(main_.node().view(), *discovery_->key(), disk_, options_.data_dir, clock_, rng_,
                                {.found = [this](std::uint64_t cluster_id) { return found_alone(cluster_id); },
                                 .join = [&](const std::string& addr) { return joiner.join_through(addr, kJoinByKey); }})
       .run();
@@ -160,31 +161,27 @@ Result<> Server::follow_key(bool has_data, bool bound) {
 // So that new nodes find it in the key.
 void Server::report_leader() {
   if (!discovery_ || discovery_->key() == nullptr) return;
-  reporter_ = std::make_unique<cluster::LeaderReporter>(node_->view(), *discovery_->key(), clock_);
+  reporter_ = std::make_unique<cluster::LeaderReporter>(main_.node().view(), *discovery_->key(), clock_);
   reporter_->start();
 }
 
 void Server::open_node() {
-  node_->open(
-      *store_,
+  const Result<> started = main_.start(
       {.reap = {.voter = options_.raft_reap_node_timeout, .read_replica = options_.raft_reap_read_only_node_timeout},
-       .contact = options_.raft_heartbeat_timeout,
        .shut_down_when_removed = options_.raft_remove_shutdown,
        .foreign_keys = options_.fk,
-       .wants_changes = wants_changes(),
-       .images = {.zstd = options_.compress_snap_transport, .bytes_per_second_max = options_.snap_transport_rate},
-       .proof = {.scrub_interval = options_.scrub_int},
        .credentials = [this] { return join_credentials(); }});
-  upgrade::answer_as_member(*node_, identity_.cluster_id, rng_);
+  if (!started) die(std::string(kStoreFailed) + started.error().text());
+  upgrade::answer_as_member(main_.node(), identity_.cluster_id, rng_);
 }
 
 // The members feed this node when it has a connection to them, and need its vote before.
 Result<> Server::wait_for_data() {
   std::string names;
   for (const auto& [id, addr] : identity_.members) names += (names.empty() ? "" : ", ") + addr;
-  transport_->set_cluster_id(identity_.cluster_id);
-  transport_->set_peers({identity_.members.begin(), identity_.members.end()});
-  cluster::View& view = node_->view();
+  main_.transport().set_cluster_id(identity_.cluster_id);
+  main_.transport().set_peers({identity_.members.begin(), identity_.members.end()});
+  cluster::View& view = main_.node().view();
   const auto member = [&] { return view.has_leader() && view.conf().contains(identity_.raft_id); };
   while (!view.wait_until(clock_.now() + kTellAgain, member)) {
     if (view.stopping()) return fail(Errc::Canceled, "stopped while waiting for the cluster's data");

@@ -33,7 +33,7 @@ void Server::on_stop_signal() {
     stopping_ = true;
   }
   changed_.notify_all();
-  if (phase_ >= Phase::Edges) node_->cancel_waits();
+  if (phase_ >= Phase::Edges) main_.node().cancel_waits();
 }
 
 void Server::on_hangup() {
@@ -47,7 +47,7 @@ int Server::run() {
   say_what_starts();
   set_memory_limit(options_.memory_limit);
   prepare_parts();
-  if (legacy_) metrics_.counter("store", "num_disk_failures").add(legacy_->disk_failures);
+  if (legacy_) main_.metrics().counter("store", "num_disk_failures").add(legacy_->disk_failures);
   signals_.start([this] { on_stop_signal(); }, [this] { on_hangup(); });
   set_crash_handler([this] {
     ::sleep(kCrashPause);  // a crash that comes again at once must not keep a processor busy
@@ -108,10 +108,10 @@ int Server::start_failed(const Error& error) {
       phase_ = Phase::Edges;
     }
     log::error("rqlited", error.detail + "; this node will restart when the disk is writable again");
-    node_->set_disk_failure(error.detail);
+    main_.node().set_disk_failure(error.detail);
     return watch();
   }
-  if (store_->disk_failure()) return watch();
+  if (main_.store()->disk_failure()) return watch();
   log::error("rqlited", error.detail);
   (void)stop();
   return 1;
@@ -125,20 +125,20 @@ int Server::watch() {
   Heap heap;
   while (!wait_for_stop(kLookEvery)) {
     heap.look(clock_.now());
-    const bool marked = !store_ || store_->integrity().is_marked();
+    const bool marked = !main_.store() || main_.store()->integrity().is_marked();
     if (phase_ >= Phase::Cluster && !failed) {
-      const std::optional<std::string> failure = store_->disk_failure();
+      const std::optional<std::string> failure = main_.store()->disk_failure();
       if (!failure) {
         if (old_files_) tell_of_old_files();
-        if (node_->wants_new_start())
+        if (main_.node().wants_new_start())
           begin_anew("the recovered cluster has advanced since this node applied the peers file");
-        store_->look_after_reads([this] { return !stopping_ && !store_->disk_failure(); });
+        main_.store()->look_after_reads([this] { return !stopping_ && !main_.store()->disk_failure(); });
         continue;
       }
       failed = true;
       log::error("rqlited", "disk failure; this node will restart when the disk is writable again: " + *failure);
-      metrics_.counter("store", "num_disk_failures").add();
-      node_->set_disk_failure(*failure);
+      main_.metrics().counter("store", "num_disk_failures").add();
+      main_.node().set_disk_failure(*failure);
     }
     if (marked && disk.works_again()) begin_anew("the disk is writable again");
   }
@@ -147,7 +147,7 @@ int Server::watch() {
 
 // They are the way back until this node has applied an entry of the new cluster.
 void Server::tell_of_old_files() {
-  if (!store_->replica().applied_term()) return;
+  if (!main_.store()->replica().applied_term()) return;
   old_files_ = false;
   log::info("import", "this node no longer needs rqlite's files: " + options_.data_dir + "/" + import::kSetAside +
                           " may be removed");
@@ -156,7 +156,7 @@ void Server::tell_of_old_files() {
 // What the next process has to know, whatever ends this one.
 Legacy Server::next_legacy() {
   Legacy next = legacy_.value_or(Legacy{});
-  next.disk_failures = metrics_.counter("store", "num_disk_failures").value();
+  next.disk_failures = main_.metrics().counter("store", "num_disk_failures").value();
   return next;
 }
 
@@ -168,7 +168,7 @@ void Server::begin_anew(const char* why) {
     signals_.replace([this] {
       Legacy next = next_legacy();
       next.starts_in_vain = phase_ < Phase::Cluster && !upgraded_ ? next.starts_in_vain + 1 : 0;
-      if (store_) next.blameless = store_->executor().status().begun;
+      if (main_.store()) next.blameless = main_.store()->executor().status().begun;
       replace_process(arguments_, next);
     });
   };

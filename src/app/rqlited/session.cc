@@ -238,6 +238,9 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
 
 class SessionRoute final : public Part {
  public:
+  [[nodiscard]] std::unique_ptr<Part> for_database(const DatabaseInfo& /*database*/) const override {
+    return std::make_unique<SessionRoute>();
+  }
   void start(const Surroundings& around) override {
     const Surroundings& kept = around_.emplace(around);
     around.api.add({"/db/session",

@@ -41,6 +41,9 @@ void show_sql(const http::Api& api, const Clock& clock, http::Call& call) {
 
 class SqlPage final : public Part {
  public:
+  [[nodiscard]] std::unique_ptr<Part> for_database(const DatabaseInfo& /*database*/) const override {
+    return std::make_unique<SqlPage>();
+  }
   void start(const Surroundings& around) override {
     const auto answer = [&api = around.api, &clock = around.clock, &metrics = around.metrics](http::Call& call) {
       metrics.counter("http", "sql_analyze").add();
