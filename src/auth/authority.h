@@ -30,6 +30,13 @@ class Caller {
     return (everybody != nullptr && everybody->may(permission, database)) ||
            (user_ != nullptr && user_->may(permission, database));
   }
+  // With `status` that names no database, a caller may know the names, sizes and counters of all of them.
+  bool sees_cluster() const {
+    const auto sees = [](const User* user) {
+      return user != nullptr && (user->permissions.contains("status") || user->permissions.contains("all"));
+    };
+    return sees(store_->everybody()) || sees(user_);
+  }
   Caller in(std::string database) && {
     database_ = std::move(database);
     return std::move(*this);

@@ -159,6 +159,11 @@ void declare_database(FlagSet& flags, Options& o) {
   flags.topic("Change data capture");
   flags.path("cdc-config", o.cdc_config, "Send row changes to a webhook URL, to stdout, or as a JSON file configures",
              is_cdc_file);
+  flags.topic("Multiple databases");
+  flags.integer("databases-open-max", o.databases_open_max, "Maximum number of databases on this node, besides main");
+  flags.boolean("database-host", o.database_host,
+                "Let this read replica of main vote in databases that set replicas or nodes");
+  flags.boolean("libsql-namespaces", o.libsql_namespaces, "Let the x-namespace header select the database");
 }
 
 void declare_raft(FlagSet& flags, Options& o) {

@@ -37,6 +37,8 @@ struct Options {
   Duration bootstrap_expect_timeout = std::chrono::minutes(2);
   std::string disco_mode, disco_key = "rqlite", disco_config;
   bool fk = false;
+  std::int64_t databases_open_max = 64;
+  bool database_host = false, libsql_namespaces = false;
   std::int64_t db_max_ro_conns = 256;
   Duration auto_vacuum_int{0}, auto_optimize_int = std::chrono::hours(24);
   std::string raft_log_level = "WARN";

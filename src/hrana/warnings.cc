@@ -92,7 +92,7 @@ void Warnings::note_namespace(std::string_view name) {
   if (name.empty() || name == "default" || !claim(next_namespace_warning_, kRepeatAfter)) return;
   std::string text =
       "a libSQL client sent x-namespace, which is ignored: all namespaces share the one database; to keep them apart, "
-      "run a cluster for each, namespace=";
+      "start the nodes with -libsql-namespaces, namespace=";
   append_json_string(text, name.substr(0, kNamespaceShown));
   log::warn("libsql", text);
 }

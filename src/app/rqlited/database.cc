@@ -125,7 +125,7 @@ void Database::connect(std::unique_ptr<transport::Transport> transport, RaftId s
   node_ = std::make_unique<database::Node>(identity, *transport_, authority_, process_.clock, metrics_);
 }
 
-void Database::serve(http::Server& server, std::function<void(JsonTree&)> more_status) {
+void Database::serve(http::Server& server, Databases& databases, std::function<void(JsonTree&)> more_status) {
   if (!info_.is_main()) own_server_ = std::make_unique<PinningServer>(server, *this);
   server_ = own_server_ ? own_server_.get() : &server;
   http::ApiOptions api{.version = kVersion,
@@ -161,7 +161,8 @@ void Database::serve(http::Server& server, std::function<void(JsonTree&)> more_s
                             .server = *server_,
                             .workers = workers_,
                             .module_status = [this](JsonTree& tree) { parts_status(tree); },
-                            .database = info_};
+                            .database = info_,
+                            .databases = databases};
   for (const auto& part : parts_) part->start(around);
   for (const auto& route : api_->stats()) log::debug("http", "route registered, path=" + route->endpoint);
   node_->set_net_poster(

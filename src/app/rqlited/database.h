@@ -45,7 +45,7 @@ class Database {
   // `users`: null without a credentials file. The caller starts the transport.
   void connect(std::unique_ptr<transport::Transport> transport, RaftId self, auth::Authority* users);
   // Starts the parts. `more_status` adds to /status, and may be null.
-  void serve(http::Server& server, std::function<void(JsonTree&)> more_status);
+  void serve(http::Server& server, Databases& databases, std::function<void(JsonTree&)> more_status);
   Result<> open_store(Index blameless);
   Result<> before_cluster();                 // of the parts
   Result<> found(std::uint64_t cluster_id);  // a new group, with this node as its only member

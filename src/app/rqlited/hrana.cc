@@ -163,7 +163,7 @@ void Hrana::respond(const std::shared_ptr<http::Exchange>& exchange, hrana::Repl
 
 // False: the node cannot serve libSQL clients yet, and has responded.
 bool Hrana::admit(http::Exchange& exchange) {
-  warnings_->note_namespace(exchange.request.rare().libsql_namespace);
+  if (!around_->options.libsql_namespaces) warnings_->note_namespace(exchange.request.rare().libsql_namespace);
   const store::Store* const store = around_->node.store_if_open();
   if (store != nullptr && store->does_transactions()) return true;
   const std::string_view why = store != nullptr ? kNotYet : "store not open";

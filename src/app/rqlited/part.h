@@ -26,6 +26,8 @@
 
 namespace rq::app {
 
+class Databases;
+
 // Which database a part serves.
 struct DatabaseInfo {
   std::string name{kMainDatabase};
@@ -51,6 +53,7 @@ struct Surroundings {
   Workers& workers;  // for what may wait for the disk, which a net thread must not
   std::function<void(JsonTree&)> module_status;  // calls status() of all modules; on a worker, while the node is open
   const DatabaseInfo& database;
+  Databases& databases;  // databases.h
 };
 
 class Part {

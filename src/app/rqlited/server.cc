@@ -5,6 +5,7 @@
 
 #include <cstdio>
 #include <cstdlib>
+#include <future>
 
 #include "app/rqlited/import.h"
 #include "app/rqlited/version.h"
@@ -66,6 +67,7 @@ Server::Server(const config::Options& options, std::vector<std::string> argument
 
 Server::~Server() {
   signals_.let_go();
+  if (databases_) databases_->release_requests();
   main_.release_requests();
 }
 
@@ -159,10 +161,12 @@ void Server::listen_to_clients() {
                                    http_tls_.server);
   if (!http) die("failed to start HTTP server: " + http.error().text());
   http_ = *std::move(http);
-  main_.serve(*http_, [this](JsonTree& tree) {
+  databases_ = std::make_unique<Manager>(process_, main_, *http_, authority_.get());
+  main_.serve(*http_, *databases_, [this](JsonTree& tree) {
     if (discovery_) discovery_->status(tree["disco"]);
   });
-  http_->start(main_.api());
+  router_ = std::make_unique<Router>(main_, *databases_);
+  http_->start(*router_);
   log::info("http", "execute queue processing started with capacity " + std::to_string(options_.write_queue_capacity) +
                         ", batch size " + std::to_string(options_.write_queue_batch_size) + ", timeout " +
                         go_duration_text(options_.write_queue_timeout));
@@ -244,8 +248,11 @@ int Server::stop(Stop how) {
   log::info("http", "closing HTTP service on " + options_.http_addr);
   // Queued writes that were acknowledged are written first. All the limits below add up to less than five seconds, also
   // without a majority.
+  const bool leaves = member && how == Stop::ForGood && options_.raft_cluster_remove_shutdown;
+  // A node that leaves moves its databases first, so they must still run.
+  auto others = std::async(leaves ? std::launch::deferred : std::launch::async, [this] { databases_->wind_down(); });
   main_.flush_queue();
-  if (member && how == Stop::ForGood && options_.raft_cluster_remove_shutdown) {
+  if (leaves) {
     if (const Result<> removed = main_.node().leave(join_credentials()); !removed) {
       log::error("rqlited", "failed to remove this node from cluster before shutdown: " + removed.error().text());
       code = 1;
@@ -253,10 +260,12 @@ int Server::stop(Stop how) {
   } else {
     main_.step_down();
   }
+  others.get();
   main_.interrupt();  // an endless statement must not hold up the end of HTTP
   if (authority_) authority_->stop();
   http_->stop();
   if (!starter_.joinable()) reporter_.reset();  // else the thread `start` still uses it
+  databases_->close();
   main_.close();
   log::info("store", "store closed with node ID " + options_.node_id);
   log::info("rqlited", "rqlite server stopped");

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "app/rqlited/database.h"
+#include "app/rqlited/databases/router.h"
 #include "app/rqlited/discovery.h"
 #include "app/rqlited/replace.h"
 #include "app/rqlited/security.h"
@@ -78,6 +79,9 @@ class Server {
   int start_failed(const Error& error);
   [[noreturn]] void leave_start();
   int watch();
+  std::optional<std::string> disk_failure();
+  bool all_marked() const;
+  void look_after_reads();
   [[noreturn]] void begin_anew(const char* why);
   Legacy next_legacy();
   enum class Stop : std::uint8_t { ForGood, ForAMoment };
@@ -111,6 +115,8 @@ class Server {
   std::unique_ptr<auth::Authority> authority_;
   const Process process_{options_, shown_arguments_, started_, clock_, rng_, disk_};
   Database main_;  // its statistics outlive the exchanges that the HTTP server still holds at the end
+  std::unique_ptr<Manager> databases_;
+  std::unique_ptr<Router> router_;
   std::unique_ptr<http::Server> http_;
   std::unique_ptr<upgrade::Upgrade> upgrade_;
   std::unique_ptr<database::Recovery> recovery_;

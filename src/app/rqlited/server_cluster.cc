@@ -166,11 +166,15 @@ void Server::report_leader() {
 }
 
 void Server::open_node() {
-  const Result<> started = main_.start(
+  Result<> started = main_.start(
       {.reap = {.voter = options_.raft_reap_node_timeout, .read_replica = options_.raft_reap_read_only_node_timeout},
        .shut_down_when_removed = options_.raft_remove_shutdown,
        .foreign_keys = options_.fk,
-       .credentials = [this] { return join_credentials(); }});
+       .credentials = [this] { return join_credentials(); },
+       .before_removal = [this](const std::string& node_id,
+                                auto done) { databases_->before_removal(node_id, std::move(done)); },
+       .unready = [this] { return databases_->unready(); }});
+  if (started) started = databases_->start();
   if (!started) die(std::string(kStoreFailed) + started.error().text());
   upgrade::answer_as_member(main_.node(), identity_.cluster_id, rng_);
 }

@@ -2,6 +2,7 @@
 // the place of this one.
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 
 #include "app/rqlited/heap.h"
@@ -125,14 +126,14 @@ int Server::watch() {
   Heap heap;
   while (!wait_for_stop(kLookEvery)) {
     heap.look(clock_.now());
-    const bool marked = !main_.store() || main_.store()->integrity().is_marked();
+    const bool marked = all_marked();
     if (phase_ >= Phase::Cluster && !failed) {
-      const std::optional<std::string> failure = main_.store()->disk_failure();
+      const std::optional<std::string> failure = disk_failure();
       if (!failure) {
         if (old_files_) tell_of_old_files();
         if (main_.node().wants_new_start())
           begin_anew("the recovered cluster has advanced since this node applied the peers file");
-        main_.store()->look_after_reads([this] { return !stopping_ && !main_.store()->disk_failure(); });
+        look_after_reads();
         continue;
       }
       failed = true;
@@ -143,6 +144,29 @@ int Server::watch() {
     if (marked && disk.works_again()) begin_anew("the disk is writable again");
   }
   return stop();
+}
+
+// The databases share the disk, so a failure in one restarts the process.
+std::optional<std::string> Server::disk_failure() {
+  std::optional<std::string> failure = main_.store()->disk_failure();
+  for (const auto& database : databases_->open_here())
+    if (!failure) failure = database->store()->disk_failure();
+  return failure;
+}
+
+bool Server::all_marked() const {
+  const auto marked = [](const auto& database) { return database->store()->integrity().is_marked(); };
+  return !main_.store() || (marked(&main_) && std::ranges::all_of(databases_->open_here(), marked));
+}
+
+void Server::look_after_reads() {
+  const auto look = [this](Database& database) {
+    const log::InScope entered(database.log_scope());
+    database.store()->look_after_reads(
+        [&] { return !stopping_ && database.node().store_if_open() != nullptr && !database.store()->disk_failure(); });
+  };
+  look(main_);
+  for (const auto& database : databases_->open_here()) look(*database);
 }
 
 // They are the way back until this node has applied an entry of the new cluster.

@@ -1,0 +1,37 @@
+// Loop: the thread `databases`. It runs what is posted, then one pass of its owner, which says when the next is due.
+// The thread starts with the first post(), so a cluster with one database never has it.
+//
+// Threads: any; stop() not on the loop's own.
+#pragma once
+
+#include <condition_variable>
+#include <functional>
+#include <mutex>
+#include <thread>
+#include <vector>
+
+#include "base/clock.h"
+
+namespace rq::app {
+
+class Loop {
+ public:
+  explicit Loop(std::function<SteadyTime()> pass) : pass_(std::move(pass)) {}
+  ~Loop() { stop(); }
+
+  void post(std::function<void()> work);  // dropped after stop()
+  void wake() { post(nullptr); }
+  void stop();
+
+ private:
+  void run();
+
+  const std::function<SteadyTime()> pass_;
+  std::mutex mutex_;  // guards the members below
+  std::condition_variable changed_;
+  std::vector<std::function<void()>> posted_;
+  bool stopping_ = false;
+  std::thread thread_;
+};
+
+}  // namespace rq::app
