@@ -1,0 +1,160 @@
+"""Named databases in the clusters of harness.py: requests under /d/NAME/, the catalog, and the copies on disk."""
+
+import collections
+import http.client
+import json
+import os
+from pathlib import Path
+
+from harness import Node, Writers, differences, wait_for
+
+NETWORK = (OSError, http.client.HTTPException)
+PATIENCE = 90  # seconds, for anything that takes several elections or membership changes
+
+
+class Scoped(Node):
+    """One database as a node serves it. execute(), rows(), status() and the others of Node use its prefix."""
+
+    def __init__(self, node, name):
+        self.node, self.name = node, name
+
+    def __getattr__(self, attribute):
+        return getattr(self.node, attribute)
+
+    def request(self, method, path, body=None, timeout=30, headers=None):
+        return self.node.request(method, f"/d/{self.name}{path}", body, timeout, headers)
+
+    @property
+    def dir(self):
+        return self.node.dir if self.name == "main" else str(copies(self.node)[self.name])
+
+
+def entry(node, name):
+    return node.json("GET", f"/databases/{name}")
+
+
+def catalog(node):
+    """The entries by name, without main."""
+    return {one["name"]: one for one in node.json("GET", "/databases")["databases"] if one["name"] != "main"}
+
+
+def manage(node, method, path, body=None, expect=(200, 201)):
+    """Sends a request under /databases/, and retries it after 503 as the manual tells clients to."""
+    last = []
+
+    def attempt():
+        last[:] = node.request(method, f"/databases/{path}", body, timeout=PATIENCE)
+        return last[0] != 503
+
+    try:
+        wait_for(attempt, f"{method} {path}", PATIENCE, 0.1)
+    except AssertionError as error:
+        raise AssertionError(f"{error}: {last}") from None
+    assert last[0] in expect, (method, path, last)
+    return json.loads(last[1]) if last[0] < 300 else last[1].strip()
+
+
+def create(node, name, *statements, **options):
+    manage(node, "PUT", name, options or None)
+    database = Scoped(node, name)
+    if statements:
+        wait_for(lambda: database.execute(*statements, query="?transaction"), f"the first write to {name}", PATIENCE)
+    return database
+
+
+def drop(node, name):
+    """404 counts as success: the response to an earlier attempt may have been lost."""
+    manage(node, "DELETE", name, expect=(200, 404))
+
+
+def rows(node, name, sql, level="strong"):
+    """Waits until the database responds."""
+    return wait_for(lambda: [Scoped(node, name).rows(sql, level)], f"{sql} in {name} on {node.id}", PATIENCE, 0.05)[0]
+
+
+def copies(node):
+    """The directories in which a node keeps named databases, by name."""
+    found = {}
+    for path in Path(node.dir).glob("databases/" + "?" * 16):
+        found[json.loads((path / "database.json").read_text())["name"]] = path
+    return found
+
+
+def trash(node):
+    return sorted(path.name for path in Path(node.dir).glob("trash/*"))
+
+
+def wait_settled(cluster, also=lambda entries: True, nodes=None):
+    """Until every database is ready, has a leader, and is on disk on exactly the live nodes that the catalog lists.
+    Returns the catalog."""
+    nodes, seen = nodes or cluster.live(), {}
+
+    def settled():
+        seen["catalog"] = entries = catalog(nodes[0])
+        seen["directories"] = on_disk = {n.id: {p.name for p in Path(n.dir).glob("databases/*")} for n in nodes}
+        return (
+            all(one["state"] == "ready" and one["leader"] and not one["moving"] for one in entries.values())
+            and all(ids == {e["id"] for e in entries.values() if n in e["nodes"]} for n, ids in on_disk.items())
+            and also(entries)
+        )
+
+    try:
+        wait_for(settled, "the databases to settle", PATIENCE, 0.05)
+    except AssertionError as error:
+        raise AssertionError(f"{error}: {seen}") from None
+    return seen["catalog"]
+
+
+def assert_equal_copies(cluster, name):
+    """Compares the files of all live copies, page by page."""
+    holders = [Scoped(node, name) for node in cluster.live() if node.id in entry(node, name)["nodes"]]
+    found = [None]
+
+    def equal():
+        if len({copy.applied() for copy in holders}) == 1:
+            found[0] = differences(holders)
+        return found[0] == ""
+
+    try:
+        wait_for(equal, f"equal copies of {name}", PATIENCE, 0.05)
+    except AssertionError as error:
+        raise AssertionError(f"{error}: {found[0]}") from None
+
+
+def thread_names(node):
+    return collections.Counter(p.read_text().strip() for p in Path(f"/proc/{node.process.pid}/task").glob("*/comm"))
+
+
+def descriptors(node):
+    """What the open file descriptors refer to."""
+    return [os.readlink(path) for path in Path(f"/proc/{node.process.pid}/fd").iterdir()]
+
+
+class Load(Writers):
+    """Writers for the table t(v) of one database. They go to each of nodes() in turn, and never retry a write."""
+
+    def __init__(self, nodes, name, count=2):
+        super().__init__(nodes, count)
+        self.name, self.failures = name, collections.Counter()
+
+    def run(self, i):
+        while not self.stopping.wait(0.01):
+            nodes = self.nodes()
+            with self.lock:
+                self.next += 1
+                value = self.next
+            try:
+                Scoped(nodes[value % len(nodes)], self.name).execute(["INSERT INTO t(v) VALUES(?)", value])
+                failure = None
+            except (*NETWORK, ValueError) as error:
+                failure = str(error)
+            with self.lock:
+                (self.unknown if failure is not None else self.acknowledged).add(value)
+                self.failures.update([failure] if failure is not None else [])
+
+    def wait_progress(self, writes=10):
+        goal = len(self.acknowledged) + writes
+        wait_for(lambda: len(self.acknowledged) >= goal, f"{writes} more writes to {self.name}", PATIENCE)
+
+    def verify(self, node):
+        self.check(rows(node, self.name, "SELECT v FROM t"))
