@@ -855,15 +855,34 @@ void Driver::on_tick(SteadyTime now) {
   if (transfer_ && transfer_->started && leads() && !engine_->status().transferee) transfer_->started = false;
 }
 
+// An idle follower makes up for the ticks that it slept through, so its election timeout stays the same.
+void Driver::tick() {
+  if (idle_) {
+    const SteadyTime since = std::max(last_tick_, last_leader_contact_.value_or(last_tick_));
+    const std::int64_t due = leads() ? timing_.heartbeat_ticks
+                                     : std::min<std::int64_t>((now_ - since) / timing_.tick, timing_.idle_ticks);
+    for (std::int64_t done = 1; done < due; ++done) check(engine_->tick());
+  }
+  on_tick(now_);
+  last_tick_ = now_;
+  next_tick_ = now_ + timing_.tick * (idle_ ? timing_.idle_ticks : 1);
+}
+
+void Driver::watch_idleness() {
+  const Index commit = engine_->commit();
+  const bool quiet = std::exchange(quiet_commit_, commit) == commit && engine_->leader() && queued_bytes_ == 0 &&
+                     !changes_membership() && !transfer_ && !holds_->busy();
+  if (!quiet) quiet_since_ = now_;
+  idle_ = now_ - quiet_since_ >= timing_.tick * timing_.election_ticks;
+  if (!idle_) next_tick_ = std::min(next_tick_, now_ + timing_.tick);
+}
+
 void Driver::run(SteadyTime now) {
   now_ = now;
   if (broken_) return stand_still(now);
   // After a long pause (a stopped process) one tick is enough: the others would only hurry an election.
-  const bool tick = now >= next_tick_;
-  if (tick) {
-    on_tick(now);
-    next_tick_ = now + timing_.tick;
-  }
+  const bool ticks = now >= next_tick_;
+  if (ticks) tick();
   if (campaign_at_ && now >= *campaign_at_) {
     campaign_at_.reset();
     if (!engine_->leader()) check(engine_->campaign());
@@ -871,12 +890,13 @@ void Driver::run(SteadyTime now) {
   advance_conf_waits(now);
   advance_transfer(now);
   carry_out();
-  run_holds(tick);
+  run_holds(ticks);
   propose_groups();
   reads_.issue(*engine_, leads(), now);
   carry_out();
   if (broken_) return stand_still(now);
   if (std::vector<raft::Message> due = deferral_.take_due(now); !due.empty()) outputs_.send(std::move(due));
+  if (timing_.idle_ticks > 1) watch_idleness();
 }
 
 // Others may elect another leader, and we would not hear of it: so we lead no more in anybody's eyes, ours included.

@@ -43,6 +43,9 @@ struct Timing {
   int retry_ticks = 0;      // -raft-election-timeout: how long a candidate waits for votes; 0: as election_ticks
   int heartbeat_ticks = 2;
   std::chrono::milliseconds leader_lease{500};
+  // After an election timeout without an entry, the driver runs, and a leader sends heartbeats, only every so many
+  // ticks. It must be less than half of the lease. 1: an idle group is like any other.
+  int idle_ticks = 1;
 };
 
 struct Limits {
@@ -56,6 +59,7 @@ struct Limits {
   std::chrono::nanoseconds enqueue_time = std::chrono::seconds(10);
   std::chrono::nanoseconds write_timeout{0};  // -write-timeout; 0: none
   std::chrono::nanoseconds hold_after = std::chrono::milliseconds(250);  // the leader holds an entry that runs longer
+  std::uint64_t first_segment_bytes = wal::Options().segment_bytes_first;
 };
 
 struct Proposal {
@@ -211,6 +215,8 @@ class Driver {
   void on_tick(SteadyTime now);
   void check_lease(SteadyTime now);
   void promote_learners();
+  void tick();
+  void watch_idleness();
   void leave_stuck_joint();
   bool majority_stays(const raft::ConfChange& change) const;
   Result<> check_majority(const raft::ConfChange& change) const;
@@ -282,7 +288,10 @@ class Driver {
   RaftId last_leader_;
   Term last_term_;
   SteadyTime now_;
-  SteadyTime next_tick_;
+  SteadyTime next_tick_, last_tick_;
+  bool idle_ = false;  // Timing::idle_ticks
+  Index quiet_commit_;
+  SteadyTime quiet_since_;
   bool apply_stalled_ = false;
   bool disk_full_ = false;
   std::optional<Error> machine_failed_;

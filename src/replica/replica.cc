@@ -157,7 +157,8 @@ Replica::~Replica() { stop(); }
 Result<std::unique_ptr<Replica>> Replica::open(const Options& options, io::Disk& disk, Clock& clock, Rng& rng,
                                                raft::StateMachine& machine, Events& events) {
   std::unique_ptr<Replica> replica(new Replica(options, clock, rng, machine, events));
-  RQ_TRY(wal::Log::Opened opened, wal::Log::open(disk, options.log_dir, {}));
+  RQ_TRY(wal::Log::Opened opened,
+         wal::Log::open(disk, options.log_dir, {.segment_bytes_first = options.limits.first_segment_bytes}));
   replica->log_ = std::move(opened.log);
   replica->start_.self = options.self;
   replica->start_.log = std::move(opened.recovered);

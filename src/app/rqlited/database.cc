@@ -19,9 +19,11 @@
 namespace rq::app {
 namespace {
 
+constexpr std::uint64_t kSmallSegment = std::uint64_t{64} * 1024;  // each segment is twice as large as the last
+
 static_assert(http::kWriteBytesMax == replica::Limits().proposal_bytes);
 
-replica::Timing timing_of(const config::Options& options) {
+replica::Timing timing_of(const config::Options& options, const DatabaseInfo& info) {
   // Heartbeats go out ten times per heartbeat timeout, and at least five times per lease, which an idle leader renews
   // with nothing else. A tick is half of that interval.
   const config::Duration period = std::min(options.raft_heartbeat_timeout, 2 * options.raft_leader_lease_timeout);
@@ -32,6 +34,8 @@ replica::Timing timing_of(const config::Options& options) {
   timing.retry_ticks = std::max(timing.election_ticks, static_cast<int>(options.raft_election_timeout / timing.tick));
   timing.heartbeat_ticks = std::max(1, static_cast<int>(period / timing.tick) / 10);
   timing.leader_lease = std::chrono::duration_cast<std::chrono::milliseconds>(options.raft_leader_lease_timeout);
+  // A node has many other databases, and most of what an idle one costs is its heartbeats.
+  if (!info.is_main()) timing.idle_ticks = 2 * timing.heartbeat_ticks;
   return timing;
 }
 
@@ -174,11 +178,12 @@ Result<> Database::open_store(Index blameless) {
   const store::Options options{
       .data_dir = options_.data_dir,
       .self = node_->identity().raft_id,
-      .timing = timing_of(options_),
+      .timing = timing_of(options_, info_),
       .limits = {.queue_bytes = process_budget().scaled(replica::Limits().queue_bytes, 8),
                  .enqueue_time = options_.raft_apply_timeout.count() > 0 ? options_.raft_apply_timeout
                                                                          : config::Duration::max(),
-                 .write_timeout = options_.write_timeout},
+                 .write_timeout = options_.write_timeout,
+                 .first_segment_bytes = info_.is_main() ? replica::Limits().first_segment_bytes : kSmallSegment},
       .foreign_keys = options_.fk,
       .capture = wants_changes(),
       .blameless = blameless,

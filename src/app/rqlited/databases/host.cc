@@ -86,6 +86,11 @@ void Host::take_step(const catalog::NodeFacts& facts, DatabaseId id, Slot& slot)
   const catalog::Entry* const entry = facts.catalog.find(id);
   const CopyStep step = catalog::next_copy_step(facts, id, &slot.facts, 0);
   const std::string name = entry != nullptr ? entry->name : slot.copy->name();
+  if (entry == nullptr && step == CopyStep::None && facts.status != nullptr && !std::exchange(slot.unlisted, true))
+    log::warn(
+        "databases",
+        "the catalog does not list the database in " + context_.directory.path_of(id) +
+            "; it stays closed. Load its db.sqlite into a new database if you need it, then remove the directory");
   slot.released &= step == CopyStep::Release;
   if (entry != nullptr && slot.facts.leads) lead(facts, *entry, slot);
   if (step == CopyStep::Join || (step == CopyStep::Release && !slot.released))

@@ -45,6 +45,7 @@ class Host {
     bool changing = false;  // a change that it makes as the leader
     bool released = false;  // the group has confirmed that it is no member
     bool examined = false;  // it has been closed since it was last opened, so `facts` has the end of its log
+    bool unlisted = false;  // the operator has been told
     SteadyTime work_at, call_at, change_at;  // not before
     std::size_t attempts = 0;
   };
