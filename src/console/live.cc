@@ -7,7 +7,6 @@
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log_scope.h"
-#include "base/log_watch.h"
 #include "base/thread_name.h"
 #include "cluster/peer_call.h"
 #include "console/sign_in.h"
@@ -25,6 +24,7 @@ constexpr auto kOld = milliseconds(2500);      // a sample says nothing of now a
 constexpr auto kAgain = milliseconds(300);     // who comes right after a look gets what it brought
 constexpr auto kHistoryTime = seconds(3);
 constexpr auto kChoreEvery = seconds(30);
+constexpr auto kLinger = seconds(60);
 constexpr auto kHangs = seconds(10);  // a member that is silent for longer is down, though nobody refuses connections
 constexpr std::string_view kLook = "ui", kStatus = "status";
 constexpr std::string_view kStream =
@@ -64,47 +64,73 @@ struct Live::Heard {
 };
 
 Live::Live(database::Node& node, Members& members, http::Api& api, const http::Server& server, Workers& workers,
-           WallTime started)
-    : node_(node), members_(members), api_(api), workers_(workers), started_(started),
-      events_(node.identity().node_id, node.clock(), [] {}), sampler_(node, api, server), observer_(node, events_),
-      heard_(std::make_shared<Heard>()) {
-  log::watch(
-      [this](log::Level at, std::string_view component, std::string_view text) { events_.read(at, component, text); });
-  events_.add("start", node.identity().node_id + " started, version " + node.identity().version);
-  members.serve_console(
-      [this](const pb::LookRequest& request, const Members::Reply& reply) { answer_with_files(request, reply); });
+           LogFeed& feed, WallTime started)
+    : node_(node), members_(members), api_(api), server_(server), workers_(workers), feed_(feed),
+      on_demand_(api.database() != kMainDatabase), started_(started),
+      events_(node.identity().node_id, node.clock(), [] {}), heard_(std::make_shared<Heard>()) {
+  feed.add(api.database(), events_);
+  events_.add("start", node.identity().node_id + (on_demand_ ? " opened the database " + api.database()
+                                                             : " started, version " + node.identity().version));
+  members.serve_console([this](const pb::LookRequest& request, const Members::Reply& reply) { serve(request, reply); });
   const auto add = [&api](const char* path, http::Handler handler) {
     api.add({path, http::Match::Exact, {"GET"}, {kLook, kStatus}, std::move(handler)});
   };
   add("/console/api/live", [this](http::Call& call) { listen(call); });
   add("/console/api/history", [this](http::Call& call) { show_history(call); });
   add("/console/api/events", [this](http::Call& call) { show_events(call); });
-  thread_ = start_thread([this] { keep_running("console", [this] { run(); }); });
+  const std::lock_guard lock(mutex_);
+  if (!on_demand_) wake();
 }
 
 void Live::stop() {
-  log::watch(nullptr);
+  feed_.remove(events_);
   {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
   }
   changed_.notify_all();
   if (thread_.joinable()) thread_.join();
+  serve_waiting();
+  const std::lock_guard lock(mutex_);
+  newcomers_.clear();
 }
 
 // ---- the thread
 
+void Live::wake() {
+  wanted_ = node_.clock().now();
+  if (running_ || stopping_) return;
+  if (thread_.joinable()) thread_.join();  // it has left run()
+  const log::InScope entered(on_demand_ ? log::Scope::of(api_.database()) : log::Scope());
+  thread_ = start_thread([this] { keep_running("console", [this] { run(); }); });
+  running_ = true;
+}
+
+bool Live::sleeps() {
+  if (!audience_.empty()) wanted_ = node_.clock().now();
+  if (!on_demand_ || node_.clock().now() - wanted_ < kLinger) return false;
+  samples_ = {};
+  sampler_.reset();
+  observer_.reset();
+  running_ = false;
+  return true;
+}
+
 void Live::run() {
   name_this_thread("console");
   SteadyTime next = node_.clock().now();
+  sampler_.emplace(node_, api_, server_);
+  observer_.emplace(node_, events_);
   std::unique_lock lock(mutex_);
   while (!stopping_) {
+    if (sleeps()) return;
     lock.unlock();
     const bool open = node_.store_if_open() != nullptr;  // before that there is little to tell
     if (open) {
       take_sample();
       do_chore();
     }
+    serve_waiting();
     look();
     lock.lock();
     next = std::max(next + (open ? kEvery : kUntilOpen), node_.clock().now());
@@ -137,8 +163,8 @@ void Live::do_chore() {
 }
 
 void Live::take_sample() {
-  pb::Sample sample = sampler_.take();
-  observer_.look(sample);
+  pb::Sample sample = sampler_->take();
+  observer_->look(sample);
   const std::lock_guard lock(mutex_);
   samples_.push_back(std::move(sample));
   if (samples_.size() > kSamples) samples_.pop_front();
@@ -275,6 +301,28 @@ std::string Live::new_events() {
 
 // ---- questions
 
+// A response without a sample would show this node as starting.
+void Live::serve(const pb::LookRequest& request, const Members::Reply& reply) {
+  if (on_demand_ && request.samples() > 0) {
+    const std::lock_guard lock(mutex_);
+    wake();
+    if (samples_.empty() && !stopping_) {
+      waiting_.emplace_back([this, request, reply] { answer_with_files(request, reply); });
+      return;
+    }
+  }
+  answer_with_files(request, reply);
+}
+
+void Live::serve_waiting() {
+  std::vector<std::function<void()>> waiting;
+  {
+    const std::lock_guard lock(mutex_);
+    waiting.swap(waiting_);
+  }
+  for (const std::function<void()>& respond : waiting) respond();
+}
+
 pb::LookResponse Live::answer(const pb::LookRequest& request) const {
   pb::LookResponse out;
   out.set_version(node_.identity().version);
@@ -334,6 +382,7 @@ void Live::listen(http::Call& call) {
                       const std::lock_guard lock(mutex_);
                       if (stopping_) return;
                       newcomers_.push_back(std::move(outlet));
+                      wake();
                       changed_.notify_all();
                     });
 }

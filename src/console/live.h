@@ -4,6 +4,8 @@
 // member for its newest sample, by one call a second, however many browsers look; what it makes of the answers is
 // rendered once. Nobody looks: nobody asks.
 //
+// A database other than `main` has a thread and samples only while a console on any node shows it, and a minute longer.
+//
 // Threads: own thread `console`; calls of other nodes come on the transport's, requests on net threads. stop() ends the
 // streams, and may be called twice.
 #pragma once
@@ -22,6 +24,7 @@
 #include "base/workers.h"
 #include "console/audience.h"
 #include "console/event_log.h"
+#include "console/log_feed.h"
 #include "console/members.h"
 #include "console/observer.h"
 #include "console/sampler.h"
@@ -36,7 +39,7 @@ class Live {
   static constexpr std::size_t kSamples = 900;
 
   Live(database::Node& node, Members& members, http::Api& api, const http::Server& server, Workers& workers,
-       WallTime started);
+       LogFeed& feed, WallTime started);
   ~Live() { stop(); }
   void stop();
 
@@ -58,7 +61,11 @@ class Live {
  private:
   struct Heard;  // what the members said last: late answers still find it
 
+  void wake();    // with mutex_ held
+  bool sleeps();  // likewise; true: the thread must end
   void run();
+  void serve(const pb::LookRequest& request, const Members::Reply& reply);
+  void serve_waiting();
   void take_sample();
   void do_chore();
   void look();
@@ -75,14 +82,17 @@ class Live {
   database::Node& node_;
   Members& members_;
   http::Api& api_;
+  const http::Server& server_;
   Workers& workers_;
+  LogFeed& feed_;
+  const bool on_demand_;
   const WallTime started_;
   std::vector<Teller> tellers_;
   std::function<void(const pb::LookRequest&, Done)> teller_of_files_ = [](const auto&, const Done& done) { done({}); };
   EventLog events_;
   // of the thread
-  Sampler sampler_;
-  Observer observer_;
+  std::optional<Sampler> sampler_;
+  std::optional<Observer> observer_;
   Audience audience_;
   std::string last_state_;
   SteadyTime last_looked_;
@@ -97,7 +107,9 @@ class Live {
   std::size_t seats_ = 0;  // of the audience, with the newcomers
   std::function<void()> chore_;
   SteadyTime chore_done_;
-  bool stopping_ = false;
+  std::vector<std::function<void()>> waiting_;  // requests that wait for the first sample
+  SteadyTime wanted_;                           // when a console last needed samples
+  bool running_ = false, stopping_ = false;
   std::thread thread_;
 };
 

@@ -12,6 +12,7 @@
 #include "auth/sessions.h"
 #include "base/go_text.h"
 #include "base/json_tree.h"
+#include "console/held_permissions.h"
 
 namespace rq::console {
 namespace {
@@ -57,6 +58,35 @@ std::set<std::string, std::less<>> without_changes(const std::set<std::string, s
   return out;
 }
 
+// For `main` also those that `all` implies and unknown ones, which earlier releases list.
+auth::Permissions permissions_for(const auth::Permissions& held, std::string_view database) {
+  auth::Permissions out = auth::permissions_in(held, database);
+  if (database != kMainDatabase) return out;
+  for (const std::string& permission : held)
+    if (permission.find('@') == std::string::npos) out.insert(permission);
+  return out;
+}
+
+// Those in which the console has a page for the holder.
+std::set<std::string, std::less<>> usable(const auth::Permissions& held, const std::vector<std::string>& databases) {
+  std::set<std::string, std::less<>> out;
+  for (const std::string& name : databases) {
+    const auto may = [&](std::string_view permission) { return auth::grants(held, permission, name); };
+    if (may("query") || may("status") || may("backup") || (may("load") && may("ui"))) out.insert(name);
+  }
+  return out;
+}
+
+// The names and patterns of the databases that the holder may create, change and drop.
+std::set<std::string, std::less<>> managed(const auth::Permissions& held) {
+  if (held.contains("all") || held.contains("databases")) return {"*"};
+  constexpr std::string_view kScoped = "databases@";
+  std::set<std::string, std::less<>> out;
+  for (const std::string& permission : held)
+    if (permission.starts_with(kScoped)) out.insert(permission.substr(kScoped.size()));
+  return out;
+}
+
 bool by_https(const http::Request& request, bool https) {
   return https || (request.origin && request.origin->starts_with("https://"));  // a proxy may do it for us
 }
@@ -83,8 +113,8 @@ void respond_error(const http::Api& api, http::Exchange& exchange, int status, s
   api.respond(exchange, status, http::kJson, body + "}\n", kNoStore + std::string(extra));
 }
 
-SignIn::SignIn(SignInOptions options, http::Api& api, Clock& clock, Logouts* logouts)
-    : options_(std::move(options)), api_(api), clock_(clock), logouts_(logouts) {
+SignIn::SignIn(SignInOptions options, http::Api& api, Clock& clock, Logouts* logouts, SharedLoginTries& logins)
+    : options_(std::move(options)), api_(api), clock_(clock), logouts_(logouts), logins_(logins) {
   const auto add = [&api](const char* path, std::string_view method, http::Handler handler) {
     api.add({path, http::Match::Exact, {method}, {}, std::move(handler), {.logs_in = true}});
   };
@@ -95,13 +125,11 @@ SignIn::SignIn(SignInOptions options, http::Api& api, Clock& clock, Logouts* log
 
 void SignIn::me(http::Call& call) {
   using Found = std::optional<auth::User>;
-  const auto show = [this, exchange = call.exchange, session = call.session](const Found& user,
-                                                                             std::string_view extra) {
-    std::set<std::string, std::less<>> permissions = {"all"};
-    if (api_.authority() != nullptr) {
-      permissions = auth::Sessions::of(*api_.authority()).everybody().permissions;
-      if (user) permissions.insert(user->permissions.begin(), user->permissions.end());
-    }
+  const bool prefixed = http::database_in(call.target.raw_path).has_value();
+  const auto show = [this, exchange = call.exchange, session = call.session, prefixed](const Found& user,
+                                                                                       std::string_view extra) {
+    const auth::Permissions held = held_permissions(api_.authority(), user);
+    auth::Permissions permissions = permissions_for(held, api_.database());
     if (options_.read_only) permissions = without_changes(permissions);
     JsonTree tree;
     tree["node"] = options_.node;
@@ -109,6 +137,11 @@ void SignIn::me(http::Call& call) {
     tree["auth"] = api_.authority() != nullptr;
     tree["read_only"] = options_.read_only;
     tree["permissions"].set_raw(list_of(permissions));
+    tree["database"] = api_.database();
+    tree["prefixed"] = prefixed;
+    tree["default_database"] = user ? user->database : std::string();
+    tree["databases"].set_raw(list_of(usable(held, options_.databases())));
+    tree["manages"].set_raw(options_.read_only ? "[]" : list_of(managed(held)));
     tree["csrf"] = session ? http::csrf_token(*session) : std::string();
     if (user)
       tree["user"] = user->name;
@@ -144,8 +177,8 @@ void SignIn::log_in(http::Call& call) {
   if (!login) return respond_error(api_, exchange, 400, R"(the body must be {"username":"...","password":"..."})");
   std::chrono::seconds wait;
   {
-    const std::lock_guard lock(mutex_);
-    wait = tries_.begin(login->username, clock_.now());
+    const std::lock_guard lock(logins_.mutex);
+    wait = logins_.tries.begin(login->username, clock_.now());
   }
   if (wait.count() > 0)
     return respond_error(api_, exchange, 429,
@@ -158,8 +191,8 @@ void SignIn::log_in(http::Call& call) {
         if (!user) return respond_error(api_, *exchange, 503, user.error().text());
         if (!*user) return respond_error(api_, *exchange, 401, "wrong user name or password");
         {
-          const std::lock_guard lock(mutex_);
-          tries_.right(login.username);
+          const std::lock_guard lock(logins_.mutex);
+          logins_.tries.right(login.username);
         }
         // A token given as the password continues its session: a new one would outlive the logout.
         sessions.open(login.username, login.password, kSessionTime, [this, login, exchange](Result<std::string> token) {
@@ -197,7 +230,8 @@ void SignIn::log_out(http::Call& call) {
            [this, exchange = call.exchange, session = *call.session,
             answer](const Result<std::optional<auth::User>>& user) {
              if (!user) return respond_error(api_, *exchange, 503, user.error().text());
-             logouts_->end(session, kSessionTime, answer);
+             // `main` calls back, perhaps after this database was closed.
+             logouts_->end(session, kSessionTime, [answer, pinned = exchange->service.lock()] { answer(); });
            });
 }
 

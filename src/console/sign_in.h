@@ -1,10 +1,14 @@
 // SignIn: who looks at the console, and how they log in and out (/console/api/me, login, logout).
 //
+// A login is valid in all databases, so their instances share the list of logouts and the limit on failed logins.
+//
 // Threads: handlers on net threads. Must outlive the Api's server.
 #pragma once
 
+#include <functional>
 #include <mutex>
 #include <string>
+#include <vector>
 
 #include "base/clock.h"
 #include "console/login_tries.h"
@@ -17,12 +21,18 @@ struct SignInOptions {
   std::string node, version;
   bool https = false;      // the cookie is for HTTPS only
   bool read_only = false;  // -console-read-only
+  std::function<std::vector<std::string>()> databases;  // the names of all; called on any thread
+};
+
+struct SharedLoginTries {
+  std::mutex mutex;  // guards the other
+  LoginTries tries;
 };
 
 class SignIn {
  public:
   // Adds the routes. `logouts`: null if there are no users.
-  SignIn(SignInOptions options, http::Api& api, Clock& clock, Logouts* logouts);
+  SignIn(SignInOptions options, http::Api& api, Clock& clock, Logouts* logouts, SharedLoginTries& logins);
 
  private:
   void me(http::Call& call);
@@ -35,8 +45,7 @@ class SignIn {
   http::Api& api_;
   Clock& clock_;
   Logouts* const logouts_;
-  std::mutex mutex_;  // guards tries_
-  LoginTries tries_;
+  SharedLoginTries& logins_;
 };
 
 // {"error":"text"}

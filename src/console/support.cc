@@ -68,7 +68,7 @@ void Support::collect(std::function<void(std::vector<pb::File>)> done) const {
       file.set_content(status == 200 ? without_command_line(std::move(body)) : "answer " + std::to_string(status));
       {
         const std::lock_guard lock(all->mutex);
-        all->files.push_back(std::move(file));
+        if (status != 404) all->files.push_back(std::move(file));  // not every database has every page
         if (--all->waiting > 0) return;
       }
       all->done(std::move(all->files));

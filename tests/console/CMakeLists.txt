@@ -12,3 +12,6 @@ set_tests_properties(console_unit PROPERTIES LABELS console TIMEOUT 120)
 add_test(NAME console_headless COMMAND ${isolated} ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/headless_test.py)
 set_tests_properties(console_headless PROPERTIES LABELS console TIMEOUT 300
   ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONDONTWRITEBYTECODE=1")
+add_test(NAME console_databases COMMAND ${isolated} ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/databases_test.py)
+set_tests_properties(console_databases PROPERTIES LABELS console TIMEOUT 300
+  ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONDONTWRITEBYTECODE=1")

@@ -1,12 +1,16 @@
 // /console/: the page in a browser on which one sees the cluster and works with the data, and the routes that only it
 // asks (docs/reference/http.md#console). Also /activity, which shares its RPC and stays when the console is disabled.
+//
+// Each database has its own instance under /d/NAME/, which knows only that database's node and routes.
 #include "console/assets.h"
 
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 
 #include "app/rqlited/console_settings.h"
+#include "app/rqlited/databases.h"
 #include "app/rqlited/part.h"
 #include "app/rqlited/plain_page.h"
 #include "app/rqlited/version.h"
@@ -24,6 +28,22 @@ namespace {
 
 constexpr std::string_view kPath = "/console/";
 
+// What the consoles of all databases share. That of `main` sets it up before any other database opens.
+struct Shared {
+  console::LogFeed feed;
+  console::SharedLoginTries logins;
+  const cluster::View* cluster = nullptr;  // of `main`
+  console::Logouts* logouts = nullptr;     // null: there are no users
+};
+
+std::vector<std::string> names_of(const Databases& databases) {
+  std::vector<std::string> names{std::string(kMainDatabase)};
+  const std::shared_ptr<const Databases::Snapshot> state = databases.snapshot();
+  for (const auto& [name, entry] : state->catalog->databases)
+    if (entry.state == catalog::State::Ready) names.push_back(name);
+  return names;
+}
+
 class Console final : public Part {
  public:
   void flags(config::FlagSet& flags) override {
@@ -34,28 +54,42 @@ class Console final : public Part {
 
   Result<> prepare(io::Disk& disk) override { return disk_ = &disk, Result<>(); }
 
+  std::unique_ptr<Part> for_database(const DatabaseInfo& /*database*/) const override {
+    auto console = std::make_unique<Console>();
+    console->off_ = off_;
+    console->read_only_ = read_only_;
+    console->shared_ = shared_;
+    return console;
+  }
+
   void start(const Surroundings& around) override {
     SystemRng rng;
     members_.emplace(around.node);
     activity_.emplace(around.node, around.api, *members_, rng);
     if (off_) return;
-    add_console_settings(around, *disk_);
+    const bool is_main = around.database.is_main();
+    if (is_main) {
+      shared_ = std::make_shared<Shared>();
+      shared_->cluster = &around.node.view();
+      add_console_settings(around, *disk_);
+    }
     add_plain_page(around);
     if (read_only_) around.api.keep_console_read_only();
-    around.api.name_cookie_after([&view = around.node.view()] { return view.cluster_id(); });
-    auth::Authority* const authority = around.api.authority();
+    around.api.name_cookie_after([view = shared_->cluster] { return view->cluster_id(); });
+    auth::Authority* const authority = is_main ? around.api.authority() : nullptr;  // `main` keeps the sessions
     if (authority != nullptr)
       auth::Sessions::of(*authority)
           .allow(around.clock, [&view = around.node.view()] { return view.keys().session_key; });
-    live_.emplace(around.node, *members_, around.api, around.server, around.workers, around.started);
+    live_.emplace(around.node, *members_, around.api, around.server, around.workers, shared_->feed, around.started);
     if (authority != nullptr)
-      logouts_.emplace(auth::Sessions::of(*authority), *live_, *disk_, around.workers,
-                       around.options.data_dir + "/console-logouts");
+      shared_->logouts = &logouts_.emplace(auth::Sessions::of(*authority), *live_, *disk_, around.workers,
+                                           around.options.data_dir + "/console-logouts");
     sign_in_.emplace(console::SignInOptions{.node = around.options.node_id,
                                             .version = std::string(kVersion),
                                             .https = !around.options.http_cert.empty(),
-                                            .read_only = read_only_},
-                     around.api, around.clock, logouts_ ? &*logouts_ : nullptr);
+                                            .read_only = read_only_,
+                                            .databases = [&all = around.databases] { return names_of(all); }},
+                     around.api, around.clock, shared_->logouts, shared_->logins);
     activity_->add_console_routes();
     support_.emplace(around.node, around.api, *live_);
     check_.emplace(around.node, around.api, around.workers);
@@ -77,6 +111,7 @@ class Console final : public Part {
  private:
   bool off_ = false, read_only_ = false;
   io::Disk* disk_ = nullptr;
+  std::shared_ptr<Shared> shared_;  // null while the console is disabled
   // Until the end: nodes that ask late still find them.
   std::optional<console::Members> members_;
   std::optional<console::Live> live_;

@@ -5,7 +5,9 @@
 #include <utility>
 
 #include "auth/credentials.h"
+#include "auth/sessions.h"
 #include "base/go_text.h"
+#include "console/held_permissions.h"
 #include "ops/certificates.h"
 
 namespace rq::app {
@@ -49,6 +51,7 @@ std::string users_of(const auth::CredentialStore& store) {
     append_json_string(out, name);
     out += R"(,"permissions":)";
     append_list(out, user.permissions);
+    if (!user.database.empty()) append_json_string(out += R"(,"database":)", user.database);
     out += '}';
   }
   return out + ']';
@@ -81,10 +84,14 @@ void add_console_settings(const Surroundings& around, io::Disk& disk) {
     api.respond(*call.exchange, 200, "Content-Type: application/json; charset=utf-8\r\n", *std::move(body));
   };
   const auto ask = [answer, &api = around.api, &workers = around.workers](http::Call& call) {
-    api.identify(call, [answer, call, &api, &workers](const http::May& may) {
-      const bool posted = workers.post([answer, call, all = may("all")] { answer(call, all); });
+    // `all@main` does not suffice: the users are those of all databases.
+    const auto identified = [answer, call, &api, &workers](const Result<std::optional<auth::User>>& user) {
+      const bool all = console::held_permissions(api.authority(), user ? *user : std::nullopt).contains("all");
+      const bool posted = workers.post([answer, call, all] { answer(call, all); });
       if (!posted) api.respond_error(*call.exchange, 503, "this node is overloaded; retry");
-    });
+    };
+    if (api.authority() == nullptr) return identified(std::optional<auth::User>());
+    auth::Sessions::of(*api.authority()).who(call.credentials.username, call.credentials.password, identified);
   };
   around.api.add({"/console/api/settings", http::Match::Exact, {"GET"}, {"status"}, ask});
 }

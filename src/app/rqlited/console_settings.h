@@ -4,6 +4,7 @@
 //  "users":[{"name":"ann","permissions":["all"]}]}
 // A certificate that can't be read has `error` in place of the last three. `users` is null without a file of users, and
 // absent for callers without the permission `all`. Passwords and hashes never leave the file.
+// A user with a default database also has `database`. Only `main` has this route.
 #pragma once
 
 #include "app/rqlited/part.h"

@@ -35,10 +35,10 @@ constexpr std::string_view kLinks =
     "<h2>Links</h2>\n<ul>\n"
     "<li><a href=\"../nodes?nonvoters&amp;pretty\">Cluster members</a></li>\n"
     "<li><a href=\"../status?pretty\">Node status</a></li>\n"
-    "<li><a href=\"../readyz\">Readiness</a></li>\n"
+    "<li><a href=\"../readyz\">Readiness</a></li>\n";
+constexpr std::string_view kLinksOfMain =
     "<li><a href=\"../metrics\">Metrics</a> for Prometheus</li>\n"
-    "<li><a href=\"../licenses\">Licenses</a></li>\n"
-    "</ul>\n";
+    "<li><a href=\"../licenses\">Licenses</a></li>\n";
 
 std::string html(std::string_view text) {
   std::string out;
@@ -85,7 +85,8 @@ struct Facts {
   std::optional<std::string> ready;  // nullopt: not for this caller
 };
 
-std::string page(const cluster::View& cluster, const Facts& facts) {
+std::string page(const cluster::View& cluster, const std::string& database, const Facts& facts) {
+  const bool is_main = database == kMainDatabase;
   std::string out =
       "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n"
       "<meta name=\"viewport\" content=\"width=device-width\">\n<title>rqlite++</title>\n<style>";
@@ -95,6 +96,7 @@ std::string page(const cluster::View& cluster, const Facts& facts) {
     out.append("<tr><th scope=\"row\">").append(name).append("</th><td>").append(html(value)).append("</td></tr>\n");
   };
   out += "<h2>This node</h2>\n<table>\n";
+  if (!is_main) row("Database", database);
   if (facts.shows_state) {
     const std::optional<cluster::View::Leader> leader = cluster.leader();
     row("Node", self.node_id);
@@ -105,13 +107,14 @@ std::string page(const cluster::View& cluster, const Facts& facts) {
   out += "</table>\n";
   if (!facts.shows_state || !facts.ready)
     out += "<p>Some details are hidden. They require the status and ready permissions.</p>\n";
-  out += kLinks;
+  out.append(kLinks).append(is_main ? kLinksOfMain : "").append("</ul>\n");
   if (facts.shows_state) {
     const AddressParts parts = split_address(self.api_addr).value_or(AddressParts());
     const std::string shell = std::string(self.https ? "rqlite -s https" : "rqlite") + " -H " +
-                              std::string(parts.host) + " -p " + std::string(parts.port.value_or(""));
-    out += "<h2>Connect</h2>\n<pre>curl -G " + html(self.api_url()) + "/db/query --data-urlencode 'q=SELECT 1'\n" +
-           html(shell) + "</pre>\n";
+                              std::string(parts.host) + " -p " + std::string(parts.port.value_or("")) +
+                              (is_main ? "" : " -d " + database);
+    out += "<h2>Connect</h2>\n<pre>curl -G " + html(self.api_url()) + (is_main ? "" : "/d/" + database) +
+           "/db/query --data-urlencode 'q=SELECT 1'\n" + html(shell) + "</pre>\n";
   }
   return out + "</body>\n</html>\n";
 }
@@ -121,7 +124,8 @@ std::string page(const cluster::View& cluster, const Facts& facts) {
 void add_plain_page(const Surroundings& around) {
   const auto answer = [&api = around.api, &node = around.node, extra = headers()](http::Call& call) {
     const auto show = [&api, &node, &extra, exchange = call.exchange](const Facts& facts) {
-      api.respond(*exchange, 200, "Content-Type: text/html; charset=utf-8\r\n", page(node.view(), facts), extra);
+      api.respond(*exchange, 200, "Content-Type: text/html; charset=utf-8\r\n",
+                  page(node.view(), api.database(), facts), extra);
     };
     api.identify(call, [&node, show](const http::May& may) {
       const bool shows_state = may("status");
