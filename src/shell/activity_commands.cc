@@ -49,7 +49,7 @@ std::optional<Json> Session::request_activity(web::Request request) {
           2);
   else if (json && json->has("error"))
     error((*json)["error"].text(), response->status == 503 ? 2 : 1);
-  else if (response->status == 404)
+  else if (response->status == 404 && !lacks_database(response->body))
     error("this node's release does not support this command; connect to an upgraded node", 2);
   else
     error(status_problem(*response, StatusForm::WithBody), 2);

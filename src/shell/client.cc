@@ -135,6 +135,15 @@ Result<web::Response> Client::retry_while_busy(const web::Request& request, cons
 }
 
 Result<web::Response> Client::send(web::Request request, Patience patience, const web::BodySink& sink) {
+  request.target.insert(0, database_path());
+  return fail_over(std::move(request), patience, sink);
+}
+
+Result<web::Response> Client::send_to_cluster(web::Request request, Patience patience) {
+  return fail_over(std::move(request), patience, {});
+}
+
+Result<web::Response> Client::fail_over(web::Request request, Patience patience, const web::BodySink& sink) {
   request.target = settings_.prefix + request.target;
   const bool repeatable = request.repeatable || request.method == "GET";
   std::string causes;
@@ -165,7 +174,7 @@ Result<web::Response> Client::send(web::Request request, Patience patience, cons
 }
 
 Result<web::Response> Client::send_once(web::Request request) {
-  request.target = settings_.prefix + request.target;
+  request.target = settings_.prefix + database_path() + request.target;
   return follow(current(), std::move(request), limits_for(Patience::Endless), {});
 }
 
@@ -174,7 +183,8 @@ std::jthread Client::poll(const std::string& target, std::chrono::milliseconds i
   if (!settings_.open_another) return {};
   auto opened = settings_.open_another();
   if (!opened) return {};
-  return std::jthread([http = *std::move(opened), host = current(), target = settings_.prefix + target, interval,
+  return std::jthread([http = *std::move(opened), host = current(),
+                       target = settings_.prefix + database_path() + target, interval,
                        received = std::move(received)](const std::stop_token& stop) {
     const std::stop_callback cancel(stop, [&] { http->cancel(); });
     std::mutex mutex;
@@ -203,7 +213,7 @@ Result<web::Response> Client::ask(const web::Endpoint& host, const std::string& 
   return exchange(host, request, limits_for(Patience::Whole));
 }
 
-Result<web::Response> Client::look(const std::string& target) {
+Result<web::Response> Client::look_at_cluster(const std::string& target) {
   web::Request request;
   request.target = settings_.prefix + target;
   return exchange(current(), request, {.whole = std::chrono::seconds(2), .body_bytes = web::kAnySize});

@@ -29,6 +29,14 @@ class Client {
   // their detail that the request may have been done. A 503 with Retry-After is retried for up to 30 s.
   Result<web::Response> send(web::Request request, Patience patience = Patience::Whole, const web::BodySink& sink = {});
 
+  // The same for a route that is not under /d/NAME/.
+  Result<web::Response> send_to_cluster(web::Request request, Patience patience = Patience::Whole);
+
+  // send(), send_once(), poll() and look() put d/NAME/ before their targets. Empty: the server chooses the database.
+  void use(std::string database) { database_ = std::move(database); }
+  const std::string& database() const { return database_; }
+  std::string database_path() const { return database_.empty() ? "" : "d/" + database_ + "/"; }
+
   // Sends the request to the current host with no timeout, retry or failover. Errors: those of web::Client::exchange.
   Result<web::Response> send_once(web::Request request);
 
@@ -41,7 +49,8 @@ class Client {
   Result<web::Response> ask(const web::Endpoint& host, const std::string& target);
 
   // A GET at the current host for what is only a help: short patience, no failover, nothing logged.
-  Result<web::Response> look(const std::string& target);
+  Result<web::Response> look(const std::string& target) { return look_at_cluster(database_path() + target); }
+  Result<web::Response> look_at_cluster(const std::string& target);
 
   // Waits. False: Ctrl-C ended it.
   bool pause(std::chrono::nanoseconds time) const;
@@ -51,6 +60,7 @@ class Client {
   Result<web::Endpoint> endpoint_of(std::string_view url) const;
 
  private:
+  Result<web::Response> fail_over(web::Request request, Patience patience, const web::BodySink& sink);
   Result<web::Response> retry_while_busy(const web::Request& request, const web::Limits& limits,
                                          const web::BodySink& sink);
   Result<web::Response> follow(web::Endpoint to, web::Request request, const web::Limits& limits,
@@ -62,6 +72,7 @@ class Client {
   web::Client& http_;
   const Settings settings_;
   std::size_t current_ = 0;
+  std::string database_;
 };
 
 // "host:port" with brackets around an IPv6 address allowed; `fallback` when no port is given.

@@ -58,7 +58,7 @@ void ask_node(Client& client, const std::set<std::string>& members, NodeState& s
     return;
   }
   const auto begin = std::chrono::steady_clock::now();
-  const auto response = client.ask(*endpoint, "/status");
+  const auto response = client.ask(*endpoint, "/" + client.database_path() + "status");
   if (!response) {
     state.problem = response.error().text();
     return;
@@ -125,7 +125,8 @@ void Session::run_sysdump(const std::string& argument) {
   for (const auto& [id, node] : nodes->members()) {
     const std::string& address = node["api_addr"].text();
     const auto endpoint = client_.endpoint_of(address);
-    for (const char* page : {"/status?pretty", "/nodes?pretty", "/readyz", "/debug/vars"}) {
+    for (const char* route : {"status?pretty", "nodes?pretty", "readyz", "debug/vars"}) {
+      const std::string page = "/" + client_.database_path() + route;
       std::string part = "\n" + std::string(41, '=') + "\nURL: " + address + page + "\nStatus: ";
       const auto answer = endpoint ? client_.ask(*endpoint, page) : Result<web::Response>(fail(endpoint.error()));
       part += answer ? answer->status_text() : answer.error().text();

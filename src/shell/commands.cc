@@ -41,6 +41,19 @@ const std::vector<Session::Command>& Session::commands() {
        "Show or set read consistency level",
        &Session::run_consistency,
        {"auto", "none", "weak", "linearizable", "strong"}},
+      {".create",
+       "NAME [--max-bytes SIZE] [--replicas N] [--nodes ID,ID...] [--foreign-keys on|off]",
+       "Create a database",
+       &Session::run_create,
+       {"--max-bytes", "--replicas", "--nodes", "--foreign-keys"},
+       true},
+      {".databases", "", "List the databases of the cluster", &Session::run_databases, {}, true},
+      {".drop",
+       "NAME [--force]",
+       "Drop a database with all its data",
+       &Session::run_drop,
+       {"DATABASE", "--force"},
+       true},
       {".dump",
        "FILE [TABLE,TABLE...]",
        "Dump the database in SQL text to FILE, optionally limited to TABLEs",
@@ -113,6 +126,7 @@ const std::vector<Session::Command>& Session::commands() {
       {".tables", "", "List names of tables", &Session::run_tables},
       {".timer", "[on|off]", "Show setting, or set query timings on or off", &Session::run_timer, kOnOff},
       {".top", "[N]", "Show the N statements that took the most time (default 20)", &Session::run_top, {}, true},
+      {".use", "[NAME]", "Show the current database, or switch to another", &Session::run_use, {"DATABASE"}, true},
       {".watch", "[TABLE...]", "Stream row changes until Ctrl-C", &Session::run_watch, {"TABLE"}, true},
       {"exit", "", "", &Session::run_exit, {}, false, false},
       {"quit", "", "", &Session::run_exit, {}, false, false},
@@ -137,6 +151,10 @@ std::string help_line(std::string_view name, std::string_view arguments, std::st
 
 web::Request get(std::string target) { return {.method = "GET", .target = std::move(target)}; }
 
+bool concerns_databases(std::string_view command) {
+  return command == ".create" || command == ".databases" || command == ".drop" || command == ".use";
+}
+
 std::string id_body(const std::string& id) {
   std::string body = "{\"id\":";
   append_json_string(body, id);
@@ -147,11 +165,18 @@ std::string id_body(const std::string& id) {
 
 const Session::Command* Session::find_command(std::string_view line) const {
   std::string word(line.substr(0, line.find(' ')));
+  if (lower_case(word).starts_with(".use\t")) word = ".use";  // as an unknown command it would not end a script
   if (settings_.style != Style::Piped && (word.ends_with(';') && !word.starts_with('.'))) word.pop_back();  // exit;
   word = lower_case(word);
   for (const Command& command : commands())
-    if (command.name == word && (settings_.style != Style::Piped || !command.ours)) return &command;
+    if (command.name == word && (settings_.style != Style::Piped || !command.ours || concerns_databases(word)))
+      return &command;
   return nullptr;
+}
+
+bool Session::is_database_command(std::string_view line) const {
+  const Command* const command = find_command(trimmed(line));
+  return command != nullptr && concerns_databases(command->name);
 }
 
 void Session::execute(std::string_view text) {
@@ -163,7 +188,7 @@ void Session::execute(std::string_view text) {
     if (command->run != &Session::run_read) flush();
     if (done_) return;
     if (command->run != &Session::run_read && command->run != &Session::run_exit) only_settings_ = false;
-    const std::size_t blank = text.find(' ');
+    const std::size_t blank = text.find_first_of(" \t");
     const std::string argument(blank == std::string_view::npos ? "" : text.substr(blank + 1));
     return (this->*command->run)(argument);
   }
@@ -179,10 +204,13 @@ std::vector<std::string> Session::command_names() const {
   return names;
 }
 
-std::vector<std::string> Session::choices(std::string_view name) const {
-  for (const Command& command : commands())
-    if (command.name == name) return command.choices;
-  return {};
+std::vector<std::string> Session::choices(std::string_view name) {
+  const auto command = std::ranges::find(commands(), name, &Command::name);
+  if (command == commands().end()) return {};
+  std::vector<std::string> choices = command->choices;
+  if (std::erase(choices, "DATABASE") > 0)
+    for (std::string& database : database_names()) choices.push_back(std::move(database));
+  return choices;
 }
 
 void Session::toggle(bool& setting, const std::string& argument) {
@@ -278,6 +306,7 @@ void Session::run_show(const std::string&) {
   add("timer", flag(settings_.timer));
   if (settings_.style != Style::Piped) {
     add("bail", flag(settings_.bail));
+    if (!client_.database().empty()) add("database", client_.database());
     add("freshness", settings_.freshness.empty() ? "off" : settings_.freshness);
     add("headers", flag(settings_.render.headers));
     add("nullvalue", settings_.render.null_text.value_or("off"));
@@ -342,7 +371,11 @@ void Session::run_remove(const std::string& argument) {
   if (argument.empty()) return error("please specify the id of the node to remove");
   web::Request request{.method = "DELETE", .target = "remove"};
   request.body = id_body(argument);
+  // A node is removed from the cluster, not from a database.
+  const std::string database = client_.database();
+  client_.use({});
   static_cast<void>(this->request(std::move(request), StatusForm::Colon));
+  client_.use(database);
 }
 
 void Session::run_snapshot(const std::string& argument) {

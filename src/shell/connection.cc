@@ -130,6 +130,15 @@ void Connection::roll_back() {
   token_ = idle_token_;
 }
 
+void Connection::reset() {
+  RQ_ASSERT(!in_transaction());
+  has_sessions_ = true;
+  token_.clear();
+  idle_token_.clear();
+  settings_.clear();
+  query_only_ = false;
+}
+
 Result<Json> Connection::post(web::Request request, Client::Patience patience) {
   request.method = "POST";
   status_ = 0;
@@ -177,7 +186,8 @@ Result<Connection::Reply> Connection::run_in_session(const std::string& statemen
   Result<Json> response = post_in_session(statements, parameters + (options.brief ? "&brief" : ""), options);
   if (options.commits) response = learn_outcome_of_commit(std::move(response), options);
   if (!response) {
-    if ((status_ == 404 || status_ == 501) && !in_transaction() && !options.commits) {
+    const bool lacks_route = status_ == 501 || (status_ == 404 && !lacks_database(response.error().text()));
+    if (lacks_route && !in_transaction() && !options.commits) {
       has_sessions_ = false;
       return fail(Errc::Unsupported);
     }

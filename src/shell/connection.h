@@ -63,6 +63,7 @@ class Connection {
 
   [[nodiscard]] bool in_transaction() const { return token_ != idle_token_; }
   void roll_back();  // if the server cannot be reached, its timeout does it
+  void reset();      // starts a new session; no transaction may be open
 
   void assume_no_sessions() { has_sessions_ = false; }
   // Makes the settings of this connection those of the cluster.
@@ -91,6 +92,10 @@ class Connection {
   Settings settings_;         // for stateless requests
   bool query_only_ = false;
 };
+
+// Whether a response body or an error text says that the database does not exist. Its status, 404, otherwise means that
+// the server's release lacks the route.
+inline bool lacks_database(std::string_view text) { return text.find("no such database") != std::string_view::npos; }
 
 // Whether the statement is a PRAGMA that a stateless request can set for the whole cluster.
 bool is_cluster_setting(const session::Statement& statement);

@@ -7,6 +7,7 @@
 
 #include <cerrno>
 
+#include "base/database_name.h"
 #include "shell/files.h"
 #include "tls/files.h"
 
@@ -25,6 +26,9 @@ std::string ask_passphrase(const std::string& path) {
 
 Result<> check_files(const tls::ClientOptions& options) {
   struct stat info {};
+  if (options.key_file.empty() && is_database_name(options.cert_file) && ::stat(options.cert_file.c_str(), &info) != 0)
+    return fail(Errc::Io, open_problem(options.cert_file, errno) +
+                              " (-d is the client certificate; the shell selects a database with -D)");
   for (const std::string* path : {&options.cert_file, &options.key_file, &options.ca_file})
     if (!path->empty() && ::stat(path->c_str(), &info) != 0) return fail(Errc::Io, open_problem(*path, errno));
   if (options.cert_file.empty() != options.key_file.empty())

@@ -5,6 +5,7 @@
 #include <functional>
 
 #include "base/address.h"
+#include "base/database_name.h"
 #include "base/go_text.h"
 
 namespace rq::shell {
@@ -72,6 +73,14 @@ Setter script(std::vector<std::pair<bool, std::string>>& out, bool is_file) {
   };
 }
 
+Setter database(std::optional<std::string>& out) {
+  return [&out](const std::string& value) {
+    out = value;
+    const Result<> valid = check_database_name(value);
+    return valid ? std::string() : valid.error().text();
+  };
+}
+
 std::vector<Flag> flags_of(Options& o) {
   return {
       {'h', "help", "", "Show help.", false, boolean(o.help)},
@@ -90,6 +99,8 @@ std::vector<Flag> flags_of(Options& o) {
        text(o.user)},
       {'v', "version", "", "Display CLI version.", false, boolean(o.version)},
       {'t', "http-timeout", "30s", "Timeout for HTTP requests (a Go duration).", true, duration(o.http_timeout)},
+      {'D', "database", "", "Use this database instead of main, or of the user's default database.", true,
+       database(o.database)},
       {'e', "execute", "", "Run this SQL or command and exit, without banner or prompt. Can be repeated.", true,
        script(o.scripts, false)},
       {'f', "file", "", "Run the statements and commands in this file ('-' for standard input) and exit.", true,
@@ -125,7 +136,49 @@ bool is_scheme(std::string_view text) {
          std::string_view::npos;
 }
 
+// Removes d/NAME or d/NAME/ from the end of a path, and returns NAME.
+std::optional<std::string> take_database(std::string& path) {
+  const std::size_t end = path.find_last_not_of('/') + 1;
+  const std::size_t slash = path.substr(0, end).rfind('/');
+  if (slash == std::string::npos || !path.substr(0, slash).ends_with("/d")) return std::nullopt;
+  std::string name = path.substr(slash + 1, end - slash - 1);
+  path.resize(slash - 1);
+  return name;
+}
+
+// Statements must not go to `main` because a database was named in a way that the shell does not read.
+Result<> settle_database(Options& options) {
+  for (const std::string& word : options.ignored)
+    if (word.find("://") != std::string::npos && word.find("/d/") != std::string::npos)
+      return fail(Errc::BadRequest,
+                  "a URL is not accepted as an argument; use -H, -p and -D, or set RQLITE_HOST to it");
+  std::string prefix = options.prefix;
+  const std::optional<std::string> name = take_database(prefix);
+  if (!name || !is_database_name(*name)) return {};
+  if (options.database && options.database != name)
+    return fail(Errc::BadRequest, "--prefix and --database name different databases");
+  options.prefix = prefix;
+  options.database = name;
+  return {};
+}
+
+Result<> apply_host_path(std::string path, Options& options) {
+  const std::optional<std::string> name = take_database(path);
+  if (!name && path.starts_with("/d/")) return fail(Errc::BadRequest, "RQLITE_HOST must end with /d/NAME");
+  if (!name) return {};
+  RQ_CHECK(check_database_name(*name));
+  if (!options.database) options.database = name;
+  if (options.prefix == "/") options.prefix = path;
+  return {};
+}
+
 }  // namespace
+
+Result<> check_database_name(std::string_view name) {
+  if (is_database_name(name)) return {};
+  return fail(Errc::BadRequest, "invalid database name '" + std::string(name) +
+                                    "': use up to 63 lowercase letters, digits and hyphens, beginning with a letter");
+}
 
 Result<Options> parse_options(const std::vector<std::string>& arguments) {
   Options options;
@@ -163,6 +216,7 @@ Result<Options> parse_options(const std::vector<std::string>& arguments) {
   }
   if (!options.prefix.starts_with('/')) options.prefix.insert(0, "/");
   if (!options.prefix.ends_with('/')) options.prefix += '/';
+  RQ_CHECK(settle_database(options));
   return options;
 }
 
@@ -208,7 +262,8 @@ Result<> apply_host_variable(std::string_view value, Options& options) {
   }
   options.host = parts->host;
   if (!scheme.empty()) options.scheme = scheme;
-  return {};
+  const std::string_view path = value.substr(2 + authority.size());
+  return apply_host_path(std::string(path.substr(0, path.find_first_of("?#"))), options);
 }
 
 std::string proxy_url(bool tls, std::string_view host, std::uint16_t port,

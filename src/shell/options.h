@@ -28,6 +28,7 @@ struct Options {
   std::string user;  // "name:password"; the password may hold colons
   std::chrono::nanoseconds http_timeout = std::chrono::seconds(30);
   // ours
+  std::optional<std::string> database;                // by -D, or from the end of the prefix, which then lacks it
   std::vector<std::pair<bool, std::string>> scripts;  // in the order given: {is a file, text or path}
   bool quiet = false;
   bool bail = false;
@@ -45,8 +46,12 @@ struct Options {
 Result<Options> parse_options(const std::vector<std::string>& arguments);
 std::string usage_text(bool bold);
 
-// RQLITE_HOST: `[scheme:]//host[:port]` into scheme, host and port. The error is for stderr, as it is.
+// RQLITE_HOST: `[scheme:]//host[:port]` into scheme, host and port. A path is ignored unless it ends in /d/NAME; then
+// it supplies the prefix and the database, where the flags do not. The error is for stderr, as it is.
 Result<> apply_host_variable(std::string_view value, Options& options);
+
+// Errc::BadRequest unless a database can have this name.
+Result<> check_database_name(std::string_view name);
 
 // The proxy for a host by HTTP_PROXY, HTTPS_PROXY and NO_PROXY (either case) as Go reads them; empty: none.
 std::string proxy_url(bool tls, std::string_view host, std::uint16_t port,

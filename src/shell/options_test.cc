@@ -64,6 +64,21 @@ TEST(ShellOptions, ReadTheHostVariable) {
   EXPECT_EQ(host_of("127.0.0.1:4001"), "parse \"127.0.0.1:4001\": first path segment in URL cannot contain colon");
 }
 
+TEST(ShellOptions, FindTheDatabaseInFlagsAndPaths) {
+  const auto place = [](const std::vector<std::string>& arguments, std::string_view variable) -> std::string {
+    Options options = parsed(arguments);
+    if (!apply_host_variable(variable, options)) return "error";
+    return options.prefix + " " + options.database.value_or("-");
+  };
+  EXPECT_EQ(place({"-d", "shop"}, "//h/ignored"), "/ -");
+  EXPECT_EQ(place({"-D", "shop", "-P", "proxy"}, "//h"), "/proxy/ shop");
+  EXPECT_EQ(place({"-P", "proxy/d/shop"}, "//h"), "/proxy/ shop");
+  EXPECT_EQ(place({"-P", "/d/"}, "//h"), "/d/ -");
+  EXPECT_EQ(place({}, "http://h:5/proxy/d/shop/?x"), "/proxy/ shop");
+  EXPECT_EQ(place({"--database=other"}, "//h/d/shop"), "/ other");
+  for (const char* wrong : {"//h/d/Shop", "//h/d/", "//h/d/shop/db/query"}) EXPECT_EQ(place({}, wrong), "error");
+}
+
 TEST(ShellOptions, FindTheProxy) {
   const auto environment = [](const char* name) -> std::string {
     const std::string_view wanted = name;

@@ -23,8 +23,9 @@ std::string restored_text(const Json& restored) {
   return point_text(restored) + " of timeline " + restored["timeline"].text();
 }
 
-std::string question(const Rewind& rewind, const Json& restored) {
-  std::string text = "The database on all nodes will be replaced with its state at\n  " + restored_text(restored) +
+std::string question(const Rewind& rewind, const Json& restored, const std::string& database) {
+  std::string text = "The database " + (database.empty() ? "" : database + " ") +
+                     "on all nodes will be replaced with its state at\n  " + restored_text(restored) +
                      "\nAll later writes will be removed from it. ";
   text += rewind.no_undo ? "With --no-undo, they may be lost permanently.\n" : "You can undo this.\n";
   if (rewind.unproven) text += "With --unproven, the result may differ from the original state.\n";
@@ -57,7 +58,7 @@ void Session::report_history_error(const web::Response& response, std::string_vi
                  2);
   const Json body = body_of(response);
   if (!body.has("error")) {
-    if (response.status == 404)
+    if (response.status == 404 && !lacks_database(response.body))
       return error("this node's release does not support point-in-time recovery; connect to an upgraded node", 2);
     if (response.status == 200) return error("the response is not one of /db/history; check the host and port", 2);
     return error(status_problem(response, StatusForm::Plain), 2);
@@ -93,7 +94,7 @@ void Session::run_rewind(const std::string& argument) {
   const Json restored = body_of(*response)["restored"];
   if (response->status != 200 || !restored.has("index")) return report_history_error(*response, kRewindPermissions);
   if (rewind->dry_run) return print("Would rewind to " + restored_text(restored) + ".\n");
-  if (settings_.style == Style::Interactive && !confirm(question(*rewind, restored), "rewind"))
+  if (settings_.style == Style::Interactive && !confirm(question(*rewind, restored, client_.database()), "rewind"))
     return error("not confirmed; nothing was changed");
 
   // A point such as -15m has moved since the dry run.

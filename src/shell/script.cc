@@ -1,9 +1,13 @@
 #include "shell/script.h"
 
+#include <termios.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <chrono>
 #include <optional>
 
+#include "base/database_name.h"
 #include "shell/line_editor.h"
 #include "shell/statement.h"
 
@@ -21,12 +25,22 @@ std::string prompt_of(const Session& session) {
   const std::string_view mark = !marked || session.transaction() == Session::Transaction::None ? ""
                                 : session.transaction() == Session::Transaction::Open          ? "*"
                                                                                                : "!";
-  return session.client().current().name() + std::string(mark) + "> ";
+  const std::string& database = session.client().database();
+  const bool named = marked && !database.empty() && database != kMainDatabase;
+  return session.client().current().name() + (named ? "/" + database : "") + std::string(mark) + "> ";
 }
 
 std::string continuation_prompt(const Session& session) {
   const std::size_t width = prompt_of(session).size();
   return std::string(width > 5 ? width - 5 : 0, ' ') + "...> ";
+}
+
+// After a failed .use at a terminal: what was pasted with it must not run in the previous database.
+bool discards_pasted_input(Session& session) {
+  if (!session.abandons_input()) return false;
+  ::tcflush(STDIN_FILENO, TCIFLUSH);
+  session.resume_input();
+  return true;
 }
 
 // The statement that is being typed at a terminal.
@@ -81,9 +95,9 @@ void run_script(Session& session, TextInput& input) {
   const bool commands = session.style() != Style::Piped;
   bool semicolons = false;  // the last statement ended with one
   const std::string no_statement;
-  for (; line && !session.done(); ++number) {
+  for (; line && !session.done() && !session.abandons_input(); ++number) {
     if (collector.empty()) begin = number;
-    if (collector.empty() && commands && session.is_command(line->text)) {
+    if (collector.empty() && (commands ? session.is_command(line->text) : session.is_database_command(line->text))) {
       session.at(number, line->text);
       session.execute(line->text);
       line = read();
@@ -120,6 +134,7 @@ void run_lines(Session& session, TextInput& input, bool prompts) {
     if (!session.is_command(text) && is_incomplete(text)) continue;
     session.execute(std::exchange(text, {}));
     end.clear();
+    discards_pasted_input(session);
   }
   if (!text.empty() && !session.done()) session.execute(text);
 }
@@ -160,7 +175,7 @@ void run_interactive(Session& session, History& history, const std::string& term
       const std::size_t end = line.find('\n', begin);
       const bool last = end == std::string::npos;
       typed.add(line.substr(begin, last ? end : end - begin), !last || LineEditor::more_is_waiting(), history, *editor);
-      if (last) break;
+      if (discards_pasted_input(session) || last) break;
       begin = end + 1;
     }
   }

@@ -61,6 +61,15 @@ class Session {
   void assume_no_sessions() { connection_.assume_no_sessions(); }
   // Whether a line is for execute() alone: a dot command, exit or quit. Else it may be part of a statement.
   bool is_command(std::string_view line) const;
+  // .databases, .use, .create or .drop. They count in every style: what follows a .use must not run elsewhere.
+  bool is_database_command(std::string_view line) const;
+
+  // Checks that the database exists, and starts a new session in it. After an error nothing has changed.
+  Result<> use_database(const std::string& name);
+  void learn_default_database();  // of the user, for the prompt
+  // A .use has failed. Scripts end, and input that was pasted with it must be discarded before resume_input().
+  bool abandons_input() const { return abandons_input_; }
+  void resume_input() { abandons_input_ = false; }
 
   // A script is a file, an argument, or standard input with -q; .read nests them. Its errors say where they come from.
   void begin_script(std::string name);  // for messages; empty: an argument
@@ -80,7 +89,7 @@ class Session {
   Result<> set_output(const std::string& path);
 
   std::vector<std::string> command_names() const;
-  std::vector<std::string> choices(std::string_view command) const;
+  std::vector<std::string> choices(std::string_view command);
   const Schema& schema();  // for completion; cached for some seconds
 
  private:
@@ -186,6 +195,14 @@ class Session {
   void run_history(const std::string& argument);
   void run_rewind(const std::string& argument);
   void rewind_to(const std::string& target, const std::string& index);
+  // database_commands.cc
+  std::vector<std::string> database_names();  // for completion
+  std::optional<web::Response> request_databases(web::Request request, std::string_view permission);
+  void reset_session();
+  void run_databases(const std::string& argument);
+  void run_use(const std::string& argument);
+  void run_create(const std::string& argument);
+  void run_drop(const std::string& argument);
   // cluster_commands.cc
   void run_cluster(const std::string& argument);
   void run_sysdump(const std::string& argument);
@@ -206,6 +223,7 @@ class Session {
   std::string output_name_ = "stdout";
   bool once_ = false;
   bool done_ = false;
+  bool abandons_input_ = false;
   int exit_code_ = 0;
   std::vector<Place> scripts_;  // the one that runs is the last
   std::string place_;           // of what runs, from place_text()

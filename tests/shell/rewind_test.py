@@ -36,9 +36,9 @@ def values(node):
 
 
 class Terminal:
-    def __init__(self, port):
+    def __init__(self, port, *arguments):
         self.fd, other = pty.openpty()
-        command = ["setsid", "--ctty", SHELL, "-p", str(port)]
+        command = ["setsid", "--ctty", SHELL, "-p", str(port), *arguments]
         environment = {"TERM": "xterm", "PATH": os.environ["PATH"]}
         self.process = subprocess.Popen(command, stdin=other, stdout=other, stderr=other, env=environment)
         os.close(other)

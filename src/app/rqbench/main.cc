@@ -265,7 +265,7 @@ int main(int argc, char** argv) {
   flags.text("tx", options.opens,
              "Wrap each request in an interactive transaction of this kind: begin, immediate, concurrent or readonly");
   flags.text("t", options.transport, "Transport to use");
-  flags.text("p", options.path, "Endpoint to use");
+  flags.text("p", options.path, "Endpoint to use, such as /db/query, or /d/NAME/db/execute for the database NAME");
   flags.text("o", options.oneshot, "One-shot execute statement to preload");
   flags.integer("c", options.connections, "Number of concurrent connections");
   flags.duration("d", options.duration, "Run for this long instead of sending -n requests");

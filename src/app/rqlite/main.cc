@@ -188,6 +188,8 @@ int run(const Options& options) {
   Session session(client, *settings);
   if (!options.output.empty())
     if (auto set = session.set_output(options.output); !set) return refuse(set.error(), style);
+  if (options.database)
+    if (auto used = session.use_database(*options.database); !used) return refuse(used.error(), style);
 
   if (style == Style::Script) {
     run_scripts(session, options);
@@ -198,7 +200,11 @@ int run(const Options& options) {
   if (style == Style::Piped) {
     run_standard_input(session, options.encoding, ::isatty(1) != 1);
   } else {
+    session.learn_default_database();
     run_start_file(session);
+    session.resume_input();
+    if (options.database && client.database() != *options.database)  // the flag overrides a .use in that file
+      if (auto used = session.use_database(*options.database); !used) return refuse(used.error(), style);
     const std::string home = environment("HOME");
     History history(home.empty() ? "" : home + "/.rqlite_history", history_lines());
     if (::isatty(1) == 1)

@@ -1,0 +1,152 @@
+// .databases, .use, .create and .drop (docs/shell.md#use-several-databases).
+#include <algorithm>
+
+#include "base/database_name.h"
+#include "shell/confirm.h"
+#include "shell/database_options.h"
+#include "shell/options.h"
+#include "shell/session.h"
+
+namespace rq::shell {
+namespace {
+
+constexpr std::string_view kNoSupport =
+    "this node does not support multiple databases; connect to an upgraded node, or check --prefix";
+
+std::vector<std::string> words_of(std::string_view argument) {
+  argument = trimmed(argument);
+  if (argument.ends_with(';')) argument.remove_suffix(1);
+  return argument_words(argument);
+}
+
+Json joined_ids(const Json& ids) {
+  std::string text;
+  for (const Json& id : ids.elements()) text.append(text.empty() ? "" : ",").append(id.text());
+  return Json::string(text);
+}
+
+}  // namespace
+
+std::vector<std::string> Session::database_names() {
+  std::vector<std::string> names;
+  const Result<web::Response> response = client_.look_at_cluster("databases");
+  if (!response || response->status != 200) return names;
+  for (const Json& entry : Json::parse(response->body).value_or(Json()).take("databases"))
+    names.push_back(entry["name"].text());
+  return names;
+}
+
+std::optional<web::Response> Session::request_databases(web::Request request, std::string_view permission) {
+  Result<web::Response> response = client_.send_to_cluster(std::move(request));
+  if (!response) return error(response.error()), std::nullopt;
+  if (response->status == 200 || response->status == 201) return *std::move(response);
+  if (response->status == 401)
+    error("unauthorized: this command requires a user with the " + std::string(permission) + " permission", 2);
+  else if (response->status == 404 && !lacks_database(response->body))
+    error(kNoSupport, 2);
+  else if (response->status == 400 || response->status == 404 || response->status == 409)
+    error(trimmed(response->body));
+  else
+    error(status_problem(*response, StatusForm::Plain), 2);
+  return std::nullopt;
+}
+
+// Session tokens, log indexes and the schema belong to one database.
+void Session::reset_session() {
+  connection_.reset();
+  written_ = 0;
+  schema_ = {};
+  schema_read_ = {};
+}
+
+// The probe requires no permission: a 401 also shows that the database exists.
+Result<> Session::use_database(const std::string& name) {
+  RQ_CHECK(check_database_name(name));
+  RQ_TRY(const web::Response probe,
+         client_.send_to_cluster({.method = "GET", .target = "d/" + name + "/readyz?noleader"}));
+  const bool only_main = probe.status == 404 && !lacks_database(probe.body);
+  if (only_main && name != kMainDatabase) return fail(Errc::BadRequest, std::string(kNoSupport));
+  if (!only_main && (probe.status == 400 || probe.status == 404))
+    return fail(Errc::BadRequest, std::string(trimmed(probe.body)));
+  client_.use(only_main ? "" : name);
+  reset_session();
+  return {};
+}
+
+void Session::learn_default_database() {
+  if (!settings_.has_user || !client_.database().empty()) return;
+  const Result<web::Response> response = client_.look("console/api/me");
+  if (!response || response->status != 200) return;
+  const std::string name = Json::parse(response->body).value_or(Json())["default_database"].text();
+  if (is_database_name(name)) client_.use(name);
+}
+
+void Session::run_databases(const std::string& argument) {
+  if (!words_of(argument).empty()) return error(".databases takes no argument");
+  const auto response = request_databases({.method = "GET", .target = "databases"}, "status");
+  if (!response) return;
+  Result<Json> list = Json::parse(response->body);
+  if (!list) return error(list.error());
+  Rows rows{.columns = {"name", "state", "leader", "nodes", "bytes", "max_bytes"}};
+  for (const Json& entry : list->take("databases")) {
+    const bool moving = entry["state"].text() == "ready" && entry["moving"].truth();
+    rows.values.push_back({entry["name"], moving ? Json::string("moving") : entry["state"], entry["leader"],
+                           joined_ids(entry["nodes"]), entry["bytes"], entry["max_bytes"]});
+  }
+  show_rows(rows);
+}
+
+void Session::run_use(const std::string& argument) {
+  const std::vector<std::string> words = words_of(argument);
+  // In a script, a missing name is more likely an unset variable than a question.
+  if (words.empty() && settings_.style == Style::Interactive && scripts_.empty())
+    return print((client_.database().empty() ? std::string(kMainDatabase) : client_.database()) + "\n");
+  if (!refused_in_transaction(".use")) {
+    const Result<> used = words.size() == 1 ? use_database(words[0]) : fail(Errc::BadRequest, "usage: .use NAME");
+    if (used) return;
+    error(used.error());
+  }
+  abandons_input_ = true;
+  done_ = done_ || settings_.style != Style::Interactive;
+  if (done_ || !scripts_.empty()) note("the rest of the input is not executed, because it is meant for that database");
+}
+
+void Session::run_create(const std::string& argument) {
+  const std::vector<std::string> words = words_of(argument);
+  if (words.empty()) return error("please specify the name of the database to create");
+  const std::string& name = words[0];
+  if (const Result<> valid = check_database_name(name); !valid) return error(valid.error());
+  const Result<std::string> body = database_options_json(std::span(words).subspan(1));
+  if (!body) return error(body.error());
+  if (refused_in_transaction(".create")) return;
+  const auto response = request_databases({.method = "PUT",
+                                           .target = "databases/" + name,
+                                           .headers = {{"Content-Type", "application/json"}},
+                                           .body = *body,
+                                           .repeatable = true},
+                                          "databases");
+  if (response) print("Database " + name + (response->status == 201 ? " created.\n" : " already exists.\n"));
+}
+
+void Session::run_drop(const std::string& argument) {
+  std::vector<std::string> words = words_of(argument);
+  const bool force = std::erase(words, "--force") > 0;
+  if (words.size() != 1) return error("usage: .drop NAME [--force]");
+  const std::string& name = words[0];
+  if (const Result<> valid = check_database_name(name); !valid) return error(valid.error());
+  if (name == kMainDatabase) return error("the database main cannot be dropped");
+  if (refused_in_transaction(".drop")) return;
+  if (settings_.style == Style::Interactive) {
+    if (!request_databases({.method = "GET", .target = "databases/" + name}, "databases")) return;
+    if (!confirm("The database " + name + " will be dropped on all nodes, with all its data.\n", name))
+      return error("not confirmed; nothing was changed");
+  }
+  if (!request_databases({.method = "DELETE", .target = "databases/" + name + (force ? "?force" : "")}, "databases"))
+    return;
+  print("Database " + name + " dropped.\n");
+  if (name != client_.database()) return;
+  reset_session();
+  if (settings_.style == Style::Interactive) note("that was the current database; select another with .use NAME");
+}
+
+}  // namespace rq::shell

@@ -1,0 +1,186 @@
+"""-D, .databases, .use, .create and .drop: every statement and command reaches the database that it is meant for.
+
+usage: databases_test.py [name...]
+"""
+
+import contextlib
+import json
+import os
+import subprocess
+import tempfile
+from pathlib import Path
+
+from fake_server import FakeServer
+from real_server import SHELL, each, harness, shell, write
+from rewind_test import Terminal
+
+RQBENCH = os.environ.get("RQBENCH", os.path.join(os.path.dirname(SHELL), "rqbench"))
+TABLES = "SELECT group_concat(name) FROM (SELECT name FROM sqlite_schema WHERE name NOT LIKE 'sqlite%' ORDER BY 1)"
+
+
+def run(node, *arguments):
+    code, out, err = shell(node, "-m", "list", *arguments)
+    assert code == 0, (arguments, code, out, err)
+    return out
+
+
+def tables(node, name):
+    return node.json("POST", f"/d/{name}/db/query", [TABLES])["results"][0]["values"][0][0]
+
+
+@contextlib.contextmanager
+def node_with_shop():
+    with harness.Cluster(1) as cluster:
+        node = cluster.start().nodes[0]
+        run(node, *each("CREATE TABLE in_main(a)", ".create shop", ".use shop", "CREATE TABLE in_shop(a)"))
+        yield node
+
+
+def test_commands_act_on_the_selected_database():
+    with harness.Cluster(3) as cluster:
+        cluster.start()
+        node, other, last = cluster.nodes
+        create = ".create shop --max-bytes 1.5MiB --nodes=n1,n2,n3 --foreign-keys on"
+        assert run(node, *each(create, create)) == "Database shop created.\nDatabase shop already exists.\n"
+        listed = json.loads(run(node, "-m", "json", "-e", ".databases"))
+        assert [(row["name"], row["nodes"], row["max_bytes"]) for row in listed] == [
+            ("main", "n1,n2,n3", 0),
+            ("shop", "n1,n2,n3", 1572864),
+        ]
+        run(node, "-e", "CREATE TABLE in_main(a)")
+        write(node, "rows.csv", "a\n1\n")
+        commands = each("CREATE TABLE in_shop(a)", ".import rows.csv imported", ".backup shop.db", ".dump shop.sql")
+        run(other, "-D", "shop", *commands, *each("DROP TABLE imported", ".restore shop.db"))
+        assert (tables(node, "main"), tables(node, "shop")) == ("in_main", "imported,in_shop")
+        assert "in_main" not in Path(cluster.base, "shop.sql").read_text()
+        assert run(node, "-P", "/d/shop", "-e", "PRAGMA foreign_keys").endswith("1\n")
+        run(node, "-D", "shop", "-e", ".sysdump all.txt")
+        assert "/databases/" in Path(cluster.base, "all.txt").read_text()
+        for command in (".status", ".top"):
+            assert any(word in run(node, "-D", "shop", "-e", command) for word in ("/databases/", "in_shop")), command
+
+        environment = {"RQLITE_HOST": f"http://{other.http_addr}/d/shop/"}
+        subprocess.run([SHELL, "-e", "DROP TABLE imported"], env=environment, check=True, stdout=subprocess.DEVNULL)
+        bench = ["-a", node.http_addr, "-p", "/d/shop/db/execute", "-n", "3", "-o", "CREATE TABLE bench(a)"]
+        subprocess.run([RQBENCH, *bench, "INSERT INTO bench VALUES(1)"], check=True, stdout=subprocess.DEVNULL)
+
+        # A node is removed from the cluster, and failover keeps the database.
+        run(node, "-D", "shop", "-e", ".remove n3")
+        assert "n3" not in run(node, "-e", ".nodes") + run(node, "-D", "shop", *each(".nodes", ".cluster"))
+        last.kill()
+        run(last, "-a", other.http_addr, "-D", "shop", "-e", "CREATE TABLE later(a)")
+        assert (tables(node, "main"), tables(node, "shop")) == ("in_main", "bench,in_shop,later")
+        assert run(node, "-e", ".drop shop") == "Database shop dropped.\n"
+
+
+def test_use_starts_a_new_session():
+    with node_with_shop() as node:
+        inserts = ["INSERT INTO in_main VALUES(1)"] * 20
+        before = each(".consistency none", *inserts, "PRAGMA query_only=ON")
+        after = each("SELECT 'id', last_insert_rowid()", "INSERT INTO in_shop VALUES(1)", ".use main", ".tables")
+        out = run(node, *before, "-e", ".use shop;", *after)
+        assert "id|0\n" in out and out.endswith("in_main\n"), out
+        again = each("INSERT INTO in_shop VALUES(2)", ".drop shop", ".create shop", "CREATE TABLE anew(a)")
+        run(node, "-D", "shop", *again)
+        assert tables(node, "shop") == "anew"
+
+
+def test_a_mistake_never_reaches_another_database():
+    stray = "CREATE TABLE stray(a);"
+    with node_with_shop() as node:
+        for arguments, message in (
+            (["-D", "shpo"], "no such database: shpo"),
+            (["-D", ""], "invalid database name"),
+            (["-D", "../.."], "invalid database name"),
+            (["-d", "shop"], "selects a database with -D"),
+            (["-P", "/d/shpo/"], "no such database: shpo"),
+            (["-P", "/d/Shop/"], "name"),
+            (["-P", "/d/shop/", "-D", "main"], "different databases"),
+            ([f"http://{node.http_addr}/d/shop"], "RQLITE_HOST"),
+            (each(".use shpo"), "no such database: shpo"),
+            (each(".use\tshpo"), "no such database: shpo"),
+            (each(".use"), "usage: .use NAME"),
+            (each(".use shop now"), "usage: .use NAME"),
+            (each("BEGIN", ".use shop", "COMMIT"), ".use cannot run inside a transaction"),
+            (["-D", "shop", *each(".create gone", ".use gone", ".drop gone", "BEGIN")], "no such database: gone"),
+        ):
+            code, _, err = shell(node, *arguments, "-e", stray)
+            assert code != 0 and message in err, (arguments, code, err)
+        write(node, "script.sql", f"SELECT 1\n.use shpo\n{stray}\n")
+        assert "no such database: shpo" in shell(node, "-f", "script.sql")[2]
+        for piped in (f".use shpo\n{stray}\n", f".read script.sql\n{stray}\n"):
+            assert "no such database: shpo" in shell(node, stdin=piped)[1]
+        for command, message in (
+            (".create", "specify the name"),
+            (".create Shop", "invalid database name"),
+            (".create shop --replicas 1", "shop"),
+            (".create x --max-bytes 5 GB", "unknown option 'GB'"),
+            (".create x --max-bytes -1", "requires a size"),
+            (".create x --replicas", "requires a number"),
+            (".create x --nodes n1,", "requires node IDs"),
+            (".drop main", "cannot be dropped"),
+            (".drop shop?force", "invalid database name"),
+            (".drop shop x", "usage: .drop"),
+            (".drop shpo", "no such database: shpo"),
+        ):
+            code, out, err = shell(node, "-e", command)
+            assert (code, out) == (1, "") and message in err, (command, code, out, err)
+        assert (tables(node, "main"), tables(node, "shop")) == ("in_main", "in_shop")
+        assert len(node.json("GET", "/databases")["databases"]) == 2
+        shell(node, stdin=".use shop\nCREATE TABLE piped(a)\n")
+        assert tables(node, "shop") == "in_shop,piped"
+
+
+def test_a_server_without_databases_gets_no_statement():
+    missing = ("/d/shop/readyz", "/d/main/readyz", "/databases/shop")
+    routes = dict.fromkeys(missing, lambda handler, _: handler.give(404))
+    server = FakeServer({**routes, "/db/request": {"results": [{}]}})
+    try:
+        for arguments in (["-D", "shop"], each(".use shop"), ["--bail", *each(".drop shop")]):
+            command = [SHELL, "-p", str(server.port), *arguments, "-e", "DROP TABLE t"]
+            done = subprocess.run(command, capture_output=True, text=True, check=False)
+            assert done.returncode != 0 and "does not support multiple databases" in done.stderr, done
+        assert len(server.requests) == 3, server.requests
+        subprocess.run(
+            [SHELL, "-p", str(server.port), "-D", "main", "-e", "DROP TABLE t"], check=True, stdout=subprocess.DEVNULL
+        )
+    finally:
+        server.close()
+
+
+def test_at_a_terminal():
+    with node_with_shop() as node, Terminal(node.http) as terminal:
+        terminal.keys(".use sh\t", "op")
+        terminal.keys("\n", r"/shop> $")
+        terminal.keys("SELECT * FROM in_\t", "shop")
+        terminal.keys("\x15BEGIN;\n", r"/shop\*> $")
+        terminal.keys(".use main\n", r"inside a transaction.*/shop\*> $")
+        terminal.keys("ROLLBACK;\n", r"/shop> $")
+        terminal.keys(".use mian\nDROP TABLE in_shop;\n", r"no such database.*/shop> $")
+        terminal.keys(".drop shop\n", "Type shop to confirm: ")
+        terminal.keys("yes\n", r"not confirmed.*> $")
+        assert tables(node, "shop") == "in_shop"
+        terminal.keys(".drop shop\n", "Type shop to confirm: ")
+        terminal.keys("shop\n", r"dropped.*/shop> $")
+        terminal.keys("DROP TABLE in_main;\n", r"no such database: shop.*> $")
+        terminal.keys(".use main\n", rf":{node.http}> $")
+
+
+def test_a_user_with_a_default_database():
+    base = tempfile.mkdtemp(prefix="rq-shell-")
+    users = [
+        {"username": "*", "perms": ["ready", "status", "databases"]},
+        {"username": "ann", "password": "p", "perms": ["query@shop", "execute@shop"], "database": "shop"},
+    ]
+    Path(base, "users.json").write_text(json.dumps(users))
+    with harness.Cluster(1, ["-auth", base + "/users.json"], base) as cluster:
+        node = cluster.start().nodes[0]
+        run(node, "-u", "ann:p", *each(".create shop", "CREATE TABLE t(a)"))
+        code, _, err = shell(node, "-u", "ann:p", "-D", "main", "-e", "DROP TABLE t")
+        assert code == 2 and "401" in err, err
+        with Terminal(node.http, "-u", "ann:p") as terminal:
+            terminal.keys(".tables\n", r"\bt\b.*/shop> $")
+
+
+if __name__ == "__main__":
+    harness.run_tests("shell databases", globals())
