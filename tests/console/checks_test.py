@@ -5,6 +5,7 @@ usage: checks_test.py [name...]    only the checks whose names have this in them
 """
 import cluster_checks
 import data_checks
+import database_checks
 import history_checks
 import proxy_checks
 import session_checks
@@ -13,4 +14,5 @@ from harness import run_tests
 
 if __name__ == "__main__":
     with Console() as console:
-        run_tests("console", console.checks(session_checks, data_checks, proxy_checks, history_checks, cluster_checks))
+        modules = session_checks, data_checks, proxy_checks, history_checks, database_checks, cluster_checks
+        run_tests("console", console.checks(*modules))

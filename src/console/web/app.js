@@ -17,11 +17,24 @@
 // `view.signal` is aborted: give it to requests, listeners and `listen()` of lib/live.js. Whoever lacks the page's
 // permission doesn't see it in the navigation, and is told so when they open its address. Classes for tables, fields,
 // buttons, panels: app.css, "Parts for pages".
-import { can, checkSession, inWords, isAbort, loadSession, login, logout, session, sessionEvents } from "./lib/api.js";
+import {
+  can,
+  checkSession,
+  clusterRoot,
+  inWords,
+  isAbort,
+  loadSession,
+  login,
+  logout,
+  session,
+  sessionEvents,
+} from "./lib/api.js";
+import { consoleOf, destination } from "./lib/databases.js";
 import { notify } from "./lib/dialog.js";
 import { el } from "./lib/el.js";
 import { icon } from "./lib/icon.js";
 import { reconnect } from "./lib/live.js";
+import { attachMenu } from "./lib/menu.js";
 import { openPalette } from "./lib/palette.js";
 
 /**
@@ -46,6 +59,7 @@ const main = /** @type {HTMLElement} */ (document.getElementById("main"));
 const nav = /** @type {HTMLElement} */ (document.getElementById("nav"));
 const more = /** @type {HTMLButtonElement} */ (nav.querySelector(".more"));
 const foot = /** @type {HTMLElement} */ (document.getElementById("foot"));
+const selector = /** @type {HTMLElement} */ (document.getElementById("database"));
 /** @type {Page[]} */
 const kPages = [...nav.querySelectorAll("a")].map((link) => ({
   id: link.hash.slice(2),
@@ -57,7 +71,29 @@ let leave = new AbortController();
 let first = true;
 
 /** @param {Page} page */
-const mayOpen = (page) => page.needs.split(", or ").some((all) => all.split(" and ").every(can));
+function mayOpen(page) {
+  if (page.id !== "databases") return page.needs.split(", or ").some((all) => all.split(" and ").every(can));
+  return clusterRoot() !== null && (session.manages.length > 0 || (otherDatabases().length > 0 && can("status")));
+}
+
+const otherDatabases = () =>
+  clusterRoot() === null ? [] : session.databases.filter((name) => name !== session.database);
+
+/** The same page in another database, without what belongs to this one, such as a table. @param {string} name */
+function openDatabase(name) {
+  if (name !== session.database) location.assign(`${consoleOf(clusterRoot() ?? "/", name, session)}#/${address().id}`);
+}
+
+/** True: this user works in another console, which is being loaded. */
+function relocates() {
+  const root = clusterRoot();
+  const name = destination(session);
+  if (root === null || name === null) return false;
+  location.replace(consoleOf(root, name, session) + location.hash);
+  return true;
+}
+
+const showsDatabase = () => session.database !== "main" || otherDatabases().length > 0;
 
 /** Of `#/data/a%2Fb?x=1`. */
 function address() {
@@ -89,7 +125,7 @@ async function showPage() {
   markCurrent(page?.id);
   const setTitle = (/** @type {string} */ title) => {
     heading.textContent = title;
-    document.title = `${title} · ${session.node} · rqlite++`;
+    document.title = [title, ...(showsDatabase() ? [session.database] : []), session.node, "rqlite++"].join(" · ");
   };
   setTitle(heading.textContent ?? "");
   if (!first) heading.focus({ preventScroll: true });
@@ -229,6 +265,10 @@ function drawNavigation() {
   } catch {
     // The first picture shows all of them then.
   }
+  selector.hidden = !showsDatabase();
+  selector.title = `Database ${session.database}`;
+  selector.setAttribute("aria-label", selector.title);
+  selector.firstElementChild?.replaceChildren(session.database);
   drawFoot();
   markCurrent(address().id || pages[0]?.id);
 }
@@ -314,6 +354,7 @@ function goTo() {
   openPalette(
     [
       ...pages.map((page) => ({ text: page.title, kind: "page", run: go(`#/${page.id}`) })),
+      ...otherDatabases().map((name) => ({ text: name, kind: "database", run: () => openDatabase(name) })),
       { text: "Toggle dark mode", kind: "switch", run: switchTheme },
     ],
     async () => {
@@ -348,6 +389,7 @@ async function start() {
     );
     return;
   }
+  if (relocates()) return;
   drawNavigation();
   await showPage();
 }
@@ -359,6 +401,9 @@ window.addEventListener("keydown", (event) => {
   goTo();
 });
 document.getElementById("go-to")?.addEventListener("click", goTo);
+attachMenu(selector, () =>
+  [session.database, ...otherDatabases()].sort().map((name) => ({ text: name, run: () => openDatabase(name) })),
+);
 more.addEventListener("click", () => fold(!nav.classList.contains("open")));
 document.querySelector(".skip")?.addEventListener("click", (event) => {
   event.preventDefault(); // "#main" is no page
@@ -380,7 +425,9 @@ sessionEvents.addEventListener("user", () => {
   }
   document.getElementById("notices")?.replaceChildren();
 });
+sessionEvents.addEventListener("databases", drawNavigation);
 sessionEvents.addEventListener("changed", () => {
+  if (relocates()) return;
   reconnect();
   drawNavigation();
   // A page with content stays: its user has only logged in again.

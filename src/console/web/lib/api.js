@@ -9,6 +9,7 @@
 // Paths are relative to the page, which stands at PREFIX/console/: `api/…` is the console's own part, `../db/query` the
 // API that all clients use. What fails throws an ApiError whose `message` is a sentence to be shown. An aborted request
 // throws what `fetch` throws (`isAbort` tells).
+import { rootOf } from "./databases.js";
 
 /**
  * @typedef {object} Me
@@ -19,6 +20,11 @@
  * @property {string[]} permissions  `all` stands for every one; without those that a read-only console takes away
  * @property {boolean} read_only
  * @property {string} csrf
+ * @property {string} database  that this console serves
+ * @property {boolean} prefixed  whether the node was asked under /d/NAME/
+ * @property {string} default_database  of the user; empty: none
+ * @property {string[]} databases  those in which the user may open a page
+ * @property {string[]} manages  names and patterns of those that the user may create, change and drop
  */
 
 /**
@@ -45,12 +51,36 @@ export class ApiError extends Error {
   }
 }
 
-/** Who is logged in; set before any page is shown. @type {Me} */
-export let session = { node: "", version: "", auth: false, user: null, permissions: [], read_only: false, csrf: "" };
+/** Also what a node of an earlier release omits. @type {Me} */
+const kNobody = {
+  node: "",
+  version: "",
+  auth: false,
+  user: null,
+  permissions: [],
+  read_only: false,
+  csrf: "",
+  database: "main",
+  prefixed: false,
+  default_database: "",
+  databases: [],
+  manages: [],
+};
+
+/** Who is logged in; set before any page is shown. */
+export let session = kNobody;
+
+/** The path under which the cluster's own routes are; null if they cannot be reached from this page. */
+export const clusterRoot = () => rootOf(document.baseURI, session);
+
+/** For texts: "the database", or "the database shop" where there are several. */
+export const theDatabase = () =>
+  session.database === "main" && session.databases.length < 2 ? "the database" : `the database ${session.database}`;
 
 /**
  * Fires `changed` when somebody logs in or out, and `ended` when a session ends by itself. Before `changed` it fires `user`
  * unless the same user has only logged in again: whatever the page holds of the previous one must go.
+ * Fires `databases` when the list of databases has changed.
  */
 export const sessionEvents = new EventTarget();
 
@@ -95,7 +125,10 @@ export function inWords(error) {
 }
 
 export async function loadSession() {
-  session = await api.get("api/me", { timeout: 10_000 });
+  const before = session;
+  session = { ...kNobody, ...(await api.get("api/me", { timeout: 10_000 })) };
+  if (before !== kNobody && String(before.databases) !== String(session.databases))
+    sessionEvents.dispatchEvent(new Event("databases"));
   if (owner === undefined) owner = session.user;
   return session;
 }
@@ -118,7 +151,7 @@ export async function checkSession() {
 
 /** @param {string} username @param {string} password */
 export async function login(username, password) {
-  const base = new URL("..", document.baseURI).pathname;
+  const base = clusterRoot() ?? new URL("..", document.baseURI).pathname; // of the cookie: one login for all databases
   await api.post("api/login", { username, password, base });
   await loadSession();
   announce();

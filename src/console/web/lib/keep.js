@@ -1,8 +1,9 @@
-// What the browser remembers for a user of this node: open queries, history, choices.
+// What the browser remembers for a user in this database: open queries, history, choices.
 import { session } from "./api.js";
 
 /** @param {string} name */
-const key = (name) => `rqlite.${name}.${session.user ?? ""}`;
+const key = (name) =>
+  `rqlite.${name}${session.database === "main" ? "" : `@${session.database}`}.${session.user ?? ""}`;
 
 /** @template T @param {string} name @param {T} otherwise @returns {T} */
 export function recall(name, otherwise) {

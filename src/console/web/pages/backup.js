@@ -1,5 +1,5 @@
 // The database as a file: taken away, and brought back.
-import { api, can, inWords, isAbort, session } from "../lib/api.js";
+import { theDatabase, api, can, inWords, isAbort, session } from "../lib/api.js";
 import { ask, notify } from "../lib/dialog.js";
 import { el } from "../lib/el.js";
 import { save } from "../lib/save.js";
@@ -116,7 +116,7 @@ function download(view) {
       const at = new Date().toISOString().slice(0, 16).replace(":", "");
       save(
         new Blob([...parts, ...fresh]),
-        `${session.node || "rqlite"} ${at}.${format.value === "sql" ? "sql" : "sqlite3"}${packed.checked ? ".gz" : ""}`,
+        `${session.database === "main" ? session.node || "rqlite" : session.database} ${at}.${format.value === "sql" ? "sql" : "sqlite3"}${packed.checked ? ".gz" : ""}`,
       );
       notify(`${inBytes(size)} downloaded`);
     } catch (error) {
@@ -205,10 +205,10 @@ function restore(view) {
   };
   const bring = async (/** @type {File} */ file, /** @type {boolean} */ image) => {
     const sure = await ask({
-      title: image ? "Replace the database?" : "Run the SQL script?",
+      title: image ? `Replace ${theDatabase()}?` : "Run the SQL script?",
       body: image
         ? `The database on all nodes will be replaced with ${file.name}. Download a backup first if you may need the current data.`
-        : `All statements in ${file.name} will run against the current database.`,
+        : `All statements in ${file.name} will run against ${theDatabase()}.`,
       action: image ? "Replace" : "Run",
       name: image ? "replace" : "run",
       danger: true,

@@ -9,7 +9,7 @@ import { icon } from "../lib/icon.js";
 /**
  * @typedef {{port: string, file: string, subject?: string, names?: string[], not_after?: number, error?: string}}
  *   Certificate
- * @typedef {{name: string, permissions: string[]}} User
+ * @typedef {{name: string, permissions: string[], database?: string}} User
  * @typedef {{certificates: Certificate[], users?: User[] | null}} Settings  `users`: null without a file of users, absent
  *   for those who may not see them
  */
@@ -21,11 +21,13 @@ const kRowsMax = 1000;
 /** @param {import("../app.js").View} view */
 export async function show(view) {
   const get = (/** @type {string} */ path) => api.get(path, { signal: view.signal });
+  // Flags, certificates and users belong to the node, so only the console of `main` has them.
+  const ofNode = session.database === "main";
   const [status, nodes, vars, settings] = await Promise.all([
     get(kSources.status),
     get(kSources.nodes),
-    get(kSources.vars),
-    /** @type {Promise<Settings>} */ (get("api/settings")),
+    ofNode ? get(kSources.vars) : null,
+    /** @type {Promise<Settings> | null} */ (ofNode ? get("api/settings") : null),
   ]);
   if (can("ui"))
     view.actions.append(
@@ -35,13 +37,17 @@ export async function show(view) {
     el(
       "div",
       { class: "settings" },
-      panel("This node", facts(status)),
-      panel("Command-line flags", flags(vars.cmdline ?? [], status.store?.dir ?? "")),
-      panel("Certificates", certificates(settings.certificates)),
-      panel("Users", users(settings.users)),
+      settings
+        ? [
+            panel("This node", facts(status)),
+            panel("Command-line flags", flags(vars.cmdline ?? [], status.store?.dir ?? "")),
+            panel("Certificates", certificates(settings.certificates)),
+            panel("Users", users(settings.users)),
+          ]
+        : panel("This database", databaseFacts(status)),
       panel("SQLite extensions", extensions(status.extensions)),
     ),
-    everything(view, { status, nodes, vars }),
+    everything(view, { status, nodes, ...(vars && { vars }) }),
   );
 }
 
@@ -81,6 +87,16 @@ function facts(status) {
     ["Data directory", el("code", { text: status.store?.dir })],
   ]);
 }
+
+/** @param {any} status */
+const databaseFacts = (status) =>
+  pairs([
+    ["Name", session.database],
+    ["API path", el("code", { text: new URL("..", document.baseURI).pathname })],
+    ["Node", session.node],
+    ["Version", session.version],
+    ["SQLite", status.store?.sqlite3?.version ?? "–"],
+  ]);
 
 /** @param {string[]} line  the process's arguments, without secrets @param {string} dir  the data directory */
 function flags(line, dir) {
@@ -148,7 +164,12 @@ function users(all) {
   return pairs(
     all.map((user) => [
       user.name === "*" ? "everybody" : user.name,
-      el("span", { class: "badges" }, ...user.permissions.map((text) => el("span", { class: "badge", text }))),
+      el(
+        "span",
+        { class: "badges" },
+        ...user.permissions.map((text) => el("span", { class: "badge", text })),
+        user.database && el("span", { class: "muted", text: `default database ${user.database}` }),
+      ),
     ]),
   );
 }
@@ -172,7 +193,7 @@ function everything(view, answers) {
     { "aria-label": "Source" },
     el("option", { value: "status", text: "/status" }),
     el("option", { value: "nodes", text: "/nodes" }),
-    el("option", { value: "vars", text: "/debug/vars" }),
+    answers.vars && el("option", { value: "vars", text: "/debug/vars" }),
   );
   source.value = Object.hasOwn(answers, view.query.get("of") ?? "") ? (view.query.get("of") ?? "status") : "status";
   const search = el("input", {

@@ -24,7 +24,7 @@ export function actionsOf(node, state) {
     items.push({ text: "Take a snapshot…", run: () => snapshot(node) });
     items.push({ text: "Reap old snapshots…", run: () => reap(node) });
   }
-  if (can("remove") && state.nodes.length > 1) {
+  if (can("remove") && session.database === "main" && state.nodes.length > 1) {
     items.push({ text: "Remove from the cluster…", danger: true, run: () => remove(node, state) });
   }
   return items;

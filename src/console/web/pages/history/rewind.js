@@ -1,6 +1,6 @@
 // The form that restores the database in place. It resolves the point with a dry run, asks for a typed confirmation,
 // and then sends one request for exactly that index. The request is never retried, and it outlives the page.
-import { ApiError, api, inWords, isAbort } from "../../lib/api.js";
+import { theDatabase, ApiError, api, inWords, isAbort } from "../../lib/api.js";
 import { ask, notify } from "../../lib/dialog.js";
 import { el } from "../../lib/el.js";
 import { pointText, zoned } from "../../lib/point.js";
@@ -28,7 +28,7 @@ const changedNothing = (error) =>
 function confirmRewind(restored, query) {
   const warning = (/** @type {string} */ text) => el("p", { class: "error", text });
   return ask({
-    title: "Rewind the database?",
+    title: `Rewind ${theDatabase()}?`,
     body: [
       el(
         "p",
