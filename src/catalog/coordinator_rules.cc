@@ -40,7 +40,8 @@ struct Facts {
   }
 };
 
-// From here on a write is synced on a majority of the wanted voters, and the failure of any one that is up is survived.
+// A majority of the wanted voters has joined, and so have all that are up unless they take long. A write needs a
+// majority of those that have joined: with three of five, it is synced on two.
 bool is_replicated(const Facts& facts) {
   const Entry& entry = facts.entry;
   if (facts.group == nullptr || facts.group->max_bytes != entry.max_bytes) return false;
@@ -58,17 +59,22 @@ bool creation_failed(const Facts& facts) {
   return facts.unchanged_for(unfounded ? kFoundingTimeout : kCreationTimeout);
 }
 
+// A group that was moving may have gone on to any configuration that includes its old voters or its new ones (drop()
+// keeps them as `learners`). The copies that may still be open must not be a majority of any of these.
 bool is_dropped(const Facts& facts) {
-  Nodes closed;
-  for (const NodeId& node : facts.entry.voters)
-    if (facts.closed_on_all({node})) closed.insert(node);
-  return facts.closed_on_all(facts.status.live) && is_majority(closed, facts.entry.voters);
+  const Entry& entry = facts.entry;
+  Nodes closed, open;
+  for (const Nodes* const nodes : {&entry.voters, &entry.learners})
+    for (const NodeId& node : *nodes) (facts.closed_on_all({node}) ? closed : open).insert(node);
+  return facts.closed_on_all(facts.status.live) && overlap(entry.voters, closed) >= open.size() &&
+         (entry.learners.empty() || overlap(entry.learners, closed) >= open.size());
 }
 
 // Only logs that no longer grow can be compared. The newest has every entry that any of them knows to be committed.
 void choose_founder(const Facts& facts, std::uint64_t random, Entry& entry) {
-  if (!facts.closed_on_all(facts.status.live) || !facts.closed_on_all(entry.voters) ||
-      !facts.closed_on_all(entry.learners))
+  // After peers.json all members are known to survive, and one that the database was leaving may have the newest log.
+  if (!facts.closed_on_all(entry.check_quorum ? facts.status.members : facts.status.live) ||
+      !facts.closed_on_all(entry.voters) || !facts.closed_on_all(entry.learners))
     return;
   const auto rank = [](const Copy& copy) { return std::tie(copy.recovery, copy.last_term, copy.last_index); };
   const Copy* best = nullptr;
@@ -78,11 +84,13 @@ void choose_founder(const Facts& facts, std::uint64_t random, Entry& entry) {
     best = copy;
     entry.founder = node;
   }
-  if (best == nullptr)
+  if (best == nullptr) {
     entry.state = State::Lost;
-  else
-    entry.recovery = std::max(entry.recovery, best->recovery) + 1 +
-                     static_cast<std::uint32_t>((random ^ entry.id.value) % kRecoveryStepMax);
+    entry.check_quorum = false;
+    return;
+  }
+  entry.recovery = std::max(entry.recovery, best->recovery) + 1 +
+                   static_cast<std::uint32_t>((random ^ entry.id.value) % kRecoveryStepMax);
 }
 
 bool founder_is_gone(const Facts& facts) {
@@ -101,6 +109,7 @@ bool advance(const Facts& facts, std::uint64_t random, Entry& entry) {
   } else if (entry.state != State::Lost && is_replicated(facts)) {
     entry.state = State::Ready;
     entry.founder.clear();
+    entry.check_quorum = false;
   } else if (entry.state == State::Recovering && founder_is_gone(facts)) {
     begin_recovery(entry);
   }
@@ -110,6 +119,26 @@ bool advance(const Facts& facts, std::uint64_t random, Entry& entry) {
 // Otherwise its nodes say where its copies are, which a drop or a recovery needs to know.
 bool may_move(const Entry& entry) {
   return entry.state == State::Ready ? !entry.check_quorum : entry.state != State::Dropping && !entry.founder.empty();
+}
+
+// Silence is no evidence: the only copy of a database may be on a node that is unreachable for a moment.
+bool depends_on(const Facts& facts, const NodeId& node) {
+  const Entry& entry = facts.entry;
+  if (entry.state == State::Lost || entry.state == State::Dropping) return false;
+  if (entry.voters.contains(node) || entry.founder == node) return true;
+  const auto is_current = [&](const NodeId& other) {
+    return facts.status.live.contains(other) && facts.observed.reports.at(other).version >= entry.changed;
+  };
+  // A leader with an older catalog may still add the node.
+  if (facts.group != nullptr) return facts.group->has(node) || !is_current(facts.group->leader);
+  bool excluded = is_current(node) && facts.copy_on(node) == nullptr;
+  for (const NodeId& other : facts.status.live) {
+    const Copy* const copy = facts.copy_on(other);
+    if (copy == nullptr) continue;
+    if (copy->voters.contains(node)) return true;
+    excluded |= is_current(other) && copy->recovery == entry.recovery && copy->voters == entry.voters;
+  }
+  return !excluded;
 }
 
 }  // namespace
@@ -123,14 +152,13 @@ void note_cluster(Catalog& catalog, const Observed& observed) {
   for (auto& [name, entry] : catalog.databases) {
     // The loss may have taken the end of a creation from the catalog, and with it the right to abandon the database.
     if (entry.state == State::Creating || entry.state == State::Recovering) begin_recovery(entry);
-    entry.check_quorum = entry.state == State::Ready;
+    entry.check_quorum = entry.state == State::Ready || entry.state == State::Recovering;
   }
 }
 
 void begin_recovery(Entry& entry) {
   entry.state = State::Recovering;
   entry.founder.clear();
-  entry.check_quorum = false;
 }
 
 void forget(Catalog& catalog, DatabaseId id) {
@@ -167,15 +195,7 @@ Catalog next_catalog(const Catalog& catalog, const Observed& observed, std::uint
 bool has_left(const Catalog& catalog, const Observed& observed, const NodeId& node) {
   const Status status = status_of(catalog, observed);
   const auto depends = [&](const auto& one) {
-    const Entry& entry = one.second;
-    if (entry.state == State::Lost || entry.state == State::Dropping) return false;
-    const Facts facts{observed, status, entry, status.group(entry.id)};
-    if (entry.voters.contains(node) || entry.founder == node) return true;
-    if (facts.group != nullptr) return facts.group->has(node);
-    return std::ranges::any_of(status.live, [&](const NodeId& other) {
-      const Copy* const copy = facts.copy_on(other);
-      return copy != nullptr && copy->voters.contains(node);
-    });
+    return depends_on({observed, status, one.second, status.group(one.second.id)}, node);
   };
   return !observed.members.contains(node) || (observed.settled && std::ranges::none_of(catalog.databases, depends));
 }

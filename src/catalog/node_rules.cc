@@ -98,12 +98,16 @@ LeaderStep next_leader_step(const NodeFacts& facts, const Entry& entry, const Co
     if (!entry.learners.contains(node)) return {Remove, node};
   for (const NodeId& node : leader.learners)
     if (!leader.read_replicas.contains(node) && !entry.voters.contains(node)) return {Remove, node};
-  for (const NodeId& node : leader.voters)
-    if (node != facts.self && !entry.voters.contains(node) && may_remove_voter(facts, entry, leader, node))
-      return {Remove, node};
+  // The group refuses to remove a voter that it needs for a quorum, so those that do not respond go first.
+  for (const Nodes* const nodes : {&leader.silent, &leader.voters})
+    for (const NodeId& node : *nodes)
+      if (node != facts.self && leader.voters.contains(node) && !entry.voters.contains(node) &&
+          may_remove_voter(facts, entry, leader, node))
+        return {Remove, node};
   if (entry.voters.contains(facts.self) || !may_remove_voter(facts, entry, leader, facts.self)) return {};
   for (const NodeId& node : entry.voters)
-    if (leader.voters.contains(node) && facts.status->live.contains(node)) return {Transfer, node};
+    if (leader.voters.contains(node) && !leader.silent.contains(node) && facts.status->live.contains(node))
+      return {Transfer, node};
   return {};
 }
 

@@ -21,6 +21,7 @@ struct Copy {
   bool complete = false;   // and it has caught up, and votes if it should
   Nodes voters, learners;  // its own configuration, as of its last applied change
   Nodes read_replicas;     // the learners that are never promoted; not reported
+  Nodes silent;            // of a leader: the members that it has no connection with; not reported
   Term last_term;          // of its log; both are 0 while it has no data
   Index last_index;
   Term leads;                   // the term in which it is the leader; 0: it is not
@@ -31,8 +32,8 @@ struct Copy {
 
 struct Report {
   NodeId node;
-  std::uint64_t version =
-      0;  // of the catalog that the node goes by. It has closed, or reports as open, what that wants closed
+  // Of the catalog that the node goes by. It has closed, or reports as open, what that wants closed.
+  std::uint64_t version = 0;
   bool hosts = false;  // -database-host
   std::uint32_t capacity = kDefaultCapacity;
   std::map<DatabaseId, Copy> copies;

@@ -127,17 +127,30 @@ Result<> drop(Catalog& catalog, const Group* group, bool force, Entry& entry) {
                     " has no leader, so its unreachable nodes might still accept writes; "
                     "retry, or add ?force to drop it anyway");
   entry.state = State::Dropping;
-  entry.voters = group->voters;  // a majority of them must close it
+  // The nodes that must close it: the present voters, and during a move the future ones.
+  entry.learners = entry.voters == group->voters ? Nodes() : entry.voters;
+  entry.voters = group->voters;
   return {};
 }
 
-Result<> recover(const Status& status, Entry& entry) {
+// Whether the founder of a recovered group is still at work, so that a repeated request must not interrupt it.
+bool is_founding(const Observed& observed, const Status& status, const Entry& entry) {
+  const auto report = observed.reports.find(entry.founder);
+  if (report == observed.reports.end()) return false;
+  const auto copy = report->second.copies.find(entry.id);
+  const auto unchanged = observed.unchanged.find(entry.id);
+  return status.group(entry.id) != nullptr || unchanged == observed.unchanged.end() || unchanged->second < kPatience ||
+         (copy != report->second.copies.end() && copy->second.error.empty() && copy->second.recovery < entry.recovery);
+}
+
+Result<> recover(const Observed& observed, const Status& status, Entry& entry) {
   if (entry.state == State::Creating || entry.state == State::Dropping)
     return conflict("database " + entry.name + " is " + std::string(name_of(entry.state)));
   if (entry.state == State::Ready && status.group(entry.id) != nullptr)
     return conflict("database " + entry.name + " has a leader and needs no recovery");
-  if (entry.state == State::Recovering && status.live.contains(entry.founder)) return {};
+  if (entry.state == State::Recovering && is_founding(observed, status, entry)) return {};
   begin_recovery(entry);
+  entry.check_quorum = false;  // the operator gives up on the nodes that are down
   const auto is_down = [&status](const NodeId& node) { return !status.live.contains(node); };
   std::erase_if(entry.voters, is_down);
   std::erase_if(entry.learners, is_down);
@@ -158,6 +171,8 @@ Result<> remove_node(Catalog& catalog, const Observed& observed, const NodeId& n
                     " the reachable voters would not form a quorum; restart or remove the unreachable voters first");
   catalog.leaving[node] = member->second.raft_id;
   for (const auto& [name, entry] : catalog.databases) {
+    // The recovery may be waiting for this node's copy, and only POST recover gives that up.
+    if (entry.state == State::Recovering && entry.founder.empty() && !status.live.contains(node)) stuck.insert(name);
     if (entry.state == State::Lost || entry.state == State::Dropping || !entry.voters.contains(node)) continue;
     Entry moved = entry;
     place(catalog, observed, moved);
@@ -179,7 +194,7 @@ Result<> carry_out(Catalog& catalog, const Observed& observed, const Request& re
   if (request.kind == Request::Kind::Alter) return alter(catalog, observed, request, entry);
   const Status status = status_of(catalog, observed);
   return request.kind == Request::Kind::Drop ? drop(catalog, status.group(entry.id), request.force, entry)
-                                             : recover(status, entry);
+                                             : recover(observed, status, entry);
 }
 
 }  // namespace

@@ -163,6 +163,9 @@ catalog::Copy LocalCopy::facts() {
     (view.conf.is_voter(other.raft_id) ? copy.voters : copy.learners).insert(other.node_id);
     if (other.read_replica) copy.read_replicas.insert(other.node_id);
     copy.admitted |= other == member();
+    if (view.role == raft::Role::Leader && other.raft_id != raft_id_ &&
+        database_->transport().heard_at(other.raft_id).empty())
+      copy.silent.insert(other.node_id);
   }
   if (view.role == raft::Role::Leader && view.own_term_committed) copy.leads = view.term;
   caught_up_ |= view.leader && view.last_term == view.term && store.replica().applied() >= view.commit;
