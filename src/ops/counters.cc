@@ -9,20 +9,23 @@
 
 #include "base/contain.h"
 #include "base/go_text.h"
+#include "ops/viewer.h"
 
 namespace rq::ops {
 namespace {
 
 // Layout: `{`, one member a line, `}`. `key`: only this member; empty: all.
-std::string debug_vars(const Metrics& metrics, const std::vector<std::string>& command_line, std::string_view key) {
+// Without `with_process`, the command line and the memory statistics are empty.
+std::string debug_vars(const Metrics& metrics, const std::vector<std::string>& command_line, std::string_view key,
+                       bool with_process) {
   std::map<std::string, std::string> members;
   std::string line = "[";
   for (const std::string& word : command_line) {
     if (line.size() > 1) line += ',';
     append_json_string(line, word);
   }
-  members["cmdline"] = line + "]";
-  members["memstats"] = memstats_json();
+  members["cmdline"] = with_process ? line + "]" : "[]";
+  members["memstats"] = with_process ? memstats_json() : "{}";
   for (const auto& [map, counters] : metrics.maps()) {
     std::string text = "{";
     for (const auto& [name, counter] : counters) {
@@ -48,7 +51,12 @@ void add_debug_vars(http::Api& api, Metrics& metrics, const database::Node& node
                     std::vector<std::string> command_line) {
   const auto answer = [&api, &metrics, &node, line = std::move(command_line)](http::Call& call) {
     refresh_counters(metrics, node);
-    api.respond(*call.exchange, 200, http::kJson, debug_vars(metrics, line, call.target.parameters.key));
+    identify_viewer(
+        api, call,
+        [&api, &metrics, &line, exchange = call.exchange, key = call.target.parameters.key](const Viewer& viewer) {
+          const bool with_process = api.database() == kMainDatabase || viewer.sees_cluster();
+          api.respond(*exchange, 200, http::kJson, debug_vars(metrics, line, key, with_process));
+        });
   };
   api.add({"/debug/vars", http::Match::Exact, {}, {"status"}, answer});
 }

@@ -17,6 +17,7 @@
 #include "base/go_text.h"
 #include "io/posix_disk.h"
 #include "ops/certificates.h"
+#include "ops/databases_check.h"
 #include "ops/history_check.h"
 #include "ops/node_client.h"
 #include "ops/probe.h"
@@ -44,7 +45,7 @@ class Doctor {
          const std::function<void(const Finding&)>& told)
       : options_(options), access_(access), disk_(disk), clock_(clock), told_(told) {}
 
-  void run() {
+  bool run() {
     look_at_clock();
     look_at_names();
     look_at_directory();
@@ -57,6 +58,7 @@ class Doctor {
         options_.node_verify_server_name.empty() ? host_of(options_.raft_adv_addr) : options_.node_verify_server_name,
         true, options_.node_no_verify ? Level::Warning : Level::Bad);
     look_at_cluster();
+    return running_;
   }
 
  private:
@@ -86,6 +88,7 @@ class Doctor {
   void look_at_apply(const std::string& apply_json);
   void look_at_members(const NodeClient& client, const std::string& nodes_json);
   void look_at_history(const NodeClient& client, const std::string& nodes_json);
+  void look_at_databases(const NodeClient& client, const std::string& nodes_json);
   void compare_clocks(const NodeClient& client, const std::string& peer, const std::string& api_url);
 
   const config::Options& options_;
@@ -419,6 +422,23 @@ void Doctor::look_at_history(const NodeClient& client, const std::string& nodes_
   for (const Finding& finding : check_history(nodes, from_leader)) told_(finding);
 }
 
+void Doctor::look_at_databases(const NodeClient& client, const std::string& nodes_json) {
+  area_ = "databases";
+  const std::string target = "/status?key=databases";
+  const auto own = usable(client, "the check of the databases", client.get(target, "status", 2 * kProbeTime));
+  if (!own) return;
+  rapidjson::Document nodes;
+  nodes.Parse<rapidjson::kParseIterativeFlag>(nodes_json.data(), nodes_json.size());
+  const auto status_of = [&](const std::string& id) -> std::optional<std::string> {
+    if (!nodes.IsObject() || !nodes.HasMember(id.c_str())) return std::nullopt;
+    const rapidjson::Value& node = nodes[id.c_str()];
+    if (!node.IsObject() || !node.HasMember("api_addr") || !node["api_addr"].IsString()) return std::nullopt;
+    const Result<web::Response> response = client.get_from_peer(node["api_addr"].GetString() + target, kProbeTime);
+    return response && response->status == 200 ? std::optional(response->body) : std::nullopt;
+  };
+  for (const Finding& finding : check_databases(own->body, status_of)) told_(finding);
+}
+
 void Doctor::look_at_cluster() {
   area_ = "cluster";
   for (const std::string& addr : options_.join) {
@@ -463,14 +483,15 @@ void Doctor::look_at_running_node() {
                                 client.get("/nodes?nonvoters&timeout=2s", "status", 2 * kProbeTime))) {
     look_at_members(client, nodes->body);
     look_at_history(client, nodes->body);
+    look_at_databases(client, nodes->body);
   }
 }
 
 }  // namespace
 
-void examine(const config::Options& options, const Access& access, io::Disk& disk, const Clock& clock,
+bool examine(const config::Options& options, const Access& access, io::Disk& disk, const Clock& clock,
              const std::function<void(const Finding&)>& told) {
-  Doctor(options, access, disk, clock, told).run();
+  return Doctor(options, access, disk, clock, told).run();
 }
 
 std::string finding_text(const Finding& finding) {

@@ -27,7 +27,8 @@ struct Access {
 };
 
 // Blocks for a few seconds at most for each unreachable address. `told` is called for each finding as it is made.
-void examine(const config::Options& options, const Access& access, io::Disk& disk, const Clock& clock,
+// Returns whether a node is running on the data directory.
+bool examine(const config::Options& options, const Access& access, io::Disk& disk, const Clock& clock,
              const std::function<void(const Finding&)>& told);
 
 // One line (or two) for a terminal: "[ ok ] disk: ..." and "       what to do: ...".

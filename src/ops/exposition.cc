@@ -29,6 +29,7 @@ void append_escaped(std::string& out, std::string_view text, bool quotes) {
 
 constexpr double kNanosecondsPerSecond = 1e9;
 constexpr std::size_t kLastTold = 2 * 26;  // 2^36 ns: 69 s
+constexpr std::size_t kFirstCoarse = 20, kLastCoarse = 48;  // 2^20 and 2^34 ns
 
 }  // namespace
 
@@ -49,6 +50,7 @@ void Exposition::line(std::string_view suffix, const Labels& labels, std::string
     append_escaped(out_, text, true);
     out_ += '"';
   };
+  for (const auto& [name, text] : common_) add(name, text);
   for (const auto& [name, text] : labels) add(name, text);
   if (!extra_name.empty()) add(extra_name, extra_value);
   if (before == ',') out_ += '}';
@@ -60,11 +62,19 @@ void Exposition::sample(std::int64_t value, const Labels& labels) { line({}, lab
 void Exposition::sample(double value, const Labels& labels) { line({}, labels, {}, {}, number(value)); }
 
 void Exposition::times(const Histogram& histogram, const Labels& labels) {
-  const Histogram::Snapshot seen = histogram.snapshot();
+  buckets(histogram.snapshot(), labels, 0, kLastTold, 2);
+}
+
+void Exposition::coarse_times(const Histogram::Snapshot& seen, const Labels& labels) {
+  buckets(seen, labels, kFirstCoarse, kLastCoarse, 4);
+}
+
+void Exposition::buckets(const Histogram::Snapshot& seen, const Labels& labels, std::size_t first, std::size_t last,
+                         std::size_t step) {
   std::uint64_t count = 0;
-  for (std::size_t i = 0; i <= kLastTold; ++i) {
+  for (std::size_t i = 0; i <= last; ++i) {
     count += seen.counts[i];
-    if (i % 2 == 0)
+    if (i >= first && i % step == 0)
       line("_bucket", labels, "le", number(static_cast<double>(Histogram::upper_bound(i)) / kNanosecondsPerSecond),
            std::to_string(count));
   }

@@ -16,6 +16,8 @@ using Labels = std::vector<std::pair<std::string_view, std::string_view>>;
 
 class Exposition {
  public:
+  explicit Exposition(Labels common = {}) : common_(std::move(common)) {}  // labels of every sample
+
   void gauge(std::string_view name, std::string_view help) { head(name, "gauge", help); }
   // the name ends in _total
   void counter(std::string_view name, std::string_view help) { head(name, "counter", help); }
@@ -26,6 +28,8 @@ class Exposition {
   void sample(double value, const Labels& labels = {});
   // Of nanoseconds, told in seconds. One bucket an octave is told, from about a microsecond to about a minute.
   void times(const Histogram& histogram, const Labels& labels = {});
+  // The same with one bucket for two octaves, from about a millisecond to 17 seconds.
+  void coarse_times(const Histogram::Snapshot& seen, const Labels& labels);
 
   // A whole family of one sample.
   template <class Value>
@@ -46,6 +50,10 @@ class Exposition {
   void line(std::string_view suffix, const Labels& labels, std::string_view extra_name, std::string_view extra_value,
             std::string_view value);
 
+  void buckets(const Histogram::Snapshot& seen, const Labels& labels, std::size_t first, std::size_t last,
+               std::size_t step);
+
+  Labels common_;
   std::string out_;
   std::string name_;  // of the present family
 };

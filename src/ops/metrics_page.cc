@@ -102,6 +102,9 @@ void put_http(Exposition& out, const MetricsSources& sources) {
   out.gauge("rqlite_http_in_flight", "Requests in progress.");
   for (const http::EndpointStats* stats : used)
     out.sample(stats->in_flight.load(std::memory_order_relaxed), labels_of(*stats));
+}
+
+void put_ports(Exposition& out, const MetricsSources& sources) {
   out.gauge("rqlite_http_connections", "Open client connections.", std::uint64_t{sources.server.connections()});
   out.gauge("rqlite_tls_cert_expiry_seconds", "Time until a port's TLS certificate expires; negative after expiry.");
   for (const auto& [port, path] : {std::pair("http", sources.http_cert), std::pair("node", sources.node_cert)}) {
@@ -109,7 +112,9 @@ void put_http(Exposition& out, const MetricsSources& sources) {
     if (const Result<CertificateFacts> facts = read_certificate(path))
       out.sample(seconds(facts->not_after - sources.node.clock().wall()), {{"port", port}});
   }
-  const http::WriteQueue& queue = sources.api.queue();
+}
+
+void put_queue(Exposition& out, const http::WriteQueue& queue) {
   out.gauge("rqlite_queue_depth", "Queued writes (?queue) waiting to be committed.", std::uint64_t{queue.waiting()});
   out.gauge("rqlite_queue_capacity", "Capacity of the write queue.", std::uint64_t{queue.options().capacity});
 }
@@ -293,9 +298,15 @@ void put_journal(Exposition& out, const database::Node& node) {
               held.dropped);
 }
 
-void put_counters(Exposition& out, const Metrics& counters) {
+void put_summaries(Exposition& out, ClusterSummary cluster, const Viewer& viewer) {
+  std::erase_if(cluster.databases, [&viewer](const DatabaseSummary& database) { return !viewer.sees(database.name); });
+  put_database_metrics(out, cluster, viewer.sees_cluster());
+}
+
+void put_counters(Exposition& out, const Metrics& counters, bool with_process) {
   for (const auto& [map, members] : counters.maps())
     for (const auto& [key, counter] : members) {
+      if (map == "process" && !with_process) continue;
       const std::string name = counter_name(map, key);
       const std::string help = "/debug/vars " + map + "." + key;
       if (only_grows(map, key))
@@ -324,12 +335,12 @@ bool only_grows(std::string_view map, std::string_view key) {
 
 // The raft thread says how things are now; a worker makes the text.
 void add_metrics_page(const MetricsSources& sources) {
-  const auto answer = [sources](http::Call& call) {
-    const auto write = [sources, exchange = call.exchange](const std::optional<replica::View>& view) {
-      const bool posted = sources.workers.post([sources, exchange, view] {
+  const auto serve = [sources](const std::shared_ptr<http::Exchange>& exchange, const Viewer& viewer) {
+    const auto write = [sources, exchange, viewer](const std::optional<replica::View>& view) {
+      const bool posted = sources.workers.post([sources, exchange, view, viewer] {
         refresh_counters(sources.counters, sources.node);
         sources.api.respond(*exchange, 200, "Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n",
-                            metrics_text(sources, view));
+                            metrics_text(sources, view, viewer));
       });
       if (!posted) sources.api.respond_error(*exchange, 503, kTooMany);
     };
@@ -337,14 +348,23 @@ void add_metrics_page(const MetricsSources& sources) {
     if (store == nullptr) return write(std::nullopt);
     store->replica().fresh_view(write);
   };
+  const auto answer = [&api = sources.api, serve](http::Call& call) {
+    identify_viewer(api, call, [serve, exchange = call.exchange](const Viewer& viewer) { serve(exchange, viewer); });
+  };
   sources.api.add({"/metrics", http::Match::Exact, {"GET"}, {"status"}, answer});
 }
 
-std::string metrics_text(const MetricsSources& sources, const std::optional<replica::View>& view) {
-  Exposition out;
-  put_process(out, sources);
-  put_memory(out);
+std::string metrics_text(const MetricsSources& sources, const std::optional<replica::View>& view,
+                         const Viewer& viewer) {
+  const bool is_main = sources.api.database() == kMainDatabase;
+  Exposition out(is_main ? Labels() : Labels{{"database", sources.api.database()}});
+  if (is_main) {
+    put_process(out, sources);
+    put_memory(out);
+  }
   put_http(out, sources);
+  if (is_main) put_ports(out, sources);
+  put_queue(out, sources.api.queue());
   const store::Store* store = sources.node.store_if_open();
   out.gauge("rqlite_store_open", "Whether the store is open.", std::uint64_t{store != nullptr});
   if (store != nullptr && view) {
@@ -359,7 +379,8 @@ std::string metrics_text(const MetricsSources& sources, const std::optional<repl
     if (sources.module_status) sources.module_status(status);
     put_history_metrics(out, status);
   }
-  put_counters(out, sources.counters);
+  if (sources.summary) put_summaries(out, sources.summary(), viewer);
+  put_counters(out, sources.counters, is_main);
   return out.take();
 }
 

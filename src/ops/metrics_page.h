@@ -1,6 +1,8 @@
 // GET /metrics (docs/metrics.md names every family). Asks what it shows; nothing is kept between two calls but when the
 // process began.
 //
+// The page of a database besides `main` labels every sample with its name, and has no facts of the process.
+//
 // The page is made on a thread of `workers`: it reads a few files and asks SQLite for its sizes.
 #pragma once
 
@@ -15,6 +17,8 @@
 #include "database/node.h"
 #include "http/api.h"
 #include "http/server.h"
+#include "ops/database_summary.h"
+#include "ops/viewer.h"
 #include "replica/replica.h"
 
 namespace rq::ops {
@@ -29,13 +33,14 @@ struct MetricsSources {
   WallTime started;
   std::string http_cert, node_cert;  // files; empty: no TLS on that port
   std::function<void(JsonTree&)> module_status;  // writes the blocks of /status that the server's modules own
+  std::function<ClusterSummary()> summary;       // of all databases; null: no such series
 };
 
 // What `sources` names must outlive the API's server.
 void add_metrics_page(const MetricsSources& sources);
 
 // `view`: of the replica, fresh; nullopt: the store isn't open, its families are left out.
-std::string metrics_text(const MetricsSources& sources, const std::optional<replica::View>& view);
+std::string metrics_text(const MetricsSources& sources, const std::optional<replica::View>& view, const Viewer& viewer);
 
 // The name of a counter of /debug/vars at /metrics, without `_total`: rqlite_vars_MAP_KEY. Whether it only grows.
 std::string counter_name(std::string_view map, std::string_view key);

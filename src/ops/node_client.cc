@@ -26,15 +26,20 @@ Result<auth::CredentialStore> read_users(io::Disk& disk, const std::string& path
   return auth::CredentialStore::parse(text);
 }
 
+bool holds_everywhere(const auth::User& user, std::string_view permission) {
+  return user.permissions.contains(permission) || user.permissions.contains("all");
+}
+
 // "NAME:PASSWORD" of a user with the permission and a plain-text password, or empty. Avoids users with "all".
+// The permission must not be limited to some databases, which also excludes users who have a default database.
 std::string user_with(const auth::CredentialStore& users, std::string_view permission) {
   std::string found;
   for (const auto& [name, user] : users.users()) {
-    if (name == "*" || name.find(':') != std::string::npos || !user.may(permission)) continue;
+    if (name == "*" || name.find(':') != std::string::npos || !holds_everywhere(user, permission)) continue;
     for (const auth::Password& password : user.passwords) {
       if (password.text.empty() || !password.matches(password.text)) continue;
       found = name + ":" + password.text;
-      if (!user.may("all")) return found;
+      if (!user.permissions.contains("all")) return found;
       break;
     }
   }
@@ -118,7 +123,8 @@ std::string NodeClient::tls_advice() const {
 // Values of the Authorization header, in the order in which they are tried. At least one; empty: no credentials.
 std::vector<std::string> NodeClient::authorizations(std::string_view permission) const {
   const auth::User* everybody = users_ ? users_->everybody() : nullptr;
-  if (options_.auth.empty() || !may_send_credentials_ || (everybody != nullptr && everybody->may(permission)))
+  if (options_.auth.empty() || !may_send_credentials_ ||
+      (everybody != nullptr && holds_everywhere(*everybody, permission)))
     return {""};
   std::vector<std::string> values;
   for (const std::string& user : {users_ ? user_with(*users_, permission) : "", access_.user})

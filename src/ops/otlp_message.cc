@@ -42,6 +42,12 @@ class Scope {
       metric.mutable_sum()->set_aggregation_temporality(otlp::CUMULATIVE);
       metric.mutable_sum()->set_is_monotonic(grows);
     }
+    return add_point();
+  }
+  // To the metric that was added last.
+  otlp::NumberDataPoint& add_point() {
+    otlp::Metric& metric = *out_.mutable_metrics()->rbegin();
+    const bool gauge = !metric.has_sum();
     otlp::NumberDataPoint& point = gauge ? *metric.mutable_gauge()->add_data_points()
                                          : *metric.mutable_sum()->add_data_points();
     if (!gauge) point.set_start_time_unix_nano(started_);
@@ -64,6 +70,32 @@ void put_counters(Scope scope, const Metrics& metrics) {
       else
         point.set_as_int(counter.value());
     }
+}
+
+void set_attribute(otlp::NumberDataPoint& point, const char* key, const std::string& value) {
+  otlp::KeyValue& attribute = *point.add_attributes();
+  attribute.set_key(key);
+  attribute.mutable_value()->set_string_value(value);
+}
+
+void put_databases(Scope scope, const ClusterSummary& cluster) {
+  const auto put_family = [&](const DatabaseFamily& family) {
+    const std::string name = "rqlite.database." + std::string(family.name);
+    const std::string_view unit = name.ends_with("bytes") ? "By" : name.ends_with("seconds") ? "s" : "";
+    bool first = true;
+    for (const DatabaseSummary& database : cluster.databases) {
+      const std::optional<std::int64_t> value = family.value(database);
+      if (!value) continue;
+      otlp::NumberDataPoint& point = std::exchange(first, false)
+                                         ? scope.add(name, unit, !family.counter, family.counter)
+                                         : scope.add_point();
+      point.set_as_int(*value);
+      set_attribute(point, "database", database.name);
+      if (family.name == "state") set_attribute(point, "state", database.state);
+    }
+  };
+  put_family({.name = "state", .value = [](const DatabaseSummary&) { return std::optional<std::int64_t>(1); }});
+  for (const DatabaseFamily& family : database_families()) put_family(family);
 }
 
 // Those of Go's runtime that a process without it has, too. All go up and down.
@@ -127,8 +159,8 @@ Attributes resource_attributes(Attributes own, std::string_view from_environment
   return out;
 }
 
-std::string otlp_message(const Metrics& metrics, const Attributes& resource, const std::string& version,
-                         WallTime started, WallTime now) {
+std::string otlp_message(const Metrics& metrics, const ClusterSummary& cluster, const Attributes& resource,
+                         const std::string& version, WallTime started, WallTime now) {
   otlp::ExportRequest request;
   otlp::ResourceMetrics& of_resource = *request.add_resource_metrics();
   for (const auto& [key, value] : resource) {
@@ -140,6 +172,7 @@ std::string otlp_message(const Metrics& metrics, const Attributes& resource, con
   scope.mutable_scope()->set_name(kScope);
   scope.mutable_scope()->set_version(version);
   put_counters(Scope(scope, started, now), metrics);
+  put_databases(Scope(scope, started, now), cluster);
   put_process(Scope(scope, started, now));
   return request.SerializeAsString();
 }

@@ -408,6 +408,7 @@ def test_metrics_of_a_cluster():
         with open(docs) as f:
             named = set(re.findall(r"^\| `([a-z_]+)`", f.read(), re.M))
         named = {x for x in named if not x.startswith("rqlite_history_")}  # history_ops_test.py compares those
+        named = {x for x in named if not x.startswith("rqlite_database")}  # and databases_ops_test.py those
         served = {x for x in page.types if not x.startswith("rqlite_vars_")} | {
             x for x in theirs.types if not x.startswith("rqlite_vars_")
         }

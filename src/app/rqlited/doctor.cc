@@ -7,6 +7,7 @@
 
 #include "app/rqlited/commands.h"
 #include "app/rqlited/discovery.h"
+#include "app/rqlited/inspect/directory_check.h"
 #include "app/rqlited/part.h"
 #include "app/rqlited/version.h"
 #include "base/log.h"
@@ -59,7 +60,8 @@ int doctor(int argc, char** argv) {
   const config::Options& options = settings.options;
   for (const std::string& line : settings.origins) tell({ops::Finding::Level::Ok, "configuration", line});
   for (const std::string& line : settings.warnings) tell({ops::Finding::Level::Warning, "configuration", line});
-  ops::examine(options, access_from_environment(), disk, clock, tell);
+  const bool running = ops::examine(options, access_from_environment(), disk, clock, tell);
+  for (const ops::Finding& finding : check_directory(disk, options.data_dir, running)) tell(finding);
   if (const std::optional<ops::Finding> finding = look_at_discovery(options, disk, clock)) tell(*finding);
   std::printf("%d %s, %d %s%s\n", bad, bad == 1 ? "problem" : "problems", warnings,
               warnings == 1 ? "warning" : "warnings", skipped.c_str());

@@ -4,6 +4,8 @@
 #include <filesystem>
 
 #include "app/rqlited/commands.h"
+#include "app/rqlited/inspect/dry_disk.h"
+#include "app/rqlited/inspect/stored_databases.h"
 #include "app/rqlited/part.h"
 #include "base/go_text.h"
 #include "config/flags.h"
@@ -32,6 +34,9 @@ with the same node ID on each. The other nodes set their databases aside and res
 
 Stuck log entry: if an entry cannot be applied or never finishes, run "rqlited recover -skip INDEX" and start the node.
 It then asks the cluster to skip the entry, which has no effect on any node.
+
+Many databases: the output lists this node's copies. To show one in full, or to use -trust or -skip on it, add
+"-database NAME". -peers has no such form: it recovers main, and the other databases then recover automatically.
 
 Exit status: 0 on success, 1 on failure, 2 for a usage error.
 
@@ -74,9 +79,48 @@ Result<> show(io::Disk& disk, const std::string& dir, const store::NodeFile& nod
   return {};
 }
 
-Result<> run(const std::string& dir, const std::string& peers_file, const std::string& trusted, std::uint64_t skip) {
-  io::PosixDisk disk;
-  RQ_TRY(const io::DirectoryLock lock, io::DirectoryLock::take(dir));
+constexpr const char* kPeersAreForNodes =
+    "-peers applies to a whole node: run it on the node's data directory without -database, and all databases recover "
+    "at the next start. To recover one database while main has a quorum, use POST /databases/NAME/recover";
+
+// If the catalog is unreadable, they are named after their own files.
+Result<std::vector<StoredDatabase>> databases_in(io::Disk& disk, const std::string& dir) {
+  if (!disk.exists(dir + "/databases").value_or(true)) return std::vector<StoredDatabase>();
+  DryDisk dry(disk);
+  const Result<store::LogPosition> main = store::look_at_log(dry, dir);
+  const Result<catalog::Catalog> known = main ? stored_catalog(*main) : fail(main.error());
+  return read_stored_databases(disk, dir, known ? &*known : nullptr);
+}
+
+std::string copy_line(const StoredDatabase& database) {
+  std::string line = database.name + ", ID " + hex_text(database.id.value) + ", ";
+  line += database.dropped ? "dropped" : database.listed ? name_of(*database.listed) : "not in the catalog";
+  if (!database.state) return line + ": unusable: " + database.state.error().text();
+  const StoredState& state = *database.state;
+  if (state.position.empty) return line + ": no data yet";
+  line += ": last index " + std::to_string(state.position.last.value) + " of term " +
+          std::to_string(state.position.last_term.value) + ", applied index " +
+          std::to_string(state.position.applied.value);
+  if (state.poison) line += "; stuck at index " + std::to_string(state.poison.value);
+  if (state.skip) line += "; skip requested for index " + std::to_string(state.skip.value);
+  return state.quarantine ? line + "; quarantined" : line;
+}
+
+// A name can also be on the directory of a dropped database, or of one that the catalog does not list.
+Result<StoredDatabase> find_copy(io::Disk& disk, const std::string& dir, const std::string& name) {
+  RQ_TRY(std::vector<StoredDatabase> found, databases_in(disk, dir));
+  std::erase_if(found,
+                [&name](const StoredDatabase& one) { return one.name != name && hex_text(one.id.value) != name; });
+  if (found.empty())
+    return fail(Errc::NotFound, "this node has no copy of database " + name + "; run without flags to list its copies");
+  if (found.size() > 1) std::erase_if(found, [](const StoredDatabase& one) { return !one.listed; });
+  if (found.size() != 1)
+    return fail(Errc::BadRequest, "several directories are named " + name + "; pass the ID of one to -database");
+  return std::move(found.front());
+}
+
+Result<> repair(io::Disk& disk, const std::string& dir, const std::string& peers_file, const std::string& trusted,
+                std::uint64_t skip) {
   RQ_TRY(std::optional<store::NodeFile> node, store::read_node_file(disk, dir));
   if (!node) return fail(Errc::NotFound, dir + " is not an rqlite++ data directory: it has no node.json");
   if (!peers_file.empty()) {
@@ -105,6 +149,30 @@ Result<> run(const std::string& dir, const std::string& peers_file, const std::s
     RQ_CHECK(store::ask_to_skip(disk, dir, Index{skip}));
   }
   return show(disk, dir, *node);
+}
+
+Result<> run(const std::string& dir, const std::string& database, const std::string& peers_file,
+             const std::string& trusted, std::uint64_t skip) {
+  io::PosixDisk disk;
+  const bool named = !database.empty() && database != kMainDatabase;
+  // The lock of such a directory would not exclude the running node.
+  const bool inside = is_database_directory(disk, dir);
+  if (!peers_file.empty() && (named || inside)) return fail(Errc::BadRequest, kPeersAreForNodes);
+  if (inside)
+    return fail(Errc::BadRequest,
+                dir + " holds one database: run rqlited recover -database NAME on the node's data directory");
+  RQ_TRY(const io::DirectoryLock lock, io::DirectoryLock::take(dir));
+  if (named) {
+    RQ_TRY(const StoredDatabase copy, find_copy(disk, dir, database));
+    std::printf("name          %s\ndirectory     %s\n", copy.name.c_str(), copy.dir.c_str());
+    return repair(disk, copy.dir, {}, trusted, skip);
+  }
+  RQ_CHECK(repair(disk, dir, peers_file, trusted, skip));
+  // The repair has succeeded, so a failure to list must not change the exit code.
+  const Result<std::vector<StoredDatabase>> copies = databases_in(disk, dir);
+  if (!copies) return std::printf("copies        cannot be listed: %s\n", copies.error().text().c_str()), Result<>();
+  for (const StoredDatabase& copy : *copies) std::printf("copy of       %s\n", copy_line(copy).c_str());
+  return {};
 }
 
 // The data directory of a node that is started with this configuration file and this process's environment.
@@ -141,9 +209,10 @@ std::variant<std::string, config::Exit> parse_arguments(config::FlagSet& flags,
 }  // namespace
 
 int recover(int argc, char** argv) {
-  std::string peers, trusted, file;
+  std::string database, peers, trusted, file;
   std::uint64_t skip = 0;
   config::FlagSet flags("rqlited recover", kUsage);
+  flags.text("database", database, "Name or ID of the database to show or repair, instead of main");
   flags.path("peers", peers, "Replace the cluster membership with the nodes in this JSON file");
   flags.text("trust", trusted, "ID of the node whose database is correct");
   flags.unsigned_integer("skip", skip, "Skip the log entry at this index");
@@ -157,7 +226,7 @@ int recover(int argc, char** argv) {
   std::error_code failed;
   const auto dir = std::filesystem::canonical(path, failed);
   const Result<> done = failed ? Result<>(fail(Errc::NotFound, path + " does not exist"))
-                               : run(dir.string(), peers, trusted, skip);
+                               : run(dir.string(), database, peers, trusted, skip);
   if (done) return 0;
   std::fprintf(stderr, "recover failed: %s\n", done.error().text().c_str());
   return 1;

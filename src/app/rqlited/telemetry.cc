@@ -8,6 +8,7 @@
 #include <optional>
 #include <thread>
 
+#include "app/rqlited/inspect/summaries.h"
 #include "app/rqlited/part.h"
 #include "app/rqlited/version.h"
 #include "base/address.h"
@@ -92,6 +93,7 @@ class Telemetry final : public Part {
   void start(const Surroundings& around) override {
     if (around.options.otlp_endpoint.empty()) return;
     around_.emplace(around);
+    probe_.attach(around);
     std::string protocol = variable("PROTOCOL");
     if (!protocol.empty() && protocol != "grpc" && protocol != "http/protobuf") {
       log::warn(kModule, "OTEL_EXPORTER_OTLP_PROTOCOL: " + protocol + " is not supported; using grpc");
@@ -117,6 +119,7 @@ class Telemetry final : public Part {
   }
 
   void stop() override {
+    probe_.detach();
     const std::lock_guard lock(mutex_);
     stopping_ = true;
     changed_.notify_all();
@@ -146,6 +149,12 @@ class Telemetry final : public Part {
     changed_.notify_all();
   }
 
+  // The databases close before the last message is sent.
+  ops::ClusterSummary summary() {
+    const std::lock_guard lock(mutex_);
+    return stopping_ ? ops::ClusterSummary() : summarize_cluster(*around_, probe_);
+  }
+
   std::string message() {
     ops::refresh_counters(around_->metrics, around_->node);
     const ops::Attributes resource = ops::resource_attributes(
@@ -156,7 +165,7 @@ class Telemetry final : public Part {
          {"telemetry.sdk.language", "cpp"},
          {"telemetry.sdk.version", kVersion}},
         environment("OTEL_RESOURCE_ATTRIBUTES"), environment("OTEL_SERVICE_NAME"));
-    return ops::otlp_message(around_->metrics, resource, kVersion, around_->started, around_->clock.wall());
+    return ops::otlp_message(around_->metrics, summary(), resource, kVersion, around_->started, around_->clock.wall());
   }
 
   // The same trouble is told once, and again after an hour.
@@ -173,6 +182,7 @@ class Telemetry final : public Part {
   }
 
   std::optional<Surroundings> around_;  // none: off
+  CopyProbe probe_;
   std::optional<Exporter> exporter_;
   std::string trouble_;  // thread `telemetry`, and the next
   SteadyTime told_;
