@@ -77,3 +77,48 @@ groups:
       - alert: RqliteCertificateExpires
         expr: rqlite_tls_cert_expiry_seconds < 14 * 86400
         annotations: {summary: "the {{ $labels.port }} certificate of {{ $labels.instance }} expires within 14 days"}
+  # These metrics exist only in a cluster with databases besides main, which the rules above cover.
+  - name: rqlite-databases
+    rules:
+      - alert: RqliteDatabaseNoLeader
+        expr: >
+          max by (job, database) (rqlite_database_has_leader{database!="main"}) == 0
+          and on (job, database) rqlite_database_state{state="ready"}
+        for: 30s
+        annotations: {summary: "database {{ $labels.database }} has no leader, so its writes fail: check its nodes"}
+      - alert: RqliteDatabaseLost
+        expr: max by (job, database) (rqlite_database_state{state="lost"})
+        annotations: {summary: "no node has a copy of database {{ $labels.database }}: create it again from a backup"}
+      - alert: RqliteDatabaseNotReady
+        expr: max by (job, database, state) (rqlite_database_state{state!~"ready|lost"})
+        for: 5m
+        annotations: {summary: "database {{ $labels.database }} is still {{ $labels.state }}: check its nodes"}
+      - alert: RqliteDatabaseFailed
+        expr: rqlite_database_failed{database!="main"} == 1
+        annotations:
+          summary: "the copy of database {{ $labels.database }} on {{ $labels.instance }} has failed: run rqlited doctor"
+      - alert: RqliteDatabaseNearQuota
+        expr: max by (job, database) (rqlite_database_bytes / rqlite_database_max_bytes) > 0.9
+        for: 1m
+        annotations: {summary: "database {{ $labels.database }} uses {{ $value | humanizePercentage }} of its quota"}
+      - alert: RqliteDatabaseMoveStuck  # raise the time above that for copying your largest database
+        expr: max by (job, database) (rqlite_database_moving) == 1
+        for: 1h
+        annotations: {summary: "database {{ $labels.database }} has been moving for an hour: see /databases"}
+      - alert: RqliteDatabaseApplyStalled
+        expr: max by (job, database) (rqlite_database_apply_running_seconds{database!="main"}) > 5
+        for: 15s
+        annotations: {summary: "a write is blocking all others: see /d/{{ $labels.database }}/activity"}
+      - alert: RqliteDatabaseBackupFailing
+        expr: >
+          max by (job, database) (rqlite_database_backup_failing{database!="main"}) == 1
+          or max by (job, database) (rqlite_database_history_failing{database!="main"}) == 1
+        for: 10m
+        annotations: {summary: "backups or archiving are failing: see /d/{{ $labels.database }}/status on its leader"}
+      - alert: RqliteDatabaseErrors
+        expr: sum by (job, database) (rate(rqlite_database_server_errors_total{database!="main"}[5m])) > 1
+        for: 5m
+        annotations: {summary: "database {{ $labels.database }} is returning 5xx responses: run rqlited doctor"}
+      - alert: RqliteDatabasesNearLimit
+        expr: rqlite_databases_open / rqlite_databases_open_max > 0.9
+        annotations: {summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of -databases-open-max"}

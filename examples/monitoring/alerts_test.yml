@@ -100,3 +100,91 @@ tests:
         exp_alerts:
           - exp_labels: {job: rqlite, instance: b}
             exp_annotations: {summary: "b runs without -history: nothing is archived while it is the leader"}
+  - name: one node and then all lose the leader of a database; another is lost, and a third stays in recovery
+    interval: 1m
+    input_series:
+      - {series: 'rqlite_database_state{job="rqlite", instance="a", database="shop", state="ready"}', values: 1x20}
+      - {series: 'rqlite_database_has_leader{job="rqlite", instance="a", database="shop"}', values: 0x20}
+      - {series: 'rqlite_database_has_leader{job="rqlite", instance="b", database="shop"}', values: 1x9 0x10}
+      - {series: 'rqlite_database_state{job="rqlite", instance="a", database="gone", state="lost"}', values: 1x20}
+      - {series: 'rqlite_database_has_leader{job="rqlite", instance="a", database="gone"}', values: 0x20}
+      - {series: 'rqlite_database_state{job="rqlite", instance="a", database="blog", state="recovering"}', values: 1x20}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: RqliteDatabaseNoLeader}
+      - eval_time: 12m
+        alertname: RqliteDatabaseNoLeader
+        exp_alerts:
+          - exp_labels: {job: rqlite, database: shop}
+            exp_annotations: {summary: "database shop has no leader, so its writes fail: check its nodes"}
+      - eval_time: 1m
+        alertname: RqliteDatabaseLost
+        exp_alerts:
+          - exp_labels: {job: rqlite, database: gone}
+            exp_annotations: {summary: "no node has a copy of database gone: create it again from a backup"}
+      - {eval_time: 2m, alertname: RqliteDatabaseNotReady}
+      - eval_time: 6m
+        alertname: RqliteDatabaseNotReady
+        exp_alerts:
+          - exp_labels: {job: rqlite, database: blog, state: recovering}
+            exp_annotations: {summary: "database blog is still recovering: check its nodes"}
+  - name: a database grows towards its quota, another has none, and the node is almost full
+    interval: 1m
+    input_series:
+      - {series: 'rqlite_database_bytes{job="rqlite", instance="a", database="shop"}', values: 800x9 950x10}
+      - {series: 'rqlite_database_max_bytes{job="rqlite", instance="a", database="shop"}', values: 1000x20}
+      - {series: 'rqlite_database_bytes{job="rqlite", instance="a", database="blog"}', values: 5000x20}
+      - {series: 'rqlite_databases_open{job="rqlite", instance="a"}', values: 32x9 60x10}
+      - {series: 'rqlite_databases_open_max{job="rqlite", instance="a"}', values: 64x20}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: RqliteDatabaseNearQuota}
+      - {eval_time: 5m, alertname: RqliteDatabasesNearLimit}
+      - eval_time: 12m
+        alertname: RqliteDatabaseNearQuota
+        exp_alerts:
+          - exp_labels: {job: rqlite, database: shop}
+            exp_annotations: {summary: "database shop uses 95% of its quota"}
+      - eval_time: 12m
+        alertname: RqliteDatabasesNearLimit
+        exp_alerts:
+          - exp_labels: {job: rqlite, instance: a}
+            exp_annotations: {summary: "a has 93.75% of -databases-open-max"}
+  - name: a database has every other problem, and so has main, which has its own alerts
+    interval: 1m
+    input_series:
+      - {series: 'rqlite_database_failed{job="rqlite", instance="a", database="shop"}', values: 1x70}
+      - {series: 'rqlite_database_apply_running_seconds{job="rqlite", instance="a", database="shop"}', values: 0+60x70}
+      - {series: 'rqlite_database_history_failing{job="rqlite", instance="a", database="shop"}', values: 1x70}
+      - {series: 'rqlite_database_server_errors_total{job="rqlite", instance="a", database="shop"}', values: 0+120x70}
+      - {series: 'rqlite_database_failed{job="rqlite", instance="a", database="main"}', values: 1x70}
+      - {series: 'rqlite_database_apply_running_seconds{job="rqlite", instance="a", database="main"}', values: 0+60x70}
+      - {series: 'rqlite_database_history_failing{job="rqlite", instance="a", database="main"}', values: 1x70}
+      - {series: 'rqlite_database_server_errors_total{job="rqlite", instance="a", database="main"}', values: 0+120x70}
+      - {series: 'rqlite_database_backup_failing{job="rqlite", instance="a", database="shop"}', values: 0x70}
+      - {series: 'rqlite_database_moving{job="rqlite", instance="a", database="shop"}', values: 1x70}
+    alert_rule_test:
+      - {eval_time: 30m, alertname: RqliteDatabaseMoveStuck}
+      - eval_time: 65m
+        alertname: RqliteDatabaseMoveStuck
+        exp_alerts:
+          - exp_labels: {job: rqlite, database: shop}
+            exp_annotations: {summary: "database shop has been moving for an hour: see /databases"}
+      - eval_time: 1m
+        alertname: RqliteDatabaseFailed
+        exp_alerts:
+          - exp_labels: {job: rqlite, instance: a, database: shop}
+            exp_annotations: {summary: "the copy of database shop on a has failed: run rqlited doctor"}
+      - eval_time: 3m
+        alertname: RqliteDatabaseApplyStalled
+        exp_alerts:
+          - exp_labels: {job: rqlite, database: shop}
+            exp_annotations: {summary: "a write is blocking all others: see /d/shop/activity"}
+      - eval_time: 11m
+        alertname: RqliteDatabaseBackupFailing
+        exp_alerts:
+          - exp_labels: {job: rqlite, database: shop}
+            exp_annotations: {summary: "backups or archiving are failing: see /d/shop/status on its leader"}
+      - eval_time: 15m
+        alertname: RqliteDatabaseErrors
+        exp_alerts:
+          - exp_labels: {job: rqlite, database: shop}
+            exp_annotations: {summary: "database shop is returning 5xx responses: run rqlited doctor"}
