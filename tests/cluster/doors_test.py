@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Random bytes, sizes and encodings through each door of a real cluster: HTTP heads, parameters of each route, bodies,
-/db/load, /boot, the shell's -f and .import, the port between nodes. Nobody dies, no exception is met on any thread, and
+/databases, /db/load, /boot, the shell's -f and .import, the port between nodes. Nobody dies, no exception is met on any thread, and
 the data is what was acknowledged: a value that was taken is there as it was sent, one that was refused isn't, and
 nothing else has changed. At the end all nodes are killed and must agree on it.
 
@@ -21,6 +21,8 @@ import subprocess
 import tempfile
 import time
 
+from databases_harness import create
+from databases_harness import rows as rows_of
 from harness import Cluster, assert_equal_databases, wait_for
 
 SHELL = os.path.abspath(os.environ.get("RQLITE", os.path.join(os.path.dirname(__file__), "../../build/dev/bin/rqlite")))
@@ -46,6 +48,13 @@ ROUTES = [
     "/debug/vars",
     "/debug/pprof/cmdline",
     "/console/",
+    "/databases",
+    "/databases/main",
+    "/d/side/db/query",
+    "/d/side/status",
+    "/d/side/metrics",
+    "/d/nowhere/db/query",
+    "/d/",
     "/db",
     "/nowhere",
 ]
@@ -84,6 +93,9 @@ VALUES = [
     "fmt",
     "tables",
     "trust",
+    "after",
+    "limit",
+    "force",
 ]
 ALPHABETS = [
     string.ascii_letters + " ",
@@ -122,13 +134,17 @@ def crc32c_table():
 CRC = list(crc32c_table())
 
 
+def crc32c(data):
+    crc = 0xFFFFFFFF
+    for byte in data:
+        crc = CRC[(crc ^ byte) & 0xFF] ^ crc >> 8
+    return crc ^ 0xFFFFFFFF
+
+
 def frame(kind, stream, payload, flags=0):
     """As docs/formats/peer-wire.md says."""
     body = struct.pack("<BBHI", kind, flags, 0, stream) + payload
-    crc = 0xFFFFFFFF
-    for byte in body:
-        crc = CRC[(crc ^ byte) & 0xFF] ^ crc >> 8
-    return struct.pack("<II", len(payload), crc ^ 0xFFFFFFFF) + body
+    return struct.pack("<II", len(payload), crc32c(body)) + body
 
 
 def field(number, value):
@@ -149,6 +165,7 @@ class Doors:
         self.cluster, self.rng, self.scratch = cluster, rng, scratch
         self.kept = {}  # id -> value: what was acknowledged
         self.next_id = 0
+        self.side_id = int(cluster.leader().json("GET", "/databases/side")["id"], 16)
         self.sent = {}  # id -> what went through the door
         self.open = {}  # id -> value: whether it was taken nobody said
 
@@ -335,6 +352,21 @@ class Doors:
             {"Content-Type": kind, "Content-Encoding": self.some("identity", "gzip", "br")},
         )
 
+    def door_databases(self):
+        """Only the database `scratch` is ever changed."""
+        valid = self.some(
+            b'{"max_bytes":65536,"foreign_keys":true}',
+            b'{"replicas":%d}' % self.some(0, 1, 2, 4, -1, 1 << 40),
+            b'{"nodes":["n1","%s"]}' % self.some(b"n1", b"n2", b"nobody"),
+            b"",
+        )
+        bad_name = "_" + "".join("%%%02x" % b for b in self.noise(300))
+        self.ask(
+            self.some("PUT", "PUT", "PATCH", "DELETE", "GET"),
+            "/databases/%s?timeout=1s" % self.some("scratch", "scratch", "main", "v2", bad_name),
+            self.some(valid, valid, self.mutated(valid), self.noise()),
+        )
+
     def door_values(self):
         number, value = self.new_id(), self.some(
             self.text(),
@@ -462,8 +494,10 @@ class Doors:
             self.settle(number, value, True if done else None, data)
 
     def door_peers(self):
-        hello = frame(1, 0, field(1, 1) + field(2, self.some(1, 2, 2, 2, 7)))
-        call = field(1, self.rng.randrange(40)) + field(2, 1000) + field(3, self.noise(2000))
+        database = self.some(0, 0, self.side_id, self.side_id, self.rng.getrandbits(64))
+        version = field(1, self.some(2, 2, 2, 1)) + b"\x41" + struct.pack("<Q", database) if database else field(1, 1)
+        hello = frame(1, 0, version + field(2, self.some(1, 2, 2, 2, 7)))
+        call = field(1, self.some(self.rng.randrange(44), self.rng.randrange(44), 41, 42)) + field(2, 1000) + field(3, self.noise(2000))
         frames = [
             frame(
                 self.some(20, 20, 10, 21, 99),
@@ -525,6 +559,7 @@ def run(seed, seconds, wanted):
     rng = random.Random(seed)
     with tempfile.TemporaryDirectory(prefix="doors-") as scratch, Cluster(3) as cluster:
         cluster.start()
+        create(cluster.leader(), "side", "CREATE TABLE kept AS SELECT 'side' AS v")
         doors = Doors(cluster, rng, scratch)
         cluster.leader().execute("CREATE TABLE kept(id INTEGER PRIMARY KEY, v)")
         for _ in range(20):
@@ -554,6 +589,7 @@ def run(seed, seconds, wanted):
             node.wait_ready()
         doors.look()
         assert_equal_databases(cluster)
+        assert rows_of(cluster.any(), "side", "SELECT * FROM kept") == [["side"]]
     print(
         "doors: %d steps: %s; %d rows"
         % (step, ", ".join("%s %d" % (name[5:], count) for name, count in counts.items()), len(doors.kept))

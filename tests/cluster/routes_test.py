@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Every route is requested, with every feature enabled, while a node starts, installs a snapshot, loads a database,
-is in quarantine and stops. The node must respond to each request, whatever the status, and must not crash.
+is in quarantine and stops, and while a database is created and dropped. The node must respond to each request, whatever
+the status, and must not crash.
 
 The node runs under strace, which delays each sync and each new thread: that turns windows of microseconds between two
 steps of a phase into ones that every route is requested in.
@@ -17,6 +18,7 @@ import subprocess
 import threading
 
 import proof_test
+from databases_harness import create, drop
 from harness import Cluster, Node, free_port, run_tests, wait_for
 from history_harness import Archive
 from history_stores import Directory
@@ -42,6 +44,8 @@ REQUESTS = {
         for page in ("events", "history", "live", "me", "settings", "statements", "support")
     },
     "/console/plain": [("GET", "", None)],
+    "/databases": [("GET", "", None)],
+    "/databases/": [("GET", "main", None), ("PATCH", "nosuch?timeout=1s", {"replicas": 1})],
     "/db/backup": [("GET", "?noleader", None), ("GET", "?fmt=sql", None)],
     "/db/changes": [("GET", "", None), ("GET", "?since=2", None)],
     "/db/execute": [("POST", "", [WRITE]), ("POST", "?queue", [WRITE])],
@@ -118,8 +122,8 @@ def cluster_with_all_features(size):
 class Visitors:
     """One thread for each route requests it again and again."""
 
-    def __init__(self, node):
-        self.node = node
+    def __init__(self, node, prefix=""):
+        self.node, self.prefix = node, prefix
         self.responses = collections.Counter()
         self.unanswered = []
         self.stopping = threading.Event()
@@ -143,7 +147,8 @@ class Visitors:
                 kind = "text/plain" if isinstance(body, str) else "application/json"
                 data = body if body is None or isinstance(body, str) else json.dumps(body)
                 try:
-                    connection.request(method, path + rest, data, HANDSHAKE if path == "/" else {"Content-Type": kind})
+                    headers = HANDSHAKE if path == "/" else {"Content-Type": kind}
+                    connection.request(method, self.prefix + path + rest, data, headers)
                     connection.getresponse().close()  # only the headers: some responses are endless streams
                     self.responses[path] += 1
                 except TimeoutError:
@@ -181,6 +186,19 @@ def test_startup_and_shutdown():
             start_slowly(node).wait_ready(90)
             visitors.wait_for_each_route()
             assert getattr(node, ending)() in (0, None)
+
+
+def test_a_database_is_created_dropped_and_stopped():
+    with cluster_with_all_features(1) as cluster:
+        node = cluster.nodes[0].start().wait_ready(90)
+        with Visitors(node, "/d/shop") as visitors:
+            for _ in range(2):
+                create(node, "shop")
+                visitors.wait_for_each_route()
+                drop(node, "shop")
+            create(node, "shop")
+            visitors.wait_for_each_route()
+            assert node.stop() == 0
 
 
 def test_shutdown_during_startup():
