@@ -18,6 +18,14 @@ add_test(NAME conformance_vectors COMMAND ${Python3_EXECUTABLE} ${player} --rqli
          ${CMAKE_CURRENT_SOURCE_DIR}/conformance/vectors)
 add_test(NAME conformance_beyond COMMAND ${Python3_EXECUTABLE} ${player} --rqlited $<TARGET_FILE:rqlited>
          ${CMAKE_CURRENT_SOURCE_DIR}/conformance/beyond)
+# A sample of them in a named database: redirects, permissions, backups. `./dev conformance` plays all.
+foreach(mode prefix login)
+  add_test(NAME conformance_database_${mode} COMMAND ${Python3_EXECUTABLE} -B ${player} --rqlited $<TARGET_FILE:rqlited>
+           --database ${mode} ${CMAKE_CURRENT_SOURCE_DIR}/conformance/vectors/auth.json
+           ${CMAKE_CURRENT_SOURCE_DIR}/conformance/vectors/backup_cluster.json
+           ${CMAKE_CURRENT_SOURCE_DIR}/conformance/vectors/basics.json)
+  set_tests_properties(conformance_database_${mode} PROPERTIES LABELS conformance TIMEOUT 600)
+endforeach()
 # What the shell prints.
 add_test(NAME conformance_shell COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/conformance/play_shell.py
          --rqlited $<TARGET_FILE:rqlited> --rqlite $<TARGET_FILE:rqlite> --jobs 2)
