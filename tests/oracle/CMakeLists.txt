@@ -7,5 +7,10 @@ set_target_properties(plain_sqlite PROPERTIES PREFIX "" C_VISIBILITY_PRESET defa
 add_test(NAME oracle_manual COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/differences.py)
 add_test(NAME oracle_programs
          COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py --seeds 1-640 --shrink 3)
-set_tests_properties(oracle_manual oracle_programs PROPERTIES LABELS oracle TIMEOUT 900
+add_test(NAME oracle_database_prefix COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py
+         --seeds 641-672 --shrink 1 --database prefix --relay)
+add_test(NAME oracle_database_login COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py
+         --seeds 673-704 --shrink 1 --database login)
+set_tests_properties(oracle_manual oracle_programs oracle_database_prefix oracle_database_login PROPERTIES
+  LABELS oracle TIMEOUT 900
   ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;RQLITE=$<TARGET_FILE:rqlite>;RQ_PLAIN_SQLITE=$<TARGET_FILE:plain_sqlite>")

@@ -13,7 +13,7 @@ import harness
 import web_socket
 from program import ATOMIC, STOP, Mismatch, Result, expect
 from reference import Connection
-from servers import PASSWORD, exact_rows, token
+from servers import DATABASE, PASSWORD, exact_rows, token
 
 SHELL = os.environ.get("RQLITE") or os.path.join(os.path.dirname(harness.BINARY), "rqlite")
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -182,7 +182,8 @@ class HranaWebSocket(Hrana):
 
     def requests(self, node, requests):
         if not self.link:
-            self.link = web_socket.Hrana(self.servers.nodes[node].host, self.servers.nodes[node].http)
+            server = self.servers.nodes[node]
+            self.link = web_socket.Hrana(server.host, server.http, path=self.servers.prefix + "/")
             expect("request", {"type": "hello_ok"}, self.link.hello(token(self.user)))
             self.link.start("open_stream", stream_id=1)
         started = [self.link.start(request.pop("type"), stream_id=1, **request) for request in requests]
@@ -313,6 +314,7 @@ class Shell(Client):
     def run(self, step, outcome):
         node = self.servers.nodes[step.node]
         command = [SHELL, "-H", node.host, "-p", str(node.http), "-u", f"{self.user}:{PASSWORD}", "-m", "insert"]
+        command += ["-D", DATABASE] * bool(self.servers.prefix)
         command += ["--bail"] * (step.on_error == STOP)
         command += ["-f", "-"] if step.via == "-f" else [word for s in step.statements for word in ("-e", s.sql)]
         home = {"HOME": self.servers.scratch}
@@ -362,7 +364,7 @@ class Console(Client):
         self.send(close=True)
 
     def run(self, step, outcome):
-        url = f"http://{self.servers.nodes[step.node].http_addr}/"
+        url = f"http://{self.servers.nodes[step.node].http_addr}{self.servers.prefix}/"
         response = self.send(url=url, script=script(step), transaction=step.on_error == ATOMIC)
         for result in response["results"]:
             result["values"] = [[json.loads(value) for value in row] for row in result["values"]]

@@ -183,14 +183,18 @@ def main():
     parser.add_argument("--form", action="append", choices=list(CLIENTS), help="only this front end (repeatable)")
     parser.add_argument("--replay", nargs="+", metavar="FILE", help="run programs that were printed earlier")
     parser.add_argument("--shrink", type=int, default=100, metavar="N", help="shrink only the first N differences")
+    parser.add_argument("--database", choices=("prefix", "login"), help="use a named database: /d/x/, or by login")
+    parser.add_argument("--relay", action="store_true", help="replace the follower by a node without a copy")
     options = parser.parse_args()
+    if options.relay and not options.database:
+        parser.error("--relay requires --database")
     if not options.seeds and not options.seconds:
         options.seconds = 60
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # print the summary and stop the nodes
     # Durability is not tested here, and syncing a disk would take most of the time.
     memory = "/dev/shm" if os.path.isdir("/dev/shm") else None
     with tempfile.TemporaryDirectory(prefix="rq-oracle-", dir=memory) as path:
-        servers = Servers(path)
+        servers = Servers(path, options.database, options.relay)
         try:
             servers.start()
             return 0 if search(servers, options) else 1

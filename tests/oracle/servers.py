@@ -1,4 +1,8 @@
-"""A leader and a follower, with one user for each permission, and their database between two programs."""
+"""A leader and a follower, with one user for each permission, and their database between two programs.
+
+The database is `main`, or a named one that the clients select by the path ("prefix") or as their default ("login").
+With `relay`, the requests for the follower go to a third node, which has no copy of the named database.
+"""
 
 import base64
 import http.client
@@ -9,6 +13,7 @@ import harness
 from program import Mismatch, expect
 
 PASSWORD = "secret"
+DATABASE = "x"
 # No election on a busy machine; a write that waits for a lock is a fault here, and should show quickly.
 FLAGS = [word for name in ("heartbeat", "election", "leader-lease") for word in (f"-raft-{name}-timeout", "10s")]
 FLAGS += ["-tx-turn-timeout", "1s"]
@@ -27,16 +32,23 @@ def exact_rows(result):
 
 
 class Servers:
-    def __init__(self, scratch):
-        self.scratch = scratch
+    def __init__(self, scratch, selection=None, relay=False):
+        self.scratch, self.selection = scratch, selection
+        self.prefix = f"/d/{DATABASE}" if selection == "prefix" else ""
         users = os.path.join(scratch, "users.json")
         with open(users, "w") as file:
             anonymous = {"username": "*", "perms": ["status", "ready", "join"]}
-            named = [{"username": name, "password": PASSWORD, "perms": [name]} for name in ("all", "query", "execute")]
-            json.dump([anonymous, *named], file)
-        self.cluster = harness.Cluster(2, ["-auth", users, *FLAGS], os.path.join(scratch, "nodes"))
-        self.nodes = dict(zip(("leader", "follower"), self.cluster.nodes, strict=True))
+            admin = {"username": "admin", "password": PASSWORD, "perms": ["all"]}
+            json.dump([anonymous, admin, *map(self.user, ("all", "query", "execute"))], file)
+        self.cluster = harness.Cluster(3 if relay else 2, ["-auth", users, *FLAGS], os.path.join(scratch, "nodes"))
+        self.nodes = {"leader": self.cluster.nodes[0], "follower": self.cluster.nodes[-1]}
+        if relay:
+            self.nodes["second copy"] = self.cluster.nodes[1]
         self.links = {}
+
+    def user(self, name):
+        user = {"username": name, "password": PASSWORD, "perms": [f"{name}@{DATABASE}" if self.selection else name]}
+        return user | ({"database": DATABASE} if self.selection == "login" else {})
 
     def start(self):
         """Also after a failure: nothing of the last cluster remains."""
@@ -44,7 +56,36 @@ class Servers:
         os.makedirs(self.cluster.base)
         self.cluster.start()
         assert self.cluster.leader() is self.nodes["leader"]
+        if self.selection:
+            self.create_database()
+            self.main = self.state_of_main()
         self.settings = self.rows("leader", CLUSTER_SETTINGS)
+
+    def create_database(self):
+        leader, route = self.nodes["leader"], f"/d/{DATABASE}"
+        copies = [node.id for node in self.cluster.nodes[:2]]
+
+        def ask(method, path, body=None, node=leader):
+            status, text = node.request(method, path, body, headers={"Authorization": "Basic " + token("admin")})
+            if status not in (200, 201):
+                raise ValueError(f"{method} {path}: {status} {text}")
+            return text
+
+        def leads():
+            if json.loads(ask("GET", route + "/leader"))["addr"] != leader.raft_addr:
+                ask("POST", route + "/leader?wait", {"id": leader.id})
+            return all(
+                json.loads(ask("GET", route + "/leader", node=node))["addr"] == leader.raft_addr
+                for node in self.cluster.nodes
+            )
+
+        ask("PUT", f"/databases/{DATABASE}", {"nodes": copies})
+        harness.wait_for(lambda: json.loads(ask("GET", f"/databases/{DATABASE}"))["voters"] == copies, "both copies")
+        harness.wait_for(leads, f"{leader.id} to lead {DATABASE}", 60, 0.05)
+
+    def state_of_main(self):
+        queries = ["SELECT sql FROM sqlite_schema", "PRAGMA user_version", "PRAGMA application_id", *CLUSTER_SETTINGS]
+        return self.post("leader", "/db/query", queries, "admin", "/d/main")[1]
 
     def stop(self):
         while self.links:
@@ -53,14 +94,15 @@ class Servers:
 
     def crashes(self):
         """The end of the log of each node that has exited."""
-        return [f"{node.id} exited: {node.log()[-1500:]}" for node in self.nodes.values() if not node.alive()]
+        return [f"{node.id} exited: {node.log()[-1500:]}" for node in self.cluster.nodes if not node.alive()]
 
-    def post(self, node, path, body, user="all"):
+    def post(self, node, path, body, user="all", prefix=None):
         """The response and its body. A body that is not text is sent as JSON."""
         if node not in self.links:
             self.links[node] = http.client.HTTPConnection(self.nodes[node].host, self.nodes[node].http, timeout=60)
         kind = {"Content-Type": "text/plain" if isinstance(body, str) else "application/json"}
         data = (body if isinstance(body, str) else json.dumps(body)).encode()
+        path = (prefix or self.prefix) + path
         self.links[node].request("POST", path, data, kind | {"Authorization": "Basic " + token(user)})
         response = self.links[node].getresponse()
         text = response.read().decode()
@@ -91,6 +133,8 @@ class Servers:
             expect("cluster settings", self.settings, found[len(contents) :])
             for (sql, rows), actual in zip(contents.items(), found, strict=False):
                 expect("final database", (node, sql, rows), (node, sql, actual))
+        if self.selection:
+            expect("main database", self.main, self.state_of_main())
 
     def restore_settings(self):
         """After a program that failed, and may have changed them."""
