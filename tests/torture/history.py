@@ -16,8 +16,8 @@ RANDOM_POINTS = 4
 class Archive:
     """An archive in a directory of its own, with an interval and a retention that bring packing and expiry about."""
 
-    def __init__(self, rng):
-        self.rng = rng
+    def __init__(self, rng, database=None):
+        self.rng, self.selector = rng, ["-database", database] if database else []
         self.dir = tempfile.mkdtemp(prefix="rq-torture-history-", dir=os.environ.get("RQ_TEST_DIR"))
         self.config = os.path.join(self.dir, "history.json")
         self.settings = {"interval": rng.choice(("20ms", "200ms", "1s")), "keep": rng.choice(("10s", "1d"))}
@@ -29,7 +29,7 @@ class Archive:
 
     def run(self, command, *arguments):
         done = subprocess.run(
-            [harness.BINARY, "history", command, "-config", self.config, *arguments],
+            [harness.BINARY, "history", command, "-config", self.config, *self.selector, *arguments],
             capture_output=True,
             text=True,
             timeout=600,
@@ -50,12 +50,13 @@ class Archive:
         finally:
             os.remove(path)
 
-    def check(self, nodes, image, check_state, mixed_engines):
+    def check(self, nodes, api, image, check_state, mixed_engines):
         """Stops the nodes, so that retention ends, and returns the violations.
 
-        `image` is the final database. `check_state` returns the violations in a connection to an earlier one.
+        `api` serves the database, and `image` is its final state. `check_state` returns the violations in a connection
+        to an earlier one.
         """
-        status, body = nodes[0].request("POST", "/db/history/sync?timeout=90s", timeout=120)
+        status, body = api.request("POST", "/db/history/sync?timeout=90s", timeout=120)
         if status != 200:
             return [f"the last writes did not become restorable: {body}"]
         for node in nodes:

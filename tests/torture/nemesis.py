@@ -81,6 +81,18 @@ class Nemesis:
         for node in self.cluster.members():
             node.wait_ready(90)
 
+    def survivable(self):
+        """Waits until the cluster can lose any one disk."""
+        self.whole()
+
+    def route(self):
+        """The prefix of the database that the workloads use."""
+        return ""
+
+    def routes(self):
+        """The prefixes of all databases."""
+        return [""]
+
     def one(self):
         return self.leader() if self.rng.random() < 0.5 else self.rng.choice(self.cluster.members())
 
@@ -201,7 +213,7 @@ class Nemesis:
 
     def wiped_disk(self):
         """The same node id with an empty directory: replaced by itself."""
-        self.whole()
+        self.survivable()
         node = self.one()
         self.kill_all([node])
         shutil.rmtree(node.dir)
@@ -244,17 +256,22 @@ class Nemesis:
 
     def transfer(self):
         for _ in range(self.rng.randint(1, 4)):
-            with contextlib.suppress(OSError, harness.http.client.HTTPException):
-                self.rng.choice(self.cluster.members()).request(
-                    "POST", "/leader?wait", {"id": self.rng.choice(self.cluster.members()).id}, timeout=5
-                )
+            for route in self.routes():
+                with contextlib.suppress(OSError, harness.http.client.HTTPException):
+                    self.rng.choice(self.cluster.members()).request(
+                        "POST", route + "/leader?wait", {"id": self.rng.choice(self.cluster.members()).id}, timeout=5
+                    )
             self.pause(0.05, 0.5)
 
     # --- files
     def snapshot(self):
         for node in self.cluster.members():
+            self.compact(node, self.rng.choice((0, 1, 10, 1000)))
+
+    def compact(self, node, trailing):
+        for route in self.routes():
             with contextlib.suppress(OSError, harness.http.client.HTTPException):
-                node.request("POST", "/snapshot?trailing_logs=%d" % self.rng.choice((0, 1, 10, 1000)), timeout=10)
+                node.request("POST", route + "/snapshot?trailing_logs=%d" % trailing, timeout=10)
 
     def late_node(self):
         """Away until the others' logs begin behind its end: it has to take an image."""
@@ -263,8 +280,7 @@ class Nemesis:
         self.pause(*SHORT)
         for other in self.cluster.members():
             if other is not node:
-                with contextlib.suppress(OSError, harness.http.client.HTTPException):
-                    other.request("POST", "/snapshot?trailing_logs=1", timeout=10)
+                self.compact(other, 1)
         node.launch()
         if self.rng.random() < 0.5:
             self.pause(0.05, 0.6)
@@ -273,7 +289,8 @@ class Nemesis:
 
     def vacuum(self):
         with contextlib.suppress(OSError, harness.http.client.HTTPException):
-            self.rng.choice(self.cluster.members()).request("POST", "/db/execute?timeout=10s", ["VACUUM"], timeout=15)
+            node = self.rng.choice(self.cluster.members())
+            node.request("POST", self.route() + "/db/execute?timeout=10s", ["VACUUM"], timeout=15)
 
     def big_write(self):
         """One entry that spills, and its end: pages become free."""
@@ -281,7 +298,7 @@ class Nemesis:
             node = self.rng.choice(self.cluster.members())
             node.request(
                 "POST",
-                "/db/execute?timeout=10s",
+                self.route() + "/db/execute?timeout=10s",
                 [
                     "CREATE TABLE IF NOT EXISTS big(b)",
                     "DELETE FROM big",
@@ -297,7 +314,7 @@ class Nemesis:
         node = self.rng.choice(self.cluster.members())
         try:
             connection = harness.http.client.HTTPConnection(node.host, node.http, timeout=10)
-            connection.request("GET", "/db/backup" + self.rng.choice(("", "?noleader", "?vacuum")))
+            connection.request("GET", self.route() + "/db/backup" + self.rng.choice(("", "?noleader", "?vacuum")))
             response = connection.getresponse()
             data = response.read()
             connection.close()

@@ -4,7 +4,7 @@ linearizable, all databases are equal.
 
 usage: torture.py [--minutes N | --rounds N] [--seconds S] [--nodes 3|5] [--seed S] [--network auto|namespaces|proxies]
 [--faults a,b]
-                  [--keep] [--verbose]
+                  [--databases some|all|none] [--keep] [--verbose]
 A round is a new cluster with a mix of faults and settings drawn from its seed, `--seconds` of faults, healing, checks.
 The seed decides what is done, not what the operating system makes of it: a second run is much alike, not the same.
 """
@@ -26,17 +26,19 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../cluster"))
 import checkers  # noqa: E402
+import databases  # noqa: E402
 import harness  # noqa: E402
 import history  # noqa: E402
 import nemesis  # noqa: E402
 import network  # noqa: E402
 import workloads  # noqa: E402
+from databases_harness import Scoped  # noqa: E402
 from harness import wait_for  # noqa: E402
 
 RSS_MAX = 700 << 20  # the database stays below 100 MB, the log below its 256 MiB is on disk
 FDS_MAX = 1000
 HEAL_SECONDS = 120
-BAD_LINES = re.compile(r"fatal|panic|corrupt|malformed|assert|quarantine|divergen|differs", re.I)
+BAD_LINES = re.compile(r"fatal|panic|corrupt|malformed|assert|quarantine|divergen|differs|still refers", re.I)
 DISK = "size=1g"  # tmpfs takes what is used: SQLite's WAL grows while an image is held for a late member
 
 
@@ -179,7 +181,8 @@ def masked_image(node):
 def node_backup(node):
     connection = harness.http.client.HTTPConnection(node.host, node.http, timeout=60)
     try:
-        connection.request("GET", "/db/backup?noleader")
+        route = "/d/" + node.name if isinstance(node, Scoped) else ""
+        connection.request("GET", route + "/db/backup?noleader")
         response = connection.getresponse()
         return response.status, response.read()
     finally:
@@ -254,14 +257,9 @@ def heal(cluster):
     wait_for(same, "all nodes at one index", HEAL_SECONDS)
 
 
-def check_round(cluster, jobs, breaker, scratch):
-    """All that is looked at when the faults are over. Returns violations."""
+def check_database(nodes, copies, jobs, breaker, scratch):
+    """The violations in one database, which all `nodes` serve and `copies` store."""
     bad = []
-    try:
-        heal(cluster)
-    except AssertionError as error:
-        return ["no progress after healing: %s" % error]
-    nodes = cluster.members()
 
     # A linearizable and a strong read of each node, and what lies in its own file, must agree: the checkers get the
     # first.
@@ -274,13 +272,30 @@ def check_round(cluster, jobs, breaker, scratch):
 
     for job in jobs:
         bad += ["%s: %s" % (type(job).__name__.lower(), text) for text in job.check(ask)]
-    if breaker.backups:
-        bad += checkers.bank(breaker.backups, workloads.Bank.accounts * workloads.Bank.each)
     if "other_engine" in breaker.kinds:
         # Unused bytes of pages may differ until the nodes have copied the baseline. What remains is reported below.
         with contextlib.suppress(AssertionError):
-            wait_for(lambda: len({bytes(masked_image(node)) for node in nodes}) == 1, "equal files", 30, 0.5)
-    bad += equal_databases(nodes, scratch) + equal_proofs(nodes)
+            wait_for(lambda: len({bytes(masked_image(node)) for node in copies}) == 1, "equal files", 30, 0.5)
+    return bad + equal_databases(copies, scratch) + equal_proofs(copies)
+
+
+def check_round(cluster, jobs, breaker, scratch, named):
+    """All that is looked at when the faults are over. Returns violations."""
+    try:
+        heal(cluster)
+        if named:
+            named.settle()
+    except AssertionError as error:
+        return ["no progress after healing: %s" % error]
+    nodes = cluster.members()
+    bad = check_database(nodes, nodes, [] if named else jobs, breaker, scratch)
+    if named:
+        bad += named.check()
+        for name, own in named.jobs.items():
+            found = check_database(named.views(name), named.copies(name), own, breaker, scratch)
+            bad += ["database %s: %s" % (name, text) for text in found]
+    if breaker.backups:
+        bad += checkers.bank(breaker.backups, workloads.Bank.accounts * workloads.Bank.each)
     for node in nodes:
         bad += [
             "%s was in quarantine: %s" % (node.id, name)
@@ -294,7 +309,7 @@ def check_round(cluster, jobs, breaker, scratch):
     return bad
 
 
-def check_archive(cluster, archive, breaker):
+def check_archive(cluster, archive, breaker, named):
     def balances(db):
         if not db.execute("SELECT 1 FROM sqlite_schema WHERE name='account'").fetchall():
             return []
@@ -302,7 +317,8 @@ def check_archive(cluster, archive, breaker):
         return checkers.bank(found, workloads.Bank.accounts * workloads.Bank.each)
 
     nodes = cluster.members()
-    return archive.check(nodes, node_backup(nodes[0])[1], balances, "other_engine" in breaker.kinds)
+    api = named.copies("x")[0] if named else nodes[0]
+    return archive.check(nodes, api, node_backup(api)[1], balances, "other_engine" in breaker.kinds)
 
 
 class Figures:
@@ -393,22 +409,37 @@ def draw(seed, options, small_disks):
     return rng, kinds, args, jobs
 
 
+def draw_database_faults(seed, options):
+    """The additional faults of a round with named databases, or None for a round with only `main`."""
+    rng = random.Random(seed + " databases")
+    drawn = rng.random() < 1 / 3
+    if options.faults and set(options.faults.split(",")) & set(databases.FAULTS):
+        return []
+    if not {"all": True, "none": False, "some": drawn}[options.databases]:
+        return None
+    return [] if options.faults else ["move"] + rng.sample(databases.FAULTS, rng.randint(2, 4))
+
+
 def round_(seed, options, net, figures):
     base = tempfile.mkdtemp(prefix="rq-torture-", dir=os.environ.get("RQ_TEST_DIR"))
     small_disks = can_mount(base)
     rng, kinds, args, jobs = draw(seed, options, small_disks)
     chance = random.Random(seed + " history")  # of its own, so that the seed's faults are the same either way
-    archive = history.Archive(chance) if options.history or chance.random() < 0.5 else None
+    more = draw_database_faults(seed, options)
+    database = None if more is None else "x"
+    kinds += more or []
+    archive = history.Archive(chance, database) if options.history or chance.random() < 0.5 else None
     if archive:
         args += ["-history", archive.config]
     print(
-        "seed %s: %d nodes, %s, faults %s%s"
+        "seed %s: %d nodes, %s, faults %s%s%s"
         % (
             seed,
             options.nodes,
             " ".join(args) or "default settings",
             " ".join(sorted(kinds)),
             ", loads" if isinstance(jobs[0], workloads.Loads) else "",
+            ", named databases" if database else "",
         ),
         flush=True,
     )
@@ -423,9 +454,14 @@ def round_(seed, options, net, figures):
         cluster.form(options.nodes)
         first = cluster.members()[0]
         first.execute(*[statement for job in jobs for statement in job.tables()])
-        breaker, watch = nemesis.Nemesis(cluster, rng, kinds, note), Watch(cluster)
+        named, watch = databases.Databases(cluster, jobs, seed) if database else None, Watch(cluster)
+        if named:
+            named.create()
+            breaker, others = databases.Nemesis(named, cluster, rng, kinds, note), named.busy()
+        else:
+            breaker, others = nemesis.Nemesis(cluster, rng, kinds, note), contextlib.nullcontext()
         watch.start()
-        with workloads.Clients(jobs, cluster.members, seed, 5) as clients:
+        with others, workloads.Clients(jobs, cluster.members, seed, 5, breaker.route()) as clients:
             wait_for(lambda: len(clients.successes) > 20, "the load to flow", 60)
             begin = time.monotonic()
             breaker.run(options.seconds)
@@ -433,9 +469,12 @@ def round_(seed, options, net, figures):
         watch.stopping.set()
         watch.join()
         share, gap, at = figures.add(clients, breaker, watch, begin, end, jobs)
-        bad = breaker.problems + clients.broken + watch.bad[:3] + check_round(cluster, jobs, breaker, base)
+        bad = breaker.problems + clients.broken + watch.bad[:3]
+        bad += check_round(cluster, jobs, breaker, base, named)
         if archive and not bad:
-            bad = check_archive(cluster, archive, breaker)
+            bad = check_archive(cluster, archive, breaker, named)
+        if named:
+            print("  %d writes in y, %d databases dropped" % (len(named.clients.successes), named.churn.drops))
         print(
             "  %d faults, %d acknowledged, availability %.1f %%, longest gap %.2f s (at %.2f), %.0f s: %s"
             % (
@@ -472,6 +511,7 @@ def report(cluster, seed, bad, keep_them):
         for node in cluster.members():
             node.kill()
             shutil.copytree(os.path.dirname(node.dir), os.path.join(keep, node.id), dirs_exist_ok=True)
+        for node in cluster.members() + cluster.gone:
             shutil.copy(node.log_path, keep)
         print("  kept in %s" % keep)
     elif bad:
@@ -497,7 +537,10 @@ def main():
     parser.add_argument("--nodes", type=int, default=3, choices=(3, 5))
     parser.add_argument("--seed", help="of the first round; the others follow from it")
     parser.add_argument("--network", default="auto", choices=("auto", "namespaces", "proxies"))
-    parser.add_argument("--faults", help="instead of a drawn mix: %s" % ",".join(nemesis.ALL))
+    parser.add_argument("--faults", help="instead of a drawn mix: %s" % ",".join(nemesis.ALL + databases.FAULTS))
+    parser.add_argument(
+        "--databases", default="some", choices=("some", "all", "none"), help="which rounds use named databases"
+    )
     parser.add_argument(
         "--short", action="store_true", help="one round of a fixed seed and one of a fresh one, 8 s each"
     )
@@ -510,7 +553,7 @@ def main():
     seed = options.seed or "%08x" % random.SystemRandom().getrandbits(32)
     seeds = iter(lambda n=iter(range(1 << 30)): seed if (i := next(n)) == 0 else "%s.%d" % (seed, i), None)
     if options.short:
-        options.seconds, options.rounds, seeds = 8, 2, iter(["1", seed])
+        options.seconds, options.rounds, seeds = 8, 2, iter(["2", seed])  # seed 2 draws named databases
     elif options.minutes is None and options.rounds is None:
         options.rounds = 1
     print("torture: first seed %s" % seed, flush=True)

@@ -25,12 +25,12 @@ class Failed(Exception):
 class Client:
     """One thread's connections, one for each node."""
 
-    def __init__(self, timeout):
-        self.timeout, self.connections = timeout, {}
+    def __init__(self, timeout, route=""):
+        self.timeout, self.route, self.connections = timeout, route, {}
         self.transaction = None  # the ID in the last response
 
     def call(self, node, path, body, content="application/json"):
-        key = (node.host, node.http)
+        key, path = (node.host, node.http), self.route + path
         connection = self.connections.pop(key, None) or http.client.HTTPConnection(
             node.host, node.http, timeout=self.timeout
         )
@@ -496,7 +496,8 @@ class Loads(Workload):
 class Clients:
     """Runs the workloads' threads against what `nodes()` lists. successes: (sent, done) of acknowledged writes."""
 
-    def __init__(self, workloads, nodes, seed, timeout):
+    def __init__(self, workloads, nodes, seed, timeout, route=""):
+        self.route = route  # the prefix of a named database
         self.workloads, self.nodes, self.timeout = workloads, nodes, timeout
         self.stopping, self.lock = threading.Event(), threading.Lock()
         self.successes, self.failures, self.calls, self.broken = [], {}, 0, []
@@ -520,7 +521,7 @@ class Clients:
             self.broken.append("a client's call never ended")
 
     def run(self, workload, place, rng):
-        client = Client(1 if place is not None else self.timeout)
+        client = Client(1 if place is not None else self.timeout, self.route)
         while not self.stopping.is_set():
             nodes = self.nodes()
             node = nodes[place % len(nodes)] if place is not None else rng.choice(nodes)
