@@ -52,6 +52,12 @@ TEST(JudgeJoin, RefusesAVersionThatTheSecretWouldLockOut) {
   EXPECT_FALSE(judge_join(in));
 }
 
+TEST(JudgeJoin, RefusesAVersionThatWouldDropTheCatalog) {
+  JoinFacts in = facts();
+  in.lacks_databases = true;
+  EXPECT_FALSE(judge_join(in));
+}
+
 TEST(JudgeJoin, RefusesTheDataOfAnotherCluster) {
   JoinFacts in = facts();
   in.data_of = kCluster + 1;

@@ -153,14 +153,32 @@ class Echo final : public Service {
   std::vector<std::shared_ptr<Exchange>> held_;
 };
 
+// Gives each request to an Echo that can end.
+class Binder final : public Service {
+ public:
+  struct Ending final : Service {
+    void handle(std::shared_ptr<Exchange> exchange) override { echo.handle(std::move(exchange)); }
+    bool closed() const override { return stopped; }
+    Echo echo;
+    std::atomic<bool> stopped{false};
+  };
+  void handle(std::shared_ptr<Exchange> exchange) override {
+    const std::shared_ptr<Service> service = ending.lock();
+    if (!service) return exchange->respond({.status = 404, .body = "ended"});
+    exchange->bind(service);
+    service->handle(std::move(exchange));
+  }
+  std::weak_ptr<Ending> ending;
+};
+
 class HttpServer : public ::testing::Test {
  protected:
-  void start(const Limits& limits, const std::shared_ptr<tls::Config>& config = nullptr) {
+  void start(const Limits& limits, const std::shared_ptr<tls::Config>& config = nullptr, Service* service = nullptr) {
     for (port_ = 15100; port_ < 15200; ++port_) {
       auto server = Server::listen("127.0.0.1:" + std::to_string(port_), 2, limits, config);
       if (!server) continue;
       server_ = *std::move(server);
-      server_->start(echo_);
+      server_->start(service != nullptr ? *service : echo_);
       return;
     }
     FAIL() << "no free port";
@@ -169,9 +187,30 @@ class HttpServer : public ::testing::Test {
     if (server_) server_->stop();
   }
   Echo echo_;
+  Binder::Ending ending_;  // outlives its references, as a database does
+  Binder binder_;
   std::unique_ptr<Server> server_;
   int port_ = 0;
 };
+
+TEST_F(HttpServer, HoldsABoundServiceWhileAResponseUsesItAndEndsThatOnceItIsClosed) {
+  std::shared_ptr<Binder::Ending> ending(&ending_, [](auto*) {});
+  binder_.ending = ending;
+  start({}, nullptr, &binder_);
+  Client idle(port_), streaming(port_);
+  idle.send("GET /a HTTP/1.1\r\nHost: h\r\n\r\n");
+  ASSERT_TRUE(idle.read_until("GET/a").ends_with("GET/a"));
+  streaming.send("GET /stream HTTP/1.1\r\nHost: h\r\n\r\n");
+  streaming.read_until("first");
+  ending.reset();
+  ASSERT_FALSE(binder_.ending.expired());
+  ending_.stopped = true;
+  for (int i = 0; i < 10'000 && !binder_.ending.expired(); ++i) ::usleep(1000);
+  EXPECT_TRUE(binder_.ending.expired());
+  EXPECT_TRUE(streaming.read_until("0\r\n\r\n").ends_with("<reset>"));
+  idle.send("GET /b HTTP/1.1\r\nHost: h\r\n\r\n");
+  EXPECT_TRUE(idle.read_until("ended").ends_with("ended"));
+}
 
 TEST_F(HttpServer, AnswersPipelinedRequestsInTheirOrder) {
   start({});

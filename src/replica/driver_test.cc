@@ -426,6 +426,55 @@ TEST_F(DriverTest, TheFirstSecretInTheLogCountsEvenFromBeforeARecovery) {
   EXPECT_EQ(decode_membership_record(outputs.persisted_now.back().membership->members), driver.record());
 }
 
+Attachment attachment(std::uint64_t version, const char* value) {
+  return {version, std::make_shared<const std::string>(value)};
+}
+
+TEST_F(DriverTest, OfTwoAttachmentsWithOneVersionTheSecondFails) {
+  lead();
+  engine->conf_after = record.base_conf;
+  driver.attach(attachment(2, "too new"), clock.now() + 1h, note_conf());
+  for (const char* const value : {"first", "second"})
+    driver.attach(attachment(1, value), clock.now() + 1h, note_conf());
+  driver.attach({}, clock.now() + 1h, note_conf());
+  for (int i = 0; i < 3; ++i) run();
+  for (std::size_t i = 0; i < 3; ++i) commit(raft::Entry(outputs.persisted.at(i).entries.at(0)));
+  EXPECT_EQ(confs, (std::vector<std::optional<Errc>>{Errc::Busy, std::nullopt, Errc::Busy, std::nullopt}));
+  EXPECT_EQ(driver.record().attachment, attachment(1, "first"));
+  EXPECT_EQ(decode_membership_record(outputs.persisted_now.back().membership->members), driver.record());
+}
+
+class IdleDriverTest : public DriverTest {
+ protected:
+  IdleDriverTest() : DriverTest({.leader_lease = 24h, .idle_ticks = 4}) {}
+  int runs_within(std::chrono::seconds time) {
+    int runs = 0;
+    for (const SteadyTime end = clock.now() + time; driver.next_deadline() <= end; ++runs)
+      run(driver.next_deadline() - clock.now());
+    return runs;
+  }
+};
+
+TEST_F(IdleDriverTest, AFollowerWakesLessOftenAndKeepsItsElectionTimeout) {
+  start();
+  become(raft::Role::Follower, 2, 2);
+  runs_within(2s);
+  engine->ticks = 0;
+  EXPECT_EQ(runs_within(2s), 10);
+  EXPECT_EQ(engine->ticks, 40);
+}
+
+TEST_F(IdleDriverTest, ALeaderSendsOneHeartbeatPerRunUntilAWriteComes) {
+  lead();
+  runs_within(2s);
+  engine->ticks = 0;
+  EXPECT_EQ(runs_within(2s), 10);
+  EXPECT_EQ(engine->ticks, 10 * timing.heartbeat_ticks);
+  propose("a");
+  run();
+  EXPECT_LE(driver.next_deadline(), clock.now() + timing.tick);
+}
+
 TEST_F(DriverTest, AChangeThatAnotherTermReplacedIsToldSo) {
   lead();
   driver.join(member(4), clock.now() + 1h, note_conf());

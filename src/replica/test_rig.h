@@ -46,7 +46,7 @@ class ScriptedEngine final : public raft::RaftEngine {
   std::vector<RaftId> transfers;
   std::optional<Index> first_kept;
   raft::ConfState conf_after;
-  int campaigns = 0, deaths = 0;
+  int ticks = 0, campaigns = 0, deaths = 0;
   bool reads_held = false, step_fails = false, conf_pending = false;
 
   void say(raft::Ready ready) {
@@ -60,7 +60,7 @@ class ScriptedEngine final : public raft::RaftEngine {
     now.conf_state = state.conf_state;
     return {};
   }
-  Result<> tick() override { return {}; }
+  Result<> tick() override { return ++ticks, Result<>{}; }
   Result<> step(raft::Message) override { return step_fails ? Result<>(fail(Errc::Internal, "poisoned")) : Result<>{}; }
   Result<> campaign() override { return ++campaigns, Result<>{}; }
   Result<Index> propose(std::string payload) override { return append(raft::EntryType::Normal, std::move(payload)); }
@@ -160,7 +160,7 @@ inline Member member(std::uint64_t id) {
 
 class DriverTest : public ::testing::Test {
  protected:
-  DriverTest() {
+  explicit DriverTest(Timing with = {.leader_lease = 24h}) : timing(with) {
     for (const std::uint64_t id : {1u, 2u, 3u}) record.members.put(member(id));
     record.cluster_id = 7;
     record.base_conf = voters({RaftId{1}, RaftId{2}, RaftId{3}});
@@ -240,7 +240,7 @@ class DriverTest : public ::testing::Test {
   }
 
   // Neither its lease nor its queue ends by itself in a test that is about something else.
-  Timing timing{.leader_lease = 24h};
+  Timing timing;
   Limits limits{.proposal_bytes = 1000, .queue_requests = 4, .reads_waiting = 4};
   ManualClock clock;
   CountingRng rng;

@@ -62,6 +62,23 @@ TEST_F(RecoverTest, ReadersOfOneFileAgree) {
   EXPECT_EQ(position("a").record.cluster_id, position("b").record.cluster_id);
 }
 
+TEST_F(RecoverTest, KeepsAnAttachmentThatWasCommittedButNotApplied) {
+  recover("a");
+  const replica::Attachment catalog{1, std::make_shared<const std::string>("catalog")};
+  go_on("a", raft::ConfChange{.context = replica::attachment_context({.raft_id = RaftId{1}}, 1, catalog)});
+  {
+    const LogPosition before = position("a");
+    auto opened = wal::Log::open(disk_, "/a/raft", {});
+    ASSERT_TRUE(
+        opened->log->append({.hard_state = raft::HardState{.term = before.term, .vote = {}, .commit = before.last}}));
+    ASSERT_TRUE(opened->log->sync());
+  }
+  for (int recoveries = 0; recoveries < 2; ++recoveries) {
+    recover("a");
+    EXPECT_EQ(position("a").record.attachment, catalog);
+  }
+}
+
 TEST_F(RecoverTest, AUseThatWentOnCountsThoughItsCommitWasNotHeardOf) {
   recover("a");
   go_on("a");

@@ -57,7 +57,14 @@ struct Side {
     options.self = RaftId{self};
     auto made = Transport::listen(options, metrics);
     ASSERT_TRUE(made) << made.error().text();
-    transport = *std::move(made);
+    serve(*std::move(made));
+  }
+  void start_beside(Side& main, std::uint64_t database, std::uint64_t self, Metrics& metrics) {
+    addr = main.addr;
+    serve(Transport::for_database(*main.transport, database, RaftId{self}, metrics));
+  }
+  void serve(std::unique_ptr<Transport> made) {
+    transport = std::move(made);
     transport->start({.on_messages =
                           [this](std::vector<raft::Message>&& got) {
                             const std::lock_guard lock(mutex);
@@ -248,6 +255,24 @@ TEST_P(TransportTest, KeepsTheOrderOfMessages) {
     if (message.term == Term{2}) {
       EXPECT_EQ(message.index.value, next++);
     }
+}
+
+TEST_P(TransportTest, DatabasesShareThePortAndNothingElse) {
+  Side a7, b7, a8;
+  a7.start_beside(a, 7, 1, metrics);
+  b7.start_beside(b, 7, 2, metrics);
+  a8.start_beside(a, 8, 1, metrics);
+  for (Side* side : {&a7, &b7, &a8}) side->transport->set_cluster_id(9);
+  a7.transport->set_peers({{RaftId{2}, b.addr}});
+  ASSERT_TRUE(reaches(a7, b7, heartbeat(1, 2, 5)));
+  EXPECT_EQ(call(a7, b.addr, "x"), "echo x");
+  EXPECT_EQ(call(a8, b.addr, "x").error().code, Errc::Unreachable);
+  b7.transport.reset();
+  EXPECT_EQ(call(a7, b.addr, "x").error().code, Errc::Unreachable);
+  a7.transport->stop();
+  EXPECT_EQ(call(a7, b.addr, "x").error().code, Errc::Closed);
+  connect();
+  EXPECT_TRUE(b.wait([&] { return std::ranges::count(b.messages, Term{5}, &raft::Message::term) == 0; }));
 }
 
 TEST_P(TransportTest, AMemberThatLacksThePeerKeyUsesTheOneItWasShown) {
