@@ -109,7 +109,10 @@ void RequestParser::on_field_impl(Field field, Text name, Text value, error_code
     case Field::unknown:
       if (!request_.min_index && beast::iequals(name, kMinIndex)) request_.min_index = trimmed(value);
       if (!request_.last_event_id && beast::iequals(name, kLastEventId)) request_.last_event_id = trimmed(value);
-      if (beast::iequals(name, "x-namespace")) keep(request_.mutable_rare().libsql_namespace);
+      if (beast::iequals(name, "x-namespace")) {  // different ones are a list, which names no database
+        std::string& names = request_.mutable_rare().libsql_namespace;
+        if (names != trimmed(value)) names += (names.empty() ? "" : ", ") + trimmed(value);
+      }
       if (beast::iequals(name, kCsrfToken)) keep(request_.csrf_token);
       if (beast::iequals(name, "X-Requested-With") && beast::iequals(trimmed(value), "console"))
         request_.by_console = true;

@@ -24,6 +24,7 @@ class Databases {
     std::shared_ptr<const catalog::Catalog> catalog;      // committed, perhaps not the newest; never null
     std::shared_ptr<const catalog::Status> status;        // null until the coordinator has responded
     std::map<catalog::DatabaseId, catalog::Copy> copies;  // of this node
+    bool current = true;  // false: there has been no coordinator for some seconds, so `status` is only a hint
   };
   [[nodiscard]] virtual std::shared_ptr<const Snapshot> snapshot() const = 0;
   // Those that are open on this node, by name, without `main`. A reference keeps the object, but not the database open,

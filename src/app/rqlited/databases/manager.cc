@@ -13,6 +13,7 @@ constexpr auto kIdlePass = std::chrono::seconds(1);
 constexpr auto kHurriedPass = std::chrono::milliseconds(20);
 constexpr auto kHurriedReport = std::chrono::milliseconds(100);
 constexpr auto kHurryFor = std::chrono::seconds(2);
+constexpr auto kStatusValid = std::chrono::seconds(5);
 constexpr auto kReportTime = std::chrono::seconds(2);
 constexpr auto kElectionTime = std::chrono::seconds(3);  // that a request waits for a coordinator
 constexpr auto kRemovalTime = std::chrono::seconds(25);  // below the default timeout of a request
@@ -110,6 +111,7 @@ void Manager::adopt(const Calls::Response& response) {
   if (status_ && !status->settled) return;  // a new coordinator knows less than the last one did
   if (settled_at_ == SteadyTime() && status->settled) settled_at_ = now();
   status_ = std::move(status);
+  status_at_ = now();
   for (const auto& transfer : response.transfers())
     host_.balance(catalog::DatabaseId{transfer.database()}, transfer.node());
 }
@@ -158,6 +160,7 @@ void Manager::publish() {
   auto next = std::make_shared<Published>();
   next->catalog = catalog_;
   next->status = status_;
+  next->current = now() - status_at_ < kStatusValid;
   next->copies = host_.copies();
   next->open = host_.databases();
   std::string missing = ready_ ? "" : this->missing();

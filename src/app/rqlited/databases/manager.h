@@ -82,7 +82,7 @@ class Manager final : public Databases {
   catalog::Report reported_;    // without sizes
   catalog::NodeId reported_to_;
   bool reporting_ = false, refreshing_ = false;
-  SteadyTime report_at_, hurry_until_, settled_at_;
+  SteadyTime report_at_, hurry_until_, settled_at_, status_at_;
   std::list<Errand> retries_;
   std::vector<Once<void>> refreshes_;
   std::vector<std::function<void()>> after_publishing_;

@@ -29,6 +29,8 @@ Result<Query> read_query(std::string_view text) {
   RQ_TRY(const http::QueryPairs pairs, http::parse_query(text));
   Query query;
   for (const auto& [key, value] : pairs) {
+    if (key == "foreign_keys" || key == "max_bytes" || key == "replicas" || key == "nodes")
+      return fail(Errc::BadRequest, key + R"( belongs in the JSON body, as in {"replicas":3})");
     if (key == "after") query.after = value;
     if (key == "force") {
       const std::string word = lower_case(value);
@@ -62,7 +64,7 @@ std::string text_of(const JsonTree& tree) {
 }
 
 std::string describe(const catalog::Entry& entry, const Databases::Snapshot& state) {
-  const catalog::Group* const known = state.status ? state.status->group(entry.id) : nullptr;
+  const catalog::Group* const known = state.status && state.current ? state.status->group(entry.id) : nullptr;
   const catalog::Group group = known != nullptr ? *known : catalog::Group();
   JsonTree tree;
   tree["name"] = entry.name;
@@ -92,9 +94,9 @@ class DatabaseRoutes final : public Part {
   void start(const Surroundings& around) override {
     around_ = std::make_unique<Surroundings>(around);
     const auto handler = [this](http::Call& call) { identify(call); };
-    around.api.add({std::string(kList), http::Match::Exact, {"GET"}, {}, handler});
-    around.api.add(
-        {std::string(kList) + "/", http::Match::Prefix, {"GET", "PUT", "PATCH", "DELETE", "POST"}, {}, handler});
+    const std::vector<std::string_view> methods = {"GET", "PUT", "PATCH", "DELETE", "POST"};
+    around.api.add({std::string(kList), http::Match::Exact, methods, {}, handler});
+    around.api.add({std::string(kList) + "/", http::Match::Prefix, methods, {}, handler});
   }
 
  private:
