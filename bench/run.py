@@ -16,6 +16,7 @@ import tempfile
 from dataclasses import asdict
 
 import report
+from databases import DATABASES
 from history import HISTORY
 from large import LARGE
 from load import Outcome
@@ -25,7 +26,7 @@ from servers import BIN, TOP
 from stand import Stand, sqlite_rates, sync_ms
 
 DEFAULT = ROWS + POSTGRES
-ALL = DEFAULT + HISTORY + LARGE
+ALL = DEFAULT + DATABASES + HISTORY + LARGE
 FLOORS = os.path.join(TOP, "tests/perf/floors.txt")
 
 
@@ -88,7 +89,10 @@ def parser() -> argparse.ArgumentParser:
         epilog="rows:\n" + "\n".join("  %-12s%-28s%s" % (row.group, row.name, row.does) for row in ALL),
     )
     made.add_argument(
-        "rows", nargs="*", metavar="ROW", help="name, pattern ('insert*') or group; none: all but history, large, huge"
+        "rows",
+        nargs="*",
+        metavar="ROW",
+        help="name, pattern ('insert*') or group; none: all but databases, history, large, huge",
     )
     made.add_argument("--quick", action="store_true", help="one run, a second a row")
     made.add_argument("--runs", type=int, metavar="N", help="how many; shown are medians and half of the range (5)")
