@@ -191,7 +191,7 @@ class Node final : public replica::Outputs {
   void enter_log(const std::shared_ptr<Call>& call);  // behind the gate
   void propose(const pb::Proposal& proposal);         // of the operator: nobody waits for it
 
-  // Comparing (cluster/proof) and what follows from it (store/integrity, Replica::adopt_state).
+  // Comparing (database/proof) and what follows from it (store/integrity, Replica::adopt_state).
   const std::map<Index, std::uint64_t>& chains() const { return chains_; }
   Index chain_newest() const { return chains_.empty() ? Index{} : chains_.rbegin()->first; }
   std::uint64_t engine_fingerprint() const { return executor_->status().engine; }
