@@ -353,6 +353,10 @@ void Replica::publish() {
                .queued_bytes = driver_->queued_bytes(),
                .contacts = driver_->contacts()};
   const std::lock_guard lock(mutex_);
+  // A member is not ready until it has applied its membership. A new attachment must not make it wait for a long entry.
+  if (fresh.record.attachment.version != 0 && fresh.record.secret && fresh.conf == view_.conf &&
+      fresh.record.members == view_.record.members && restore_index_.load(std::memory_order_acquire) <= applied().value)
+    fresh.conf_index = view_.conf_index;
   view_ = std::move(fresh);
 }
 
