@@ -63,7 +63,10 @@ void Host::pass(const catalog::NodeFacts& facts) {
   });
   std::size_t fetching = 0;
   for (auto& [id, slot] : slots_) {
-    if (!slot.working) slot.facts = slot.copy->facts();
+    if (!slot.working) {
+      slot.copy->follow_addresses();
+      slot.facts = slot.copy->facts();
+    }
     fetching += catalog::is_fetching(facts, id, slot.facts) ? 1U : 0U;
     if (!slot.working && slot.copy->exists()) take_step(facts, id, slot);
   }

@@ -60,6 +60,7 @@ Result<> LocalCopy::start(const catalog::Entry& entry, bool found) {
       transport::Transport::for_database(context_.main.transport(), id_.value, raft_id_, database.metrics()), raft_id_,
       context_.users);
   database.node().set_observer(context_.changed);
+  database.transport().start(database.node().handlers());
   database.serve(context_.server, context_.databases, nullptr);
   const auto begin = [&]() -> Result<> {
     RQ_CHECK(database.open_store(Index{}));
@@ -71,9 +72,8 @@ Result<> LocalCopy::start(const catalog::Entry& entry, bool found) {
     RQ_CHECK(shut_down());
     return begun;
   }
-  database.transport().start(database.node().handlers());
   open_ = true;
-  caught_up_ = false;
+  caught_up_ = redirected_ = false;
   return {};
 }
 
@@ -133,6 +133,21 @@ Result<> LocalCopy::remove() {
   RQ_CHECK(context_.directory.remove(id_));
   log::info("databases", "deleted this node's copy, which is no longer a member");
   return {};
+}
+
+// A group records new addresses through its leader. If most of its members have moved, it cannot elect one by itself.
+void LocalCopy::follow_addresses() {
+  if (!open_) return;
+  const replica::MemberTable current = context_.main.node().record().members;
+  std::vector<std::pair<RaftId, std::string>> peers;
+  for (const replica::Member& other : database_->node().view().members()) {
+    if (other.raft_id == raft_id_) continue;
+    const replica::Member* const node = current.find_node(other.node_id);
+    peers.emplace_back(other.raft_id, node != nullptr ? node->raft_addr : other.raft_addr);
+    redirected_ |= peers.back().second != other.raft_addr;
+  }
+  // Repeated from then on, because the group sets its own table after each change, perhaps at this very moment.
+  if (redirected_) database_->transport().set_peers(std::move(peers));
 }
 
 void LocalCopy::note(const Result<>& outcome) {

@@ -1,6 +1,6 @@
 // LocalCopy: this node's copy of one database besides `main`: its directory, and its Database while that is open.
 //
-// Threads: one at a time. The steps block, and run on a worker; facts() is quick.
+// Threads: one at a time. The steps block, and run on a worker; the rest is quick.
 // Crash behavior: directory.h. A recovery is noted in database.json before it touches the log, and repeated until done.
 #pragma once
 
@@ -45,6 +45,7 @@ class LocalCopy {
   [[nodiscard]] Database* database() const { return open_ ? database_.get() : nullptr; }
   [[nodiscard]] replica::Member member() const;  // as its group should list it
   catalog::Copy facts();
+  void follow_addresses();  // has it dial its members where `main` lists their nodes
 
   // At the end of the process.
   void release_requests();
@@ -57,7 +58,7 @@ class LocalCopy {
 
   const Context& context_;
   const catalog::DatabaseId id_;
-  bool exists_ = true, open_ = false, caught_up_ = false;
+  bool exists_ = true, open_ = false, caught_up_ = false, redirected_ = false;
   CopyFile file_;
   RaftId raft_id_;
   Term last_term_;  // these two while it is closed
