@@ -59,7 +59,8 @@ Result<std::unique_ptr<Dump>> Dump::open(const Database& database, const std::ve
 
                                                                          .clock = database.clock,
                                                                          .cache_kib = 2048,
-                                                                         .statements_cached = 0}));
+                                                                         .statements_cached = 0,
+                                                                         .extensions = database.extensions}));
   RQ_CHECK(dump->connection_->run("BEGIN"));
   RQ_CHECK(dump->list_tables(tables));  // its first read takes the state
   RQ_TRY(dump->quote_, dump->prepare("SELECT quote(?1)"));

@@ -128,7 +128,8 @@ Result<std::unique_ptr<Source>> open_plain(const Database& database, const Query
 
                                                                          .clock = database.clock,
                                                                          .cache_kib = 8192,
-                                                                         .statements_cached = 0}));
+                                                                         .statements_cached = 0,
+                                                                         .extensions = database.extensions}));
     return std::unique_ptr<Source>(std::make_unique<Vacuumed>(database, std::move(connection)));
   }
   RQ_TRY(auto reader, sql::ImageReader::open(database.path, database.vfs, database.clock));

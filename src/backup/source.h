@@ -17,6 +17,10 @@
 #include "base/result.h"
 #include "io/disk.h"
 
+namespace rq::sql {
+struct ExtensionSet;
+}
+
 namespace rq::backup {
 
 enum class Format : unsigned char {
@@ -40,6 +44,7 @@ struct Database {
   std::string staging_dir;   // exists
   io::Disk* disk = nullptr;  // where staging_dir is; must see the same files as SQLite
   const Clock* clock = nullptr;
+  std::shared_ptr<const sql::ExtensionSet> extensions = {};  // those of this database; null: sql::own_extensions()
 };
 
 class Source {

@@ -46,9 +46,12 @@ std::string_view row_id_name(const std::vector<std::string>& columns) {
 }  // namespace
 
 Result<std::unique_ptr<PresentRows>> PresentRows::open(const std::string& path, const Clock& clock, Index index,
-                                                       const TableFilter& tables, const std::string& vfs) {
-  RQ_TRY(auto connection, sql::Connection::open(sql::Purpose::Reader,
-                                                {.path = path, .vfs = vfs, .clock = &clock, .statements_cached = 0}));
+                                                       const TableFilter& tables, const std::string& vfs,
+                                                       const sql::Extensions& extensions) {
+  RQ_TRY(auto connection,
+         sql::Connection::open(
+             sql::Purpose::Reader,
+             {.path = path, .vfs = vfs, .clock = &clock, .statements_cached = 0, .extensions = extensions}));
   RQ_CHECK(connection->run("BEGIN"));
   std::unique_ptr<PresentRows> rows(new PresentRows(std::move(connection), index));
   RQ_CHECK(rows->find_tables(tables));  // its first read takes the state

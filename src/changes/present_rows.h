@@ -23,7 +23,8 @@ class PresentRows {
  public:
   // Between two entries, on the thread that applies them: `index` is the newest that the database at `path` has.
   static Result<std::unique_ptr<PresentRows>> open(const std::string& path, const Clock& clock, Index index,
-                                                   const TableFilter& tables = {}, const std::string& vfs = {});
+                                                   const TableFilter& tables = {}, const std::string& vfs = {},
+                                                   const sql::Extensions& extensions = {});
 
   Index index() const { return index_; }
   // The next rows; a piece without any is the last one. Numbers go from 1 on. Errc::Io, Corrupt, Sql, Internal.

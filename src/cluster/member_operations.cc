@@ -37,9 +37,10 @@ http::TextReply reply_of(const Result<>& result, std::string served_by, const st
 MemberOperations::MemberOperations(const Membership& membership, replica::Replica& replica,
                                    transaction::Transactions& transactions, transport::Transport& transport,
                                    PeerDoor& door, const Clock& clock, Metrics& metrics, LeaderCall::TryLater try_later,
-                                   BeforeRemoval before_removal)
+                                   BeforeRemoval before_removal, std::function<sql::Extensions()> extensions)
     : membership_(membership), replica_(replica), transactions_(transactions), transport_(transport), clock_(clock),
-      metrics_(metrics), try_later_(std::move(try_later)), before_removal_(std::move(before_removal)) {
+      metrics_(metrics), try_later_(std::move(try_later)), before_removal_(std::move(before_removal)),
+      extensions_(std::move(extensions)) {
   for (const CallType type : {CallType::Join, CallType::Announce})
     door.add<pb::JoinRequest>({.type = type,
                                .counter = counted("num_join_req"),
@@ -123,7 +124,7 @@ void MemberOperations::serve_join(const pb::JoinRequest& message, PeerDoor::Resp
   }
   replica::MembershipRecord record = membership_.record();
   response.set_cluster_id(record.cluster_id);
-  const sql::Extensions in_use = sql::extensions_in_use();
+  const sql::Extensions in_use = extensions_();
   Result<Admission> admission = judge_join(
       {.joiner = *joiner,
        .data_of = message.cluster_id(),

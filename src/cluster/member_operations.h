@@ -13,6 +13,7 @@
 #include "cluster/peer_door.h"
 #include "http/backend.h"
 #include "replica/replica.h"
+#include "sql/extensions.h"
 #include "transaction/transactions.h"
 
 namespace rq::cluster {
@@ -24,7 +25,8 @@ class MemberOperations {
 
   MemberOperations(const Membership& membership, replica::Replica& replica, transaction::Transactions& transactions,
                    transport::Transport& transport, PeerDoor& door, const Clock& clock, Metrics& metrics,
-                   LeaderCall::TryLater try_later, BeforeRemoval before_removal);
+                   LeaderCall::TryLater try_later, BeforeRemoval before_removal,
+                   std::function<sql::Extensions()> extensions);
 
   // As http::Backend says.
   void remove(const std::string& node_id, const session::Routing& routing, http::ReplyFn reply);
@@ -49,6 +51,7 @@ class MemberOperations {
   Metrics& metrics_;
   const LeaderCall::TryLater try_later_;
   const BeforeRemoval before_removal_;  // may be null
+  const std::function<sql::Extensions()> extensions_;  // those that the database uses
   std::mutex mutex_;               // guards last_replaced_
   replica::Member last_replaced_;  // the newest member that came back with another id or address
 };

@@ -134,10 +134,13 @@ void ClientTransfers::backup(const http::BackupQuery& query, Opened done) {
   const auto open = [this, &wal_limit, query = query_of(query), done, place] {
     const auto held = std::make_shared<std::vector<std::shared_ptr<void>>>(1, place);
     if (!query.vacuum) held->push_back(wal_limit.track(clock_.now()));  // a vacuumed backup is streamed from a copy
-    const backup::Database database{
+    backup::Database database{
         .path = store_.database_path(), .staging_dir = staging_dir_, .disk = &disk_, .clock = &clock_};
     Result<std::unique_ptr<backup::Source>> source = fail(Errc::NotOpen);
-    store_.with_database([&] { source = backup::open_source(database, query); });
+    store_.with_database([&] {
+      database.extensions = store_.extensions();
+      source = backup::open_source(database, query);
+    });
     if (!source) return done(fail(source.error()));
     metrics_.counter("store", "num_backups").add();
     {

@@ -40,7 +40,7 @@ ExtensionChange::ExtensionChange(const cluster::View& view, store::Store& store,
        .serve = [this](pb::ExtensionsRequest&, const cluster::PeerDoor::Responder& responder) {
          pb::ExtensionsResponse response;
          cluster::fill(*response.mutable_own(), *sql::own_extensions());
-         cluster::fill(*response.mutable_in_use(), *sql::extensions_in_use());
+         cluster::fill(*response.mutable_in_use(), *store_.extensions());
          responder->reply(response.SerializeAsString());
        }});
 }
@@ -49,8 +49,8 @@ void ExtensionChange::look() {
   if (clock_.now() < again_) return;
   again_ = clock_.now() + kEvery;
   if (const auto error = store_.replica().apply_error(); error && error->code == Errc::Unsupported) return ask_leader();
-  const sql::Extensions in_use = sql::extensions_in_use();
-  const sql::Extensions own = sql::own_extensions();
+  const sql::Extensions in_use = store_.extensions();
+  const sql::Extensions own = store_.wanted_extensions();
   if (own->id == in_use->id) return;
   if (view_.leads()) return ask_members();
   tell("this node's SQLite extensions differ from the cluster's (" + sql::extension_difference(*in_use, *own) +
@@ -58,7 +58,7 @@ void ExtensionChange::look() {
 }
 
 bool ExtensionChange::settled() const {
-  return sql::own_extensions()->id == sql::extensions_in_use()->id || view_.members().size() > 1;
+  return store_.wanted_extensions()->id == store_.extensions()->id || view_.members().size() > 1;
 }
 
 void ExtensionChange::ask_members() {

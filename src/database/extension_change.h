@@ -3,7 +3,8 @@
 // All members apply entries with the same set. Who is started with another goes on with the cluster's, which it still
 // has; the leader, when it is one of them, asks the others, and once every member was started with the new set it
 // proposes that entries behind this one are applied with it. A member that doesn't have the cluster's set applies
-// nothing; it asks the leader for the names, to tell the operator which file it is.
+// nothing; it asks the leader for the names, to tell the operator which file it is. Each database switches in its own
+// log, the named ones after `main` (store::Store::wanted_extensions()).
 //
 // Threads: look() on the cluster thread, all else from any.
 #pragma once

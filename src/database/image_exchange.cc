@@ -346,6 +346,7 @@ void ImageExchange::collect_over() {
 
 void ImageExchange::load(const pb::LoadImage& image, const std::string& source_addr, RaftId source, SteadyTime deadline,
                          Loaded done) {
+  if (const Result<> fits = store_.check_quota(image.size()); !fits) return done(fail(fits.error()));
   const RaftId here = view_.self().raft_id;
   auto spread = std::make_shared<Spread>();
   spread->image = image;

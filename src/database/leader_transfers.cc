@@ -14,7 +14,7 @@ constexpr auto kLoadTime = std::chrono::hours(1);  // at the most, of spreading 
 // Refused before anything was proposed: no entry will ever name the image.
 bool never_proposed(const Error& error) {
   return error.code == Errc::LeaderNotFound || error.code == Errc::NotLeader || error.code == Errc::Unauthorized ||
-         error.code == Errc::Unreachable;
+         error.code == Errc::Unreachable || error.code == Errc::TooLarge;
 }
 
 }  // namespace

@@ -17,7 +17,7 @@ Node::Parts::Parts(const PartsContext& c, const NodeOptions& options)
       transfers(c.store, c.door, c.clock, c.metrics),
       leader_transfers(c.membership, c.store, transfers, *images, c.transport, c.door, c.clock, c.metrics),
       operations(c.membership, c.store.replica(), c.store.transactions(), c.transport, c.door, c.clock, c.metrics,
-                 c.try_later, options.before_removal),
+                 c.try_later, options.before_removal, [&store = c.store] { return store.extensions(); }),
       probe(c.membership, c.version, c.store.replica(), c.transport, c.door, c.clock, c.metrics),
       foreign_keys(options.foreign_keys, c.membership, c.store, c.transport, c.door, c.clock),
       extension_change(c.membership, c.store, c.transport, c.door, c.clock),

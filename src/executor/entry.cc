@@ -87,8 +87,14 @@ Result<> SqlExecutor::await_release(Index index, SupervisedRun& supervised) {
   Verdict verdict = supervised.finish();
   if (verdict == Verdict::Wait) {
     RQ_CHECK(attempt_->withdraw(index));  // a crash while it waits is not the entry's fault
+    // The leader's copy of this entry may be waiting for a suspect of another database, which in turn waits for ours.
+    retry_.reset();
     for (; verdict == Verdict::Wait; verdict = supervised.finish()) supervised.wait();
-    RQ_CHECK(attempt_->begin(index));
+    // A run that was released cannot be abandoned any more.
+    if (verdict == Verdict::Commit) {
+      RQ_CHECK(await_retry(index, interruption_));
+      RQ_CHECK(attempt_->begin(index));
+    }
   }
   return verdict == Verdict::Commit ? Result<>() : fail(Errc::Canceled);
 }
@@ -337,6 +343,9 @@ Result<> SqlExecutor::run_vacuum(const raft::Group& group, Position& next) {
   outcome.raft_index = group.index.value;
   const sql::Stopwatch watch = sql::Stopwatch::started(*options_.clock, request.render());
   sql::Connection& connection = writer_->connection();
+  if (apply_rules(position_.registers) >= kDatabases) {
+    if (auto limited = writer_->limit_size(); !limited) return give_up(position_, limited.error());
+  }
   journal_.open_record(group.index, group.wall_ms);
   auto statement = writer_->prepare(request.statements(0).sql(), sql::Connection::Reuse::Fresh);
   Result<> done;

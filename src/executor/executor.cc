@@ -72,6 +72,7 @@ Result<> SqlExecutor::try_attach() {
   RQ_TRY(writer_, Writer::open({paths_.database, options_.clock, options_.statements_cached, options_.cache_kib,
                                 options_.spill_pages, &journal_},
                                *shim_, position_.registers));
+  database_bytes_ = writer_->database_bytes();
   // The name of the WAL is durable before its first frame: a missing one was removed by somebody.
   RQ_CHECK(options_.disk->sync_dir(options_.dir));
   checkpointer_ = std::make_unique<Checkpointer>(paths_.database, *shim_, options_.clock);
@@ -230,6 +231,11 @@ Result<> SqlExecutor::apply(const raft::Group& group) {
       log::info("executor", "entries after index " + std::to_string(group.index.value) +
                                 " are applied with feature version " + std::to_string(proposals_[0]->apply_rules()));
     }
+    if (!passed_over && proposals_.size() == 1 && proposals_[0]->kind_case() == pb::Proposal::kQuota &&
+        apply_rules(next.registers) >= kDatabases) {
+      set_quota(next.registers, proposals_[0]->quota());
+      writer_->restore_settings(next.registers);
+    }
     if (!passed_over && proposals_.size() == 1 && proposals_[0]->kind_case() == pb::Proposal::kExtensions &&
         proposals_[0]->extensions() != next.registers.extensions) {
       next.registers.extensions = proposals_[0]->extensions();
@@ -252,20 +258,11 @@ Result<> SqlExecutor::apply(const raft::Group& group) {
                       " crashed this node 3 times and is not retried; to skip it, use rqlited recover -skip");
     }
     if (!may_begin) return fail(Errc::Canceled);
-    begun_ = group.index.value;
-    RQ_CHECK(attempt_->begin(group.index));
-    if (auto done = run_entry(group, todo, supervised); !done) {
-      if (auto withdrawn = attempt_->withdraw(group.index); !withdrawn)
-        log::warn("executor", "apply.attempt: " + withdrawn.error().text());
-      // SQLite and its modules report an interrupt in many ways.
-      return supervised.canceled() ? fail(Errc::Canceled) : done;
-    }
-    // Its success is told to the next start, however soon that comes.
-    if (attempt_->suspected(group.index)) {
-      flush_ledger();
-      if (auto told = attempt_->survived(group.index); !told)
-        log::warn("executor", "apply.attempt: " + told.error().text());
-    }
+    RQ_CHECK(await_retry(group.index, supervised));
+    const Result<> done = run_attempt(group, todo, supervised);
+    retry_.reset();
+    RQ_CHECK(done);
+    database_bytes_.store(writer_->database_bytes(), std::memory_order_relaxed);
   }
   if (proposals_.size() == 1 && proposals_[0]->request().maintenance() != 0) {
     listener_.maintained(static_cast<Maintenance>(proposals_[0]->request().maintenance()),
@@ -275,6 +272,32 @@ Result<> SqlExecutor::apply(const raft::Group& group) {
   // The WAL was restarted: the result of an earlier pass, which may not have been taken yet, says nothing about it.
   if (shim_->wal_bytes() < wal_bytes_at_pass_) wal_bytes_at_pass_ = 0;
   if (shim_->wal_bytes() > options_.wal_bytes_soft) checkpoint_if_due();
+  return {};
+}
+
+// Errc::Canceled: the entry must not run now.
+Result<> SqlExecutor::await_retry(Index index, const sql::Cancellation& cancellation) {
+  if (options_.retry_lock == nullptr || !attempt_->suspected(index)) return {};
+  retry_ = options_.retry_lock->acquire(cancellation);
+  return retry_ ? Result<>() : fail(Errc::Canceled);
+}
+
+// A crash in here counts against the entry.
+Result<> SqlExecutor::run_attempt(const raft::Group& group, Work todo, SupervisedRun& supervised) {
+  begun_ = group.index.value;
+  RQ_CHECK(attempt_->begin(group.index));
+  if (auto done = run_entry(group, todo, supervised); !done) {
+    if (auto withdrawn = attempt_->withdraw(group.index); !withdrawn)
+      log::warn("executor", "apply.attempt: " + withdrawn.error().text());
+    // SQLite and its modules report an interrupt in many ways.
+    return supervised.canceled() ? fail(Errc::Canceled) : done;
+  }
+  // Its success is told to the next start, however soon that comes.
+  if (attempt_->suspected(group.index)) {
+    flush_ledger();
+    if (auto told = attempt_->survived(group.index); !told)
+      log::warn("executor", "apply.attempt: " + told.error().text());
+  }
   return {};
 }
 
@@ -418,6 +441,7 @@ Status SqlExecutor::status() const {
   status.engine = engine_;
   status.knows_apply_rules = kNewestApplyRules;
   status.begun = Index{begun_};
+  status.database_bytes = database_bytes_.load(std::memory_order_relaxed);
   const std::lock_guard lock(attached_mutex_);
   if (!ledger_) return status;
   const Position position = ledger_->position();

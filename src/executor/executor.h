@@ -16,7 +16,8 @@
 //     connection is reopened inside. Waiters are untouched on error.
 //   - Poison: apply() notes the index before it works on an entry (apply.attempt, unsynced). An entry that was begun by
 //     three earlier processes and never finished is not begun once more: apply() answers Errc::Corrupt and poisoned()
-//     names it, until a Proposal with skip_index or restore() passes it (see Executor::allow_skip()).
+//     names it, until a Proposal with skip_index or restore() passes it (see Executor::allow_skip()). An entry that an
+//     earlier process began waits for Options::retry_lock.
 //   - Files in Options::dir: db.sqlite, db.sqlite-wal, db.sqlite-shm, db.ledger, db.install, apply.attempt, journal/,
 //     and images of loads in staging/.
 //   - A load (pb::LoadImage) whose image isn't here, whole: apply() answers Errc::NotFound; fetch it, or restore() a
@@ -45,6 +46,8 @@
 
 namespace rq::executor {
 
+class RetryLock;
+
 // What is kept of requests that are done once (once.h); equal on all nodes.
 struct OnceLimits {
   std::uint64_t requests_min = 100'000;
@@ -67,6 +70,7 @@ struct Options {
   std::uint32_t apply_rules = 0;
   // up to there entries were begun by the process before this one, which no entry ended but a disk that failed
   Index blameless;
+  RetryLock* retry_lock = nullptr;  // shared by the executors of a process; null: there are no others
   std::size_t statements_cached = 512;
   std::int64_t cache_kib = 64 * 1024;  // page cache; memory, never results, depends on it
   // Pages of one transaction held in memory before they spill into the WAL: 32 MiB (VACUUM takes it twice). Equal on
@@ -92,6 +96,7 @@ struct Status {
   Index applied, durable;
   std::uint64_t chain = 0;  // effect chain at `applied` (ledger/effect.h); 0: not known
   std::uint64_t wal_bytes = 0, ledger_bytes = 0;
+  std::uint64_t database_bytes = 0;  // pages times page size, including free pages
   std::uint64_t checkpoints = 0;
   std::uint64_t commits = 0;  // of this process that changed the database
   // Of this process: transactions over several requests that met another state at apply than in their view. That is a

@@ -102,6 +102,13 @@ constexpr std::size_t kSecureDelete = kSwitchCount;
 constexpr std::size_t kAnalysisLimit = kSwitchCount + 1;
 constexpr std::size_t kMaxPageCount = kSwitchCount + 2;
 constexpr std::uint32_t kMaxPageCountStandard = 0xfffffffe;
+// The quota is a 32-bit count of units. Its low 17 bits are at bit 15, the other 15 at bit 49.
+constexpr std::uint64_t kQuotaUnit = 4096, kQuotaUnitsMax = 0xffffffff;
+constexpr std::uint64_t kQuotaLowBit = 15, kQuotaLowBits = 17, kQuotaHighBit = 49;
+constexpr std::uint64_t kQuotaLowMask = (std::uint64_t{1} << kQuotaLowBits) - 1;
+constexpr std::uint64_t kQuotaMask = kQuotaLowMask << kQuotaLowBit | ~std::uint64_t{0} << kQuotaHighBit;
+static_assert(kSwitchCount <= kQuotaLowBit && kQuotaLowBit + kQuotaLowBits <= kSecureDeleteBit &&
+              ledger::kCaptureBit < kQuotaHighBit);
 
 std::optional<std::int64_t> integer(std::string_view value) {
   std::int64_t number = 0;
@@ -156,6 +163,21 @@ void set_captured(Registers& registers, bool on) {
   registers.settings = on ? registers.settings | kBit : registers.settings & ~kBit;
 }
 
+std::uint64_t quota(const Registers& registers) {
+  const std::uint64_t low = registers.settings >> kQuotaLowBit & kQuotaLowMask;
+  return (registers.settings >> kQuotaHighBit << kQuotaLowBits | low) * kQuotaUnit;
+}
+
+std::uint64_t effective_quota(std::uint64_t bytes) {
+  return bytes == 0 ? 0 : std::clamp<std::uint64_t>(bytes / kQuotaUnit, 1, kQuotaUnitsMax) * kQuotaUnit;
+}
+
+void set_quota(Registers& registers, std::uint64_t bytes) {
+  const std::uint64_t units = effective_quota(bytes) / kQuotaUnit;
+  registers.settings = (registers.settings & ~kQuotaMask) | (units & kQuotaLowMask) << kQuotaLowBit |
+                       units >> kQuotaLowBits << kQuotaHighBit;
+}
+
 void take_setting(Registers& registers, std::string_view name, std::string_view value) {
   for (std::size_t i = 0; i < kSwitchCount; ++i) {
     if (!sql::same_name(name, kSwitches[i].name)) continue;
@@ -182,7 +204,9 @@ void take_setting(Registers& registers, std::string_view name, std::string_view 
 
 sql::ConnectionSettings connection_settings(const Registers& registers) {
   sql::ConnectionSettings settings{.case_sensitive_like = case_sensitive_like(registers),
-                                   .foreign_keys = foreign_keys(registers)};
+                                   .foreign_keys = foreign_keys(registers),
+                                   .quota = quota(registers),
+                                   .extensions = registers.extensions};
   if (registers.max_page_count != 0) settings.max_page_count = registers.max_page_count;
   for_each_difference({}, registers, [&](const std::string& text) { settings.pragmas.append(text).append(";"); });
   return settings;

@@ -61,7 +61,8 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //   6: pb::Request.session; the functions and statements of docs/sql.md; functions may run SQL; entries can be held,
 //      and their statements stopped (raft/supervisor.h); the memory for compiling a statement is limited.
 //   7: pb::Unit.previous.
-inline constexpr std::uint32_t kNewestApplyRules = 7;
+//   8: pb::Proposal.quota; the cluster may have named databases.
+inline constexpr std::uint32_t kNewestApplyRules = 8;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
 
@@ -81,6 +82,14 @@ inline constexpr std::uint32_t kBoundedResponses = 6;
 inline constexpr std::uint32_t kCompileMemoryLimit = 6;  // the first that limits the memory for compiling
 inline constexpr std::uint32_t kStoppableWrites = 6;     // the first whose log may contain holds and releases
 inline constexpr std::uint32_t kChainedUnits = 7;        // the first that knows pb::Unit.previous
+inline constexpr std::uint32_t kDatabases = 8;           // the first with named databases and pb::Proposal.quota
+
+// The size in bytes beyond which the database does not grow; 0: no limit. Only pb::Proposal.quota changes it. It is
+// independent of PRAGMA max_page_count, and the lower of the two limits applies.
+std::uint64_t quota(const ledger::Registers& registers);
+void set_quota(ledger::Registers& registers, std::uint64_t bytes);
+// What quota() returns after set_quota(bytes): a multiple of 4 KiB, rounded down, from 4 KiB to just below 16 TiB.
+std::uint64_t effective_quota(std::uint64_t bytes);
 
 // For connections that only read.
 sql::ConnectionSettings connection_settings(const ledger::Registers& registers);

@@ -26,6 +26,7 @@
 #include "executor/held_images.h"
 #include "executor/once.h"
 #include "executor/request_run.h"
+#include "executor/retry_lock.h"
 #include "executor/supervised_run.h"
 #include "executor/writer.h"
 #include "journal/files.h"
@@ -106,6 +107,8 @@ class SqlExecutor final : public Executor {
   Result<> decode(const raft::Group& group);
   Work work() const;
   raft::Run::Kind kind_of(Work work, bool passed_over) const;
+  Result<> await_retry(Index index, const sql::Cancellation& cancellation);
+  Result<> run_attempt(const raft::Group& group, Work todo, SupervisedRun& supervised);
   Result<> run_entry(const raft::Group& group, Work work, SupervisedRun& supervised);
   Result<bool> run_requests(const raft::Group& group, EntryRun& run);
   Result<bool> run_request(const raft::Group& group, EntryRun& run, std::size_t place);
@@ -162,11 +165,13 @@ class SqlExecutor final : public Executor {
   std::unique_ptr<Checkpointer> checkpointer_;
   Index finished_late_;  // apply thread: entries up to there came with an exchange that an attach finished
   std::optional<AttemptNote> attempt_;
+  RetryLock::Held retry_;  // while a suspected entry runs
   Interruption interruption_;
   std::set<Index> skips_;
   std::atomic<bool> stopped_{false};  // set by ledger and shim; asked before and behind each read
   std::atomic<std::uint64_t> applied_{0};
   std::atomic<std::uint64_t> begun_{0};
+  std::atomic<std::uint64_t> database_bytes_{0};
   std::atomic<std::uint64_t> poison_index_{0};
   std::atomic<std::uint32_t> poison_attempts_{0};
   std::atomic<std::uint64_t> checkpoints_{0}, commits_{0}, units_refused_{0};

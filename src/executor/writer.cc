@@ -129,9 +129,22 @@ Result<> Writer::control(sqlite3_stmt* statement) {
 Result<> Writer::begin() {
   (void)rq_take_faults();  // of earlier transactions
   RQ_CHECK(control(begin_.get()));
-  if (settings_.max_page_count == 0) return {};
-  // SQLite keeps what the database had when it was set, if that was more: a restart would make another limit of it.
-  return run_trusted(("PRAGMA max_page_count=" + std::to_string(settings_.max_page_count)).c_str());
+  return limit_size();
+}
+
+std::int64_t Writer::pages_max(std::uint64_t quota) const {
+  const std::int64_t own = settings_.max_page_count != 0 ? settings_.max_page_count
+                                                         : sql::ConnectionSettings().max_page_count;
+  return sql::page_limit(own, quota, rq_page_bytes(connection_->handle()));
+}
+
+// SQLite keeps what the database had when it was set, if that was more: a restart would make another limit of it.
+Result<> Writer::limit_size() {
+  const std::uint64_t bytes = quota(settings_);
+  if (settings_.max_page_count == 0 && bytes == 0 && !had_quota_) return {};
+  RQ_CHECK(run_trusted(("PRAGMA max_page_count=" + std::to_string(pages_max(bytes))).c_str()));
+  had_quota_ = bytes != 0;
+  return {};
 }
 
 void Writer::rollback() {
@@ -171,7 +184,11 @@ Error Writer::classify(int code, Error error) {
   if (auto device = vfs_.take_error()) return *device;
   const int primary = code & 0xff;
   // Full without a device that said so: max_page_count, or no rowid is left.
-  if (primary == SQLITE_FULL) return {Errc::Sql, std::move(error.detail)};
+  if (primary == SQLITE_FULL) {
+    if (const std::uint64_t bytes = quota(settings_); pages_max(bytes) < pages_max(0))
+      error.detail += ": the database has a quota of " + std::to_string(bytes) + " bytes";
+    return {Errc::Sql, std::move(error.detail)};
+  }
   // Shadow tables of virtual tables that a client has tampered with: data, equal on all nodes.
   // Or an index and a table that don't fit each other, as a loaded file may bring: on a member whose disk did it the
   // effect chain tells.
@@ -235,7 +252,13 @@ void Writer::apply_settings(const ledger::Registers& to) {
     auto done = connection_->run(text.c_str());
     RQ_ASSERT(done.has_value());  // flags of the connection: nothing that could fail
   });
+  const bool other_limit = settings_.max_page_count != to.max_page_count;
   settings_ = to;
+  // The PRAGMA above may have lifted the quota. Outside a transaction, the next begin() restores it.
+  if (other_limit && quota(to) != 0 && in_transaction()) {
+    const Result<> limited = limit_size();
+    RQ_ASSERT(limited.has_value());  // as above
+  }
   guard_.set_rules(apply_rules(to));
   capture_.set_rules(apply_rules(to));
   rq_limit_compile_memory(connection_->handle(),
@@ -283,6 +306,10 @@ Result<sql::Statement> Writer::prepare(std::string_view sql, sql::Connection::Re
 bool Writer::schema_changed() const {
   const std::int64_t version = rq_schema_version(connection_->handle());
   return version >= 0 && version != schema_version_;
+}
+
+std::uint64_t Writer::database_bytes() const {
+  return std::uint64_t{rq_pages(connection_->handle())} * rq_page_bytes(connection_->handle());
 }
 
 Result<> Writer::note_schema_version() {

@@ -57,6 +57,7 @@ class Writer {
 
   // Errors of these are the device's or our bugs, except commit(): see Errc::Sql there.
   Result<> begin();
+  Result<> limit_size();  // by the quota and max_page_count; begin() does it, and VACUUM needs it
   // Errc::Sql: something that SQLite does at commit failed by the statements' own fault; still in the transaction.
   Result<> commit() { return control(commit_.get()); }
   void rollback();  // never fails to leave the transaction
@@ -93,6 +94,7 @@ class Writer {
   // pragma_table_list shows it.
   void reload_schema();
   bool schema_changed() const;  // by the transaction under way
+  std::uint64_t database_bytes() const;  // pages times page size, as of the last access
 
   // An error that isn't the statements' own but the device's or the process's: the entry must be given up.
   static bool of_device(const Error& error) {
@@ -120,6 +122,7 @@ class Writer {
   Result<> note_schema_version();
   Result<> control(sqlite3_stmt* statement);
   void apply_settings(const ledger::Registers& to);
+  std::int64_t pages_max(std::uint64_t quota) const;
   static void sql_random(sqlite3_context* context, int count, sqlite3_value** values);
   static void sql_randomblob(sqlite3_context* context, int count, sqlite3_value** values);
   static void draw_rowid(void* self, int bytes, void* out);
@@ -134,6 +137,7 @@ class Writer {
   std::vector<Savepoint> savepoints_;
   ledger::Registers settings_;  // its counters are unused
   bool foreign_keys_ = false;
+  bool had_quota_ = false;           // at the last limit_size()
   std::uint64_t schema_stamp_ = 0;   // of the statements in the cache
   std::int64_t schema_version_ = 0;  // of the newest commit
 };

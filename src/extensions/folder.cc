@@ -197,11 +197,11 @@ Result<> prepare(io::Disk& disk, const Options& options) {
   return {};
 }
 
-Result<> forget_earlier(io::Disk& disk, const std::string& data_dir, std::uint32_t in_use) {
+Result<> forget_earlier(io::Disk& disk, const std::string& data_dir, const std::set<std::uint32_t>& in_use) {
   RQ_TRY(auto sets, earlier_sets(disk, data_dir));
   while (sets.size() > kEarlierMax) {
     const std::string name = sets.extract(sets.begin()).mapped();
-    if (name.ends_with("-" + hex_text(in_use))) continue;
+    if (std::ranges::any_of(in_use, [&name](std::uint32_t id) { return name.ends_with("-" + hex_text(id)); })) continue;
     RQ_CHECK(remove_folder(disk, earlier_in(data_dir) + "/" + name));
   }
   return {};

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -29,7 +30,7 @@ struct Options {
 // a program that is linked statically; Io, NoSpace.
 Result<> prepare(io::Disk& disk, const Options& options);
 
-// Forgets sets of earlier starts, but the newest ones and `in_use`.
-Result<> forget_earlier(io::Disk& disk, const std::string& data_dir, std::uint32_t in_use);
+// Forgets sets of earlier starts, but the newest ones and those `in_use` by any database of the node.
+Result<> forget_earlier(io::Disk& disk, const std::string& data_dir, const std::set<std::uint32_t>& in_use);
 
 }  // namespace rq::extensions

@@ -37,7 +37,6 @@ class Condition final : private sql::Cancellation {
     if (reader_ && executor::same_settings(settings_, replay_.settings())) return {};
     reader_.reset();
     settings_ = replay_.settings();
-    sql::use_extensions(settings_.extensions);
     shared_.set(executor::connection_settings(settings_));
     RQ_TRY(reader_, sql::Reader::open({.path = path, .clock = &context_.clock, .settings = &shared_}));
     return {};

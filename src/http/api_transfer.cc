@@ -249,6 +249,8 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
         return api_.respond_error(exchange(), 503, boot_ ? "not leader" : "leader not found");
       case Errc::Unauthorized:
         return api_.respond_error(exchange(), 401, "remote load not authorized");
+      case Errc::TooLarge:
+        return api_.respond_error(exchange(), 413, error.text());
       case Errc::Busy:
         return api_.respond_error(exchange(), 503, error.text());
       default:

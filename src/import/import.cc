@@ -138,7 +138,7 @@ Result<Report> build_state_in(const Options& options) {
                             .engine = executor::engine_fingerprint(executor::Options{}.spill_pages)};
   executor::set_foreign_keys(position.registers, options.foreign_keys);
   executor::set_apply_rules(position.registers, executor::kNewestApplyRules);
-  position.registers.extensions = sql::extensions_in_use()->id;  // the log was replayed with them
+  position.registers.extensions = sql::own_extensions()->id;  // the log was replayed with them
   RQ_TRY(const auto ledger, ledger::Ledger::create(disk, paths.ledger, {}, position, {}, position));
   return report;
 }

@@ -316,7 +316,7 @@ void put_store(JsonTree& tree, const config::Options& options, const database::N
   tree["cdc"]["enabled"] = !options.cdc_config.empty();
   tree["cdc"]["registered"] = !options.cdc_config.empty();
   tree["db_conf"]["fk_constraints"] = database.foreign_keys;
-  const sql::Extensions extensions = sql::extensions_in_use();
+  const sql::Extensions extensions = store.extensions();
   if (extensions->id != 0)
     tree["db_conf"]["extensions"].set_raw(json_list(names_of(*extensions, extensions->folder + "/")));
   tree["request_marshaler"]["compression_batch"] = 512;
@@ -371,7 +371,7 @@ void put_sqlite(JsonTree& tree, const config::Options& options, const store::Sto
   tree["db_size_friendly"] = friendly_size(static_cast<std::uint64_t>(database.page_count * database.page_size));
   tree["last_modified"] = rfc3339_text(newest_change(path, path + "-wal"));
   tree["compile_options"].set_raw(json_list(database.compile_options));
-  tree["extensions"].set_raw(json_list(names_of(*sql::extensions_in_use())));
+  tree["extensions"].set_raw(json_list(names_of(*store.extensions())));
   JsonTree& memory = tree["mem_stats"];
   memory["cache_size"] = database.cache_size;
   memory["freelist_count"] = database.freelist_count;
@@ -423,7 +423,7 @@ void put_node(JsonTree& tree, const config::Options& options, const database::No
   tree["cluster"]["api_addr"] = node.identity().api_addr;
   tree["cluster"]["https"] = node.identity().https ? "true" : "false";
   tree["extensions"]["dir"] = store->data_dir() + "/extensions";
-  const sql::Extensions extensions = sql::extensions_in_use();
+  const sql::Extensions extensions = store->extensions();
   tree["extensions"]["names"].set_raw(json_list(names_of(*extensions)));
   if (sql::own_extensions()->id != extensions->id)  // from when on all nodes were started with them
     tree["extensions"]["next"].set_raw(json_list(names_of(*sql::own_extensions())));

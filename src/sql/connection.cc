@@ -209,7 +209,7 @@ Result<> Connection::configure(Purpose purpose, const OpenOptions& options) {
   // They read the schema, which a reader does once its functions are there.
   if (purpose != Purpose::Reader) RQ_CHECK(run(pragmas.c_str()));
   if (purpose == Purpose::Writer || purpose == Purpose::Reader) {
-    extensions_ = options.extensions ? options.extensions : extensions_in_use();
+    extensions_ = options.extensions ? options.extensions : own_extensions();
   } else {
     RQ_TRY(extensions_, find_extensions(0));
   }

@@ -121,7 +121,7 @@ struct OpenOptions {
   std::size_t statement_bytes_cached = 4u << 20;  // as SQLite counts the memory of statements, plus their texts
   std::shared_ptr<StatementMemory> statement_memory = {};  // none: the two limits above alone
   bool foreign_keys = false;
-  // Of a Writer or Reader; the others load none. Null: those in use.
+  // Of a Writer or Reader; the others load none. Null: own_extensions().
   std::shared_ptr<const ExtensionSet> extensions = {};
 };
 

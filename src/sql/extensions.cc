@@ -16,7 +16,7 @@ namespace {
 struct Known {
   std::mutex mutex;  // guards all below
   std::map<std::uint32_t, Extensions> sets = {{0, std::make_shared<const ExtensionSet>()}};
-  Extensions own = sets.at(0), in_use = own;
+  Extensions own = sets.at(0);
 };
 
 Known& known() {
@@ -66,30 +66,18 @@ Result<Extensions> find_extensions(std::uint32_t id) {
   return found->second;
 }
 
-void use_extensions(std::uint32_t id) {
-  const Result<Extensions> set = find_extensions(id);
-  RQ_ASSERT(set.has_value());
-  const std::lock_guard lock(known().mutex);
-  known().in_use = *set;
-}
-
 Result<> start_with_extensions(ExtensionSet set) {
   RQ_TRY(set.tables, tables_of(set));
   const std::uint32_t id = set.id;
   know_extensions(std::move(set));
   const std::lock_guard lock(known().mutex);
-  known().own = known().in_use = known().sets.at(id);
+  known().own = known().sets.at(id);
   return {};
 }
 
 Extensions own_extensions() {
   const std::lock_guard lock(known().mutex);
   return known().own;
-}
-
-Extensions extensions_in_use() {
-  const std::lock_guard lock(known().mutex);
-  return known().in_use;
 }
 
 Result<> load_extensions(sqlite3* db, const ExtensionSet& set) {

@@ -38,15 +38,13 @@ struct ExtensionSet {
 };
 using Extensions = std::shared_ptr<const ExtensionSet>;  // never null
 
-// The sets that a process knows, and two of them: its own, that it was started with, and the one in use, which the
-// database that it serves asks for. Connections load that one, unless they are told another (OpenOptions::extensions).
+// The sets that a process knows, and its own, which it was started with. Each database has its own set in use
+// (store::Store::extensions()), because they switch at different times.
 void know_extensions(ExtensionSet set);
 Result<Extensions> find_extensions(std::uint32_t id);
-// Tries them in a connection. They are the ones in use until use_extensions().
+// Tries them in a connection, and makes them own_extensions().
 Result<> start_with_extensions(ExtensionSet set);
 Extensions own_extensions();
-void use_extensions(std::uint32_t id);  // it must be known
-Extensions extensions_in_use();
 
 // Connection::open() does it. All that can be loaded is; the error tells of the first that can't.
 Result<> load_extensions(sqlite3* db, const ExtensionSet& set);

@@ -10,6 +10,7 @@ Result<std::unique_ptr<ImageReader>> ImageReader::open(const std::string& path, 
   // the read.
   OpenOptions options{
       .path = path, .vfs = vfs, .clock = clock, .cache_kib = 256, .lookaside_slots = 40, .statements_cached = 0};
+  RQ_TRY(options.extensions, find_extensions(0));  // pages are read without them
   RQ_TRY(reader->connection_, Connection::open(Purpose::Reader, options));
   Connection& connection = *reader->connection_;
   RQ_CHECK(connection.run("BEGIN"));

@@ -71,21 +71,29 @@ Result<std::unique_ptr<Reader>> Reader::open(const ReaderOptions& options) {
 }
 
 Result<std::unique_ptr<Connection>> Reader::connect() {
+  const auto [version, settings] = options_.settings != nullptr ? options_.settings->get()
+                                                                : std::pair<std::uint64_t, ConnectionSettings>();
+  RQ_TRY(const Extensions extensions,
+         options_.settings != nullptr ? find_extensions(settings.extensions) : own_extensions());
   RQ_TRY(auto connection, Connection::open(Purpose::Reader, {.path = options_.path,
                                                              .vfs = options_.vfs,
-
                                                              .clock = options_.clock,
                                                              .cache_kib = options_.cache_kib,
                                                              .busy_timeout_ms = options_.busy_timeout_ms,
                                                              .lookaside_slots = 64,
                                                              .statements_cached = options_.statements_cached,
                                                              .statement_bytes_cached = options_.statement_bytes_cached,
-                                                             .statement_memory = options_.statement_memory}));
+                                                             .statement_memory = options_.statement_memory,
+                                                             .extensions = extensions}));
   if (options_.settings != nullptr) {
-    const auto [version, settings] = options_.settings->get();
     rq_trust_functions(connection->handle());
     RQ_CHECK(connection->run(settings.pragmas.c_str()));
     if (settings.case_sensitive_like) rq_set_case_sensitive_like(connection->handle(), 1);
+    if (settings.quota != 0) {  // so that PRAGMA max_page_count shows what it does on the writer
+      const std::int64_t pages = page_limit(settings.max_page_count, settings.quota,
+                                            rq_page_bytes(connection->handle()));
+      RQ_CHECK(connection->run(("PRAGMA max_page_count=" + std::to_string(pages)).c_str()));
+    }
     settings_version_ = version;
   }
   RQ_CHECK(connection->run("PRAGMA query_only=1"));

@@ -1,6 +1,7 @@
 // The settings of the cluster, for connections that only read: what a PRAGMA tells and does is the same on all of them.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <mutex>
@@ -14,7 +15,15 @@ struct ConnectionSettings {
   bool case_sensitive_like = false;  // not among them: the PRAGMA would make LIKE unfit for indexes
   bool foreign_keys = false;         // is among them, and shown by /status
   std::int64_t max_page_count = 0xfffffffe;
+  std::uint64_t quota = 0;       // in bytes; 0: none
+  std::uint32_t extensions = 0;  // the ID of the set that connections load (sql/extensions.h)
 };
+
+// The lower of `max_page_count` and the pages that fit into `quota` (0: none). At least 1.
+inline std::int64_t page_limit(std::int64_t max_page_count, std::uint64_t quota, std::int64_t page_bytes) {
+  if (quota == 0 || page_bytes <= 0) return max_page_count;
+  return std::clamp<std::int64_t>(static_cast<std::int64_t>(quota) / page_bytes, 1, max_page_count);
+}
 
 // Any thread.
 class SharedSettings {

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/assert.h"
+#include "sql/vfs_copy.h"
 
 namespace rq::sql {
 namespace {
@@ -282,9 +283,8 @@ struct ViewVfs {
     static ViewVfs vfs;
     return vfs;
   }
-  ViewVfs() : vfs(*system()) {
+  ViewVfs() : vfs(copy_of(*system())) {
     vfs.zName = kVfsName;
-    vfs.pNext = nullptr;
     vfs.szOsFile = std::max(vfs.szOsFile, static_cast<int>(sizeof(File)));
     vfs.xOpen = open;
     vfs.xAccess = access;

@@ -6,6 +6,8 @@
 #include <atomic>
 #include <cstring>
 
+#include "sql/vfs_copy.h"
+
 namespace rq::store {
 namespace {
 
@@ -18,9 +20,8 @@ class View final : public HeldVfs {
   Result<> install() {
     static std::atomic<std::uint64_t> number{0};
     name_ = "rq-held-" + std::to_string(number.fetch_add(1));
-    vfs_ = {*base_, this};  // its own functions find what they need in it
+    vfs_ = {sql::copy_of(*base_), this};  // its own functions find what they need in it
     vfs_.head.zName = name_.c_str();
-    vfs_.head.pNext = nullptr;
     vfs_.head.xOpen = open;
     if (sqlite3_vfs_register(&vfs_.head, 0) != SQLITE_OK) return fail(Errc::Internal, "cannot register a VFS");
     return {};

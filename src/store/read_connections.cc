@@ -27,8 +27,10 @@ Result<> ReadConnections::connect() {
                             .on_damage = options_.on_damage,
                             .on_io_error = options_.on_io_error,
                             .encoders = options_.encoders};
-  reader.statement_memory = std::make_shared<sql::StatementMemory>(
+  // One limit for all databases of the process.
+  static const auto kStatementMemory = std::make_shared<sql::StatementMemory>(
       process_budget().scaled(reader.statement_memory->bytes_max, 32));
+  reader.statement_memory = kStatementMemory;
   const unsigned cores = std::max(1u, std::thread::hardware_concurrency());
   pool_ = std::make_unique<sql::ReadPool>(sql::ReadPool::Options{
       .reader = reader, .connections_max = options_.pool_max, .threads_max = std::max(4u, 2 * cores)});
@@ -50,9 +52,13 @@ void ReadConnections::stop() {
 bool ReadConnections::look(const std::function<void(sql::Connection&)>& work) const {
   const std::lock_guard lock(looking_mutex_);
   if (!looking_) {
-    auto opened = sql::Connection::open(
-        sql::Purpose::Reader,
-        {.path = options_.path, .clock = options_.clock, .cache_kib = 64, .statements_cached = 16});
+    const Result<sql::Extensions> extensions = sql::find_extensions(settings_.get().second.extensions);
+    if (!extensions) return false;
+    auto opened = sql::Connection::open(sql::Purpose::Reader, {.path = options_.path,
+                                                               .clock = options_.clock,
+                                                               .cache_kib = 64,
+                                                               .statements_cached = 16,
+                                                               .extensions = *extensions});
     if (!opened) return false;
     static OnlyLooks only_looks;
     (*opened)->set_authorizer(&only_looks);
@@ -64,11 +70,14 @@ bool ReadConnections::look(const std::function<void(sql::Connection&)>& work) co
 
 std::unique_ptr<ReadConnections::Names> ReadConnections::open_names() const {
   const auto [version, settings] = settings_.get();
+  const Result<sql::Extensions> extensions = sql::find_extensions(settings.extensions);
+  if (!extensions) return nullptr;
   auto opened = sql::Connection::open(sql::Purpose::Reader, {.path = options_.path,
                                                              .clock = options_.clock,
                                                              .cache_kib = 64,
                                                              .statements_cached = 4,
-                                                             .foreign_keys = settings.foreign_keys});
+                                                             .foreign_keys = settings.foreign_keys,
+                                                             .extensions = *extensions});
   if (!opened) return nullptr;
   rq_trust_functions((*opened)->handle());
   static OnlyLooks only_looks;

@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "command/counters.h"
+#include "executor/retry_lock.h"
 #include "executor/settings.h"
 #include "executor/supervised_run.h"
 #include "ledger/effect.h"
@@ -29,6 +30,7 @@ namespace {
 using Waits = sql::Statements::Waits;
 
 constexpr auto kWaitPiece = std::chrono::seconds(1);
+constexpr auto kLoadWaitsForLog = std::chrono::hours(1);
 constexpr auto kRedactTime = std::chrono::milliseconds(500);
 
 // For SqlJob::read_term. On a node that is not the leader: a term that it never leads.
@@ -112,7 +114,6 @@ class Store::Listener final : public executor::Listener {
   explicit Listener(Store& store) : store_(store) {}
 
   void settings_changed(const ledger::Registers& registers) override {
-    sql::use_extensions(registers.extensions);
     store_.connections_->settings().set(executor::connection_settings(registers));
     {
       const std::lock_guard lock(store_.settings_mutex_);
@@ -191,9 +192,12 @@ executor::Options Store::executor_options() {
   options.dir = options_.data_dir;
   options.foreign_keys = options_.foreign_keys;
   // With tables to be made first the new cluster goes over to them, as an old one does.
-  if (const sql::Extensions own = sql::own_extensions(); own->tables.empty()) options.extensions = own->id;
+  const sql::Extensions first = options_.main != nullptr ? options_.main->extensions() : sql::own_extensions();
+  if (first->tables.empty()) options.extensions = first->id;
   options.capture = options_.capture;
   options.blameless = options_.blameless;
+  static executor::RetryLock retry_lock;  // a crash ends all stores of the process
+  options.retry_lock = &retry_lock;
   options.cache_kib = 8 * 1024;
   // The keeper checkpoints a WAL of that size at its interval. Under load each checkpoint stalls the writes for several
   // syncs, so the executor lets a small WAL grow further.
@@ -377,7 +381,8 @@ Result<> Store::propose_skip(Index index) {
 Result<std::unique_ptr<sql::Connection>> Store::open_for_check(sql::Purpose purpose) const {
   Result<std::unique_ptr<sql::Connection>> connection = fail(Errc::NotOpen);
   with_database([&] {
-    connection = sql::Connection::open(purpose, {.path = database_path(), .clock = &clock_, .statements_cached = 0});
+    connection = sql::Connection::open(
+        purpose, {.path = database_path(), .clock = &clock_, .statements_cached = 0, .extensions = extensions()});
   });
   // An index on an expression with LIKE was built under this setting.
   if (connection && purpose == sql::Purpose::Reader)
@@ -399,6 +404,21 @@ void Store::load_image(const pb::LoadImage& image, std::function<void(Result<Ind
   if (held_ && !(replica_->may_serve_weak() && is_untouched())) return done(fail(Errc::NotLeader));
   if (!replica_->is_leader()) return done(fail(no_leader_here()));
   if (read_only_ && !held_) return done(fail(Errc::Sql, kReadOnly));
+  if (options_.main == nullptr || replica_->may_serve_weak()) return propose_load(image, std::move(done));
+  // A new leader may not have applied the newest quota yet.
+  replica_->read_index(
+      [this, image, done = std::move(done)](const Result<Index>& index) {
+        if (index)
+          propose_load(image, done);
+        else
+          done(fail(Errc::NotLeader));
+      },
+      clock_.now() + kLoadWaitsForLog);
+}
+
+// A quota that is lowered after this check counts as lowered after the load.
+void Store::propose_load(const pb::LoadImage& image, std::function<void(Result<Index>)> done) {
+  if (const Result<> fits = check_quota(image.size()); !fits) return done(fail(fits.error()));
   pb::Proposal proposal;
   *proposal.mutable_load_image() = image;
   const auto loaded = [this, done = std::move(done)](const Result<Index>& index) {
@@ -466,6 +486,34 @@ void Store::propose_extensions(std::uint32_t set) {
   pb::Proposal proposal;
   proposal.set_extensions(set);
   propose_alone(proposal);
+}
+
+sql::Extensions Store::extensions() const {
+  return sql::find_extensions(settings().extensions).value();  // the executor has checked that it is known
+}
+
+sql::Extensions Store::wanted_extensions() const {
+  const sql::Extensions own = sql::own_extensions();
+  return options_.main == nullptr || options_.main->extensions()->id == own->id ? own : extensions();
+}
+
+void Store::propose_quota(std::uint64_t bytes, std::function<void(Result<Index>)> done) {
+  if (!replica_->is_leader()) return done(fail(no_leader_here()));
+  if (executor::apply_rules(settings()) < executor::kDatabases)
+    return done(fail(Errc::Unsupported, "a node runs a version that does not support quotas; upgrade all nodes"));
+  pb::Proposal proposal;
+  proposal.set_quota(bytes);
+  propose_anything(proposal, std::make_shared<LoadWaiter>(std::move(done)));
+}
+
+std::uint64_t Store::quota() const { return executor::quota(settings()); }
+
+// A backup may exceed a quota that was lowered, and must still be restorable.
+Result<> Store::check_quota(std::uint64_t file_bytes) const {
+  const std::uint64_t limit = quota();
+  if (limit == 0 || file_bytes <= limit || held_) return {};
+  return fail(Errc::TooLarge, "cannot load " + std::to_string(file_bytes) + " bytes: the database has a quota of " +
+                                  std::to_string(limit) + " bytes");
 }
 
 void Store::propose_alone(const pb::Proposal& proposal) {
@@ -742,6 +790,7 @@ DatabaseFacts Store::database_facts() const {
     facts.freelist_count = number("PRAGMA freelist_count");
   });
   if (!looked) return facts;
+  facts.max_page_count = sql::page_limit(settings.max_page_count, settings.quota, facts.page_size);
   facts.cache_size = -2000;
   for (int i = 0; const char* option = sqlite3_compileoption_get(i); ++i) facts.compile_options.emplace_back(option);
   std::ranges::sort(facts.compile_options);
@@ -751,7 +800,8 @@ DatabaseFacts Store::database_facts() const {
 Result<> Store::room_for_vacuum() const {
   const DatabaseFacts facts = database_facts();
   const std::string_view temp = sqlite3_temp_directory == nullptr ? "" : sqlite3_temp_directory;
-  const std::int64_t copies = temp.starts_with(options_.data_dir) ? 2 : 1;  // a temporary one, and the WAL
+  const std::string& node_dir = options_.main != nullptr ? options_.main->data_dir() : options_.data_dir;
+  const std::int64_t copies = temp.starts_with(node_dir) ? 2 : 1;  // a temporary one, and the WAL
   const auto needed = static_cast<std::uint64_t>(copies * (facts.page_count - facts.freelist_count) * facts.page_size);
   RQ_TRY(const std::uint64_t free, disk_.free_bytes(options_.data_dir));
   if (free >= needed) return {};

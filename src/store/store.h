@@ -108,6 +108,7 @@ struct Options {
   bool foreign_keys = false;       // of a new cluster
   bool capture = false;            // the same: changed rows go into the journal
   Index blameless;                 // executor.h
+  const Store* main = nullptr;     // of a named database: the store of `main`, which outlives it
   int read_connections_max = 256;  // <= 0: no limit
   unsigned net_threads = 1;
   std::chrono::nanoseconds slow_query_log{0};
@@ -155,6 +156,18 @@ class Store {
   // leadership, it is made again.
   void propose_apply_rules(std::uint32_t level);
   void propose_extensions(std::uint32_t set);  // the same for SQLite extensions
+  // The set with which entries are applied here. Every connection to this database must load that one.
+  sql::Extensions extensions() const;
+  // The set to which the leader switches once all members have it: the one that this process was started with. A named
+  // database keeps its set until `main` has switched, because any node of the cluster may get a copy of it.
+  sql::Extensions wanted_extensions() const;
+  // Limits the size of the database; 0: no limit (executor::quota()). Only the leader does it; errors as of a write,
+  // and Errc::Unsupported below apply rules 8.
+  void propose_quota(std::uint64_t bytes, std::function<void(Result<Index>)> done);
+  std::uint64_t quota() const;  // as applied here: executor::effective_quota() of what was proposed
+  // Errc::TooLarge: load_image() rejects a file of this size. The first load of a store that is held is exempt.
+  Result<> check_quota(std::uint64_t file_bytes) const;
+  std::uint64_t database_bytes() const { return executor_->status().database_bytes; }  // does not block
   // What entries changed, while that is captured; switched, and told what was delivered, by a mark in the log. Only the
   // leader makes one, once all members know apply rules 3 (`history` is filled in here); errors as of a write.
   journal::Journal& journal() { return executor_->journal(); }
@@ -166,6 +179,7 @@ class Store {
   // ready to lead; load_image() replaces an untouched database only. For one that is about to be restored: what were
   // written before that would be lost.
   void hold(bool held) { held_ = held; }
+  bool held() const { return held_; }
   // While it is held, this node is then also not ready as a follower: for a restore that the leader has yet to prepare.
   void expect_long_hold() { long_hold_ = true; }
   // Permanently refuses writes, and loads unless the store is held.
@@ -194,7 +208,7 @@ class Store {
   Keeper& keeper() { return *keeper_; }
   Keeper::Facts keeper_facts() const { return keeper_->facts(); }
   // Replaces the database, on all members, by an image that lies complete and durable in the staging folder of a
-  // majority. Only the leader does it; errors as of a write.
+  // majority. Only the leader does it; errors as of a write, and of check_quota().
   void load_image(const pb::LoadImage& image, std::function<void(Result<Index>)> done);
   // Runs `open`, which opens connections of its own to the database, while the file is not being exchanged.
   void with_database(const std::function<void()>& open) const { connections_->with_database(open); }
@@ -257,6 +271,7 @@ class Store {
   void answer_read(SqlJob& job, command::Outcome&& outcome);
   void not_opened(SqlJob& job, const Error& error);
   bool is_stale(const SqlJob& job) const;
+  void propose_load(const pb::LoadImage& image, std::function<void(Result<Index>)> done);
   void rebuild_indexes(Index loaded, std::function<void(Result<Index>)> done);
   void strong_reads(Index index, std::span<executor::StrongRead> reads);
   Error no_leader_here() const;

@@ -277,6 +277,24 @@ def test_a_directory_under_the_fifth_rules():
             node.execute("INSERT INTO t(v) SELECT uuid4() WHERE 'a' REGEXP 'a'")
 
 
+def test_a_directory_of_feature_version_7():
+    """Replay applies its batch of transactions and its max_page_count. Databases can be created after the upgrade."""
+    for power_cut in (False, True):
+        with Cluster(1) as c:
+            node = c.nodes[0]
+            open_old(node, "7f73701", power_cut)
+            assert node.rows("SELECT id, v FROM t ORDER BY id") == [
+                [1, 2073610618612789063],
+                [2, 7097890147479751459],
+                [3, 8046224466886682649],
+                [5, "fits"],
+            ]
+            wait_for(lambda: proof(c)["apply_rules"] > 7, "the current feature version")
+            full = node.json("POST", "/db/execute", ["INSERT INTO t VALUES(4, zeroblob(200000))"])
+            assert full["results"] == [{"error": "database or disk is full"}]
+            wait_for(lambda: node.request("PUT", "/databases/shop")[0] in (200, 201), "a named database")
+
+
 def test_a_directory_of_feature_version_6():
     """Replay applies its interactive transactions, and BEGIN CONCURRENT in its log remains a syntax error."""
     for power_cut in (False, True):

@@ -41,10 +41,13 @@ class ThisDatabase final : public archive::Database {
             .settings = settings_label(store_.settings())};
   }
   Result<std::unique_ptr<backup::Source>> open(bool vacuum) override {
-    const backup::Database database{
+    backup::Database database{
         .path = store_.database_path(), .staging_dir = store_.staging_dir(), .disk = &store_.disk(), .clock = &clock_};
     Result<std::unique_ptr<backup::Source>> source = fail(Errc::NotOpen);
-    store_.with_database([&] { source = backup::open_source(database, {.vacuum = vacuum, .check = !vacuum}); });
+    store_.with_database([&] {
+      database.extensions = store_.extensions();
+      source = backup::open_source(database, {.vacuum = vacuum, .check = !vacuum});
+    });
     return source;
   }
 

@@ -62,7 +62,8 @@ class ThisNode final : public changes::Leadership {
     const auto answer = std::make_shared<std::promise<Rows>>();
     const auto open = [answer, tables, &store = store_, &clock = clock_] {
       const Index index{store.executor().status().applied};
-      answer->set_value(changes::PresentRows::open(store.database_path(), clock, index, tables));
+      answer->set_value(
+          changes::PresentRows::open(store.database_path(), clock, index, tables, {}, store.extensions()));
     };
     store_.replica().on_apply_thread(open, [answer](const Error& error) { answer->set_value(fail(error)); });
     return wait(answer->get_future());

@@ -173,7 +173,7 @@ void Database::serve(http::Server& server, Databases& databases, std::function<v
       [this](unsigned thread, std::function<void()> work) { server_->on_net_thread(thread, std::move(work)); });
 }
 
-Result<> Database::open_store(Index blameless) {
+Result<> Database::open_store(Index blameless, const store::Store* main) {
   log::info("store", "opening store with node ID " + options_.node_id + ", listening on " + options_.raft_addr);
   const store::Options options{
       .data_dir = options_.data_dir,
@@ -187,6 +187,7 @@ Result<> Database::open_store(Index blameless) {
       .foreign_keys = options_.fk,
       .capture = wants_changes(),
       .blameless = blameless,
+      .main = main,
       .read_connections_max = static_cast<int>(options_.db_max_ro_conns),
       .net_threads = server_->net_threads(),
       .slow_query_log = options_.slow_query_log,

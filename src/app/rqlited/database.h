@@ -46,8 +46,8 @@ class Database {
   void connect(std::unique_ptr<transport::Transport> transport, RaftId self, auth::Authority* users);
   // Starts the parts. `more_status` adds to /status, and may be null.
   void serve(http::Server& server, Databases& databases, std::function<void(JsonTree&)> more_status);
-  Result<> open_store(Index blameless);
-  Result<> before_cluster();                 // of the parts
+  Result<> open_store(Index blameless, const store::Store* main = nullptr);  // see store::Options
+  Result<> before_cluster();                                                 // of the parts
   Result<> found(std::uint64_t cluster_id);  // a new group, with this node as its only member
   // `options`: what the flags do not determine.
   Result<> start(database::NodeOptions options);

@@ -44,11 +44,14 @@ std::optional<Legacy> legacy() {
   const char* const end = text + std::strlen(text);
   auto take = [&, at = text](auto& number) mutable {
     at = std::from_chars(at, end, number).ptr;
-    if (at != end) ++at;
+    if (at == end) return false;
+    ++at;
+    return true;
   };
   take(out.disk_failures);
   take(out.blameless.value);
-  take(out.starts_in_vain);
+  bool more = take(out.starts_in_vain);
+  for (std::uint64_t id = 0; more && take(id);) more = take(out.blameless_in[id].value);
   return out;
 }
 
@@ -59,6 +62,8 @@ void replace_process(const std::vector<std::string>& arguments, const Legacy& le
     if (!std::string_view(*entry).starts_with(std::string(kVariable) + "=")) environment.emplace_back(*entry);
   environment.push_back(std::string(kVariable) + "=" + std::to_string(legacy.disk_failures) + "," +
                         std::to_string(legacy.blameless.value) + "," + std::to_string(legacy.starts_in_vain));
+  for (const auto& [id, index] : legacy.blameless_in)
+    environment.back() += "," + std::to_string(id) + ":" + std::to_string(index.value);
   std::fflush(nullptr);
   close_all_on_exec();
   ::execve("/proc/self/exe", pointers(words).data(), pointers(environment).data());

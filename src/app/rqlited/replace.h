@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -16,6 +17,7 @@ struct Legacy {
   std::int64_t disk_failures = 0;  // counted so far
   Index blameless;                 // executor::Options::blameless
   int starts_in_vain = 0;          // one after the other, up to now
+  std::map<std::uint64_t, Index> blameless_in;  // `blameless` of the named databases, by their ID
 };
 
 // From the environment. nullopt: this process was started by somebody else.

@@ -6,7 +6,9 @@
 #include <cstdio>
 #include <cstdlib>
 #include <future>
+#include <set>
 
+#include "app/rqlited/databases/directory.h"
 #include "app/rqlited/import.h"
 #include "app/rqlited/version.h"
 #include "base/address.h"
@@ -46,6 +48,21 @@ Result<store::NodeFile> identity_of(io::Disk& disk, const config::Options& optio
   if (to_import) return node;  // written with all the rest, when it is imported
   RQ_CHECK(store::write_node_file(disk, options.data_dir, node));
   return node;
+}
+
+// The named databases are not open yet, so their ledgers say which sets they use.
+Result<> forget_unused_extensions(io::Disk& disk, const store::Store& main) {
+  std::set<std::uint32_t> in_use{main.extensions()->id};
+  DatabaseDirectory directory(disk, main.data_dir());
+  RQ_TRY(const std::vector<catalog::DatabaseId> ids, directory.scan());
+  for (const catalog::DatabaseId id : ids) {
+    const Result<ledger::Contents> read = ledger::read(disk, ledger::paths_in(directory.path_of(id)).ledger);
+    if (!read && read.error().code == Errc::NotFound) continue;  // it was never opened
+    if (!read) return fail(read.error());
+    in_use.insert(read->epoch.position.registers.extensions);
+    for (const ledger::Line& line : read->lines) in_use.insert(line.position.registers.extensions);
+  }
+  return extensions::forget_earlier(disk, main.data_dir(), in_use);
 }
 
 }  // namespace
@@ -236,7 +253,7 @@ void Server::say_where_it_serves() const {
 
 Result<> Server::open_store() {
   RQ_CHECK(main_.open_store(legacy_ ? legacy_->blameless : Index{}));
-  if (const Result<> done = extensions::forget_earlier(disk_, options_.data_dir, sql::extensions_in_use()->id); !done)
+  if (const Result<> done = forget_unused_extensions(disk_, *main_.store()); !done)
     log::warn("extensions", "cannot remove unused extensions of earlier runs: " + done.error().text());
   return {};
 }

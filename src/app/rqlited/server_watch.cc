@@ -54,6 +54,7 @@ int Server::run() {
     ::sleep(kCrashPause);  // a crash that comes again at once must not keep a processor busy
     Legacy next = next_legacy();
     next.blameless = {};  // the entry under way may be to blame: its start counts (executor/attempt.h)
+    next.blameless_in.clear();
     signals_.replace([this, next] { replace_process(arguments_, next); });
   });
   // On a thread of its own: whatever it waits for, a signal to stop is answered.
@@ -188,9 +189,16 @@ Legacy Server::next_legacy() {
 // out what the disk has.
 void Server::begin_anew(const char* why) {
   log::info("rqlited", std::string(why) + "; restarting this node");
-  const auto replace = [this] {
-    signals_.replace([this] {
+  // Asked before the stop, which closes them.
+  std::map<std::uint64_t, Index> begun = next_legacy().blameless_in;
+  if (databases_) {
+    for (const auto& database : databases_->open_here())
+      begun[database->info().id.value] = database->store()->executor().status().begun;
+  }
+  const auto replace = [this, &begun] {
+    signals_.replace([this, &begun] {
       Legacy next = next_legacy();
+      next.blameless_in = begun;
       next.starts_in_vain = phase_ < Phase::Cluster && !upgraded_ ? next.starts_in_vain + 1 : 0;
       if (main_.store()) next.blameless = main_.store()->executor().status().begun;
       replace_process(arguments_, next);

@@ -4,12 +4,16 @@
 ** unmarked(x)  x, without SQLITE_DETERMINISTIC
 ** dice()       a number that it draws from SQLite, without SQLITE_DETERMINISTIC
 ** quietly(sql) runs the SQL and returns 1, or 0 if it failed, as SpatiaLite's functions do
+** crash_at(p)  waits until a file exists at the path p, then kills the process
+** await(p)     waits until a file exists at the path p, and returns 1
 ** uuid_str(x)  "sample": a name that rqlited has too
 ** notes        a virtual table with one column, which keeps its rows in the table NAME_rows */
 #include "sqlite3ext.h"
 SQLITE_EXTENSION_INIT1
 
+#include <signal.h>
 #include <string.h>
+#include <unistd.h>
 
 #ifndef VERSION
 #define VERSION 1
@@ -38,6 +42,17 @@ static void quietly(sqlite3_context* context, int count, sqlite3_value** values)
   const char* sql = (const char*)sqlite3_value_text(values[0]);
   (void)count;
   sqlite3_result_int(context, sqlite3_exec(sqlite3_context_db_handle(context), sql, 0, 0, 0) == SQLITE_OK);
+}
+
+static void await(sqlite3_context* context, int count, sqlite3_value** values) {
+  (void)count;
+  while (access((const char*)sqlite3_value_text(values[0]), F_OK) != 0) sqlite3_sleep(5);
+  sqlite3_result_int(context, 1);
+}
+
+static void crash_at(sqlite3_context* context, int count, sqlite3_value** values) {
+  await(context, count, values);
+  raise(SIGKILL);
 }
 
 static void uuid_str(sqlite3_context* context, int count, sqlite3_value** values) {
@@ -167,6 +182,8 @@ int sqlite3_sample_init(sqlite3* db, char** error, const sqlite3_api_routines* a
   sqlite3_create_function(db, "unmarked", 1, SQLITE_UTF8, 0, unmarked, 0, 0);
   sqlite3_create_function(db, "dice", 0, SQLITE_UTF8, 0, dice, 0, 0);
   sqlite3_create_function(db, "quietly", 1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, 0, quietly, 0, 0);
+  sqlite3_create_function(db, "await", 1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, 0, await, 0, 0);
+  sqlite3_create_function(db, "crash_at", 1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, 0, crash_at, 0, 0);
   sqlite3_create_function(db, "uuid_str", -1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, 0, uuid_str, 0, 0);
   return sqlite3_create_module(db, "notes", &notes, 0);
 }

@@ -151,7 +151,7 @@ bool Coordinator::finish(const Catalog& catalog, const Waiter& waiter) {
 Result<Catalog> Coordinator::decide(const Catalog& catalog, const catalog::Request& request) {
   if (catalog.version == 0 && request.kind != Kind::Create)
     return fail(Errc::NotFound, "no such database: " + request.name);
-  if (executor::apply_rules(main_.store()->settings()) < executor::kNewestApplyRules)
+  if (executor::apply_rules(main_.store()->settings()) < executor::kDatabases)
     return fail(Errc::Busy, "databases cannot be created until all nodes of the cluster have been upgraded");
   // The nodes begin to report when there is a catalog.
   if (catalog.version == 0) return Catalog{.version = 1, .cluster_id = observed_.cluster_id};

@@ -5,6 +5,7 @@
 #include "base/go_text.h"
 #include "base/log.h"
 #include "cluster/peer_call.h"
+#include "executor/settings.h"
 #include "transaction/transactions.h"
 
 namespace rq::app {
@@ -67,6 +68,10 @@ void Host::pass(const catalog::NodeFacts& facts) {
       slot.copy->follow_addresses();
       slot.facts = slot.copy->facts();
     }
+    // The store rounds the quota, and the rules compare it with the one that was requested.
+    if (const catalog::Entry* const entry = facts.catalog.find(id);
+        entry != nullptr && executor::effective_quota(entry->max_bytes) == slot.facts.max_bytes)
+      slot.facts.max_bytes = entry->max_bytes;
     fetching += catalog::is_fetching(facts, id, slot.facts) ? 1U : 0U;
     if (!slot.working && slot.copy->exists()) take_step(facts, id, slot);
   }
@@ -145,7 +150,7 @@ void Host::lead(const catalog::NodeFacts& facts, const catalog::Entry& entry, Sl
     });
   };
   if (step.kind == Kind::Transfer) return database.node().step_down(step.node, /*wait=*/true, {}, done);
-  if (step.kind == Kind::SetQuota) return done(0);
+  if (step.kind == Kind::SetQuota) return database.store()->propose_quota(entry.max_bytes, done);
   log::info("databases", "removing node " + step.node + ", which should no longer have a copy");
   database.store()->replica().remove(step.node, now() + cluster::kMembershipTimeout, done);
 }

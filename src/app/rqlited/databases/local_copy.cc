@@ -1,8 +1,8 @@
 #include "app/rqlited/databases/local_copy.h"
 
 #include <algorithm>
-#include <filesystem>
 
+#include "app/rqlited/replace.h"
 #include "base/log.h"
 #include "store/recover.h"
 
@@ -63,7 +63,7 @@ Result<> LocalCopy::start(const catalog::Entry& entry, bool found) {
   database.transport().start(database.node().handlers());
   database.serve(context_.server, context_.databases, nullptr);
   const auto begin = [&]() -> Result<> {
-    RQ_CHECK(database.open_store(Index{}));
+    RQ_CHECK(database.open_store(legacy().value_or(Legacy{}).blameless_in[id_.value], context_.main.store()));
     RQ_CHECK(database.before_cluster());
     if (found) RQ_CHECK(database.found(id_.value));
     return database.start({});
@@ -188,9 +188,8 @@ catalog::Copy LocalCopy::facts() {
   if (const std::optional<Error> error = store.replica().apply_error()) copy.error = error->text();
   if (store.integrity().quarantined())
     copy.error = "quarantined, because it differs from the other copies or is damaged";
-  std::error_code missing;
-  if (const std::uintmax_t bytes = std::filesystem::file_size(store.database_path(), missing); !missing)
-    copy.bytes = bytes;
+  copy.bytes = store.database_bytes();
+  copy.max_bytes = store.quota();
   return copy;
 }
 

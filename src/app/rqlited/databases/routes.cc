@@ -1,7 +1,6 @@
 // /databases: lists, creates, changes, recovers and drops databases (docs/reference/http.md#databases). The permission
 // depends on the name in the path, so the handler checks it.
 #include <charconv>
-#include <filesystem>
 #include <optional>
 
 #include "app/rqlited/databases.h"
@@ -177,10 +176,7 @@ class DatabaseRoutes final : public Part {
       (conf.is_voter(member.raft_id) ? group.voters : group.learners).insert(member.node_id);
     }
     if (const std::optional<cluster::View::Leader> leader = view.leader()) group.leader = leader->member.node_id;
-    std::error_code missing;
-    if (const store::Store* const store = around_->node.store_if_open())
-      if (const std::uintmax_t bytes = std::filesystem::file_size(store->database_path(), missing); !missing)
-        group.bytes = bytes;
+    if (const store::Store* const store = around_->node.store_if_open()) group.bytes = store->database_bytes();
     return describe(
         entry, {.status = std::make_shared<const catalog::Status>(catalog::Status{.groups = {{entry.id, group}}})});
   }

@@ -187,6 +187,8 @@ pb::HistoryResponse HistoryService::replace_database(const Target& target, bool 
     return history_error(status_of(error), "the database was not changed: " + error.text());
   }
   const Result<Index> loaded = load_file(node_, store_, restored->path, restored->image, stopping_);
+  if (!loaded && loaded.error().code == Errc::TooLarge)
+    return history_error(413, "the database was not changed: " + loaded.error().text());
   if (!loaded) {
     log::warn("history", "the load of a restore failed: " + loaded.error().text());
     return history_error(503, "the restore may or may not have taken effect; see `restores` in GET /db/history: " +
