@@ -43,6 +43,7 @@ struct Entry {
 
   bool foreign_keys = false;    // initially
   bool restore = false;         // it begins with its backup or its history archive
+  std::string restore_from;     // where exactly, in the terms of the part that restores it; empty: it had no backup
   std::uint64_t max_bytes = 0;  // 0: no quota
   std::uint32_t replicas = 0;   // 0: on every node, in the role that the node has in `main`
   bool pinned = false;          // an operator chose the nodes, so rebalancing leaves it alone

@@ -19,6 +19,7 @@ void fill_entry(pb::catalog::Entry& out, const Entry& entry) {
   out.set_created_ms(entry.created_ms);
   out.set_foreign_keys(entry.foreign_keys);
   out.set_restore(entry.restore);
+  out.set_restore_from(entry.restore_from);
   out.set_max_bytes(entry.max_bytes);
   out.set_replicas(entry.replicas);
   out.set_pinned(entry.pinned);
@@ -37,6 +38,7 @@ Entry entry_of(const pb::catalog::Entry& in) {
           .created_ms = in.created_ms(),
           .foreign_keys = in.foreign_keys(),
           .restore = in.restore(),
+          .restore_from = in.restore_from(),
           .max_bytes = in.max_bytes(),
           .replicas = in.replicas(),
           .pinned = in.pinned(),
@@ -152,6 +154,7 @@ void fill(pb::catalog::Request& out, const Request& request) {
   if (request.replicas) out.set_replicas(*request.replicas);
   put(out.mutable_nodes(), request.nodes);
   out.set_restore(request.restore);
+  out.set_restore_from(request.restore_from);
   out.set_force(request.force);
 }
 
@@ -162,6 +165,7 @@ Result<Request> from(const pb::catalog::Request& in) {
                   .name = in.name(),
                   .nodes = nodes_of(in.nodes()),
                   .restore = in.restore(),
+                  .restore_from = in.restore_from(),
                   .force = in.force()};
   if (in.has_foreign_keys()) request.foreign_keys = in.foreign_keys();
   if (in.has_max_bytes()) request.max_bytes = in.max_bytes();

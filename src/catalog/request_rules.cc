@@ -72,7 +72,8 @@ Result<> set_options(const Catalog& catalog, const Observed& observed, const Req
   entry.pinned = false;
   if (entry.replicas == 0) RQ_CHECK(check_everywhere(catalog, observed, entry));
   place(catalog, observed, entry);
-  return entry.replicas == 0 ? Result<>() : check_replicas(catalog, observed, entry);
+  // A restored cluster may still be growing; place() adds the missing replicas as nodes join.
+  return entry.replicas == 0 || request.restore ? Result<>() : check_replicas(catalog, observed, entry);
 }
 
 bool has_options(const Entry& entry, const Request& request) {
@@ -96,7 +97,8 @@ Result<> create(Catalog& catalog, const Observed& observed, const Request& reque
               .name = request.name,
               .created_ms = fresh.now_ms,
               .foreign_keys = request.foreign_keys.value_or(fresh.foreign_keys),
-              .restore = request.restore};
+              .restore = request.restore,
+              .restore_from = request.restore_from};
   RQ_CHECK(set_options(catalog, observed, request, entry));
   const Status status = status_of(catalog, observed);
   if (!is_majority(status.live, entry.voters))

@@ -18,7 +18,8 @@ struct Request {
   std::optional<std::uint32_t> replicas;  // 0: every node
   Nodes nodes;                            // instead of `replicas`
   bool restore = false;                   // Entry::restore
-  bool force = false;                     // drop a database that has no leader
+  std::string restore_from;
+  bool force = false;  // drop a database that has no leader
 };
 
 // What a new entry needs that no rule can supply.

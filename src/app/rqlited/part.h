@@ -35,7 +35,7 @@ struct DatabaseInfo {
   std::string dir;         // its data directory
   std::string node_dir;    // the node's, which is that of `main`
   bool foreign_keys = false;
-  bool restore = false;  // catalog::Entry::restore
+  std::string restore_from;  // catalog::Entry::restore_from
   bool learner = false;
   bool is_main() const { return !id; }
 };

@@ -153,6 +153,9 @@ Result<Catalog> Coordinator::decide(const Catalog& catalog, const catalog::Reque
     return fail(Errc::NotFound, "no such database: " + request.name);
   if (executor::apply_rules(main_.store()->settings()) < executor::kDatabases)
     return fail(Errc::Busy, "databases cannot be created until all nodes of the cluster have been upgraded");
+  // An empty database could take the name of one that is yet to be restored.
+  if (request.kind == Kind::Create && !request.restore && main_.store()->held())
+    return fail(Errc::Busy, "databases cannot be created while the cluster is being restored");
   // The nodes begin to report when there is a catalog.
   if (catalog.version == 0) return Catalog{.version = 1, .cluster_id = observed_.cluster_id};
   return catalog::decide(

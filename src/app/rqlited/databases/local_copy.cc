@@ -49,7 +49,7 @@ Result<> LocalCopy::start(const catalog::Entry& entry, bool found) {
                           .dir = dir(),
                           .node_dir = context_.main.info().dir,
                           .foreign_keys = entry.foreign_keys,
-                          .restore = entry.restore,
+                          .restore_from = entry.restore_from,
                           .learner = file_.learner};
   std::vector<std::unique_ptr<Part>> parts;
   for (const auto& part : context_.main.parts())

@@ -146,12 +146,15 @@ void Manager::report() {
 std::string Manager::missing() const {
   if (!status_ || (!status_->settled && !catalog_->databases.empty())) return "waiting for the catalog";
   const std::map<catalog::DatabaseId, catalog::Copy> copies = host_.copies();
+  const std::map<catalog::DatabaseId, std::weak_ptr<Database>> open = host_.databases();
   catalog::Nodes names;
   for (const auto& [name, entry] : catalog_->databases) {
     const auto copy = copies.find(entry.id);
     const bool elects = entry.state != catalog::State::Lost && entry.wants(calls_.self()) &&
                         status_->group(entry.id) == nullptr && now() < settled_at_ + catalog::kPatience;
     if (elects || is_missing(facts(), entry, copy == copies.end() ? nullptr : &copy->second)) names.insert(name);
+    if (const auto here = open.find(entry.id); here != open.end())
+      if (const auto database = here->second.lock(); database && database->store()->held()) names.insert(name);
   }
   return catalog::listed(names);
 }
@@ -164,7 +167,7 @@ void Manager::publish() {
   next->copies = host_.copies();
   next->open = host_.databases();
   std::string missing = ready_ ? "" : this->missing();
-  if (missing.empty() && catalog_->version != 0) ready_ = true;
+  if (missing.empty() && catalog_->version != 0 && !main_.store()->held()) ready_ = true;
   const std::lock_guard lock(mutex_);
   published_ = std::move(next);
   missing_ = std::move(missing);
