@@ -68,10 +68,13 @@ void Batch::split_first() {
 
 void Batch::append(std::string& out, const ElementHead& head, std::string_view events) const {
   if (form_.cloud_events) {
-    out.append(R"({"specversion":"1.0","id":")").append(std::to_string(head.index.value));
+    out.append(R"({"specversion":"1.0","id":")");
+    if (!form_.database.empty()) out.append(form_.database).append("/");
+    out.append(std::to_string(head.index.value));
     if (render_.history != 0) out.append("-").append(std::to_string(render_.history));
     out.append(".").append(std::to_string(head.seq)).append(R"(","source":)");
     append_json_string(out, as_uri(form_.service_id));
+    if (!form_.database.empty()) out.append(R"(,"subject":")").append(form_.database).append("\"");
     out.append(R"(,"type":"io.rqlite.changes","time":")").append(rfc3339_text(head.committed));
     out += R"(","datacontenttype":"application/json","data":)";
   }
@@ -93,6 +96,7 @@ Batch::Request Batch::request(const Wanted& wanted) const {
     }
     out += R"("node_id":)";
     append_json_string(out, form_.node_id);
+    if (!form_.database.empty()) out.append(R"(,"database":")").append(form_.database).append("\"");
     out += R"(,"payload":[)";
   } else if (!form_.alone) {
     out += '[';

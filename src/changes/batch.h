@@ -26,6 +26,7 @@ namespace rq::changes {
 struct BatchForm {
   RenderOptions render;
   std::string service_id, node_id;
+  std::string database;  // a valid name, which needs no escaping; empty: `main`
   bool cloud_events = false;
   bool alone = false;  // a CloudEvent without a list around it: one element is all a batch takes
 

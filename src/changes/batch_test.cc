@@ -34,6 +34,13 @@ TEST_F(BatchTest, IsAnEnvelopeAsOfRqlite) {
   EXPECT_EQ(form.content_type(), "application/json");
 }
 
+TEST_F(BatchTest, NamesADatabaseBesidesMain) {
+  BatchForm form{.service_id = "s", .node_id = "n", .database = "shop"};
+  EXPECT_TRUE(batch(form).request({}).text.starts_with(R"({"service_id":"s","node_id":"n","database":"shop","pay)"));
+  form.cloud_events = true;
+  EXPECT_NE(batch(form).request({}).text.find(R"("id":"shop/7.0","source":"s","subject":"shop",)"), std::string::npos);
+}
+
 TEST_F(BatchTest, LeavesOutWhatHasNothingToTell) {
   const BatchForm form{.render = {.tables = [](std::string_view table) { return table == "u"; }}, .node_id = "n"};
   const Batch some = batch(form);

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <memory>
 
+#include "base/database_name.h"
 #include "base/letters.h"
 #include "text/config_object.h"
 #include "text/decoder.h"
@@ -170,6 +171,23 @@ Result<> take_form(ConfigObject& keys, CdcConfig& out) {
   return {};
 }
 
+Result<> take_databases(ConfigObject& keys, CdcConfig& out) {
+  const Value* const value = keys.find("databases");
+  if (value == nullptr) return {};
+  static constexpr const char* kWanted = R"(an array of database names or patterns, such as ["main", "tenant-*"])";
+  if (!value->IsArray() || value->Empty()) return keys.wrong("databases", kWanted);
+  out.databases.clear();
+  for (const Value& item : value->GetArray()) {
+    const std::string_view pattern = item.IsString() ? text::text_of(item) : std::string_view();
+    if (pattern != "*" && !is_database_name(pattern.substr(0, pattern.size() - (pattern.ends_with('*') ? 1 : 0))))
+      return keys.wrong("databases", kWanted);
+    out.databases.emplace_back(pattern);
+  }
+  if (!out.covers(kMainDatabase))
+    out.remarks.emplace_back(R"(the changes of the database main are not sent, because "databases" does not list it)");
+  return {};
+}
+
 Result<CdcConfig> parse_file_of_keys(std::string_view bytes) {
   CdcConfig out;
   RQ_TRY(const std::string json, text::decode(bytes));
@@ -184,6 +202,7 @@ Result<CdcConfig> parse_file_of_keys(std::string_view bytes) {
   RQ_TRY(out.tables, parse_filter(filter));
   RQ_CHECK(take_tls(keys, out.tls, out.remarks));
   RQ_CHECK(take_form(keys, out));
+  RQ_CHECK(take_databases(keys, out));
   RQ_CHECK(take_duration(keys, "max_batch_delay", out.batch_delay, out.remarks));
   RQ_CHECK(take_duration(keys, "high_watermark_interval", out.position_interval, out.remarks));
   nanoseconds timeout = *out.timeout;
@@ -198,6 +217,12 @@ Result<CdcConfig> parse_file_of_keys(std::string_view bytes) {
 }
 
 }  // namespace
+
+bool CdcConfig::covers(std::string_view database) const {
+  return std::ranges::any_of(databases, [database](std::string_view pattern) {
+    return pattern.ends_with('*') ? database.starts_with(pattern.substr(0, pattern.size() - 1)) : pattern == database;
+  });
+}
 
 nanoseconds RetryRule::pause(std::uint64_t failed) const {
   if (!doubles) return min;

@@ -53,7 +53,10 @@ struct CdcConfig {
   bool cloud_events = false;
   std::string signature_key;  // empty: nothing is signed
   bool snapshot = false;
+  std::vector<std::string> databases = {"main"};  // names, or their beginnings followed by *
   std::vector<std::string> remarks;  // to be logged as warnings
+
+  bool covers(std::string_view database) const;
 };
 
 Result<CdcConfig> read_cdc_config(const std::string& value, io::Disk& disk);

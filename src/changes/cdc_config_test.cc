@@ -37,6 +37,17 @@ TEST_F(CdcConfigTest, ValuesThatNeedNoFile) {
   EXPECT_EQ(read_cdc_config("file:///var/log/changes%20a.jsonl", disk_)->to.path, "/var/log/changes a.jsonl");
 }
 
+TEST_F(CdcConfigTest, CoversMainUnlessItListsDatabases) {
+  const auto plain = file(R"({"endpoint":"stdout"})");
+  EXPECT_TRUE(plain->covers("main") && !plain->covers("shop"));
+  const auto listed = file(R"({"endpoint":"stdout","databases":["shop","tenant-*"]})");
+  EXPECT_TRUE(listed->covers("shop") && listed->covers("tenant-1"));
+  EXPECT_FALSE(listed->covers("main") || listed->covers("shop2"));
+  EXPECT_EQ(listed->remarks.size(), 1u);
+  for (const std::string wrong : {"[]", "\"shop\"", "[1]", "[\"Shop\"]", "[\"*-a\"]"})
+    EXPECT_NE(error(R"({"endpoint":"stdout","databases":)" + wrong + "}").find("databases"), std::string::npos);
+}
+
 TEST_F(CdcConfigTest, DurationsAndPoliciesHaveTwoForms) {
   const auto go = file(
       R"({"endpoint":"stdout","max_batch_size":3,"max_batch_delay":50000000,"transmit_max_retries":null,

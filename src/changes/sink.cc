@@ -97,44 +97,59 @@ class WebHook final : public Sink {
 
 class StandardOutput final : public Sink {
  public:
-  explicit StandardOutput(int fd) : fd_(fd) {}
+  StandardOutput(int fd, std::shared_ptr<SharedOutput> output) : fd_(fd), output_(std::move(output)) {}
   // A line that was begun is finished first: nobody can take back a part of one.
   Result<> send(const std::string& batch) override {
-    RQ_CHECK(flush());
-    rest_ = batch + "\n";
-    return flush();
+    std::unique_lock lock(output_->mutex);
+    RQ_CHECK(flush(lock));
+    output_->line = batch + "\n";
+    return flush(lock);
   }
   void cancel() noexcept override { canceled_ = true; }
 
  private:
-  Result<> flush() {
-    std::string_view rest = rest_;
+  // Waits for the reader without the lock, so that every sink notices when it is canceled.
+  Result<> flush(std::unique_lock<std::mutex>& lock) {
+    for (;;) {
+      if (output_->line.empty()) return {};
+      if (canceled_) return fail(Errc::Canceled);
+      RQ_CHECK(write_what_fits());
+      if (output_->line.empty()) return {};
+      lock.unlock();
+      (void)is_writable(kLookMs);
+      lock.lock();
+    }
+  }
+  Result<> write_what_fits() {
+    std::string& line = output_->line;
     Result<> done;
-    while (!rest.empty() && done) {
-      if (canceled_) {
-        done = fail(Errc::Canceled);
-        break;
-      }
-      pollfd poller{fd_, POLLOUT, 0};
-      const int ready = ::poll(&poller, 1, kLookMs);
-      if (ready == 0 || (ready < 0 && errno == EINTR)) continue;
-      const ssize_t wrote = ::write(fd_, rest.data(), std::min<std::size_t>(rest.size(), PIPE_BUF));  // doesn't block
-      if (wrote > 0) rest.remove_prefix(static_cast<std::size_t>(wrote));
+    while (output_->written < line.size() && done && !canceled_ && is_writable(0)) {
+      const std::size_t size = std::min<std::size_t>(line.size() - output_->written, PIPE_BUF);  // does not block
+      const ssize_t wrote = ::write(fd_, line.data() + output_->written, size);
+      if (wrote > 0) output_->written += static_cast<std::size_t>(wrote);
       if (wrote < 0 && errno != EINTR && errno != EAGAIN)
         done = fail(Errc::Io, std::string("standard output: ") + std::strerror(errno));
     }
-    rest_.erase(0, rest_.size() - rest.size());
+    if (output_->written < line.size()) return done;
+    line.clear();
+    output_->written = 0;
     return done;
+  }
+  bool is_writable(int wait_ms) const {
+    pollfd poller{fd_, POLLOUT, 0};
+    const int ready = ::poll(&poller, 1, wait_ms);
+    return ready > 0 || (ready < 0 && errno != EINTR);
   }
 
   const int fd_;
-  std::string rest_;  // of the line under way
+  const std::shared_ptr<SharedOutput> output_;
   std::atomic<bool> canceled_{false};
 };
 
 class LineFile final : public Sink {
  public:
-  LineFile(std::string path, io::Disk& disk) : path_(std::move(path)), disk_(disk) {}
+  LineFile(std::string path, io::Disk& disk, std::shared_ptr<SharedOutput> output)
+      : path_(std::move(path)), disk_(disk), output_(std::move(output)) {}
   Result<> begin() {
     const auto file = open();
     if (file) return {};
@@ -142,6 +157,7 @@ class LineFile final : public Sink {
   }
 
   Result<> send(const std::string& batch) override {
+    const std::lock_guard lock(output_->mutex);
     if (canceled_) return fail(Errc::Canceled);
     RQ_TRY(const auto file, open());
     RQ_TRY(const std::uint64_t end, file->size());
@@ -168,6 +184,7 @@ class LineFile final : public Sink {
 
   const std::string path_;
   io::Disk& disk_;
+  const std::shared_ptr<SharedOutput> output_;
   std::atomic<bool> canceled_{false};
 };
 
@@ -184,9 +201,9 @@ Result<std::unique_ptr<Sink>> open_sink(const CdcConfig& config, SinkWorld world
     case Destination::Kind::Http:
       return begun(std::make_unique<WebHook>(config, std::move(world)));
     case Destination::Kind::StandardOutput:
-      return std::make_unique<StandardOutput>(world.standard_output);
+      return std::make_unique<StandardOutput>(world.standard_output, world.output);
     case Destination::Kind::File:
-      return begun(std::make_unique<LineFile>(config.to.path, world.disk));
+      return begun(std::make_unique<LineFile>(config.to.path, world.disk, world.output));
   }
   return fail(Errc::Internal);
 }

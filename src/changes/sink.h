@@ -17,6 +17,7 @@
 #include <chrono>
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <string>
 #include <string_view>
 
@@ -36,6 +37,13 @@ class Sink {
   virtual std::chrono::nanoseconds retry_after() const { return {}; }
 };
 
+// Shared by the sinks of several databases that write lines to the same file or descriptor. They write one at a time.
+struct SharedOutput {
+  std::mutex mutex;
+  std::string line;  // on its way to standard output; if its sink is canceled, the next one completes it
+  std::size_t written = 0;
+};
+
 // What a sink needs beside its configuration; all of it outlives the sink.
 struct SinkWorld {
   io::Disk& disk;
@@ -45,6 +53,7 @@ struct SinkWorld {
   // follow. May be unset.
   std::function<bool()> useless;
   int standard_output = 1;
+  std::shared_ptr<SharedOutput> output = std::make_shared<SharedOutput>();
 };
 
 // Errc::BadRequest as read_cdc_config(): certificates that can't be read, a file that can't be written.

@@ -86,14 +86,37 @@ class ThisNode final : public changes::Leadership {
 
 class Cdc final : public Part {
  public:
+  Result<> prepare(io::Disk& disk) override {
+    disk_ = &disk;
+    return {};
+  }
+
+  std::unique_ptr<Part> for_database(const DatabaseInfo& database) const override {
+    if (value_.empty() || !config_.covers(database.name)) return nullptr;
+    auto part = std::make_unique<Cdc>();
+    part->database_ = database.name;
+    part->config_ = config_;
+    part->config_.remarks.clear();
+    part->output_ = output_;
+    return part;
+  }
+
   void start(const Surroundings& around) override {
     value_ = around.options.cdc_config;
     node_ = &around.node;
     clock_ = &around.clock;
     metrics_ = &around.metrics;
+    if (value_.empty() || !database_.empty()) return;
+    Result<changes::CdcConfig> config = changes::read_cdc_config(value_, *disk_);
+    if (config)
+      config_ = *std::move(config);
+    else
+      unreadable_ = config.error();
   }
 
-  bool wants_changes() const override { return !value_.empty(); }
+  bool wants_changes() const override {
+    return !value_.empty() && (!database_.empty() || config_.covers(kMainDatabase));
+  }
 
   Result<> before_cluster(store::Store& store) override {
     dir_ = store.data_dir() + "/journal";
@@ -105,20 +128,21 @@ class Cdc final : public Part {
     const auto failed = [](const std::string& why) {
       return fail(Errc::BadRequest, "failed to create CDC Service: " + why);
     };
-    Result<changes::CdcConfig> config = changes::read_cdc_config(value_, store.disk());
-    if (!config) return failed(config.error().detail);
-    config_ = *std::move(config);
+    if (unreadable_) return failed(unreadable_->detail);
     for (const std::string& remark : config_.remarks) log::warn(kModule, value_ + ": " + remark);
     form_ = {.render = {.row_ids_only = config_.row_ids_only, .tables = config_.tables},
              .service_id = config_.service_id,
              .node_id = node_->identity().node_id,
+             .database = database_,
              .cloud_events = config_.cloud_events,
              .alone = config_.batch_max == 1};
-    auto sink = changes::open_sink(
-        config_, {.disk = store.disk(), .clock = *clock_, .content_type = form_.content_type(), .useless = [this] {
-                    return !delivery_->goes_on();
-                  }});
+    auto sink = changes::open_sink(config_, {.disk = store.disk(),
+                                             .clock = *clock_,
+                                             .content_type = form_.content_type(),
+                                             .useless = [this] { return !delivery_->goes_on(); },
+                                             .output = output_});
     if (!sink) return failed(sink.error().detail);
+    if (!wants_changes()) return {};  // the sink was opened only to report a wrong configuration at the start
     sink_ = *std::move(sink);
     delivery_.emplace(config_, form_, *sink_, *leadership_, *clock_, *metrics_);
     begin([this] { delivery_->run(); });
@@ -181,6 +205,10 @@ class Cdc final : public Part {
   }
 
   std::string value_, dir_;
+  std::string database_;  // empty: `main`
+  io::Disk* disk_ = nullptr;
+  std::optional<Error> unreadable_;  // why there is no config_
+  std::shared_ptr<changes::SharedOutput> output_ = std::make_shared<changes::SharedOutput>();
   database::Node* node_ = nullptr;  // these from start() on
   Clock* clock_ = nullptr;
   Metrics* metrics_ = nullptr;
