@@ -4,6 +4,7 @@
 #include <charconv>
 #include <initializer_list>
 
+#include "archive/database_places.h"
 #include "base/expand.h"
 #include "base/letters.h"
 #include "text/config_object.h"
@@ -333,10 +334,11 @@ Result<RestoreConfig> parse_restore_config(std::string_view file, const Environm
 }
 
 std::string HistoryConfig::location() const {
-  if (target.type != "file") return target.shown(target.name);
+  const std::string below = database.empty() ? "" : "/" + std::string(kDatabasesDirectory) + "/" + database;
+  if (target.type != "file") return target.shown(target.name + below);
   const std::string& dir = target.options.at("dir");
-  if (target.name.empty()) return dir;
-  return dir + (dir.ends_with('/') ? "" : "/") + target.name;
+  if (target.name.empty()) return dir + below;
+  return dir + (dir.ends_with('/') ? "" : "/") + target.name + below;
 }
 
 Result<HistoryConfig> parse_history_config(std::string_view file, const Environment& environment) {

@@ -62,6 +62,7 @@ struct HistoryConfig {
   std::chrono::nanoseconds interval = std::chrono::seconds(1);
   std::chrono::nanoseconds keep = std::chrono::days(30);
   std::string key_file;  // age identities; empty: no encryption
+  std::string database;  // not from the file: whose archive is meant (database_places.h); empty: that of `main`
   std::vector<std::string> remarks;
 
   std::string location() const;  // for messages: "s3://bucket/prefix" or "/mnt/history"

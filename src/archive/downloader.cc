@@ -149,7 +149,7 @@ Result<Download> Downloader::fetch(const std::string& file, const std::string& d
                                    wanted + " when it was saved");
   log::info(kLog, "auto-restore file downloaded in " + go_duration_text(clock_.now() - begun_));
   RQ_TRY(backup::Received image, upload.finish());
-  return Download{.image = std::move(image), .settings = label(stored, kLabelSettings)};
+  return Download{.image = std::move(image), .settings = label(stored, kLabelSettings), .file = stored};
 }
 
 }  // namespace rq::archive

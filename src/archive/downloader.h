@@ -25,6 +25,7 @@ namespace rq::archive {
 struct Download {
   backup::Received image;
   std::string settings;  // its label kLabelSettings
+  Stored file = {};
 };
 
 class Downloader {

@@ -31,6 +31,8 @@ using Metadata = std::map<std::string, std::string>;
 // which cluster made it, and that cluster's settings.
 inline constexpr const char *kLabelId = "id", *kLabelChain = "chain", *kLabelSha256 = "sha256", *kLabelTime = "time",
                             *kLabelCluster = "cluster", *kLabelSettings = "settings";
+// The ID of a database besides `main`. Unlike kLabelCluster it stays the same after recovery from quorum loss.
+inline constexpr const char* kLabelDatabase = "database";
 
 struct Stored {
   std::string name;

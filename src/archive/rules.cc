@@ -44,6 +44,7 @@ Metadata labels_of(const DatabaseState& state, const std::string& sha256, WallTi
                   {kLabelTime, std::to_string(unix_ms(time))},
                   {kLabelCluster, hex_text(state.cluster)}};
   if (!state.settings.empty()) labels.emplace(kLabelSettings, state.settings);
+  if (state.database != 0) labels.emplace(kLabelDatabase, hex_text(state.database));
   return labels;
 }
 

@@ -23,7 +23,9 @@ struct DatabaseState {
   // Changes with each write and is equal on all members. 0: unknown at present, 1: nothing was ever written.
   std::uint64_t chain = 0;
   std::uint64_t cluster = 0;
-  std::string settings = {};  // the replicated settings that differ from the defaults; opaque here
+  std::string settings = {};   // the replicated settings that differ from the defaults; opaque here
+  std::uint64_t database = 0;  // its ID; 0: `main`
+  bool even_if_empty = false;  // the backups of other databases are found through this one
 };
 
 Metadata labels_of(const DatabaseState& state, const std::string& sha256, WallTime time);

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "archive/database_places.h"
 #include "archive/directory_storage.h"
 #include "archive/encrypted_storage.h"
 #include "archive/object_storage.h"
@@ -21,6 +22,7 @@ Result<std::unique_ptr<Storage>> open_unencrypted(const HistoryConfig& config, U
 }  // namespace
 
 Result<std::unique_ptr<Storage>> open_storage(const HistoryConfig& config, Use use) {
+  if (!config.database.empty()) return open_database_storage(config, config.database);
   AgeKeys keys;
   if (!config.key_file.empty()) {
     RQ_TRY(keys, read_age_keys(config.key_file));

@@ -141,7 +141,7 @@ std::chrono::nanoseconds Uploader::look(Database& database) {
   counters_.checks.add();
   // Asked first: the image may be newer, never older, than what it is said to be.
   const Database::State state = database.state();
-  if (state.chain == kUntouched) {
+  if (state.chain == kUntouched && !state.even_if_empty) {
     counters_.skipped.add();
     return std::min(config_.interval, kPoll);
   }

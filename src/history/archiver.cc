@@ -17,7 +17,8 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::nanoseconds;
 
-constexpr nanoseconds kLook = milliseconds(50);  // how often a node checks whether it has become the leader
+constexpr nanoseconds kLook = milliseconds(50);         // how often a node checks whether it has become the leader
+constexpr nanoseconds kLookRarely = milliseconds(250);  // the same for the databases besides `main`, which may be many
 constexpr nanoseconds kRetryMin = milliseconds(100), kRetryMax = std::chrono::seconds(2);
 // Each attempt at a base makes every node hash its database.
 constexpr nanoseconds kBaseRetryMin = std::chrono::seconds(1), kBaseRetryMax = std::chrono::minutes(10);
@@ -57,12 +58,17 @@ Result<std::unique_ptr<Archiver>> Archiver::start(Options options, store::Store&
   RQ_TRY(self->base_storage_, archive::open_storage(self->options_.config, archive::Use::Write));
   self->writer_thread_ = start_thread(
       [raw = self.get()] { keep_running("history", [raw] { raw->write_segments(); }); });
-  self->base_thread_ = start_thread([raw = self.get()] { keep_running("history-base", [raw] { raw->keep_up(); }); });
   return self;
 }
 
 void Archiver::stop() {
   if (!writer_thread_.joinable()) return;
+  {
+    // When a database is dropped its followers close too, so sync() may find no quorum. The lease still allows a step.
+    const std::lock_guard lock(mutex_);
+    step_wanted_ = true;
+  }
+  changed_.notify_all();
   (void)sync(Goal::Archived, clock_.now() + kLastWrites);
   {
     const std::lock_guard lock(mutex_);
@@ -72,7 +78,7 @@ void Archiver::stop() {
   log_storage_->cancel();
   base_storage_->cancel();
   writer_thread_.join();
-  base_thread_.join();
+  if (base_thread_.joinable()) base_thread_.join();
 }
 
 bool Archiver::pause(nanoseconds time) {
@@ -114,7 +120,7 @@ bool Archiver::reached(Goal goal, Index index) const {
 Result<> Archiver::sync(Goal goal, SteadyTime deadline) {
   if (!store_.replica().is_leader()) return fail(Errc::NotLeader);
   RQ_TRY(const Index index, await<Index>(stopping_, [&](auto done) { store_.replica().read_index(done, deadline); }));
-  if (store_.is_untouched()) return {};
+  if (!has_content()) return {};
   std::unique_lock lock(mutex_);
   step_wanted_ = true;
   changed_.notify_all();
@@ -145,9 +151,11 @@ void Archiver::write_segments() {
       writer.reset();
       std::unique_lock lock(mutex_);
       leading_ = current_ = false;
-      changed_.wait_for(lock, kLook);
+      changed_.wait_for(lock, options_.config.database.empty() ? kLook : kLookRarely);
       continue;
     }
+    if (!base_thread_.joinable())
+      base_thread_ = start_thread([this] { keep_running("history-base", [this] { keep_up(); }); });
     if (!writer) {
       const replica::MembershipRecord record = store_.replica().view().record;
       writer.emplace(*log_storage_, log_, rng_,

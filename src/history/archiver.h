@@ -28,6 +28,8 @@ class Archiver {
     archive::HistoryConfig config;
     std::string release;
     std::function<AgreedScrub()> agreed_scrub;
+    // Whether to archive a database that was never written, because other archives are found through this one.
+    std::function<bool()> even_if_empty = nullptr;
   };
   // Errors: those of archive::open_storage().
   static Result<std::unique_ptr<Archiver>> start(Options options, store::Store& store, const Clock& clock);
@@ -52,7 +54,8 @@ class Archiver {
 
  private:
   Archiver(Options options, store::Store& store, const Clock& clock);
-  bool has_work() const { return log_.leads() && !store_.is_untouched(); }
+  bool has_content() const { return !store_.is_untouched() || (options_.even_if_empty && options_.even_if_empty()); }
+  bool has_work() const { return log_.leads() && has_content(); }
   bool pause(std::chrono::nanoseconds time);
   void report(std::string& slot, const std::string& what, const Result<>& result);
   bool reached(Goal goal, Index index) const;
@@ -86,7 +89,7 @@ class Archiver {
   std::int64_t restorable_until_ms_ = 0;  // all writes before this time are
   std::string log_error_, base_error_, tidy_error_;
   std::optional<Progress> base_upload_;
-  std::thread writer_thread_, base_thread_;
+  std::thread writer_thread_, base_thread_;  // the first starts the second when this node first leads
 };
 
 }  // namespace rq::history

@@ -2,9 +2,12 @@
 #include <cstdlib>
 #include <optional>
 
+#include "app/rqlited/auto_databases.h"
 #include "app/rqlited/auto_settings.h"
+#include "app/rqlited/catalog_archiver.h"
+#include "app/rqlited/first_load.h"
 #include "app/rqlited/part.h"
-#include "archive/checksum.h"
+#include "archive/database_places.h"
 #include "archive/uploader.h"
 #include "base/go_text.h"
 #include "base/log.h"
@@ -14,21 +17,20 @@ namespace {
 
 constexpr std::size_t kConfigBytesMax = 1u << 20;
 
-// What backups are labelled with. The ID of a recovered cluster follows from its peers file, so a later, unrelated
-// cluster could get the same one and take these backups for its own. A hash of the secret tells the two apart.
-std::uint64_t cluster_label(const replica::MembershipRecord& record) {
-  if (record.recoveries == 0 || !record.secret) return record.cluster_id;
-  const replica::ClusterSecret& secret = *record.secret;
-  archive::Sha256 sum;
-  for (const std::uint64_t part : {record.cluster_id, secret.peer_key, secret.session_key, secret.baton_key})
-    sum.add(hex_text(part) + ' ');
-  return std::stoull(sum.value().substr(0, 16), nullptr, 16);
+// How long a backup is kept, at least; nullopt: forever.
+std::optional<std::chrono::nanoseconds> retention_of(const archive::BackupConfig& config) {
+  if (!config.timestamp) return std::chrono::nanoseconds(0);
+  if (!config.keep.files) return config.keep.age;
+  if (*config.keep.files > static_cast<std::size_t>(std::chrono::nanoseconds::max() / config.interval))
+    return std::nullopt;
+  return config.interval * static_cast<std::int64_t>(*config.keep.files);
 }
 
 class ThisDatabase final : public archive::Database {
  public:
-  ThisDatabase(const database::Node& node, store::Store& store, const Clock& clock)
-      : node_(node), store_(store), clock_(clock) {}
+  ThisDatabase(const database::Node& node, store::Store& store, const Clock& clock, const Databases& databases,
+               catalog::DatabaseId id)
+      : node_(node), store_(store), clock_(clock), databases_(databases), id_(id) {}
 
   bool leads() const override {
     return node_.store_if_open() != nullptr && store_.replica().may_serve_weak() && store_.ready();
@@ -38,7 +40,9 @@ class ThisDatabase final : public archive::Database {
     return {.index = status.applied.value,
             .chain = status.chain,
             .cluster = cluster_label(store_.replica().view().record),
-            .settings = settings_label(store_.settings())};
+            .settings = settings_label(store_.settings()),
+            .database = id_.value,
+            .even_if_empty = !id_ && has_own_databases(*databases_.snapshot()->catalog)};
   }
   Result<std::unique_ptr<backup::Source>> open(bool vacuum) override {
     backup::Database database{
@@ -55,11 +59,22 @@ class ThisDatabase final : public archive::Database {
   const database::Node& node_;
   store::Store& store_;
   const Clock& clock_;
+  const Databases& databases_;
+  const catalog::DatabaseId id_;
 };
 
 class AutoBackup final : public Part {
  public:
+  std::unique_ptr<Part> for_database(const DatabaseInfo& /*database*/) const override {
+    if (!uploader_) return nullptr;
+    auto part = std::make_unique<AutoBackup>();
+    part->main_config_ = uploader_->config();
+    return part;
+  }
+
   void start(const Surroundings& around) override {
+    info_ = &around.database;
+    databases_ = &around.databases;
     file_ = around.options.auto_backup;
     clock_ = &around.clock;
     metrics_ = &around.metrics;
@@ -67,6 +82,14 @@ class AutoBackup final : public Part {
   }
 
   Result<> before_cluster(store::Store& store) override {
+    if (main_config_) {
+      archive::BackupConfig config = *main_config_;
+      config.target = archive::database_target(config.target, info_->name);
+      begin(std::move(config),
+            archive::open_database_place(main_config_->target, info_->name, store.disk(), *clock_, archive::Use::Write),
+            store);
+      return {};
+    }
     if (file_.empty()) return {};
     const auto failed = [](const std::string& why) {
       return fail(Errc::BadRequest, "failed to start auto-backups: " + why);
@@ -78,8 +101,11 @@ class AutoBackup final : public Part {
     for (const std::string& remark : config->remarks) log::warn("uploader", file_ + ": " + remark);
     auto place = archive::open(config->target, store.disk(), *clock_, archive::Use::Write);
     if (!place) return failed(place.error().text());
-    uploader_ = std::make_unique<archive::Uploader>(*std::move(config), *std::move(place), *clock_, *metrics_);
-    uploader_->start(database_.emplace(*node_, store, *clock_));
+    catalog_.emplace(CatalogArchiver::Options{"uploader", cluster_label, archive::file_name_of(config->target),
+                                              retention_of(*config)},
+                     archive::open_catalog_files(config->target, store.disk(), *clock_, archive::Use::Write), *node_,
+                     store, *databases_);
+    begin(*std::move(config), *std::move(place), store);
     return {};
   }
 
@@ -98,6 +124,7 @@ class AutoBackup final : public Part {
     out["last_index"] = std::to_string(status.last_index);
     out["last_success_time"] = time(status.last_success);
     out["error"] = status.error;
+    if (catalog_) catalog_->status(out);
     if (status.under_way) {
       out["under_way"]["bytes"] = status.under_way->bytes;
       out["under_way"]["of"] = status.under_way->of;
@@ -106,14 +133,24 @@ class AutoBackup final : public Part {
 
   void stop() override {
     if (uploader_) uploader_->stop();
+    if (catalog_) catalog_->stop();
   }
 
  private:
+  void begin(archive::BackupConfig config, std::unique_ptr<archive::Place> place, store::Store& store) {
+    uploader_ = std::make_unique<archive::Uploader>(std::move(config), std::move(place), *clock_, *metrics_);
+    uploader_->start(database_.emplace(*node_, store, *clock_, *databases_, info_->id));
+  }
+
   static inline const std::string kNever = "0001-01-01T00:00:00Z";
   std::string file_;
   Clock* clock_ = nullptr;  // these from start() on
   Metrics* metrics_ = nullptr;
-  const database::Node* node_ = nullptr;
+  database::Node* node_ = nullptr;
+  const DatabaseInfo* info_ = nullptr;
+  const Databases* databases_ = nullptr;
+  std::optional<archive::BackupConfig> main_config_;  // only in the other databases
+  std::optional<CatalogArchiver> catalog_;            // only in `main`
   std::optional<ThisDatabase> database_;
   std::unique_ptr<archive::Uploader> uploader_;
 };

@@ -1,13 +1,17 @@
 // -auto-restore: a new cluster begins with a backup (archive/downloader.h).
 //
-// The file is brought here before this node founds or joins anything. Then `restore` loads it (first_load.h).
+// The file is brought here before this node founds or joins anything. Then `restore` loads it (first_load.h),
+// after it has created the other databases (cluster_restore.h), each of which then downloads its own backup.
 #include <atomic>
 #include <cstdlib>
 #include <thread>
 
+#include "app/rqlited/auto_databases.h"
 #include "app/rqlited/auto_settings.h"
+#include "app/rqlited/database_restore.h"
 #include "app/rqlited/first_load.h"
 #include "app/rqlited/part.h"
+#include "archive/database_places.h"
 #include "archive/downloader.h"
 #include "base/contain.h"
 #include "base/go_text.h"
@@ -22,9 +26,97 @@ constexpr std::size_t kConfigBytesMax = 1u << 20;
 constexpr const char* kImage = "image";
 constexpr auto kAfterFailure = std::chrono::seconds(5);
 
+std::string folder(const store::Store& store) { return store.data_dir() + "/restore"; }
+
+// Also of what a process left that was killed.
+Result<> clean(store::Store& store) {
+  const Result<std::vector<std::string>> names = store.disk().list(folder(store));
+  if (!names) return {};
+  for (const std::string& name : *names) RQ_CHECK(store.disk().remove(folder(store) + "/" + name));
+  return store.disk().remove_dir(folder(store));
+}
+
+// For a database besides `main` whose catalog entry names a backup.
+class DatabaseAutoRestore final : public Part {
+ public:
+  explicit DatabaseAutoRestore(std::shared_ptr<RestoreQueue> queue) : queue_(std::move(queue)) {}
+
+  void start(const Surroundings& around) override {
+    file_ = around.options.auto_restore;
+    info_ = &around.database;
+    node_ = &around.node;
+    clock_ = &around.clock;
+    metrics_ = &around.metrics;
+  }
+
+  Result<> before_cluster(store::Store& store) override {
+    RQ_CHECK(clean(store));
+    if (!store.is_untouched()) return {};
+    config_ = read_config(store);
+    if (config_)
+      place_ = archive::open_database_place(config_->target, info_->name, store.disk(), *clock_, archive::Use::Read);
+    restore_.emplace(
+        *node_, store, *queue_, stopping_,
+        DatabaseRestore::Source{[this, &store] { return build(store); }, [&store] { (void)clean(store); }});
+    return {};
+  }
+
+  void status(JsonTree& tree) const override {
+    if (restore_) restore_->status(tree);
+  }
+
+  void stop() override {
+    stopping_ = true;
+    if (place_) place_->cancel();
+    if (restore_) restore_->join();
+  }
+
+ private:
+  Result<archive::RestoreConfig> read_config(store::Store& store) const {
+    if (file_.empty()) return fail(Errc::BadRequest, "this node needs -auto-restore until the restore has finished");
+    RQ_TRY(const std::string text, io::read_file(store.disk(), file_, kConfigBytesMax));
+    return archive::parse_restore_config(text, std::getenv);
+  }
+
+  Result<DatabaseRestore::Image> build(store::Store& store) {
+    if (!config_) return fail(config_.error());
+    RQ_CHECK(store.disk().make_dirs(folder(store)));
+    RQ_TRY(const archive::Download download,
+           download_database({*config_, info_->name, info_->restore_from, folder(store), kImage}, *place_, store.disk(),
+                             *clock_, *metrics_));
+    SavedSettings settings = parse_settings_label(download.settings);
+    for (const std::string& item : settings.unknown)
+      log::warn("rqlited", "auto-restore: skipping a saved setting that this version does not support: " + item);
+    DatabaseRestore::Image out{.path = folder(store) + "/" + kImage,
+                               .pragmas = std::move(settings.pragmas),
+                               .description = friendly_size(download.image.bytes) + " from " + download.file.name};
+    out.image.set_size(download.image.bytes);
+    out.image.set_digest(download.image.digest);
+    out.image.set_name("load-restore-" + hex_text(SystemRng().next()));
+    return out;
+  }
+
+  const std::shared_ptr<RestoreQueue> queue_;
+  std::string file_;
+  const DatabaseInfo* info_ = nullptr;  // these from start() on
+  database::Node* node_ = nullptr;
+  Clock* clock_ = nullptr;
+  Metrics* metrics_ = nullptr;
+  Result<archive::RestoreConfig> config_;
+  std::unique_ptr<archive::Place> place_;
+  std::atomic<bool> stopping_{false};
+  std::optional<DatabaseRestore> restore_;
+};
+
 class AutoRestore final : public Part {
  public:
+  std::unique_ptr<Part> for_database(const DatabaseInfo& database) const override {
+    if (!is_backup_source(database.restore_from)) return nullptr;
+    return std::make_unique<DatabaseAutoRestore>(queue_);
+  }
+
   void start(const Surroundings& around) override {
+    databases_ = &around.databases;
     file_ = around.options.auto_restore;
     node_ = &around.node;
     clock_ = &around.clock;
@@ -33,8 +125,9 @@ class AutoRestore final : public Part {
 
   Result<> before_cluster(store::Store& store) override {
     RQ_CHECK(clean(store));
+    queue_->main_is_restored = [&store] { return !store.held(); };
     if (file_.empty()) return {};
-    if (!store.is_untouched()) {
+    if (!is_in_new_cluster(store)) {
       log::info("rqlited", "auto-restore requested, but data already exists in " + store.data_dir() + ", skipping");
       metrics_->counter("store", "num_auto_restores_skipped").add();
       return {};
@@ -66,10 +159,11 @@ class AutoRestore final : public Part {
     for (const std::string& item : settings_.unknown)
       log::warn("rqlited", "auto-restore: skipping a saved setting that this version does not support: " + item);
     store.hold(true);
+    if (!plan_.databases.empty()) store.expect_long_hold();
     thread_ = start_thread([this, &store] {
       name_this_thread("restore");
       contained("restore", [this, &store] { restore(store); });
-      store.hold(false);
+      if (!stopping_ && !node_->view().stopping()) store.hold(false);
       if (const Result<> cleaned = clean(store); !cleaned) log::warn("rqlited", cleaned.error().text());
     });
     return {};
@@ -81,21 +175,24 @@ class AutoRestore final : public Part {
   }
 
  private:
-  static std::string folder(const store::Store& store) { return store.data_dir() + "/restore"; }
-
   Result<std::optional<archive::Download>> fetch(const archive::RestoreConfig& config, store::Store& store) {
     RQ_TRY(const std::unique_ptr<archive::Place> place,
            archive::open(config.target, store.disk(), *clock_, archive::Use::Read));
     RQ_CHECK(store.disk().make_dirs(folder(store)));
-    return archive::Downloader(config, *place, store.disk(), *clock_, *metrics_).run(folder(store), kImage);
+    RQ_TRY(std::optional<archive::Download> download,
+           archive::Downloader(config, *place, store.disk(), *clock_, *metrics_).run(folder(store), kImage));
+    if (!download) return download;
+    RQ_TRY(plan_, plan_backup_restore(config, *place, download->file, store.disk(), *clock_));
+    return download;
   }
 
-  // Also of what a process left that was killed.
-  static Result<> clean(store::Store& store) {
-    const Result<std::vector<std::string>> names = store.disk().list(folder(store));
-    if (!names) return {};
-    for (const std::string& name : *names) RQ_CHECK(store.disk().remove(folder(store) + "/" + name));
-    return store.disk().remove_dir(folder(store));
+  // Nothing: as for FirstLoad::load().
+  std::optional<Result<Index>> create_and_load(FirstLoad& first, store::Store& store) {
+    // A cluster that has dropped all its databases and never wrote to `main` only looks new.
+    if (plan_.cluster == cluster_label(node_->record())) plan_.databases.clear();
+    if (const Result<> created = create_databases(plan_.databases, *node_, store, *databases_, stopping_); !created)
+      return created.error().code == Errc::Io ? std::optional(Result<Index>(fail(created.error()))) : std::nullopt;
+    return first.load(folder(store) + "/" + kImage, image_, settings_.pragmas);
   }
 
   void restore(store::Store& store) {
@@ -108,7 +205,7 @@ class AutoRestore final : public Part {
         return;
       }
       image_.set_name("load-restore-" + hex_text(SystemRng().next()));
-      const std::optional<Result<Index>> loaded = first.load(folder(store) + "/" + kImage, image_, settings_.pragmas);
+      const std::optional<Result<Index>> loaded = create_and_load(first, store);
       if (!loaded) continue;
       if (*loaded || continue_on_failure_) return tell(*loaded);
       // Clients must not get an empty database in place of the backup.
@@ -131,7 +228,10 @@ class AutoRestore final : public Part {
   database::Node* node_ = nullptr;  // these from start() on
   Clock* clock_ = nullptr;
   Metrics* metrics_ = nullptr;
-  pb::LoadImage image_;  // these three are the thread's
+  Databases* databases_ = nullptr;
+  const std::shared_ptr<RestoreQueue> queue_ = std::make_shared<RestoreQueue>();
+  pb::LoadImage image_;  // these four are the thread's
+  BackupPlan plan_;
   SavedSettings settings_;
   bool continue_on_failure_ = false;
   std::atomic<bool> stopping_{false};

@@ -1,8 +1,10 @@
 #include "app/rqlited/first_load.h"
 
+#include <algorithm>
 #include <functional>
 
 #include "base/await.h"
+#include "catalog/codec.h"
 
 namespace rq::app {
 namespace {
@@ -29,15 +31,35 @@ Result<Index> load_file(database::Node& node, store::Store& store, const std::st
   });
 }
 
+catalog::Catalog catalog_in(const replica::MembershipRecord& record) {
+  if (record.attachment.version == 0) return {};
+  return catalog::decode_catalog(*record.attachment.value).value_or(catalog::Catalog());
+}
+
+bool has_own_databases(const catalog::Catalog& catalog) {
+  return std::ranges::any_of(catalog.databases, [](const auto& one) { return !one.second.restore; });
+}
+
+bool is_in_new_cluster(store::Store& store) {
+  return store.is_untouched() && !has_own_databases(catalog_in(store.replica().stored_record()));
+}
+
+bool FirstLoad::has_data() {
+  const replica::MembershipRecord record = node_.record();
+  if (std::exchange(catalog_version_, record.attachment.version) != record.attachment.version)
+    has_databases_ = has_own_databases(catalog_in(record));
+  return has_databases_ || !store_.is_untouched();
+}
+
 FirstLoad::Turn FirstLoad::await_turn() {
   cluster::View& view = node_.view();
   while (!stopping_ && !view.stopping()) {
     bool leads = false;  // and has applied all that was ever committed
     (void)view.wait_until(node_.clock().now() + std::chrono::seconds(1), [&] {
       leads = store_.replica().may_serve_weak();
-      return leads || stopping_ || !store_.is_untouched();
+      return leads || stopping_ || has_data();
     });
-    if (!store_.is_untouched()) return Turn::HasData;
+    if (has_data()) return Turn::HasData;
     if (leads) return Turn::Leader;
   }
   return Turn::Stopping;

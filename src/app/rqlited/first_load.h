@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "catalog/catalog.h"
 #include "database/node.h"
 
 namespace rq::app {
@@ -21,6 +22,12 @@ namespace rq::app {
 // Errors: those of a write; Errc::Canceled.
 Result<Index> load_file(database::Node& node, store::Store& store, const std::string& path, const pb::LoadImage& image,
                         const std::atomic<bool>& stopping);
+
+catalog::Catalog catalog_in(const replica::MembershipRecord& record);  // empty if it cannot be decoded
+// Whether a client has created one. The cluster is then not new, even if `main` was never written.
+bool has_own_databases(const catalog::Catalog& catalog);
+// Before the store is started.
+bool is_in_new_cluster(store::Store& store);
 
 class FirstLoad {
  public:
@@ -35,10 +42,13 @@ class FirstLoad {
 
  private:
   Result<Index> propose_setting(const std::string& pragma);
+  bool has_data();
 
   database::Node& node_;
   store::Store& store_;
   const std::atomic<bool>& stopping_;
+  std::uint64_t catalog_version_ = 0;  // that has_databases_ belongs to
+  bool has_databases_ = false;
 };
 
 }  // namespace rq::app

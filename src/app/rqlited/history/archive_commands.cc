@@ -2,8 +2,10 @@
 #include <re2/re2.h>
 
 #include <algorithm>
+#include <functional>
 
 #include "app/rqlited/history/command.h"
+#include "app/rqlited/history/database_list.h"
 #include "app/rqlited/history/json.h"
 #include "app/rqlited/history/source.h"
 #include "base/go_text.h"
@@ -151,11 +153,24 @@ Result<int> history_list(HistoryCommand& command) {
     else
       RQ_CHECK(command.print(timeline_text(timeline, files.bytes)));
   }
-  if (command.flags.json) RQ_CHECK(command.print("{\"timelines\":" + json_array(items, std::identity()) + "}"));
+  Result<std::vector<ArchivedDatabase>> listed = archived_databases(command.catalog_files);
+  if (!listed) command.warn("cannot list the databases: " + listed.error().text());
+  std::vector<ArchivedDatabase> databases = listed.value_or(std::vector<ArchivedDatabase>());
+  if (const std::string& only = command.flags.database; !only.empty())
+    std::erase_if(databases, [&only](const ArchivedDatabase& one) { return one.listed.name != only; });
+  if (command.flags.json) {
+    const std::string more = databases.empty()
+                                 ? ""
+                                 : ",\"databases\":" + json_array(databases, std::mem_fn(&ArchivedDatabase::json));
+    RQ_CHECK(command.print("{\"timelines\":" + json_array(items, std::identity()) + more + "}"));
+  } else {
+    for (const ArchivedDatabase& database : databases) RQ_CHECK(command.print(database.text()));
+  }
   for (const auto& [id, why] : catalog.unreadable)
     command.warn("cannot read timeline " + id_text(id) + ": " + why.text());
-  if (!catalog.unreadable.empty()) return 1;
-  if (catalog.timelines.empty() && !command.flags.json) RQ_CHECK(command.print("the archive is empty"));
+  if (!catalog.unreadable.empty() || !listed) return 1;
+  if (catalog.timelines.empty() && databases.empty() && !command.flags.json)
+    RQ_CHECK(command.print("the archive is empty"));
   return 0;
 }
 

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 
+#include "archive/catalog_files.h"
 #include "archive/storage.h"
 #include "history/replay.h"
 #include "io/posix_disk.h"
@@ -14,6 +15,7 @@ namespace rq::app {
 
 struct HistoryFlags {
   std::string config, output, match, when, extensions_path, tmp_dir, auth, http_addr = "localhost:4011";
+  std::string database;  // empty: `main`
   bool json = false, unproven = false, each_entry = false, extensions_trust = false;
   history::TimelineId timeline;
   std::optional<history::Point> at, from, to;
@@ -22,8 +24,9 @@ struct HistoryFlags {
 // Threads: the main thread; `canceled` is set by a signal.
 class HistoryCommand {
  public:
-  HistoryCommand(HistoryFlags parsed, archive::Storage& storage, std::atomic<bool>& canceled)
-      : flags(std::move(parsed)), reader(storage), canceled_(canceled) {
+  HistoryCommand(HistoryFlags parsed, archive::Storage& storage, archive::CatalogFiles& catalogs,
+                 std::atomic<bool>& canceled)
+      : flags(std::move(parsed)), catalog_files(catalogs), reader(storage), canceled_(canceled) {
     reader.observe_searches([this](std::uint64_t done, std::uint64_t total) { show({"search", done, total}); });
   }
   HistoryCommand(const HistoryCommand&) = delete;
@@ -47,6 +50,7 @@ class HistoryCommand {
   const std::atomic<bool>& canceled() const { return canceled_; }
 
   const HistoryFlags flags;
+  archive::CatalogFiles& catalog_files;  // the lists of databases
   history::Reader reader;
   io::PosixDisk disk;
   const SystemClock clock;

@@ -28,8 +28,8 @@ struct Subcommand {
 };
 
 constexpr std::array kSubcommands = {
-    Subcommand{"list", "", "Show the timelines, their restorable ranges, loads and restores", " ", " timeline json ",
-               history_list},
+    Subcommand{"list", "", "Show the timelines, their restorable ranges, loads, restores and databases", " ",
+               " timeline json ", history_list},
     Subcommand{"log", " [-from POINT] [-to POINT] [-match REGEX]", "Print the archived write requests", " ",
                " timeline json from to match ", history_log},
     Subcommand{"find", " -from POINT -when SQL", "Find the first entry after which a query is true", " from when ",
@@ -71,7 +71,7 @@ bool lists(std::string_view names, std::string_view name) {
 
 // The flags that are parsed further.
 struct Texts {
-  std::string timeline, at, from, to;
+  std::string database, timeline, at, from, to;
 };
 
 void declare(const Subcommand& subcommand, config::FlagSet& flags, HistoryFlags& out, Texts& texts) {
@@ -85,6 +85,7 @@ void declare(const Subcommand& subcommand, config::FlagSet& flags, HistoryFlags&
     if (takes(name)) flags.boolean(name, value, help);
   };
   flags.path("config", out.config, "The JSON file that the nodes are given with -history");
+  flags.text("database", texts.database, "Name of the database; by default main");
   text("timeline", texts.timeline, "ID of the timeline; needed if the archive has several that could be meant");
   text("at", texts.at, "The POINT to restore");
   text("from", texts.from, "The POINT to begin at");
@@ -103,6 +104,7 @@ void declare(const Subcommand& subcommand, config::FlagSet& flags, HistoryFlags&
 }
 
 Result<> parse_values(const Texts& texts, const config::FlagSet& flags, HistoryFlags& out) {
+  RQ_TRY(out.database, parse_database(texts.database));
   RQ_TRY(out.timeline, parse_timeline(texts.timeline));
   if (const RE2 pattern(out.match, RE2::Quiet); !pattern.ok())
     return fail(Errc::BadRequest, "-match is not a valid regular expression: " + pattern.error());
@@ -138,12 +140,13 @@ std::variant<HistoryFlags, config::Exit> parse(const Subcommand& subcommand,
 
 // The first signal lets the command remove its files. The thread runs until the process ends.
 void cancel_on_signal(const sigset_t& signals, std::shared_ptr<archive::Storage> storage,
-                      std::shared_ptr<std::atomic<bool>> canceled) {
-  std::thread([signals, storage = std::move(storage), canceled = std::move(canceled)] {
+                      std::shared_ptr<archive::CatalogFiles> catalogs, std::shared_ptr<std::atomic<bool>> canceled) {
+  std::thread([signals, storage = std::move(storage), catalogs = std::move(catalogs), canceled = std::move(canceled)] {
     int signal = 0;
     ::sigwait(&signals, &signal);
     *canceled = true;
     storage->cancel();
+    catalogs->cancel();
     while (::sigwait(&signals, &signal) == 0)
       if (signal == SIGINT) ::_exit(128 + signal);
   }).detach();
@@ -156,11 +159,19 @@ Result<int> run(const Subcommand& subcommand, const HistoryFlags& flags) {
   ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);  // before the storage starts threads
   (void)std::signal(SIGPIPE, SIG_IGN);
   log::set_level(log::Level::Error);  // a replay would repeat the cluster's messages
-  RQ_TRY(const archive::HistoryConfig config, read_history_config(flags.config));
+  RQ_TRY(archive::HistoryConfig config, read_history_config(flags.config));
+  const std::shared_ptr<archive::CatalogFiles> catalogs = archive::open_catalog_files(config);
+  config.database = flags.database;
   RQ_TRY(const std::shared_ptr<archive::Storage> storage, archive::open_storage(config, archive::Use::Read));
   const auto canceled = std::make_shared<std::atomic<bool>>(false);
-  cancel_on_signal(signals, storage, canceled);
-  HistoryCommand command(flags, *storage, *canceled);
+  cancel_on_signal(signals, storage, catalogs, canceled);
+  HistoryCommand command(flags, *storage, *catalogs, *canceled);
+  if (!flags.database.empty() && !flags.timeline) {
+    RQ_TRY(const std::vector<history::TimelineId> ids, command.reader.timeline_ids());
+    if (ids.empty())
+      return fail(Errc::NotFound, "the archive has no timeline of database " + flags.database +
+                                      "; it was never written, or `rqlited history list` shows another name");
+  }
   RQ_TRY(const int status, subcommand.run(command));
   if (std::fflush(stdout) != 0 && errno != EPIPE) return fail(Errc::Io, "cannot write to standard output");
   return status;

@@ -1,11 +1,15 @@
 // -history: the leader archives the log (history/archiver.h). -history-restore: a new cluster begins with a state from
 // that archive. Every empty node checks the point, but only the first leader restores it.
+// Every other database has an instance of its own, with the configuration of `main`.
 #include <sqlite3.h>
 
 #include <filesystem>
 #include <thread>
 
+#include "app/rqlited/auto_databases.h"
+#include "app/rqlited/database_restore.h"
 #include "app/rqlited/first_load.h"
+#include "app/rqlited/history/databases.h"
 #include "app/rqlited/history/routes.h"
 #include "app/rqlited/history/source.h"
 #include "app/rqlited/server.h"
@@ -32,15 +36,19 @@ class History final : public Part {
     flags.text("history-timeline", timeline_, "ID of the timeline for -history-restore");
     flags.boolean("history-unproven", unproven_, "Let -history-restore accept a state that cannot be proven");
     flags.boolean("history-read-only", read_only_, "With -history-restore: refuse all writes and archive nothing");
+    flags.text("history-database", source_database_, "With -history-read-only: serve this database of the archive");
   }
 
   Result<> prepare(io::Disk& /*disk*/) override {
     if (at_.empty() && (!timeline_.empty() || unproven_ || read_only_))
       return fail(Errc::BadRequest,
                   "-history-timeline, -history-unproven and -history-read-only require -history-restore");
+    if (!source_database_.empty() && !read_only_)
+      return fail(Errc::BadRequest, "-history-database requires -history-read-only");
     if (file_.empty()) return at_.empty() ? Result<>() : fail(Errc::BadRequest, "-history-restore requires -history");
     file_ = std::filesystem::absolute(file_).string();
     RQ_TRY(config_, read_history_config(file_));
+    RQ_TRY(config_.database, parse_database(source_database_));
     for (const std::string& remark : config_.remarks) log::warn("history", file_ + ": " + remark);
     RQ_TRY(timeline_id_, parse_timeline(timeline_));
     if (at_.empty()) return {};
@@ -48,7 +56,21 @@ class History final : public Part {
     return {};
   }
 
+  std::unique_ptr<Part> for_database(const DatabaseInfo& database) const override {
+    auto part = std::make_unique<History>();
+    part->file_ = file_;
+    part->backlog_ = backlog_;
+    part->unproven_ = unproven_;
+    part->read_only_ = read_only_;
+    part->config_ = config_;
+    part->config_.database = database.name;
+    part->queue_ = queue_;
+    return part;
+  }
+
   void start(const Surroundings& around) override {
+    info_ = &around.database;
+    databases_ = &around.databases;
     options_ = &around.options;
     node_ = &around.node;
     if (read_only_) around.api.refuse_queued_writes(store::Store::kReadOnly);
@@ -57,6 +79,11 @@ class History final : public Part {
 
   Result<> before_cluster(store::Store& store) override {
     restorer(store).clean();
+    if (info_->is_main()) queue_->main_is_restored = [&store] { return !store.is_untouched(); };
+    if (!info_->restore_from.empty() && !is_backup_source(info_->restore_from) && store.is_untouched())
+      restore_.emplace(*node_, store, *queue_, stopping_,
+                       DatabaseRestore::Source{[this, &store] { return build_database(store); },
+                                               [this, &store] { restorer(store).clean(); }});
     if (file_.empty()) return {};
     if (!at_.empty()) {
       if (const Result<> begun = begin_restore(store); !begun)
@@ -72,6 +99,7 @@ class History final : public Part {
   }
 
   void status(JsonTree& tree) const override {
+    if (restore_) restore_->status(tree);
     if (!archiver_) return;
     const history::Archiver::Status status = archiver_->status();
     const history::Timeline timeline = status.timeline.value_or(history::Timeline());
@@ -89,13 +117,16 @@ class History final : public Part {
     out["error"] = status.error;
     out["segments"] = status.timeline ? timeline.tail.number + 1 : 0;
     out["bases"] = std::uint64_t{timeline.bases.size()};
+    if (catalog_) catalog_->status(out);
   }
 
   void stop() override {
     stopping_ = true;
     if (source_storage_) source_storage_->cancel();
     if (archiver_) archiver_->stop();
+    if (catalog_) catalog_->stop();
     if (service_) service_->stop();
+    if (restore_) restore_->join();
     if (thread_.joinable()) thread_.join();
   }
 
@@ -104,9 +135,10 @@ class History final : public Part {
     history::TimelineId timeline;
     history::Mark mark;
     std::vector<std::string> warnings;
+    std::vector<PlannedDatabase> databases;
   };
 
-  Restorer restorer(store::Store& store) const { return {file_, *options_, store, stopping_}; }
+  Restorer restorer(store::Store& store) const { return {file_, config_.database, *options_, store, stopping_}; }
 
   Result<> start_archiving(store::Store& store) {
     store.keeper().retain_for_archive(backlog_);
@@ -117,15 +149,22 @@ class History final : public Part {
     const std::string release = "rqlited " + std::string(build_info().commit.substr(0, 12)) + " with SQLite " +
                                 sqlite3_libversion();
     RQ_TRY(std::unique_ptr<archive::Storage> storage, archive::open_storage(config_, archive::Use::Write));
-    RQ_TRY(archiver_, history::Archiver::start({config_, release, agreed_scrub}, store, node_->clock()));
+    const auto has_databases = [this] {
+      return info_->is_main() && has_own_databases(*databases_->snapshot()->catalog);
+    };
+    RQ_TRY(archiver_, history::Archiver::start({config_, release, agreed_scrub, has_databases}, store, node_->clock()));
+    if (info_->is_main())
+      catalog_ = std::make_unique<CatalogArchiver>(
+          CatalogArchiver::Options{"history", timeline_cluster, "", config_.keep}, archive::open_catalog_files(config_),
+          *node_, store, *databases_);
     service_ = std::make_unique<HistoryService>(*node_, store, *archiver_, std::move(storage), restorer(store),
-                                                stopping_);
+                                                stopping_, catalog_.get());
     return {};
   }
 
   Result<> begin_restore(store::Store& store) {
     if (!options_->auto_restore.empty()) return fail(Errc::BadRequest, "it cannot be combined with -auto-restore");
-    if (!store.is_untouched()) {
+    if (!is_in_new_cluster(store)) {
       log::info("history", "ignoring -history-restore, because this node already has data");
       return {};
     }
@@ -150,8 +189,17 @@ class History final : public Part {
   Result<Source> find_source() {
     history::Reader reader(*source_storage_);
     RQ_TRY(const history::Timeline timeline, select_timeline(reader, timeline_id_, point_));
-    RQ_TRY(const history::Mark mark, reader.resolve(timeline, point_));
-    return Source{timeline.id, mark, warnings_about(timeline)};
+    Source source{.timeline = timeline.id, .warnings = warnings_about(timeline)};
+    // A cluster that has dropped all its databases and never wrote to `main` only looks new.
+    if (read_only_ || timeline.cluster == timeline_cluster(node_->record())) {
+      RQ_TRY(source.mark, reader.resolve(timeline, point_));
+      return source;
+    }
+    RQ_TRY(HistoryPlan plan, plan_history_restore(config_, reader, timeline, point_, stopping_));
+    source.mark = plan.main;
+    source.warnings.insert(source.warnings.end(), plan.warnings.begin(), plan.warnings.end());
+    source.databases = std::move(plan.databases);
+    return source;
   }
 
   // Clients must never get an empty database instead, so this ends only with a database or with the process.
@@ -160,9 +208,8 @@ class History final : public Part {
     while (first.await_turn() == FirstLoad::Turn::Leader) {
       const Result<Restorer::Restored> restored = build(store);
       if (first.await_turn() != FirstLoad::Turn::Leader) return;
-      const std::optional<Result<Index>> loaded = restored
-                                                      ? first.load(restored->path, restored->image, restored->pragmas)
-                                                      : Result<Index>(fail(restored.error()));
+      const std::optional<Result<Index>> loaded = restored ? create_and_load(first, store, *restored)
+                                                           : Result<Index>(fail(restored.error()));
       if (!loaded) continue;
       if (*loaded) return log::info("history", "restored " + what_ + (restored->proven ? ": proven" : ": not proven"));
       const Error& error = loaded->error();
@@ -174,8 +221,26 @@ class History final : public Part {
     }
   }
 
+  // Nothing: as for FirstLoad::load().
+  std::optional<Result<Index>> create_and_load(FirstLoad& first, store::Store& store,
+                                               const Restorer::Restored& restored) {
+    if (const Result<> created = create_databases(planned_, *node_, store, *databases_, stopping_); !created)
+      return created.error().code == Errc::Io ? std::optional(Result<Index>(fail(created.error()))) : std::nullopt;
+    return first.load(restored.path, restored.image, restored.pragmas);
+  }
+
+  Result<DatabaseRestore::Image> build_database(store::Store& store) {
+    RQ_TRY(const history::RestoreSource source, parse_history_source(info_->restore_from));
+    if (file_.empty()) return fail(Errc::BadRequest, "this node needs -history until the restore has finished");
+    RQ_TRY(Restorer::Restored restored, restorer(store).run(source, unproven_, progress_log()));
+    return DatabaseRestore::Image{std::move(restored.path), std::move(restored.image), std::move(restored.pragmas),
+                                  "index " + std::to_string(source.index.value) + " of timeline " +
+                                      id_text(source.timeline) + (restored.proven ? ": proven" : ": not proven")};
+  }
+
   Result<Restorer::Restored> build(store::Store& store) {
     RQ_TRY(const Source source, find_source());
+    planned_ = source.databases;
     for (const std::string& warning : source.warnings) log::warn("history", warning);
     what_ = describe(source.mark) + " of timeline " + id_text(source.timeline);
     log::info("history", "restoring " + what_);
@@ -190,18 +255,24 @@ class History final : public Part {
     };
   }
 
-  std::string file_, at_, timeline_;
+  std::string file_, at_, timeline_, source_database_;
   std::uint64_t backlog_ = 1U << 30;
   bool unproven_ = false, read_only_ = false;
   archive::HistoryConfig config_;  // these three from prepare() on
   history::Point point_;
   history::TimelineId timeline_id_;
-  const config::Options* options_ = nullptr;  // these two from start() on
+  const config::Options* options_ = nullptr;  // these four from start() on
+  const DatabaseInfo* info_ = nullptr;
+  Databases* databases_ = nullptr;
   database::Node* node_ = nullptr;
   std::atomic<bool> stopping_{false};
   std::unique_ptr<history::Archiver> archiver_;
+  std::unique_ptr<CatalogArchiver> catalog_;  // only in `main`
   std::unique_ptr<HistoryService> service_;
-  std::unique_ptr<archive::Storage> source_storage_;  // these three are for -history-restore
+  std::shared_ptr<RestoreQueue> queue_ = std::make_shared<RestoreQueue>();
+  std::optional<DatabaseRestore> restore_;            // only in the other databases
+  std::unique_ptr<archive::Storage> source_storage_;  // these four are for -history-restore
+  std::vector<PlannedDatabase> planned_;
   std::string what_;
   std::thread thread_;
 };

@@ -50,12 +50,12 @@ Result<Restorer::Restored> Restorer::run(const history::RestoreSource& source, b
   const auto flag = [](const char* name, bool on) { return std::string(name) + (on ? "=true" : "=false"); };
   progress({"base", 0, 0});
   ChildOutput output{progress};
-  RQ_TRY(
-      const int status,
-      run_worker({"history", "restore", "-json", "-config=" + config_file_, "-timeline=" + id_text(source.timeline),
-                  "-at=" + std::to_string(source.index.value), "-o=" + path, flag("-unproven", allow_unproven),
-                  "-extensions-path=" + options_.extensions_path, flag("-extensions-trust", options_.extensions_trust)},
-                 stopping_, [&output](std::string_view line) { output.read(line); }));
+  RQ_TRY(const int status,
+         run_worker({"history", "restore", "-json", "-config=" + config_file_, "-database=" + database_,
+                     "-timeline=" + id_text(source.timeline), "-at=" + std::to_string(source.index.value), "-o=" + path,
+                     flag("-unproven", allow_unproven), "-extensions-path=" + options_.extensions_path,
+                     flag("-extensions-trust", options_.extensions_trust)},
+                    stopping_, [&output](std::string_view line) { output.read(line); }));
   if (stopping_) return fail(Errc::Canceled);
   if (output.error) return fail(*output.error);
   if (status != 0)

@@ -29,9 +29,10 @@ inline constexpr std::array kErrorNames = {ErrorName{Errc::NotFound, "not_restor
 
 class Restorer {
  public:
-  Restorer(std::string config_file, const config::Options& options, store::Store& store,
+  Restorer(std::string config_file, std::string database, const config::Options& options, store::Store& store,
            const std::atomic<bool>& stopping)
-      : config_file_(std::move(config_file)), options_(options), store_(store), stopping_(stopping) {}
+      : config_file_(std::move(config_file)), database_(std::move(database)), options_(options), store_(store),
+        stopping_(stopping) {}
 
   struct Restored {
     std::string path;
@@ -48,6 +49,7 @@ class Restorer {
   std::string directory() const { return store_.data_dir() + "/history-restore"; }
 
   const std::string config_file_;
+  const std::string database_;  // whose archive is read; empty: that of `main`
   const config::Options& options_;
   store::Store& store_;
   const std::atomic<bool>& stopping_;

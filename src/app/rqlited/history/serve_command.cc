@@ -42,6 +42,7 @@ Result<int> history_serve(HistoryCommand& command) {
                                         "-extensions-path=" + flags.extensions_path,
                                         "-auto-optimize-int=0",
                                         "-history=" + flags.config,
+                                        "-history-database=" + flags.database,
                                         "-history-timeline=" + id_text(timeline.id),
                                         "-history-restore=" + std::to_string(mark.index.value),
                                         "-history-read-only"};

@@ -89,7 +89,8 @@ void HistoryService::serve(const pb::HistoryRequest& request, const Respond& res
   if (request.kind() != pb::HistoryRequest::SYNC) return respond(show());
   const SteadyTime deadline = node_.clock().now() + std::chrono::milliseconds(request.timeout_ms());
   const bool posted = syncs_.post([this, deadline, respond] {
-    const Result<> synced = archiver_.sync(Archiver::Goal::Restorable, deadline);
+    Result<> synced = archiver_.sync(Archiver::Goal::Restorable, deadline);
+    if (synced && catalog_ != nullptr) synced = catalog_->sync(deadline);
     respond(synced ? show() : history_error(503, synced.error().text()));
   });
   if (!posted) respond(history_error(503, kBusy));

@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 
+#include "app/rqlited/catalog_archiver.h"
 #include "app/rqlited/history/restorer.h"
 #include "base/workers.h"
 #include "database/node.h"
@@ -24,11 +25,12 @@ class HistoryService {
  public:
   using Respond = std::function<void(pb::HistoryResponse)>;
 
-  // `storage` is this object's own. `stopping` must be set before stop().
+  // `storage` is this object's own. `stopping` must be set before stop(). `catalog` is null except in `main`.
   HistoryService(database::Node& node, store::Store& store, history::Archiver& archiver,
-                 std::unique_ptr<archive::Storage> storage, Restorer restorer, const std::atomic<bool>& stopping)
+                 std::unique_ptr<archive::Storage> storage, Restorer restorer, const std::atomic<bool>& stopping,
+                 CatalogArchiver* catalog)
       : node_(node), store_(store), archiver_(archiver), storage_(std::move(storage)), restorer_(std::move(restorer)),
-        stopping_(stopping) {}
+        stopping_(stopping), catalog_(catalog) {}
 
   // Does not block. `respond` is called once, on any thread.
   void serve(const pb::HistoryRequest& request, const Respond& respond);
@@ -53,6 +55,7 @@ class HistoryService {
   const std::unique_ptr<archive::Storage> storage_;  // these two belong to `rewind-0`
   Restorer restorer_;
   const std::atomic<bool>& stopping_;
+  CatalogArchiver* const catalog_;
 
   mutable std::mutex mutex_;  // guards running_
   std::optional<Running> running_;

@@ -3,6 +3,7 @@
 #include <cstdlib>
 #include <filesystem>
 
+#include "base/database_name.h"
 #include "base/letters.h"
 #include "config/go_flags.h"
 #include "history/requests.h"
@@ -18,6 +19,13 @@ Result<archive::HistoryConfig> read_history_config(const std::string& path) {
   Result<archive::HistoryConfig> config = archive::parse_history_config(*text, std::getenv);
   if (config) return config;
   return fail(Errc::BadRequest, path + " is not a valid JSON file for -history: " + config.error().text());
+}
+
+Result<std::string> parse_database(std::string_view text) {
+  if (text.empty() || text == kMainDatabase) return std::string();
+  if (is_database_name(text)) return std::string(text);
+  return fail(Errc::BadRequest,
+              "invalid database name " + config::go_quoted(text) + "; `rqlited history list` shows the databases");
 }
 
 Result<history::TimelineId> parse_timeline(std::string_view text) {

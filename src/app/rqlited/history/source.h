@@ -13,6 +13,8 @@ namespace rq::app {
 
 Result<archive::HistoryConfig> read_history_config(const std::string& path);
 
+Result<std::string> parse_database(std::string_view text);  // as archive::HistoryConfig::database has it
+
 Result<history::TimelineId> parse_timeline(std::string_view text);  // 0 for an empty text
 
 // The timeline with this ID; with 0, the one that the point means.

@@ -1,0 +1,164 @@
+#include "app/rqlited/catalog_archiver.h"
+
+#include <tuple>
+
+#include "base/contain.h"
+#include "base/log.h"
+#include "base/log_scope.h"
+#include "base/thread_name.h"
+#include "store/store.h"
+
+namespace rq::app {
+namespace {
+
+// The first one is the precision of the time of a drop.
+constexpr auto kCatalogPoll = std::chrono::milliseconds(50), kCatalogIdlePoll = std::chrono::milliseconds(250);
+constexpr auto kLastChangeTime = std::chrono::milliseconds(300);
+constexpr auto kCatalogRetry = std::chrono::seconds(2);
+constexpr auto kCatalogRecheck = std::chrono::minutes(10);  // a lifecycle rule of the bucket may remove the file
+
+std::vector<archive::ListedDatabase> listed_in(const catalog::Catalog& catalog) {
+  std::vector<archive::ListedDatabase> out;
+  for (const auto& [name, entry] : catalog.databases) {
+    if (entry.state == catalog::State::Creating || entry.state == catalog::State::Dropping) continue;
+    out.push_back({.name = name,
+                   .id = entry.id.value,
+                   .created_ms = entry.created_ms,
+                   .restored = !entry.restore_from.empty(),
+                   .foreign_keys = entry.foreign_keys,
+                   .max_bytes = entry.max_bytes,
+                   .replicas = entry.replicas,
+                   .nodes = entry.pinned ? entry.voters : catalog::Nodes()});
+  }
+  return out;
+}
+
+}  // namespace
+
+CatalogArchiver::CatalogArchiver(Options options, std::unique_ptr<archive::CatalogFiles> files, database::Node& node,
+                                 store::Store& store, const Databases& databases)
+    : options_(std::move(options)), files_(std::move(files)), node_(node), store_(store), databases_(databases),
+      thread_(start_thread([this] { keep_running("catalog-backup", [this] { run(); }); })) {}
+
+void CatalogArchiver::stop() {
+  if (!thread_.joinable()) return;
+  (void)sync(node_.clock().now() + kLastChangeTime);
+  {
+    const std::lock_guard lock(mutex_);
+    stopping_ = true;
+  }
+  changed_.notify_all();
+  files_->cancel();
+  thread_.join();
+}
+
+Result<> CatalogArchiver::sync(SteadyTime deadline) {
+  const std::uint64_t version = databases_.snapshot()->catalog->version;
+  std::unique_lock lock(mutex_);
+  if (archived_ < version) changed_.notify_all();
+  while (archived_ < version) {
+    if (stopping_) return fail(Errc::Canceled);
+    if (!store_.replica().is_leader()) return fail(Errc::NotLeader);
+    if (node_.clock().now() >= deadline)
+      return fail(Errc::Timeout, "the list of databases is not archived yet" + (error_.empty() ? "" : ": " + error_));
+    changed_.wait_for(lock, kCatalogPoll);
+  }
+  return {};
+}
+
+void CatalogArchiver::status(JsonTree& tree) const {
+  const std::uint64_t version = databases_.snapshot()->catalog->version;
+  if (version == 0) return;
+  const std::lock_guard lock(mutex_);
+  tree["catalog"]["version"] = version;
+  tree["catalog"]["archived_version"] = archived_;
+  tree["catalog"]["error"] = error_;
+}
+
+void CatalogArchiver::run() {
+  name_this_thread("catalog-backup");
+  const Clock& clock = node_.clock();
+  std::uint64_t seen = 0;
+  std::int64_t seen_ms = 0;
+  SteadyTime due;
+  for (;;) {
+    const std::shared_ptr<const catalog::Catalog> catalog = databases_.snapshot()->catalog;
+    const bool active = catalog->version != 0 && store_.replica().is_leader();
+    const bool changed = std::exchange(seen, catalog->version) != catalog->version;
+    if (changed) seen_ms = unix_ms(clock.wall());
+    if (!active) {
+      due = {};
+      note(0, {});
+    } else if (changed || clock.now() >= due) {
+      if (!changed) stored_.reset();
+      const Result<> outcome = store_catalog(*catalog, seen_ms);
+      due = clock.now() + (outcome ? kCatalogRecheck : kCatalogRetry);
+      note(catalog->version, outcome);
+    }
+    if (!active) stored_.reset();
+    std::unique_lock lock(mutex_);
+    if (!stopping_) changed_.wait_for(lock, active ? kCatalogPoll : kCatalogIdlePoll);
+    if (stopping_) return;
+  }
+}
+
+void CatalogArchiver::note(std::uint64_t version, const Result<>& outcome) {
+  const std::lock_guard lock(mutex_);
+  if (!outcome && error_.empty() && !stopping_)
+    log::error(options_.module, "cannot archive the list of databases, retrying: " + outcome.error().text());
+  error_ = outcome ? "" : outcome.error().text();
+  if (outcome && std::exchange(archived_, version) != version) changed_.notify_all();
+}
+
+Result<CatalogArchiver::Stored> CatalogArchiver::survey(std::uint64_t cluster) {
+  Result<std::vector<archive::CatalogName>> names = files_->list();
+  if (!names && names.error().code == Errc::Unauthorized) return Stored();
+  if (!names) return fail(names.error());
+  Stored stored{.names = archive::of_cluster(*std::move(names), cluster), .listed = true};
+  if (stored.names.empty()) return stored;
+  Result<archive::CatalogFile> newest = files_->read(stored.names.back());
+  if (newest) stored.newest = *std::move(newest);
+  if (!newest && newest.error().code != Errc::Corrupt) return fail(newest.error());
+  return stored;
+}
+
+Result<> CatalogArchiver::store_catalog(const catalog::Catalog& catalog, std::int64_t seen_ms) {
+  const replica::MembershipRecord record = node_.record();
+  archive::CatalogName name{options_.cluster(record), record.recoveries, catalog.version, seen_ms};
+  if (!stored_) {
+    RQ_TRY(stored_, survey(name.cluster));
+  }
+  Stored stored = *std::exchange(stored_, std::nullopt);  // a write that fails may have taken effect
+  const archive::CatalogFile file{.first = stored.listed && stored.names.empty(),
+                                  .backup_name = options_.backup_name,
+                                  .databases = listed_in(catalog)};
+  bool needed = !file.first || !file.databases.empty();
+  if (!stored.names.empty()) {
+    const archive::CatalogName& last = stored.names.back();
+    const bool stale = std::tie(name.recoveries, name.version) < std::tie(last.recoveries, last.version);
+    needed = !stale && (!stored.newest || stored.newest->databases != file.databases ||
+                        stored.newest->backup_name != file.backup_name);
+    name.time_ms = std::max(name.time_ms, last.time_ms + 1);
+  }
+  if (needed) {
+    RQ_CHECK(files_->write(name, file));
+    stored.names.push_back(name);
+    stored.newest = file;
+    expire(stored, seen_ms);
+  }
+  stored_ = std::move(stored);
+  return {};
+}
+
+// A database keeps one base or backup from before `keep`, so its states reach further back than that.
+void CatalogArchiver::expire(Stored& stored, std::int64_t now_ms) {
+  if (!options_.keep) return;
+  const std::int64_t before = now_ms - 2 * std::chrono::ceil<std::chrono::milliseconds>(*options_.keep).count();
+  for (std::size_t count = archive::expired_catalogs(stored.names, before); count > 0; --count) {
+    if (const Result<> removed = files_->remove(stored.names.front()); !removed)
+      return log::warn(options_.module, "cannot remove an old list of databases: " + removed.error().text());
+    stored.names.erase(stored.names.begin());
+  }
+}
+
+}  // namespace rq::app

@@ -1,0 +1,72 @@
+// CatalogArchiver: while this node is the leader of `main`, it adds a file to the archive whenever a database is
+// created, changed or dropped (archive/catalog_files.h). A cluster that has never had a second database sends no
+// request.
+//
+// Threads: one of its own, `catalog-backup`. Public functions from any; stop() once.
+// Crash behavior: nothing is stored locally; the next leader compares the archive with the catalog.
+#pragma once
+
+#include <chrono>
+#include <condition_variable>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "app/rqlited/databases.h"
+#include "archive/catalog_files.h"
+#include "base/json_tree.h"
+#include "database/node.h"
+
+namespace rq::app {
+
+class CatalogArchiver {
+ public:
+  struct Options {
+    std::string module;                                                      // for the log
+    std::function<std::uint64_t(const replica::MembershipRecord&)> cluster;  // as the archive of `main` names it
+    std::string backup_name;
+    std::optional<std::chrono::nanoseconds> keep;  // of the databases' archives; nullopt: forever
+  };
+  CatalogArchiver(Options options, std::unique_ptr<archive::CatalogFiles> files, database::Node& node,
+                  store::Store& store, const Databases& databases);
+  CatalogArchiver(const CatalogArchiver&) = delete;
+  CatalogArchiver& operator=(const CatalogArchiver&) = delete;
+  ~CatalogArchiver() { stop(); }
+  void stop();  // first archives the last change, if that takes only a moment
+
+  // Waits until the present catalog is archived. Errc::Timeout, with the cause; NotLeader; Canceled.
+  Result<> sync(SteadyTime deadline);
+  void status(JsonTree& tree) const;  // adds "catalog", if the cluster has one
+
+ private:
+  struct Stored {
+    std::vector<archive::CatalogName> names;     // this cluster's
+    std::optional<archive::CatalogFile> newest;  // nullopt: there is none, or it cannot be read
+    bool listed = false;                         // false: the key may only write
+  };
+  void run();
+  Result<> store_catalog(const catalog::Catalog& catalog, std::int64_t seen_ms);
+  Result<Stored> survey(std::uint64_t cluster);
+  void expire(Stored& stored, std::int64_t now_ms);
+  void note(std::uint64_t version, const Result<>& outcome);
+
+  const Options options_;
+  const std::unique_ptr<archive::CatalogFiles> files_;
+  database::Node& node_;
+  store::Store& store_;
+  const Databases& databases_;
+  std::optional<Stored> stored_;  // of the thread; nullopt: the archive must be read
+
+  mutable std::mutex mutex_;  // guards all below
+  std::condition_variable changed_;
+  std::uint64_t archived_ = 0;  // the catalog's version; 0 on a follower
+  std::string error_;
+  bool stopping_ = false;
+  std::thread thread_;
+};
+
+}  // namespace rq::app

@@ -1,0 +1,31 @@
+#include "archive/backup_search.h"
+
+#include "archive/rules.h"
+#include "archive/stamps.h"
+
+namespace rq::archive {
+
+std::int64_t made_ms(const Stored& file, const std::string& name) {
+  return unix_ms(time_of(file).value_or(stamp_of(file.name, name).value_or(WallTime())));
+}
+
+Result<FoundBackups> search_backups(Place& place, const std::string& name, const BackupSearch& search) {
+  RQ_TRY(std::vector<Stored> candidates, stamped_files(place, name));
+  candidates.insert(candidates.begin(), Stored{.name = name});
+  FoundBackups found;
+  for (const Stored& candidate : candidates) {
+    RQ_TRY(std::optional<Stored> file, find_file(place, candidate.name));
+    if (!file || (search.value && label(*file, search.label) != *search.value)) continue;
+    const std::int64_t made = made_ms(*file, name);
+    if (made > search.until_ms) {
+      if (!found.later || made < made_ms(*found.later, name)) found.later = std::move(file);
+      continue;
+    }
+    if (!found.newest || made > made_ms(*found.newest, name)) found.newest = std::move(file);
+    if (candidate.name != name) break;  // the remaining ones are older
+  }
+  if (found.newest) found.later.reset();
+  return found;
+}
+
+}  // namespace rq::archive
