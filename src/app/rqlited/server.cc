@@ -182,7 +182,7 @@ void Server::listen_to_clients() {
   main_.serve(*http_, *databases_, [this](JsonTree& tree) {
     if (discovery_) discovery_->status(tree["disco"]);
   });
-  router_ = std::make_unique<Router>(main_, *databases_);
+  router_ = std::make_unique<Router>(main_, *databases_, *http_, rng_);
   http_->start(*router_);
   log::info("http", "execute queue processing started with capacity " + std::to_string(options_.write_queue_capacity) +
                         ", batch size " + std::to_string(options_.write_queue_batch_size) + ", timeout " +
@@ -267,7 +267,10 @@ int Server::stop(Stop how) {
   // without a majority.
   const bool leaves = member && how == Stop::ForGood && options_.raft_cluster_remove_shutdown;
   // A node that leaves moves its databases first, so they must still run.
-  auto others = std::async(leaves ? std::launch::deferred : std::launch::async, [this] { databases_->wind_down(); });
+  auto others = std::async(leaves ? std::launch::deferred : std::launch::async, [this] {
+    router_->wind_down();
+    databases_->wind_down();
+  });
   main_.flush_queue();
   if (leaves) {
     if (const Result<> removed = main_.node().leave(join_credentials()); !removed) {
@@ -281,6 +284,7 @@ int Server::stop(Stop how) {
   main_.interrupt();  // an endless statement must not hold up the end of HTTP
   if (authority_) authority_->stop();
   http_->stop();
+  router_->stop();
   if (!starter_.joinable()) reporter_.reset();  // else the thread `start` still uses it
   databases_->close();
   main_.close();
