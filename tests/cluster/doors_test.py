@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Random bytes, sizes and encodings through each door of a real cluster: HTTP heads, parameters of each route, bodies,
-/databases, /db/load, /boot, the shell's -f and .import, the port between nodes. Nobody dies, no exception is met on any thread, and
-the data is what was acknowledged: a value that was taken is there as it was sent, one that was refused isn't, and
-nothing else has changed. At the end all nodes are killed and must agree on it.
+/databases, /db/load, /boot, the shell's -f and .import, the port between nodes. Nobody dies, no exception is met on any
+thread, and the data is what was acknowledged: a value that was taken is there as it was sent, one that was refused
+isn't, and nothing else has changed. At the end all nodes are killed and must agree on it.
 
 usage: doors_test.py [--seed N] [--seconds N] [door...]
 """
@@ -497,7 +497,8 @@ class Doors:
         database = self.some(0, 0, self.side_id, self.side_id, self.rng.getrandbits(64))
         version = field(1, self.some(2, 2, 2, 1)) + b"\x41" + struct.pack("<Q", database) if database else field(1, 1)
         hello = frame(1, 0, version + field(2, self.some(1, 2, 2, 2, 7)))
-        call = field(1, self.some(self.rng.randrange(44), self.rng.randrange(44), 41, 42)) + field(2, 1000) + field(3, self.noise(2000))
+        kind = self.some(self.rng.randrange(44), self.rng.randrange(44), 41, 42)
+        call = field(1, kind) + field(2, 1000) + field(3, self.noise(2000))
         frames = [
             frame(
                 self.some(20, 20, 10, 21, 99),
