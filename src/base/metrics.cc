@@ -41,6 +41,7 @@ const std::vector<Names>& names_of_the_reference() {
         "num_load_req",
         "num_notify_req",
         "num_query_req",
+        "num_relay_req",
         "num_remove_node_req",
         "num_request_req",
         "num_stepdown_req"}},
