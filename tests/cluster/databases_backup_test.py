@@ -107,7 +107,9 @@ class Prober(Load):
         while not self.stopping.wait(0.005):
             for node in self.nodes():
                 with contextlib.suppress(*databases.NETWORK):
-                    _, body = Scoped(node, self.name).request("GET", "/db/query?level=none&q=SELECT+*+FROM+t", timeout=1)
+                    _, body = Scoped(node, self.name).request(
+                        "GET", "/db/query?level=none&q=SELECT+*+FROM+t", timeout=1
+                    )
                     self.failures.update([body] if "no such table" in body else [])
 
     def __exit__(self, kind, *_):
@@ -208,7 +210,9 @@ def test_a_database_with_a_corrupt_backup_stays_unavailable_until_a_file_is_load
             wait_for(lambda: node.request("GET", "/readyz")[1].strip().endswith("not ready: bad"), "the reason")
             status, body = bad.request("POST", "/db/execute?timeout=100ms", [TABLE])
             assert status == 503 or '"results":[]' in body, (status, body)
-        loaded = bad.request("POST", "/db/load", image_of(TABLE, row(1)), headers={"Content-Type": "application/octet-stream"})
+        loaded = bad.request(
+            "POST", "/db/load", image_of(TABLE, row(1)), headers={"Content-Type": "application/octet-stream"}
+        )
         assert loaded == (200, '{"results":[]}'), loaded
         assert_restored([node], {"main": [], "good": [TABLE], "bad": [TABLE, row(1)]})
 

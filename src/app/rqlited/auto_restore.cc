@@ -125,7 +125,7 @@ class AutoRestore final : public Part {
 
   Result<> before_cluster(store::Store& store) override {
     RQ_CHECK(clean(store));
-    queue_->main_is_restored = [&store] { return !store.held(); };
+    queue_->main_is_restored = [&store] { return !store.is_untouched(); };
     if (file_.empty()) return {};
     if (!is_in_new_cluster(store)) {
       log::info("rqlited", "auto-restore requested, but data already exists in " + store.data_dir() + ", skipping");
@@ -207,7 +207,8 @@ class AutoRestore final : public Part {
       image_.set_name("load-restore-" + hex_text(SystemRng().next()));
       const std::optional<Result<Index>> loaded = create_and_load(first, store);
       if (!loaded) continue;
-      if (*loaded || continue_on_failure_) return tell(*loaded);
+      // The other databases wait for `main`, so giving up would leave them unavailable.
+      if (*loaded || (continue_on_failure_ && plan_.databases.empty())) return tell(*loaded);
       // Clients must not get an empty database in place of the backup.
       metrics_->counter("store", "num_auto_restores_failed").add();
       log::error("rqlited", "auto-restore failed, retrying; this node serves no requests until it succeeds: " +

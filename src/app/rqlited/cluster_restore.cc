@@ -40,7 +40,7 @@ class Creation {
   // True: nothing is left to do.
   Result<bool> round() {
     const catalog::Catalog catalog = catalog_in(node_.record());
-    std::vector<catalog::Request> requests = next_requests(catalog);
+    RQ_TRY(std::vector<catalog::Request> requests, next_requests(catalog));
     if (requests.empty() && std::ranges::all_of(catalog.databases, [](const auto& one) {
           return one.second.state != catalog::State::Creating && one.second.state != catalog::State::Dropping;
         }))
@@ -61,12 +61,15 @@ class Creation {
   }
 
  private:
-  [[nodiscard]] std::vector<catalog::Request> next_requests(const catalog::Catalog& catalog) const {
+  Result<std::vector<catalog::Request>> next_requests(const catalog::Catalog& catalog) const {
     std::vector<catalog::Request> requests;
     for (const auto& [name, entry] : catalog.databases) {
       const auto wanted = wanted_.find(name);
       const bool as_wanted = wanted != wanted_.end() && wanted->second.restore_from == entry.restore_from;
-      if (entry.restore && (!as_wanted || entry.state == catalog::State::Lost))
+      // Only a database that waits for its data is certain to have none from clients.
+      if (entry.restore_from.empty() && wanted != wanted_.end() && !as_wanted)
+        return fail(Errc::Io, "database " + name + " already exists; drop it to let the restore continue");
+      if (!entry.restore_from.empty() && (!as_wanted || entry.state == catalog::State::Lost))
         requests.push_back({.kind = catalog::Request::Kind::Drop, .name = name, .force = true});
     }
     if (!requests.empty()) return requests;
