@@ -31,8 +31,9 @@ bool may_remove_voter(const NodeFacts& facts, const Entry& entry, const Copy& le
   const Nodes& wanted = entry.voters;
   const std::size_t present = overlap(wanted, leader.voters);
   if (present == wanted.size()) return true;
-  // A node that leaves the cluster cannot wait for one that is down.
-  const bool leaves = facts.catalog.leaving.contains(node) || !facts.status->members.contains(node);
+  // A node that leaves the cluster cannot wait for one that is down. An old status also omits nodes that are new.
+  const bool leaves = facts.catalog.leaving.contains(node) ||
+                      (!facts.status->members.contains(node) && leader.silent.contains(node));
   Nodes reachable = facts.status->live;
   reachable.insert(leader.voters.begin(), leader.voters.end());
   return leaves && present == overlap(wanted, reachable) && is_majority(leader.voters, wanted);
@@ -54,7 +55,9 @@ CopyStep next_copy_step(const NodeFacts& facts, DatabaseId id, const Copy* copy,
   const bool wanted = entry->wants(facts.self, copy->learner);
   if (!wanted && group != nullptr && !group->has(facts.self)) return CopyStep::Release;
   if (!copy->open) return CopyStep::Open;
-  const bool member = copy->admitted && (group == nullptr || group->has(facts.self));
+  // Asking again is harmless, and the group may list an earlier copy of this node that will never catch up.
+  const bool member = copy->admitted &&
+                      (group == nullptr || (copy->learner ? group->learners : group->voters).contains(facts.self));
   return wanted && !member ? CopyStep::Join : CopyStep::None;
 }
 

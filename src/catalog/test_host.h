@@ -63,8 +63,8 @@ class Host {
     const Copy& own = slots_.at(call.database).facts;
     const bool join = call.kind == Call::Kind::Join;
     const bool admitted = admits(*entry, own, call.sender, call.member.read_replica, call.recovery);
-    if (facts.catalog.version < call.version || own.recovery != call.recovery || admitted != join)
-      return reply(fail(Errc::Busy));
+    const bool same_entry = entry->changed <= call.version && call.version <= facts.catalog.version;
+    if (!same_entry || own.recovery != call.recovery || admitted != join) return reply(fail(Errc::Busy));
     const auto done = [reply, replica, join, id = call.member.id](const Result<>& result) {
       reply(result && (join || replica->record.find(id) == nullptr) ? Result<Response>() : fail(Errc::Busy));
     };

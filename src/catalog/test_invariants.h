@@ -5,7 +5,7 @@
 //   2. Files go only after a drop, a committed removal of the copy, or a recovery whose group has had a leader.
 //   3. An acknowledged write stays, unless the operator drops the database, or recovers it and no surviving copy has
 //      the write. Copies survive on the nodes that report, and after peers.json on all nodes that it names.
-//   4. No write is acknowledged after a drop without ?force has completed.
+//   4. No write is acknowledged after a drop without ?force has completed, unless a removed node keeps running.
 //   5. A group that acknowledges writes has at least a majority of the wanted number of voters. A move does not take it
 //      below the wanted number.
 //   6. A node that /remove lets go votes in no database.
@@ -72,8 +72,9 @@ class Invariants {
   void lets_go(const NodeId& node) {
     for (const auto& [name, entry] : catalog().databases) {
       const auto group = of(entry.id).groups.find(entry.recovery);
-      if (entry.state == State::Ready && group != of(entry.id).groups.end())
-        require(!group->second.nodes(/*voters=*/true).contains(node), entry.id, "still needs the removed " + node);
+      const auto copy = disks_.at(node).find(entry.id);
+      if (entry.state == State::Ready && group != of(entry.id).groups.end() && copy != disks_.at(node).end())
+        require(!group->second.votes(copy->second.replica->id), entry.id, "still needs the removed " + node);
     }
   }
 
@@ -193,7 +194,8 @@ class Invariants {
     // A group that a recovery has replaced may continue in a partition. The operator has declared it dead.
     if (leader.recovery != history.recovery) return;
     if (acknowledges) {
-      require(!history.gone || history.forced, id, "acknowledged a write after it was dropped");
+      const bool outsider = overlap(group.nodes(/*voters=*/true), departed_) != 0;
+      require(!history.gone || history.forced || outsider, id, "acknowledged a write after it was dropped");
       require(history.lost_a_voter || 2 * voters > history.fewest_wanted, id, "acknowledged with too few voters");
       history.acknowledged[leader.commit] = &entry;
       kept_.push_back(leader.log[leader.commit - 1]);

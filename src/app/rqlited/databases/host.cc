@@ -183,7 +183,9 @@ void Host::serve_applicant(const catalog::NodeFacts& facts, const Calls::Call& c
   if (!member || member->node_id != sender) return reply(fail(Errc::BadRequest, "malformed RPC request"));
   const catalog::Copy& own = slots_.at(id).facts;
   const bool admitted = catalog::admits(*entry, own, sender, member->read_replica, applicant.recovery());
-  if (facts.catalog.version < call.version() || own.recovery != applicant.recovery() || admitted != call.has_join())
+  // A late request of a copy that has been deleted since would replace its successor.
+  const bool same_entry = entry->changed <= call.version() && call.version() <= facts.catalog.version;
+  if (!same_entry || own.recovery != applicant.recovery() || admitted != call.has_join())
     return reply(fail(Errc::Busy, "the two nodes have different versions of the catalog"));
   replica::Replica& replica = database->store()->replica();
   const SteadyTime deadline = now() + cluster::kMembershipTimeout;
