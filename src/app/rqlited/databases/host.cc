@@ -104,9 +104,11 @@ void Host::take_step(const catalog::NodeFacts& facts, DatabaseId id, Slot& slot)
   if (step == CopyStep::Join || (step == CopyStep::Release && !slot.released))
     return ask_leader(facts, *entry, slot, step == CopyStep::Join);
   // A recovery compares the ends of the logs, so it must not take a copy for empty that was only never looked at.
-  const bool examine = !slot.facts.open && !slot.examined && step == CopyStep::None && entry != nullptr;
+  const bool examine = !slot.facts.open && !slot.examined && step == CopyStep::None && entry != nullptr &&
+                       now() >= slot.work_at;
   if (step == CopyStep::Close || examine)
-    return work(id, name, &LocalCopy::close, [this, id](const Result<>&) { slots_.at(id).examined = true; });
+    return work(id, name, &LocalCopy::close,
+                [this, id](const Result<>& closed) { slots_.at(id).examined = closed.has_value(); });
   if (now() < slot.work_at) return;
   if (step == CopyStep::Open) work(id, name, [entry = *entry](LocalCopy& copy) { return copy.open(entry); });
   if (step == CopyStep::Recover) work(id, name, [entry = *entry](LocalCopy& copy) { return copy.recover(entry); });
