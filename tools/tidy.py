@@ -35,6 +35,7 @@ BANNED = {
         "src/history/archiver",
         "src/http/",
         "src/net/names.cc",
+        "src/relay/scheduler",
         "src/sql/read_pool",
         "src/transport/",
         "src/auth/authority",

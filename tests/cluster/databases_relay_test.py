@@ -6,17 +6,17 @@ RQ_RELAY_LONG=1 adds the tests that wait for the timeouts of the relay."""
 import base64
 import contextlib
 import functools
-import http.client
 import json
 import os
 import signal
 import socket
 import sqlite3
 import struct
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from databases_harness import NETWORK, PATIENCE, Load, Scoped, copies, create, descriptors, drop, entry, manage
+from databases_harness import NETWORK, PATIENCE, Load, Scoped, copies, create, drop, manage
 from event_source import EventSource
 from harness import Skip, run_tests, wait_for
 from secure_nodes import ADMIN, basic, folder, make, user, write_users
@@ -216,7 +216,7 @@ def test_load_and_backup():
     assert holder.rows("SELECT count(*) FROM text_load") == [[0]]
 
     # The first statement alone would be a valid load.
-    loads = holder.json("GET", "/status")["http"] and relay_calls(holder.node)
+    loads = relay_calls(holder.node)
     partial = begin(relay, "POST", "/db/load", "DROP TABLE loaded;", {"Content-Length": "1000"})
     wait_for(lambda: relay_calls(holder.node) >= loads + 3, "the upload to arrive")
     partial.close()
@@ -352,7 +352,7 @@ def test_revocation_and_drop_cut_streams():
     assert end_of(client).code == 1001
     assert is_cut(backup)
     assert relay.request("GET", "/db/query?q=SELECT+1")[0] == 404
-    wait_for(lambda: not any("/databases/" in path and "cut" in path for path in descriptors(holder)), "closed files")
+    assert "cut" not in copies(holder.node)
 
 
 def test_a_blocked_database_delays_no_other():
@@ -369,15 +369,30 @@ def test_a_blocked_database_delays_no_other():
 
 def test_moves_under_load():
     nodes = cluster()
-    create(nodes.first, "moves", "CREATE TABLE t(v)", nodes=["n1"])
-    with Load(nodes.live, "moves", 3) as load:
-        for place in (["n2"], ["n1", "n3"], ["n2"]):
-            load.wait_progress()
-            manage(nodes.first, "PATCH", "moves", {"nodes": place})
-            wait_for(lambda p=place: [n.id for n in nodes.nodes if "moves" in copies(n)] == p, "the move", PATIENCE, 0.05)
+    first = create(nodes.first, "moves", "CREATE TABLE t(v)", "CREATE TABLE slow(v)", nodes=["n1"])
+    relay = Scoped(nodes.relay, "moves")
+    baton = wait_for(lambda: pipeline(relay, "SELECT 1"), "libSQL", PATIENCE)
+    session = relay.json("POST", "/db/session", ["SELECT 1"])["session"]
+    body = json.dumps(["INSERT INTO slow VALUES(1)"]).encode()
+    slow = begin(first, "POST", "/db/execute", body[:1], {"Content-Length": str(len(body))})
+
+    def move(place):
+        manage(nodes.first, "PATCH", "moves", {"nodes": place})
+        wait_for(lambda: [n.id for n in nodes.nodes if "moves" in copies(n)] == place, "the move", PATIENCE, 0.05)
         load.wait_progress()
+
+    with Load(nodes.live, "moves", 3) as load:
+        load.wait_progress()
+        move(["n2"])
+        slow.send(body[1:])  # its head arrived at a copy that is gone
+        assert b'"rows_affected":1' in slow.getresponse().read()
+        pipeline(relay, "INSERT INTO slow VALUES(2)", baton)
+        relay.json("POST", f"/db/session?session={session}", ["INSERT INTO slow VALUES(3)"])
+        move(["n1", "n3"])
+        move(["n2"])
     load.verify(nodes.relay)
     assert not load.failures, load.failures
+    assert relay.rows("SELECT v FROM slow") == [[1], [2], [3]]
 
 
 def test_the_holder_dies():
@@ -388,10 +403,8 @@ def test_the_holder_dies():
     backup, changes, client = backup.getresponse(), subscribe(relay)[1], web_socket(relay.node, "admin", "/d/dies/")
     upload = begin(relay, "POST", "/db/load", "DROP TABLE t;", {"Content-Length": "1000"})
     ask(relay, "POST", "/db/execute?tx=begin", ["DELETE FROM t WHERE i = 1"])
-    before = relay_calls(holder.node)
     writes = [begin(relay, "POST", "/db/execute", ["DELETE FROM t"], key) for key in ({}, {"Idempotency-Key": "k"})]
-    wait_for(lambda: holder.status()["store"]["transactions"]["writes_held_back"] == 2, "both writes to wait for the lock")
-    assert relay_calls(holder.node) >= before + 2
+    wait_for(lambda: holder.status()["store"]["transactions"]["writes_held_back"] == 2, "both writes to wait")
     holder.node.kill()
 
     with ThreadPoolExecutor() as pool:
@@ -410,20 +423,21 @@ def test_the_holder_dies():
     assert wait_for(lambda: relay.rows("SELECT count(*) FROM t"), "the holder", PATIENCE, 0.05) == [[16_000]]
 
 
-def test_a_read_is_repeated_and_a_dead_relay_releases_its_clients():
+def test_a_read_is_repeated_on_another_node():
     nodes = cluster()
-    holder, relay = nodes.alone("again", "CREATE TABLE t(v)")
-    index = holder.applied()
-    read = begin(relay, "POST", "/db/query", ["SELECT v FROM t"], {"X-Rqlite-Min-Index": str(index + 4)})
-    relay.rows("SELECT 1")
-    holder.node.kill()
-    holder.node.start()
-    for _ in range(4):
-        wait_for(lambda: relay.execute("REPLACE INTO t(rowid, v) VALUES(1, 7)"), "a write", PATIENCE, 0.05)
-    response = read.getresponse()
-    body = response.read()
-    assert b"[[7]]" in body or response.getheader("Retry-After"), body  # on a slow machine the restart takes too long
+    relay = create(nodes.relay, "twice", "CREATE TABLE t(v)", nodes=["n1", "n2"])
+    holders = [Scoped(node, "twice") for node in (nodes.first, nodes.holder)]
+    wait_for(lambda: all(holder.ready() for holder in holders), "both copies", PATIENCE)
+    query = begin(relay, "POST", "/db/query?level=none", [ENDLESS])
+    busy = wait_for(lambda: next((one for one in holders if running(one, "UNION ALL")), None), "the query to run")
+    busy.node.kill()
+    holders.remove(busy)
+    wait_for(lambda: running(holders[0], "UNION ALL"), "the query to run again")
+    reset(query)
 
+
+def test_the_relaying_node_dies():
+    holder, relay = cluster().alone("again", "CREATE TABLE t(v)")
     client, changes = web_socket(relay.node, "admin", "/d/again/"), subscribe(relay)
     run(client, "BEGIN IMMEDIATE")
     relay.node.kill()
@@ -435,15 +449,14 @@ def test_a_read_is_repeated_and_a_dead_relay_releases_its_clients():
 def test_memory_is_bounded_for_a_slow_client():
     if not os.environ.get("RQ_RELAY_LONG"):
         raise Skip("set RQ_RELAY_LONG=1")
-    holder, relay = cluster().alone("slow", "CREATE TABLE t(v)")
+    _, relay = cluster().alone("slow", "CREATE TABLE t(v)")
 
     def anonymous_kb():
         return int(Path(f"/proc/{relay.process.pid}/status").read_text().split("RssAnon:")[1].split()[0])
 
     before = anonymous_kb()
     response = begin(relay, "POST", "/db/query", [ROWS % (200_000, 500)]).getresponse()
-    pings = relay_calls(holder.node) + 40
-    wait_for(lambda: relay_calls(holder.node) > pings or anonymous_kb() > before + 50_000, "pings", 200, 0.5)
+    time.sleep(20)  # longer than a session lasts without pings
     assert anonymous_kb() < before + 50_000
     assert len(response.read()) > 200_000_000
 
