@@ -156,6 +156,29 @@ def test_a_console_shows_and_samples_only_its_database():
         assert [node.stop() for node in cluster.nodes] == [0, 0]
 
 
+def test_a_console_outlives_the_local_copy_and_the_database():
+    with cluster_with_shop(2) as (cluster, root):
+        node = cluster.nodes[1]
+        page = Page(node)
+        page.log_in("", "shop")
+        with page.open("GET", "/d/shop/console/api/live") as stream:
+            assert root.ask("PATCH", "/databases/shop", {"nodes": ["n1"]})[0] == 200
+            with contextlib.suppress(ConnectionError, http.client.IncompleteRead):
+                stream.read()
+        page.headers["Origin"] = "http://" + node.http_addr
+        page.log_in("/d/shop", "shop")
+        assert page.ask("POST", "/d/shop/db/execute", ["CREATE TABLE t(a)"])[0] == 200
+        assert json.loads(page.get("/d/shop/console/api/me"))["prefixed"]
+        with page.open("GET", "/d/shop/console/api/live") as stream:
+            assert stream.readline() == b"event: state\n"
+
+        # Without its default database, the user can still load the page and log out.
+        assert root.ask("DELETE", "/databases/shop")[0] == 200
+        page.get("/console/")
+        assert json.loads(page.get("/console/api/me"))["user"] == "shop"
+        assert page.ask("POST", "/console/api/logout", {})[0] == 200
+
+
 def test_the_flags_apply_to_all_databases():
     with cluster_with_shop(1, "-console-read-only") as (cluster, _):
         page = Page(cluster.nodes[0])

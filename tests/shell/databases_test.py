@@ -54,7 +54,7 @@ def test_commands_act_on_the_selected_database():
         assert (tables(node, "main"), tables(node, "shop")) == ("in_main", "imported,in_shop")
         assert "in_main" not in Path(cluster.base, "shop.sql").read_text()
         assert run(node, "-P", "/d/shop", "-e", "PRAGMA foreign_keys").endswith("1\n")
-        run(node, "-D", "shop", "-e", ".sysdump all.txt")
+        run(node, "-D", "shop", *each(".sysdump all.txt", ".expvar"))
         assert "/databases/" in Path(cluster.base, "all.txt").read_text()
         for command in (".status", ".top"):
             assert any(word in run(node, "-D", "shop", "-e", command) for word in ("/databases/", "in_shop")), command
