@@ -6,10 +6,17 @@ import json
 import os
 from pathlib import Path
 
-from harness import Node, Writers, differences, wait_for
+from harness import Node, Skip, Writers, differences, wait_for
 
 NETWORK = (OSError, http.client.HTTPException)
 PATIENCE = 90  # seconds, for anything that takes several elections or membership changes
+LONG = bool(os.environ.get("RQ_DATABASES_LONG"))
+TABLE = "CREATE TABLE t(v)"
+
+
+def only_in_long_runs():
+    if not LONG:
+        raise Skip("RQ_DATABASES_LONG is not set")
 
 
 class Scoped(Node):
@@ -27,6 +34,23 @@ class Scoped(Node):
     @property
     def dir(self):
         return self.node.dir if self.name == "main" else str(copies(self.node)[self.name])
+
+
+def eventually(attempt, what):
+    """Repeats attempt() until it raises no error, and returns its result. A failure names the last error."""
+    errors = [None]
+
+    def succeeded():
+        try:
+            return [attempt()]
+        except (*NETWORK, ValueError) as error:
+            errors[0] = error
+            return None
+
+    try:
+        return wait_for(succeeded, what, PATIENCE, 0.05)[0]
+    except AssertionError as error:
+        raise AssertionError(f"{error}: {errors[0]}") from None
 
 
 def entry(node, name):
@@ -58,7 +82,7 @@ def create(node, name, *statements, **options):
     manage(node, "PUT", name, options or None)
     database = Scoped(node, name)
     if statements:
-        wait_for(lambda: database.execute(*statements, query="?transaction"), f"the first write to {name}", PATIENCE)
+        eventually(lambda: database.execute(*statements, query="?transaction"), f"the first write to {name}")
     return database
 
 
@@ -69,7 +93,40 @@ def drop(node, name):
 
 def rows(node, name, sql, level="strong"):
     """Waits until the database responds."""
-    return wait_for(lambda: [Scoped(node, name).rows(sql, level)], f"{sql} in {name} on {node.id}", PATIENCE, 0.05)[0]
+    return eventually(lambda: Scoped(node, name).rows(sql, level), f"{sql} in {name} on {node.id}")
+
+
+def create_marked(node, name, **options):
+    """A database whose only row is its name, so that a response from another database or an empty one is noticed."""
+    return create(node, name, TABLE, ["INSERT INTO t VALUES(?)", name], **options)
+
+
+def assert_marked(nodes, names, level="strong"):
+    for node in nodes:
+        for name in names:
+            assert rows(node, name, "SELECT v FROM t", level) == [[name]], (node.id, name)
+
+
+def make_leader(node):
+    """`node` is a Node or a Scoped."""
+
+    def leads():
+        node.request("POST", "/leader?wait", {"id": node.id})
+        return node.state() == "Leader"
+
+    wait_for(lambda: node.state() == "Leader" or leads(), f"{node.id} to lead", PATIENCE, 0.1)
+
+
+def add_node(cluster, *flags):
+    """Starts a new node with the flags of the first one, and does not wait for it."""
+    node = Node(cluster.base, f"n{len(cluster.nodes) + 1}", [*cluster.nodes[0].args, *flags])
+    members = [other.raft_addr for other in cluster.live()]
+    cluster.nodes.append(node)
+    return node.start(members)
+
+
+def members(node):
+    return {one["id"] for one in node.json("GET", "/nodes?ver=2&nonvoters&timeout=200ms")["nodes"]}
 
 
 def copies(node):
@@ -131,7 +188,8 @@ def descriptors(node):
 
 
 class Load(Writers):
-    """Writers for the table t(v) of one database. They go to each of nodes() in turn, and never retry a write."""
+    """Writers for the table t(v) of one database; None sends no prefix. They go to each of nodes() in turn, and never
+    retry a write."""
 
     def __init__(self, nodes, name, count=2):
         super().__init__(nodes, count)
@@ -144,7 +202,8 @@ class Load(Writers):
                 self.next += 1
                 value = self.next
             try:
-                Scoped(nodes[value % len(nodes)], self.name).execute(["INSERT INTO t(v) VALUES(?)", value])
+                node = nodes[value % len(nodes)]
+                (Scoped(node, self.name) if self.name else node).execute(["INSERT INTO t(v) VALUES(?)", value])
                 failure = None
             except (*NETWORK, ValueError) as error:
                 failure = str(error)
@@ -152,9 +211,12 @@ class Load(Writers):
                 (self.unknown if failure is not None else self.acknowledged).add(value)
                 self.failures.update([failure] if failure is not None else [])
 
+    def stop(self):
+        self.__exit__()
+
     def wait_progress(self, writes=10):
         goal = len(self.acknowledged) + writes
         wait_for(lambda: len(self.acknowledged) >= goal, f"{writes} more writes to {self.name}", PATIENCE)
 
     def verify(self, node):
-        self.check(rows(node, self.name, "SELECT v FROM t"))
+        self.check(rows(node, self.name or "main", "SELECT v FROM t"))
