@@ -14,12 +14,19 @@ info:
     - `x-any-method` marks a path that treats every method like GET. `x-may-be-empty` marks a response whose body can
       be empty. `x-json-lines` gives the schema of each line of a body.
     - Every path responds to `OPTIONS` (CORS preflight) with 200, and to other undocumented methods with 405.
+    - The paths use the database `main`, or the user's default database. For another one, use the second server URL;
+      permissions then need `@NAME`, and an unknown name returns 404. docs/reference/http.md lists the paths that it has.
     - The routes under `/console/api/` are internal to the web console and are not described here.
 servers:
   - url: http://localhost:4001
+  - url: http://localhost:4001/d/{database}
+    description: One database
+    variables:
+      database: {default: main}
 security: [{basic: []}, {bearer: []}, {}]
 tags:
   - {name: sql, description: "Reads, writes and transactions"}
+  - {name: databases, description: "Creating, placing and dropping databases"}
   - {name: backup, description: Backup and restore}
   - {name: cluster, description: "Membership, leadership and consistency checks"}
   - {name: activity, description: Running statements and statement statistics}
@@ -460,6 +467,131 @@ paths:
         "500": {$ref: "#/components/responses/RestoreError"}
         "503": {$ref: "#/components/responses/HistoryUnavailable"}
 
+  /databases:
+    get:
+      operationId: listDatabases
+      summary: List the databases that the user may see
+      tags: [databases]
+      x-permissions: [[status], [databases]]
+      parameters:
+        - name: after
+          in: query
+          description: List only later names. Pass the `next` of the previous response.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: The maximum number of entries.
+          schema: {type: integer, minimum: 1}
+        - $ref: "#/components/parameters/pretty"
+      responses:
+        "200":
+          description: The databases, sorted by name.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/DatabaseList"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /databases/{name}:
+    put:
+      operationId: createDatabase
+      summary: Create a database
+      tags: [databases]
+      x-permissions: [[databases]]
+      description: Returns 201, or 200 if the database exists and the given options match.
+      parameters:
+        - $ref: "#/components/parameters/database"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/pretty"
+      requestBody:
+        required: false
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/DatabaseOptions"}}
+      responses:
+        "200": {$ref: "#/components/responses/Database"}
+        "201": {$ref: "#/components/responses/Database"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/DatabaseConflict"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    get:
+      operationId: getDatabase
+      summary: Show a database
+      tags: [databases]
+      x-permissions: [[status], [databases]]
+      parameters:
+        - $ref: "#/components/parameters/database"
+        - $ref: "#/components/parameters/pretty"
+      responses:
+        "200": {$ref: "#/components/responses/Database"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "404": {$ref: "#/components/responses/NoDatabase"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    patch:
+      operationId: changeDatabase
+      summary: Change the quota or placement of a database
+      tags: [databases]
+      x-permissions: [[databases]]
+      description: Does not wait for a move. `foreign_keys` cannot be changed here.
+      parameters:
+        - $ref: "#/components/parameters/database"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/pretty"
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/DatabaseOptions"}}
+      responses:
+        "200": {$ref: "#/components/responses/Database"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NoDatabase"}
+        "409": {$ref: "#/components/responses/DatabaseConflict"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    delete:
+      operationId: dropDatabase
+      summary: Drop a database
+      tags: [databases]
+      x-permissions: [[databases]]
+      parameters:
+        - $ref: "#/components/parameters/database"
+        - name: force
+          in: query
+          description: Drop it even if it has no leader. Unlike other boolean parameters, it can be `false`.
+          schema: {type: boolean}
+        - $ref: "#/components/parameters/timeout"
+      responses:
+        "200":
+          description: The database has been dropped.
+          content:
+            application/json: {schema: {type: object, maxProperties: 0}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NoDatabase"}
+        "409": {$ref: "#/components/responses/DatabaseConflict"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /databases/{name}/recover:
+    post:
+      operationId: recoverDatabase
+      summary: Recover a database from quorum loss
+      tags: [databases]
+      x-permissions: [[databases]]
+      description: Discards the writes that only unreachable nodes have.
+      parameters:
+        - $ref: "#/components/parameters/database"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/pretty"
+      responses:
+        "200": {$ref: "#/components/responses/Database"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NoDatabase"}
+        "409": {$ref: "#/components/responses/DatabaseConflict"}
+        "503": {$ref: "#/components/responses/Unavailable"}
   /nodes:
     get:
       operationId: listNodes
@@ -535,7 +667,7 @@ paths:
       summary: Remove a node from the cluster
       tags: [cluster]
       x-permissions: [[remove]]
-      description: Also succeeds if there is no such node.
+      description: Moves the node's databases first. Also succeeds if there is no such node.
       parameters:
         - $ref: "#/components/parameters/timeout"
         - $ref: "#/components/parameters/redirect"
@@ -553,6 +685,7 @@ paths:
             text/plain: {schema: {type: string}}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/DatabaseConflict"}
         "500": {$ref: "#/components/responses/Failed"}
         "503": {$ref: "#/components/responses/Unavailable"}
   /snapshot:
@@ -1022,6 +1155,12 @@ components:
 
   parameters:
     q: {name: q, in: query, required: true, description: The SQL statement., schema: {type: string, minLength: 1}}
+    database:
+      name: name
+      in: path
+      required: true
+      description: The name of the database.
+      schema: {type: string, pattern: "^[a-z][a-z0-9-]{0,62}$"}
     transaction:
       name: transaction
       in: query
@@ -1247,6 +1386,18 @@ components:
       description: The state of the archive, according to the leader.
       content:
         application/json: {schema: {$ref: "#/components/schemas/History"}}
+    Database:
+      description: The database.
+      content:
+        application/json: {schema: {$ref: "#/components/schemas/Database"}}
+    NoDatabase:
+      description: There is no database with this name.
+      content:
+        text/plain: {schema: {type: string}}
+    DatabaseConflict:
+      description: The request conflicts with the state of a database, or exceeds a limit.
+      content:
+        text/plain: {schema: {type: string}}
     NoHistory:
       description: The leader runs without `-history`.
       content:
@@ -1473,6 +1624,41 @@ components:
         error: {type: string}
         nearest: {type: array, items: {$ref: "#/components/schemas/Point"}}
 
+    DatabaseOptions:
+      type: object
+      additionalProperties: false
+      properties:
+        foreign_keys: {type: boolean, description: Whether foreign keys are enforced. The default is that of `-fk`.}
+        max_bytes: {type: integer, format: int64, minimum: 0, description: "The quota: at least 65536, or 0 for none."}
+        replicas: {type: integer, minimum: 0, description: How many nodes store the database. 0 means every node.}
+        nodes:
+          type: array
+          description: The IDs of the nodes that store the database, instead of `replicas`.
+          items: {type: string}
+          minItems: 1
+          uniqueItems: true
+    Database:
+      type: object
+      required: [name, id, state, nodes, voters, moving, leader, bytes, max_bytes, replicas, pinned]
+      properties:
+        name: {type: string}
+        id: {type: string, pattern: "^[0-9a-f]{16}$"}
+        state: {type: string, enum: [creating, ready, recovering, lost, dropping]}
+        nodes: {type: array, items: {type: string}, description: The nodes that should store it.}
+        voters: {type: array, items: {type: string}, description: The nodes that vote in it now.}
+        moving: {type: boolean, description: Whether its members differ from `nodes`.}
+        leader: {type: string, description: Empty if no leader is known.}
+        bytes: {type: integer, format: int64}
+        max_bytes: {type: integer, format: int64, description: 0 means no quota.}
+        replicas: {type: integer, description: 0 means every node.}
+        pinned: {type: boolean, description: Whether it was placed with `nodes`.}
+        error: {type: string, description: Why the responding node cannot use its own copy.}
+    DatabaseList:
+      type: object
+      required: [databases]
+      properties:
+        databases: {type: array, items: {$ref: "#/components/schemas/Database"}}
+        next: {type: string, description: Present if `limit` ended the list. Pass it as `after`.}
     Node:
       type: object
       required: [id, addr, version, voter, reachable, leader]

@@ -13,6 +13,7 @@ import re
 import sys
 import urllib.parse
 from pathlib import Path
+from unittest.mock import ANY
 
 import jsonschema
 import yaml
@@ -25,6 +26,7 @@ from history_stores import Directory  # noqa: E402
 
 METHODS = {"get", "head", "post", "put", "patch", "delete"}
 PERMISSIONS = {"query", "execute", "backup", "load", "status", "ready", "snapshot", "remove", "leader-ops", "ui"}
+PERMISSIONS |= {"databases"}
 ENDLESS = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT count(*) FROM c"
 STATEMENT = {"sql": "SELECT ?, 1.5, 'a', x'00', NULL", "args": [{"type": "integer", "value": "1"}]}
 BATCH = {"steps": [{"stmt": STATEMENT}, {"condition": {"type": "ok", "step": 0}, "stmt": {"sql": "bad"}}]}
@@ -52,6 +54,8 @@ SAMPLES = {
     "boot": ("", b"This is not a database file, so it is rejected."),
     "restoreHistory": ("?at=latest&dry_run=true", None),
     "removeNode": ("", {"id": "nobody"}),
+    "createDatabase": ("", {"replicas": 1, "foreign_keys": True}),
+    "changeDatabase": ("", {"replicas": 1}),
     "checkConsistency": ("?scrub=true", None),
     "cancel": ("", {"id": "nothing"}),
     "hranaExecute": ("", {"stmt": STATEMENT}),
@@ -110,7 +114,7 @@ def send(node, method, path, query="", body=None, headers=None):
         headers["Content-Type"] = media_type_of(body)
     data = json.dumps(body) if isinstance(body, (list, dict)) else body
     with contextlib.closing(http.client.HTTPConnection(node.host, node.http, timeout=60)) as connection:
-        connection.request(method.upper(), path.format(profile="heap") + query, data, headers)
+        connection.request(method.upper(), path.format(profile="heap", name="x") + query, data, headers)
         response = connection.getresponse()
         if path != "/db/changes" or response.status != 200:
             return response, response.read()
@@ -200,6 +204,7 @@ def test_query_parameters_are_those_that_the_server_parses():
     parsed -= {"retries"}  # has no effect
     parsed |= {"seconds"}  # the profiler parses it
     parsed |= {"at", "timeline", "unproven", "no_undo", "dry_run"}  # call_history() shows that the route accepts them
+    parsed |= {"after", "limit", "force"}  # likewise call_databases()
     documented = {value["name"] for value in walk(DOCUMENT) if value.get("in") == "query"}
     assert parsed == documented, parsed ^ documented
 
@@ -208,6 +213,7 @@ def test_routes_and_methods_are_those_that_the_server_registers():
     with Cluster(1, ["-watch", "-log-level", "debug"]) as cluster:
         node = cluster.start().nodes[0]
         registered = set(re.findall(r"route registered, path=(?!/console/api/)(/\S*)", node.log()))
+        registered = {path.replace("/databases/", "/databases") for path in registered}  # the prefix of the names
         documented = {path.partition("/{")[0] for path in DOCUMENT["paths"]}
         assert registered == documented, registered ^ documented
         for path, item in DOCUMENT["paths"].items():
@@ -317,6 +323,29 @@ def call_administration(client):
     client.call("getStatus", "?key=store.ready")
 
 
+def call_databases(client):
+    client.call("createDatabase", "?timeout=30s&pretty=true", {"nodes": ["n1"], "max_bytes": 1000000}, status=201)
+    client.call("createDatabase")
+    client.call("createDatabase", "", {"max_bytes": 0}, status=409)
+    client.call("changeDatabase", "", {"max_bytes": 1}, status=400)
+    client.call("recoverDatabase", status=409)
+    assert client.call("listDatabases", "?limit=1")["next"] == "main"
+    assert client.call("listDatabases", "?after=main")["databases"] == [client.call("getDatabase") | {"bytes": ANY}]
+    client.call("dropDatabase", "?force=true")
+    client.call("getDatabase", status=404)
+
+
+def test_recovering_a_database_matches_its_schema():
+    with Cluster(3) as cluster:
+        client = Client(cluster.start().nodes[0])
+        client.call("createDatabase", "", {"nodes": ["n1", "n3"]}, status=201)
+        cluster.nodes[2].kill()
+        wait_for(lambda: not client.call("getDatabase")["leader"], "the database to lose its leader", pause=0.05)
+        client.call("dropDatabase", status=409)
+        client.call("removeNode", "", {"id": "n3"}, status=409)
+        assert client.call("recoverDatabase")["state"] == "ready"
+
+
 def test_a_conflict_matches_its_schema():
     with Cluster(1) as cluster:
         client = Client(cluster.start().nodes[0])
@@ -339,7 +368,9 @@ def test_every_operation_succeeds_and_matches_its_schemas():
         call_activity(client)
         call_history(client)
         call_administration(client)
-        assert client.succeeded == OPERATIONS.keys(), OPERATIONS.keys() - client.succeeded
+        call_databases(client)
+        missing = OPERATIONS.keys() - client.succeeded
+        assert missing == {"recoverDatabase"}, missing  # it needs several nodes, and has its own test
 
 
 def test_responses_of_a_follower_with_and_without_a_leader():
