@@ -124,8 +124,9 @@ def test_reaping_replaces_the_copies_of_a_dead_node():
         dead.kill()
         wait_for(lambda: "n5" not in members(first), "n5 to be reaped", PATIENCE, 0.1)
         wait_for(lambda: entry(first, "x")["voters"] == ["n1", "n2", "n3"], "the new copy", PATIENCE, 0.1)
-        assert "n4" in members(first)  # it has the only copy of a database
-        needed.start().wait_ready(PATIENCE)
+        wait_for(lambda: "n4" not in members(first), "n4 to be reaped", PATIENCE, 0.1)
+        assert entry(first, "alone")["nodes"] == ["n4"]  # no empty database takes its place
+        needed.start([first.raft_addr]).wait_ready(PATIENCE)
         assert_marked(cluster.live(), ["x", "alone"])
 
 
