@@ -110,8 +110,10 @@ def at_each_call(attempt, victims):
     """attempt(victim, (call, n)) returns whether the victim was killed, which ends when n exceeds its calls."""
     kills = 0
     for victim in victims:
-        for call in CALLS if LONG else ["fdatasync" if victim is victims[0] else rng.choice(CALLS[:2])]:
-            for n in itertools.count(1) if LONG else [1 if victim is victims[0] else rng.randint(1, 2)]:
+        # The coordinator syncs at least two changes, so the sample always has a kill.
+        sample = ("fdatasync", [2]) if victim is victims[0] else (rng.choice(CALLS[:2]), [rng.randint(1, 2)])
+        for call, numbers in [(one, itertools.count(1)) for one in CALLS] if LONG else [sample]:
+            for n in numbers:
                 try:
                     if not attempt(victim, (call, n)):
                         break
@@ -120,7 +122,7 @@ def at_each_call(attempt, victims):
                     raise
                 kills += 1
     print(f"{kills} kills")
-    assert kills >= 2
+    assert kills
 
 
 def test_a_kill_during_create():

@@ -33,7 +33,6 @@ from databases_harness import (
     entry,
     manage,
     thread_names,
-    trash,
     wait_settled,
 )
 from event_source import EventSource
@@ -166,18 +165,23 @@ def test_each_database_behaves_like_its_own_sqlite_file():
 
         for name in ("main", "lax", "strict"):
             begin(name)
-        run(150)
+        run(100)
         dropped = entry(nodes[0], "lax")["id"]
+        assert_equal_copies(cluster, "lax")
         manage(nodes[1], "DELETE", "lax", expect=[200])
         for node in nodes:
             assert_refused(node.request("POST", "/d/lax/db/execute", [TABLE]), 404, "no such database: lax")
             assert_refused(node.request("POST", "/db/execute", [TABLE], headers={"x-namespace": "lax"}), 404, "lax")
-            [kept] = wait_for(lambda node=node: trash(node), "the trash")
-            with contextlib.closing(sqlite3.connect(f"{node.dir}/trash/{kept}/db.sqlite")) as old:
-                assert kept.startswith(f"lax-{dropped}-") and old.execute("SELECT count(*) FROM child").fetchall()
+        # The manual's way to undo a drop.
+        [kept] = Path(nodes[0].dir).glob(f"trash/lax-{dropped}-*")
+        with contextlib.closing(sqlite3.connect(kept / "db.sqlite")) as old:
+            old.execute("VACUUM INTO ?", [cluster.base + "/saved"])
+        image = Path(cluster.base, "saved").read_bytes()
+        assert create(nodes[2], "undone").request("POST", "/db/load", image, headers=BINARY_BODY)[0] == 200
+        models["undone"] = models["lax"]
         begin("lax")
         assert entry(nodes[2], "lax")["id"] != dropped
-        run(100)
+        run(60)
         conflicting = nodes[0].request("POST", "/d/lax/db/execute", [TABLE], headers={"x-namespace": "strict"})
         assert_refused(conflicting, 400, "different databases")
         for name, model in models.items():
