@@ -144,7 +144,8 @@ def placed(stand: Stand) -> Outcome:
         load = wrk(*(request(execute(name), INSERT) for name in names(12)))
         outcome = measured(load, cluster, cluster.leader, 64, stand.seconds)
         cluster.settle()
-        entries = [e for e in json.loads(cluster.leader.ask("GET", "/databases")[1])["databases"] if e["name"] != "main"]
+        listed = json.loads(cluster.leader.ask("GET", "/databases")[1])["databases"]
+        entries = [entry for entry in listed if entry["name"] != "main"]
         held = [rows_held(node, entries) for node in cluster.nodes]
         led = [sum(e["leader"] == os.path.basename(node.folder) for e in entries) for node in cluster.nodes]
         outcome.beside = {

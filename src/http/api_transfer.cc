@@ -151,7 +151,8 @@ void Api::backup(Call& call) {
 
 void Api::dump(Call& call) {
   // The client expects the data of one tenant, and would get that of all.
-  if (const std::string& name = call.exchange->request.rare().libsql_namespace; !name.empty() && name != "default")
+  if (const std::string& name = call.exchange->request.rare().libsql_namespace;
+      !name.empty() && name != "default" && name != options_.database)
     return respond_error(*call.exchange, 400, "namespaces are not supported; remove x-namespace to dump the database");
   if (("&" + std::string(call.target.raw_query)).find("&preserve_row_ids=true") != std::string::npos)
     return respond_error(*call.exchange, 400,

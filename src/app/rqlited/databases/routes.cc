@@ -48,6 +48,14 @@ bool may_see(const Who& who, std::string_view name) {
   return !who || who->may("status", name) || who->may("databases", name) || who->sees_cluster();
 }
 
+// A pattern such as databases@tenant-* may match no database yet.
+bool may_see_some(const auth::Caller& who, const std::string& username) {
+  const auth::User* const user = who.users().find(username);
+  return user != nullptr && std::ranges::any_of(user->permissions, [&who](std::string_view permission) {
+           return may_see(who, permission.substr(permission.find('@') + 1));
+         });
+}
+
 std::string json_names(const catalog::Nodes& first, const catalog::Nodes& second) {
   catalog::Nodes all = first;
   all.insert(second.begin(), second.end());
@@ -154,7 +162,7 @@ class DatabaseRoutes final : public Part {
     std::set<std::string> names{std::string(kMainDatabase)};
     for (const auto& [name, entry] : state->catalog->databases) names.insert(name);
     std::erase_if(names, [&who](const std::string& name) { return !may_see(who, name); });
-    if (names.empty()) return unauthorized(call);
+    if (names.empty() && !may_see_some(*who, call.credentials.username)) return unauthorized(call);
     if (around_->node.store_if_open() == nullptr) return refuse(call, {Errc::NotOpen, {}});
     std::string body = R"({"databases":[)";
     auto name = names.upper_bound(query.after);
