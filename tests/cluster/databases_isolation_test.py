@@ -2,8 +2,9 @@
 """The user of one database sees and changes nothing of another database, or of main.
 
 The requests are generated from the routes that the node logs when it registers them, so a new route is covered without
-a change here. Each database has a marker in its schema, rows, statements, errors, transactions and user names. The
-search is proven on the user's own marker, which the same requests must find.
+a change here. Each database has a marker in its schema, rows, statements, errors, transactions, user names and log
+lines. The search is proven on the user's own marker, which the same requests must find. RQ_ISOLATION_FULL=1 sends every
+method in every way to every node.
 
 usage: databases_isolation_test.py [name...]
 """
@@ -16,10 +17,12 @@ import contextlib
 import functools
 import http.client
 import json
+import os
 import re
 import socket
 import struct
 import zlib
+from pathlib import Path
 
 from databases_harness import PATIENCE, Scoped, catalog, create, wait_settled
 from doors_test import field, frame
@@ -30,6 +33,7 @@ from web_socket import Closed, Hrana, Refused
 
 OWN, OTHER = "own", "otherdb"
 FOREIGN = (OTHER, "main")
+FULL = bool(os.environ.get("RQ_ISOLATION_FULL"))
 METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS")
 # These respond without a permission, and alike for every database.
 PUBLIC = {"/", "/v2", "/v3", "/console/", "/console/api/me", "/console/api/login", "/console/api/logout"}
@@ -78,7 +82,8 @@ def send(node, method, target, headers, body=None):
             data = response.read()
         if data.startswith(b"\x1f\x8b"):
             data = zlib.decompress(data, 31)
-        return Response(response.status, response.headers, str(response.headers) + data.decode("utf-8", "replace"))
+        head = "\n".join(f"{name}: {value}" for name, value in response.getheaders())
+        return Response(response.status, response.headers, head + "\n\n" + data.decode("utf-8", "replace"))
 
 
 def body_of(response):
@@ -100,6 +105,10 @@ class Fixture:
         flags += ["-tx-timeout", "1h", "-tx-turn-timeout", "1h", "-raft-heartbeat-timeout", "10s"]
         flags += ["-raft-election-timeout", "10s", "-raft-leader-lease-timeout", "10s"]
         self.nodes = [make(cluster.base, cluster.nodes, name, flags, ADMIN) for name in ("n1", "n2", "n3")]
+        # The backups of OTHER fail, so that the log has warnings with its name.
+        blocked = Path(cluster.base, "backups/databases", OTHER)
+        blocked.parent.mkdir()
+        blocked.touch()
         self.first = cluster.start().nodes[0]
         for name in (OWN, OTHER):
             create(self.first, name, nodes=["n1", "n2"])
@@ -110,6 +119,7 @@ class Fixture:
         assert self.routes[OWN] == self.routes[OTHER] > REVEALING and self.routes["main"] > self.routes[OWN]
         for name in (OWN, *FOREIGN):
             self.plant(name)
+        wait_for(lambda: OTHER in self.as_owner(OTHER, "/console/api/events").text, "a logged event", PATIENCE, 0.1)
         self.before = self.foreign_state()
         self.tickets = {name: self.hold_transaction(name) for name in (OWN, *FOREIGN)}
         self.foreign_marks = [*map(marker, FOREIGN), OTHER, self.entries[OTHER]["id"]]
@@ -173,7 +183,7 @@ class Fixture:
         if name == OWN:
             yield Way("default database", "", login("homed"))
 
-    def requests(self, route):
+    def requests(self, route, other_methods):
         """Those that routes_test.py has for the route, and a generic one for each other method."""
         known = REQUESTS.get(route, [])
         yield from known
@@ -182,7 +192,7 @@ class Fixture:
             yield "POST", "?on_error=continue", [*READS, attach, "SELECT * FROM a.t"]
         if route == "/db/changes":
             yield "GET", "?since=0", None
-        for method in METHODS:
+        for method in METHODS if other_methods or not known else ():
             if all(method != one[0] for one in known):
                 yield method, "", None if method in ("GET", "HEAD", "OPTIONS") else READS
 
@@ -190,9 +200,9 @@ class Fixture:
         """Yields (route, method, description, response) for each node, way, route and method."""
 
         def visit(job):
-            node, way, route = job
+            node, way, route, other_methods = job
             found = []
-            for method, rest, body in self.requests(route):
+            for method, rest, body in self.requests(route, other_methods):
                 if method not in methods:
                     continue
                 ends_session = route == "/console/api/logout" and way.name == "cookie" and method == "POST"
@@ -201,7 +211,13 @@ class Fixture:
                 found.append((route, method, what, send(node, method, way.prefix + route + rest, headers, body)))
             return found
 
-        jobs = [(node, way, route) for node in self.nodes for way in self.ways(name, node) for route in sorted(routes)]
+        # The other methods are nearly always refused, so each way tries them on one node, in rotation.
+        jobs = [
+            (node, way, route, FULL or (n + w + r) % len(self.nodes) == 0)
+            for n, node in enumerate(self.nodes)
+            for w, way in enumerate(self.ways(name, node))
+            for r, route in enumerate(sorted(routes))
+        ]
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
             for found in pool.map(visit, jobs):
                 yield from found
