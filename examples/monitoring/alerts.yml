@@ -109,10 +109,11 @@ groups:
         expr: max by (job, database) (rqlite_database_apply_running_seconds{database!="main"}) > 5
         for: 15s
         annotations: {summary: "a write is blocking all others: see /d/{{ $labels.database }}/activity"}
+      # With main, whose series also cover the list of databases.
       - alert: RqliteDatabaseBackupFailing
         expr: >
-          max by (job, database) (rqlite_database_backup_failing{database!="main"}) == 1
-          or max by (job, database) (rqlite_database_history_failing{database!="main"}) == 1
+          max by (job, database) (rqlite_database_backup_failing) == 1
+          or max by (job, database) (rqlite_database_history_failing) == 1
         for: 10m
         annotations: {summary: "backups or archiving are failing: see /d/{{ $labels.database }}/status on its leader"}
       - alert: RqliteDatabaseErrors

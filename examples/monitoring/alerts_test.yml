@@ -157,7 +157,6 @@ tests:
       - {series: 'rqlite_database_server_errors_total{job="rqlite", instance="a", database="shop"}', values: 0+120x70}
       - {series: 'rqlite_database_failed{job="rqlite", instance="a", database="main"}', values: 1x70}
       - {series: 'rqlite_database_apply_running_seconds{job="rqlite", instance="a", database="main"}', values: 0+60x70}
-      - {series: 'rqlite_database_history_failing{job="rqlite", instance="a", database="main"}', values: 1x70}
       - {series: 'rqlite_database_server_errors_total{job="rqlite", instance="a", database="main"}', values: 0+120x70}
       - {series: 'rqlite_database_backup_failing{job="rqlite", instance="a", database="shop"}', values: 0x70}
       - {series: 'rqlite_database_moving{job="rqlite", instance="a", database="shop"}', values: 1x70}

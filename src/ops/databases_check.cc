@@ -80,6 +80,7 @@ class DatabasesCheck {
                            .advice = "run doctor on " + node,
                            .skipped = true});
     area_ = "databases";
+    check_catalog_backups(block["by_name"][std::string(kMainDatabase)]);
     for (const std::string& id : block["unlisted"].names()) findings_.push_back(unlisted_directory("databases/" + id));
     check_limits(block);
     if (healthy > 0)
@@ -187,6 +188,19 @@ class DatabasesCheck {
       add(Level::Warning,
           "the oldest write that is not restorable is " + go_duration_text(std::chrono::seconds(lag)) + " old",
           "GET /d/" + name + "/db/history shows whether a base backup is being uploaded");
+  }
+
+  void check_catalog_backups(const Field& main) {
+    constexpr std::string_view kOfCatalog = "catalog: ";
+    const std::string leader = main["leader"].text();
+    if (!main_has_jobs_ || leader.empty()) return;
+    const bool here = main["copy"]["is_leader"].is_true();
+    const Field copy = (here ? main : peer(leader)["by_name"][std::string(kMainDatabase)])["copy"];
+    for (const auto& [key, flag] : {std::pair("auto_backups", "-auto-backup"), std::pair("history", "-history")})
+      if (const std::string error = copy[key]["error"].text(); error.starts_with(kOfCatalog))
+        add(Level::Bad,
+            "the leader " + leader + " cannot save the list of databases: " + error.substr(kOfCatalog.size()),
+            std::string("check that the destination of ") + flag + " allows writes under databases/");
   }
 
   void check_limits(const Field& block) {

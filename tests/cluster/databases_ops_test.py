@@ -137,6 +137,10 @@ def test_series_are_labelled_and_those_of_main_stay_as_they_are():
 
         wait_for(lambda: metrics(node).get("rqlite_database_backup_last_success_time", database="shop"), "a backup")
         assert "[ ok ] databases: 2 of 2 databases" in doctor(node)[1]
+        (backups / "databases").rename(base / "saved")
+        (backups / "databases").write_text("not a directory")
+        manage(node, "PATCH", "blog", {"max_bytes": QUOTA})
+        wait_finding(node, r"\[BAD!] databases: the leader n1 cannot save the list of databases: .*\n.*-auto-backup")
         for directory in (backups, base / "history"):
             directory.rename(f"{directory}.away")
             directory.write_text("not a directory")

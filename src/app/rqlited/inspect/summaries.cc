@@ -50,8 +50,14 @@ void add_jobs(ops::CopySummary& copy, const Surroundings& around) {
     const rapidjson::Document value = value_at(status, key);
     return value.IsString() ? std::optional<std::string>(value.GetString()) : std::nullopt;
   };
-  copy.backup_error = text("auto_backups.error");
-  copy.history_error = text("history.error");
+  // `main` also saves the list of databases, without which a restore would not find the others.
+  const auto error_of = [&text](const std::string& block) {
+    const std::optional<std::string> own = text(block + ".error");
+    const std::string of_catalog = text(block + ".catalog.error").value_or("");
+    return own && own->empty() && !of_catalog.empty() ? "catalog: " + of_catalog : own;
+  };
+  copy.backup_error = error_of("auto_backups");
+  copy.history_error = error_of("history");
   copy.cdc_error = text("cdc.error");
   if (const rapidjson::Document lag = value_at(status, "history.unrestorable_seconds"); lag.IsInt64())
     copy.unrestorable_seconds = lag.GetInt64();
@@ -135,10 +141,9 @@ std::optional<ops::CopySummary> CopyProbe::read_copy() const {
   const store::Store* const store = attached_ ? attached_->node.store_if_open() : nullptr;
   if (store == nullptr) return std::nullopt;
   const replica::Replica& replica = store->replica();
-  const store::DatabaseFacts facts = store->database_facts();
   const Index applied = replica.applied();
   ops::CopySummary copy{.quarantined = store->integrity().quarantined(),
-                        .bytes = facts.page_count * facts.page_size,
+                        .bytes = as_signed(store->database_bytes()),
                         .log_bytes = as_signed(replica.log_bytes()),
                         .applied_index = as_signed(applied.value),
                         .lag_entries = as_signed(std::max(replica.commit(), applied).value - applied.value),
