@@ -30,6 +30,7 @@ from databases_harness import (
     create_marked,
     drop,
     entry,
+    in_parallel,
     make_leader,
     manage,
     only_in_long_runs,
@@ -204,8 +205,7 @@ def test_a_damaged_copy_affects_no_other_database():
     with Cluster(3) as cluster:
         first, _, node = cluster.start().nodes
         names = ["description", "identity", "pages", "well"]
-        for created in [threads.submit(create_marked, first, name) for name in names]:
-            created.result()
+        in_parallel(lambda name: create_marked(first, name), names)
         wait_settled(cluster)
         assert node.stop() == 0
         directories = copies(node)
@@ -235,8 +235,7 @@ def test_replacing_every_node_in_turn_loses_nothing():
     with Cluster(3) as cluster:
         nodes = cluster.start().nodes
         names = [f"d{i}" for i in range(12 if LONG else 3)]
-        for created in [threads.submit(create_marked, nodes[0], name) for name in names]:
-            created.result()
+        in_parallel(lambda name: create_marked(nodes[0], name), names)
         create(nodes[0], "busy", TABLE)
         with Load(cluster.live, "busy") as load:
             for node in nodes:
@@ -341,7 +340,7 @@ def test_quorum_loss_with_one_survivor_that_is_killed_midway():
             shutil.rmtree(victim.dir)
             shutil.copytree(saved, victim.dir)
             victim.start()
-            wait_for(lambda: victim.state() == "Leader", "the recovery of main", PATIENCE)
+            wait_for(lambda: victim.json("GET", "/leader"), "the recovery of main", PATIENCE)
             died = kill_during(victim, when, lambda: assert_marked([victim], "ab"))
             assert all(one["voters"] == ["n2"] for one in wait_settled(cluster).values())
             Scoped(victim, "a").execute("DELETE FROM t")

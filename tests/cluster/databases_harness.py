@@ -1,6 +1,7 @@
 """Named databases in the clusters of harness.py: requests under /d/NAME/, the catalog, and the copies on disk."""
 
 import collections
+import concurrent.futures
 import http.client
 import json
 import os
@@ -51,6 +52,11 @@ def eventually(attempt, what):
         return wait_for(succeeded, what, PATIENCE, 0.05)[0]
     except AssertionError as error:
         raise AssertionError(f"{error}: {errors[0]}") from None
+
+
+def in_parallel(action, items):
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        return list(pool.map(action, items))
 
 
 def entry(node, name):

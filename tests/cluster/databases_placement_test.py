@@ -6,7 +6,6 @@ usage: databases_placement_test.py [name...]     (RQ_DATABASES_LONG=1 adds the s
 
 import collections
 
-from connections import threads
 from databases_harness import (
     LONG,
     PATIENCE,
@@ -20,6 +19,7 @@ from databases_harness import (
     create,
     create_marked,
     entry,
+    in_parallel,
     manage,
     members,
     only_in_long_runs,
@@ -30,8 +30,7 @@ from harness import Cluster, run_tests, wait_for
 
 
 def create_all(node, names, **options):
-    for created in [threads.submit(create_marked, node, name, **options) for name in names]:
-        created.result()
+    in_parallel(lambda name: create_marked(node, name, **options), names)
 
 
 def counts(cluster, nodes):
@@ -125,7 +124,9 @@ def test_reaping_replaces_the_copies_of_a_dead_node():
         wait_for(lambda: "n5" not in members(first), "n5 to be reaped", PATIENCE, 0.1)
         wait_for(lambda: entry(first, "x")["voters"] == ["n1", "n2", "n3"], "the new copy", PATIENCE, 0.1)
         wait_for(lambda: "n4" not in members(first), "n4 to be reaped", PATIENCE, 0.1)
-        assert entry(first, "alone")["nodes"] == ["n4"]  # no empty database takes its place
+        assert (
+            first.request("GET", "/d/alone/db/query?level=none&q=SELECT+1")[0] == 503
+        )  # no empty database takes its place
         needed.start([first.raft_addr]).wait_ready(PATIENCE)
         assert_marked(cluster.live(), ["x", "alone"])
 

@@ -13,6 +13,7 @@ import random
 import socket
 import sqlite3
 import time
+from pathlib import Path
 from unittest import mock
 
 from connections import threads
@@ -31,6 +32,7 @@ from databases_harness import (
     descriptors,
     drop,
     entry,
+    in_parallel,
     manage,
     thread_names,
     wait_settled,
@@ -439,8 +441,7 @@ def test_a_graceful_stop_with_many_databases():
     names = [f"d{i}" for i in range(64 if LONG else 8)]
     with Cluster(3) as cluster:
         first, second, third = cluster.start().nodes
-        for created in [threads.submit(create, first, name, TABLE) for name in names]:
-            created.result()
+        in_parallel(lambda name: create(first, name, TABLE), names)
         wait_settled(cluster)
         for name in names:
             Scoped(first, name).json("POST", "/db/execute?queue", [["INSERT INTO t VALUES(?)", name]])
