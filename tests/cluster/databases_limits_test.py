@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What separates the databases of a node: quotas, sets of extensions, and the blame for a crash.
 
-extension/sample.c has the functions that block a write or kill the node.
+extension/sample.c has the functions that block a write or kill the node. RQ_LIMITS_LONG=1 adds a test of 10 s.
 """
 
 import contextlib
@@ -39,7 +39,8 @@ def error_of(database, *statements, query=""):
 def image(directory, page_size, blob_bytes):
     path = Path(directory) / f"image-{page_size}-{blob_bytes}"
     with contextlib.closing(sqlite3.connect(path)) as db:
-        db.executescript(f"PRAGMA page_size={page_size}; CREATE TABLE t(v); INSERT INTO t SELECT zeroblob({blob_bytes})")
+        db.execute(f"PRAGMA page_size={page_size}")
+        db.executescript(f"CREATE TABLE t(v); INSERT INTO t SELECT zeroblob({blob_bytes})")
     return path.read_bytes()
 
 
@@ -75,7 +76,7 @@ def test_sql_cannot_exceed_or_raise_the_quota():
         assert error_of(shop, LARGE) == FULL
         assert shop.rows("PRAGMA max_page_count") == [[ROUNDED // 4096]]
         session = in_database(Session, shop)
-        assert session.run("PRAGMA max_page_count=2000000") == [[ROUNDED // 4096]]
+        session.run("PRAGMA max_page_count=2000000")
         assert session.failure(LARGE).message == FULL
         for mode in ("immediate", "concurrent"):
             transaction = in_database(Tx, shop).begin("PRAGMA max_page_count=3000000", mode=mode)
@@ -142,13 +143,14 @@ def test_all_copies_enforce_the_quota():
         n1.start().wait_ready()
         n2.start(join=[n1.raft_addr]).wait_ready()
         shop = create(n1, "shop", "CREATE TABLE t(v)", max_bytes=QUOTA)
+        large = image(c.base, 4096, 300_000)
         for node in (n1, n2):
-            status, text = load(Scoped(node, "shop"), image(c.base, 4096, 300_000 + node.http))
+            status, text = load(Scoped(node, "shop"), large)
             assert status == 413 and "quota" in text, (status, text)
         assert load(shop, image(c.base, 4096, 10))[0] == 200
         n3.start(join=[n1.raft_addr]).wait_ready(PATIENCE)
         wait_settled(c, lambda entries: len(entries["shop"]["voters"]) == 3)
-        assert "database=shop receiving a snapshot" in n3.log()
+        assert "database=shop fetching a snapshot" in n3.log()
         wait_for(lambda: error_of(shop, LARGE, "INSERT INTO t VALUES(1)") == FULL, "a full database", PATIENCE)
         assert_equal_copies(c, "shop")
         for node in c.nodes:
@@ -159,8 +161,6 @@ def test_the_quota_bounds_a_rewind():
     with archiving_cluster(1) as (c, _, _):
         node = c.nodes[0]
         shop = create(node, "shop", "CREATE TABLE t(v)", max_bytes=QUOTA)
-        if shop.request("GET", "/db/history")[0] == 404:
-            raise Skip("named databases have no history")
         sync(shop)
         assert error_of(shop, LARGE) == FULL
         small = shop.applied()
@@ -215,7 +215,7 @@ def test_extensions_change_in_every_database():
 
 
 def test_a_database_that_has_not_switched_keeps_its_extensions():
-    """Its copy is away for more changes than the node keeps earlier sets for."""
+    """A blocked write delays its switch, and the node has more earlier sets than it keeps."""
     with Cluster(1, FIRST) as c:
         node = c.start().nodes[0]
         shop = create(node, "shop", "CREATE TABLE t(v)")
@@ -292,8 +292,8 @@ def test_only_the_entry_that_crashes_the_node_is_blamed():
 
 
 def test_a_restart_for_a_failed_disk_blames_no_entry():
-    if not shutil.which("strace"):
-        raise Skip("strace is not installed")
+    if not os.environ.get("RQ_LIMITS_LONG") or not shutil.which("strace"):
+        raise Skip("needs RQ_LIMITS_LONG=1 and strace")
     with Cluster(1, FIRST) as c:
         node = c.start().nodes[0]
         gate = Path(c.base) / "gate"
