@@ -3,6 +3,7 @@
 import collections
 import concurrent.futures
 import http.client
+import itertools
 import json
 import os
 from pathlib import Path
@@ -86,9 +87,18 @@ def manage(node, method, path, body=None, expect=(200, 201)):
 
 def create(node, name, *statements, **options):
     manage(node, "PUT", name, options or None)
-    database = Scoped(node, name)
+    database, attempts = Scoped(node, name), itertools.count()
+
+    def write():
+        retry = next(attempts) > 0
+        try:
+            database.execute(*statements, query="?transaction")
+        except ValueError as error:
+            if not (retry and "already exists" in str(error)):  # then an earlier attempt has committed
+                raise
+
     if statements:
-        eventually(lambda: database.execute(*statements, query="?transaction"), f"the first write to {name}")
+        eventually(write, f"the first write to {name}")
     return database
 
 
