@@ -144,11 +144,11 @@ def test_auto_restore_brings_back_every_database_with_its_options():
             assert Scoped(first, "shop").rows("PRAGMA foreign_keys") == [[1]]
             for report in ("unused is restored empty", "again is restored without being pinned", "1 of its 3 replicas"):
                 assert report in first.log(), report
-            # Later copies get the present data, with or without the flag.
+            # Later copies get the present data.
             Scoped(first, "shop").execute(row("later"))
             wanted["shop"].append(row("later"))
-            cluster.nodes[1].start([first.raft_addr], backups.restore())
-            cluster.nodes[2].start([first.raft_addr])
+            for node in cluster.nodes[1:]:
+                node.start([first.raft_addr])
             databases.wait_settled(cluster, lambda now: len(now["shop"]["voters"]) == 3)
             assert_restored(cluster.nodes, wanted)
         assert create(first, "gone").rows("SELECT * FROM sqlite_master") == []
@@ -202,7 +202,12 @@ def test_a_database_with_a_corrupt_backup_stays_unavailable_until_a_file_is_load
         (path,) = backups.files("bad")
         path.write_bytes(path.read_bytes()[:-20])
         bad = Scoped(node, "bad")
-        for flags, cause in ((backups.restore(), "cannot be restored"), ([], "needs -auto-restore")):
+        node.args = []
+        for flags, cause in (
+            (backups.restore(), "cannot be restored"),
+            (["-auto-backup", backups.config("backup")], "cannot be restored"),
+            ([], "needs -auto-restore"),
+        ):
             node.stop()
             node.start(extra=flags)
             wait_for(lambda cause=cause: cause in bad.status("restore")["error"], cause, PATIENCE, 0.05)
@@ -215,6 +220,31 @@ def test_a_database_with_a_corrupt_backup_stays_unavailable_until_a_file_is_load
         )
         assert loaded == (200, '{"results":[]}'), loaded
         assert_restored([node], {"main": [], "good": [TABLE], "bad": [TABLE, row(1)]})
+
+
+def test_a_leader_without_the_flags_lets_another_copy_restore():
+    with Cluster(2, FAST) as cluster:
+        backups, (first, second) = Backups(cluster), cluster.nodes
+        create(first.start().wait_ready(), "shop", TABLE, row(1))
+        backups.wait_saved("shop", TABLE, row(1))
+        backups.wait_saved("main")
+        backups.wait_catalog(cluster)
+        wipe(cluster)
+        (path,) = backups.files("shop")
+        intact = path.read_bytes()
+        path.write_bytes(b"not yet")
+        first.start(extra=backups.restore())
+        wait_for(lambda: Scoped(first, "shop").status("restore")["error"], "the first attempt", PATIENCE, 0.05)
+        second.args = FAST
+        second.start([first.raft_addr])
+
+        def second_has_tried():
+            Scoped(first, "shop").request("POST", "/leader?wait", {"id": second.id})
+            return "needs -auto-restore" in second.log()
+
+        wait_for(second_has_tried, "the second node to lead", PATIENCE, 0.2)
+        path.write_bytes(intact)
+        assert_restored(cluster.nodes, {"main": [], "shop": [TABLE, row(1)]})
 
 
 @contextlib.contextmanager

@@ -42,7 +42,8 @@ class DatabaseAutoRestore final : public Part {
   explicit DatabaseAutoRestore(std::shared_ptr<RestoreQueue> queue) : queue_(std::move(queue)) {}
 
   void start(const Surroundings& around) override {
-    file_ = around.options.auto_restore;
+    // A node that joins cannot have -auto-restore. The backup is found by its label, so another place does no harm.
+    file_ = around.options.auto_restore.empty() ? around.options.auto_backup : around.options.auto_restore;
     info_ = &around.database;
     node_ = &around.node;
     clock_ = &around.clock;
@@ -73,7 +74,8 @@ class DatabaseAutoRestore final : public Part {
 
  private:
   Result<archive::RestoreConfig> read_config(store::Store& store) const {
-    if (file_.empty()) return fail(Errc::BadRequest, "this node needs -auto-restore until the restore has finished");
+    if (file_.empty())
+      return fail(Errc::Unsupported, "this node needs -auto-restore or -auto-backup until the restore has finished");
     RQ_TRY(const std::string text, io::read_file(store.disk(), file_, kConfigBytesMax));
     return archive::parse_restore_config(text, std::getenv);
   }

@@ -13,6 +13,16 @@ namespace {
 constexpr std::chrono::seconds kFirstRetry{1}, kLongestRetry{300};
 constexpr auto kQueuePoll = std::chrono::milliseconds(100);
 
+// Another node may have the flag, the configuration or the disk space that this one lacks.
+void let_another_copy_try(database::Node& node, store::Store& store) {
+  std::vector<RaftId> others;
+  for (const RaftId voter : node.view().conf().voters)
+    if (voter != node.identity().raft_id) others.push_back(voter);
+  if (others.empty()) return;
+  store.replica().transfer(others[SystemRng().next() % others.size()], node.clock().now() + std::chrono::seconds(2),
+                           [](const Result<>& /*transferred*/) {});
+}
+
 }  // namespace
 
 DatabaseRestore::DatabaseRestore(database::Node& node, store::Store& store, RestoreQueue& queue,
@@ -53,6 +63,7 @@ void DatabaseRestore::run() {
     source_.clean();
     if (outcome || stopping_) continue;
     report(outcome.error());
+    if (outcome.error().code != Errc::Corrupt) let_another_copy_try(node_, store_);
     pause(std::exchange(retry, std::min(2 * retry, kLongestRetry)));
   }
 }

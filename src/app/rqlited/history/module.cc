@@ -231,7 +231,7 @@ class History final : public Part {
 
   Result<DatabaseRestore::Image> build_database(store::Store& store) {
     RQ_TRY(const history::RestoreSource source, parse_history_source(info_->restore_from));
-    if (file_.empty()) return fail(Errc::BadRequest, "this node needs -history until the restore has finished");
+    if (file_.empty()) return fail(Errc::Unsupported, "this node needs -history until the restore has finished");
     RQ_TRY(Restorer::Restored restored, restorer(store).run(source, unproven_, progress_log()));
     return DatabaseRestore::Image{std::move(restored.path), std::move(restored.image), std::move(restored.pragmas),
                                   "index " + std::to_string(source.index.value) + " of timeline " +
