@@ -102,8 +102,12 @@ bool founder_is_gone(const Facts& facts) {
 bool advance(const Facts& facts, std::uint64_t random, Entry& entry) {
   if (entry.state == State::Dropping) return !is_dropped(facts);
   if (entry.state == State::Ready) {
-    if (facts.group != nullptr) entry.check_quorum = false;
-    if (entry.check_quorum && facts.unchanged_for(kPatience)) begin_recovery(entry);
+    if (!entry.check_quorum) return true;
+    const bool superseded = has_newer_copy(facts.observed, entry);
+    if (superseded || (facts.group == nullptr && facts.unchanged_for(kPatience)))
+      begin_recovery(entry);
+    else
+      entry.check_quorum = facts.group == nullptr;
   } else if (entry.state == State::Recovering && entry.founder.empty()) {
     choose_founder(facts, random, entry);
   } else if (entry.state != State::Lost && is_replicated(facts)) {
@@ -159,6 +163,13 @@ void note_cluster(Catalog& catalog, const Observed& observed) {
 void begin_recovery(Entry& entry) {
   entry.state = State::Recovering;
   entry.founder.clear();
+}
+
+bool has_newer_copy(const Observed& observed, const Entry& entry) {
+  return std::ranges::any_of(observed.reports, [&](const auto& one) {
+    const auto copy = one.second.copies.find(entry.id);
+    return copy != one.second.copies.end() && copy->second.recovery > entry.recovery;
+  });
 }
 
 void forget(Catalog& catalog, DatabaseId id) {

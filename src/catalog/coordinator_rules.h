@@ -24,6 +24,8 @@ bool has_left(const Catalog& catalog, const Observed& observed, const NodeId& no
 // Steps that request_rules.h takes too.
 void note_cluster(Catalog& catalog, const Observed& observed);
 void begin_recovery(Entry& entry);
+// Whether a node has a copy from a recovery that the catalog has lost with the quorum of `main`.
+bool has_newer_copy(const Observed& observed, const Entry& entry);
 void forget(Catalog& catalog, DatabaseId id);
 Catalog numbered(const Catalog& before, Catalog after);  // sets the version and Entry::changed, if anything changed
 

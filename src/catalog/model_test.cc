@@ -198,6 +198,31 @@ TEST(CatalogModel, DropDuringAMoveWaitsForThePartitionedNewNodes) {
   });
 }
 
+// n1 and n2 are partitioned while the database is recovered on n3. Then only these three survive, and none of them has
+// that recovery in its log of `main`.
+TEST(CatalogModel, ARecoveryThatTheCatalogLostStillCounts) {
+  Reached reached;
+  Cluster cluster(1, /*trace=*/false, reached, std::vector<Flags>(7));
+  start_all(cluster);
+  create_shop_and_write(cluster);
+  const std::vector<Node*> survivors = {&cluster.nodes.at("n1"), &cluster.nodes.at("n2"), &cluster.nodes.at("n3")};
+  survivors[0]->machine.side = survivors[1]->machine.side = 1;
+  survivors[2]->main->stalled_until = 1'000'000;
+  if (survivors[2]->main->leads()) survivors[2]->main->transfer("n4");
+  cluster.world().run_for(5'000);
+  insist(cluster, {.kind = Kind::Recover, .name = "shop"}, [&] { return cluster.catalog().find("shop")->recovery; });
+  cluster.write(*survivors[2], "shop");
+  cluster.world().run_for(1'000);
+  cluster.recover_main(survivors);
+  survivors[0]->machine.side = survivors[1]->machine.side = 0;
+  start_all(cluster);
+  Convergence(cluster).await(1'000);
+  EXPECT_EQ(cluster.world().failure, "");
+  EXPECT_EQ(reached["rewinds the catalog"], 1);
+  EXPECT_EQ(reached["a recovery lost writes"], 0);
+  EXPECT_TRUE(is_ready(cluster, "shop"));
+}
+
 // The databases are created on all six nodes, or on three before the others join.
 TEST(CatalogModel, TwelveDatabasesSpreadOverSixNodes) {
   for (std::uint64_t seed = 1; seed <= 6; ++seed) {

@@ -148,7 +148,7 @@ bool is_founding(const Observed& observed, const Status& status, const Entry& en
 Result<> recover(const Observed& observed, const Status& status, Entry& entry) {
   if (entry.state == State::Creating || entry.state == State::Dropping)
     return conflict("database " + entry.name + " is " + std::string(name_of(entry.state)));
-  if (entry.state == State::Ready && status.group(entry.id) != nullptr)
+  if (entry.state == State::Ready && status.group(entry.id) != nullptr && !has_newer_copy(observed, entry))
     return conflict("database " + entry.name + " has a leader and needs no recovery");
   if (entry.state == State::Recovering && is_founding(observed, status, entry)) return {};
   begin_recovery(entry);

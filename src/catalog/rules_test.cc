@@ -75,6 +75,8 @@ TEST_F(CatalogRules, ARepeatedCreationChangesNothing) {
 
 TEST_F(CatalogRules, RefusesWhatTheStateForbids) {
   EXPECT_TRUE(refuses({.kind = Recover, .name = "shop"}, Errc::AlreadyExists, "needs no recovery"));
+  observed.reports["n3"].copies[shop().id].recovery = 1;
+  EXPECT_EQ(granted({.kind = Recover, .name = "shop"}).find("shop")->state, State::Recovering);
   shop().state = State::Dropping;
   EXPECT_TRUE(refuses({.name = "shop"}, Errc::Busy, "is being dropped"));
   EXPECT_TRUE(refuses({.kind = Recover, .name = "shop"}, Errc::AlreadyExists, "is dropping"));
