@@ -9,6 +9,7 @@ namespace rq::catalog {
 namespace {
 
 constexpr std::uint32_t kRecoveryStepMax = 1U << 20;
+constexpr std::chrono::seconds kUnreadCopyTimeout{20};
 
 // The coordinator's knowledge of one database.
 struct Facts {
@@ -76,6 +77,12 @@ void choose_founder(const Facts& facts, std::uint64_t random, Entry& entry) {
   if (!facts.closed_on_all(entry.check_quorum ? facts.status.members : facts.status.live) ||
       !facts.closed_on_all(entry.voters) || !facts.closed_on_all(entry.learners))
     return;
+  // A copy that could not be read may still have the newest log, and its node will try again.
+  const auto is_unread = [&facts](const NodeId& node) {
+    const Copy* const copy = facts.copy_on(node);
+    return copy != nullptr && !copy->error.empty() && !copy->last_index;
+  };
+  if (std::ranges::any_of(facts.status.live, is_unread) && !facts.unchanged_for(kUnreadCopyTimeout)) return;
   const auto rank = [](const Copy& copy) { return std::tie(copy.recovery, copy.last_term, copy.last_index); };
   const Copy* best = nullptr;
   for (const NodeId& node : facts.status.live) {

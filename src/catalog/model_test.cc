@@ -211,8 +211,12 @@ TEST(CatalogModel, ARecoveryThatTheCatalogLostStillCounts) {
   if (survivors[2]->main->leads()) survivors[2]->main->transfer("n4");
   cluster.world().run_for(5'000);
   insist(cluster, {.kind = Kind::Recover, .name = "shop"}, [&] { return cluster.catalog().find("shop")->recovery; });
-  cluster.write(*survivors[2], "shop");
+  cluster.world().run_for(2'000);
+  bool acknowledged = false;
+  cluster.write(*survivors[2], "shop", [&](DatabaseId) { acknowledged = true; });
   cluster.world().run_for(1'000);
+  ASSERT_TRUE(acknowledged);
+  reached.clear();  // the first recovery gave up what n1 and n2 wrote
   cluster.recover_main(survivors);
   survivors[0]->machine.side = survivors[1]->machine.side = 0;
   start_all(cluster);
@@ -255,7 +259,7 @@ std::string run_randomly(std::uint64_t seed, bool trace, Reached& reached) {
 
 TEST(CatalogModel, RandomFaultsKeepTheInvariantsAndConverge) {
   const std::uint64_t only = number_from("RQ_MODEL_SEED", 0);
-  const std::uint64_t last = only != 0 ? only : number_from("RQ_MODEL_SEEDS", 300);
+  const std::uint64_t last = only != 0 ? only : number_from("RQ_MODEL_SEEDS", 600);
   Reached reached;
   for (std::uint64_t seed = std::max<std::uint64_t>(only, 1); seed <= last; ++seed)
     EXPECT_EQ(run_randomly(seed, only != 0, reached), "") << "RQ_MODEL_SEED=" << seed;

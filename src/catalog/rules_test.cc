@@ -124,6 +124,16 @@ TEST_F(CatalogRules, KeepsTheLimitsOfNodesAndOfTheCluster) {
   EXPECT_TRUE(refuses({.name = "a"}, Errc::AlreadyExists, "limit of 1024 databases"));
 }
 
+TEST_F(CatalogRules, ARecoveryWaitsAWhileForACopyThatCouldNotBeRead) {
+  shop().state = State::Recovering;
+  observed.reports["n1"].copies[shop().id] = {.error = "too many open files"};
+  observed.reports["n2"].copies[shop().id] = {.last_term = Term{2}, .last_index = Index{9}};
+  observed.reports["n3"].copies[shop().id] = {.last_term = Term{3}, .last_index = Index{8}};
+  EXPECT_EQ(next_catalog(catalog, observed, 0), catalog);
+  observed.unchanged[shop().id] = std::chrono::minutes(1);
+  EXPECT_EQ(next_catalog(catalog, observed, 0).find("shop")->founder, "n3");
+}
+
 TEST_F(CatalogRules, ACopyOfAForgottenDropIsKept) {
   const DatabaseId id = shop().id;
   const NodeId self = "n2";

@@ -85,7 +85,7 @@ class Host {
     Index last_index;
     std::string error;
     Copy facts;
-    bool working = false, calling = false, changing = false, released = false, examined = false;
+    bool working = false, calling = false, changing = false, released = false, examined = false, has_failed = false;
     Ms work_at = 0, call_at = 0, change_at = 0;
     std::size_t attempts = 0;
   };
@@ -101,8 +101,10 @@ class Host {
     if (entry != nullptr && slot.facts.leads) lead(facts, *entry, slot);
     if (step == CopyStep::Join || (step == CopyStep::Release && !slot.released))
       return ask_leader(facts, *entry, slot, step == CopyStep::Join);
-    const bool examine = !slot.facts.open && !slot.examined && step == CopyStep::None && entry != nullptr;
-    if (step == CopyStep::Close || examine) return work(id, {close()}, [](Slot& closed) { closed.examined = true; });
+    const bool examine = !slot.facts.open && !slot.examined && step == CopyStep::None && entry != nullptr &&
+                         world_.now >= slot.work_at;
+    if (step == CopyStep::Close || examine)
+      return work(id, {close()}, [](Slot& closed) { closed.examined = closed.error.empty(); });
     if (world_.now < slot.work_at) return;
     if (step == CopyStep::Open) work(id, {open(*entry)});
     if (step == CopyStep::Recover) work(id, {note_recovery(*entry), open(*entry)});
@@ -181,6 +183,12 @@ class Host {
     replica.reconfigure(world_.rng.next(), {{machine_.name, {.id = RaftId{world_.rng.next()}, .voter = true}}});
     env_.invariants.founded(replica);
   }
+  // At most once for a copy in the life of a process: a copy that stays unreadable is not modelled.
+  bool fails(Slot& slot) {
+    if (!world_.mishap(5) || std::exchange(slot.has_failed, true)) return false;
+    slot.error = "too many open files";
+    return true;
+  }
   void load(DatabaseId id, Slot& slot) {
     Directory& directory = disk_.at(id);
     if (std::exchange(directory.recovering, false)) make_only_voter(directory);
@@ -199,10 +207,7 @@ class Host {
   Stage open(const Entry& entry) {
     return {"open", [this, recovery = entry.recovery](DatabaseId id, Slot& slot) {
               load(id, slot);
-              if (world_.mishap(2))
-                slot.error = "too many open files";
-              else if (slot.copy.recovery == recovery)
-                slot.copy.replica->start(wake_);
+              if (!fails(slot) && slot.copy.recovery == recovery) slot.copy.replica->start(wake_);
             }};
   }
   Stage note_recovery(const Entry& entry) {
@@ -217,6 +222,7 @@ class Host {
     return {"close", [this](DatabaseId id, Slot& slot) {
               slot.copy.replica->stop();
               load(id, slot);
+              if (fails(slot)) return;
               const Log& log = slot.copy.replica->log;
               slot.last_term = Term{log.empty() ? 0 : log.back()->term};
               slot.last_index = Index{log.size()};
