@@ -134,6 +134,44 @@ TEST_F(CatalogRules, ARecoveryWaitsAWhileForACopyThatCouldNotBeRead) {
   EXPECT_EQ(next_catalog(catalog, observed, 0).find("shop")->founder, "n3");
 }
 
+TEST_F(CatalogRules, ADropWaitsForAMajorityOfTheOldVotersAndOfTheNew) {
+  const auto completes = [this](const Nodes& actual, const Nodes& down) {
+    observed.reports["n1"].copies[shop().id].voters = actual;
+    const Catalog dropping = granted({.kind = Drop, .name = "shop"});
+    Observed later = observed;
+    for (auto& [node, report] : later.reports) report = {.node = node, .version = dropping.version};
+    for (const NodeId& node : down) later.reports.erase(node);
+    return next_catalog(dropping, later, 0).databases.empty();
+  };
+  EXPECT_TRUE(completes(voters, {"n3"}));
+  EXPECT_FALSE(completes(voters, {"n2", "n3"}));
+  EXPECT_TRUE(completes({"n1"}, {"n3"}));
+  EXPECT_FALSE(completes({"n1"}, {"n2", "n3"}));  // they may have become voters since the report
+}
+
+TEST_F(CatalogRules, ARecoveryBeginsAgainIfItsGroupFails) {
+  Entry& entry = shop();
+  entry.state = State::Recovering;
+  entry.founder = "n2";
+  entry.recovery = 5;
+  EXPECT_EQ(status_of(catalog, observed).group(entry.id), nullptr);  // n1 leads the old group
+  EXPECT_EQ(next_catalog(catalog, observed, 0).find("shop")->founder, "");
+  observed.unchanged[entry.id] = kPatience;
+  Copy& founder = observed.reports["n2"].copies[entry.id];
+  EXPECT_EQ(granted({.kind = Recover, .name = "shop"}), catalog);
+  founder.recovery = 5;
+  EXPECT_EQ(granted({.kind = Recover, .name = "shop"}).find("shop")->founder, "");
+}
+
+TEST_F(CatalogRules, AVoterThatAnOldStatusOmitsIsNotRemovedEarly) {
+  const NodeId self = "n1";
+  const Status status{.members = voters, .live = {"n1", "n2"}, .settled = true};
+  Copy leader{.voters = {"n1", "n2", "n5"}};
+  EXPECT_EQ(next_leader_step({catalog, &status, self}, shop(), leader).node, "");
+  leader.silent = {"n5"};
+  EXPECT_EQ(next_leader_step({catalog, &status, self}, shop(), leader).node, "n5");
+}
+
 TEST_F(CatalogRules, ACopyOfAForgottenDropIsKept) {
   const DatabaseId id = shop().id;
   const NodeId self = "n2";
