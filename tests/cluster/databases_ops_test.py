@@ -261,7 +261,7 @@ def test_doctor_and_recover_on_a_stopped_node():
         assert (found["stuck"] / "raft/skip.json").exists() and not Path(node.dir, "raft/skip.json").exists()
 
         shutil.copytree(stray, found["absent"])
-        node.start().wait_ready(PATIENCE)
+        node.start()
         assert rows(node, "fine", "SELECT v FROM t") == rows(node, "stuck", "SELECT v FROM t") == [[1]]
         wait_sample(node, "failed", "torn", 1)
         assert metrics(node).get("rqlite_database_failed", database="fine") == 0
