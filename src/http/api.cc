@@ -507,10 +507,11 @@ std::shared_ptr<BodySink> Api::open(const std::shared_ptr<Exchange>& exchange) {
 // A route that takes its body in pieces gets it whole if the request's database was not known when its head arrived.
 void Api::run(const Route& route, Call& call) {
   if (route.handler) return route.handler(call);
+  const std::shared_ptr<Exchange> exchange = call.exchange;  // the opener may take `call`
   const std::shared_ptr<BodySink> sink = route.traits.opener(call);
   if (!sink) return;
-  sink->write(std::move(call.exchange->request.body),
-              [sink, exchange = call.exchange] { exchange->on_net_thread([sink] { sink->end(); }); });
+  sink->write(std::move(exchange->request.body),
+              [sink, exchange] { exchange->on_net_thread([sink] { sink->end(); }); });
 }
 
 void Api::handle(std::shared_ptr<Exchange> exchange) {

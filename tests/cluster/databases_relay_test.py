@@ -224,6 +224,18 @@ def test_load_and_backup():
     assert relay.rows("SELECT count(*) FROM loaded", "strong") == [[4000]]
 
 
+def test_a_load_that_begins_before_its_database_exists():
+    nodes, data = cluster(), image(600)
+    length = {"Content-Length": str(len(data))}
+    loads = [begin(Scoped(node, "early"), "POST", "/db/load", data[:9], length) for node in (nodes.holder, nodes.relay)]
+    holder, _ = nodes.alone("early")
+    for load in loads:
+        holder.execute("DROP TABLE IF EXISTS loaded")
+        load.send(data[9:])
+        assert load.getresponse().status == 200
+        assert holder.rows("SELECT count(*) FROM loaded") == [[600]]
+
+
 def test_transactions_and_batons_continue_on_any_node():
     nodes = cluster()
     holder, relay = nodes.alone("state", "CREATE TABLE t(v)")

@@ -106,13 +106,13 @@ Router::Found Router::find(const std::string& name, const http::Request& request
   const catalog::NodeFacts facts{*state->catalog, state->status.get(), main_.options().node_id};
   if (const std::shared_ptr<Database> here = state->find(entry->id);
       here && serves(facts, *entry, state->copies.at(entry->id), /*last_resort=*/false))
-    return {.here = here->service()};
+    return {entry->id, here->service()};
   if (entry->wants(facts.self) && asks_readiness(request)) return {};
   const auto is_live = [&](const catalog::NodeId& node) { return state->status && state->status->live.contains(node); };
   if (std::shared_ptr<http::Service> here = copy_here(*state, entry->id, /*last_resort=*/true);
       here && std::ranges::none_of(nodes_to_ask(facts, *entry), is_live))
-    return {.here = std::move(here)};
-  return {.elsewhere = entry->id};
+    return {entry->id, std::move(here)};
+  return {entry->id, nullptr};
 }
 
 std::optional<std::vector<std::string>> Router::addresses_of(catalog::DatabaseId id) const {
@@ -155,8 +155,8 @@ std::shared_ptr<http::BodySink> Router::open(const std::shared_ptr<http::Exchang
   if (!name) return nullptr;
   if (name->empty()) return api_.open(exchange);
   const Found found = find(*name, request);
-  if (found.elsewhere && relay::is_upload(request))
-    return relay_->upload(exchange, prepare_relay(request, *name, found.elsewhere));
+  if (found.id && !found.here && relay::is_upload(request))
+    return relay_->upload(exchange, prepare_relay(request, *name, found.id));
   if (!found.here) return nullptr;
   exchange->bind(found.here);
   std::shared_ptr<http::BodySink> sink = found.here->open(exchange);
@@ -199,13 +199,15 @@ void Router::handle_in(const std::string& name, std::shared_ptr<http::Exchange> 
 
 bool Router::pass_on(const std::string& name, const std::shared_ptr<http::Exchange>& exchange) {
   const Found found = find(name, exchange->request);
-  if (found.here) {
+  if (!found.id) return false;
+  // An upload gets here only if it could not be opened when its head arrived. The relay streams it, also to this node.
+  if (found.here && !relay::is_upload(exchange->request)) {
     exchange->bind(found.here);
     found.here->handle(exchange);
-  } else if (found.elsewhere) {
-    relay_->send(exchange, prepare_relay(exchange->request, name, found.elsewhere));
+  } else {
+    relay_->send(exchange, prepare_relay(exchange->request, name, found.id));
   }
-  return found.here || found.elsewhere;
+  return true;
 }
 
 // `cause`: why relaying has failed; empty if it was not tried.

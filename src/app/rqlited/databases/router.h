@@ -35,10 +35,9 @@ class Router final : public http::Service {
   void stop();
 
  private:
-  // Neither is set if the database cannot serve the request now.
   struct Found {
-    std::shared_ptr<http::Service> here;
-    catalog::DatabaseId elsewhere;
+    catalog::DatabaseId id;               // 0: the database cannot serve the request now
+    std::shared_ptr<http::Service> here;  // null: it must be relayed
   };
   // Empty: `main`. nullopt: the request names none, so its user decides.
   [[nodiscard]] Result<std::optional<std::string>> named_by(const http::Request& request) const;
