@@ -506,4 +506,8 @@ def test_nodes_stop_cleanly_with_relayed_streams():
 
 if __name__ == "__main__":
     with resources:
-        run_tests("databases_relay", globals())
+        try:
+            run_tests("databases_relay", globals())
+        except SystemExit as end:  # any exception makes the nodes' logs be printed
+            if end.code:
+                raise
