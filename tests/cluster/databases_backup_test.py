@@ -1,7 +1,7 @@
 """Automatic backups, point-in-time recovery and change data capture for named databases.
 
 Plain SQLite judges: it runs the same statements, and reads the files of the restored copies.
-RQ_HISTORY_LONG=1 adds the tests that kill nodes during a restore.
+RQ_HISTORY_LONG=1 adds kills during a restore, and the loss of a cluster that was itself restored.
 """
 
 import contextlib
@@ -310,7 +310,7 @@ def test_history_restores_the_databases_of_a_point():
         assert "the others are restored to its time" in node.log()
 
 
-def test_history_follows_a_database_that_moves_and_survives_two_losses():
+def test_history_follows_a_database_that_moves_and_survives_the_loss_of_all_nodes():
     with archiving(3, "s3") as (cluster, archive):
         first = cluster.leader()
         first.execute(TABLE)
@@ -326,7 +326,7 @@ def test_history_follows_a_database_that_moves_and_survives_two_losses():
             load.wait_progress()
         threads = [databases.thread_names(node)["history"] for node in cluster.nodes]
         assert threads == [1, 2, 2], threads
-        for _ in range(2):
+        for _ in range(2 if LONG else 1):
             wait_for(lambda: sync(Scoped(cluster.nodes[1], "shop")) and sync(first), "the archive", PATIENCE)
             before = node_contents(Scoped(cluster.by_id(databases.entry(first, "shop")["leader"]), "shop"))
             wipe(cluster)
@@ -414,7 +414,6 @@ def test_the_last_release_ignores_the_archives_of_named_databases():
             return {path: path.read_bytes() for path in paths if path.is_file()}
 
         before, earlier = named(), archive.changed(binary=old, keep="1s")
-        earlier.run("verify")
         assert len(earlier.timelines()) == 1
         node.binary, node.args = old, [*earlier.flags, *node.args[-2:]]
         node.start(extra=backups.restore(restore="latest")).wait_ready()
@@ -425,6 +424,7 @@ def test_the_last_release_ignores_the_archives_of_named_databases():
 
         wait_for(expired, "retention", PATIENCE, 0.2)
         assert named() == before
+        earlier.run("verify", "-timeline", sync(node)["timeline"])
 
 
 def test_cdc_sends_the_listed_databases_to_one_file_or_stdout():
