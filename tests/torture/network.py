@@ -188,8 +188,9 @@ class Proxies:
         return 0
 
     async def relay(self, reader, writer, node, real):
-        source = self.owner(writer.get_extra_info("peername")[1])
         try:
+            # The search of /proc must not delay the heartbeats of other connections.
+            source = await asyncio.to_thread(self.owner, writer.get_extra_info("peername")[1])
             await self.passes(source, node.number)
             far_reader, far_writer = await asyncio.open_connection("127.0.0.1", real)
         except (OSError, asyncio.CancelledError):
