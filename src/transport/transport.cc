@@ -399,8 +399,9 @@ void TransportImpl::set_peers(std::vector<std::pair<RaftId, std::string>> peers)
               std::set<RaftId> wanted;
               for (const auto& [id, addr] : peers) {
                 wanted.insert(id);
-                former_.erase(id);
                 Peer& peer = peers_[id];
+                if (former_.erase(id) != 0 && incoming_.contains(id))
+                  peer.heard_addr = addr;  // it connected before it rejoined
                 if (std::exchange(peer.table_addr, addr) == addr) continue;
                 peer.id = id;
                 if (move_to(peer, addr)) dial_peer(peer);
