@@ -51,7 +51,8 @@ struct Entry {
   Nodes voters, learners;
   NodeId founder;              // while creating or recovering; empty until a recovery has chosen one
   std::uint32_t recovery = 0;  // grows with each recovery; copies with a lower number are obsolete
-  bool check_quorum = false;   // `main` was recovered, and this database will be too unless it finds a leader
+  // `main` was recovered, and this database will be too unless it finds a leader. That recovery waits for every member.
+  bool check_quorum = false;
 
   [[nodiscard]] bool wants(const NodeId& node) const { return voters.contains(node) || learners.contains(node); }
   [[nodiscard]] bool wants(const NodeId& node, bool as_learner) const {

@@ -22,6 +22,7 @@ using transport::CallType;
 
 constexpr std::string_view kNotYetOnce =
     "Idempotency-Key is not supported until all nodes have been upgraded; the request was not executed";
+constexpr auto kTransferTime = std::chrono::milliseconds(500);  // of leadership; also more than a heartbeat interval
 constexpr auto kAnswerTime = std::chrono::milliseconds(500);
 
 replica::Member member_of(const Identity& identity) {
@@ -105,7 +106,8 @@ class Node::LocalJob final : public store::SqlJob {
       if (reply.outcome.error.empty()) reply.served_by = node_.identity_.api_addr;
       return call_->done(std::move(reply));
     }
-    NextStep next = after_local_failure(result.error(), call_->request, parked_until_ != SteadyTime::max());
+    NextStep next = after_local_failure(result.error(), call_->request,
+                                        parked_until_ != SteadyTime::max() || node_.leader_just_left());
     switch (next.what) {
       case NextStep::What::Forward:
         return node_.forward(call_, parked_until_);
@@ -165,6 +167,7 @@ void Node::open(store::Store& store, const NodeOptions& options) {
                                    options);
   add_sql_calls(store);
   unready_ = options.unready;
+  bridges_transfers_ = options.bridges_transfers;
   open_.store(parts_.get(), std::memory_order_release);
   door_.open();
   wake();
@@ -281,7 +284,7 @@ void Node::add_sql_calls(store::Store& store) {
 void Node::forward(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until) {
   const std::optional<cluster::View::Leader> leader = membership_.leader();
   if (!leader) {
-    if (parked_until == SteadyTime::max()) return fail_call(*call, {Errc::LeaderNotFound, {}});
+    if (parked_until == SteadyTime::max() && !leader_just_left()) return fail_call(*call, {Errc::LeaderNotFound, {}});
     return park(call, parked_until, {Errc::LeaderNotFound, {}});
   }
   if (leader->self) return park(call, parked_until, {Errc::NotLeader, {}});  // just became it: once more, here
@@ -415,6 +418,9 @@ void Node::membership_changed(const replica::MembershipRecord& record, const raf
 }
 
 void Node::role_changed(const raft::Status& status) {
+  // First, so that a request which finds no leader also finds the reason.
+  if (bridges_transfers_ && membership_.has_leader())
+    bridge_until_ = (clock_.now() + kTransferTime).time_since_epoch().count();
   const std::optional<cluster::Membership::LeaderChange> change = membership_.set_leader(status.leader);
   if (!change) return;
   if (store::Store* const store = store_if_open(); store != nullptr && status.leader != identity_.raft_id)
@@ -431,8 +437,12 @@ void Node::role_changed(const raft::Status& status) {
   else
     log::info("store", "Leader is now unknown");
   // Whoever waits for the old leader would wait in vain, or for an answer that no longer counts.
-  if (change->before && change->before->raft_id != identity_.raft_id)
-    transport_.cancel_calls(change->before->raft_addr);
+  if (!change->before || change->before->raft_id == identity_.raft_id) return;
+  const store::Store* const store = bridges_transfers_ ? store_if_open() : nullptr;
+  const std::optional<SteadyTime> contact = store != nullptr ? store->replica().leader_contact() : std::nullopt;
+  const bool transferred = contact && clock_.now() - *contact < kTransferTime && !status.leader &&
+                           !transport_.heard_at(change->before->raft_id).empty();
+  if (!transferred) transport_.cancel_calls(change->before->raft_addr);
 }
 
 void Node::state_wanted(Index) {

@@ -57,6 +57,9 @@ struct NodeOptions {
   bool shut_down_when_removed = false;
   bool foreign_keys = false;   // -fk: the cluster is to enforce them
   bool wants_changes = false;  // this node has a use for them: the cluster is to capture what changes
+  // For a database whose leadership is transferred without an operator's asking. Requests then wait for the next leader
+  // instead of failing, and those that were forwarded wait for the response of the last.
+  bool bridges_transfers = false;
   ImageOptions images;
   ProofOptions proof;
   // As whom this node announces itself where users must say who they are (-join-as); may be null.
@@ -157,6 +160,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
                  Result<std::string>&& response);
   void park(const std::shared_ptr<session::SqlCall>& call, SteadyTime until, Error last);
   void try_later(std::function<void()> work);
+  bool leader_just_left() const { return clock_.now().time_since_epoch().count() < bridge_until_; }
   void wake();
   void run_cluster_thread();
   void receive(std::vector<raft::Message>&& messages);
@@ -167,6 +171,8 @@ class Node final : public http::Backend, public replica::Replica::Events {
   Clock& clock_;
   Metrics& metrics_;
   NetPoster net_poster_;
+  std::atomic<bool> bridges_transfers_{false};
+  std::atomic<SteadyTime::rep> bridge_until_{0};
   std::function<void()> observer_;        // may be null
   std::function<std::string()> unready_;  // from open() on
   MessageCounts sent_;

@@ -66,7 +66,7 @@ Result<> LocalCopy::start(const catalog::Entry& entry, bool found) {
     RQ_CHECK(database.open_store(legacy().value_or(Legacy{}).blameless_in[id_.value], context_.main.store()));
     RQ_CHECK(database.before_cluster());
     if (found) RQ_CHECK(database.found(id_.value));
-    return database.start({});
+    return database.start({.bridges_transfers = true});
   };
   if (Result<> begun = begin(); !begun) {
     RQ_CHECK(shut_down());
