@@ -107,12 +107,12 @@ def kill_during(victim, when, action):
     return died
 
 
-def at_each_call(attempt, victims):
+def at_each_call(attempt, victims, sync=2):
     """attempt(victim, (call, n)) returns whether the victim was killed, which ends when n exceeds its calls."""
     kills = 0
     for victim in victims:
-        # The coordinator syncs at least two changes, so the sample always has a kill.
-        sample = ("fdatasync", [2]) if victim is victims[0] else (rng.choice(CALLS[:2]), [rng.randint(1, 2)])
+        # The first victim makes at least `sync` syncs, so the sample always has a kill.
+        sample = ("fdatasync", [sync]) if victim is victims[0] else (rng.choice(CALLS[:2]), [rng.randint(1, 2)])
         for call, numbers in [(one, itertools.count(1)) for one in CALLS] if LONG else [sample]:
             for n in numbers:
                 try:
@@ -144,7 +144,8 @@ def test_a_kill_during_create():
 
         create(founder, "x")
         drop(founder, "x")
-        at_each_call(attempt, [coordinator, founder, joiner])
+        # A coordinator that dies earlier delays the retry by the founding timeout, which is too slow for the sample.
+        at_each_call(attempt, [coordinator, founder, joiner], sync=4)
 
 
 def test_a_kill_during_drop():

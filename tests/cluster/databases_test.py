@@ -443,10 +443,11 @@ def test_a_graceful_stop_with_many_databases():
         first, second, third = cluster.start().nodes
         in_parallel(lambda name: create(first, name, TABLE), names)
         wait_settled(cluster)
-        for name in names:
-            Scoped(first, name).json("POST", "/db/execute?queue", [["INSERT INTO t VALUES(?)", name]])
+        for name in names:  # 503 while its leadership is transferred
+            write = ("POST", f"/d/{name}/db/execute?queue", [["INSERT INTO t VALUES(?)", name]])
+            wait_for(lambda write=write: first.json(*write), "the write to be queued", PATIENCE)
         begun = time.monotonic()
-        assert first.stop() == 0
+        assert first.stop() == 0, first.process.returncode
         print(f"stopped with {len(names)} databases in {time.monotonic() - begun:.2f} s")
         assert_marked([second], names)
         assert [third.stop(), second.stop()] == [0, 0]
