@@ -126,6 +126,7 @@ std::shared_ptr<void> ClientTransfers::take_place(const std::shared_ptr<std::ato
 }
 
 void ClientTransfers::backup(const http::BackupQuery& query, Opened done) {
+  if (store_.held()) return done(fail(Errc::Busy, "the database is being restored; retry later"));
   if (const replica::Holds& holds = store_.replica().holds(); holds.leader_term() && holds.in_doubt())
     return done(fail(Errc::Busy, "the new leader has not yet confirmed its most recent writes; retry"));
   std::shared_ptr<void> place = take_place(backups_, kBackupsMax);

@@ -213,6 +213,8 @@ def test_a_database_with_a_corrupt_backup_stays_unavailable_until_a_file_is_load
             wait_for(lambda cause=cause: cause in bad.status("restore")["error"], cause, PATIENCE, 0.05)
             assert databases.rows(node, "good", "SELECT * FROM t") == []
             wait_for(lambda: node.request("GET", "/readyz")[1].strip().endswith("not ready: bad"), "the reason")
+            for route in ("/db/backup", "/dump"):
+                assert bad.request("GET", route)[0] == 503, route
             status, body = bad.request("POST", "/db/execute?timeout=100ms", [TABLE])
             assert status == 503 or '"results":[]' in body, (status, body)
         loaded = bad.request(
