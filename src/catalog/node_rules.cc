@@ -73,7 +73,10 @@ bool is_missing(const NodeFacts& facts, const Entry& entry, const Copy* copy) {
 
 bool serves(const NodeFacts& facts, const Entry& entry, const Copy& copy, bool last_resort) {
   if (entry.state != State::Ready || !copy.open || copy.recovery != entry.recovery) return false;
-  return last_resort || copy.leads || (copy.complete && entry.wants(facts.self, copy.learner));
+  // A copy that is still joining may be empty. A read replica cannot tell after a restart until it has heard its
+  // leader.
+  if (last_resort) return copy.complete || (copy.learner && copy.admitted);
+  return copy.leads || (copy.complete && entry.wants(facts.self, copy.learner));
 }
 
 std::vector<NodeId> nodes_to_ask(const NodeFacts& facts, const Entry& entry) {

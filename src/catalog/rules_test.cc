@@ -194,5 +194,12 @@ TEST_F(CatalogRules, ANodeDownloadsFewCopiesAtATime) {
   EXPECT_FALSE(is_fetching(facts, shop().id, {.error = "disk"}));
 }
 
+TEST_F(CatalogRules, ACopyThatHasNotJoinedNeverServes) {
+  const NodeId self = "n2";
+  const NodeFacts facts{catalog, nullptr, self};
+  EXPECT_FALSE(serves(facts, *catalog.find("shop"), {.open = true}, /*last_resort=*/true));
+  EXPECT_TRUE(serves(facts, *catalog.find("shop"), {.open = true, .complete = true}, /*last_resort=*/true));
+}
+
 }  // namespace
 }  // namespace rq::catalog

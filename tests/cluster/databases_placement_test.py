@@ -130,7 +130,7 @@ def test_reaping_replaces_the_copies_of_a_dead_node():
         wait_for(lambda: entry(first, "x")["voters"] == ["n1", "n2", "n3"], "the new copy", PATIENCE, 0.1)
         wait_for(lambda: "n4" not in members(first), "n4 to be reaped", PATIENCE, 0.1)
         # No empty database takes the place of the only copy.
-        assert first.request("GET", "/d/alone/db/query?q=SELECT+1")[0] == 503
+        assert first.request("GET", "/d/alone/db/query?level=none&q=SELECT+1")[0] == 503
         needed.start([first.raft_addr]).wait_ready(PATIENCE)
         assert_marked(cluster.live(), ["x", "alone"])
 
