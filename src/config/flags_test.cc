@@ -199,6 +199,7 @@ TEST(Flags, ShowTheDefaultsOfTheReferenceInTheUsage) {
                                                        {"-log-level string", "(default \"info\")"},
                                                        {"-disco-key string", "(default \"rqlite\")"},
                                                        {"-db-max-ro-conns int", "(default 256)"},
+                                                       {"-databases-open-max int", "(default 64)"},
                                                        {"-auto-optimize-int duration", "(default 24h0m0s)"},
                                                        {"-raft-log-level string", "(default \"WARN\")"},
                                                        {"-raft-snap uint", "(default 8192)"},

@@ -356,8 +356,7 @@ bool Port::on_request(const std::shared_ptr<Link>& link, std::uint64_t database,
   const auto found = endpoints_.find(database);
   if (found == endpoints_.end())
     return send_response(*link, frame.stream,
-                         fail(Errc::Unreachable, "the database is not open on " + options_.advertised_addr),
-                         kMessageMax);
+                         fail(Errc::NotReady, "the database is not open on " + options_.advertised_addr), kMessageMax);
   Endpoint& endpoint = *found->second;
   const std::size_t served = endpoint.calls_served->fetch_add(1);
   auto responder = std::make_shared<CallResponder>(endpoint.calls_served, link, frame.stream, *options_.budget,

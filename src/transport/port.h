@@ -2,7 +2,7 @@
 // the connections that other nodes have opened. A connection's hello names its database. Private to transport/.
 //
 // Call connections belong to the port and outlive their database, so that its last responses are delivered. A request
-// for a database that is not open fails with Errc::Unreachable.
+// for a database that is not open fails with Errc::NotReady, which promises that it had no effect.
 //
 // Threads: bind(), start(), run() and stop() on any but the peer thread; all else on the peer thread.
 #pragma once

@@ -266,9 +266,9 @@ TEST_P(TransportTest, DatabasesShareThePortAndNothingElse) {
   a7.transport->set_peers({{RaftId{2}, b.addr}});
   ASSERT_TRUE(reaches(a7, b7, heartbeat(1, 2, 5)));
   EXPECT_EQ(call(a7, b.addr, "x"), "echo x");
-  EXPECT_EQ(call(a8, b.addr, "x").error().code, Errc::Unreachable);
+  EXPECT_EQ(call(a8, b.addr, "x").error().code, Errc::NotReady);
   b7.transport.reset();
-  EXPECT_EQ(call(a7, b.addr, "x").error().code, Errc::Unreachable);
+  EXPECT_EQ(call(a7, b.addr, "x").error().code, Errc::NotReady);
   a7.transport->stop();
   EXPECT_EQ(call(a7, b.addr, "x").error().code, Errc::Closed);
   connect();
