@@ -206,7 +206,7 @@ class Completions(unittest.TestCase):
             self.assertLessEqual(set(listed), set(self.flags(program)), program)
         self.assertIn("--ca-cert", self.flags("rqlite"))
         self.assertIn("-raft-snap", self.flags("rqlited"))
-        self.assertEqual(self.flags("rqlited", "recover"), ["-config", "-peers", "-skip", "-trust"])
+        self.assertEqual(self.flags("rqlited", "recover"), ["-config", "-database", "-peers", "-skip", "-trust"])
         self.assertEqual(self.flags("rqlited", "doctor"), self.flags("rqlited"))
 
     def test_complete_what_was_begun(self):
