@@ -8,7 +8,7 @@ add_test(NAME lint_new_files
          COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint.py --build ${CMAKE_BINARY_DIR})
 add_test(NAME lint_finds_faults COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint_test.py)
 set_tests_properties(lint_new_files lint_finds_faults PROPERTIES LABELS lint TIMEOUT 1800)
-set_tests_properties(lint_new_files PROPERTIES PROCESSORS 2)
+set_tests_properties(lint_new_files PROPERTIES PROCESSORS 2 TIMEOUT 3600)  # `./dev test` runs it at a low priority
 
 set(isolated ${CMAKE_SOURCE_DIR}/tools/isolated)  # runs a test with loopback as its only network
 
