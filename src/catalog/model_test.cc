@@ -52,7 +52,7 @@ bool is_ready(Cluster& cluster, const std::string& name) {
   return entry != nullptr && entry->state == State::Ready;
 }
 
-void create(Cluster& cluster, Request request) {
+void create(Cluster& cluster, const Request& request) {
   insist(cluster, request, [&cluster, name = request.name] { return is_ready(cluster, name); });
 }
 

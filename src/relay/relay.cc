@@ -132,7 +132,9 @@ class Relay::Forwarded final : public std::enable_shared_from_this<Forwarded> {
 
   void written(Result<wire::Reply> reply) {
     // The receiver may have responded before the end of the body, so the read that is in progress goes first.
-    if (!reply) return thread_.after(kHeartbeat, [then = in_this_attempt(&Forwarded::take), reply] { then(reply); });
+    if (!reply)
+      return thread_.after(kHeartbeat,
+                           [then = in_this_attempt(&Forwarded::take), reply = std::move(reply)] { then(reply); });
     writing_ = false;
     if (taken_) std::exchange(taken_, nullptr)();
     write();

@@ -164,7 +164,7 @@ http::Response response_of(wire::ResponseHead&& head, std::shared_ptr<Channel> c
   if (head.form() == wire::ResponseHead::WEBSOCKET) {
     // The handler becomes the only owner of the channel.
     const auto open = [held = std::make_shared<std::shared_ptr<Channel>>(std::move(channel))](auto socket) {
-      const auto handler = std::make_shared<RemoteHandler>(std::move(*held), std::move(socket));
+      auto handler = std::make_shared<RemoteHandler>(std::move(*held), std::move(socket));
       handler->read();
       return handler;
     };

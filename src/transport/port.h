@@ -56,13 +56,12 @@ class Endpoint {
 class Port final : public LinkOwner {
  public:
   Port(Options options, Metrics& metrics) : options_(std::move(options)), metrics_(metrics), context_(1) {}
-  ~Port() { stop(); }
 
   Result<> bind();
   void start();
   // Runs `work` after everything that was posted before, and waits. Does nothing unless the port is running.
   void run(const std::function<void()>& work);
-  void stop();  // not while another thread is in run()
+  void stop();  // before the destructor, and not while another thread is in run()
 
   [[nodiscard]] bool running() const { return started_ && !stopped_; }
   [[nodiscard]] const Options& options() const { return options_; }

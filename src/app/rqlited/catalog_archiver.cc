@@ -117,8 +117,8 @@ Result<CatalogArchiver::Stored> CatalogArchiver::survey(std::uint64_t cluster) {
   Stored stored{.names = archive::of_cluster(*std::move(names), cluster), .listed = true};
   if (stored.names.empty()) return stored;
   Result<archive::CatalogFile> newest = files_->read(stored.names.back());
-  if (newest) stored.newest = *std::move(newest);
   if (!newest && newest.error().code != Errc::Corrupt) return fail(newest.error());
+  if (newest) stored.newest = *std::move(newest);
   return stored;
 }
 

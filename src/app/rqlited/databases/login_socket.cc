@@ -113,7 +113,8 @@ class LoginHandler final : public http::WebSocketHandler, public std::enable_sha
 }  // namespace
 
 // `main` checks the handshake and chooses the subprotocol, as every database would.
-void accept_login_socket(relay::NetThread thread, std::shared_ptr<http::Exchange> exchange, LoginRouting routing) {
+void accept_login_socket(relay::NetThread thread, std::shared_ptr<http::Exchange> exchange,
+                         const LoginRouting& routing) {
   http::Request handshake = exchange->request;
   const auto checked = [thread, exchange = std::move(exchange), routing](http::Response&& response, const auto&) {
     if (response.upgrade) {

@@ -20,6 +20,7 @@ struct LoginRouting {
   std::function<void(const std::string& database, std::shared_ptr<http::Exchange> handshake)> handle;
 };
 
-void accept_login_socket(relay::NetThread thread, std::shared_ptr<http::Exchange> exchange, LoginRouting routing);
+void accept_login_socket(relay::NetThread thread, std::shared_ptr<http::Exchange> exchange,
+                         const LoginRouting& routing);
 
 }  // namespace rq::app
