@@ -336,7 +336,7 @@ def test_a_batch_is_in_the_log_when_the_leader_dies():
         commits = [queue_commit(leader, writer) for writer in writers]
         last_index = leader.status()["store"]["raft"]["last_log_index"]
         for node in others:
-            node.process.send_signal(signal.SIGSTOP)
+            node.freeze()
         holder.run("ROLLBACK")
         wait_for(lambda: leader.status()["store"]["raft"]["last_log_index"] > last_index, "the batch in the log")
         leader.kill()

@@ -89,6 +89,11 @@ class Node:
             self.process.kill()
             self.process.wait()
 
+    def freeze(self):
+        """Returns when all threads have stopped. Until one of them gets a processor for the signal, the others run."""
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED)
+
     def log(self):
         with open(self.log_path, "rb") as f:
             return f.read().decode("utf-8", "replace")
