@@ -267,7 +267,8 @@ def test_a_partitioned_node_that_applied_a_stopped_write_resynchronizes():
         leader.execute("CREATE TABLE t(v)")
         c.wait_equal_index()
         partitioned, other = c.followers()
-        write = background.submit(errors, leader, [slow(4, 1)])
+        # It must outlast /activity, which waits for the partitioned node.
+        write = background.submit(errors, leader, [slow(8, 1)])
         wait_for(lambda: partitioned.status()["store"]["raft"]["commit_index"] > partitioned.applied(), "the commit")
         relays.cut(leader, partitioned)
         status, body = cancel(leader)
