@@ -11,7 +11,13 @@ import shutil
 import sys
 
 from selenium import webdriver
-from selenium.common.exceptions import WebDriverException
+from selenium.common.exceptions import (
+    ElementClickInterceptedException,
+    ElementNotInteractableException,
+    NoSuchElementException,
+    StaleElementReferenceException,
+    WebDriverException,
+)
 from selenium.webdriver.chrome.options import Options
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
@@ -31,6 +37,14 @@ axe.run({ runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"] }).then(
   (error) => done([String(error)]),
 );
 """
+
+# The element is missing, hidden, covered by a dialog or has just been redrawn. In each case nothing was clicked.
+NOT_CLICKED = (
+    NoSuchElementException,
+    ElementNotInteractableException,
+    ElementClickInterceptedException,
+    StaleElementReferenceException,
+)
 
 
 # A browser looks for updates, models and leaked passwords on its own. A test speaks with its own nodes only: no name
@@ -108,7 +122,12 @@ class Browser:
         """Until such an element shows the text; gives all that it shows."""
 
         def shown():
-            found = self.run("return document.querySelector(arguments[0])?.innerText ?? null", css)
+            # The innerText of a hidden element is all of its text.
+            found = self.run(
+                "const one = document.querySelector(arguments[0]);"
+                "return one?.checkVisibility() ? one.innerText : null",
+                css,
+            )
             return [found] if found is not None and text in found else None
 
         return wait_for(shown, "%r in %s" % (text, css), seconds, pause=0.05)[0]
@@ -131,7 +150,27 @@ class Browser:
 
     def click(self, text, within="body"):
         """Clicks the button or link with this text."""
-        self.button(text, within).click()
+        self.click_when_possible(lambda: self.button(text, within), repr(text))
+
+    def press(self, css):
+        """Clicks the first such element."""
+        self.click_when_possible(lambda: self.find(css), css)
+
+    def click_when_possible(self, find, what):
+        errors = [None]
+
+        def clicked():
+            try:
+                find().click()
+            except NOT_CLICKED as error:
+                errors[0] = error
+                return False
+            return True
+
+        try:
+            wait_for(clicked, "a click on %s" % what, 60, pause=0.05)
+        except AssertionError as error:
+            raise error from errors[0]
 
     def complaints(self):
         """Errors in the browser's console since the last call: of scripts, of requests, of the security policy."""

@@ -134,7 +134,7 @@ def test_nodes_that_fail_are_seen(console):
     browser.wait(".timeline .when", "now")
 
     # A removal needs the typed name.
-    browser.find("button[aria-label='Actions on %s']" % killed.id).click()
+    browser.press("button[aria-label='Actions on %s']" % killed.id)
     browser.click("Remove from the cluster…")
     remove = browser.button("Remove", "dialog")
     assert not remove.is_enabled()

@@ -402,7 +402,7 @@ def test_tables_and_views_are_paged_and_exported_in_full(console):
 
     browser.open(node, "#/queries")
     assert "pragma_table" not in browser.wait("[aria-label='Slow and frequent'] tbody", "INSERT INTO words")
-    browser.find(".actions [type=checkbox]").click()
+    browser.press(".actions [type=checkbox]")
     browser.wait("[aria-label='Slow and frequent'] tbody", "pragma_table")
     browser.run("window.fetch = () => Promise.reject(new TypeError())")
     browser.wait(".page > .error", "No contact")

@@ -19,6 +19,9 @@ TENANTS = [
 def dropping_shop(console):
     try:
         yield
+    except BaseException:
+        console.browser.tell()  # before the page is left
+        raise
     finally:
         console.browser.open("about:blank", "")
         console.let_in(ALL)
@@ -37,7 +40,7 @@ def fill(browser, name, text):
 
 
 def select(browser, name):
-    browser.find("#database").click()
+    browser.press("#database")
     browser.click(name, ".menu")
     browser.wait("#database", name)
 
@@ -62,6 +65,8 @@ def test_create_use_edit_and_drop_a_database(console):
         fill(browser, "name", "shop")
         fill(browser, "quota", "1.5")
         browser.click("Create", "dialog")
+        # The list refreshes itself, so it can show a change before the dialog has closed.
+        browser.wait("#notices", "shop was created")
         browser.wait("tbody", "1.5 MB")
         browser.wait("#database", "main")
         assert not browser.barriers(), browser.barriers()

@@ -92,7 +92,7 @@ def test_history_points_that_are_wrong_and_time_zones(console):
             assert browser.find("input[name=point]").get_property("value") == "2001-02-03 04:05:06+05:45"
             browser.click("Preview…")
             browser.wait(REWIND, "The nearest restorable points")
-            browser.find(".outcome button").click()
+            browser.press(".outcome button")
             index, _, time = browser.wait("dialog strong", "+05:45)").removeprefix("index ").partition(" ")
         finally:
             browser.driver.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": ""})
