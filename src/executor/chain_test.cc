@@ -75,6 +75,7 @@ TEST(Chain, IsEqualOnWarmColdAndSpillingReplicas) {
       if (workload.below(4) == 0)
         (void)tight.executor().dry_run(requests[0], tight.clock().now() + std::chrono::hours(1));
       if (workload.below(4) == 0) restarted.reopen();
+      if (entry.index.value % 3 == 0) tight.executor().release_caches();
       const std::uint64_t before = chain_of(roomy);
       for (auto* rig : {&roomy, &tight, &restarted}) ASSERT_TRUE(rig->apply_entry(entry, rig == &roomy));
       ASSERT_EQ(chain_of(roomy), chain_of(tight))

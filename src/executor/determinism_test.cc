@@ -95,6 +95,7 @@ TEST(Determinism, ReplicasHaveEqualFiles) {
       ASSERT_EQ(state, follower.state()) << "entry " << entry.index.value;
       ASSERT_EQ(state, restarted.state()) << "entry " << entry.index.value;
       if (workload.below(10) == 0) leader.executor().idle();
+      if (entry.index.value % 7 == 0) follower.executor().release_caches();
     }
     const std::string image = leader.image();
     EXPECT_GT(image.size(), 20u << 10);

@@ -398,6 +398,12 @@ void SqlExecutor::idle() {
   if (shim_->wal_bytes() > options_.wal_bytes_soft) checkpoint_if_due();
 }
 
+void SqlExecutor::release_caches() {
+  if (!writer_) return;
+  writer_->connection().clear_cache();
+  sqlite3_db_release_memory(writer_->connection().handle());
+}
+
 Result<std::uint32_t> SqlExecutor::dry_run(const pb::Request& request, SteadyTime deadline,
                                            raft::Supervisor* supervisor) {
   if (!writer_) return fail(Errc::NotOpen);

@@ -138,6 +138,7 @@ class Executor : public raft::StateMachine {
   // none. Errc::DeadlineExceeded: the deadline is already over. Errc::Canceled; Errc::Io, NoSpace, Internal.
   virtual Result<std::uint32_t> dry_run(const pb::Request& request, SteadyTime deadline,
                                         raft::Supervisor* supervisor = nullptr) = 0;
+  virtual void release_caches() = 0;        // between entries: frees cached pages and statements
   virtual Index durable_index() const = 0;  // the log may be cut up to here (less the trailing entries)
   virtual Status status() const = 0;
   // A sync of the database's files failed: what is read may be old, nothing is applied, and only another open goes on.

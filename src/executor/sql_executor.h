@@ -66,6 +66,7 @@ class SqlExecutor final : public Executor {
   Result<> apply(const raft::Group& group) override;
   Result<> skip(Index index, Term term) override;
   void idle() override;
+  void release_caches() override;
   Result<raft::MachineSnapshot> snapshot() override;
   Result<std::string> read_image(std::uint64_t id, std::uint64_t offset, std::size_t size) override {
     return images_.read(id, offset, size);

@@ -144,7 +144,8 @@ Replica::Replica(const Options& options, Clock& clock, Rng& rng, raft::StateMach
                                .election_ticks = options.timing.election_ticks,
                                .retry_ticks = options.timing.retry_ticks,
                                .heartbeat_ticks = options.timing.heartbeat_ticks,
-                               .seed = rng.next()};
+                               .seed = rng.next(),
+                               .cache_bytes = options.log_cache_bytes};
   // A follower with a slow disk buffers that many messages of up to 1 MiB.
   engine_options.max_inflight_messages = process_budget().scaled(engine_options.max_inflight_messages << 20, 8) >> 20;
   const auto make_engine = [engine_options] { return raft::make_raft_engine(engine_options); };

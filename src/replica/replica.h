@@ -50,6 +50,7 @@ struct Options {
   Timing timing;
   Limits limits;
   std::size_t apply_queue_bytes = 32u << 20;  // beyond it queued entries are read again from the log
+  std::size_t log_cache_bytes = raft::Options().cache_bytes;
 };
 
 // What others may know at a glance; a consistent copy.

@@ -10,7 +10,6 @@ namespace rq::sql {
 namespace {
 constexpr auto kLongRead = std::chrono::milliseconds(50);
 constexpr std::size_t kIdleKept = 64;  // connections that nobody uses, for a while
-constexpr std::size_t kIdleStay = 8;   // and for good
 }  // namespace
 
 PinnedRead::~PinnedRead() {
@@ -208,10 +207,10 @@ void ReadPool::run(Waiting&& waiting, Result<std::unique_ptr<Reader>>&& reader) 
   if (reader) give_back(*std::move(reader));
 }
 
-void ReadPool::drop_unused(SteadyTime since) {
+void ReadPool::drop_unused(SteadyTime since, std::size_t keep) {
   std::vector<Idle> closed;
   const std::lock_guard lock(mutex_);
-  while (idle_.size() > kIdleStay && idle_.front().since < since) {
+  while (idle_.size() > keep && idle_.front().since < since) {
     closed.push_back(std::move(idle_.front()));
     idle_.pop_front();
   }

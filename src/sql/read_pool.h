@@ -82,8 +82,8 @@ class ReadPool {
   // long read goes on.
   bool drain(std::chrono::milliseconds within);
   void admit();
-  void drop_unused(SteadyTime since);  // closes connections that nobody has used since then, but for some
-  void interrupt();                    // what runs now
+  void drop_unused(SteadyTime since, std::size_t keep = 8);  // closes connections that nobody has used since then
+  void interrupt();                                          // what runs now
   void stop();
   Stats stats() const;
 

@@ -120,6 +120,9 @@ TEST_F(ReadPoolTest, ConnectionsThatNobodyUsesAreClosedButForSome) {
   EXPECT_EQ(pool.stats().connections, 20u);
   pool.drop_unused(clock_.now() + 1h);
   EXPECT_EQ(pool.stats().connections, 8u);
+  pool.drop_unused(clock_.now() + 1h, 0);
+  EXPECT_EQ(pool.stats().connections, 0u);
+  EXPECT_TRUE(pool.pin());
 }
 
 TEST_F(ReadPoolTest, AStopTellsThoseWhoWait) {

@@ -16,6 +16,7 @@ namespace {
 using std::chrono::milliseconds;
 constexpr auto kLook = milliseconds(500);  // how often bytes on disk and the spare segment are looked at
 constexpr auto kProposeAgain = std::chrono::seconds(60);
+constexpr auto kReleaseEvery = std::chrono::seconds(3);
 
 std::int64_t ms_since(SteadyTime begun, SteadyTime now) {
   return std::chrono::duration_cast<milliseconds>(now - begun).count();
@@ -108,6 +109,10 @@ void Keeper::work(std::vector<Request> requests) {
       log::warn("store", "cannot preallocate the next Raft log segment: " + made.error().text());
   }
   propose_maintenance();
+  if (options_.release_unused && clock_.now() >= release_at_) {
+    release_at_ = clock_.now() + kReleaseEvery;
+    replica_.on_apply_thread(options_.release_unused, [](const Error& /*apply_stopped*/) {});
+  }
 }
 
 std::chrono::nanoseconds Keeper::jittered() {

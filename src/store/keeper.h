@@ -40,6 +40,7 @@ struct KeeperOptions {
   std::chrono::nanoseconds vacuum_every{0}, optimize_every{0};   // 0: off
   std::function<Result<>()> room_for_vacuum = [] { return Result<>(); };
   std::function<void(const pb::Proposal&, std::shared_ptr<executor::SqlWaiter>)> propose;  // an entry of its own
+  std::function<void()> release_unused;  // called on the apply thread every few seconds; may be null
   std::uint64_t trailing() const { return log_entries + log_entries / 4; }
 };
 
@@ -96,7 +97,7 @@ class Keeper {
   executor::Executor& executor_;
   replica::Replica& replica_;
 
-  SteadyTime check_at_;  // snapshot thread
+  SteadyTime check_at_, release_at_;  // snapshot thread
   std::uint64_t commits_taken_ = 0;
   Index applied_taken_;
   Index log_first_;  // earlier entries are not sent to members

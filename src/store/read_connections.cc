@@ -95,6 +95,15 @@ sql::TableUse ReadConnections::tables_of(const pb::Request& request) const {
   return names_ ? names_->uses->of(request) : sql::TableUse::everything();
 }
 
+void ReadConnections::close_unused() {
+  pool_->drop_unused(std::exchange(closed_unused_at_, options_.clock->now()), 0);
+  for (const auto& slot : inline_) {
+    if (slot->busy.exchange(true)) continue;
+    if (!std::exchange(slot->used, false)) slot->reader.reset();
+    slot->busy.store(false);
+  }
+}
+
 ReadConnections::Inline::Inline(ReadConnections& connections, int net_thread)
     : slot_(net_thread < 0 ? nullptr : connections.inline_[static_cast<std::size_t>(net_thread)].get()) {
   if (slot_ == nullptr) return;
@@ -108,6 +117,7 @@ ReadConnections::Inline::Inline(ReadConnections& connections, int net_thread)
         slot_->reader = *std::move(opened);
     }
     reader_ = slot_->reader.get();
+    slot_->used = true;
   }
   if (reader_ == nullptr) give_back();
 }

@@ -63,6 +63,9 @@ class ReadConnections final : public executor::Readers {
   // Compiles the request on a connection of its own: not for long texts on a thread that must not wait.
   sql::TableUse tables_of(const pb::Request& request) const;
 
+  // Apply thread. Closes the readers that nobody has used since the last call; they are opened again on demand.
+  void close_unused();
+
   class Inline;
 
   void close() override;
@@ -74,6 +77,7 @@ class ReadConnections final : public executor::Readers {
   struct InlineReader {
     std::unique_ptr<sql::Reader> reader;  // made when it is needed
     std::atomic<bool> busy{false};
+    bool used = false;  // since close_unused(); guarded by `busy`
   };
   bool close_gate(std::chrono::milliseconds within);
   struct Names {                 // which tables statements use
@@ -86,6 +90,7 @@ class ReadConnections final : public executor::Readers {
   const Options options_;
   sql::SharedSettings settings_;
   std::unique_ptr<sql::ReadPool> pool_;
+  SteadyTime closed_unused_at_;
   sql::ReaderOptions inline_options_;
   std::vector<std::unique_ptr<InlineReader>> inline_;  // one for each net thread
   std::atomic<bool> gate_closed_{false};               // inline reads go to the pool, which makes them wait

@@ -1,5 +1,7 @@
 #include "store/scrubber.h"
 
+#include <atomic>
+
 #include "base/contain.h"
 #include "base/log.h"
 #include "base/log_scope.h"
@@ -9,7 +11,8 @@
 namespace rq::store {
 namespace {
 constexpr std::size_t kPieceBytes = 1u << 20;
-}
+std::atomic<int> scrubs_running{0};  // in this process
+}  // namespace
 
 void Scrubber::start() {
   thread_ = start_thread([this] { run(); });
@@ -74,7 +77,9 @@ void Scrubber::run() {
       if (!waiting_) return;
       snapshot = *std::exchange(waiting_, std::nullopt);
     }
+    ++scrubs_running;
     (void)contained("scrub", [&] { scrub(snapshot); });
+    --scrubs_running;
     machine_.release(snapshot.id);
     const std::lock_guard lock(mutex_);
     busy_ = false;
@@ -84,11 +89,12 @@ void Scrubber::run() {
 
 void Scrubber::scrub(const raft::MachineSnapshot& snapshot) {
   executor::ImageDigest digest(machine_, snapshot);
-  const SteadyTime begun = clock_.now();
+  SteadyTime due = clock_.now();
   for (;;) {
+    const std::uint64_t before = digest.done();
     const Result<bool> done = digest.step(kPieceBytes);
-    const std::chrono::nanoseconds due(
-        static_cast<std::int64_t>(static_cast<double>(digest.done()) / static_cast<double>(bytes_per_second_) * 1e9));
+    const double seconds = static_cast<double>(digest.done() - before) / static_cast<double>(bytes_per_second_);
+    due += std::chrono::nanoseconds(static_cast<std::int64_t>(seconds * scrubs_running * 1e9));
     {
       const std::lock_guard lock(mutex_);
       if (state_.index != snapshot.index) return;  // forgotten
@@ -100,7 +106,7 @@ void Scrubber::scrub(const raft::MachineSnapshot& snapshot) {
       return log::warn("scrub", "the consistency check did not complete, index=" +
                                     std::to_string(snapshot.index.value) + ": " + done.error().text());
     if (*done) return;
-    if (!pause_until(begun + due)) return;
+    if (!pause_until(due)) return;
   }
 }
 

@@ -1,7 +1,8 @@
 // Scrubber: hashes the whole database as of one entry, in the background, at a bounded rate, so that nodes can be
 // compared in pages that no entry touches. One at a time: an entry that asks for another meanwhile is passed over here.
 //
-// While it runs SQLite's WAL can't begin anew (a read transaction is held); the rate bounds for how long.
+// While it runs SQLite's WAL can't begin anew (a read transaction is held); the rate bounds for how long. The scrubs
+// that run in a process share the rate, because they share the disk.
 // Threads: begin() and forget() on the apply thread; own thread `scrub`; the rest from any. stop() may be called twice.
 #pragma once
 

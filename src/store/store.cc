@@ -198,7 +198,7 @@ executor::Options Store::executor_options() {
   options.blameless = options_.blameless;
   static executor::RetryLock retry_lock;  // a crash ends all stores of the process
   options.retry_lock = &retry_lock;
-  options.cache_kib = 8 * 1024;
+  options.cache_kib = static_cast<std::int64_t>(options_.caches.page_bytes >> 10);
   // The keeper checkpoints a WAL of that size at its interval. Under load each checkpoint stalls the writes for several
   // syncs, so the executor lets a small WAL grow further.
   const std::uint64_t wal_bytes = options_.keeper.wal_bytes != 0 ? options_.keeper.wal_bytes : options.wal_bytes_soft;
@@ -224,7 +224,9 @@ Result<std::unique_ptr<Store>> Store::open(const Options& options, io::Disk& dis
                                          .staging_dir = store->staging_dir(),
                                          .self = options.self,
                                          .timing = options.timing,
-                                         .limits = options.limits};
+                                         .limits = options.limits,
+                                         .apply_queue_bytes = options.caches.apply_queue_bytes,
+                                         .log_cache_bytes = options.caches.log_bytes};
   RQ_TRY(store->replica_, replica::Replica::open(replica_options, disk, clock, rng, *store->machine_, events));
   KeeperOptions keeper = options.keeper;
   keeper.dir = options.data_dir;
@@ -232,6 +234,7 @@ Result<std::unique_ptr<Store>> Store::open(const Options& options, io::Disk& dis
   keeper.propose = [raw = store.get()](const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter) {
     raw->propose_anything(proposal, std::move(waiter));
   };
+  if (options.caches.release_unused) keeper.release_unused = [raw = store.get()] { raw->release_unused(); };
   store->keeper_ = std::make_unique<Keeper>(std::move(keeper), disk, clock, rng, metrics, *store->executor_,
                                             *store->replica_);
   store->open_transactions();
@@ -311,6 +314,12 @@ Result<> Store::start() {
   RQ_CHECK(replica_->start());
   keeper_->start();
   return {};
+}
+
+void Store::release_unused() {
+  const Index applied = executor_->applied_index();
+  if (std::exchange(applied_at_release_, applied) == applied) executor_->release_caches();
+  connections_->close_unused();
 }
 
 void Store::interrupt() {

@@ -100,11 +100,20 @@ struct DatabaseFacts {
   bool foreign_keys = false;  // the cluster's setting
 };
 
+// Affects speed only, so it may differ between the members.
+struct Caches {
+  std::size_t page_bytes = std::size_t{8} << 20;  // of the writer
+  std::size_t log_bytes = replica::Options().log_cache_bytes;
+  std::size_t apply_queue_bytes = replica::Options().apply_queue_bytes;
+  bool release_unused = false;  // after a few seconds, frees the writer's caches and closes the readers
+};
+
 struct Options {
   std::string data_dir;  // absolute, exists, locked by the caller
   RaftId self;
   replica::Timing timing;
   replica::Limits limits;
+  Caches caches;
   bool foreign_keys = false;       // of a new cluster
   bool capture = false;            // the same: changed rows go into the journal
   Index blameless;                 // executor.h
@@ -242,6 +251,7 @@ class Store {
   Result<> open_executor();
   Result<std::unique_ptr<sql::Connection>> open_for_check(sql::Purpose purpose) const;
   void open_transactions();
+  void release_unused();
   Result<bool> state_can_be_had_again();
   void count(const pb::Request& request);
   void note_time(const SqlJob& job, std::chrono::nanoseconds took, Histogram* times, std::string_view where,
@@ -314,6 +324,7 @@ class Store {
   std::unique_ptr<Keeper> keeper_;
   std::unique_ptr<transaction::Transactions> transactions_;
   std::unique_ptr<LoadTrial> load_trial_;
+  Index applied_at_release_;  // apply thread
   std::atomic<std::int64_t> appended_ms_{0};
   std::atomic<std::int64_t> applied_at_ns_{0};
 };

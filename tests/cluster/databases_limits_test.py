@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What separates the databases of a node: quotas, sets of extensions, and the blame for a crash.
+"""What separates the databases of a node: quotas, memory, sets of extensions, and the blame for a crash.
 
 extension/sample.c has the functions that block a write or kill the node. RQ_LIMITS_LONG=1 adds a test of 10 s.
 """
@@ -13,7 +13,18 @@ import threading
 from pathlib import Path
 
 from connections import Session, Tx
-from databases_harness import NETWORK, PATIENCE, Scoped, assert_equal_copies, create, entry, manage, rows, wait_settled
+from databases_harness import (
+    NETWORK,
+    PATIENCE,
+    Scoped,
+    assert_equal_copies,
+    create,
+    entry,
+    in_parallel,
+    manage,
+    rows,
+    wait_settled,
+)
 from harness import Cluster, Skip, run_tests, wait_for
 from history_harness import archiving_cluster, request_rewind, sync
 from sync_test import failing, failures
@@ -184,6 +195,40 @@ def restart(node, args):
     assert node.stop() == 0
     node.args = args
     node.start().wait_ready(PATIENCE)
+
+
+def heap_mb(node):
+    status = Path(f"/proc/{node.process.pid}/status").read_text()
+    return int(status.split("RssAnon:")[1].split()[0]) / 1024
+
+
+def fill_caches(database):
+    for _ in range(50):
+        database.execute(*[["INSERT INTO t VALUES(?)", "x" * 2000]] * 100)
+    assert database.rows("SELECT sum(length(v)) FROM t") == [[10_000_000]]
+
+
+def test_the_caches_of_databases_share_the_memory_limit():
+    with Cluster(1, ["-memory-limit", "512MiB"]) as c:
+        node = c.start().nodes[0]
+        databases = [create(node, f"d{i}", "CREATE TABLE t(v)") for i in range(4)]
+        fill_caches(databases.pop())  # and those of the process
+        before = heap_mb(node)
+        for database in databases:
+            fill_caches(database)
+        assert heap_mb(node) - before < 3 * 6, (before, heap_mb(node))
+
+
+def test_idle_databases_release_their_caches():
+    with Cluster(1, ["-memory-limit", "8GiB"]) as c:
+        node = c.start().nodes[0]
+        before = heap_mb(node)
+        databases = [create(node, f"d{i}", "CREATE TABLE t(v)") for i in range(8)]
+        in_parallel(fill_caches, databases)
+        wait_for(lambda: heap_mb(node) - before < 8 * 6, "the memory to be released", PATIENCE, 0.1)
+        for database in databases:
+            database.execute("DELETE FROM t WHERE rowid > 1")
+            assert database.rows("SELECT count(*) FROM t") == [[1]]
 
 
 def test_extensions_change_in_every_database():

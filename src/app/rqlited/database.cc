@@ -20,6 +20,7 @@ namespace rq::app {
 namespace {
 
 constexpr std::uint64_t kSmallSegment = std::uint64_t{64} * 1024;  // each segment is twice as large as the last
+constexpr std::size_t kCacheMin = std::size_t{256} * 1024;
 
 static_assert(http::kWriteBytesMax == replica::Limits().proposal_bytes);
 
@@ -37,6 +38,20 @@ replica::Timing timing_of(const config::Options& options, const DatabaseInfo& in
   // A node has many other databases, and most of what an idle one costs is its heartbeats.
   if (!info.is_main()) timing.idle_ticks = 2 * timing.heartbeat_ticks;
   return timing;
+}
+
+// The other databases divide a share of the memory limit equally, as if the node were full.
+store::Caches caches_of(const config::Options& options, const DatabaseInfo& info) {
+  const store::Caches usual;
+  if (info.is_main()) return usual;
+  const auto share = [&options](std::size_t bytes) {
+    const auto databases = static_cast<std::size_t>(std::max<std::int64_t>(options.databases_open_max, 1));
+    return std::max(kCacheMin, process_budget().scaled(bytes, 16 * databases));
+  };
+  return {.page_bytes = share(usual.page_bytes),
+          .log_bytes = kCacheMin,  // an idle database keeps it
+          .apply_queue_bytes = share(usual.apply_queue_bytes),
+          .release_unused = true};
 }
 
 config::Options options_for(config::Options options, const DatabaseInfo& info) {
@@ -184,6 +199,7 @@ Result<> Database::open_store(Index blameless, const store::Store* main) {
                                                                          : config::Duration::max(),
                  .write_timeout = options_.write_timeout,
                  .first_segment_bytes = info_.is_main() ? replica::Limits().first_segment_bytes : kSmallSegment},
+      .caches = caches_of(options_, info_),
       .foreign_keys = options_.fk,
       .capture = wants_changes(),
       .blameless = blameless,
