@@ -16,7 +16,7 @@ void RecoveryNumbers::look() {
   again_ = clock_.now() + kAskEvery;
   const Result<std::optional<store::LastRecovery>> recovery = store::last_recovery(store_.disk(), store_.data_dir());
   if (!recovery) log::warn("store", recovery.error().text());
-  settled_ = !recovery || !*recovery || (*recovery)->settled(store_.replica().view().last_term);
+  settled_ = !recovery || !*recovery || (*recovery)->settled(store_.raft_view().last_term);
   if (settled_) return;
   pb::RecoveryRequest request;
   request.set_peers(store::peers_text((*recovery)->peers));
@@ -32,7 +32,7 @@ void RecoveryNumbers::look() {
 }
 
 void RecoveryNumbers::take_over(const store::LastRecovery& mine, std::uint32_t number, const std::string& from) {
-  if (mine.settled(store_.replica().view().last_term) || wants_new_start_.exchange(true)) return;
+  if (mine.settled(store_.raft_view().last_term) || wants_new_start_.exchange(true)) return;
   if (const Result<> noted = store::settle_at(store_.disk(), store_.data_dir(), mine.peers, number); !noted) {
     wants_new_start_ = false;
     return log::warn("store", "cannot save the recovery number: " + noted.error().text());

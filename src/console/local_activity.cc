@@ -125,7 +125,7 @@ LocalActivity::LocalActivity(Rng& rng) : prefix_(hex_text(rng.next()).substr(8) 
 
 void LocalActivity::report(store::Store& store, const pb::LookRequest& request, pb::LookResponse& out) const {
   out.set_complete(true);
-  out.set_leads(store.replica().is_leader());
+  out.set_leads(store.is_leader());
   out.set_statements_since_ms(unix_ms(store.statements().since()));
   const sql::Redactor redact = store.redactor();
   if (request.part() != pb::LookRequest::TOTALS) {

@@ -56,7 +56,7 @@ replica::View view_of(store::Store& store) {
   });
   std::unique_lock lock(answer->mutex);
   if (answer->came.wait_for(lock, kViewTime, [&] { return answer->view.has_value(); })) return *answer->view;
-  return store.replica().view();
+  return store.raft_view();
 }
 
 }  // namespace
@@ -114,7 +114,7 @@ void Sampler::put_process(pb::Sample& out) {
 }
 
 void Sampler::put_store(pb::Sample& out, store::Store& store) {
-  const executor::Status status = store.executor().status();
+  const executor::Status status = store.apply_status();
   out.set_durable(status.durable.value);
   out.set_db_bytes(file_bytes(store.database_path()));
   out.set_wal_bytes(status.wal_bytes);

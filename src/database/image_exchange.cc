@@ -100,7 +100,7 @@ void ImageExchange::receive(raft::Message&& snapshot) {
     messages.push_back(std::move(snapshot));
     return store_.replica().step(std::move(messages));
   }
-  if (store_.replica().applied() >= snapshot.snapshot->index && !store_.replica().wants_state()) {
+  if (store_.applied() >= snapshot.snapshot->index && !store_.replica().wants_state()) {
     std::vector<raft::Message> messages;  // old news: Raft answers how far we are
     messages.push_back(std::move(snapshot));
     return store_.replica().step(std::move(messages));
@@ -241,7 +241,7 @@ void ImageExchange::fetch_state(const replica::Member& member, std::uint64_t pee
   pb::HoldStateRequest request;
   fill(*request.mutable_reader(), view_);
   if (order) {
-    request.set_min_index(store_.replica().applied().value);
+    request.set_min_index(store_.applied().value);
     request.set_checked(!order->trusted);
   }
   const auto failed = [&store = store_, ordered = order.has_value(), id = member.node_id](const Error& error) {
@@ -429,7 +429,7 @@ void ImageExchange::spread_one(const std::shared_ptr<Spread>& spread, RaftId mem
 void ImageExchange::tidy() {
   const Result<std::vector<std::string>> names = store_.disk().list(store_.staging_dir());
   if (!names) return;
-  const Index applied = store_.replica().applied();
+  const Index applied = store_.applied();
   const SteadyTime now = clock_.now();
   const std::lock_guard lock(mutex_);
   collect_over();

@@ -462,7 +462,7 @@ transport::Transport::Handlers Node::handlers() {
           [this](RaftId peer) {
             store::Store* store = store_if_open();
             if (store == nullptr) return;
-            if (store->replica().is_leader()) metrics_.counter("store", "failed_heartbeat_observed").add();
+            if (store->is_leader()) metrics_.counter("store", "failed_heartbeat_observed").add();
             store->replica().unreachable(peer);
           },
       .on_call = [this](CallType type, const std::string& payload,

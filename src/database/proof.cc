@@ -135,7 +135,7 @@ void Proof::tick() {
 
 ProofAnswer Proof::own_answer(const std::vector<Index>& indexes) const {
   const store::Integrity& integrity = store_.integrity();
-  const executor::Status status = store_.executor().status();
+  const executor::Status status = store_.apply_status();
   const std::uint64_t engine = status.engine;
   const store::CopyReport copy = integrity.copy_report();  // first: a copy that ends now must not look like none
   const auto [newest, chain] = integrity.chains().newest();
@@ -348,7 +348,7 @@ void Proof::go_over_to_new_rules() {
   std::optional<std::uint32_t> level;
   {
     const std::lock_guard lock(mutex_);
-    level = book_.apply_rules_due(members, store_.executor().status().apply_rules, clock_.now());
+    level = book_.apply_rules_due(members, store_.apply_status().apply_rules, clock_.now());
   }
   if (!level) return;
   log::info("proof", "all nodes support feature version " + std::to_string(*level) + "; enabling it for the cluster");
@@ -484,7 +484,7 @@ std::string Proof::json() const {
   const std::vector<replica::Member> members = view_.members();
   const std::lock_guard lock(mutex_);
   const std::map<std::uint64_t, ProofReport>& agreed = book_.agreed();
-  std::string out = "{\"apply_rules\":" + std::to_string(store_.executor().status().apply_rules) + ",\"nodes\":[";
+  std::string out = "{\"apply_rules\":" + std::to_string(store_.apply_status().apply_rules) + ",\"nodes\":[";
   for (const replica::Member& member : members) {
     const auto found = book_.last().find(member.raft_id);
     const bool known = found != book_.last().end() && now - found->second.heard < ProofTiming().silent_after;

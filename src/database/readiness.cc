@@ -31,7 +31,7 @@ bool Readiness::takes_part(std::uint64_t leader_commit) {
   if (!known->read_replica) return view_.conf().is_voter(self);
   std::uint64_t unasked = 0;
   followed_from_.compare_exchange_strong(unasked, leader_commit);
-  return store_.replica().applied().value >= followed_from_;
+  return store_.applied().value >= followed_from_;
 }
 
 void Readiness::check_here(bool sync, SteadyTime deadline, std::uint64_t leader_commit, http::ReplyFn reply) {

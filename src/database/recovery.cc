@@ -105,7 +105,7 @@ Recovery::Recovery(Node& node, io::Disk& disk, std::string data_dir, std::option
 
 Result<cluster::RecoveryReport> Recovery::report(const std::vector<store::Peer>& file) const {
   store::Store* const store = node_.store_if_open();
-  const replica::View view = store != nullptr ? store->replica().view() : replica::View();
+  const replica::View view = store != nullptr ? store->raft_view() : replica::View();
   const bool recovering = state_ && !ignored_ && (!state_->applied || !state_->applied->settled(view.last_term));
   if (recovering) {
     const Stage stage = state_->applied ? Stage::Recovered : Stage::Pending;

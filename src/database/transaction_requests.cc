@@ -274,7 +274,7 @@ void TransactionRequests::run(std::shared_ptr<session::SqlCall> call, const NetP
   const std::optional<Opens> opens = opens_of(text);
   if (opens == Opens::Immediate && call->request.kind() == pb::Request::QUERY)
     return call->done({.failure = Error{Errc::BadRequest, std::string(kOnlyReads)}});
-  std::optional<command::Ticket> ticket = opens ? command::Ticket::make(rng_, store_.replica().applied())
+  std::optional<command::Ticket> ticket = opens ? command::Ticket::make(rng_, store_.applied())
                                                 : command::Ticket::parse(text);
   if (!ticket) return call->done({.failure = Error{Errc::BadRequest, std::string(kNoTicket)}});
   std::make_shared<Attempt>(*this, std::move(call), *std::move(ticket), opens.value_or(Opens::None), net_poster)->run();

@@ -100,9 +100,9 @@ void Archiver::report(std::string& slot, const std::string& what, const Result<>
 // ---- for other threads
 
 Archiver::Status Archiver::status() const {
-  const Index applied = store_.replica().applied();
+  const Index applied = store_.applied();
   const std::int64_t now = unix_ms(clock_.wall());
-  const bool leader = store_.replica().is_leader();
+  const bool leader = store_.is_leader();
   const std::lock_guard lock(mutex_);
   if (!leader || !leading_) return {.leader = leader};
   Status status{.leader = true, .timeline = timeline_, .base_upload = base_upload_};
@@ -118,7 +118,7 @@ bool Archiver::reached(Goal goal, Index index) const {
 }
 
 Result<> Archiver::sync(Goal goal, SteadyTime deadline) {
-  if (!store_.replica().is_leader()) return fail(Errc::NotLeader);
+  if (!store_.is_leader()) return fail(Errc::NotLeader);
   RQ_TRY(const Index index, await<Index>(stopping_, [&](auto done) { store_.replica().read_index(done, deadline); }));
   if (!has_content()) return {};
   std::unique_lock lock(mutex_);
@@ -126,7 +126,7 @@ Result<> Archiver::sync(Goal goal, SteadyTime deadline) {
   changed_.notify_all();
   while (!reached(goal, index)) {
     if (stopping_) return fail(Errc::Canceled);
-    if (!store_.replica().is_leader()) return fail(Errc::NotLeader);
+    if (!store_.is_leader()) return fail(Errc::NotLeader);
     if (clock_.now() >= deadline) {
       const bool archived = reached(Goal::Archived, index);
       const std::string& error = archived ? base_error_ : log_error_;
@@ -157,10 +157,10 @@ void Archiver::write_segments() {
     if (!base_thread_.joinable())
       base_thread_ = start_thread([this] { keep_running("history-base", [this] { keep_up(); }); });
     if (!writer) {
-      const replica::MembershipRecord record = store_.replica().view().record;
+      const replica::MembershipRecord record = store_.raft_view().record;
       writer.emplace(*log_storage_, log_, rng_,
                      Writer::Options{.cluster = record.earlier.empty() ? record.cluster_id : record.earlier.front(),
-                                     .engine = store_.executor().status().engine,
+                                     .engine = store_.apply_status().engine,
                                      .release = options_.release});
       begin_leading();
     }
@@ -190,7 +190,7 @@ void Archiver::await_next_segment(SteadyTime due) {
 void Archiver::begin_leading() {
   std::int64_t oldest = unix_ms(clock_.wall());
   if (const Index archived = store_.keeper().archived()) {
-    const Index first = std::max(archived.next(), log_.first()), last = store_.replica().applied();
+    const Index first = std::max(archived.next(), log_.first()), last = store_.applied();
     const auto entries = first <= last ? log_.read(first, last, 64U << 10) : std::vector<raft::Entry>();
     for (const raft::Entry& entry : entries.value_or(std::vector<raft::Entry>())) {
       if (entry.type != raft::EntryType::Normal) continue;
@@ -207,7 +207,7 @@ void Archiver::begin_leading() {
 
 Result<bool> Archiver::write_segment(Writer& writer) {
   const std::int64_t now = unix_ms(clock_.wall());
-  const Index applied = store_.replica().applied();
+  const Index applied = store_.applied();
   {
     const std::lock_guard lock(mutex_);
     step_wanted_ = false;
@@ -286,7 +286,7 @@ Result<> Archiver::take_base_if_due(const Timeline& timeline, Upkeep& upkeep) {
   }
   const auto keep = std::chrono::ceil<milliseconds>(options_.config.keep);
   const std::string why = base_due(timeline, {.newest = upkeep.newest,
-                                              .engine = store_.executor().status().engine,
+                                              .engine = store_.apply_status().engine,
                                               .keep = keep,
                                               .now_ms = unix_ms(clock_.wall()),
                                               .apply_time = apply_time() - upkeep.applied_at_base,

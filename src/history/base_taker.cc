@@ -45,8 +45,8 @@ class BaseTaker::Image final : public backup::Source {
   Result<Piece> next() override {
     store::Store& store = taker_.store_;
     if (taker_.stopping_) return fail(Errc::Canceled);
-    if (!store.replica().is_leader()) return fail(Errc::NotLeader);
-    const std::uint64_t wal = store.executor().status().wal_bytes;
+    if (!store.is_leader()) return fail(Errc::NotLeader);
+    const std::uint64_t wal = store.apply_status().wal_bytes;
     RQ_TRY(const std::uint64_t free, store.disk().free_bytes(store.data_dir()));
     if (wal > (free + wal) / 4)
       return fail(Errc::NoSpace, "SQLite's WAL has grown to " + friendly_size(wal) +
@@ -110,7 +110,7 @@ Result<bool> BaseTaker::await_majority(const Base& base, SteadyTime pinned_at) {
       if (scrub.digest == base.digest) return true;
       return fail(Errc::Corrupt, "this node's database differs from that of the majority");
     }
-    if (!store_.replica().is_leader()) return fail(Errc::NotLeader);
+    if (!store_.is_leader()) return fail(Errc::NotLeader);
     if (scrub.index >= base.name.mark.index || clock_.now() >= deadline) return false;
     if (!options_.pause(poll)) return fail(Errc::Canceled);
   }

@@ -14,7 +14,7 @@ class StoreLog final : public Log {
  public:
   StoreLog(store::Store& store, const std::atomic<bool>& stopping) : store_(store), stopping_(stopping) {}
 
-  bool leads() const { return store_.replica().may_serve_weak() && store_.ready(); }
+  bool leads() const { return store_.may_serve_weak() && store_.ready(); }
 
   // As for a weak read: while it is not the leader, a node may apply a write that the cluster later stops.
   Result<Position> position() override {

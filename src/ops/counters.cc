@@ -74,7 +74,7 @@ void refresh_counters(Metrics& metrics, const database::Node& node) {
   metrics.counter("store", "fsm_apply_duration_us").set(stats.last_apply_us.value());
   metrics.counter("store", "num_verify_leader").set(static_cast<std::int64_t>(stats.read_index.snapshot().count));
   metrics.counter("store", "verify_leader_duration").set(stats.last_read_index_us.value() / 1000);
-  const executor::Status status = store->executor().status();
+  const executor::Status status = store->apply_status();
   metrics.counter("db", "checkpoints").set(static_cast<std::int64_t>(status.checkpoints));
   metrics.counter("db", "checkpoint_total").set(static_cast<std::int64_t>(status.checkpoints));
 }

@@ -254,7 +254,7 @@ void put_database(Exposition& out, const store::Store& store) {
   out.gauge("rqlite_db_file_bytes", "Size of the database file.", file_bytes(path));
   out.gauge("rqlite_db_wal_bytes", "Size of SQLite's WAL file.", file_bytes(path + "-wal"));
   out.gauge("rqlite_db_freelist_pages", "Unused pages of the database.", std::int64_t{facts.freelist_count});
-  const executor::Status status = store.executor().status();
+  const executor::Status status = store.apply_status();
   out.gauge("rqlite_db_wal_used_bytes", "Size of the part of SQLite's WAL that is not yet checkpointed.",
             status.wal_bytes);
   out.counter("rqlite_db_checkpoints_total", "Checkpoints of SQLite's WAL.", status.checkpoints);

@@ -126,7 +126,7 @@ void put_raft(JsonTree& tree, const config::Options& options, const database::No
   tree["last_log_index"] = std::max(view.last_index, replica.commit()).value;
   tree["last_log_term"] = view.last_term.value;
   const store::Keeper::Facts kept = store.keeper_facts();
-  tree["last_snapshot_index"] = kept.index.value != 0 ? kept.index.value : store.executor().durable_index().value;
+  tree["last_snapshot_index"] = kept.index.value != 0 ? kept.index.value : store.apply_status().durable.value;
   tree["last_snapshot_term"] = kept.index.value != 0 ? kept.term.value : std::uint64_t{1};
   tree["latest_configuration"] = configuration_text(view);
   tree["latest_configuration_index"] = view.conf_index.value;
@@ -204,7 +204,7 @@ void put_integrity(JsonTree& tree, const store::Store& store) {
   const auto [index, chain] = store.integrity().chains().newest();
   tree["index"] = index.value;
   tree["chain"] = hex_text(chain);
-  tree["engine"] = hex_text(store.executor().status().engine);
+  tree["engine"] = hex_text(store.apply_status().engine);
   const auto reason = store.integrity().quarantine_reason();
   tree["state"] = reason ? "quarantined" : "serving";
   if (reason) tree["reason"] = *reason;
@@ -280,7 +280,7 @@ void put_journal(JsonTree& tree, const database::Node& node) {
 
 void put_store(JsonTree& tree, const config::Options& options, const database::Node& node, const store::Store& store,
                const store::DatabaseFacts& database) {
-  const replica::View view = store.replica().view();
+  const replica::View view = store.raft_view();
   const replica::Replica& replica = store.replica();
   const std::string& dir = store.data_dir();
   tree["addr"] = node.identity().raft_addr;

@@ -154,9 +154,15 @@ class Store {
   transaction::Transactions& transactions() { return *transactions_; }
   const transaction::Transactions& transactions() const { return *transactions_; }
 
+  // Where this member stands; none of these blocks.
+  bool is_leader() const { return replica_->is_leader(); }
+  bool may_serve_weak() const { return replica_->may_serve_weak(); }
+  Index applied() const { return replica_->applied(); }
+  replica::View raft_view() const { return replica_->view(); }
+  executor::Status apply_status() const { return executor_->status(); }
+  // For the code that drives the Raft member or reports its details.
   replica::Replica& replica() { return *replica_; }
   const replica::Replica& replica() const { return *replica_; }
-  const executor::Executor& executor() const { return *executor_; }
   Integrity& integrity() { return *integrity_; }
   const Integrity& integrity() const { return *integrity_; }
   // Puts a mark into the log by which the nodes are compared. Only the leader does it; errors as of a write.

@@ -172,7 +172,7 @@ TEST_F(StoreTest, ATextThatWouldDamageTheSchemaIsTriedFirst) {
       "FROM n");
   const std::string state = "SELECT group_concat(name||rootpage||sql), (SELECT sum(x) FROM a) FROM sqlite_schema",
                     before = ask(pb::Request::QUERY, pb::Request::NONE, state);
-  const Index index = store_->executor().applied_index();
+  const Index index = store_->apply_status().applied;
   const std::vector<std::pair<std::string, std::string>> cases = {
       {"UPDATE sqlite_schema SET sql='CREATE TABLE a(' WHERE name='a'", "malformed database schema"},
       {"UPDATE sqlite_schema SET rootpage=99999 WHERE name='a'", "invalid rootpage"},
@@ -189,7 +189,7 @@ TEST_F(StoreTest, ATextThatWouldDamageTheSchemaIsTriedFirst) {
     EXPECT_NE(answer.find(why), std::string::npos) << sql << ": " << answer;
     EXPECT_EQ(ask(pb::Request::QUERY, pb::Request::NONE, state), before) << sql;
   }
-  EXPECT_EQ(store_->executor().applied_index(), index);
+  EXPECT_EQ(store_->apply_status().applied, index);
   EXPECT_FALSE(std::filesystem::exists(dir_ + "/load-trial"));
   // What dumps of virtual tables do is right.
   const std::string dump =

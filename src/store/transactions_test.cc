@@ -148,7 +148,7 @@ TEST_P(OverlappingReadersTest, TheWalStaysNearItsLimit) {
     const std::string results = ask(pb::Request::EXECUTE, pb::Request::WEAK,
                                     "UPDATE blob SET v = randomblob(" + std::to_string(kWriteBytes + i) + ")");
     ASSERT_EQ(results.find("error"), std::string::npos) << results;
-    largest = std::max(largest, store_->executor().status().wal_bytes);
+    largest = std::max(largest, store_->apply_status().wal_bytes);
   }
   clients.clear();
   EXPECT_LT(largest, kWrites * kWriteBytes / 2);

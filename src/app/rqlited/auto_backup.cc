@@ -33,13 +33,13 @@ class ThisDatabase final : public archive::Database {
       : node_(node), store_(store), clock_(clock), databases_(databases), id_(id) {}
 
   bool leads() const override {
-    return node_.store_if_open() != nullptr && store_.replica().may_serve_weak() && store_.ready();
+    return node_.store_if_open() != nullptr && store_.may_serve_weak() && store_.ready();
   }
   State state() const override {
-    const executor::Status status = store_.executor().status();
+    const executor::Status status = store_.apply_status();
     return {.index = status.applied.value,
             .chain = status.chain,
-            .cluster = cluster_label(store_.replica().view().record),
+            .cluster = cluster_label(store_.raft_view().record),
             .settings = settings_label(store_.settings()),
             .database = id_.value,
             .even_if_empty = !id_ && has_own_databases(*databases_.snapshot()->catalog)};

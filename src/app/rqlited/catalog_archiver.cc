@@ -58,7 +58,7 @@ Result<> CatalogArchiver::sync(SteadyTime deadline) {
   if (archived_ < version) changed_.notify_all();
   while (archived_ < version) {
     if (stopping_) return fail(Errc::Canceled);
-    if (!store_.replica().is_leader()) return fail(Errc::NotLeader);
+    if (!store_.is_leader()) return fail(Errc::NotLeader);
     if (node_.clock().now() >= deadline)
       return fail(Errc::Timeout, "the list of databases is not archived yet" + (error_.empty() ? "" : ": " + error_));
     changed_.wait_for(lock, kCatalogPoll);
@@ -83,7 +83,7 @@ void CatalogArchiver::run() {
   SteadyTime due;
   for (;;) {
     const std::shared_ptr<const catalog::Catalog> catalog = databases_.snapshot()->catalog;
-    const bool active = catalog->version != 0 && store_.replica().is_leader();
+    const bool active = catalog->version != 0 && store_.is_leader();
     const bool changed = std::exchange(seen, catalog->version) != catalog->version;
     if (changed) seen_ms = unix_ms(clock.wall());
     if (!active) {

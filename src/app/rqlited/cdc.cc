@@ -33,7 +33,7 @@ class ThisNode final : public changes::Leadership {
 
   Term leads() const override {
     const Term term = store_.replica().applied_term();  // who may serve has applied an entry of its own term
-    return store_.replica().may_serve_weak() && store_.ready() && node_.journal() != nullptr ? term : Term{};
+    return store_.may_serve_weak() && store_.ready() && node_.journal() != nullptr ? term : Term{};
   }
   // As all members together hold it, once the node is open.
   journal::Journal& journal() override { return node_.journal() != nullptr ? *node_.journal() : store_.journal(); }
@@ -41,7 +41,7 @@ class ThisNode final : public changes::Leadership {
   std::uint32_t history() const override { return public_history(store_).value_or(0); }
 
   Result<Index> note_delivered(const changes::DeliveryRules::Note& note) override {
-    if (note.split && store_.executor().status().apply_rules < executor::kExactCapture)
+    if (note.split && store_.apply_status().apply_rules < executor::kExactCapture)
       return fail(Errc::Unsupported, "a large transaction cannot be split until all nodes run this version");
     pb::JournalMark mark;
     mark.set_delivered(note.upto.value);
@@ -61,7 +61,7 @@ class ThisNode final : public changes::Leadership {
     using Rows = Result<std::unique_ptr<changes::PresentRows>>;
     const auto answer = std::make_shared<std::promise<Rows>>();
     const auto open = [answer, tables, &store = store_, &clock = clock_] {
-      const Index index{store.executor().status().applied};
+      const Index index{store.apply_status().applied};
       answer->set_value(
           changes::PresentRows::open(store.database_path(), clock, index, tables, {}, store.extensions()));
     };

@@ -8,7 +8,7 @@
 namespace rq::app {
 
 std::optional<std::uint32_t> public_history(const store::Store& store) {
-  const replica::MembershipRecord record = store.replica().view().record;
+  const replica::MembershipRecord record = store.raft_view().record;
   if (record.cluster_id == 0) return std::nullopt;
   if (const std::uint32_t recovered = replica::history(record); recovered != 0) return recovered;
   // An imported cluster has no state from before its first entry.

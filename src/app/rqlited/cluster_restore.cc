@@ -126,7 +126,7 @@ Result<> create_databases(const std::vector<PlannedDatabase>& plan, database::No
   Creation creation(plan, node, databases, stopping);
   for (bool done = false; !done;) {
     if (stopping || node.view().stopping()) return fail(Errc::Canceled);
-    if (!store.replica().is_leader() || !store.is_untouched()) return fail(Errc::NotLeader);
+    if (!store.is_leader() || !store.is_untouched()) return fail(Errc::NotLeader);
     RQ_TRY(done, creation.round());
   }
   creation.report_fewer_replicas();

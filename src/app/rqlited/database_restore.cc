@@ -72,7 +72,7 @@ void DatabaseRestore::run() {
 Result<> DatabaseRestore::attempt() {
   RQ_TRY(const Image built, source_.build());
   FirstLoad first(node_, store_, stopping_);
-  if (!store_.replica().may_serve_weak() || !store_.is_untouched()) return {};
+  if (!store_.may_serve_weak() || !store_.is_untouched()) return {};
   const std::optional<Result<Index>> loaded = first.load(built.path, built.image, built.pragmas);
   if (!loaded) return {};
   RQ_CHECK(*loaded);

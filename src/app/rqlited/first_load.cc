@@ -56,7 +56,7 @@ FirstLoad::Turn FirstLoad::await_turn() {
   while (!stopping_ && !view.stopping()) {
     bool leads = false;  // and has applied all that was ever committed
     (void)view.wait_until(node_.clock().now() + std::chrono::seconds(1), [&] {
-      leads = store_.replica().may_serve_weak();
+      leads = store_.may_serve_weak();
       return leads || stopping_ || has_data();
     });
     if (has_data()) return Turn::HasData;

@@ -61,7 +61,7 @@ Result<> Server::join_recovered_cluster() {
                       .attempts = std::numeric_limits<int>::max(),
                       .interval = options_.join_interval}));
   if (!main_.node().view().wait_until(SteadyTime::max(),
-                                      [this] { return main_.store()->replica().applied() > Index{1}; }))
+                                      [this] { return main_.store()->applied() > Index{1}; }))
     return fail(Errc::Canceled, "stopped while waiting for the cluster's data");
   return store::retire_peers_file(disk_, options_.data_dir);
 }
@@ -128,7 +128,7 @@ Result<cluster::Formation::End> Server::find_cluster(discovery::Names* names) {
                                            return main_.store()->replica().bootstrap(std::move(record),
                                                                                      std::move(conf));
                                          },
-                                     .durable = [this] { return main_.store()->replica().applied() > Index{1}; }};
+                                     .durable = [this] { return main_.store()->applied() > Index{1}; }};
   cluster::Formation formation(main_.node().view(), main_.transport(), main_.node().founding_calls(), disk_, clock_,
                                rng_,
                                {.expect = static_cast<std::size_t>(options_.bootstrap_expect),

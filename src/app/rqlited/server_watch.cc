@@ -193,14 +193,14 @@ void Server::begin_anew(const char* why) {
   std::map<std::uint64_t, Index> begun = next_legacy().blameless_in;
   if (databases_) {
     for (const auto& database : databases_->open_here())
-      begun[database->info().id.value] = database->store()->executor().status().begun;
+      begun[database->info().id.value] = database->store()->apply_status().begun;
   }
   const auto replace = [this, &begun] {
     signals_.replace([this, &begun] {
       Legacy next = next_legacy();
       next.blameless_in = begun;
       next.starts_in_vain = phase_ < Phase::Cluster && !upgraded_ ? next.starts_in_vain + 1 : 0;
-      if (main_.store()) next.blameless = main_.store()->executor().status().begun;
+      if (main_.store()) next.blameless = main_.store()->apply_status().begun;
       replace_process(arguments_, next);
     });
   };

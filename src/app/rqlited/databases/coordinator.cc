@@ -40,7 +40,7 @@ void log_changes(const Catalog& before, const Catalog& next) {
 }  // namespace
 
 bool Coordinator::leads() {
-  const replica::View view = main_.store()->replica().view();
+  const replica::View view = main_.store()->raft_view();
   const Term term = view.role == raft::Role::Leader && view.own_term_committed ? view.term : Term{};
   if (term == std::exchange(term_, term)) return static_cast<bool>(term);
   // The sender retries after NotLeader. A repeated drop could meet a new database of that name.

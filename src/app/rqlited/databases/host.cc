@@ -209,7 +209,7 @@ void Host::balance(DatabaseId id, const catalog::NodeId& to) {
   if (database == nullptr || database->store()->held() || database->store()->transactions().stats().open != 0 ||
       database->store()->replica().running_entry())
     return;
-  const replica::View view = database->store()->replica().view();
+  const replica::View view = database->store()->raft_view();
   const replica::Member* const member = view.record.members.find_node(to);
   if (member == nullptr || database->transport().heard_at(member->raft_id).empty()) return;
   const auto peer = std::ranges::find(view.peers, member->raft_id, &raft::PeerStatus::id);

@@ -173,7 +173,7 @@ catalog::Copy LocalCopy::facts() {
     return copy;
   }
   store::Store& store = *database_->store();
-  const replica::View view = store.replica().view();
+  const replica::View view = store.raft_view();
   for (const replica::Member& other : view.record.members.all()) {
     (view.conf.is_voter(other.raft_id) ? copy.voters : copy.learners).insert(other.node_id);
     if (other.read_replica) copy.read_replicas.insert(other.node_id);
@@ -183,7 +183,7 @@ catalog::Copy LocalCopy::facts() {
       copy.silent.insert(other.node_id);
   }
   if (view.role == raft::Role::Leader && view.own_term_committed) copy.leads = view.term;
-  caught_up_ |= view.leader && view.last_term == view.term && store.replica().applied() >= view.commit;
+  caught_up_ |= view.leader && view.last_term == view.term && store.applied() >= view.commit;
   copy.complete = file_.learner ? copy.admitted && caught_up_ : view.conf.is_voter(raft_id_);
   if (const std::optional<Error> error = store.replica().apply_error()) copy.error = error->text();
   if (store.integrity().quarantined())
