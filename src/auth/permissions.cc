@@ -39,14 +39,10 @@ const Known* find_known(std::string_view name) {
   return found == kKnown.end() ? nullptr : found;
 }
 
-bool fits(std::string_view pattern, std::string_view database) {
-  return pattern.ends_with('*') ? database.starts_with(pattern.substr(0, pattern.size() - 1)) : pattern == database;
-}
-
 bool holds_in(const Permissions& held, std::string_view permission, std::string_view database) {
   const std::string prefix = std::string(permission) + '@';
   for (auto one = held.lower_bound(prefix); one != held.end() && one->starts_with(prefix); ++one)
-    if (fits(std::string_view(*one).substr(prefix.size()), database)) return true;
+    if (matches_database(std::string_view(*one).substr(prefix.size()), database)) return true;
   return false;
 }
 
@@ -83,10 +79,7 @@ std::string permission_problem(std::string_view text) {
   if (at == std::string_view::npos) return {};
   if (known->reach == Reach::Cluster)
     return quoted + " grants nothing: this permission concerns the whole cluster, so omit the @";
-  std::string_view pattern = text.substr(at + 1);
-  if (pattern == "*") return {};
-  if (pattern.ends_with('*')) pattern.remove_suffix(1);
-  if (is_database_name(pattern)) return {};
+  if (is_database_pattern(text.substr(at + 1))) return {};
   return quoted + " grants nothing: after @ comes the name of a database in lower case, or its beginning and *";
 }
 

@@ -179,8 +179,7 @@ Result<> take_databases(ConfigObject& keys, CdcConfig& out) {
   out.databases.clear();
   for (const Value& item : value->GetArray()) {
     const std::string_view pattern = item.IsString() ? text::text_of(item) : std::string_view();
-    if (pattern != "*" && !is_database_name(pattern.substr(0, pattern.size() - (pattern.ends_with('*') ? 1 : 0))))
-      return keys.wrong("databases", kWanted);
+    if (!is_database_pattern(pattern)) return keys.wrong("databases", kWanted);
     out.databases.emplace_back(pattern);
   }
   if (!out.covers(kMainDatabase))
@@ -219,9 +218,8 @@ Result<CdcConfig> parse_file_of_keys(std::string_view bytes) {
 }  // namespace
 
 bool CdcConfig::covers(std::string_view database) const {
-  return std::ranges::any_of(databases, [database](std::string_view pattern) {
-    return pattern.ends_with('*') ? database.starts_with(pattern.substr(0, pattern.size() - 1)) : pattern == database;
-  });
+  return std::ranges::any_of(databases,
+                             [database](std::string_view pattern) { return matches_database(pattern, database); });
 }
 
 nanoseconds RetryRule::pause(std::uint64_t failed) const {

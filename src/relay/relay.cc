@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/contain.h"
+#include "cluster/peer_call.h"
 #include "relay/receiver.h"
 #include "relay/remote_response.h"
 #include "relay/retry_rules.h"
@@ -218,8 +219,7 @@ Relay::Relay(const Peers& peers, http::Server& server, Rng& rng, Find find)
     if (address.empty())
       return parts_->receiver.receive(std::move(call),
                                       std::make_shared<OwnResponder>(std::move(patience.canceled), std::move(done)));
-    call.mutable_reader()->set_peer_key(peers.view.keys().peer_key);
-    call.mutable_reader()->set_raft_id(peers.view.self().raft_id.value);
+    cluster::fill(*call.mutable_reader(), peers.view);
     peers.transport.call(address, transport::CallType::Relay, call.SerializeAsString(), std::move(patience),
                          std::move(done));
   };

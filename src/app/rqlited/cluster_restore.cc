@@ -4,6 +4,7 @@
 #include <future>
 #include <map>
 
+#include "app/rqlited/databases/attached_catalog.h"
 #include "app/rqlited/first_load.h"
 #include "base/log.h"
 #include "store/store.h"
@@ -39,12 +40,14 @@ class Creation {
 
   // True: nothing is left to do.
   Result<bool> round() {
-    const catalog::Catalog catalog = catalog_in(node_.record());
+    RQ_TRY(const catalog::Catalog catalog, catalog_in(node_.record()));
     RQ_TRY(std::vector<catalog::Request> requests, next_requests(catalog));
     if (requests.empty() && std::ranges::all_of(catalog.databases, [](const auto& one) {
           return one.second.state != catalog::State::Creating && one.second.state != catalog::State::Dropping;
-        }))
+        })) {
+      report_fewer_replicas(catalog);
       return true;
+    }
     requests.resize(std::min(requests.size(), kRequestsAtOnce));
     RQ_TRY(const bool progress, send(requests));
     if (!progress)
@@ -52,15 +55,15 @@ class Creation {
     return false;
   }
 
-  void report_fewer_replicas() const {
-    for (const auto& [name, entry] : catalog_in(node_.record()).databases)
+ private:
+  static void report_fewer_replicas(const catalog::Catalog& catalog) {
+    for (const auto& [name, entry] : catalog.databases)
       if (entry.voters.size() < entry.replicas)
         log::warn(kRestoreLog, "database " + name + " is restored with " + std::to_string(entry.voters.size()) +
                                    " of its " + std::to_string(entry.replicas) +
                                    " replicas; it gets the others when more nodes join");
   }
 
- private:
   Result<std::vector<catalog::Request>> next_requests(const catalog::Catalog& catalog) const {
     std::vector<catalog::Request> requests;
     for (const auto& [name, entry] : catalog.databases) {
@@ -129,7 +132,6 @@ Result<> create_databases(const std::vector<PlannedDatabase>& plan, database::No
     if (!store.is_leader() || !store.is_untouched()) return fail(Errc::NotLeader);
     RQ_TRY(done, creation.round());
   }
-  creation.report_fewer_replicas();
   for (const PlannedDatabase& planned : plan)
     if (planned.source.empty())
       log::warn(kRestoreLog, "database " + planned.listed.name +

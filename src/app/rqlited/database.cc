@@ -250,8 +250,7 @@ Result<> Database::start(database::NodeOptions options) {
 void Database::flush_queue() { api_->stop_queue(std::chrono::milliseconds(700)); }
 
 void Database::step_down() {
-  if (!store_ || !options_.raft_shutdown_stepdown || !store_->is_leader() ||
-      node_->view().conf().voters.size() < 2)
+  if (!store_ || !options_.raft_shutdown_stepdown || !store_->is_leader() || node_->view().conf().voters.size() < 2)
     return;
   log::info("rqlited", "stepping down as Leader before shutdown");
   auto done = std::make_shared<std::promise<Result<>>>();

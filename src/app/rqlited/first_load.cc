@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <functional>
 
+#include "app/rqlited/databases/attached_catalog.h"
 #include "base/await.h"
-#include "catalog/codec.h"
 
 namespace rq::app {
 namespace {
@@ -19,6 +19,12 @@ class SettingWaiter final : public executor::SqlWaiter {
   const std::function<void(Result<Index>)> done_;
 };
 
+// A catalog that cannot be decoded must not pass for that of a new cluster, into which a backup would be restored.
+bool may_have_own_databases(const replica::MembershipRecord& record) {
+  const Result<catalog::Catalog> catalog = catalog_in(record);
+  return !catalog || has_own_databases(*catalog);
+}
+
 }  // namespace
 
 Result<Index> load_file(database::Node& node, store::Store& store, const std::string& path, const pb::LoadImage& image,
@@ -31,23 +37,18 @@ Result<Index> load_file(database::Node& node, store::Store& store, const std::st
   });
 }
 
-catalog::Catalog catalog_in(const replica::MembershipRecord& record) {
-  if (record.attachment.version == 0) return {};
-  return catalog::decode_catalog(*record.attachment.value).value_or(catalog::Catalog());
-}
-
 bool has_own_databases(const catalog::Catalog& catalog) {
   return std::ranges::any_of(catalog.databases, [](const auto& one) { return !one.second.restore; });
 }
 
 bool is_in_new_cluster(store::Store& store) {
-  return store.is_untouched() && !has_own_databases(catalog_in(store.replica().stored_record()));
+  return store.is_untouched() && !may_have_own_databases(store.replica().stored_record());
 }
 
 bool FirstLoad::has_data() {
   const replica::MembershipRecord record = node_.record();
   if (std::exchange(catalog_version_, record.attachment.version) != record.attachment.version)
-    has_databases_ = has_own_databases(catalog_in(record));
+    has_databases_ = may_have_own_databases(record);
   return has_databases_ || !store_.is_untouched();
 }
 

@@ -23,7 +23,6 @@ namespace rq::app {
 Result<Index> load_file(database::Node& node, store::Store& store, const std::string& path, const pb::LoadImage& image,
                         const std::atomic<bool>& stopping);
 
-catalog::Catalog catalog_in(const replica::MembershipRecord& record);  // empty if it cannot be decoded
 // Whether a client has created one. The cluster is then not new, even if `main` was never written.
 bool has_own_databases(const catalog::Catalog& catalog);
 // Before the store is started.

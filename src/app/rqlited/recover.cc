@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "app/rqlited/commands.h"
+#include "app/rqlited/databases/attached_catalog.h"
 #include "app/rqlited/inspect/dry_disk.h"
 #include "app/rqlited/inspect/stored_databases.h"
 #include "app/rqlited/part.h"
@@ -88,7 +89,7 @@ Result<std::vector<StoredDatabase>> databases_in(io::Disk& disk, const std::stri
   if (!disk.exists(dir + "/databases").value_or(true)) return std::vector<StoredDatabase>();
   DryDisk dry(disk);
   const Result<store::LogPosition> main = store::look_at_log(dry, dir);
-  const Result<catalog::Catalog> known = main ? stored_catalog(*main) : fail(main.error());
+  const Result<catalog::Catalog> known = main ? catalog_in(main->record) : fail(main.error());
   return read_stored_databases(disk, dir, known ? &*known : nullptr);
 }
 

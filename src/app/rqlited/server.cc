@@ -54,7 +54,7 @@ Result<store::NodeFile> identity_of(io::Disk& disk, const config::Options& optio
 Result<> forget_unused_extensions(io::Disk& disk, const store::Store& main) {
   std::set<std::uint32_t> in_use{main.extensions()->id};
   DatabaseDirectory directory(disk, main.data_dir());
-  RQ_TRY(const std::vector<catalog::DatabaseId> ids, directory.scan());
+  RQ_TRY(const std::vector<catalog::DatabaseId> ids, directory.list());
   for (const catalog::DatabaseId id : ids) {
     const Result<ledger::Contents> read = ledger::read(disk, ledger::paths_in(directory.path_of(id)).ledger);
     if (!read && read.error().code == Errc::NotFound) continue;  // it was never opened

@@ -53,16 +53,20 @@ std::uint64_t unix_time(WallTime time) { return static_cast<std::uint64_t>(unix_
 
 std::string DatabaseDirectory::path_of(catalog::DatabaseId id) const { return parent() + "/" + hex_text(id.value); }
 
-Result<std::vector<catalog::DatabaseId>> DatabaseDirectory::scan() {
+Result<std::vector<catalog::DatabaseId>> DatabaseDirectory::list_ending_in(std::string_view suffix) {
   RQ_TRY(const std::vector<std::string> names, list_if_there(disk_, parent()));
   std::vector<catalog::DatabaseId> ids;
   for (const std::string& name : names) {
     const std::optional<std::uint64_t> id = whole_number(name.substr(0, 16), 16);
-    if (!id) continue;
-    if (name == hex_text(*id)) ids.push_back(catalog::DatabaseId{*id});
-    if (name == hex_text(*id).append(kUnfinished)) RQ_CHECK(remove_tree(parent() + "/" + name));
+    if (id && name == hex_text(*id).append(suffix)) ids.push_back(catalog::DatabaseId{*id});
   }
   return ids;
+}
+
+Result<> DatabaseDirectory::remove_unfinished() {
+  RQ_TRY(const std::vector<catalog::DatabaseId> ids, list_ending_in(kUnfinished));
+  for (const catalog::DatabaseId id : ids) RQ_CHECK(remove_tree(path_of(id).append(kUnfinished)));
+  return {};
 }
 
 Result<CopyFile> DatabaseDirectory::read(catalog::DatabaseId id) {

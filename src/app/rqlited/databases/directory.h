@@ -4,7 +4,7 @@
 //   trash/NAME-ID-TIME/   the same after a drop or a recovery, for 24 hours
 //
 // Threads: any, but one at a time for each database; all calls wait for the disk.
-// Crash behavior: a directory appears and disappears by one rename. scan() removes what is left beside it.
+// Crash behavior: a directory appears and disappears by one rename. remove_unfinished() removes what is left beside it.
 #pragma once
 
 #include <cstdint>
@@ -30,7 +30,8 @@ class DatabaseDirectory {
   DatabaseDirectory(io::Disk& disk, std::string data_dir) : disk_(disk), data_dir_(std::move(data_dir)) {}
 
   [[nodiscard]] std::string path_of(catalog::DatabaseId id) const;
-  Result<std::vector<catalog::DatabaseId>> scan();
+  Result<std::vector<catalog::DatabaseId>> list() { return list_ending_in(""); }
+  Result<> remove_unfinished();
   Result<CopyFile> read(catalog::DatabaseId id);  // Errc::Corrupt, Unsupported, and those of the disk
   Result<> write(catalog::DatabaseId id, const CopyFile& file);
   Result<> create(catalog::DatabaseId id, const CopyFile& file, RaftId raft_id, const std::string& node_id);
@@ -39,6 +40,7 @@ class DatabaseDirectory {
   Result<> empty_trash(WallTime now);  // of what has expired
 
  private:
+  Result<std::vector<catalog::DatabaseId>> list_ending_in(std::string_view suffix);
   [[nodiscard]] std::string parent() const { return data_dir_ + "/databases"; }
 
   io::Disk& disk_;

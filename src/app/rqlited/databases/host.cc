@@ -29,7 +29,8 @@ Host::Slot& Host::add(DatabaseId id) {
 }
 
 Result<bool> Host::load() {
-  RQ_TRY(const std::vector<DatabaseId> ids, context_.directory.scan());
+  RQ_CHECK(context_.directory.remove_unfinished());
+  RQ_TRY(const std::vector<DatabaseId> ids, context_.directory.list());
   for (const DatabaseId id : ids) {
     LocalCopy& copy = *add(id).copy;
     copy.note(copy.load());

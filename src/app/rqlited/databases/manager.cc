@@ -143,18 +143,15 @@ void Manager::report() {
 }
 
 // What the first readiness of this process still waits for.
-std::string Manager::missing() const {
+std::string Manager::missing(const Published& state) const {
   if (!status_ || (!status_->settled && !catalog_->databases.empty())) return "waiting for the catalog";
-  const std::map<catalog::DatabaseId, catalog::Copy> copies = host_.copies();
-  const std::map<catalog::DatabaseId, std::weak_ptr<Database>> open = host_.databases();
   catalog::Nodes names;
   for (const auto& [name, entry] : catalog_->databases) {
-    const auto copy = copies.find(entry.id);
+    const auto copy = state.copies.find(entry.id);
     const bool elects = entry.state != catalog::State::Lost && entry.wants(calls_.self()) &&
                         status_->group(entry.id) == nullptr && now() < settled_at_ + catalog::kPatience;
-    if (elects || is_missing(facts(), entry, copy == copies.end() ? nullptr : &copy->second)) names.insert(name);
-    if (const auto here = open.find(entry.id); here != open.end())
-      if (const auto database = here->second.lock(); database && database->store()->held()) names.insert(name);
+    if (elects || is_missing(facts(), entry, copy == state.copies.end() ? nullptr : &copy->second)) names.insert(name);
+    if (const auto database = state.find(entry.id); database && database->store()->held()) names.insert(name);
   }
   return catalog::listed(names);
 }
@@ -166,7 +163,7 @@ void Manager::publish() {
   next->current = now() - status_at_ < kStatusValid;
   next->copies = host_.copies();
   next->open = host_.databases();
-  std::string missing = ready_ ? "" : this->missing();
+  std::string missing = ready_ ? "" : this->missing(*next);
   if (missing.empty() && catalog_->version != 0 && !main_.store()->held()) ready_ = true;
   const std::lock_guard lock(mutex_);
   published_ = std::move(next);

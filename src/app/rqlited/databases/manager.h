@@ -62,7 +62,7 @@ class Manager final : public Databases {
   void begin_refresh();
   void report();
   void publish();
-  [[nodiscard]] std::string missing() const;
+  [[nodiscard]] std::string missing(const Published& state) const;
   [[nodiscard]] catalog::NodeFacts facts() const { return {*catalog_, status_.get(), calls_.self()}; }
   [[nodiscard]] SteadyTime now() const { return process_.clock.now(); }
 

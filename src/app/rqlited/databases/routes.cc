@@ -8,7 +8,6 @@
 #include "app/rqlited/part.h"
 #include "base/go_text.h"
 #include "base/letters.h"
-#include "ops/status.h"
 
 namespace rq::app {
 namespace {
@@ -142,10 +141,7 @@ class DatabaseRoutes final : public Part {
 
   void show(const http::Call& call, const Who& who, const std::string& name, const Query& query) {
     around_->databases.refresh([=, this](const Result<>& refreshed) {
-      // The size of `main` is read from the disk.
-      if (!around_->workers.post(
-              [=, this] { name.empty() ? list(call, who, query) : show_one(call, name, refreshed); }))
-        around_->api.respond_busy(*call.exchange, ops::kTooMany);
+      name.empty() ? list(call, who, query) : show_one(call, name, refreshed);
     });
   }
 

@@ -1,13 +1,11 @@
 #include "app/rqlited/inspect/stored_databases.h"
 
 #include <algorithm>
-#include <cstdlib>
 
 #include "app/rqlited/databases/directory.h"
 #include "app/rqlited/inspect/dry_disk.h"
 #include "base/database_name.h"
 #include "base/go_text.h"
-#include "catalog/codec.h"
 #include "executor/attempt.h"
 #include "ledger/recovery.h"
 #include "store/quarantine.h"
@@ -49,14 +47,10 @@ Result<StoredState> read_stored_state(io::Disk& disk, const std::string& dir) {
 Result<std::vector<StoredDatabase>> read_stored_databases(io::Disk& disk, const std::string& node_dir,
                                                           const catalog::Catalog* catalog) {
   std::vector<StoredDatabase> databases;
-  const Result<std::vector<std::string>> names = disk.list(node_dir + "/databases");
-  if (!names && names.error().code == Errc::NotFound) return databases;
-  if (!names) return fail(names.error());
   DatabaseDirectory directory(disk, node_dir);
-  for (const std::string& name : *names) {
-    const catalog::DatabaseId id{std::strtoull(name.c_str(), nullptr, 16)};
-    if (name != hex_text(id.value)) continue;
-    StoredDatabase database{.id = id, .name = name, .dir = directory.path_of(id)};
+  RQ_TRY(const std::vector<catalog::DatabaseId> ids, directory.list());
+  for (const catalog::DatabaseId id : ids) {
+    StoredDatabase database{.id = id, .name = hex_text(id.value), .dir = directory.path_of(id)};
     const Result<CopyFile> file = directory.read(id);
     if (file && is_database_name(file->name)) database.name = file->name;
     if (const catalog::Entry* const entry = catalog != nullptr ? catalog->find(id) : nullptr) {
@@ -69,11 +63,6 @@ Result<std::vector<StoredDatabase>> read_stored_databases(io::Disk& disk, const 
   }
   std::ranges::stable_sort(databases, {}, &StoredDatabase::name);
   return databases;
-}
-
-Result<catalog::Catalog> stored_catalog(const store::LogPosition& main) {
-  const replica::Attachment& attachment = main.record.attachment;
-  return attachment.version == 0 ? catalog::Catalog() : catalog::decode_catalog(*attachment.value);
 }
 
 bool is_database_directory(io::Disk& disk, const std::string& dir) {

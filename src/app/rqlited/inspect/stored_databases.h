@@ -35,9 +35,6 @@ struct StoredDatabase {
 Result<std::vector<StoredDatabase>> read_stored_databases(io::Disk& disk, const std::string& node_dir,
                                                           const catalog::Catalog* catalog);
 
-// `main` is the position of the node's own log. The catalog can be older than the cluster's.
-Result<catalog::Catalog> stored_catalog(const store::LogPosition& main);
-
 // Whether `dir` belongs to a database besides `main`, and is therefore not the data directory of a node.
 bool is_database_directory(io::Disk& disk, const std::string& dir);
 
