@@ -329,8 +329,10 @@ void Replica::publish() {
     leader_contact_.store(contact->time_since_epoch().count(), std::memory_order_release);
   log_needed_.store(driver_->log_needed().value, std::memory_order_release);
   if (leader_.load(std::memory_order_relaxed) && !serves_weak_.load(std::memory_order_relaxed) &&
-      applied_.load(std::memory_order_acquire) >= own_term_start_.load(std::memory_order_relaxed))
+      applied_.load(std::memory_order_acquire) >= own_term_start_.load(std::memory_order_relaxed)) {
     serves_weak_.store(true, std::memory_order_release);
+    view_stale_ = true;  // for View::own_term_committed
+  }
   const SteadyTime now = clock_.now();
   raft_passed_.store(now.time_since_epoch().count(), std::memory_order_release);
   if (!view_stale_ && !driver_->broken() && now - viewed_at_ < kViewAge) return;

@@ -41,6 +41,31 @@ class StoreTest : public test::OneStore {
   }
 };
 
+// A new database admits its other members only then.
+TEST_F(StoreTest, TheViewOfALeaderThatServesShowsItsTermAsCommitted) {
+  EXPECT_TRUE(store_->raft_view().own_term_committed);
+}
+
+TEST_F(StoreTest, TheScrubsOfAProcessShareTheRate) {
+  (void)ask(pb::Request::EXECUTE, pb::Request::WEAK, "INSERT INTO t VALUES(zeroblob(8 << 20))");
+  constexpr std::uint64_t kRate = 40u << 20;  // 200 ms for one
+  Scrubber first(store_->replica().machine(), clock_, kRate), second(store_->replica().machine(), clock_, kRate);
+  first.start();
+  second.start();
+  const SteadyTime begun = clock_.now();
+  std::promise<void> pinned;
+  store_->replica().on_apply_thread([&] {
+    first.begin(store_->applied());
+    second.begin(store_->applied());
+    pinned.set_value();
+  });
+  pinned.get_future().wait();
+  while (first.busy() || second.busy()) std::this_thread::yield();
+  EXPECT_NE(first.newest().value, 0u);
+  EXPECT_EQ(first.newest().value, second.newest().value);
+  EXPECT_GT(clock_.now() - begun, std::chrono::milliseconds(300));
+}
+
 // SQLite obeys a PRAGMA when it compiles it, and requests are compiled to see whether they only read.
 TEST_F(StoreTest, APragmaOfOneClientIsNotFeltByTheNext) {
   const std::string question = "SELECT 'a' LIKE 'A' AS n",
