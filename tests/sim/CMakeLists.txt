@@ -26,13 +26,14 @@ add_test(NAME sim_seeds_6 COMMAND sim 134217729 40)        # the seventh
 add_test(NAME sim_seeds_7 COMMAND sim 268435457 40)         # the eighth
 add_test(NAME sim_upgrades COMMAND sim 536870913 20)
 add_test(NAME sim_long_writes COMMAND sim 1073741825 12)
+add_test(NAME sim_named_databases COMMAND sim 2147483649 12)
 add_test(NAME sim_concurrent COMMAND sim 20812500001 20)
 add_test(NAME sim_fresh COMMAND sim --fresh 12)
 add_test(NAME sim_regressions COMMAND sim --seeds ${CMAKE_CURRENT_SOURCE_DIR}/seeds.txt)
 add_test(NAME sim_mutants COMMAND sim --mutants 200)
 set_tests_properties(sim_mutants PROPERTIES LABELS mutants TIMEOUT 1200 COST 300)  # the longest test starts first
 set_tests_properties(sim_seeds_1 sim_seeds_2 sim_seeds_3 sim_seeds_4 sim_seeds_5 sim_seeds_6 sim_seeds_7 sim_fresh
-  sim_upgrades sim_long_writes sim_concurrent sim_regressions PROPERTIES LABELS sim TIMEOUT 600)
+  sim_upgrades sim_long_writes sim_named_databases sim_concurrent sim_regressions PROPERTIES LABELS sim TIMEOUT 600)
 add_executable(test_sim_checkers ${sim_tests})
 target_compile_options(test_sim_checkers PRIVATE ${RQ_WARNINGS})
 rq_precompiled(test_sim_checkers TEST)

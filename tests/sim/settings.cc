@@ -54,6 +54,17 @@ void draw_concurrent_transactions(Settings& s, test::SeededRng& rng) {
   s.unchained_units = rng.below(5) == 0;
 }
 
+void draw_named_database(Settings& s, test::SeededRng& rng) {
+  s.timing = {.idle_ticks = 4};
+  s.storm = seconds(30);
+  s.think = milliseconds(pick(rng, {100, 10'000, 10'000}));  // a group is idle after a second without an entry
+  s.disks_only = false;
+  for (Instant* mean : {&s.crash, &s.crash_in_call, &s.partition, &s.full_disk, &s.io_error, &s.pause, &s.transfer,
+                        &s.false_death, &s.poison, &s.outage, &s.capture_switch})
+    *mean *= pick(rng, {0, 3, 8});
+  s.membership = milliseconds(pick(rng, {0, 2000, 6000}));
+}
+
 }  // namespace
 
 Settings Settings::draw(std::uint64_t seed) {
@@ -135,6 +146,7 @@ Settings Settings::draw(std::uint64_t seed) {
   s.sessions = seed >= kNinthGeneration;
   if (seed >= kTenthGeneration) draw_concurrent_transactions(s, rng);
   if (seed >= kHoldSeeds && seed < kHoldSeedsEnd) draw_long_writes(s, rng);
+  if (seed >= kNamedSeeds && seed < kNamedSeedsEnd) draw_named_database(s, rng);
   if (seed < kUpgradeSeeds || seed >= kUpgradeSeedsEnd) return s;
   fault(s.upgrade, 1, {200, 600, 1500});
   s.check_delay = milliseconds(pick(rng, {10, 300, 2000}));

@@ -21,6 +21,8 @@ inline constexpr std::uint64_t kEighthGeneration = 1u << 28;   // and changes th
 inline constexpr std::uint64_t kUpgradeSeeds = 1u << 29, kUpgradeSeedsEnd = 1u << 30;
 // Likewise for long writes that are held and stopped.
 inline constexpr std::uint64_t kHoldSeeds = 1u << 30, kHoldSeedsEnd = 1u << 31;
+// Likewise for the timing of named databases.
+inline constexpr std::uint64_t kNamedSeeds = std::uint64_t{1} << 31, kNamedSeedsEnd = std::uint64_t{1} << 32;
 inline constexpr std::uint64_t kNinthGeneration = 20'812'000'000;  // and requests of sessions
 inline constexpr std::uint64_t kTenthGeneration = 20'812'500'000;  // and concurrent transactions; --fresh draws these
 

@@ -192,6 +192,7 @@ constexpr std::string_view kUsage =
     "from 16777216 on writes that are done once, from 67108864 on the journal of changes, from 134217728 on\n"
     "transactions that clients hold open, from 268435456 on changes that are delivered. Seeds from 536870912 to\n"
     "1073741823 add rolling upgrades of SQLite, those from 1073741824 to 2147483647 long writes that are stopped.\n"
+    "Seeds from 2147483648 to 4294967295 use the timing of named databases.\n"
     "Seeds from 20812000000 on add requests of sessions, from 20812500000 on concurrent transactions.\n";
 
 int usage(std::FILE* where, int code) { return std::fputs(kUsage.data(), where), code; }
