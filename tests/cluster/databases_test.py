@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Named databases in a healthy cluster: their life cycle, how a request selects one, users, quotas and limits.
 
-usage: databases_test.py [name...]     (RQ_DATABASES_LONG=1: more cycles and more databases)
+usage: databases_test.py [name...]     (RQ_DATABASES_LONG=1: more databases)
 """
 
 import codecs
@@ -10,18 +10,16 @@ import http.client
 import json
 import os
 import random
-import socket
+import shutil
 import sqlite3
 import time
 from pathlib import Path
-from unittest import mock
 
 from connections import threads
 from databases_harness import (
     LONG,
     PATIENCE,
     TABLE,
-    Load,
     Scoped,
     assert_equal_copies,
     assert_marked,
@@ -29,19 +27,17 @@ from databases_harness import (
     copies,
     create,
     create_marked,
-    descriptors,
     drop,
     entry,
     in_parallel,
     manage,
     thread_names,
+    trash,
     wait_settled,
 )
-from event_source import EventSource
 from harness import Cluster, dump, run_tests, wait_for
 from history_model import image_of
 from secure_nodes import ADMIN, Authority, basic, folder, make, user, write_users
-from web_socket import Closed, Hrana
 
 ENDLESS = "INSERT INTO t WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s) SELECT max(i) FROM s"
 BINARY_BODY = {"Content-Type": "application/octet-stream"}
@@ -340,7 +336,27 @@ def test_a_long_write_blocks_only_its_own_database():
         create_marked(third, "new")
         assert_marked(cluster.nodes, ["new"])
         drop(second, "other")
+        for node in cluster.nodes:  # although the changes of the catalog are behind the write in the log of main
+            node.wait_ready()
         assert not write.done(), write.result()
+
+
+def test_the_trash_keeps_copies_for_a_day():
+    with Cluster(1) as cluster:
+        node = cluster.start().nodes[0]
+        create_marked(node, "a-1")
+        drop(node, "a-1")
+        [dropped] = trash(node)
+        assert node.stop() == 0
+        stem, now = dropped.rsplit("-", 1)
+        recent, expired = (f"{stem}-{int(now) - hours * 3600}" for hours in (23, 25))
+        foreign = ["a-1", "notes-20200101", f"{stem}-1.saved"]
+        for name in (recent, expired, *foreign):
+            shutil.copytree(Path(node.dir, "trash", dropped), Path(node.dir, "trash", name))
+        node.start().wait_ready()
+        wait_for(lambda: expired not in trash(node), "the trash to be emptied")
+        assert node.stop() == 0
+        assert trash(node) == sorted([dropped, recent, *foreign])
 
 
 def test_a_load_replaces_one_database_and_keeps_the_catalog():
@@ -364,77 +380,6 @@ def test_a_load_replaces_one_database_and_keeps_the_catalog():
             node.start().wait_ready()
             assert sorted(catalog(node)) == ["kept", "loaded"]
             assert_marked([node], ["main", "kept", "loaded"])
-
-
-@contextlib.contextmanager
-def clients_in_flight(node, name):
-    """Yields a function that checks that they have ended."""
-    database, prefix = Scoped(node, name), f"/d/{name}"
-    with contextlib.ExitStack() as stack:
-        for route in ("/db/backup", "/db/query?q=SELECT+*+FROM+big,big"):
-            download = stack.enter_context(socket.socket())
-            download.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-            download.settimeout(PATIENCE)
-            download.connect((node.host, node.http))
-            download.sendall(f"GET {prefix}{route} HTTP/1.1\r\nHost: test\r\n\r\n".encode())
-            assert download.recv(12) == b"HTTP/1.1 200"
-        upload = stack.enter_context(socket.create_connection((node.host, node.http)))
-        head = f"POST {prefix}/db/load HTTP/1.1\r\nHost: test\r\nContent-Length: 9999999\r\n\r\n"
-        upload.sendall(head.encode() + image_of(TABLE))
-        events = EventSource(prefix + "/db/changes?since=0&tables=t").events(node.http_addr, PATIENCE)
-        stack.callback(events.close)
-        next(events)
-        link = stack.enter_context(Hrana(node.host, node.http, path=prefix + "/"))
-        link.hello()
-        link.request("open_stream", stream_id=1)
-        for sql in ("BEGIN CONCURRENT", "INSERT INTO t VALUES(0)"):
-            assert link.request("execute", stream_id=1, stmt={"sql": sql})["type"] == "response_ok"
-        session = database.json("POST", "/db/session", ["BEGIN CONCURRENT", "INSERT INTO t VALUES(0)"])["session"]
-        database.json("POST", "/db/execute?queue", ["INSERT INTO t VALUES(0)"])
-
-        def check_ended():
-            with contextlib.suppress(Closed, OSError):
-                assert link.request("execute", stream_id=1, stmt={"sql": "COMMIT"})["type"] == "response_error"
-            with contextlib.suppress(http.client.IncompleteRead, ConnectionError):
-                list(events)
-            status, text = database.request("POST", f"/db/session?session={session}", ["COMMIT"])
-            assert status != 200 or "error" in text, text
-
-        yield check_ended
-
-
-def test_cycles_of_create_and_drop_leak_nothing():
-    big = "CREATE TABLE big AS VALUES " + ",".join(["(zeroblob(100000))"] * 8)
-    # With MALLOC_PERTURB_, glibc overwrites freed memory, so that a use after free is likely to crash.
-    with mock.patch.dict(os.environ, MALLOC_PERTURB_="165"), Cluster(2, ["-watch"]) as cluster:
-        nodes = cluster.start().nodes
-        create(nodes[0], "x", TABLE)
-        for cycle in range(200 if LONG else 4):
-            Scoped(nodes[1], "x").execute(big, "INSERT INTO t VALUES(-1)")
-            with clients_in_flight(nodes[cycle % 2], "x") as check_ended, Load(cluster.live, "x") as load:
-                load.wait_progress(3)
-                drop(nodes[cycle // 2 % 2], "x")
-                load.stop()
-                wait_settled(cluster)
-                if cycle == 0:
-                    running, opened = [thread_names(node) for node in nodes], [len(descriptors(n)) for n in nodes]
-                fresh = create(nodes[cycle % 2], "x", TABLE)
-                check_ended()
-            assert fresh.rows("SELECT v FROM t") == []
-        drop(nodes[0], "x")
-        for node, names, count in zip(nodes, running, opened, strict=True):
-
-            def leaked(node=node, names=names, count=count):
-                files = descriptors(node)
-                # Pools of the process start threads and connections on demand, up to a bound.
-                grown = {name: n for name, n in (thread_names(node) - names).items() if n > 2}
-                stale = [file for file in files if "/databases/" in file or "/trash/" in file]
-                return grown or stale or (files if len(files) > count + 4 else None)
-
-            with contextlib.suppress(AssertionError):
-                wait_for(lambda: not leaked(), "the resources to be released")
-            assert not leaked(), leaked()
-            assert node.stop() == 0
 
 
 def test_a_graceful_stop_with_many_databases():

@@ -36,6 +36,10 @@ std::vector<std::unique_ptr<Part>> make_parts() {
 
 }  // namespace rq::app
 
+#ifdef __SANITIZE_ADDRESS__
+#include <sanitizer/lsan_interface.h>
+#endif
+
 namespace {
 
 using namespace rq;
@@ -85,5 +89,8 @@ int main(int argc, char** argv) {
   app::Signals signals;
   const int code = app::Server(options, {argv, argv + argc}, std::move(parts), signals).run();
   std::fflush(nullptr);
+#ifdef __SANITIZE_ADDRESS__
+  __lsan_do_leak_check();  // _exit() would skip it
+#endif
   ::_exit(code);  // detached: the signal thread
 }

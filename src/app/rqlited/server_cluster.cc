@@ -60,8 +60,7 @@ Result<> Server::join_recovered_cluster() {
                .join({.addresses = recovery_->addresses(),
                       .attempts = std::numeric_limits<int>::max(),
                       .interval = options_.join_interval}));
-  if (!main_.node().view().wait_until(SteadyTime::max(),
-                                      [this] { return main_.store()->applied() > Index{1}; }))
+  if (!main_.node().view().wait_until(SteadyTime::max(), [this] { return main_.store()->applied() > Index{1}; }))
     return fail(Errc::Canceled, "stopped while waiting for the cluster's data");
   return store::retire_peers_file(disk_, options_.data_dir);
 }
