@@ -341,6 +341,15 @@ def test_a_long_write_blocks_only_its_own_database():
         assert not write.done(), write.result()
 
 
+def test_a_drop_waits_for_a_change_of_leader():
+    with Cluster(3) as cluster:
+        nodes = cluster.start().nodes
+        for _ in range(6):
+            database = create(nodes[0], "x", TABLE)
+            database.request("POST", "/leader?wait")
+            manage(nodes[0], "DELETE", "x")
+
+
 def test_the_trash_keeps_copies_for_a_day():
     with Cluster(1) as cluster:
         node = cluster.start().nodes[0]

@@ -17,6 +17,7 @@ constexpr auto kReportValid = std::chrono::seconds(3);
 constexpr auto kSpreadEvery = std::chrono::seconds(3);  // long enough for the last transfers to have been reported
 constexpr auto kRemoveAgain = std::chrono::seconds(2);
 constexpr auto kCommitAgain = std::chrono::milliseconds(100);
+constexpr auto kElectionWait = std::chrono::seconds(3);
 constexpr auto kFoundingTime = std::chrono::seconds(30);
 
 void log_changes(const Catalog& before, const Catalog& next) {
@@ -71,10 +72,13 @@ void Coordinator::observe(const Catalog& catalog) {
   observed_.settled |= observed_.reports.size() == connected.size() || now() - collecting_since_ > kReportValid;
   std::erase_if(seen_, [&](const auto& one) { return catalog.find(one.first) == nullptr; });
   observed_.unchanged.clear();
+  const catalog::Status status = status_of(catalog, observed_);
   for (const auto& [name, entry] : catalog.databases) {
     Seen& seen = seen_[entry.id];
     if (std::exchange(seen.changed, entry.changed) != entry.changed) seen.since = now();
     observed_.unchanged[entry.id] = std::chrono::duration_cast<std::chrono::milliseconds>(now() - seen.since);
+    const bool leaderless = entry.state == catalog::State::Ready && status.group(entry.id) == nullptr;
+    seen.leaderless_since = leaderless ? std::optional(seen.leaderless_since.value_or(now())) : std::nullopt;
   }
 }
 
@@ -163,6 +167,16 @@ Result<Catalog> Coordinator::decide(const Catalog& catalog, const catalog::Reque
       {catalog::DatabaseId{process_.rng.next() | 1}, unix_ms(process_.clock.wall()), process_.options.fk});
 }
 
+// These requests treat a database without a leader as failed, but a healthy one also has none during a transfer.
+bool Coordinator::awaits_election(const Catalog& catalog, const catalog::Request& request) const {
+  const bool of_all = request.kind == Kind::RemoveNode;
+  if (!of_all && request.kind != Kind::Recover && (request.kind != Kind::Drop || request.force)) return false;
+  return std::ranges::any_of(catalog.databases, [&](const auto& one) {
+    const std::optional<SteadyTime> since = seen_.at(one.second.id).leaderless_since;
+    return (of_all || one.first == request.name) && since && now() - *since < kElectionWait;
+  });
+}
+
 void Coordinator::change_catalog(const Catalog& catalog) {
   if (catalog.version != 0 && !observed_.settled) return;
   Catalog next = catalog;
@@ -174,7 +188,7 @@ void Coordinator::change_catalog(const Catalog& catalog) {
   if (next.version != catalog.version) return commit(catalog, next);
   if (waiters_.empty()) unfounded_.clear();
   for (auto waiter = waiters_.begin(); waiter != waiters_.end();) {
-    if (waiter->stage != Waiter::Stage::Queued) {
+    if (waiter->stage != Waiter::Stage::Queued || awaits_election(catalog, waiter->request)) {
       ++waiter;
       continue;
     }

@@ -9,6 +9,7 @@
 #include <functional>
 #include <list>
 #include <map>
+#include <optional>
 #include <string>
 
 #include "app/rqlited/database.h"
@@ -25,7 +26,6 @@ class Coordinator {
   void serve(const catalog::Catalog& catalog, const Calls::Call& call, const catalog::NodeId& sender,
              const Calls::Reply& reply);
   void pass(const catalog::Catalog& catalog);
-  [[nodiscard]] bool has_waiters() const { return !waiters_.empty(); }
 
  private:
   struct Waiter {
@@ -40,12 +40,14 @@ class Coordinator {
   struct Seen {
     std::uint64_t changed = 0;
     SteadyTime since;
+    std::optional<SteadyTime> leaderless_since;
   };
 
   bool leads();
   void observe(const catalog::Catalog& catalog);
   [[nodiscard]] Calls::Response response(const catalog::Catalog& catalog, std::uint64_t version) const;
   bool finish(const catalog::Catalog& catalog, const Waiter& waiter);
+  [[nodiscard]] bool awaits_election(const catalog::Catalog& catalog, const catalog::Request& request) const;
   void change_catalog(const catalog::Catalog& catalog);
   Result<catalog::Catalog> decide(const catalog::Catalog& catalog, const catalog::Request& request);
   void commit(const catalog::Catalog& before, const catalog::Catalog& next);
