@@ -162,9 +162,9 @@ def assert_released(node, threads, descriptor_count):
     def leaked():
         files = descriptors(node)
         # Pools of the process start threads and connections on demand, up to a bound.
-        grown = {name: n for name, n in (thread_names(node) - threads).items() if n > 4}
+        grown = {name: n for name, n in (thread_names(node) - threads).items() if n > 2}
         stale = [file for file in files if "/databases/" in file or "/trash/" in file]
-        return grown or stale or (files if len(files) > descriptor_count + 8 else None)
+        return grown or stale or (files if len(files) > descriptor_count + 4 else None)
 
     with contextlib.suppress(AssertionError):
         wait_for(lambda: not leaked(), "the resources to be released")
