@@ -27,6 +27,7 @@ from databases_harness import (
 )
 from harness import Cluster, Skip, run_tests, wait_for
 from history_harness import archiving_cluster, request_rewind, sync
+from large_sessions_test import memory_mb
 from sync_test import failing, failures
 
 BUILD = Path(os.environ.get("RQ_TEST_EXTENSIONS", Path(__file__).parent / "../../build/dev")).resolve()
@@ -198,8 +199,7 @@ def restart(node, args):
 
 
 def heap_mb(node):
-    status = Path(f"/proc/{node.process.pid}/status").read_text()
-    return int(status.split("RssAnon:")[1].split()[0]) / 1024
+    return memory_mb(node, "RssAnon")
 
 
 def fill_caches(database):
