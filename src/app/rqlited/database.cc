@@ -65,7 +65,10 @@ config::Options options_for(config::Options options, const DatabaseInfo& info) {
 
 class Database::Front final : public http::Service {
  public:
-  explicit Front(const Database& database) : database_(database) {}
+  explicit Front(const Database& database) : database_(database), drained_(database.drained_) {}
+  ~Front() override { *drained_ = true; }
+  Front(const Front&) = delete;
+  Front& operator=(const Front&) = delete;
 
   std::shared_ptr<http::BodySink> open(const std::shared_ptr<http::Exchange>& exchange) override {
     const log::InScope entered(database_.scope_);
@@ -85,6 +88,7 @@ class Database::Front final : public http::Service {
 
  private:
   const Database& database_;
+  const std::shared_ptr<std::atomic<bool>> drained_;  // shared, because the end of the process waits for no drain
 };
 
 // The HTTP server, for the parts and the node of a database that can close: work that they post keeps it alive.

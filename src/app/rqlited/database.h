@@ -11,6 +11,7 @@
 // Crash behavior: that of the store.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <string>
@@ -56,7 +57,7 @@ class Database {
   void step_down();    // if this node is the leader; takes two seconds at most
   void interrupt();    // running requests fail soon
   void close();        // ends all threads
-  [[nodiscard]] bool is_drained() const { return service_.expired(); }
+  [[nodiscard]] bool is_drained() const { return *drained_; }
   // At the end of the process: what may hold a client's connection must go before the HTTP server, the rest after it.
   void release_requests();
 
@@ -86,6 +87,8 @@ class Database {
   const config::Options options_;
   const log::Scope scope_;
   Metrics metrics_;
+  // Set by ~Front. Unlike service_.expired(), reading it is ordered after what the holders of the service did.
+  const std::shared_ptr<std::atomic<bool>> drained_ = std::make_shared<std::atomic<bool>>(info_.is_main());
   std::shared_ptr<Front> front_;  // until close()
   std::weak_ptr<http::Service> service_;
   std::unique_ptr<auth::Authority> own_authority_;
