@@ -72,11 +72,17 @@ void Coordinator::observe(const Catalog& catalog) {
   observed_.settled |= observed_.reports.size() == connected.size() || now() - collecting_since_ > kReportValid;
   std::erase_if(seen_, [&](const auto& one) { return catalog.find(one.first) == nullptr; });
   observed_.unchanged.clear();
-  const catalog::Status status = status_of(catalog, observed_);
   for (const auto& [name, entry] : catalog.databases) {
     Seen& seen = seen_[entry.id];
     if (std::exchange(seen.changed, entry.changed) != entry.changed) seen.since = now();
     observed_.unchanged[entry.id] = std::chrono::duration_cast<std::chrono::milliseconds>(now() - seen.since);
+  }
+}
+
+void Coordinator::note_leaderless(const Catalog& catalog) {
+  const catalog::Status status = status_of(catalog, observed_);
+  for (const auto& [name, entry] : catalog.databases) {
+    Seen& seen = seen_.at(entry.id);
     const bool leaderless = entry.state == catalog::State::Ready && status.group(entry.id) == nullptr;
     seen.leaderless_since = leaderless ? std::optional(seen.leaderless_since.value_or(now())) : std::nullopt;
   }
@@ -121,6 +127,7 @@ void Coordinator::serve(const Catalog& catalog, const Calls::Call& call, const c
 void Coordinator::pass(const Catalog& catalog) {
   if (!leads()) return;
   observe(catalog);
+  note_leaderless(catalog);
   if (!committing_ && now() >= commit_at_) change_catalog(catalog);
   std::erase_if(waiters_, [&](const Waiter& waiter) { return finish(catalog, waiter); });
   if (!observed_.settled) return;

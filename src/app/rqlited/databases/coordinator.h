@@ -45,6 +45,7 @@ class Coordinator {
 
   bool leads();
   void observe(const catalog::Catalog& catalog);
+  void note_leaderless(const catalog::Catalog& catalog);  // after observe()
   [[nodiscard]] Calls::Response response(const catalog::Catalog& catalog, std::uint64_t version) const;
   bool finish(const catalog::Catalog& catalog, const Waiter& waiter);
   [[nodiscard]] bool awaits_election(const catalog::Catalog& catalog, const catalog::Request& request) const;
