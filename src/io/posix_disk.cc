@@ -117,7 +117,6 @@ class PosixFile final : public File {
   Result<> sync() override {
     while (::fdatasync(fd_) != 0)
       if (errno != EINTR) return failed("sync", path_);
-    run_begin_ = run_end_;
     return {};
   }
 
@@ -141,7 +140,7 @@ class PosixFile final : public File {
 
   const int fd_;
   const std::string path_;
-  std::uint64_t run_begin_ = 0, run_end_ = 0;  // written one behind the other, and not sent to the disk yet
+  std::uint64_t run_begin_ = 0, run_end_ = 0;  // written consecutively since the last write-out
 };
 
 }  // namespace
