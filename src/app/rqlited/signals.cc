@@ -10,6 +10,10 @@
 #include "base/thread_name.h"
 #include "ops/stacks.h"
 
+#ifdef __SANITIZE_ADDRESS__
+#include <sanitizer/lsan_interface.h>
+#endif
+
 namespace rq::app {
 namespace {
 
@@ -88,6 +92,11 @@ void Signals::replace(std::function<void()> exec) {
 
 void limit_the_stop(std::chrono::milliseconds time, std::function<void()> instead) {
   std::thread([time, instead = std::move(instead)] {
+#ifdef __SANITIZE_ADDRESS__
+    // This thread still runs during the leak check. LeakSanitizer does not scan its thread-local storage if a finished
+    // thread had the same ID.
+    const __lsan::ScopedDisabler not_leaked;
+#endif
     name_this_thread("stop-limit");
     const timespec span{time.count() / 1000, time.count() % 1000 * 1'000'000};
     ::nanosleep(&span, nullptr);
