@@ -103,7 +103,7 @@ Result<> cancel_write(store::Store& store, std::uint64_t run, int statement) {
     const auto applied = std::ranges::find_if(listed, is_applied);
     if (applied == listed.end() || applied->id.statement != statement) return fail(Errc::NotFound);
   }
-  return store.replica().cancel_running(run);
+  return store.cancel_running(run);
 }
 
 // `name`: an ID without its process. Errc::NotFound: it has ended.
@@ -138,9 +138,9 @@ void LocalActivity::report(store::Store& store, const pb::LookRequest& request, 
 // Every member knows the statement on its apply thread. Only the one that proposed it also lists its request, which
 // knows the user. The two become one row, unless the apply thread has moved on meanwhile.
 void LocalActivity::put_running(store::Store& store, const sql::Redactor& redact, pb::LookResponse& out) const {
-  const std::optional<replica::RunningEntry> before = store.replica().running_entry();
+  const std::optional<replica::RunningEntry> before = store.running_entry();
   const Statements::Listing listing = store.statements().running(kRowsMax, redact);
-  const std::optional<replica::RunningEntry> entry = store.replica().running_entry();
+  const std::optional<replica::RunningEntry> entry = store.running_entry();
   pb::Running* applied = nullptr;
   if (entry && before && entry->id == before->id) {
     applied = out.add_running();

@@ -49,7 +49,7 @@ replica::View view_of(store::Store& store) {
     std::optional<replica::View> view;
   };
   const auto answer = std::make_shared<Answer>();
-  store.replica().fresh_view([answer](const replica::View& view) {
+  store.fresh_raft_view([answer](const replica::View& view) {
     const std::lock_guard lock(answer->mutex);
     answer->view = view;
     answer->came.notify_all();
@@ -118,12 +118,12 @@ void Sampler::put_store(pb::Sample& out, store::Store& store) {
   out.set_durable(status.durable.value);
   out.set_db_bytes(file_bytes(store.database_path()));
   out.set_wal_bytes(status.wal_bytes);
-  out.set_log_bytes(store.replica().log_bytes());
+  out.set_log_bytes(store.raft_status().log_bytes);
   if (const auto free = store.disk().free_bytes(store.data_dir())) out.set_disk_free(*free);
   const store::Keeper::Facts kept = store.keeper_facts();
   out.set_has_snapshot(kept.index.value != 0);
   if (kept.index.value != 0) out.set_snapshot_age_s(in_ms(node_.clock().wall() - kept.taken) / 1000);
-  const replica::Stats& stats = store.replica().stats();
+  const replica::Stats& stats = store.raft_stats();
   out.set_writes(rate("writes", static_cast<std::uint64_t>(stats.proposals.value())));
   put(*out.mutable_fsync_us(), since_last("fsync", stats.fsync.snapshot()));
   put(*out.mutable_commit_us(), since_last("commit", stats.commit.snapshot()));
@@ -131,7 +131,7 @@ void Sampler::put_store(pb::Sample& out, store::Store& store) {
 
 void Sampler::put_raft(pb::Sample& out, store::Store& store) {
   const replica::View view = view_of(store);
-  const replica::Replica& replica = store.replica();
+  const store::RaftStatus status = store.raft_status();
   const SteadyTime now = node_.clock().now();
   const bool leads = view.role == raft::Role::Leader;
   const bool asks = view.role == raft::Role::Candidate || view.role == raft::Role::PreCandidate;
@@ -142,17 +142,17 @@ void Sampler::put_raft(pb::Sample& out, store::Store& store) {
   out.set_term(view.term.value);
   out.set_leader(view.leader.value);
   if (const auto vote = node_.sent().last_vote(); vote.term == view.term) out.set_voted_for(vote.for_whom.value);
-  out.set_applied(replica.applied().value);
-  out.set_commit(std::max(replica.commit(), replica.applied()).value);
-  out.set_first(replica.log_first().value);
+  out.set_applied(status.applied.value);
+  out.set_commit(status.commit.value);
+  out.set_first(status.log_first.value);
   out.set_last(std::max(view.last_index.value, out.commit()));
-  if (const auto contact = replica.leader_contact(); contact && !leads) {
+  if (const auto contact = status.leader_contact; contact && !leads) {
     out.set_has_contact(true);
     out.set_contact_ms(in_ms(now - *contact));
   }
   const auto sealed = store.last_appended();
   if (out.applied() < out.commit() && sealed) out.set_apply_lag_ms(in_ms(node_.clock().wall() - *sealed));
-  if (const auto entry = replica.running_entry()) out.set_applying_ms(in_ms(entry->elapsed));
+  if (status.running) out.set_applying_ms(in_ms(status.running->elapsed));
   if (!leads) return;
   for (const raft::PeerStatus& peer : view.peers) {
     pb::Sample::Peer& told = *out.add_peers();

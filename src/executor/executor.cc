@@ -359,6 +359,7 @@ void SqlExecutor::advance_to(const Position& next, bool committed) {
 
 void SqlExecutor::answer(const raft::Group& group) {
   if (group.waiters.empty()) return;
+  acknowledged_.store(group.index.value, std::memory_order_release);
   strong_reads_.clear();
   for (std::size_t i = 0; i < proposals_.size(); ++i) {
     if (!group.waiters[i]) continue;

@@ -63,6 +63,7 @@ class SqlExecutor final : public Executor {
   Result<> try_attach();
 
   Index applied_index() const override { return Index{applied_.load(std::memory_order_acquire)}; }
+  Index acknowledged_index() const override { return Index{acknowledged_.load(std::memory_order_acquire)}; }
   Result<> apply(const raft::Group& group) override;
   Result<> skip(Index index, Term term) override;
   void idle() override;
@@ -170,7 +171,7 @@ class SqlExecutor final : public Executor {
   Interruption interruption_;
   std::set<Index> skips_;
   std::atomic<bool> stopped_{false};  // set by ledger and shim; asked before and behind each read
-  std::atomic<std::uint64_t> applied_{0};
+  std::atomic<std::uint64_t> applied_{0}, acknowledged_{0};
   std::atomic<std::uint64_t> begun_{0};
   std::atomic<std::uint64_t> database_bytes_{0};
   std::atomic<std::uint64_t> poison_index_{0};

@@ -277,7 +277,7 @@ void Archiver::refresh() {
 }
 
 Result<> Archiver::take_base_if_due(const Timeline& timeline, Upkeep& upkeep) {
-  const auto apply_time = [this] { return nanoseconds(store_.replica().stats().apply.snapshot().sum); };
+  const auto apply_time = [this] { return nanoseconds(store_.raft_stats().apply.snapshot().sum); };
   if (!timeline.bases.empty() && (!upkeep.newest || upkeep.newest->name != timeline.bases.back())) {
     Result<Base> newest = Reader(*base_storage_).base(timeline.bases.back());
     if (!newest && !is_unreadable(newest.error())) return fail(newest.error());

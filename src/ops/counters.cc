@@ -65,7 +65,7 @@ void refresh_counters(Metrics& metrics, const database::Node& node) {
   metrics.counter("process", "num_exceptions").set(exceptions_noted());
   const store::Store* store = node.store_if_open();
   if (store == nullptr) return;
-  const replica::Stats& stats = store->replica().stats();
+  const replica::Stats& stats = store->raft_stats();
   // Nothing is compressed on its way into the log.
   metrics.counter("store", "num_uncompressed_commands").set(stats.proposals.value());
   metrics.counter("proto", "num_requests").set(stats.proposals.value());

@@ -120,7 +120,7 @@ void put_queue(Exposition& out, const http::WriteQueue& queue) {
 }
 
 void put_raft(Exposition& out, const MetricsSources& sources, const store::Store& store, const replica::View& view) {
-  const replica::Replica& replica = store.replica();
+  const store::RaftStatus status = store.raft_status();
   const SteadyTime now = sources.node.clock().now();
   const bool leads = view.role == raft::Role::Leader && !view.broken;
   const bool candidate = view.role == raft::Role::Candidate || view.role == raft::Role::PreCandidate;
@@ -137,29 +137,27 @@ void put_raft(Exposition& out, const MetricsSources& sources, const store::Store
   out.gauge("rqlite_raft_members", "Number of nodes in the cluster, including non-voters.",
             std::uint64_t{view.record.members.all().size()});
   out.gauge("rqlite_raft_term", "Current Raft term.", view.term.value);
-  out.gauge("rqlite_raft_commit_index", "Index of the last log entry known to be committed.", replica.commit().value);
-  out.gauge("rqlite_raft_applied_index", "Index of the last log entry applied to the database.",
-            replica.applied().value);
+  out.gauge("rqlite_raft_commit_index", "Index of the last log entry known to be committed.", status.commit.value);
+  out.gauge("rqlite_raft_applied_index", "Index of the last log entry applied to the database.", status.applied.value);
   out.gauge("rqlite_raft_last_log_index", "Index of the last log entry.",
-            std::max(view.last_index, replica.commit()).value);
-  const std::uint64_t first = replica.log_first().value;
+            std::max(view.last_index, status.commit).value);
+  const std::uint64_t first = status.log_first.value;
   out.gauge("rqlite_raft_last_snapshot_index", "Index of the last entry removed by log compaction.",
             first > 0 ? first - 1 : 0);
-  out.gauge("rqlite_raft_log_bytes", "Size of the Raft log on disk.", replica.log_bytes());
+  out.gauge("rqlite_raft_log_bytes", "Size of the Raft log on disk.", status.log_bytes);
   out.gauge("rqlite_raft_lag_entries", "Log entries known to be committed but not yet applied on this node.",
-            replica.commit().value - std::min(replica.commit(), replica.applied()).value);
+            status.lag());
   out.gauge("rqlite_raft_fsm_pending", "Committed entries waiting for the apply thread.",
-            std::uint64_t{replica.apply_pending()});
-  const std::optional<replica::RunningEntry> applying = replica.running_entry();
+            std::uint64_t{status.apply_pending});
   out.gauge("rqlite_raft_apply_running_seconds", "Time spent so far applying the current log entry; 0 when idle.",
-            applying ? seconds(applying->elapsed) : 0.0);
+            status.running ? seconds(status.running->elapsed) : 0.0);
   out.gauge("rqlite_raft_queued_bytes", "Leader: size of the writes waiting to be appended to the log or committed.",
             std::uint64_t{view.queued_bytes});
-  if (const auto contact = replica.leader_contact(); contact && !leads)
+  if (const auto contact = status.leader_contact; contact && !leads)
     out.gauge("rqlite_raft_last_contact_seconds", "Follower: time since the last contact with the leader.",
               seconds(now - *contact));
   out.gauge("rqlite_raft_healthy", "0 if Raft or the apply thread has stopped on this node, otherwise 1.",
-            std::uint64_t{!view.broken && !replica.apply_error()});
+            std::uint64_t{!view.broken && !status.apply_error});
 
   out.gauge("rqlite_raft_peer_lag_entries", "Leader: log entries not yet replicated to a peer.");
   const auto each_peer = [&](const auto& tell) {
@@ -188,7 +186,7 @@ void put_raft(Exposition& out, const MetricsSources& sources, const store::Store
 }
 
 void put_stages(Exposition& out, const store::Store& store) {
-  const replica::Stats& stats = store.replica().stats();
+  const replica::Stats& stats = store.raft_stats();
   out.histogram("rqlite_raft_queue_seconds",
                 "Leader: time from the arrival of a write until it is batched into a log entry.");
   out.times(stats.queue);
@@ -346,7 +344,7 @@ void add_metrics_page(const MetricsSources& sources) {
     };
     store::Store* store = sources.node.store_if_open();
     if (store == nullptr) return write(std::nullopt);
-    store->replica().fresh_view(write);
+    store->fresh_raft_view(write);
   };
   const auto answer = [&api = sources.api, serve](http::Call& call) {
     identify_viewer(api, call, [serve, exchange = call.exchange](const Viewer& viewer) { serve(exchange, viewer); });

@@ -116,14 +116,14 @@ std::string peers_list(const replica::View& view) {
 
 void put_raft(JsonTree& tree, const config::Options& options, const database::Node& node, const store::Store& store,
               const replica::View& view) {
-  const replica::Replica& replica = store.replica();
+  const store::RaftStatus progress = store.raft_status();
   const bool leads = view.role == raft::Role::Leader;
   tree["state"] = view.broken ? "Shutdown" : role_text(view.role);
   tree["term"] = view.term.value;
-  tree["commit_index"] = replica.commit().value;
-  tree["applied_index"] = replica.applied().value;
-  tree["fsm_pending"] = static_cast<std::uint64_t>(replica.apply_pending());
-  tree["last_log_index"] = std::max(view.last_index, replica.commit()).value;
+  tree["commit_index"] = progress.commit.value;
+  tree["applied_index"] = progress.applied.value;
+  tree["fsm_pending"] = static_cast<std::uint64_t>(progress.apply_pending);
+  tree["last_log_index"] = std::max(view.last_index, progress.commit).value;
   tree["last_log_term"] = view.last_term.value;
   const store::Keeper::Facts kept = store.keeper_facts();
   tree["last_snapshot_index"] = kept.index.value != 0 ? kept.index.value : store.apply_status().durable.value;
@@ -138,27 +138,27 @@ void put_raft(JsonTree& tree, const config::Options& options, const database::No
   tree["protocol_version_max"] = 3;
   tree["snapshot_version_min"] = 0;
   tree["snapshot_version_max"] = 1;
-  tree["log_size"] = replica.log_bytes();
+  tree["log_size"] = progress.log_bytes;
   // rqlite v10's log is a B-tree file with these internals; of ours there are the syncs and what they took.
   JsonTree& store_log = tree["bolt"];
   for (const char* name : {"FreePageN", "PendingPageN", "FreeAlloc", "FreelistInuse", "OpenTxN"}) store_log[name] = 0;
-  const Histogram::Snapshot syncs = replica.stats().fsync.snapshot();
+  const Histogram::Snapshot syncs = store.raft_stats().fsync.snapshot();
   store_log["TxN"] = syncs.count;
   for (const char* name : {"PageCount", "PageAlloc", "CursorCount", "NodeCount", "NodeDeref", "Rebalance",
                            "RebalanceTime", "Split", "Spill", "SpillTime"})
     store_log["TxStats"][name] = 0;
-  store_log["TxStats"]["Write"] = replica.stats().append.snapshot().count;
+  store_log["TxStats"]["Write"] = store.raft_stats().append.snapshot().count;
   store_log["TxStats"]["WriteTime"] = syncs.sum;
-  tree["log_size_friendly"] = friendly_size(replica.log_bytes());
+  tree["log_size_friendly"] = friendly_size(progress.log_bytes);
   if (leads)
     tree["last_contact"] = 0;
-  else if (const auto contact = replica.leader_contact())
+  else if (const auto contact = progress.leader_contact)
     tree["last_contact"] = duration(node.clock().now() - *contact);
   else
     tree["last_contact"] = "never";
   tree["peers"].set_raw(leads ? peers_list(view) : "[]");
-  tree["transport"]["command_commit_index"] = leads ? std::uint64_t{0} : replica.commit().value;
-  tree["transport"]["leader_commit_index"] = leads ? std::uint64_t{0} : replica.commit().value;
+  tree["transport"]["command_commit_index"] = leads ? std::uint64_t{0} : progress.commit.value;
+  tree["transport"]["leader_commit_index"] = leads ? std::uint64_t{0} : progress.commit.value;
   tree["transport"]["compress_snap"] = options.compress_snap_transport;
   JsonTree& config = tree["config"];
   config["LocalID"] = node.identity().node_id;
@@ -240,9 +240,8 @@ void put_transactions(JsonTree& tree, const transaction::Transactions& transacti
 }
 
 // Beyond rqlite v10: the entry that all later writes wait for.
-void put_apply(JsonTree& tree, const replica::Replica& replica) {
+void put_apply(JsonTree& tree, const std::optional<replica::RunningEntry>& entry) {
   constexpr auto kStalled = std::chrono::seconds(5);
-  const std::optional<replica::RunningEntry> entry = replica.running_entry();
   tree["stalled"] = entry && entry->elapsed >= kStalled;
   if (!entry || entry->elapsed.count() == 0) return;
   tree["index"] = entry->index.value;
@@ -281,7 +280,7 @@ void put_journal(JsonTree& tree, const database::Node& node) {
 void put_store(JsonTree& tree, const config::Options& options, const database::Node& node, const store::Store& store,
                const store::DatabaseFacts& database) {
   const replica::View view = store.raft_view();
-  const replica::Replica& replica = store.replica();
+  const store::RaftStatus progress = store.raft_status();
   const std::string& dir = store.data_dir();
   tree["addr"] = node.identity().raft_addr;
   tree["node_id"] = node.identity().node_id;
@@ -298,14 +297,14 @@ void put_store(JsonTree& tree, const config::Options& options, const database::N
   tree["reap_read_only_timeout"] = duration(options.raft_reap_read_only_node_timeout);
   tree["snapshot_threshold"] = options.raft_snap;
   tree["trailing_logs"] = options.raft_snap + options.raft_snap / 4;
-  tree["db_applied_index"] = replica.applied().value;
-  tree["fsm_index"] = replica.applied().value;
-  tree["fsm_term"] = replica.applied_term().value;
+  tree["db_applied_index"] = progress.applied.value;
+  tree["fsm_index"] = progress.applied.value;
+  tree["fsm_term"] = progress.applied_term.value;
   tree["fsm_update_time"] = time_text(store.last_applied_at());
-  const bool leads = replica.is_leader();
+  const bool leads = store.is_leader();
   tree["leader_appended_at_time"] = leads ? zero_time() : time_text(store.last_appended());
   tree["strong_read_term"] = view.own_term_committed ? view.term.value : std::uint64_t{0};
-  tree["ready"] = store.ready() && static_cast<bool>(replica.leader());
+  tree["ready"] = store.ready() && store.knows_leader();
   tree["no_freelist_sync"] = false;
   const auto leader = node.view().leader();
   tree["leader"]["addr"] = leader ? leader->member.raft_addr : std::string();
@@ -342,10 +341,10 @@ void put_store(JsonTree& tree, const config::Options& options, const database::N
   if (const auto images = node.images()) {
     if (const std::string fetches = fetches_list(*images); fetches != "[]") tree["fetches"].set_raw(fetches);
   }
-  put_apply(tree["apply"], replica);
+  put_apply(tree["apply"], progress.running);
   put_integrity(tree["integrity"], store);
   put_transactions(tree["transactions"], store.transactions());
-  if (const auto error = replica.apply_error()) tree["apply_error"] = error->text();
+  if (progress.apply_error) tree["apply_error"] = progress.apply_error->text();
   if (view.broken) tree["raft_error"] = view.broken->text();
   put_raft(tree["raft"], options, node, store, view);
 }

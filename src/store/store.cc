@@ -515,6 +515,20 @@ void Store::propose_quota(std::uint64_t bytes, std::function<void(Result<Index>)
   propose_anything(proposal, std::make_shared<LoadWaiter>(std::move(done)));
 }
 
+RaftStatus Store::raft_status() const {
+  // The replica advances its index only after the responses of an entry have been sent.
+  const Index applied = std::max(replica_->applied(), executor_->acknowledged_index());
+  return {.applied = applied,
+          .commit = std::max(replica_->commit(), applied),
+          .applied_term = replica_->applied_term(),
+          .log_first = replica_->log_first(),
+          .log_bytes = replica_->log_bytes(),
+          .apply_pending = replica_->apply_pending(),
+          .running = replica_->running_entry(),
+          .apply_error = replica_->apply_error(),
+          .leader_contact = replica_->leader_contact()};
+}
+
 void Store::propose_alone(const pb::Proposal& proposal) {
   propose_anything(proposal, std::make_shared<LoadWaiter>([](const Result<Index>&) {}));
 }

@@ -30,6 +30,7 @@
 #include "store/integrity.h"
 #include "store/keeper.h"
 #include "store/load_trial.h"
+#include "store/raft_status.h"
 #include "store/read_connections.h"
 #include "store/slow_log.h"
 #include "transaction/gate.h"
@@ -156,11 +157,18 @@ class Store {
 
   // Where this member stands; none of these blocks.
   bool is_leader() const { return replica_->is_leader(); }
+  bool knows_leader() const { return static_cast<bool>(replica_->leader()); }
   bool may_serve_weak() const { return replica_->may_serve_weak(); }
   Index applied() const { return replica_->applied(); }
   replica::View raft_view() const { return replica_->view(); }
   executor::Status apply_status() const { return executor_->status(); }
-  // For the code that drives the Raft member or reports its details.
+  const replica::Stats& raft_stats() const { return replica_->stats(); }
+  RaftStatus raft_status() const;  // takes the lock of the log
+  // These are described in replica.h.
+  void fresh_raft_view(std::function<void(const replica::View&)> done) { replica_->fresh_view(std::move(done)); }
+  std::optional<replica::RunningEntry> running_entry() const { return replica_->running_entry(); }
+  Result<> cancel_running(std::uint64_t run) { return replica_->cancel_running(run); }
+  // For the code that drives the Raft member. Status pages, metrics and the console use the functions above.
   replica::Replica& replica() { return *replica_; }
   const replica::Replica& replica() const { return *replica_; }
   Integrity& integrity() { return *integrity_; }

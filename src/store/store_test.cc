@@ -46,6 +46,15 @@ TEST_F(StoreTest, TheViewOfALeaderThatServesShowsItsTermAsCommitted) {
   EXPECT_TRUE(store_->raft_view().own_term_committed);
 }
 
+// A client that reads /status after a write may take the applied index for a point to restore.
+TEST_F(StoreTest, TheStatusIncludesAWriteWhenItIsAcknowledged) {
+  std::promise<std::pair<Index, RaftStatus>> seen;
+  store_->propose_proof({}, [&](const Result<Index>& index) { seen.set_value({*index, store_->raft_status()}); });
+  const auto [index, status] = seen.get_future().get();
+  EXPECT_EQ(status.applied, index);
+  EXPECT_GE(status.commit, index);
+}
+
 TEST_F(StoreTest, TheScrubsOfAProcessShareTheRate) {
   (void)ask(pb::Request::EXECUTE, pb::Request::WEAK, "INSERT INTO t VALUES(zeroblob(8 << 20))");
   constexpr std::uint64_t kRate = 40u << 20;  // 200 ms for one

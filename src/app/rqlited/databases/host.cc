@@ -208,7 +208,7 @@ void Host::serve_applicant(const catalog::NodeFacts& facts, const Calls::Call& c
 void Host::balance(DatabaseId id, const catalog::NodeId& to) {
   Database* const database = led(id);
   if (database == nullptr || database->store()->held() || database->store()->transactions().stats().open != 0 ||
-      database->store()->replica().running_entry())
+      database->store()->running_entry())
     return;
   const replica::View view = database->store()->raft_view();
   const replica::Member* const member = view.record.members.find_node(to);

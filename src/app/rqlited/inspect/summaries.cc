@@ -140,25 +140,24 @@ std::optional<ops::CopySummary> CopyProbe::read_copy() const {
   const std::lock_guard lock(mutex_);
   const store::Store* const store = attached_ ? attached_->node.store_if_open() : nullptr;
   if (store == nullptr) return std::nullopt;
-  const replica::Replica& replica = store->replica();
-  const Index applied = replica.applied();
+  const store::RaftStatus status = store->raft_status();
   ops::CopySummary copy{.quarantined = store->integrity().quarantined(),
                         .bytes = as_signed(store->database_bytes()),
-                        .log_bytes = as_signed(replica.log_bytes()),
-                        .applied_index = as_signed(applied.value),
-                        .lag_entries = as_signed(std::max(replica.commit(), applied).value - applied.value),
-                        .elections = replica.stats().elections.value(),
-                        .writes = replica.stats().proposals.value(),
+                        .log_bytes = as_signed(status.log_bytes),
+                        .applied_index = as_signed(status.applied.value),
+                        .lag_entries = as_signed(status.lag()),
+                        .elections = store->raft_stats().elections.value(),
+                        .writes = store->raft_stats().proposals.value(),
                         .slow_queries = store->slow_requests(),
                         .transactions_open = as_signed(store->transactions().stats().open)};
   if (const std::optional<cluster::View::Leader> leader = attached_->node.view().leader()) {
     copy.leader = leader->member.node_id;
     copy.leads = leader->self;
   }
-  if (const std::optional<Error> error = replica.view().broken) copy.error = error->text();
-  if (const std::optional<Error> error = replica.apply_error()) copy.error = error->text();
-  if (const std::optional<replica::RunningEntry> entry = replica.running_entry())
-    copy.apply_running_seconds = std::chrono::floor<std::chrono::seconds>(entry->elapsed).count();
+  if (const std::optional<Error> error = store->raft_view().broken) copy.error = error->text();
+  if (status.apply_error) copy.error = status.apply_error->text();
+  if (status.running)
+    copy.apply_running_seconds = std::chrono::floor<std::chrono::seconds>(status.running->elapsed).count();
   for (const auto& route : attached_->api.stats())
     if (std::ranges::find(kSqlRoutes, route->endpoint) != kSqlRoutes.end()) add_requests(copy, *route);
   add_jobs(copy, *attached_);
