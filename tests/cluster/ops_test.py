@@ -726,11 +726,23 @@ def test_queued_writes_do_not_touch_each_other():
         assert n.rows("SELECT v, count(*) FROM t GROUP BY v") == [["before", 4], ["behind", 4]]
 
 
-def test_memory_of_a_large_request_goes_back_to_the_system():
-    def resident_mb(node, field="VmRSS"):
-        with open("/proc/%d/status" % node.process.pid) as status:
-            return int(re.search(field + r":\s+(\d+) kB", status.read())[1]) / 1024
+def resident_mb(node, field="VmRSS"):
+    with open("/proc/%d/status" % node.process.pid) as status:
+        return int(re.search(field + r":\s+(\d+) kB", status.read())[1]) / 1024
 
+
+def test_memory_of_medium_values_is_returned_from_every_arena():
+    """These values are too small for mmap(). Chance decides which arena a thread uses, hence several nodes."""
+    with Cluster(8) as c:
+        before = [resident_mb(n.start().wait_ready(), "RssAnon") for n in c.nodes]
+        for n in c.nodes:
+            n.json("POST", "/db/query", [["SELECT length(?)", "x" * 7_000_000]] * 8)
+        for n, mb in zip(c.nodes, before):
+            assert resident_mb(n, "VmHWM") > mb + 56
+            wait_for(lambda: resident_mb(n, "RssAnon") < mb + 30, "the memory of %s to be returned" % n.id)
+
+
+def test_memory_of_a_large_request_goes_back_to_the_system():
     with Cluster(1) as c:
         n = c.nodes[0].start().wait_ready()
         n.execute("CREATE TABLE t(v)")

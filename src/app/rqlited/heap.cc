@@ -3,6 +3,7 @@
 #include <malloc.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <string>
 #include <thread>
 #include <utility>
@@ -15,10 +16,25 @@ namespace rq::app {
 namespace {
 
 constexpr auto kEvery = std::chrono::seconds(2);
-constexpr std::size_t kWorthIt = 32u << 20;
+constexpr std::size_t kWorthIt = 16u << 20;
 
 constexpr std::size_t kMappedFromMin = 2u << 20, kMappedFromMax = 32u << 20;  // above a group entry; glibc's maximum
 constexpr unsigned kFixedThreads = 20;  // about, in addition to the read and net threads
+
+constexpr std::size_t kSmallBlock = 64, kTrimmingBlock = 128u << 10;  // free() trims only after a block of 64 KiB
+
+void* in_second_arena = nullptr;  // a small block; realloc() works in the arena of its argument
+
+int mapped_from() { return static_cast<int>(std::max(kMappedFromMin, process_budget().scaled(kMappedFromMax, 256))); }
+
+// malloc_trim() leaves the free space at the end of every arena but the first. Only free() returns that, beyond
+// M_TRIM_THRESHOLD. A threshold that is always low would make requests of 12 MB a third slower.
+void trim_second_arena() {
+  ::mallopt(M_TRIM_THRESHOLD, 0);
+  for (const std::size_t size : {kTrimmingBlock, kSmallBlock})
+    if (void* const block = std::realloc(in_second_arena, size)) in_second_arena = block;
+  ::mallopt(M_TRIM_THRESHOLD, 2 * mapped_from());
+}
 
 std::string mebibytes(std::uint64_t bytes) { return std::to_string(bytes >> 20) + " MiB"; }
 
@@ -30,6 +46,11 @@ std::size_t resident_idle() {
 
 }  // namespace
 
+void use_two_arenas() {
+  ::mallopt(M_ARENA_MAX, 2);
+  std::thread([] { in_second_arena = std::malloc(kSmallBlock); }).join();
+}
+
 void set_memory_limit(std::uint64_t configured) {
   const unsigned cores = std::thread::hardware_concurrency();
   const MemoryLimit system = memory_limit(kFixedThreads + std::max(4U, 2 * cores) + cores / 2);
@@ -37,9 +58,8 @@ void set_memory_limit(std::uint64_t configured) {
   MemoryBudget& budget = process_budget();
   budget.set_limit(limit.bytes);
   // By default glibc learns to keep freed blocks of up to 32 MiB, which the budget takes for available.
-  const auto mapped_from = static_cast<int>(std::max(kMappedFromMin, budget.scaled(kMappedFromMax, 256)));
-  ::mallopt(M_MMAP_THRESHOLD, mapped_from);
-  ::mallopt(M_TRIM_THRESHOLD, 2 * mapped_from);
+  ::mallopt(M_MMAP_THRESHOLD, mapped_from());
+  ::mallopt(M_TRIM_THRESHOLD, 2 * mapped_from());
   log::info("rqlited", "memory limit is " + mebibytes(limit.bytes) + " (" + limit.source + "), one request may use " +
                            mebibytes(budget.largest()));
   if (limit.bytes > system.bytes)
@@ -55,6 +75,7 @@ void Heap::look(SteadyTime now) {
   // Under a load that needs it again and again it is free for moments only.
   const std::size_t for_long = std::min(idle, std::exchange(idle_before_, idle));
   if (for_long < idle_least_ + kWorthIt) return;
+  trim_second_arena();
   ::malloc_trim(0);
   idle_least_ = idle_before_ = resident_idle();
 }

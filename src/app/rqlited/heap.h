@@ -10,6 +10,9 @@
 
 namespace rq::app {
 
+// Limits malloc() to two arenas. Call it before any other thread has started.
+void use_two_arenas();
+
 // Sets the limit of the memory budget and logs it. Call it before the node starts. `configured`: 0 for the limit that
 // the system imposes.
 void set_memory_limit(std::uint64_t configured);

@@ -1,6 +1,5 @@
 // rqlited: reads the flags and lists the parts of the server.
 #include <engine.h>
-#include <malloc.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -9,6 +8,7 @@
 #include <filesystem>
 
 #include "app/rqlited/commands.h"
+#include "app/rqlited/heap.h"
 #include "app/rqlited/part.h"
 #include "app/rqlited/replace.h"
 #include "app/rqlited/server.h"
@@ -59,7 +59,7 @@ int main(int argc, char** argv) {
   ::sqlite3_config(SQLITE_CONFIG_MMAP_SIZE, sqlite3_int64{0}, sqlite3_int64{0});
   sql::HeapMeter::install();
   ::setenv("TZ", "UTC", 1);  // stored times are UTC whatever the machine says (SQL's localtime too)
-  ::mallopt(M_ARENA_MAX, 2);
+  app::use_two_arenas();
   ops::report_fatal_signals();
   if (const std::optional<int> code = app::run_command(argc, argv)) return *code;
   ::rq_keep_read_locks();  // nobody else writes the database of a node that runs
