@@ -162,9 +162,9 @@ def test_all_copies_enforce_the_quota():
         assert load(shop, image(c.base, 4096, 10))[0] == 200
         n3.start(join=[n1.raft_addr]).wait_ready(PATIENCE)
         wait_settled(c, lambda entries: len(entries["shop"]["voters"]) == 3)
-        assert "database=shop fetching a snapshot" in n3.log()
         wait_for(lambda: error_of(shop, LARGE, "INSERT INTO t VALUES(1)") == FULL, "a full database", PATIENCE)
         assert_equal_copies(c, "shop")
+        assert "database=shop fetching a snapshot" in n3.log()
         for node in c.nodes:
             assert rows(node, "shop", "SELECT max(length(v)) FROM t", "none") == [[10]], node.id
 

@@ -164,7 +164,7 @@ def test_doctor_on_a_running_cluster():
         one, two, three = cluster.start().nodes
         for name, nodes in (("pair", ["n2", "n3"]), ("solo", ["n3"]), ("trio", ["n1", "n2", "n3"])):
             create(one, name, nodes=nodes)
-        wait_settled(cluster)
+        wait_settled(cluster, nodes=[three, one, two])  # asks `three`, whose view may be a second behind
         code, output = doctor(three)
         assert code == 0 and "[ ok ] databases: 3 of 3 databases besides main are ready" in output, output
         assert "[warn] databases: this node has 3 of at most 3 databases" in output, output

@@ -453,6 +453,8 @@ def test_the_relaying_node_dies():
     holder, relay = cluster().alone("again", "CREATE TABLE t(v)")
     client, changes = web_socket(relay.node, "admin", "/d/again/"), subscribe(relay)
     run(client, "BEGIN IMMEDIATE")
+    # The holder notices the crash at once only if the next read call has arrived. Otherwise it takes 15 s.
+    relay.rows("SELECT 1", "none")
     relay.node.kill()
     wait_for(lambda: holder.status()["store"]["transactions"]["open"] == 0, "the rollback", 10)
     wait_for(lambda: holder.status()["changes"]["listeners"] == 0, "the subscriber to be dropped", 10)
