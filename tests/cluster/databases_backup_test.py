@@ -341,6 +341,7 @@ def test_history_follows_a_database_that_moves_and_survives_the_loss_of_all_node
             for node in cluster.nodes[1:]:
                 assert_same(node_contents(Scoped(node, "shop")), before, node.id)
             load.verify(cluster.nodes[1])
+        wait_for(lambda: sync(Scoped(cluster.nodes[1], "shop")), "the base of the new timeline", PATIENCE)
         archive.run("verify", "-database", "shop")
 
 
