@@ -30,8 +30,8 @@ add_test(NAME sim_named_databases COMMAND sim 2147483649 12)
 add_test(NAME sim_concurrent COMMAND sim 20812500001 20)
 add_test(NAME sim_fresh COMMAND sim --fresh 12)
 add_test(NAME sim_regressions COMMAND sim --seeds ${CMAKE_CURRENT_SOURCE_DIR}/seeds.txt)
-add_test(NAME sim_mutants COMMAND sim --mutants-from ${CMAKE_CURRENT_SOURCE_DIR}/mutant_seeds.txt 200)
-set_tests_properties(sim_mutants PROPERTIES LABELS mutants TIMEOUT 1200 COST 300)  # the longest test starts first
+add_test(NAME sim_mutants COMMAND sim --known-mutants 200)
+set_tests_properties(sim_mutants PROPERTIES LABELS mutants TIMEOUT 1200 COST 300)  # a long test starts first
 set_tests_properties(sim_seeds_1 sim_seeds_2 sim_seeds_3 sim_seeds_4 sim_seeds_5 sim_seeds_6 sim_seeds_7 sim_fresh
   sim_upgrades sim_long_writes sim_named_databases sim_concurrent sim_regressions PROPERTIES LABELS sim TIMEOUT 600)
 add_executable(test_sim_checkers ${sim_tests})

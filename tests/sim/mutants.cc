@@ -13,11 +13,12 @@ using raft::MessageType;
 struct Row {
   Mutant mutant;
   std::string_view name, about;
+  unsigned known_seed = 1;
 };
 constexpr Row kRows[] = {
     {Mutant::None, "none", "the product as it is"},
     {Mutant::SkipLogSync, "skip-log-sync", "the log is never synced"},
-    {Mutant::AckBeforeSync, "ack-before-sync", "entries count as persisted when they are handed to the log"},
+    {Mutant::AckBeforeSync, "ack-before-sync", "entries count as persisted when they are handed to the log", 12},
     {Mutant::RetryFailedSync, "retry-failed-sync", "a failed sync of the log is passed over"},
     {Mutant::LoseVote, "lose-vote", "terms are stored without the vote"},
     {Mutant::LoseHardState, "lose-hard-state", "terms and votes are not stored"},
@@ -33,33 +34,34 @@ constexpr Row kRows[] = {
     {Mutant::ApplyOwnSeed, "own-seed", "entries are applied with a seed of the node's own"},
     {Mutant::PassOverFailedEntry, "pass-over-failure", "an entry that fails for the disk is passed over"},
     {Mutant::AnswerOnPropose, "answer-on-propose", "a write is answered when it is proposed"},
-    {Mutant::ForwardOpenWrite, "forward-open-write", "a forwarded write whose fate is open is forwarded again"},
+    {Mutant::ForwardOpenWrite, "forward-open-write", "a forwarded write whose fate is open is forwarded again", 12},
     {Mutant::RetryOpenWrite, "retry-open-write", "a write whose fate is open is sent again"},
-    {Mutant::ReadBeforeApplied, "read-before-applied", "a linearizable read doesn't wait until its index is applied"},
-    {Mutant::ReadWithoutQuorum, "read-without-quorum", "the leader answers ReadIndex by itself"},
-    {Mutant::WeakAsLinearizable, "weak-as-linearizable", "linearizable reads are served by belief"},
+    {Mutant::ReadBeforeApplied, "read-before-applied",
+     "a linearizable read doesn't wait until its index is applied", 11},
+    {Mutant::ReadWithoutQuorum, "read-without-quorum", "the leader answers ReadIndex by itself", 13},
+    {Mutant::WeakAsLinearizable, "weak-as-linearizable", "linearizable reads are served by belief", 18},
     {Mutant::CountVotesTwice, "count-votes-twice", "each vote counts for another voter too"},
     {Mutant::CountRejections, "count-rejections", "a refused vote counts as a vote"},
     {Mutant::CommitWithoutMajority, "commit-without-majority", "the leader's own log is enough to commit"},
     {Mutant::ConfNotStored, "conf-not-stored", "a membership is acted on and not stored"},
     {Mutant::BareConfStart, "bare-conf-start", "a member without a snapshot believes that it is alone"},
     {Mutant::ReceiverNotNamed, "receiver-not-named", "a snapshot doesn't list its receiver"},
-    {Mutant::OldIdOnWipedDisk, "old-id-on-wiped-disk", "a wiped disk keeps its Raft id"},
+    {Mutant::OldIdOnWipedDisk, "old-id-on-wiped-disk", "a wiped disk keeps its Raft id", 18},
     {Mutant::NoPromotion, "no-promotion", "the leader always sees a change pending"},
     {Mutant::IndexBefore, "index-before", "a proposal is told the index of the entry before its own"},
     {Mutant::ConfBefore, "conf-before", "the membership before a change is acted on behind it"},
     {Mutant::DropFetches, "drop-fetches", "entries that left the cache are never read for a peer"},
     {Mutant::NoElection, "no-election", "followers' clocks stand still"},
     {Mutant::NoQuarantine, "no-quarantine", "a member that differs from the majority goes on"},
-    {Mutant::AdoptOlderState, "adopt-older-state", "a state is taken that lies behind what is applied"},
+    {Mutant::AdoptOlderState, "adopt-older-state", "a state is taken that lies behind what is applied", 19},
     {Mutant::ForgetAttempts, "forget-attempts", "the note of a begun entry doesn't outlive the process"},
     {Mutant::CompactAhead, "compact-ahead", "the log is cut up to what is applied, durable or not"},
     {Mutant::SnapshotWithoutMembership, "snapshot-without-conf",
      "a received snapshot is logged without its membership"},
     {Mutant::InstallWithoutImage, "install-without-image", "Raft sees a snapshot before its image is here"},
-    {Mutant::HoleInImage, "hole-in-image", "pieces of an image are left out"},
-    {Mutant::ImageNotSynced, "image-not-synced", "an image is not synced before Raft sees its snapshot"},
-    {Mutant::LostSnapshotNotReported, "lost-snapshot", "a snapshot that was lost is not reported"},
+    {Mutant::HoleInImage, "hole-in-image", "pieces of an image are left out", 10},
+    {Mutant::ImageNotSynced, "image-not-synced", "an image is not synced before Raft sees its snapshot", 111},
+    {Mutant::LostSnapshotNotReported, "lost-snapshot", "a snapshot that was lost is not reported", 18},
     {Mutant::TrustWhatIsRead, "trust-what-is-read", "a start writes nothing again that can be read"},
     {Mutant::ReplyAfterFailedSync, "reply-after-failure", "what waited for a sync is answered when that has failed"},
     {Mutant::StayDown, "stay-down", "a node whose disk failed waits for its operator"},
@@ -83,17 +85,18 @@ constexpr Row kRows[] = {
     {Mutant::IgnoreGap, "ignore-gap", "files are compared in a gap, and are not made equal"},
     {Mutant::CloseGapAtOnce, "close-gap-at-once", "the chains restart as soon as the engines are equal"},
     {Mutant::CloseGapUnconfirmed, "close-unconfirmed", "a member closes its gap though its file was not compared"},
-    {Mutant::SkipIntegrityCheck, "skip-integrity-check", "every file passes as the baseline"},
+    {Mutant::SkipIntegrityCheck, "skip-integrity-check", "every file passes as the baseline", 12},
     {Mutant::StopWithoutReports, "stop-without-reports", "the leader stops a write without hearing from a majority"},
     {Mutant::StopWhatWasApplied, "stop-what-was-applied", "a member that has applied a write reports that it holds it"},
     {Mutant::IgnoreMissedStop, "ignore-missed-stop", "a member that has applied a stopped write continues"},
     {Mutant::ForgetHoldsAtStart, "forget-holds", "a start does not look for holds in the log"},
-    {Mutant::HoldOlderTerm, "hold-older-term", "a leader holds entries of earlier terms like its own"},
-    {Mutant::AnswerAfterHold, "answer-after-hold", "a leader that was deposed during a hold still acknowledges writes"},
-    {Mutant::ReadAfterHold, "read-after-hold", "a deposed leader serves the reads that waited for apply"},
+    {Mutant::HoldOlderTerm, "hold-older-term", "a leader holds entries of earlier terms like its own", 11},
+    {Mutant::AnswerAfterHold, "answer-after-hold",
+     "a leader that was deposed during a hold still acknowledges writes", 62},
+    {Mutant::ReadAfterHold, "read-after-hold", "a deposed leader serves the reads that waited for apply", 80},
     {Mutant::SkipReads, "skip-reads", "the reads of a concurrent transaction are not repeated"},
     {Mutant::SkipFailedStatements, "skip-failed", "its failed statements are not repeated"},
-    {Mutant::IgnorePrevious, "ignore-previous", "a unit takes effect without its predecessor in the batch"},
+    {Mutant::IgnorePrevious, "ignore-previous", "a unit takes effect without its predecessor in the batch", 28},
 };
 
 // An engine with one bug around it; everything else passes through.
@@ -335,6 +338,12 @@ std::string_view about(Mutant mutant) {
   for (const Row& row : kRows)
     if (row.mutant == mutant) return row.about;
   return "?";
+}
+
+unsigned known_seed(Mutant mutant) {
+  for (const Row& row : kRows)
+    if (row.mutant == mutant) return row.known_seed;
+  return 1;
 }
 
 std::optional<Mutant> mutant_named(std::string_view name) {

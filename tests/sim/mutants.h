@@ -111,6 +111,8 @@ enum class Mutant : std::uint8_t {
 std::string_view name_of(Mutant mutant);
 // What it does, for the table.
 std::string_view about(Mutant mutant);
+// The seed that detects it, as printed by `sim --mutants 200`, or 1. An outdated value only makes the search longer.
+unsigned known_seed(Mutant mutant);
 std::optional<Mutant> mutant_named(std::string_view name);
 std::span<const Mutant> all_mutants();
 // Some take faults that only later seeds draw (Settings).

@@ -15,7 +15,6 @@
 #include <cstdlib>
 #include <ctime>
 #include <fstream>
-#include <map>
 #include <sstream>
 #include <string>
 #include <vector>
@@ -144,15 +143,14 @@ int story(const RunOptions& options) {
   return verdict.violation ? 1 : 0;
 }
 
-// `starts`: for some mutants, the seed at which the search begins.
-int mutants(unsigned seeds_max, const std::string& only, const std::map<std::string, unsigned>& starts = {}) {
+// `from_known`: each search begins at known_seed() and wraps around.
+int mutants(unsigned seeds_max, const std::string& only, bool from_known = false) {
   unsigned missed = 0;
   std::printf("%-24s %6s  %-60s %s\n", "mutant", "seeds", "what it does", "found as");
   for (const Mutant mutant : all_mutants()) {
     if (!only.empty() && only != name_of(mutant)) continue;
     const std::uint64_t first = first_seed(mutant);
-    const auto start = starts.find(std::string(name_of(mutant)));
-    const unsigned skipped = start == starts.end() ? 0 : start->second - 1;
+    const unsigned skipped = from_known ? known_seed(mutant) - 1 : 0;
     unsigned seed = 1;
     std::string what;
     for (; seed <= seeds_max; ++seed) {
@@ -170,19 +168,6 @@ int mutants(unsigned seeds_max, const std::string& only, const std::map<std::str
   std::printf("%u mutants, %u not found within %u seeds\n", static_cast<unsigned>(all_mutants().size()), missed,
               seeds_max);
   return missed == 0 ? 0 : 1;
-}
-
-int mutants_from_file(unsigned seeds_max, const std::string& path) {
-  std::ifstream in(path);
-  if (!in) {
-    std::printf("can't read %s\n", path.c_str());
-    return 2;
-  }
-  std::map<std::string, unsigned> starts;
-  for (std::string line; std::getline(in, line);)
-    if (const std::size_t space = line.find(' '); space != std::string::npos && line[0] != '#')
-      starts[line.substr(0, space)] = static_cast<unsigned>(std::stoul(line.substr(space)));
-  return mutants(seeds_max, "", starts);
 }
 
 int from_file(const std::string& path) {
@@ -204,7 +189,7 @@ constexpr std::string_view kUsage =
     "sim --fresh [COUNT]            seeds of today\n"
     "sim --seeds FILE               those in the file, one a line\n"
     "sim --mutants [SEEDS] [NAME]   plants each bug, or one, and says how many seeds it takes to find it\n"
-    "sim --mutants-from FILE SEEDS  the same, but each search begins at the seed that the file gives\n"
+    "sim --known-mutants [SEEDS]    the same, but each search begins at a seed that is known to detect the bug\n"
     "sim --mutant NAME SEED         the story of one run with a planted bug\n"
     "Seeds from 1048576 on draw faults of the database file, too; from 8388608 on outages of disks,\n"
     "from 16777216 on writes that are done once, from 67108864 on the journal of changes, from 134217728 on\n"
@@ -236,8 +221,7 @@ int main(int argc, char** argv) {
   const std::string command = words.empty() ? "1" : words[0];
   if (command == "--help" || command == "-h") return usage(stdout, 0);
   if (command == "--mutants") return mutants(static_cast<unsigned>(number(1, 40)), words.size() > 2 ? words[2] : "");
-  if (command == "--mutants-from" && words.size() == 3)
-    return mutants_from_file(static_cast<unsigned>(number(2, 40)), words[1]);
+  if (command == "--known-mutants") return mutants(static_cast<unsigned>(number(1, 200)), "", /*from_known=*/true);
   if (command == "--seeds" && words.size() == 2) return from_file(words[1]);
   if (command == "--mutant" && words.size() == 3) {
     const auto mutant = mutant_named(words[1]);
