@@ -25,6 +25,12 @@ Result<> try_disk(io::Disk& disk, const std::string& dir) {
   return written ? removed : written;
 }
 
+bool is_disk_failure(io::Disk& disk, const std::string& dir, const Error& apply_error) {
+  if (apply_error.code != Errc::Io) return false;
+  const Result<> probed = try_disk(disk, dir);
+  return !probed && probed.error().code == Errc::Io;
+}
+
 std::optional<std::string> lost_part(io::Disk& disk, const std::string& dir, const std::function<bool()>& go_on) {
   for (const char* const name : {"/db.sqlite", "/db.sqlite-wal"}) {
     const auto file = disk.open(dir + name, io::OpenMode::ReadOnly);

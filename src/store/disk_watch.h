@@ -19,6 +19,10 @@ namespace rq::store {
 // Writes, syncs and removes 64 KiB in `dir`, which is made if it isn't there.
 Result<> try_disk(io::Disk& disk, const std::string& dir);
 
+// Whether `apply_error`, which has stopped apply, means that the disk of `dir` has failed. A full disk has not, and
+// neither has one that passes try_disk(): the error may concern one file, or the disk of the temporary files.
+bool is_disk_failure(io::Disk& disk, const std::string& dir, const Error& apply_error);
+
 // Reads the database's files in the data directory `dir` to their end. What the disk doesn't give back while it takes
 // writes is lost: the value says where. nullopt: all of it came, or the disk is away as a whole, or `go_on` said no.
 std::optional<std::string> lost_part(io::Disk& disk, const std::string& dir, const std::function<bool()>& go_on);

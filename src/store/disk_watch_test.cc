@@ -60,5 +60,15 @@ TEST(DiskWatch, WhatAFullDiskTookOfTheTryIsGivenBack) {
   EXPECT_LE(found_after(disk, clock, watch, 0s), DiskWatch::kPauseMax);
 }
 
+TEST(DiskWatch, AnApplyErrorIsADiskFailureOnlyIfAProbeConfirmsIt) {
+  test::MemoryDisk disk;
+  EXPECT_FALSE(is_disk_failure(disk, "/data/staging", {Errc::Io, {}}));
+  disk.leave_free(1000);
+  EXPECT_FALSE(is_disk_failure(disk, "/data/staging", {Errc::Io, {}}));
+  disk.fail_call(1, Errc::Io, true);
+  EXPECT_FALSE(is_disk_failure(disk, "/data/staging", {Errc::NoSpace, {}}));
+  EXPECT_TRUE(is_disk_failure(disk, "/data/staging", {Errc::Io, {}}));
+}
+
 }  // namespace
 }  // namespace rq::store

@@ -558,6 +558,13 @@ std::optional<std::string> Store::disk_failure() {
   return std::nullopt;
 }
 
+std::optional<std::string> Store::detect_disk_failure() {
+  if (std::optional<std::string> known = disk_failure()) return known;
+  const std::optional<Error> error = replica_->apply_error();
+  if (!error || !is_disk_failure(disk_, staging_dir(), *error)) return std::nullopt;
+  return "the database is not writable: " + error->text();
+}
+
 // For good: the replica takes no writes any more, whatever takes the database's place.
 bool Store::database_failed() {
   if (!executor_->stopped()) return database_failed_;

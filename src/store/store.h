@@ -215,6 +215,9 @@ class Store {
   // Until then the node forwards what it can: without its log it takes no part in Raft, but reads of level none go on;
   // without its database it logs and votes, leads only if nobody else can, and serves no row.
   std::optional<std::string> disk_failure();
+  // Like disk_failure(), but probes the disk while an I/O error has stopped apply, and may then block. Writes are
+  // refused before they reach the log in that state, so no sync would detect the failure.
+  std::optional<std::string> detect_disk_failure();
   // Called again and again by one thread. After a read error it reads the database's files, as long as `go_on` says so;
   // when a part of them is lost for good the state of another member takes the place of this one.
   void look_after_reads(const std::function<bool()>& go_on);

@@ -20,22 +20,22 @@ SYNCS = "fsync,fdatasync"
 YOUNG = 5  # s: so old is a process before it gives way to the next
 
 
-def tracer(calls, error, path=None):
+def tracer(calls, error, paths=()):
     return (
         ["strace", "-f", "-o", "/dev/null"]
-        + (["-P", path] if path else [])
+        + [word for path in paths for word in ("-P", path)]
         + ["-e", "trace=" + calls, "-e", "inject=%s:%s" % (calls, error)]
     )
 
 
 @contextlib.contextmanager
-def failing(nodes, error="error=EIO", calls=SYNCS, path=None):
+def failing(nodes, error="error=EIO", calls=SYNCS, paths=()):
     """While it lasts these calls of the running nodes fail."""
     tracers = []
     try:
         for n in nodes:
             t = subprocess.Popen(
-                tracer(calls, error, path and os.path.join(n.dir, path)) + ["-p", str(n.process.pid)],
+                tracer(calls, error, [os.path.join(n.dir, path) for path in paths]) + ["-p", str(n.process.pid)],
                 stderr=subprocess.PIPE,
                 text=True,
             )
@@ -141,7 +141,7 @@ def test_a_database_that_can_not_be_synced():
         c.start()
         n = c.leader()
         n.execute("CREATE TABLE t(v)", "INSERT INTO t(v) VALUES(1)")
-        with failing([n], path="db.sqlite-wal"):
+        with failing([n], paths=["db.sqlite-wal"]):
             n.request("POST", "/snapshot")
             text = wait_for(lambda: not_ready(n), "it says what ails it", 10)
             assert "the database could not be synced" in text, text
@@ -158,6 +158,28 @@ def test_a_database_that_can_not_be_synced():
         assert_equal_databases(c)
 
 
+def test_a_failed_disk_that_only_apply_has_noticed():
+    """Writes are then refused before they reach the Raft log, so no later sync would report the failure."""
+    with Cluster(1) as c:
+        n = c.start().nodes[0]
+        n.execute("CREATE TABLE t(v)", "INSERT INTO t(v) VALUES(1)")
+
+        def write_until_apply_stops():
+            for _ in range(100):  # SQLite resets its WAL after a checkpoint, and the ledger is then replaced
+                n.request("POST", "/snapshot")
+                if "may still take effect" in n.request("POST", "/db/execute", ["INSERT INTO t(v) VALUES(-1)"])[1]:
+                    return
+            raise AssertionError("apply did not stop")
+
+        with failing([n], paths=["db.ledger.new", "staging/disk-probe"]):
+            write_until_apply_stops()
+            assert "db.ledger.new: Input/output error" in wait_for(lambda: not_ready(n), "the disk failure", 10)
+            assert n.rows("SELECT v FROM t WHERE v > 0", level="none") == [[1]]
+            applied = n.rows("SELECT count(*) FROM t", level="none")[0][0]
+        wait_begun_anew(n)
+        assert n.rows("SELECT count(*) FROM t", level="strong") == [[applied + 1]], "the stopped entry is applied once"
+
+
 def test_a_part_of_the_database_that_can_not_be_read():
     """Another member has it; who is alone serves the rest and says so. Nobody ends."""
     for size in (3, 1):
@@ -169,7 +191,7 @@ def test_a_part_of_the_database_that_can_not_be_read():
             assert n.request("POST", "/snapshot")[0] == 200
             wait_for(lambda: os.path.getsize(os.path.join(n.dir, "db.sqlite")) > 100000, "the checkpoint")
             line = "is quarantined and does not serve its database" if size > 1 else "no other node has a copy"
-            with failing([n], calls="pread64", path="db.sqlite"):
+            with failing([n], calls="pread64", paths=["db.sqlite"]):
 
                 def found():
                     with contextlib.suppress(ValueError):

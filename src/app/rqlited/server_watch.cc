@@ -149,9 +149,9 @@ int Server::watch() {
 
 // The databases share the disk, so a failure in one restarts the process.
 std::optional<std::string> Server::disk_failure() {
-  std::optional<std::string> failure = main_.store()->disk_failure();
+  std::optional<std::string> failure = main_.store()->detect_disk_failure();
   for (const auto& database : databases_->open_here())
-    if (!failure) failure = database->store()->disk_failure();
+    if (!failure) failure = database->store()->detect_disk_failure();
   return failure;
 }
 
