@@ -21,6 +21,8 @@ BANNED = {
     ),
     # It is null until the database is open, and again after it is closed: keep the pointer and check it.
     r"store_if_open\(\)->|\*[\w.>-]*store_if_open\(\)": (),
+    # Use ledger::paths_in(). The importer also names the files of rqlite.
+    r'"/?db\.(sqlite(-wal|-shm)?|ledger)"': ("src/ledger/recovery.h", "src/import/placement.cc", "tests/", "bench/"),
     r"sleep_for": (
         "src/base/contain.cc",
         "src/replica/replica.cc",

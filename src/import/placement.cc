@@ -2,6 +2,8 @@
 
 #include <array>
 
+#include "ledger/recovery.h"
+
 namespace rq::import {
 namespace {
 
@@ -15,7 +17,7 @@ constexpr std::array kOld = {"raft.db",        "snapshots",      "rsnapshots",  
                              "rsnapshots.tmp", "wsnapshots.tmp", "wal-staging",   "clean_snapshot", "UPGRADE_8_10_PLAN",
                              "db.sqlite",      "db.sqlite-wal",  "db.sqlite-shm", "raft",           "cdc"};
 // Ours. The node file comes last: a directory that has it has all.
-constexpr std::array kNew = {"raft", "db.sqlite", "db.ledger", "node.json"};
+constexpr std::array kNew = {"raft", ledger::kDatabaseFile, ledger::kLedgerFile, "node.json"};
 
 Result<> gone(const Result<>& removed) {
   if (!removed && removed.error().code != Errc::NotFound) return removed;

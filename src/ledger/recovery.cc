@@ -205,8 +205,8 @@ Result<> check_database(io::Disk& disk, const std::string& path) {
 }  // namespace
 
 Paths paths_in(const std::string& dir) {
-  const std::string database = dir + "/db.sqlite";
-  return {dir, database, database + "-wal", database + "-shm", dir + "/db.ledger", dir + "/db.install"};
+  const std::string database = dir + "/" + kDatabaseFile;
+  return {dir, database, database + "-wal", database + "-shm", dir + "/" + kLedgerFile, dir + "/db.install"};
 }
 
 Result<std::unique_ptr<Ledger>> recover(io::Disk& disk, const Paths& paths, const Position& bootstrap,

@@ -20,6 +20,10 @@
 
 namespace rq::ledger {
 
+// The names within a data directory. SQLite derives those of the WAL and its index from the first.
+inline constexpr const char* kDatabaseFile = "db.sqlite";
+inline constexpr const char* kLedgerFile = "db.ledger";
+
 struct Paths {
   std::string dir, database, wal, shm, ledger, install;
 };

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "ledger/recovery.h"
 
 namespace rq::store {
 namespace {
@@ -32,8 +33,9 @@ bool is_disk_failure(io::Disk& disk, const std::string& dir, const Error& apply_
 }
 
 std::optional<std::string> lost_part(io::Disk& disk, const std::string& dir, const std::function<bool()>& go_on) {
-  for (const char* const name : {"/db.sqlite", "/db.sqlite-wal"}) {
-    const auto file = disk.open(dir + name, io::OpenMode::ReadOnly);
+  const ledger::Paths paths = ledger::paths_in(dir);
+  for (const std::string& path : {paths.database, paths.wal}) {
+    const auto file = disk.open(path, io::OpenMode::ReadOnly);
     if (!file) continue;
     int in_vain = 0;
     for (std::uint64_t at = 0; go_on();) {

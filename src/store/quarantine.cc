@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "base/go_text.h"
+#include "ledger/recovery.h"
 #include "store/node_file.h"
 
 namespace rq::store {
@@ -27,8 +28,9 @@ Result<std::string> keep_files(io::Disk& disk, const std::string& dir, std::stri
   std::replace(time.begin(), time.end(), ':', '-');  // sorts by time, as a name without special characters
   const std::string folder = dir + "/" + std::string(prefix) + time;
   RQ_CHECK(disk.make_dirs(folder));
-  for (const char* name : {"db.sqlite", "db.sqlite-wal", "db.ledger"}) {
-    auto linked = disk.link(dir + "/" + name, folder + "/" + name);
+  const ledger::Paths from = ledger::paths_in(dir), to = ledger::paths_in(folder);
+  for (const auto file : {&ledger::Paths::database, &ledger::Paths::wal, &ledger::Paths::ledger}) {
+    auto linked = disk.link(from.*file, to.*file);
     if (!linked && linked.error().code != Errc::NotFound) return fail(linked.error());
   }
   RQ_CHECK(disk.sync_dir(folder));

@@ -46,7 +46,7 @@ Result<Restorer::Restored> Restorer::run(const history::RestoreSource& source, b
                                          const std::function<void(const history::Progress&)>& progress) {
   clean();
   RQ_CHECK(store_.disk().make_dirs(directory()));
-  const std::string path = directory() + "/db.sqlite";
+  const std::string path = ledger::paths_in(directory()).database;
   const auto flag = [](const char* name, bool on) { return std::string(name) + (on ? "=true" : "=false"); };
   progress({"base", 0, 0});
   ChildOutput output{progress};
