@@ -23,6 +23,8 @@ BANNED = {
     r"store_if_open\(\)->|\*[\w.>-]*store_if_open\(\)": (),
     # Use ledger::paths_in(). The importer also names the files of rqlite.
     r'"/?db\.(sqlite(-wal|-shm)?|ledger)"': ("src/ledger/recovery.h", "src/import/placement.cc", "tests/", "bench/"),
+    # Everything else uses the functions of Store and Database.
+    r"[.>]replica\(\)": ("src/store/", "src/database/", "src/app/rqlited/database.cc", "tests/"),
     r"sleep_for": (
         "src/base/contain.cc",
         "src/replica/replica.cc",

@@ -48,7 +48,7 @@ ExtensionChange::ExtensionChange(const cluster::View& view, store::Store& store,
 void ExtensionChange::look() {
   if (clock_.now() < again_) return;
   again_ = clock_.now() + kEvery;
-  if (const auto error = store_.replica().apply_error(); error && error->code == Errc::Unsupported) return ask_leader();
+  if (const auto error = store_.apply_error(); error && error->code == Errc::Unsupported) return ask_leader();
   const sql::Extensions in_use = store_.extensions();
   const sql::Extensions own = store_.wanted_extensions();
   if (own->id == in_use->id) return;

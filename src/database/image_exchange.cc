@@ -448,7 +448,7 @@ void ImageExchange::tidy() {
     const auto since = seen_.contains(name) ? seen_[name] : now;
     const bool loading = loads_.contains(name.substr(0, name.find('.')));
     remove |= now - since > kLeftOver && !loading && !installing && !fetching && store_.ready() &&
-              !store_.replica().apply_error();
+              !store_.apply_error();
     if (!remove) {
       seen[name] = since;
       continue;

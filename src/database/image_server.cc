@@ -85,7 +85,7 @@ void ImageServer::read(pb::ReadImageRequest&& message, cluster::PeerDoor::Respon
 }
 
 void ImageServer::hold_when_applied(const pb::HoldStateRequest& request, cluster::PeerDoor::Responder responder) {
-  store_.replica().wait_applied(
+  store_.wait_applied(
       Index{request.min_index()}, clock_.now() + kApplyWait,
       [this, checked = request.checked(), responder = std::move(responder)](const Result<Index>& applied) {
         if (!applied) return responder->reply(fail(applied.error()));

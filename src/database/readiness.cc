@@ -38,10 +38,10 @@ void Readiness::check_here(bool sync, SteadyTime deadline, std::uint64_t leader_
   const std::string so_far = "[+]node ok\n[+]leader ok";
   if (!takes_part(leader_commit) || !store_.ready() || !foreign_keys_.settled() || !extension_change_.settled())
     return reply(cluster::text_reply(503, so_far + "\n[+]store not ready"));
-  if (const auto error = store_.replica().apply_error())
+  if (const auto error = store_.apply_error())
     return reply(cluster::text_reply(503, so_far + "\n[+]store ok\n[+]db not ok: (" + error->text() + ", [])"));
   if (!sync) return reply(cluster::text_reply(200, so_far + "\n[+]store ok\n[+]db ok"));
-  store_.replica().wait_applied(
+  store_.wait_applied(
       Index{std::max<std::uint64_t>(leader_commit, 1)}, deadline,
       [reply = std::move(reply), so_far](const Result<Index>& result) {
         if (!result) return reply(cluster::text_reply(503, so_far + "\n[+]store ok\n[+]sync " + result.error().text()));

@@ -119,7 +119,7 @@ bool Archiver::reached(Goal goal, Index index) const {
 
 Result<> Archiver::sync(Goal goal, SteadyTime deadline) {
   if (!store_.is_leader()) return fail(Errc::NotLeader);
-  RQ_TRY(const Index index, await<Index>(stopping_, [&](auto done) { store_.replica().read_index(done, deadline); }));
+  RQ_TRY(const Index index, await<Index>(stopping_, [&](auto done) { store_.read_index(done, deadline); }));
   if (!has_content()) return {};
   std::unique_lock lock(mutex_);
   step_wanted_ = true;
@@ -177,12 +177,11 @@ void Archiver::write_segments() {
 
 // With a long interval, many writes make a segment due early: before their chains are forgotten or the backlog is full.
 void Archiver::await_next_segment(SteadyTime due) {
-  const replica::Replica& replica = store_.replica();
-  const std::uint64_t index_max = replica.applied().value + store::ChainRing::kEntries / 2;
-  const std::uint64_t bytes_max = replica.log_bytes() + kLogGrowthMax;
+  const std::uint64_t index_max = store_.applied().value + store::ChainRing::kEntries / 2;
+  const std::uint64_t bytes_max = store_.raft_status().log_bytes + kLogGrowthMax;
   std::unique_lock lock(mutex_);
-  while (!stopping_ && !step_wanted_ && !refresh_wanted_ && clock_.now() < due && replica.is_leader() &&
-         replica.applied().value < index_max && replica.log_bytes() < bytes_max)
+  while (!stopping_ && !step_wanted_ && !refresh_wanted_ && clock_.now() < due && store_.is_leader() &&
+         store_.applied().value < index_max && store_.raft_status().log_bytes < bytes_max)
     changed_.wait_for(lock, std::min<nanoseconds>(due - clock_.now(), 4 * kLook));
 }
 

@@ -14,33 +14,17 @@ namespace rq::history {
 namespace {
 
 using std::chrono::milliseconds;
-using Pinned = std::shared_ptr<const raft::MachineSnapshot>;  // released with the last copy
+using Pinned = store::Store::Pinned;
 
 constexpr auto kVerdictTime = std::chrono::seconds(15);  // in addition to the time that a scrub takes
 constexpr milliseconds kPollMin{20}, kPollMax{1000};
-
-// The callback of a proposal runs on the apply thread before the next entry, so the state is that of this one.
-Result<Pinned> pin_at_scrub(store::Store& store, const std::atomic<bool>& stopping) {
-  pb::ProofMark mark;
-  mark.set_scrub(true);
-  return await<Pinned>(stopping, [&](auto done) {
-    store.propose_proof(mark, [done, &machine = store.replica().machine()](const Result<Index>& index) {
-      if (!index) return done(fail(index.error()));
-      Result<raft::MachineSnapshot> snapshot = machine.snapshot();
-      if (!snapshot) return done(fail(snapshot.error()));
-      RQ_ASSERT(snapshot->index == *index);
-      const auto owner = std::make_shared<const raft::MachineSnapshot>(*std::move(snapshot));
-      done(Pinned(owner.get(), [&machine, owner](const raft::MachineSnapshot*) { machine.release(owner->id); }));
-    });
-  });
-}
 
 }  // namespace
 
 class BaseTaker::Image final : public backup::Source {
  public:
   Image(BaseTaker& taker, const raft::MachineSnapshot& pinned)
-      : taker_(taker), digest_(taker.store_.replica().machine(), pinned) {}
+      : taker_(taker), digest_(taker.store_.read_pinned(pinned)) {}
 
   Result<Piece> next() override {
     store::Store& store = taker_.store_;
@@ -64,7 +48,7 @@ class BaseTaker::Image final : public backup::Source {
 };
 
 Result<Base> BaseTaker::take(const Timeline& timeline) {
-  RQ_TRY(Pinned pinned, pin_at_scrub(store_, stopping_));
+  RQ_TRY(Pinned pinned, await<Pinned>(stopping_, [this](auto done) { store_.pin_at_scrub(done); }));
   const SteadyTime pinned_at = clock_.now();
   RQ_TRY(Base base, describe(timeline, *pinned));
   {

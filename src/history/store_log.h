@@ -5,7 +5,6 @@
 
 #include "base/await.h"
 #include "history/writer.h"
-#include "replica/holds.h"
 #include "store/store.h"
 
 namespace rq::history {
@@ -18,25 +17,24 @@ class StoreLog final : public Log {
 
   // As for a weak read: while it is not the leader, a node may apply a write that the cluster later stops.
   Result<Position> position() override {
-    replica::Replica& replica = store_.replica();
-    const Term term = replica.holds().leader_term();
+    const Term term = store_.leader_term();
     if (!term || !leads()) return fail(Errc::NotLeader);
-    const Index applied = replica.applied();
-    RQ_TRY(const Index committed, await<Index>(stopping_, [&replica](auto done) {
-             replica.fresh_view([done](const replica::View& view) { done(view.commit); });
+    const Index applied = store_.applied();
+    RQ_TRY(const Index committed, await<Index>(stopping_, [this](auto done) {
+             store_.fresh_raft_view([done](const replica::View& view) { done(view.commit); });
            }));
-    if (replica.holds().leader_term() != term) return fail(Errc::NotLeader);
+    if (store_.leader_term() != term) return fail(Errc::NotLeader);
     return Position{applied, committed};
   }
-  Index first() override { return store_.replica().log_first(); }
+  Index first() override { return store_.raft_status().log_first; }
   Result<std::vector<raft::Entry>> read(Index first, Index last, std::size_t bytes_max) override {
-    return store_.replica().read_log(first, last, bytes_max);
+    return store_.read_log(first, last, bytes_max);
   }
   std::uint64_t chain(Index index) override { return store_.integrity().chains().at(index).value_or(0); }
   Result<Index> append_marker() override {
     RQ_TRY(const Index index, await<Index>(stopping_, [this](auto done) { store_.propose_proof({}, done); }));
     return await<Index>(stopping_, [&](auto done) {  // the response precedes the update of applied()
-      store_.replica().wait_applied(index, SteadyTime::max(), [done, index](const Result<Index>& applied) {
+      store_.wait_applied(index, SteadyTime::max(), [done, index](const Result<Index>& applied) {
         done(applied ? Result<Index>(index) : applied);
       });
     });

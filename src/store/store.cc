@@ -470,6 +470,28 @@ void Store::propose_proof(const pb::ProofMark& mark, std::function<void(Result<I
       {.bytes = proposal.SerializeAsString(), .alone = true, .waiter = std::make_shared<LoadWaiter>(std::move(done))});
 }
 
+// The callback of a proposal runs on the apply thread before the next entry, so the state is that of this one.
+void Store::pin_at_scrub(std::function<void(Result<Pinned>)> done) {
+  pb::ProofMark mark;
+  mark.set_scrub(true);
+  propose_proof(mark, [done = std::move(done), &machine = replica_->machine()](const Result<Index>& index) {
+    if (!index) return done(fail(index.error()));
+    Result<raft::MachineSnapshot> snapshot = machine.snapshot();
+    if (!snapshot) return done(fail(snapshot.error()));
+    RQ_ASSERT(snapshot->index == *index);
+    const auto owner = std::make_shared<const raft::MachineSnapshot>(*std::move(snapshot));
+    done(Pinned(owner.get(), [&machine, owner](const raft::MachineSnapshot*) { machine.release(owner->id); }));
+  });
+}
+
+void Store::propose_setting(const std::string& pragma, std::function<void(Result<Index>)> done) {
+  pb::Proposal proposal;
+  proposal.mutable_request()->set_kind(pb::Request::EXECUTE);
+  proposal.mutable_request()->add_statements()->set_sql(pragma);
+  replica_->propose(
+      {.bytes = proposal.SerializeAsString(), .alone = true, .waiter = std::make_shared<LoadWaiter>(std::move(done))});
+}
+
 Result<> Store::can_capture() const {
   if (executor_->status().apply_rules >= executor::kCapturingRules) return {};
   return fail(Errc::Unsupported, "a node runs a version that does not support change capture; upgrade all nodes");
@@ -514,6 +536,8 @@ void Store::propose_quota(std::uint64_t bytes, std::function<void(Result<Index>)
   proposal.set_quota(bytes);
   propose_anything(proposal, std::make_shared<LoadWaiter>(std::move(done)));
 }
+
+Term Store::leader_term() const { return replica_->holds().leader_term(); }
 
 RaftStatus Store::raft_status() const {
   // The replica advances its index only after the responses of an entry have been sent.

@@ -22,6 +22,7 @@
 #include "base/result.h"
 #include "command/outcome.h"
 #include "executor/executor.h"
+#include "executor/image_digest.h"
 #include "io/disk.h"
 #include "ledger/ledger.h"
 #include "ledger/recovery.h"
@@ -168,13 +169,37 @@ class Store {
   void fresh_raft_view(std::function<void(const replica::View&)> done) { replica_->fresh_view(std::move(done)); }
   std::optional<replica::RunningEntry> running_entry() const { return replica_->running_entry(); }
   Result<> cancel_running(std::uint64_t run) { return replica_->cancel_running(run); }
-  // For the code that drives the Raft member. Status pages, metrics and the console use the functions above.
+  Term applied_term() const { return replica_->applied_term(); }
+  Term leader_term() const;  // 0: not the leader
+  std::optional<Error> apply_error() const { return replica_->apply_error(); }
+  const replica::MembershipRecord& stored_record() const { return replica_->stored_record(); }
+  void read_index(replica::ReadDone done, SteadyTime deadline) { replica_->read_index(std::move(done), deadline); }
+  void wait_applied(Index index, SteadyTime deadline, replica::ReadDone done) {
+    replica_->wait_applied(index, deadline, std::move(done));
+  }
+  Result<std::vector<raft::Entry>> read_log(Index first, Index last, std::size_t bytes_max) const {
+    return replica_->read_log(first, last, bytes_max);
+  }
+  void on_apply_thread(std::function<void()> work, std::function<void(const Error&)> refuse) {
+    replica_->on_apply_thread(std::move(work), std::move(refuse));
+  }
+  void transfer_leadership(RaftId to, SteadyTime deadline, replica::ConfDone done) {
+    replica_->transfer(to, deadline, std::move(done));
+  }
+  // Only for src/database and app::Database, which connect the Raft member to its group; tools/tidy.py checks this.
   replica::Replica& replica() { return *replica_; }
   const replica::Replica& replica() const { return *replica_; }
   Integrity& integrity() { return *integrity_; }
   const Integrity& integrity() const { return *integrity_; }
   // Puts a mark into the log by which the nodes are compared. Only the leader does it; errors as of a write.
   void propose_proof(const pb::ProofMark& mark, std::function<void(Result<Index>)> done);
+  // Proposes a scrub and pins the database at that entry, until the last copy of the pointer is gone. The store must
+  // outlive it. Errors: those of propose_proof() and of StateMachine::snapshot().
+  using Pinned = std::shared_ptr<const raft::MachineSnapshot>;
+  void pin_at_scrub(std::function<void(Result<Pinned>)> done);
+  executor::ImageDigest read_pinned(const raft::MachineSnapshot& pinned) { return {replica_->machine(), pinned}; }
+  // Replicates one PRAGMA while the store is held, when run() refuses all requests. Errors: those of a write.
+  void propose_setting(const std::string& pragma, std::function<void(Result<Index>)> done);
   // Entries behind this one are applied by later rules (executor/settings.h). Only the leader does it; lost with its
   // leadership, it is made again.
   void propose_apply_rules(std::uint32_t level);

@@ -21,12 +21,11 @@ Answer state_of(const database::Node& node, std::uint64_t cluster_id, std::uint6
   if (answer.cluster_id == 0) answer.kind = Answer::Kind::Empty;
   const store::Store* const store = node.store_if_open();
   if (store == nullptr) return answer;
-  const replica::Replica& replica = store->replica();
-  const replica::View log = replica.view();
-  const Index applied = replica.applied();
+  const replica::View log = store->raft_view();
+  const Index applied = store->applied();
   // The replica knows the term of what it has applied itself; behind an import that is nothing yet.
-  answer.at = {log.last_index == applied ? log.last_term : replica.applied_term(), applied};
-  answer.works = view.has_leader() && replica.applied_term() && replica.applied_term() == log.term;
+  answer.at = {log.last_index == applied ? log.last_term : store->applied_term(), applied};
+  answer.works = view.has_leader() && store->applied_term() && store->applied_term() == log.term;
   return answer;
 }
 

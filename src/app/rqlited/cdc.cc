@@ -32,7 +32,7 @@ class ThisNode final : public changes::Leadership {
       : node_(node), store_(store), clock_(clock), stopping_(stopping) {}
 
   Term leads() const override {
-    const Term term = store_.replica().applied_term();  // who may serve has applied an entry of its own term
+    const Term term = store_.applied_term();  // who may serve has applied an entry of its own term
     return store_.may_serve_weak() && store_.ready() && node_.journal() != nullptr ? term : Term{};
   }
   // As all members together hold it, once the node is open.
@@ -65,7 +65,7 @@ class ThisNode final : public changes::Leadership {
       answer->set_value(
           changes::PresentRows::open(store.database_path(), clock, index, tables, {}, store.extensions()));
     };
-    store_.replica().on_apply_thread(open, [answer](const Error& error) { answer->set_value(fail(error)); });
+    store_.on_apply_thread(open, [answer](const Error& error) { answer->set_value(fail(error)); });
     return wait(answer->get_future());
   }
 

@@ -10,6 +10,7 @@
 #include "auth/database_authority.h"
 #include "base/assert.h"
 #include "base/log.h"
+#include "cluster/peer_call.h"
 #include "base/spill.h"
 #include "hrana/encoder.h"
 #include "http/body_parser.h"
@@ -238,7 +239,27 @@ Result<> Database::before_cluster() {
 Result<> Database::found(std::uint64_t cluster_id) {
   replica::MembershipRecord record{.cluster_id = cluster_id, .secret = replica::random_secret(process_.rng)};
   record.members.put(node_->view().self());
-  return store_->replica().bootstrap(std::move(record), {.voters = {node_->identity().raft_id}});
+  return bootstrap(std::move(record), {.voters = {node_->identity().raft_id}});
+}
+
+bool Database::has_state() const { return store_->replica().has_state(); }
+
+raft::ConfState Database::stored_conf() const { return store_->replica().stored_conf(); }
+
+Result<> Database::bootstrap(replica::MembershipRecord record, raft::ConfState conf) {
+  return store_->replica().bootstrap(std::move(record), std::move(conf));
+}
+
+void Database::add_member(replica::Member member, replica::ConfDone done) {
+  store_->replica().join(std::move(member), process_.clock.now() + cluster::kMembershipTimeout, std::move(done));
+}
+
+void Database::remove_member(std::string node_id, replica::ConfDone done) {
+  store_->replica().remove(std::move(node_id), process_.clock.now() + cluster::kMembershipTimeout, std::move(done));
+}
+
+void Database::attach(replica::Attachment attachment, replica::ConfDone done) {
+  store_->replica().attach(std::move(attachment), process_.clock.now() + cluster::kMembershipTimeout, std::move(done));
 }
 
 Result<> Database::start(database::NodeOptions options) {
@@ -260,8 +281,8 @@ void Database::step_down() {
   auto done = std::make_shared<std::promise<Result<>>>();
   auto future = done->get_future();
   store_->transactions().when_none_writes(std::chrono::milliseconds(500), [this, done] {
-    store_->replica().transfer(RaftId{}, process_.clock.now() + std::chrono::milliseconds(1500),
-                               [done](Result<> result) { done->set_value(std::move(result)); });
+    store_->transfer_leadership(RaftId{}, process_.clock.now() + std::chrono::milliseconds(1500),
+                                [done](Result<> result) { done->set_value(std::move(result)); });
   });
   if (const Result<> moved = future.get(); !moved)
     log::warn("rqlited", "leadership transfer failed: " + moved.error().text());

@@ -53,6 +53,16 @@ class Database {
   // `options`: what the flags do not determine.
   Result<> start(database::NodeOptions options);
 
+  [[nodiscard]] bool has_state() const;               // after open_store(): the Raft log belongs to a group
+  [[nodiscard]] raft::ConfState stored_conf() const;  // between open_store() and start()
+  // A new group of several members. Also after start(), while this node belongs to none.
+  Result<> bootstrap(replica::MembershipRecord record, raft::ConfState conf);
+
+  // Membership changes, on the leader after start(); see replica::Replica. They fail after cluster::kMembershipTimeout.
+  void add_member(replica::Member member, replica::ConfDone done);
+  void remove_member(std::string node_id, replica::ConfDone done);
+  void attach(replica::Attachment attachment, replica::ConfDone done);
+
   void flush_queue();  // writes the queued writes that were acknowledged
   void step_down();    // if this node is the leader; takes two seconds at most
   void interrupt();    // running requests fail soon

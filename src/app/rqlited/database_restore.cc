@@ -19,8 +19,8 @@ void let_another_copy_try(database::Node& node, store::Store& store) {
   for (const RaftId voter : node.view().conf().voters)
     if (voter != node.identity().raft_id) others.push_back(voter);
   if (others.empty()) return;
-  store.replica().transfer(others[SystemRng().next() % others.size()], node.clock().now() + std::chrono::seconds(2),
-                           [](const Result<>& /*transferred*/) {});
+  store.transfer_leadership(others[SystemRng().next() % others.size()], node.clock().now() + std::chrono::seconds(2),
+                            [](const Result<>& /*transferred*/) {});
 }
 
 }  // namespace

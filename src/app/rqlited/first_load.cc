@@ -1,23 +1,12 @@
 #include "app/rqlited/first_load.h"
 
 #include <algorithm>
-#include <functional>
 
 #include "app/rqlited/databases/attached_catalog.h"
 #include "base/await.h"
 
 namespace rq::app {
 namespace {
-
-class SettingWaiter final : public executor::SqlWaiter {
- public:
-  explicit SettingWaiter(std::function<void(Result<Index>)> done) : done_(std::move(done)) {}
-  void applied(command::Outcome&& outcome) override { done_(Index{outcome.raft_index}); }
-  void failed(const Error& error) override { done_(fail(error)); }
-
- private:
-  const std::function<void(Result<Index>)> done_;
-};
 
 // A catalog that cannot be decoded must not pass for that of a new cluster, into which a backup would be restored.
 bool may_have_own_databases(const replica::MembershipRecord& record) {
@@ -42,7 +31,7 @@ bool has_own_databases(const catalog::Catalog& catalog) {
 }
 
 bool is_in_new_cluster(store::Store& store) {
-  return store.is_untouched() && !may_have_own_databases(store.replica().stored_record());
+  return store.is_untouched() && !may_have_own_databases(store.stored_record());
 }
 
 bool FirstLoad::has_data() {
@@ -70,23 +59,12 @@ std::optional<Result<Index>> FirstLoad::load(const std::string& path, const pb::
                                              const std::vector<std::string>& pragmas) {
   Result<Index> result;
   for (const std::string& pragma : pragmas)
-    if (result) result = propose_setting(pragma);
+    if (result) result = await<Index>(stopping_, [&](auto done) { store_.propose_setting(pragma, done); });
   if (result) result = load_file(node_, store_, path, image, stopping_);
   const Errc code = result ? Errc::Internal : result.error().code;
   if (code == Errc::NotLeader || code == Errc::LeaderNotFound || code == Errc::LeadershipLost || code == Errc::Canceled)
     return std::nullopt;
   return result;
-}
-
-// Store::run() refuses all requests while the store is held.
-Result<Index> FirstLoad::propose_setting(const std::string& pragma) {
-  pb::Proposal proposal;
-  proposal.mutable_request()->set_kind(pb::Request::EXECUTE);
-  proposal.mutable_request()->add_statements()->set_sql(pragma);
-  return await<Index>(stopping_, [&](auto done) {
-    store_.replica().propose(
-        {.bytes = proposal.SerializeAsString(), .alone = true, .waiter = std::make_shared<SettingWaiter>(done)});
-  });
 }
 
 }  // namespace rq::app

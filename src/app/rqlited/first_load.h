@@ -40,7 +40,6 @@ class FirstLoad {
                                     const std::vector<std::string>& pragmas);
 
  private:
-  Result<Index> propose_setting(const std::string& pragma);
   bool has_data();
 
   database::Node& node_;

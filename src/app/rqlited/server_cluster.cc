@@ -66,7 +66,7 @@ Result<> Server::join_recovered_cluster() {
 }
 
 Result<> Server::form_cluster() {
-  const bool has_data = main_.store()->replica().has_state();
+  const bool has_data = main_.has_state();
   const std::shared_ptr<discovery::Names> names = other_nodes();
   const bool by_key = discovery_ && discovery_->key() != nullptr;
   RQ_TRY(const std::optional<cluster::Founding>& promise, cluster::read_founding(disk_, options_.data_dir));
@@ -84,8 +84,8 @@ Result<> Server::form_cluster() {
                              "single-node cluster. To form one cluster, stop it, empty its data directory and " +
                              "restart it with -join listing the Raft addresses of all nodes");
   if (alone) RQ_CHECK(found_alone(rng_.next() | 1));
-  const raft::ConfState stored = main_.store()->replica().stored_conf();
-  const bool recovered = main_.store()->replica().stored_record().recoveries != 0 && stored.is_voter(identity_.raft_id);
+  const raft::ConfState stored = main_.stored_conf();
+  const bool recovered = main_.store()->stored_record().recoveries != 0 && stored.is_voter(identity_.raft_id);
   open_node();
   phase_ = Phase::Cluster;
   if (joins_recovered) return join_recovered_cluster();
@@ -122,12 +122,10 @@ Result<> Server::found_alone(std::uint64_t cluster_id) {
 }
 
 Result<cluster::Formation::End> Server::find_cluster(discovery::Names* names) {
-  const cluster::FoundingStore store{.found =
-                                         [this](replica::MembershipRecord record, raft::ConfState conf) {
-                                           return main_.store()->replica().bootstrap(std::move(record),
-                                                                                     std::move(conf));
-                                         },
-                                     .durable = [this] { return main_.store()->applied() > Index{1}; }};
+  const cluster::FoundingStore store{
+      .found = [this](replica::MembershipRecord record,
+                      raft::ConfState conf) { return main_.bootstrap(std::move(record), std::move(conf)); },
+      .durable = [this] { return main_.store()->applied() > Index{1}; }};
   cluster::Formation formation(main_.node().view(), main_.transport(), main_.node().founding_calls(), disk_, clock_,
                                rng_,
                                {.expect = static_cast<std::size_t>(options_.bootstrap_expect),

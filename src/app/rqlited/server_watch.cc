@@ -172,7 +172,7 @@ void Server::look_after_reads() {
 
 // They are the way back until this node has applied an entry of the new cluster.
 void Server::tell_of_old_files() {
-  if (!main_.store()->replica().applied_term()) return;
+  if (!main_.store()->applied_term()) return;
   old_files_ = false;
   log::info("import", "this node no longer needs rqlite's files: " + options_.data_dir + "/" + import::kSetAside +
                           " may be removed");

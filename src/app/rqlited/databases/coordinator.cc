@@ -4,7 +4,6 @@
 #include "base/log.h"
 #include "catalog/coordinator_rules.h"
 #include "catalog/placement_rules.h"
-#include "cluster/peer_call.h"
 #include "executor/settings.h"
 
 namespace rq::app {
@@ -217,8 +216,8 @@ void Coordinator::change_catalog(const Catalog& catalog) {
 
 void Coordinator::commit(const Catalog& before, const Catalog& next) {
   committing_ = true;
-  main_.store()->replica().attach(
-      {next.version, std::make_shared<const std::string>(encode(next))}, now() + cluster::kMembershipTimeout,
+  main_.attach(
+      {next.version, std::make_shared<const std::string>(encode(next))},
       [this, before, next](const Result<>& result) { loop_.post([=, this] { committed(before, next, result); }); });
 }
 
@@ -261,7 +260,7 @@ void Coordinator::remove_nodes(const Catalog& catalog) {
         !has_left(catalog, observed_, node))
       continue;
     remove_at_ = now() + kRemoveAgain;
-    main_.store()->replica().remove(node, now() + cluster::kMembershipTimeout, [node = node](const Result<>& removed) {
+    main_.remove_member(node, [node = node](const Result<>& removed) {
       if (removed) log::info("databases", "removed node " + node + ", whose databases have moved");
     });
   }

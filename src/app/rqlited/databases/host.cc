@@ -155,7 +155,7 @@ void Host::lead(const catalog::NodeFacts& facts, const catalog::Entry& entry, Sl
   if (step.kind == Kind::Transfer) return database.node().step_down(step.node, /*wait=*/true, {}, done);
   if (step.kind == Kind::SetQuota) return database.store()->propose_quota(entry.max_bytes, done);
   log::info("databases", "removing node " + step.node + ", which should no longer have a copy");
-  database.store()->replica().remove(step.node, now() + cluster::kMembershipTimeout, done);
+  database.remove_member(step.node, done);
 }
 
 Database* Host::led(DatabaseId id) const {
@@ -190,19 +190,14 @@ void Host::serve_applicant(const catalog::NodeFacts& facts, const Calls::Call& c
   const bool same_entry = entry->changed <= call.version() && call.version() <= facts.catalog.version;
   if (!same_entry || own.recovery != applicant.recovery() || admitted != call.has_join())
     return reply(fail(Errc::Busy, "the two nodes have different versions of the catalog"));
-  replica::Replica& replica = database->store()->replica();
-  const SteadyTime deadline = now() + cluster::kMembershipTimeout;
   if (call.has_join())
-    return replica.join(*member, deadline, [reply](const Result<>& joined) {
-      reply(joined ? Result<Calls::Response>() : fail(joined.error()));
-    });
+    return database->add_member(
+        *member, [reply](const Result<>& joined) { reply(joined ? Result<Calls::Response>() : fail(joined.error())); });
   // The empty change commits after any that may still add the copy.
-  replica.attach({}, deadline,
-                 [reply, &view = database->node().view(), raft_id = member->raft_id](const Result<>& committed) {
-                   if (!committed) return reply(fail(committed.error()));
-                   reply(view.conf().contains(raft_id) ? fail(Errc::Busy, "the copy is still a member")
-                                                       : Result<Calls::Response>());
-                 });
+  database->attach({}, [reply, &view = database->node().view(), raft_id = member->raft_id](const Result<>& committed) {
+    if (!committed) return reply(fail(committed.error()));
+    reply(view.conf().contains(raft_id) ? fail(Errc::Busy, "the copy is still a member") : Result<Calls::Response>());
+  });
 }
 
 void Host::balance(DatabaseId id, const catalog::NodeId& to) {

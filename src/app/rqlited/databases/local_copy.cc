@@ -185,7 +185,7 @@ catalog::Copy LocalCopy::facts() {
   if (view.role == raft::Role::Leader && view.own_term_committed) copy.leads = view.term;
   caught_up_ |= view.leader && view.last_term == view.term && store.applied() >= view.commit;
   copy.complete = file_.learner ? copy.admitted && caught_up_ : view.conf.is_voter(raft_id_);
-  if (const std::optional<Error> error = store.replica().apply_error()) copy.error = error->text();
+  if (const std::optional<Error> error = store.apply_error()) copy.error = error->text();
   if (store.integrity().quarantined())
     copy.error = "quarantined, because it differs from the other copies or is damaged";
   copy.bytes = store.database_bytes();
