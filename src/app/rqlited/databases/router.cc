@@ -59,6 +59,10 @@ void Router::stop() { relay_->stop(); }
 
 // ---- which database
 
+bool Router::is_plainly_for_main(const http::Request& request) const {
+  return request.target.starts_with("/db/") && !main_.options().libsql_namespaces && !has_default_databases();
+}
+
 Result<std::optional<std::string>> Router::named_by(const http::Request& request) const {
   std::string decoded;
   const std::string_view path = path_of(request, decoded);
@@ -151,6 +155,7 @@ relay::Destination Router::prepare_relay(http::Request& request, const std::stri
 std::shared_ptr<http::BodySink> Router::open(const std::shared_ptr<http::Exchange>& exchange) {
   http::Request& request = exchange->request;
   if (request.method == "GET") return nullptr;
+  if (is_plainly_for_main(request)) return api_.open(exchange);
   const Result<std::string> name = name_of(request);
   if (!name) return nullptr;
   if (name->empty()) return api_.open(exchange);
@@ -170,6 +175,7 @@ std::shared_ptr<http::BodySink> Router::open(const std::shared_ptr<http::Exchang
 
 void Router::handle(std::shared_ptr<http::Exchange> exchange) {
   const http::Request& request = exchange->request;
+  if (is_plainly_for_main(request)) return api_.handle(std::move(exchange));
   if (request.websocket && request.method == "GET" && has_default_databases())
     if (const auto named = named_by(request); named && !*named) {
       const relay::NetThread thread = relay_->thread(exchange->net_thread);

@@ -39,6 +39,8 @@ class Router final : public http::Service {
     catalog::DatabaseId id;               // 0: the database cannot serve the request now
     std::shared_ptr<http::Service> here;  // null: it must be relayed
   };
+  // A shortcut for the most frequent requests. If it is true, name_of() is empty.
+  [[nodiscard]] bool is_plainly_for_main(const http::Request& request) const;
   // Empty: `main`. nullopt: the request names none, so its user decides.
   [[nodiscard]] Result<std::optional<std::string>> named_by(const http::Request& request) const;
   [[nodiscard]] Result<std::string> name_of(const http::Request& request) const;
