@@ -31,7 +31,8 @@ class Databases {
   // and delays the removal of its files: do not store it.
   [[nodiscard]] virtual std::vector<std::shared_ptr<Database>> open_here() const = 0;
 
-  // Gets the coordinator's catalog and status into snapshot(). Errc::LeaderNotFound, NotOpen, and those of an RPC.
+  // Gets the coordinator's catalog and status into snapshot(). Errc::LeaderNotFound, NotOpen, and those of an RPC;
+  // Errc::Corrupt if the catalog cannot be decoded, so that snapshot() may lack any database.
   virtual void refresh(std::function<void(Result<>)> done) = 0;
 
   struct Outcome {

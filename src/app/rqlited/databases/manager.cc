@@ -59,7 +59,7 @@ void Manager::wind_down() {
 SteadyTime Manager::pass() {
   if (!started_) return now() + kIdlePass;
   follow_main();
-  coordinator_.pass(*catalog_);
+  if (!unreadable_) coordinator_.pass(*catalog_);
   host_.pass(facts());
   publish();
   for (const auto& work : std::exchange(after_publishing_, {})) work();
@@ -76,6 +76,7 @@ void Manager::serve(const Calls::Call& call, const catalog::NodeId& sender, cons
   if (!started_) return reply(fail(Errc::NotReady));
   follow_main();
   if (!call.catalog().empty()) adopt(call.catalog());
+  if (unreadable_) return reply(fail(*unreadable_));
   if (call.has_found()) return host_.found(facts(), catalog::DatabaseId{call.found()}, reply);
   if (call.has_join() || call.has_release()) return host_.serve_applicant(facts(), call, sender, reply);
   coordinator_.serve(*catalog_, call, sender, reply);
@@ -90,7 +91,12 @@ void Manager::follow_main() {
 // Every version that a node sends is committed, so the newest one may be used before it arrives in the log of `main`.
 void Manager::adopt(std::string_view bytes) {
   Result<catalog::Catalog> catalog = catalog::decode_catalog(bytes);
-  if (!catalog) return log::error("databases", catalog.error().text());
+  if (!catalog) {
+    if (!unreadable_) log::error("databases", catalog.error().text());
+    unreadable_ = Error{Errc::Corrupt, catalog.error().text()};  // Unsupported would mean a release without databases
+    return;
+  }
+  if (catalog->version >= followed_) unreadable_.reset();
   if (catalog->version <= catalog_->version) return;
   if (status_) {
     // What was known of a group says nothing of the one that a recovery has put in its place.
@@ -118,7 +124,7 @@ void Manager::adopt(const Calls::Response& response) {
 
 void Manager::report() {
   const std::optional<catalog::NodeId> coordinator = calls_.coordinator();
-  if (catalog_->version == 0 || reporting_ || !coordinator) return;
+  if ((catalog_->version == 0 && !unreadable_) || reporting_ || !coordinator) return;
   catalog::Report report{.node = calls_.self(),
                          .version = catalog_->version,
                          .hosts = process_.options.database_host,
@@ -144,6 +150,7 @@ void Manager::report() {
 
 // What the first readiness of this process still waits for.
 std::string Manager::missing(const Published& state) const {
+  if (unreadable_) return unreadable_->text();
   if (!status_ || (!status_->settled && !catalog_->databases.empty())) return "waiting for the catalog";
   catalog::Nodes names;
   for (const auto& [name, entry] : catalog_->databases) {
@@ -177,7 +184,8 @@ void Manager::run(Errand errand) {
       return retries_.push_back(std::move(ended));
     }
     if (response) adopt(*response);
-    after_publishing_.emplace_back([reply = ended.reply, response] { reply(response); });
+    after_publishing_.emplace_back(
+        [this, reply = ended.reply, response] { unreadable_ ? reply(fail(*unreadable_)) : reply(response); });
     loop_.wake();
   };
   const std::optional<catalog::NodeId> coordinator = calls_.coordinator();

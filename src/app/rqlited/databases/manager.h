@@ -9,6 +9,7 @@
 #include <list>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 
 #include "app/rqlited/databases.h"
@@ -78,8 +79,9 @@ class Manager final : public Databases {
   // Of the loop.
   std::shared_ptr<const catalog::Catalog> catalog_ = std::make_shared<const catalog::Catalog>();
   std::shared_ptr<const catalog::Status> status_;
-  std::uint64_t followed_ = 0;  // the version in the record of `main` that was read last
-  catalog::Report reported_;    // without sizes
+  std::optional<Error> unreadable_;  // why a version after catalog_ could not be decoded
+  std::uint64_t followed_ = 0;       // the version in the record of `main` that was read last
+  catalog::Report reported_;         // without sizes
   catalog::NodeId reported_to_;
   bool reporting_ = false, refreshing_ = false;
   SteadyTime report_at_, hurry_until_, settled_at_, status_at_;

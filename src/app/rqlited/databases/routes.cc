@@ -141,7 +141,7 @@ class DatabaseRoutes final : public Part {
 
   void show(const http::Call& call, const Who& who, const std::string& name, const Query& query) {
     around_->databases.refresh([=, this](const Result<>& refreshed) {
-      name.empty() ? list(call, who, query) : show_one(call, name, refreshed);
+      name.empty() ? list(call, who, query, refreshed) : show_one(call, name, refreshed);
     });
   }
 
@@ -153,13 +153,14 @@ class DatabaseRoutes final : public Part {
     refuse(call, refreshed ? Error{Errc::NotFound, "no such database: " + name} : refreshed.error());
   }
 
-  void list(const http::Call& call, const Who& who, const Query& query) const {
+  void list(const http::Call& call, const Who& who, const Query& query, const Result<>& refreshed) const {
     const std::shared_ptr<const Databases::Snapshot> state = around_->databases.snapshot();
     std::set<std::string> names{std::string(kMainDatabase)};
     for (const auto& [name, entry] : state->catalog->databases) names.insert(name);
     std::erase_if(names, [&who](const std::string& name) { return !may_see(who, name); });
     if (names.empty() && !may_see_some(*who, call.credentials.username)) return unauthorized(call);
     if (around_->node.store_if_open() == nullptr) return refuse(call, {Errc::NotOpen, {}});
+    if (!refreshed && refreshed.error().code == Errc::Corrupt) return refuse(call, refreshed.error());
     std::string body = R"({"databases":[)";
     auto name = names.upper_bound(query.after);
     for (std::size_t count = 0; name != names.end() && count < query.limit; ++name, ++count)
