@@ -2,6 +2,7 @@
 
 import collections
 import concurrent.futures
+import contextlib
 import http.client
 import itertools
 import json
@@ -194,13 +195,22 @@ def assert_equal_copies(cluster, name):
         raise AssertionError(f"{error}: {found[0]}") from None
 
 
+def read_proc_entries(node, directory, read):
+    """Skips a thread that ends, or a descriptor that is closed, after the directory was listed."""
+    values = []
+    for path in Path(f"/proc/{node.process.pid}", directory).iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            values.append(read(path))
+    return values
+
+
 def thread_names(node):
-    return collections.Counter(p.read_text().strip() for p in Path(f"/proc/{node.process.pid}/task").glob("*/comm"))
+    return collections.Counter(read_proc_entries(node, "task", lambda path: (path / "comm").read_text().strip()))
 
 
 def descriptors(node):
     """What the open file descriptors refer to."""
-    return [os.readlink(path) for path in Path(f"/proc/{node.process.pid}/fd").iterdir()]
+    return read_proc_entries(node, "fd", os.readlink)
 
 
 class Load(Writers):
