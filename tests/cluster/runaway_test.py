@@ -226,8 +226,14 @@ def skip_a_write_without_a_hold(size):
             node.start()
         for node in c.nodes:
             wait_for(lambda n=node: "raft" in n.status()["store"], "an open database")
-        status, body = cancel(c.leader())
-        assert status == 409, (status, body)
+
+        def cancel_on_the_leader():
+            """A node that starts later with a higher term can depose the first leader."""
+            response = cancel(c.leader())
+            return "only the leader" not in response[1] and response
+
+        status, body = wait_for(cancel_on_the_leader, "a response of the leader")
+        assert status == 409 and "recover -skip" in body, (status, body)
         index = re.search(r"rqlited recover -skip (\d+) DIR", body)[1]
         node = (c.followers() or c.nodes)[0]
         node.stop()
