@@ -13,10 +13,11 @@ set(RQ_SQLITE_DIR "" CACHE PATH "folder with sqlite3.c and sqlite3.h to use inst
 
 find_program(CCACHE ccache)
 if(CCACHE)
-  # Without the build directory in the cache key, the presets dev and release compile SQLite once for both.
-  set(CMAKE_C_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_BINARY_DIR} CCACHE_NOHASHDIR=1 ${CCACHE})
+  # No absolute path is part of a cache key, so clones share all objects, and the presets dev and release share SQLite.
+  set(relocatable env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1)
+  set(CMAKE_C_COMPILER_LAUNCHER ${relocatable} ${CCACHE})
   # In depend mode, a cache miss does not run the preprocessor a second time.
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_DEPEND=1 CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
+  set(CMAKE_CXX_COMPILER_LAUNCHER ${relocatable} CCACHE_DEPEND=1 CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
 endif()
 
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
@@ -24,6 +25,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
 endif()
 
 include(Dependencies)
+include(Tests)
 include(Component)
 include(Precompiled)
 include(Unity)

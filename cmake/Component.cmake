@@ -1,7 +1,7 @@
 # component(NAME [COLD] [DEPS component...] [LIBS target...] [TEST_DEPS component...])
 #
 # Makes the library rq_NAME of the *.cc files of the calling folder (without *_test.cc), and, of its
-# *_test.cc files, the test program test_NAME (label "unit").
+# *_test.cc files, the test program test_NAME (label "unit"; the suite of a model_test.cc has the label "model").
 # DEPS are other components: the only folders whose headers this one may include. LIBS are third-party
 # targets. COLD: no SQL request runs its code, so a release compiles it with -O1, which takes a fifth less time.
 set(RQ_WARNINGS -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wnon-virtual-dtor
@@ -51,7 +51,13 @@ function(component name)
     rq_precompiled(test_${name} TEST)
     rq_unity(test_${name})
     target_link_libraries(test_${name} PRIVATE rq_${name} ${test_deps} GTest::gtest GTest::gtest_main)
-    add_test(NAME unit_${name} COMMAND test_${name})
+    set(filter "")
+    if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/model_test.cc)
+      set(filter --gtest_filter=-*Model.*)
+      rq_test(NAME model_${name} COMMAND test_${name} --gtest_filter=*Model.*)
+      set_tests_properties(model_${name} PROPERTIES LABELS model TIMEOUT 3600)
+    endif()
+    rq_test(NAME unit_${name} COMMAND test_${name} ${filter})
     set_tests_properties(unit_${name} PROPERTIES LABELS unit TIMEOUT 600)
   endif()
 endfunction()

@@ -2,6 +2,8 @@
 find_package(Threads REQUIRED)
 find_package(OpenSSL REQUIRED)
 find_package(Protobuf REQUIRED)
+# The system's own before any on PATH: the tests import modules from its packages.
+find_program(Python3_EXECUTABLE python3 HINTS /usr/bin REQUIRED)
 if(RQ_TESTS)
   find_package(GTest REQUIRED)
 endif()
@@ -37,40 +39,20 @@ target_compile_definitions(dep_boost INTERFACE
   BOOST_BEAST_USE_STD_STRING_VIEW BOOST_DISABLE_PRAGMA_MESSAGE)
 target_link_libraries(dep_boost INTERFACE Threads::Threads)
 
-# --- crates: brought into the build folder once per Cargo.lock, shared by all presets
-find_program(CARGO cargo REQUIRED)
-set(RQ_CRATES ${CMAKE_SOURCE_DIR}/build/crates)
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/Cargo.lock)
-file(SHA256 ${CMAKE_SOURCE_DIR}/Cargo.lock RQ_CARGO_LOCK_HASH)
-set(stamp ${RQ_CRATES}/${RQ_CARGO_LOCK_HASH}.stamp)
-file(LOCK ${RQ_CRATES}.lock GUARD FILE)
-if(NOT EXISTS ${stamp})
-  message(STATUS "bringing the pinned crates into ${RQ_CRATES}")
-  file(MAKE_DIRECTORY ${RQ_CRATES})
-  execute_process(
-    COMMAND ${CARGO} vendor --locked --versioned-dirs --manifest-path ${CMAKE_SOURCE_DIR}/Cargo.toml
-            ${RQ_CRATES}/vendor
-    OUTPUT_FILE ${RQ_CRATES}/config.toml ERROR_VARIABLE error RESULT_VARIABLE failed)
-  if(failed)
-    message(FATAL_ERROR "cargo vendor failed: ${error}")
-  endif()
-  file(WRITE ${stamp} "")
-endif()
-file(LOCK ${RQ_CRATES}.lock RELEASE)
+# --- crates: downloaded and compiled in the user's cache, for all presets and clones
+set(RQ_CARGO ${CMAKE_SOURCE_DIR}/tools/cargo ${CMAKE_SOURCE_DIR})
+execute_process(COMMAND ${RQ_CARGO} vendor OUTPUT_VARIABLE RQ_CRATES OUTPUT_STRIP_TRAILING_WHITESPACE
+                COMMAND_ERROR_IS_FATAL ANY)
+# With the directory, so that CMake runs again after the cache was deleted.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/Cargo.lock ${RQ_CRATES})
 
 # --- our Rust (Cargo.toml lists its crates), built offline from those into one static library. Named here, before all
 # that is compiled: it takes longest.
-set(RQ_RUST_TARGET ${CMAKE_SOURCE_DIR}/build/rust)     # one for all presets: its flags are Cargo.toml's
-set(RQ_RUST_ARCHIVE ${RQ_RUST_TARGET}/release/librq_rust.a)
+set(RQ_RUST_ARCHIVE ${CMAKE_BINARY_DIR}/librq_rust.a)
 file(GLOB rust_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/*/*/src/*.rs ${CMAKE_SOURCE_DIR}/src/*/*/Cargo.toml)
-set(RQ_CARGO ${CMAKE_COMMAND} -E env CARGO_TARGET_DIR=${RQ_RUST_TARGET} ${CARGO})
-set(RQ_CARGO_FLAGS --quiet --locked --offline --manifest-path ${CMAKE_SOURCE_DIR}/Cargo.toml
-    --config "source.crates-io.replace-with=\"rq-vendored\""
-    --config "source.rq-vendored.directory=\"${RQ_CRATES}/vendor\"")
 add_custom_command(
   OUTPUT ${RQ_RUST_ARCHIVE}
-  COMMAND ${RQ_CARGO} build --release ${RQ_CARGO_FLAGS} --package rq_rust
-  COMMAND ${CMAKE_COMMAND} -E touch ${RQ_RUST_ARCHIVE}   # cargo leaves it alone when nothing in it changed
+  COMMAND ${RQ_CARGO} library ${RQ_RUST_ARCHIVE}
   DEPENDS ${rust_sources} ${CMAKE_SOURCE_DIR}/Cargo.toml ${CMAKE_SOURCE_DIR}/Cargo.lock
   COMMENT "Building the Rust crates (cargo)"
   VERBATIM)
@@ -83,7 +65,7 @@ target_link_libraries(dep_rust INTERFACE ${RQ_RUST_ARCHIVE} Threads::Threads dl 
 if(RQ_SQLITE_DIR)
   set(sqlite_dir ${RQ_SQLITE_DIR})
 else()
-  file(GLOB sqlite_dir ${RQ_CRATES}/vendor/libsqlite3-sys-*/sqlite3)
+  file(GLOB sqlite_dir ${RQ_CRATES}/libsqlite3-sys-*/sqlite3)
 endif()
 if(NOT EXISTS ${sqlite_dir}/sqlite3.c)
   message(FATAL_ERROR "no sqlite3.c in '${sqlite_dir}'")

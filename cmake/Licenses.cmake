@@ -7,8 +7,7 @@ set(RQ_LICENSES_OF_PACKAGES
 # rq_crates(VARIABLE): the crates that are linked, as name-version.
 function(rq_crates variable)
   execute_process(
-    COMMAND ${RQ_CARGO} tree ${RQ_CARGO_FLAGS} --package rq_rust --edges normal,no-proc-macro --prefix none
-            --format "{p}"
+    COMMAND ${RQ_CARGO} tree --package rq_rust --edges normal,no-proc-macro --prefix none --format "{p}"
     OUTPUT_VARIABLE lines ERROR_VARIABLE error RESULT_VARIABLE failed)
   if(failed)
     message(FATAL_ERROR "cargo tree failed: ${error}")
@@ -30,7 +29,7 @@ function(rq_append_crates variable)
   rq_crates(crates)
   set(notices "")
   foreach(crate ${crates})
-    set(folder ${RQ_CRATES}/vendor/${crate})
+    set(folder ${RQ_CRATES}/${crate})
     # Of several, the short one that needs its notice kept.
     file(GLOB files ${folder}/LICENSE-MIT* ${folder}/license-mit*)
     if(NOT files)
@@ -80,7 +79,7 @@ function(rq_write_licenses out)
     endif()
   endforeach()
   rq_append_crates(text)
-  file(GLOB tables ${RQ_CRATES}/vendor/encoding_rs-*/LICENSE-WHATWG)
+  file(GLOB tables ${RQ_CRATES}/encoding_rs-*/LICENSE-WHATWG)
   rq_append_file(text "the tables of encodings in crate encoding_rs" ${tables})
   file(WRITE ${out}.txt "${text}")
   rq_append_file(text "in the console: CodeMirror, uPlot and what they use"

@@ -1,33 +1,36 @@
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
-add_test(NAME lint_layers COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tools/check_layers.py)
-add_test(NAME lint_tidy COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tools/tidy.py)
-add_test(NAME lint_references COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tools/check_references.py)
-add_test(NAME unit_unity_groups COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/unity_test.py)
-set_tests_properties(lint_layers lint_tidy lint_references unit_unity_groups PROPERTIES LABELS unit)
-add_test(NAME lint_new_files
+rq_test(NAME lint_layers COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tools/check_layers.py)
+rq_test(NAME lint_tidy COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tools/tidy.py)
+rq_test(NAME lint_references COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tools/check_references.py)
+rq_test(NAME unit_unity_groups COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/unity_test.py)
+rq_test(NAME unit_runners COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/runners_test.py)
+set_tests_properties(lint_layers lint_tidy lint_references unit_unity_groups unit_runners PROPERTIES LABELS unit)
+# All crates together: for a single one, cargo would select other features and compile the dependencies again.
+rq_test(NAME unit_rust COMMAND ${RQ_CARGO} test --release --workspace)
+set_tests_properties(unit_rust PROPERTIES LABELS unit TIMEOUT 1800 COST 600)
+rq_test(NAME lint_new_files
          COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint.py --build ${CMAKE_BINARY_DIR})
-add_test(NAME lint_finds_faults COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint_test.py)
-set_tests_properties(lint_new_files lint_finds_faults PROPERTIES LABELS lint TIMEOUT 1800)
-set_tests_properties(lint_new_files PROPERTIES PROCESSORS 2 TIMEOUT 3600)  # `./dev test` runs it at a low priority
+rq_test(NAME lint_finds_faults COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint_test.py)
+set_tests_properties(lint_new_files lint_finds_faults PROPERTIES LABELS lint TIMEOUT 3600)
+set_tests_properties(lint_new_files PROPERTIES COST 600)  # a long test starts first
 
 set(isolated ${CMAKE_SOURCE_DIR}/tools/isolated)  # runs a test with loopback as its only network
 
 # Recorded exchanges against the real server.
 set(player ${CMAKE_CURRENT_SOURCE_DIR}/conformance/play.py)
-add_test(NAME conformance_vectors COMMAND ${Python3_EXECUTABLE} ${player} --rqlited $<TARGET_FILE:rqlited>
+rq_test(NAME conformance_vectors COMMAND ${Python3_EXECUTABLE} ${player} --rqlited $<TARGET_FILE:rqlited>
          ${CMAKE_CURRENT_SOURCE_DIR}/conformance/vectors)
-add_test(NAME conformance_beyond COMMAND ${Python3_EXECUTABLE} ${player} --rqlited $<TARGET_FILE:rqlited>
+rq_test(NAME conformance_beyond COMMAND ${Python3_EXECUTABLE} ${player} --rqlited $<TARGET_FILE:rqlited>
          ${CMAKE_CURRENT_SOURCE_DIR}/conformance/beyond)
 # A sample of them in a named database: redirects, permissions, backups. `./dev conformance` plays all.
 foreach(mode prefix login)
-  add_test(NAME conformance_database_${mode} COMMAND ${Python3_EXECUTABLE} -B ${player} --rqlited $<TARGET_FILE:rqlited>
+  rq_test(NAME conformance_database_${mode} COMMAND ${Python3_EXECUTABLE} -B ${player} --rqlited $<TARGET_FILE:rqlited>
            --database ${mode} ${CMAKE_CURRENT_SOURCE_DIR}/conformance/vectors/auth.json
            ${CMAKE_CURRENT_SOURCE_DIR}/conformance/vectors/backup_cluster.json
            ${CMAKE_CURRENT_SOURCE_DIR}/conformance/vectors/basics.json)
   set_tests_properties(conformance_database_${mode} PROPERTIES LABELS conformance TIMEOUT 600)
 endforeach()
 # What the shell prints.
-add_test(NAME conformance_shell COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/conformance/play_shell.py
+rq_test(NAME conformance_shell COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/conformance/play_shell.py
          --rqlited $<TARGET_FILE:rqlited> --rqlite $<TARGET_FILE:rqlite> --jobs 2)
 set_tests_properties(conformance_vectors conformance_beyond conformance_shell PROPERTIES LABELS conformance TIMEOUT 1200
                      ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)

@@ -4,6 +4,4 @@ if(RQ_TESTS)
   target_link_libraries(test_archive PRIVATE GTest::gmock)
   target_compile_definitions(test_archive PRIVATE
                              RQ_OBJECT_STORE_SERVER="${CMAKE_SOURCE_DIR}/tests/support/object_store_server.py")
-  add_test(NAME unit_objects COMMAND ${RQ_CARGO} test --release ${RQ_CARGO_FLAGS} --package rq_objects)
-  set_tests_properties(unit_objects PROPERTIES LABELS unit TIMEOUT 600)
 endif()

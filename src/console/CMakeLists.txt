@@ -3,7 +3,6 @@ component(console COLD DEPS base io text command raft sql auth http replica stor
 messages(rq_console_pb console.proto rq_cluster_pb)
 
 # The page: packed, and embedded as it is.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 file(GLOB_RECURSE page CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/web/*)
 set(embedded ${CMAKE_BINARY_DIR}/generated/console_assets)
 add_custom_command(OUTPUT ${embedded}.cc BYPRODUCTS ${embedded}.bin

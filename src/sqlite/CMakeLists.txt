@@ -1,5 +1,4 @@
 # SQLite with our patches and hooks (README.md). `sqlite_dir` comes from cmake/Dependencies.cmake.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 file(GLOB patches CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/patches/*.patch)
 set(patched ${CMAKE_CURRENT_BINARY_DIR}/patched_sqlite3.c)
 add_custom_command(OUTPUT ${patched}
@@ -27,6 +26,6 @@ target_compile_options(sqlite3 PRIVATE -w -ffp-contract=off)
 target_link_libraries(sqlite3 PUBLIC dep_rust)
 
 if(RQ_TESTS)
-  add_test(NAME unit_sqlite_patches COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/apply_patches_test.py)
+  rq_test(NAME unit_sqlite_patches COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/apply_patches_test.py)
   set_tests_properties(unit_sqlite_patches PROPERTIES LABELS unit)
 endif()

@@ -10,6 +10,7 @@ foreach(name keys queue transactions doors)
 endforeach()
 
 file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_test.py)
+list(REMOVE_ITEM suites releases_test.py concurrent_upgrade_test.py)  # all their cases are for ./dev releases
 if(RQ_SECOND_ENGINE)
   list(APPEND programs RQLITED_NEXT=$<TARGET_FILE:rqlited_next>)
 else()
@@ -17,7 +18,7 @@ else()
 endif()
 foreach(suite ${suites})
   string(REGEX REPLACE "_test.py$" "" name ${suite})
-  add_test(NAME cluster_${name}
+  rq_test(NAME cluster_${name}
            COMMAND ${isolated} ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${suite} ${arguments_${name}})
   set_tests_properties(cluster_${name} PROPERTIES LABELS cluster TIMEOUT 900 ENVIRONMENT "${programs}")
 endforeach()

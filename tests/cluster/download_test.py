@@ -19,7 +19,8 @@ import sys
 
 from harness import Cluster, free_port, run_tests, wait_for
 
-NGINX = os.environ.get("RQ_NGINX") or shutil.which("nginx")
+UNPACKED = os.path.join(os.path.dirname(__file__), "../../build/debian/nginx/usr/sbin")  # by ./dev test
+NGINX = os.environ.get("RQ_NGINX") or shutil.which("nginx", path=f"{UNPACKED}:{os.environ['PATH']}:/usr/sbin")
 PYTHON = """
 import http.client, shutil, sys, urllib.request
 http.client.HTTPConnection._http_vsn_str = sys.argv[1]
@@ -51,9 +52,7 @@ FILL = """WITH s(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM s LIMIT %d)
 @contextlib.contextmanager
 def routes(cluster, node):
     """The addresses through which clients reach the node."""
-    if not NGINX:
-        yield {"": node.http_addr}
-        return
+    assert NGINX, "nginx is missing: ./dev test unpacks it into build/debian"
     port = free_port()
     with open(os.path.join(cluster.base, "nginx.conf"), "w") as file:
         file.write(NGINX_CONFIG % (port, node.http_addr))
@@ -72,7 +71,7 @@ def download_during(fault, cluster, node, query=""):
         for (name, command), (route, address) in itertools.product(CLIENTS.items(), addresses.items()):
             # nginx closes in an orderly way, which these clients recognize as an error only by a Content-Length.
             undetectable = route and query == "?fmt=sql" and ("1.0" in name or name == "wget")
-            if shutil.which(command[0]) and not undetectable:
+            if not undetectable:
                 url = "http://%s/db/backup%s" % (address, query)
                 process = subprocess.Popen([*command, url], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
                 running[name + route] = stack.enter_context(process)

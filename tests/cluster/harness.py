@@ -22,11 +22,14 @@ from ports import free_port
 BINARY = os.path.abspath(
     os.environ.get("RQLITED", os.path.join(os.path.dirname(__file__), "../../build/dev/bin/rqlited"))
 )
+OLD_BINARY = os.environ.get("RQLITED_OLD")  # for the tests that are marked with mixed()
+LONG = bool(os.environ.get("RQ_LONG"))  # ./dev release-check: more rounds, and the tests that take minutes
 
 
-def wait_for(condition, what, seconds=30.0, pause=0.005):
+def wait_for(condition, what, seconds=30.0, pause=None):
     """Polls until condition() is true; its value is returned. Exceptions of a connection count as false."""
-    end = time.monotonic() + seconds
+    begun = time.monotonic()
+    end = begun + seconds
     while True:
         try:
             value = condition()
@@ -36,7 +39,8 @@ def wait_for(condition, what, seconds=30.0, pause=0.005):
             pass
         if time.monotonic() > end:
             raise AssertionError("waited %.1f s in vain: %s" % (seconds, what))
-        time.sleep(pause)
+        # By default, a long wait polls less often, and ends at most a fifth late.
+        time.sleep(min(0.05, max(0.005, (time.monotonic() - begun) / 5)) if pause is None else pause)
 
 
 class Node:
@@ -362,12 +366,28 @@ class Writers:
 
 
 class Skip(Exception):
-    """This machine cannot run the test. The text says why."""
+    """This machine cannot run the test. The text says why. Unless tools/suite.py expects it, the suite fails."""
+
+
+def only_if(enabled, how):
+    """Marks a test that is not part of ./dev test. `how` is the command that runs it."""
+
+    def mark(test):
+        test.left_to = None if enabled else how
+        return test
+
+    return mark
+
+
+def mixed(*, since=1, until=None, commit=None):
+    """Marks a test that needs OLD_BINARY: of each release in this range, or else of one commit between releases.
+    tools/releases.py reads the arguments from the source."""
+    return only_if(OLD_BINARY, "./dev releases")
 
 
 def run_tests(suite, names):
     """Runs the test_* functions among `names` (globals()), or those that the command line names in part; exits 1 when
-    one failed, or when a filter matches no test."""
+    one failed, when none was run, or when a filter matches no test."""
     tests = {n: f for n, f in names.items() if n.startswith("test_") and callable(f)}
     wanted = sys.argv[1:] or [""]
     for word in wanted:
@@ -376,6 +396,9 @@ def run_tests(suite, names):
     passed = failed = skipped = 0
     for name, test in tests.items():
         if not any(word in name for word in wanted):
+            continue
+        if getattr(test, "left_to", None):
+            print("--   %-60s runs in %s" % (name, test.left_to))
             continue
         begun = time.monotonic()
         try:
@@ -389,4 +412,4 @@ def run_tests(suite, names):
             failed += 1
             print("FAIL %s\n%s" % (name, traceback.format_exc()), flush=True)
     print("%s: %d passed, %d failed%s" % (suite, passed, failed, ", %d skipped" % skipped if skipped else ""))
-    sys.exit(1 if failed else 0)
+    sys.exit(1 if failed or not passed + skipped else 0)

@@ -178,17 +178,18 @@ def main():
         cluster.start()
         served = lambda: send(cluster.leader(), "/v2/pipeline", {"requests": []})[0].status == 200  # noqa: E731
         wait_for(served, "all nodes know the protocol")
-        for test in (
+        tests = (
             recordings,
             any_node_takes_a_baton,
             a_follower_dies_and_its_transactions_go_on,
             what_the_leader_takes_along_is_an_error,
             pages_and_probes,
             a_long_read_takes_no_memory,
-        ):
+        )
+        for test in tests:
             print("==> " + test.__name__, flush=True)
             test(cluster)
-    print("ok")
+    print("libsql: %d passed, 0 failed" % len(tests))
 
 
 if __name__ == "__main__":

@@ -16,4 +16,5 @@ checks = [
     [os.path.join(programs, "tsc"), "--project", SETTINGS],
 ]
 failed = sum(subprocess.run(check, cwd=TOP, check=False).returncode != 0 for check in checks)
+print("console lint: %d passed, %d failed" % (len(checks) - failed, failed))
 sys.exit(1 if failed else 0)

@@ -597,4 +597,4 @@ class Unit(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main(argv=sys.argv)
+    unittest.main(argv=sys.argv, verbosity=2)  # with the reasons of skips

@@ -1,12 +1,12 @@
 # What the manual shows, run against fresh nodes.
-add_test(NAME docs COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/docs_test.py)
+rq_test(NAME docs COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/docs_test.py)
 set_tests_properties(docs PROPERTIES LABELS docs TIMEOUT 300
   ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONDONTWRITEBYTECODE=1")
 
-# docs/openapi.yaml against real nodes, with the python3 of Debian, which has yaml and jsonschema.
-add_test(NAME docs_openapi COMMAND ${isolated} /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/openapi_test.py)
+# docs/openapi.yaml against real nodes.
+rq_test(NAME docs_openapi COMMAND ${isolated} ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/openapi_test.py)
 set_tests_properties(docs_openapi PROPERTIES LABELS docs TIMEOUT 300
   ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONDONTWRITEBYTECODE=1")
 
-add_test(NAME docs_index COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/index_test.py)
+rq_test(NAME docs_index COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/index_test.py)
 set_tests_properties(docs_index PROPERTIES LABELS docs TIMEOUT 60)

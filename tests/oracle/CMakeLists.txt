@@ -4,12 +4,12 @@ target_compile_definitions(plain_sqlite PRIVATE $<TARGET_PROPERTY:sqlite3,COMPIL
 target_compile_options(plain_sqlite PRIVATE -w -O0 -g0)  # compiles in seconds
 set_target_properties(plain_sqlite PROPERTIES PREFIX "" C_VISIBILITY_PRESET default)
 
-add_test(NAME oracle_manual COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/differences.py)
-add_test(NAME oracle_programs
+rq_test(NAME oracle_manual COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/differences.py)
+rq_test(NAME oracle_programs
          COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py --seeds 1-640 --shrink 3)
-add_test(NAME oracle_database_prefix COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py
+rq_test(NAME oracle_database_prefix COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py
          --seeds 641-672 --shrink 1 --database prefix --relay)
-add_test(NAME oracle_database_login COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py
+rq_test(NAME oracle_database_login COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py
          --seeds 673-704 --shrink 1 --database login)
 set_tests_properties(oracle_manual oracle_programs oracle_database_prefix oracle_database_login PROPERTIES
   LABELS oracle TIMEOUT 900

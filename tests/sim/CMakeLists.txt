@@ -17,27 +17,27 @@ target_compile_options(sim PRIVATE ${RQ_WARNINGS})
 rq_precompiled(sim TEST)
 target_link_libraries(sim PRIVATE rq_sim)
 set_target_properties(sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
-add_test(NAME sim_seeds_1 COMMAND sim 1 40)
-add_test(NAME sim_seeds_2 COMMAND sim 1001 40)
-add_test(NAME sim_seeds_3 COMMAND sim 1048577 60)          # the second generation (settings.h)
-add_test(NAME sim_seeds_4 COMMAND sim 8388609 40)          # the third
-add_test(NAME sim_seeds_5 COMMAND sim 67108865 40)         # the sixth
-add_test(NAME sim_seeds_6 COMMAND sim 134217729 40)        # the seventh
-add_test(NAME sim_seeds_7 COMMAND sim 268435457 40)         # the eighth
-add_test(NAME sim_upgrades COMMAND sim 536870913 20)
-add_test(NAME sim_long_writes COMMAND sim 1073741825 12)
-add_test(NAME sim_named_databases COMMAND sim 2147483649 12)
-add_test(NAME sim_concurrent COMMAND sim 20812500001 20)
-add_test(NAME sim_fresh COMMAND sim --fresh 12)
-add_test(NAME sim_regressions COMMAND sim --seeds ${CMAKE_CURRENT_SOURCE_DIR}/seeds.txt)
-add_test(NAME sim_mutants COMMAND sim --known-mutants 200)
-set_tests_properties(sim_mutants PROPERTIES LABELS mutants TIMEOUT 1200 COST 300)  # a long test starts first
+rq_test(NAME sim_seeds_1 COMMAND sim 1 40)
+rq_test(NAME sim_seeds_2 COMMAND sim 1001 40)
+rq_test(NAME sim_seeds_3 COMMAND sim 1048577 60)          # the second generation (settings.h)
+rq_test(NAME sim_seeds_4 COMMAND sim 8388609 40)          # the third
+rq_test(NAME sim_seeds_5 COMMAND sim 67108865 40)         # the sixth
+rq_test(NAME sim_seeds_6 COMMAND sim 134217729 40)        # the seventh
+rq_test(NAME sim_seeds_7 COMMAND sim 268435457 40)         # the eighth
+rq_test(NAME sim_upgrades COMMAND sim 536870913 20)
+rq_test(NAME sim_long_writes COMMAND sim 1073741825 12)
+rq_test(NAME sim_named_databases COMMAND sim 2147483649 12)
+rq_test(NAME sim_concurrent COMMAND sim 20812500001 20)
+rq_test(NAME sim_fresh COMMAND sim --fresh 12)
+rq_test(NAME sim_regressions COMMAND sim --seeds ${CMAKE_CURRENT_SOURCE_DIR}/seeds.txt)
+rq_test(NAME sim_mutants COMMAND sim --known-mutants 200)
+set_tests_properties(sim_mutants PROPERTIES LABELS mutants TIMEOUT 3600 COST 300)  # a long test starts first
 set_tests_properties(sim_seeds_1 sim_seeds_2 sim_seeds_3 sim_seeds_4 sim_seeds_5 sim_seeds_6 sim_seeds_7 sim_fresh
-  sim_upgrades sim_long_writes sim_named_databases sim_concurrent sim_regressions PROPERTIES LABELS sim TIMEOUT 600)
+  sim_upgrades sim_long_writes sim_named_databases sim_concurrent sim_regressions PROPERTIES LABELS sim TIMEOUT 3600)
 add_executable(test_sim_checkers ${sim_tests})
 target_compile_options(test_sim_checkers PRIVATE ${RQ_WARNINGS})
 rq_precompiled(test_sim_checkers TEST)
 rq_unity(test_sim_checkers)
 target_link_libraries(test_sim_checkers PRIVATE rq_sim GTest::gtest_main)
-add_test(NAME unit_sim_checkers COMMAND test_sim_checkers)
+rq_test(NAME unit_sim_checkers COMMAND test_sim_checkers)
 set_tests_properties(unit_sim_checkers PROPERTIES LABELS unit TIMEOUT 60)

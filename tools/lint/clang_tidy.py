@@ -3,7 +3,7 @@
 Nearly all of the time goes into library headers, several seconds per run. So the source files of one directory are
 checked as one translation unit, or in smaller groups if their private names collide. A header is checked as part of the
 given source files that include it, or else by itself. A group that passed is not checked again until its preprocessed
-text, its flags or the configuration change.
+text, its flags or the configuration change; the directory of the clone does not count.
 """
 
 import hashlib
@@ -19,19 +19,20 @@ PROGRAM = "clang-tidy-16"
 PATH_FLAGS = ("-I", "-D", "-std=")
 
 
-def sources_of(compiled: Path) -> list[Path]:
+def sources_of(top: Path, compiled: Path) -> list[Path]:
     """The build compiles a source file itself, or a generated file that includes several (cmake/Unity.cmake)."""
-    if compiled.parent.name != "Unity":
+    if compiled.parent.suffix != ".units":
         return [compiled]
-    return [Path(name) for name in re.findall(r'^#include "(.*)"', compiled.read_text(), re.M)]
+    names = re.findall(r'^#include "(.*)"', compiled.read_text(), re.M)
+    return [path for name in names for path in (top / "src" / name, top / "tests" / name) if path.exists()]
 
 
-def compile_flags(build: Path) -> dict[Path, list[str]]:
+def compile_flags(top: Path, build: Path) -> dict[Path, list[str]]:
     """By source file: include paths, macros and the standard. Warnings and precompiled headers are GCC's own."""
     flags = {}
     for entry in json.loads((build / "compile_commands.json").read_text()):
         words = shlex.split(entry["command"])
-        for source in sources_of(Path(entry["file"])):
+        for source in sources_of(top, Path(entry["file"])):
             flags[source] = [
                 word
                 for previous, word in zip(words, words[1:], strict=False)
@@ -52,16 +53,17 @@ def flags_for(path: Path, known: dict[Path, list[str]]) -> list[str]:
     return language
 
 
-def check(top: Path, build: Path, files: list[str]) -> list[str]:
-    known = compile_flags(build)
-    passed = build / "clang-tidy-passed"
-    passed.mkdir(exist_ok=True)
+def check(top: Path, build: Path, passed: Path, files: list[str]) -> list[str]:
+    known = compile_flags(top, build)
+    units = build / "clang-tidy"
+    for directory in (units, passed):
+        directory.mkdir(parents=True, exist_ok=True)
     headers = [name for name in files if name.endswith(".h")]
     checked_headers: set[str] = set()
 
     def check_group(names: list[str]) -> str:
         flags = max((flags_for(top / name, known) for name in names), key=len)
-        source = passed / (names[0].replace("/", "-") + (".c" if names[0].endswith(".c") else ".cc"))
+        source = units / (names[0].replace("/", "-") + (".c" if names[0].endswith(".c") else ".cc"))
         source.write_text("".join(f'#include "{top / name}"  // NOLINT\n' for name in names))
         command = ["c++", "-E", "-C", "-dD", "-w", *flags, str(source)]  # comments and macros are checked too
         preprocessed = subprocess.run(command, capture_output=True, check=False)
@@ -73,7 +75,7 @@ def check(top: Path, build: Path, files: list[str]) -> list[str]:
         command = [PROGRAM, "--quiet", f"--config-file={top}/.clang-tidy", "--header-filter=" + header_filter]
         command += [str(source), "--", "-w", *flags]
         inputs = preprocessed.stdout + (top / ".clang-tidy").read_bytes() + shlex.join(command).encode()
-        stamp = passed / hashlib.sha256(inputs).hexdigest()
+        stamp = passed / hashlib.sha256(inputs.replace(bytes(top) + b"/", b"")).hexdigest()
         if stamp.exists():
             return ""
         syntax = ["c++", "-fsyntax-only", "-w", "-Wfatal-errors", *flags, str(source)]

@@ -19,6 +19,7 @@ import clang_tidy
 
 HERE = Path(__file__).resolve().parent
 TOP = HERE.parent.parent
+CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "rqlitepp"  # shared by all clones
 SKIPPED_DIRECTORIES = {".git", ".cache", "__pycache__", "node_modules"}
 SKIPPED_AT_TOP = {"build", "target"}
 LANGUAGES = {".cc": "c++", ".h": "c++", ".c": "c++", ".rs": "rust", ".py": "python", ".sh": "shell", ".bash": "shell"}
@@ -47,8 +48,8 @@ def run(*command: str | Path) -> list[str]:
 
 
 def ruff() -> Path:
-    """Debian 12 has no ruff: the pinned version is installed into build/."""
-    environment, wanted = TOP / "build/lint-tools", (HERE / "requirements.txt").read_text()
+    """Debian 12 has no ruff: the pinned version is installed into the cache."""
+    environment, wanted = CACHE / "lint-tools", (HERE / "requirements.txt").read_text()
     environment.mkdir(parents=True, exist_ok=True)
     installed = environment / "installed.txt"
     with (environment / "lock").open("w") as lock:
@@ -77,10 +78,7 @@ def rustfmt(files: list[str], fix: bool) -> list[str]:
 
 def clippy(files: list[str]) -> list[str]:
     """Clippy checks whole crates, so its findings are filtered by file."""
-    command = ["cargo", "clippy", "--quiet", "--locked", "--offline", "--workspace", "--all-targets", "--release"]
-    command += ["--target-dir=build/rust", "--message-format=json"]
-    command += ["--config", 'source.crates-io.replace-with="rq-vendored"']
-    command += ["--config", f"source.rq-vendored.directory={json.dumps(str(TOP / 'build/crates/vendor'))}"]
+    command = ["tools/cargo", ".", "clippy", "--workspace", "--all-targets", "--release", "--message-format=json"]
     done = subprocess.run([*command, "--", "--cap-lints=warn"], cwd=TOP, capture_output=True, text=True, check=False)
     problems = {done.stderr.strip()} if done.returncode else set()
     for line in done.stdout.splitlines():
@@ -105,7 +103,7 @@ def linters(build: Path, fix: bool) -> dict[str, tuple[str, Check]]:
     clang_format = ["-i"] if fix else ["--dry-run", "--Werror"]
     return {
         "clang-format": ("c++", lambda files: run("clang-format-16", *clang_format, *files)),
-        "clang-tidy": ("c++", lambda files: clang_tidy.check(TOP, build, files)),
+        "clang-tidy": ("c++", lambda files: clang_tidy.check(TOP, build, CACHE / "clang-tidy-passed", files)),
         "rustfmt": ("rust", lambda files: rustfmt(files, fix)),
         "clippy": ("rust", clippy),
         "ruff": ("python", lambda files: run(ruff(), "check", "--no-cache", "--fix" if fix else "--no-fix", *files)),

@@ -2,19 +2,21 @@
 """Each linter fails on a planted fault in a new file, and none looks at the same fault in an exempt file."""
 
 import json
+import os
 import shutil
 import subprocess
 import sys
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
 import lint
 
 CLEAN = {
     "src/a.h": "#pragma once\n\ninline constexpr int kName = 1;\n",
     "src/a.cc": '#include "a.h"\n\nint twice() { return 2 * kName; }\n',
-    "src/lib.rs": "pub fn one() -> i32 {\n    1\n}\n",
+    "src/a/crate/src/lib.rs": "pub fn one() -> i32 {\n    1\n}\n",
     "tools/a.py": "def one() -> int:\n    return 1\n",
     "tests/untyped.py": "def one():\n    return 1\n",
     "tools/a": '#!/bin/sh\necho "$1"\n',
@@ -26,8 +28,8 @@ FAULTS = [
     ("clang-tidy", "src/unused.h", "constexpr int limit = 1;\n"),
     ("clang-tidy", "src/b.cc", "int BadName();\n"),  # checked together with a.cc
     ("clang-tidy", "src/b.cc", CLEAN["src/a.cc"] + "int BadName();\n"),  # collides with it
-    ("rustfmt", "src/lib.rs", "pub fn one()->i32 { 1 }\n"),
-    ("clippy", "src/lib.rs", "pub fn one() -> i32 {\n    return 1;\n}\n"),
+    ("rustfmt", "src/a/crate/src/lib.rs", "pub fn one()->i32 { 1 }\n"),
+    ("clippy", "src/a/crate/src/lib.rs", "pub fn one() -> i32 {\n    return 1;\n}\n"),
     ("ruff", "tests/untyped.py", "import os\n"),
     ("ruff-format", "tools/a.py", "A = 'a'\n"),
     ("mypy", "tools/a.py", "def one():\n    return 1\n"),
@@ -45,13 +47,16 @@ class LintTest(unittest.TestCase):
         self.write(CLEAN)
         self.write(
             {
-                "Cargo.toml": '[package]\nname = "a"\nversion = "0.1.0"\nedition = "2021"\n',
+                "Cargo.toml": '[workspace]\nmembers = ["src/a/crate"]\nresolver = "2"\n',
+                "src/a/crate/Cargo.toml": '[package]\nname = "a"\nversion = "0.1.0"\nedition = "2021"\n',
                 "Cargo.lock": 'version = 3\n\n[[package]]\nname = "a"\nversion = "0.1.0"\n',
-                "build/crates/vendor/.keep": "",
                 "build/dev/compile_commands.json": json.dumps([{"file": source, "command": "c++ -std=c++20"}]),
             }
         )
-        (self.top / "build/lint-tools").symlink_to(lint.ruff().parent.parent)
+        shutil.copy(lint.TOP / "tools/cargo", self.top / "tools")
+        (self.top / ".cache/rqlitepp").mkdir(parents=True)
+        (self.top / ".cache/rqlitepp/lint-tools").symlink_to(lint.ruff().parent.parent)
+        self.enterContext(mock.patch.dict(os.environ, XDG_CACHE_HOME=str(self.top / ".cache")))
         self.exempt()
 
     def write(self, files):
