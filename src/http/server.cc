@@ -6,12 +6,11 @@
 #include "base/address.h"
 #include "base/spill.h"
 #include "http/server_parts.h"
-#include "net/names.h"
+#include "net/listen.h"
 
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wconversion"
 #pragma GCC diagnostic ignored "-Wshadow"
-#include <boost/asio/ip/v6_only.hpp>
 #include <boost/asio/post.hpp>
 #pragma GCC diagnostic pop
 
@@ -76,38 +75,10 @@ constexpr std::size_t kAcceptedAtOnce = 128;  // below kOverLimit: idle connecti
 }  // namespace
 
 Result<> ServerImpl::bind(const std::string& addr) {
-  const auto failed = [&](const std::string& why) {
-    return fail(Errc::Io, "failed to listen on " + addr + ": " + why);
-  };
-  const Result<Address> parsed = parse_address(addr);
-  if (!parsed) return failed(parsed.error().detail);
-  const auto& [host, port] = *parsed;
-  net::io_context& context = threads_[0]->context;
-  error_code error;
-  std::vector<Tcp::endpoint> endpoints;
-  if (host.empty()) {
-    endpoints.emplace_back(Tcp::v6(), port);
-  } else {
-    const Result<std::vector<std::string>> found = rq::net::addresses_of(
-        host, {.deadline = std::chrono::steady_clock::now() + std::chrono::seconds(10)});
-    if (!found) return failed(found.error().detail);
-    for (const std::string& address : *found) endpoints.emplace_back(net::ip::make_address(address, error), port);
-  }
-  for (const Tcp::endpoint& endpoint : endpoints) {
-    auto door = std::make_unique<Door>(Door{.acceptor = Acceptor(context.get_executor())});
-    Acceptor* const acceptor = &door->acceptor;
-    acceptor->open(endpoint.protocol(), error);
-    if (error) continue;  // no IPv6 here: the other addresses may do
-    acceptor->set_option(Acceptor::reuse_address(true), error);
-    if (endpoint.address().is_v6()) acceptor->set_option(net::ip::v6_only(!host.empty()), error);
-    acceptor->bind(endpoint, error);
-    if (!error) acceptor->listen(4096, error);
-    if (error && endpoint.address().is_v6() && endpoints.size() > 1) continue;
-    if (!error) acceptor->non_blocking(true, error);
-    if (error) return failed(error.message());
-    doors_.push_back(std::move(door));
-  }
-  if (doors_.empty()) return failed(error ? error.message() : "no address");
+  const SteadyTime deadline = std::chrono::steady_clock::now() + std::chrono::seconds(10);
+  auto acceptors = rq::net::listen_on(threads_[0]->context, addr, 4096, deadline);
+  if (!acceptors) return fail(Errc::Io, "failed to listen on " + addr + ": " + acceptors.error().detail);
+  for (Acceptor& acceptor : *acceptors) doors_.push_back(std::make_unique<Door>(Door{.acceptor = std::move(acceptor)}));
   return {};
 }
 

@@ -3,7 +3,6 @@
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wconversion"
 #pragma GCC diagnostic ignored "-Wshadow"
-#include <boost/asio/ip/v6_only.hpp>
 #include <boost/asio/post.hpp>
 #pragma GCC diagnostic pop
 
@@ -12,8 +11,10 @@
 #include "base/address.h"
 #include "base/assert.h"
 #include "base/contain.h"
+#include "base/letters.h"
 #include "base/log.h"
 #include "base/thread_name.h"
+#include "net/listen.h"
 
 namespace rq::transport {
 namespace {
@@ -28,35 +29,11 @@ constexpr std::size_t kConnectionsPerDatabase = 64;
 // ---- listening
 
 Result<> Port::bind() {
-  const auto failed = [&](const std::string& why) {
-    return fail(Errc::Io, "failed to listen on " + options_.bind_addr + ": " + why);
-  };
-  const Result<Address> parsed = parse_address(options_.bind_addr);
-  if (!parsed) return failed(parsed.error().detail);
-  const auto& [host, port] = *parsed;
-  error_code error;
-  std::vector<Tcp::endpoint> endpoints;
-  if (host.empty()) {
-    endpoints.emplace_back(Tcp::v6(), port);
-  } else {
-    const Result<std::vector<std::string>> found = rq::net::addresses_of(
-        host, {.deadline = std::chrono::steady_clock::now() + kBindLookup});
-    if (!found) return failed(found.error().detail);
-    for (const std::string& address : *found) endpoints.emplace_back(net::ip::make_address(address, error), port);
-  }
-  for (const Tcp::endpoint& endpoint : endpoints) {
-    auto acceptor = std::make_unique<Acceptor>(context_.get_executor());
-    acceptor->open(endpoint.protocol(), error);
-    if (error) continue;
-    acceptor->set_option(Acceptor::reuse_address(true), error);
-    if (endpoint.address().is_v6()) acceptor->set_option(net::ip::v6_only(!host.empty()), error);
-    acceptor->bind(endpoint, error);
-    if (!error) acceptor->listen(512, error);
-    if (error && endpoint.address().is_v6() && endpoints.size() > 1) continue;
-    if (error) return failed(reason(error));
-    acceptors_.push_back(std::move(acceptor));
-  }
-  if (acceptors_.empty()) return failed(error ? reason(error) : "no address");
+  const SteadyTime deadline = std::chrono::steady_clock::now() + kBindLookup;
+  auto acceptors = rq::net::listen_on(context_, options_.bind_addr, 512, deadline);
+  if (!acceptors)
+    return fail(Errc::Io, "failed to listen on " + options_.bind_addr + ": " + lower_case(acceptors.error().detail));
+  for (Acceptor& acceptor : *acceptors) acceptors_.push_back(std::make_unique<Acceptor>(std::move(acceptor)));
   return {};
 }
 

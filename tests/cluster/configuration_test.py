@@ -1,18 +1,18 @@
 #!/usr/bin/env python3
 """Settings from a configuration file and the environment, and the help, in real processes.
 
-usage: configuration_test.py [name...]     (RQLITED_OLD: an earlier release, whose flags must still be accepted)
+usage: configuration_test.py [name...]
 """
 
 import io
-import os
 import re
+import socket
 import subprocess
 import urllib.request
 import zipfile
 from pathlib import Path
 
-from harness import BINARY, Cluster, Skip, run_tests, wait_for
+from harness import BINARY, OLD_BINARY, Cluster, Skip, mixed, run_tests, wait_for
 from sync_test import failing, provoke, wait_begun_anew
 
 SECRET = "hunter2secret"
@@ -153,10 +153,35 @@ def test_doctor_accepts_every_flag():
     check_accepted(flags_in(run("-h")[1]), "doctor")
 
 
+def test_a_wildcard_address_serves_ipv4_and_ipv6():
+    with Cluster(1) as cluster:
+        node = cluster.nodes[0]
+
+        def start(host):
+            flags = ["-http-addr", f"{host}:{node.http}", "-raft-addr", f"{host}:{node.raft}"]
+            node.start(extra=[*flags, "-http-adv-addr", node.http_addr, "-raft-adv-addr", node.raft_addr])
+
+        def accepts(family, host, port):
+            with socket.socket(family) as probe:
+                return probe.connect_ex((host, port)) == 0
+
+        for host in ("", "0.0.0.0", "[::]", "127.0.0.1"):
+            start(host)
+            node.wait_ready()
+            for port in (node.http, node.raft):
+                assert accepts(socket.AF_INET, "127.0.0.1", port), host
+                assert accepts(socket.AF_INET6, "::1", port) == (host != "127.0.0.1"), host
+            node.stop()
+        with socket.create_server(("::", node.http), family=socket.AF_INET6):  # another program has this family
+            start("[::]")
+            assert node.process.wait(30) == 1 and "already in use" in node.log()
+            start("0.0.0.0")
+            node.wait_ready()
+
+
+@mixed()
 def test_the_flags_of_an_earlier_release_keep_their_defaults():
-    if not os.environ.get("RQLITED_OLD"):
-        raise Skip("RQLITED_OLD is not set")
-    old, new = flags_in(run("-h", binary=os.environ["RQLITED_OLD"])[1]), flags_in(run("-h")[1])
+    old, new = flags_in(run("-h", binary=OLD_BINARY)[1]), flags_in(run("-h")[1])
     check_accepted(old)
     assert {name: new[name][1] for name in old} == {name: default for name, (_, default) in old.items()}
 
