@@ -157,9 +157,8 @@ TEST_F(HranaService, OneStatementATime) {
 TEST_F(HranaService, EachVariableNeedsAValue) {
   const auto values = [&](const std::string& sql, const std::string& arguments) {
     const std::string answer = ask(R"({"type":"execute","stmt":{"sql":")" + sql + R"(",)" + arguments + "}}");
-    for (const char* error : {"no value for ", "too many "})
-      if (const std::size_t at = answer.find(error); at != std::string::npos)
-        return answer.substr(at, answer.find('"', at) - at);
+    if (const std::size_t at = answer.find("no value for "); at != std::string::npos)
+      return answer.substr(at, answer.find('"', at) - at);
     std::string out;
     for (const pb::Parameter& one : node_.last.statements(0).parameters()) out += one.name() + one.value().text() + ",";
     return out;
@@ -168,10 +167,8 @@ TEST_F(HranaService, EachVariableNeedsAValue) {
   const auto named = [&](const std::string& name, const std::string& value) {
     return R"({"name":")" + name + R"(","value":)" + text(value) + "}";
   };
-  EXPECT_EQ(values("x ?, ?", "\"args\":[" + text("a") + "," + text("b") + "," + text("more") + "]"),
-            "too many positional arguments: the statement expects 2, but 3 were given");
-  EXPECT_EQ(values("x '?'", "\"args\":[" + text("a") + "]"),
-            "too many positional arguments: the statement expects 0, but 1 were given");
+  EXPECT_EQ(values("x ?, ?", "\"args\":[" + text("a") + "," + text("b") + "," + text("more") + "]"), "a,b,");
+  EXPECT_EQ(values("x '?'", "\"args\":[" + text("a") + "]"), "");
   EXPECT_EQ(values("x ?2", "\"args\":[" + text("a") + "," + text("b") + "]"), "a,b,");
   EXPECT_EQ(values("x :a", "\"named_args\":[" + named("a", "1") + "," + named("unused", "2") + "]"), "1,");
   EXPECT_EQ(values("x ?2, ?1", "\"args\":[" + text("a") + "," + text("b") + "]"), "a,b,");

@@ -63,7 +63,9 @@ Text examine(std::string_view sql) {
     return {.refusal = error_json("the SQL string contains no statement", "SQL_NO_STATEMENT")};
   if (sql::StatementFacts more; scanner.next(more))
     return {.refusal = error_json("the SQL string contains more than one statement", "SQL_MANY_STATEMENTS")};
-  return {.statement = session::classify(facts)};
+  session::Statement statement = session::classify(facts);
+  statement.may_disable_foreign_keys = true;
+  return {.statement = std::move(statement)};
 }
 
 Result<google::protobuf::RepeatedPtrField<pb::Parameter>> arguments_of(const Text& text, const Statement& statement) {
@@ -85,9 +87,6 @@ Result<google::protobuf::RepeatedPtrField<pb::Parameter>> arguments_of(const Tex
     pb::Parameter& added = *out.Add();
     if (value != nullptr) *added.mutable_value() = value->value();
   }
-  if (places > out.size())
-    return fail(Errc::BadRequest, "too many positional arguments: the statement expects " + std::to_string(out.size()) +
-                                      ", but " + std::to_string(places) + " were given");
   return out;
 }
 

@@ -34,8 +34,7 @@ struct Text {
 Text examine(std::string_view sql);
 
 // The values for the statement's variables, in the order of their places. Names may be written with or without their
-// prefix; the exact one counts first. Errc::BadRequest: a variable has none, or a positional value has no variable.
-// Unused named values are ignored.
+// prefix; the exact one counts first. Errc::BadRequest: a variable has none. Unused values are ignored.
 Result<google::protobuf::RepeatedPtrField<pb::Parameter>> arguments_of(const Text& text, const Statement& statement);
 
 // Whether a step's turn has come; `before`: what became of those before it.

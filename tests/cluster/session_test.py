@@ -2,8 +2,7 @@
 """SQL sessions (docs/sessions.md) under what plain SQLite does not have: failovers, timeouts and rolling upgrades.
 tests/oracle compares their results with SQLite.
 
-RQ_SEED and RQ_FAILOVERS vary the random test. RQLITED_OLD=/path/to/rqlited of a release before apply rules 6 enables
-the test that mixes versions.
+RQ_SEED and RQ_FAILOVERS vary the random test.
 """
 
 import collections
@@ -14,7 +13,7 @@ import os
 import random
 import threading
 
-from harness import BINARY, Cluster, Skip, assert_equal_databases, run_tests, wait_for
+from harness import BINARY, OLD_BINARY, Cluster, assert_equal_databases, mixed, run_tests, wait_for
 
 NETWORK = (OSError, http.client.HTTPException)
 
@@ -236,12 +235,37 @@ def test_transactions_are_atomic_through_failovers():
         assert_equal_databases(cluster)
 
 
+def test_a_libsql_transaction_can_begin_by_disabling_foreign_keys():
+    rebuild = ["BEGIN IMMEDIATE", "PRAGMA foreign_keys=OFF", "CREATE TABLE q(id INTEGER PRIMARY KEY)"]
+    rebuild += ["INSERT INTO q SELECT * FROM p", "DROP TABLE p", "ALTER TABLE q RENAME TO p"]
+    rebuild += ["PRAGMA foreign_keys=ON", "COMMIT"]
+    steps = [{"stmt": {"sql": sql}, "condition": {"type": "ok", "step": i - 1}} for i, sql in enumerate(rebuild)]
+    del steps[0]["condition"]
+    with Cluster(2, ["-fk"]) as cluster:
+        cluster.start().leader().execute(
+            "CREATE TABLE p(id INTEGER PRIMARY KEY); CREATE TABLE c(p REFERENCES p ON DELETE CASCADE)",
+            "INSERT INTO p VALUES(1); INSERT INTO c VALUES(1)",
+        )
+        for node in cluster.nodes:
+            stream = Stream()
+            body = node.json("POST", "/v3/pipeline", {"requests": [{"type": "batch", "batch": {"steps": steps}}]})
+            assert all(body["results"][0]["response"]["result"]["step_results"]), body
+            stream.baton = body["baton"]
+            for statements in ([], rebuild, ["BEGIN", "PRAGMA foreign_keys=OFF", "COMMIT"]):
+                for sql in statements:
+                    stream.run(node, sql)
+                assert node.rows("SELECT p FROM c") == [[1]], statements
+                assert "FOREIGN KEY" in str(failure(stream, node, "INSERT INTO c VALUES(2)")), statements
+            script = "BEGIN; PRAGMA foreign_keys=OFF; INSERT INTO c VALUES(2); COMMIT"  # others behave like SQLite
+            assert "FOREIGN KEY" in Session().send(node, script, query="close")["results"][-1]["error"]
+        assert_equal_databases(cluster)
+
+
+@mixed(since=2, until=2)
 def test_a_rolling_upgrade():
-    if "RQLITED_OLD" not in os.environ:
-        raise Skip("RQLITED_OLD is not set")
     with Cluster(3) as cluster:
         for node in cluster.nodes:
-            node.binary = os.environ["RQLITED_OLD"]
+            node.binary = OLD_BINARY
         cluster.start().leader().execute("CREATE TABLE p(id INTEGER PRIMARY KEY)", "CREATE TABLE c(p REFERENCES p)")
         stream = Stream()
         stream.run(cluster.nodes[0], "PRAGMA foreign_keys=ON")

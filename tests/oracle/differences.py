@@ -48,6 +48,11 @@ def keeps_part(program, step, statement, result):
     return result.code == "SQLITE_CONSTRAINT_FOREIGNKEY" and not result.autocommit and "FAIL" in program.text()
 
 
+def disables_foreign_keys(program, step, statement, result):
+    is_off = statement.kind == "pragma foreign_keys" and re.search(r"(?i)\b(off|0|no|false)\b", statement.sql)
+    return is_off and result.began_in_transaction and step.via in ("execute", "batch", "cursor")
+
+
 def hidden_rollback(program, step, statement, result):
     return program.form == "v2" and result.code and result.began_in_transaction and result.autocommit
 
@@ -86,6 +91,8 @@ DIFFERENCES = {
     "Temporary tables and `ATTACH` are rejected. PRAGMAs for caches, journals and locks have no effect.": not_removed,
     "The conditional `ROLLBACK` at the end of a libSQL batch succeeds even if the transaction has "
     "already ended.": not_removed,
+    "A libSQL client can [disable foreign keys](libsql.md#foreign-keys) at the start of a "
+    "transaction.": disables_foreign_keys,
     "A Hrana 2 client cannot detect that an error rolled back its transaction, so the session treats that as "
     "an abort.": hidden_rollback,
     "In a [shell](shell.md) script, an error inside a transaction rolls it back and skips its remaining statements. A "
@@ -109,3 +116,4 @@ def in_manual():
 if __name__ == "__main__":
     for listed, intended in zip(in_manual(), DIFFERENCES, strict=True):
         assert listed == intended, f"docs/sessions.md has\n  {listed}\nand differences.py has\n  {intended}"
+    print(f"differences: {len(DIFFERENCES)} passed, 0 failed")
