@@ -11,6 +11,7 @@ import random
 import socket
 import threading
 import time
+import urllib.request
 
 from event_source import EventSource, Refused
 from harness import Cluster, Writers, run_tests, wait_for
@@ -217,9 +218,15 @@ def test_a_table_that_cannot_be_captured_is_reported():
         next(early)
         node.execute("CREATE VIRTUAL TABLE f USING fts5(a)", "CREATE VIEW v AS SELECT 1", "CREATE TABLE t(a)")
         assert "f is now a virtual table" in next_element(early)["reset"]
-        for names, words in (("t,F", "f is a virtual table"), ("v", "v is a view"), ("f_data", "f_data is internal")):
+        for names, words in (("F", "f is a virtual table"), ("v", "v is a view"), ("f_data", "f_data is internal")):
             status, text = node.request("GET", "/db/changes?tables=" + names)
             assert status == 400 and text.startswith(words), (status, text)
+        url = "http://%s/db/changes?fmt=json&tables=t,F,v" % node.http_addr
+        with urllib.request.urlopen(url, timeout=30) as stream:
+            assert stream.headers["X-Rqlite-Warning"].startswith("f is a virtual table")
+            node.execute("INSERT INTO f VALUES(1)", "INSERT INTO t VALUES(2)")
+            events = next(json.loads(line)["events"] for line in stream if b'"after"' in line)
+            assert [(event["table"], event["after"]) for event in events] == [("t", {"a": 2})], events
 
 
 def test_an_id_of_another_cluster_is_not_resumed():

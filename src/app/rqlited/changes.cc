@@ -18,6 +18,7 @@
 #include "base/letters.h"
 #include "base/memory_budget.h"
 #include "changes/feed.h"
+#include "http/api_answers.h"
 
 namespace rq::app {
 namespace {
@@ -78,6 +79,7 @@ struct Place {
   std::string text;
   Index index;
   bool returns = false;  // a browser, by itself: it can't read refusals
+  std::string warning;   // about the first selected table that is not captured
 };
 
 class Changes final : public Part {
@@ -153,7 +155,7 @@ class Changes final : public Part {
   void begin(const http::Call& call, const Place& place);
   void look_elsewhere(const http::Call& call, const Place& place);
   void missing(const http::Call& call, const Place& place, Index after, const std::string& why);
-  void answer(const http::Call& call, Index after, std::string reset);
+  void answer(const http::Call& call, const Place& place, Index after, std::string reset);
 
   bool watch_ = false;
   std::optional<Surroundings> around_;
@@ -202,14 +204,19 @@ void Changes::check_tables(const http::Call& call, const Place& place, const jou
   if (names.empty() || store == nullptr) return find_start(call, place, held);
   find_uncaptured_tables(*store, [this, call, place, held, names](const UncapturedTables& tables) {
     if (!tables) return put_off(call, place, tables.error().text());
-    for (const sql::UncapturedTable& table : *tables)
-      if (std::ranges::binary_search(names, lower_case(table.name))) return refuse(call, 400, table.explanation());
-    find_start(call, place, held);
+    Place checked = place;
+    std::size_t captured = names.size();
+    for (const sql::UncapturedTable& table : *tables) {
+      if (!std::ranges::binary_search(names, lower_case(table.name))) continue;
+      if (--captured == 0) return refuse(call, 400, table.explanation());  // the stream could never have a row
+      if (checked.warning.empty()) checked.warning = table.explanation();
+    }
+    find_start(call, checked, held);
   });
 }
 
 void Changes::find_start(const http::Call& call, const Place& place, const journal::Held& held) {
-  if (place.text.empty()) return answer(call, held.newest, "the stream begins here");
+  if (place.text.empty()) return answer(call, place, held.newest, "the stream begins here");
   const std::string index = std::to_string(place.index.value);
   const bool recovered = around_->node.view().history() != 0;
   // `since` can be the raft_index of a write, which names no history. Index 0 is the same in all of them.
@@ -224,10 +231,10 @@ void Changes::find_start(const http::Call& call, const Place& place, const journ
 void Changes::begin(const http::Call& call, const Place& place) {
   const journal::Held held = around_->node.journal()->held();
   if (place.index < held.after && !place.returns) return look_elsewhere(call, place);
-  if (place.index <= held.newest) return answer(call, place.index, {});
+  if (place.index <= held.newest) return answer(call, place, place.index, {});
   around_->node.sql(std::make_shared<Question>(
       place.index, call, [this, call, place, after = held.after](const std::optional<Error>& failure) {
-        if (!failure) return answer(call, place.index, {});
+        if (!failure) return answer(call, place, place.index, {});
         if (failure->code == Errc::Busy && failure->detail.starts_with("index "))
           return missing(
               call, place, after,
@@ -251,7 +258,7 @@ void Changes::look_elsewhere(const http::Call& call, const Place& place) {
     if (!piece && piece.error().code != Errc::DeadlineExceeded)
       return missing(call, place, around_->node.journal()->held().after, piece.error().text());
     if (piece && piece->missing) return missing(call, place, piece->index, piece->reset);
-    answer(call, place.index, {});
+    answer(call, place, place.index, {});
   });
   if (!posted) refuse(call, 503, "this node is too busy; retry later");
 }
@@ -259,7 +266,7 @@ void Changes::look_elsewhere(const http::Call& call, const Place& place) {
 // Held is what is behind `after`.
 void Changes::missing(const http::Call& call, const Place& place, Index after, const std::string& why) {
   const Index newest = around_->node.journal()->held().newest;
-  if (place.returns) return answer(call, newest, why);
+  if (place.returns) return answer(call, place, newest, why);
   std::string body = R"({"error":)";
   append_json_string(body, why);
   body += ",\"first_index\":" + std::to_string(after.value + 1) + ",\"last_index\":" + std::to_string(newest.value) +
@@ -267,7 +274,7 @@ void Changes::missing(const http::Call& call, const Place& place, Index after, c
   around_->api.respond(*call.exchange, 410, http::kJson, std::move(body));
 }
 
-void Changes::answer(const http::Call& call, Index after, std::string reset) {
+void Changes::answer(const http::Call& call, const Place& place, Index after, std::string reset) {
   const std::shared_ptr<changes::Feed> feed = feed_of(*around_->node.journal());
   if (!feed) return refuse(call, 503, kStops);
   std::shared_ptr<void> seat = feed->take_seat();
@@ -277,7 +284,9 @@ void Changes::answer(const http::Call& call, Index after, std::string reset) {
                              .after = after,
                              .reset = std::move(reset)};
   const std::string_view type = listener.wish.lines ? kLines : kEvents;
-  around_->api.respond_head(*call.exchange, type, kUnbuffered,
+  std::string headers(kUnbuffered);
+  if (!place.warning.empty()) headers += "X-Rqlite-Warning: " + http::header_value(place.warning) + "\r\n";
+  around_->api.respond_head(*call.exchange, type, headers,
                             [feed, listener = std::move(listener), seat](std::unique_ptr<http::Outlet> outlet) mutable {
                               feed->add(std::move(outlet), std::move(listener), seat);
                             });
