@@ -187,7 +187,7 @@ void Session::execute(std::string_view text) {
     // The statements of a file continue the transaction that is held; any other command comes after their results.
     if (command->run != &Session::run_read) flush();
     if (done_) return;
-    if (command->run != &Session::run_read && command->run != &Session::run_exit) only_settings_ = false;
+    if (command->run != &Session::run_read && command->run != &Session::run_exit) setting_scope_.add_other();
     const std::size_t blank = text.find_first_of(" \t");
     const std::string argument(blank == std::string_view::npos ? "" : text.substr(blank + 1));
     return (this->*command->run)(argument);

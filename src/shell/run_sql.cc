@@ -78,12 +78,14 @@ void Session::submit(std::string_view text, std::span<const session::Statement> 
   const bool misspelled = alone && first == Kind::Write && statements[0].facts.verb == sql::Verb::Begin;
   if (misspelled) nesting_.apply({.kind = Kind::Begin});
   bool opens = false;
+  if (scripts_.empty()) setting_scope_.end_part();
   for (const session::Statement& statement : statements) {
     nesting_.apply(statement);
     opens = opens || (!was_open && nesting_.open());
-    only_settings_ = only_settings_ && is_cluster_setting(statement);
+    setting_scope_.add(statement);
     if (changes_schema(statement)) schema_read_ = {};
   }
+  if (scripts_.empty()) setting_scope_.end_part();
   if (skipping_) return skip(first);
   held_.opens = held_.opens || opens;
   held_.commits = commits;
@@ -197,8 +199,16 @@ void Session::leave() {
     else
       print("(the open transaction is rolled back)\n");
   }
-  if (!only_settings_ || exit_code_ != 0 || settings_.style == Style::Interactive) return;
-  if (const Result<> shared = connection_.share_settings(); !shared) error(shared.error());
+  if (exit_code_ != 0 || settings_.style == Style::Interactive) return;
+  if (setting_scope_.only_settings()) {
+    if (const Result<> shared = connection_.share_settings(); !shared) error(shared.error());
+    return;
+  }
+  for (const std::string& name : setting_scope_.possibly_for_cluster())  // never on stdout, which programs parse
+    std::fprintf(stderr,
+                 "note: PRAGMA %s applied to this run only, not to other clients. To set it for the cluster, run it "
+                 "alone: rqlite -e 'PRAGMA %s=...'\n",
+                 name.c_str(), name.c_str());
 }
 
 bool Session::refused_in_transaction(std::string_view command) {

@@ -215,6 +215,7 @@ std::optional<Json> Session::request_json(web::Request wanted, StatusForm form) 
 
 void Session::begin_script(std::string name) {
   scripts_.push_back({.script = std::make_shared<const std::string>(std::move(name))});
+  setting_scope_.end_part();
 }
 
 void Session::at(std::uint64_t line, std::string_view text) {
@@ -224,6 +225,7 @@ void Session::at(std::uint64_t line, std::string_view text) {
 
 void Session::end_script() {
   scripts_.pop_back();
+  setting_scope_.end_part();
   place_.clear();
   if (!scripts_.empty() || settings_.style == Style::Script || !scripted_) return;
   // What the script leaves open continues with the lines that are typed or piped.

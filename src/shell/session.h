@@ -17,6 +17,7 @@
 #include "shell/connection.h"
 #include "shell/json.h"
 #include "shell/render.h"
+#include "shell/setting_scope.h"
 #include "shell/statement.h"
 
 namespace rq::shell {
@@ -235,7 +236,7 @@ class Session {
   bool scripted_ = false;      // a script began the transaction
   bool skipping_ = false;      // Transaction::Lost
   bool failed_ = false;        // an error was reported since roll_back_after_error()
-  bool only_settings_ = true;  // the input had nothing else so far
+  SettingScope setting_scope_;
 };
 
 // "FILE --encoding NAME"; the name of the file may hold blanks.

@@ -1,7 +1,6 @@
 """One run of the shell is one SQLite connection. The sqlite3 shell judges what stays in the database.
 
-usage: session_test.py [name...]     (RQLITED, RQLITE: the programs; RQ_SEEDS=FIRST-LAST: a longer search;
-RQLITED_OLD: a release without /db/session)
+usage: session_test.py [name...]     (RQLITED, RQLITE: the programs; RQ_SEEDS=FIRST-LAST: a longer search)
 """
 
 import contextlib
@@ -119,10 +118,9 @@ def test_scripts_and_pipes_do_what_sqlite3_does():
             assert got == wanted, (seed, "piped", lines, got, wanted)
 
 
+@harness.mixed(since=2, until=2)
 def test_an_older_release_keeps_what_sqlite3_keeps():
-    if not os.environ.get("RQLITED_OLD"):
-        raise harness.Skip("RQLITED_OLD is not set")
-    with one_node(binary=os.environ["RQLITED_OLD"]) as node:
+    with one_node(binary=harness.OLD_BINARY) as node:
         for seed in range(FIRST, LAST + 1):
             rng = random.Random(seed)
             lines = random_program(rng, node, sessions=False)
@@ -246,6 +244,19 @@ def test_a_setting_is_the_clusters_only_if_it_is_the_whole_input():
         assert node.rows("PRAGMA foreign_keys") == [[1]]
         shell(node, stdin="PRAGMA foreign_keys=OFF\n")
         assert node.rows("PRAGMA foreign_keys") == [[0]]
+
+
+def test_a_setting_that_release_2_shared_with_the_cluster_gets_a_note():
+    with one_node() as node:
+        on, note = "PRAGMA foreign_keys=ON;", "note: PRAGMA foreign_keys applied to this run only"
+        write(node, "on.sql", on)
+        write(node, "both.sql", on + "\nSELECT 1;")
+        for arguments in (each(on, "SELECT 1"), each("SELECT 1", on), ["-f", "on.sql", "-e", "SELECT 1"], []):
+            code, output, error = shell(node, *arguments, stdin=on + "\nSELECT 1\n")
+            assert code == 0 and "note" not in output and error.count(note) == 1, (arguments, output, error)
+            assert node.rows("PRAGMA foreign_keys") == [[0]]
+        for arguments in (["-f", "both.sql"], each("PRAGMA foreign_keys=OFF", "SELECT 1")):
+            assert shell(node, *arguments)[2] == "", arguments
 
 
 class Typist:
