@@ -285,6 +285,10 @@ paths:
       responses:
         "200":
           description: The stream. The `data` of a server-sent event is a ChangeMessage without `id`.
+          headers:
+            X-Rqlite-Warning:
+              description: Names the first selected table whose changes are not captured.
+              schema: {type: string}
           content:
             text/event-stream: {schema: {type: string}}
             application/x-ndjson: {schema: {type: string}, x-json-lines: {$ref: "#/components/schemas/ChangeMessage"}}
@@ -1464,6 +1468,7 @@ components:
       properties:
         results: {type: array, items: {$ref: "#/components/schemas/Result"}}
         error: {type: string, description: The request failed as a whole. A write may still have been applied.}
+        warning: {type: string, description: "The statements were executed, but their VACUUM may not have run."}
         time: {type: number, format: double, description: Seconds.}
         sequence_number: {type: integer, format: int64, description: Identifies a queued write.}
         raft_index: {$ref: "#/components/schemas/Index"}

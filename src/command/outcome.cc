@@ -44,6 +44,10 @@ void append_body_end(std::string& out, const Outcome& outcome, std::uint32_t ren
     out += ",\"error\":";
     append_json_string(out, outcome.error);
   }
+  if (!outcome.warning.empty()) {
+    out += ",\"warning\":";
+    append_json_string(out, outcome.warning);
+  }
   if ((render & kTimings) != 0 && outcome.elapsed.count() > 0) {
     out += ",\"time\":";
     append_json_double(out, std::chrono::duration<double>(outcome.elapsed).count());

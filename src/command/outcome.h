@@ -94,6 +94,8 @@ struct Outcome {
   std::optional<Counters> counters;         // after the request, if it ran in the log
   // The start of large results; `results` has only what follows it. Whoever may get large results uses take_results().
   Rope spilled;
+  bool vacuum_deferred = false;  // the request has a VACUUM, which the leader still has to run as an entry of its own
+  std::string warning;           // shown beside the results
 };
 
 inline std::size_t results_size(const Outcome& outcome) { return outcome.spilled.size() + outcome.results.size(); }

@@ -252,6 +252,11 @@ bool Node::supports_sessions() const {
   return store != nullptr && store->supports_sessions();
 }
 
+bool Node::supports_packed_parameters() const {
+  const store::Store* const store = store_if_open();
+  return store != nullptr && store->supports_packed_parameters();
+}
+
 void Node::dispatch(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until) {
   store::Store* const store = store_if_open();
   if (store == nullptr) return fail_call(*call, {Errc::NotOpen, {}});

@@ -120,6 +120,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   // http::Backend
   void sql(std::shared_ptr<session::SqlCall> call) override;
   bool supports_sessions() const override;
+  bool supports_packed_parameters() const override;
   bool has_leader() const override;
   void nodes(const http::NodesQuery& query, http::ReplyFn reply) override;
   void leader(bool pretty, std::chrono::nanoseconds timeout, http::ReplyFn reply) override;

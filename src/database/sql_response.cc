@@ -93,7 +93,7 @@ Result<command::Outcome> from_message(pb::SqlOutcome&& message) {
 Result<> reserve_for(const pb::Request& request, transport::Responder& responder) {
   std::size_t items = 0;
   for (const pb::Statement& statement : request.statements())
-    items += 1 + static_cast<std::size_t>(statement.parameters_size());
+    items += (statement.packed_parameters().empty() ? 1 : 2) + static_cast<std::size_t>(statement.parameters_size());
   return responder.reserve_for(items);
 }
 

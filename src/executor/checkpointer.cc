@@ -70,13 +70,11 @@ Result<Checkpointer::Progress> Checkpointer::pass() {
   return result;
 }
 
-Result<bool> Checkpointer::move_all(Wal wal) {
+Result<bool> Checkpointer::empty_wal() {
   std::unique_lock lock(mutex_);
   changed_.wait(lock, [this] { return !wanted_ && !running_; });
   RQ_CHECK(connect());
-  const int rc = sqlite3_wal_checkpoint_v2(connection_->handle(), "main",
-                                           wal == Wal::Emptied ? SQLITE_CHECKPOINT_TRUNCATE : SQLITE_CHECKPOINT_RESTART,
-                                           nullptr, nullptr);
+  const int rc = sqlite3_wal_checkpoint_v2(connection_->handle(), "main", SQLITE_CHECKPOINT_TRUNCATE, nullptr, nullptr);
   if (rc == SQLITE_BUSY) return false;
   if (rc != SQLITE_OK) return fail(connection_->error(rc));
   return true;

@@ -48,11 +48,17 @@ Result<Position> decode_position(const raft::MachineSnapshot& snapshot) {
 Result<> SqlExecutor::settle() {
   RQ_CHECK(sync());
   if (shim_->wal_bytes() == 0 || shim_->wal_bytes() > kSettleBytesMax) return {};
-  RQ_TRY(const bool unused, checkpointer_->move_all(Checkpointer::Wal::Kept));
-  if (!unused) return {};
-  // From here on the WAL means nothing, whether it is emptied or not.
-  RQ_CHECK(ledger_->begin_epoch({}));
-  RQ_CHECK(checkpointer_->move_all(Checkpointer::Wal::Emptied));
+  RQ_CHECK(checkpointer_->empty_wal());
+  return {};
+}
+
+Result<> SqlExecutor::shrink() {
+  const SteadyTime now = options_.clock->now();
+  if (!can_shrink_ || !writer_ || checkpointer_->busy() || now < next_pass_) return {};
+  can_shrink_ = false;  // an error is not retried: the next ordinary checkpoint has nearly the same effect
+  RQ_CHECK(checkpoint());
+  RQ_TRY(const bool emptied, checkpointer_->empty_wal());
+  can_shrink_ = !emptied;
   return {};
 }
 

@@ -355,7 +355,7 @@ Result<> SqlExecutor::run_vacuum(const raft::Group& group, Position& next) {
     connection.arm({SteadyTime::max(), options_.steps_max, &interruption_});
     shim_->arm(next);
     // Else those of tables without a key would be others, and nobody would hear of it.
-    if (writer_->capture().on()) rq_keep_row_ids(connection.handle(), 1);
+    if (writer_->capture().on() || request.keep_rowids()) rq_keep_row_ids(connection.handle(), 1);
     const int code = statement->step();
     rq_keep_row_ids(connection.handle(), 0);
     connection.disarm();

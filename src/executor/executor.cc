@@ -262,7 +262,8 @@ Result<> SqlExecutor::apply(const raft::Group& group) {
     const Result<> done = run_attempt(group, todo, supervised);
     retry_.reset();
     RQ_CHECK(done);
-    database_bytes_.store(writer_->database_bytes(), std::memory_order_relaxed);
+    const std::uint64_t bytes = writer_->database_bytes();
+    if (bytes < database_bytes_.exchange(bytes, std::memory_order_relaxed) || todo == Work::Vacuum) can_shrink_ = true;
   }
   if (proposals_.size() == 1 && proposals_[0]->request().maintenance() != 0) {
     listener_.maintained(static_cast<Maintenance>(proposals_[0]->request().maintenance()),

@@ -165,6 +165,10 @@ class Executor : public raft::StateMachine {
   virtual void begin_checkpoint() = 0;
   // Moves what is synced into the database file and lets the WAL begin anew. Also called by idle().
   virtual Result<> checkpoint() = 0;
+  // Whether a VACUUM has left space in the database file or the WAL that shrink() has not yet returned. Any thread.
+  virtual bool can_shrink() const = 0;
+  // Truncates both files, unless a reader or a background checkpoint prevents it. Repeat it while can_shrink().
+  virtual Result<> shrink() = 0;
 };
 
 }  // namespace rq::executor

@@ -177,6 +177,7 @@ class PowerLoss {
       if (what == 4) (void)rig_->executor().sync();
       if (what == 5) (void)rig_->executor().checkpoint();
       if (what == 6) (void)rig_->executor().settle();
+      if (what == 7) (void)rig_->executor().shrink();
       durable_ = std::max(durable_, rig_->executor().durable_index());
     }
   }

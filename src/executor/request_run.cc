@@ -20,6 +20,7 @@
 #include "executor/supervised_run.h"
 #include "sql/additions.h"
 #include "sql/statement_facts.h"
+#include "sql/tokens.h"
 
 namespace rq::executor {
 namespace {
@@ -64,6 +65,14 @@ std::size_t line_of(std::string_view text, std::string_view rest) {
   sql::StatementFacts facts;
   const bool found = sql::StatementScanner(rest).next(facts) && !facts.text.empty();
   return 1 + static_cast<std::size_t>(std::count(text.data(), found ? facts.text.data() : rest.data(), '\n'));
+}
+
+// VACUUM [schema], without INTO.
+bool is_plain_vacuum(const sql::Statement& statement) {
+  sql::TokenCursor tokens(sqlite3_sql(statement.handle()));
+  if (!tokens.take("vacuum")) return false;
+  tokens.advance();
+  return tokens.at_end();
 }
 
 bool gives_up(const Error& error) { return error.code == Errc::Canceled || Writer::of_device(error); }
@@ -230,7 +239,7 @@ Result<RequestRun::Went> RequestRun::run_text(const std::string& text) {
 Result<std::optional<RequestRun::Went>> RequestRun::run_as_read(const std::string& text) {
   if (!entry_.undone_pieces.empty() && entry_.undone_pieces.contains({proposal_, piece_})) return std::nullopt;
   const command::Mark begin = command::end_of(outcome_);
-  sql::ParameterFeed feed(request_.statements(static_cast<int>(number_) - 1).parameters(), sql::Missing::Error);
+  sql::ParameterFeed feed(request_.statements(static_cast<int>(number_) - 1), sql::Missing::Error);
   failure_ = {};
   if (render_) watch_ = sql::Stopwatch::started(entry_.clock, format_.render);
   Result<> done = feed.check_names();
@@ -273,8 +282,8 @@ Result<std::optional<RequestRun::Went>> RequestRun::run_as_read(const std::strin
 }
 
 Result<RequestRun::Went> RequestRun::run_pieces(const std::string& text) {
-  const auto& parameters = request_.statements(static_cast<int>(number_) - 1).parameters();
-  sql::ParameterFeed feed(parameters, is_query() ? sql::Missing::Error : sql::Missing::Null);
+  const pb::Statement& statement = request_.statements(static_cast<int>(number_) - 1);
+  sql::ParameterFeed feed(statement, is_query() ? sql::Missing::Error : sql::Missing::Null);
   for (std::size_t next = 0;;) {
     if (!entry_.undone_pieces.empty()) {
       if (const auto at = entry_.undone_pieces.find({proposal_, piece_}); at != entry_.undone_pieces.end()) {
@@ -395,6 +404,12 @@ Result<> RequestRun::execute(Piece& piece) {
     if ((piece.marks & Guard::kSetting) != 0) return set(writer_.guard().pragma(), piece.last);
   }
   if (is_query() && !piece.reads) return sql_error(kQueryChanges, SQLITE_READONLY);
+  // It cannot run in the entry's transaction. In the user's own it fails, as in SQLite.
+  if (!piece.reads && transaction_ == Transaction::None && is_plain_vacuum(piece.statement) &&
+      apply_rules(writer_.settings()) >= kDeferredVacuum) {
+    outcome_.vacuum_deferred = true;
+    return {};
+  }
   if (!piece.reads) change_begun_ = true;
   if (piece.runs_sql()) return execute_with_functions(piece);
   if (!piece.reads && (unit_ || open_ != nullptr) && rq_writes_virtual_tables(piece.statement.handle()) != 0)
@@ -738,7 +753,7 @@ void RequestRun::remember(const Piece& piece, std::string_view rest, const sql::
                     : (piece.marks & Guard::kSetting) != 0 ? UnitSteps::Kind::Setting
                                                            : UnitSteps::Kind::Done;
   open_->add(writer_, kind, rest.substr(0, static_cast<std::size_t>(piece.statement.tail().data() - rest.data())),
-             request_.statements(static_cast<int>(number_) - 1).parameters(), first_place, feed.taken() - first_place);
+             feed.list(), first_place, feed.taken() - first_place);
 }
 
 // --- answers

@@ -62,7 +62,8 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //      and their statements stopped (raft/supervisor.h); the memory for compiling a statement is limited.
 //   7: pb::Unit.previous.
 //   8: pb::Proposal.quota; the cluster may have named databases.
-inline constexpr std::uint32_t kNewestApplyRules = 8;
+//   9: a VACUUM among other statements is deferred; pb::Request.keep_rowids; pb::Statement.packed_parameters.
+inline constexpr std::uint32_t kNewestApplyRules = 9;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
 
@@ -83,6 +84,8 @@ inline constexpr std::uint32_t kCompileMemoryLimit = 6;  // the first that limit
 inline constexpr std::uint32_t kStoppableWrites = 6;     // the first whose log may contain holds and releases
 inline constexpr std::uint32_t kChainedUnits = 7;        // the first that knows pb::Unit.previous
 inline constexpr std::uint32_t kDatabases = 8;           // the first with named databases and pb::Proposal.quota
+inline constexpr std::uint32_t kDeferredVacuum = 9;      // the first where VACUUM need not be alone in its request
+inline constexpr std::uint32_t kPackedParameters = 9;    // the first that knows pb::Statement.packed_parameters
 
 // The size in bytes beyond which the database does not grow; 0: no limit. Only pb::Proposal.quota changes it. It is
 // independent of PRAGMA max_page_count, and the lower of the two limits applies.

@@ -92,6 +92,8 @@ class SqlExecutor final : public Executor {
   Result<> make_durable() override;
   void begin_checkpoint() override;
   Result<> checkpoint() override;
+  bool can_shrink() const override { return can_shrink_; }
+  Result<> shrink() override;
 
  private:
   enum class Work : std::uint8_t { None, Transaction, Vacuum, Load };
@@ -171,6 +173,7 @@ class SqlExecutor final : public Executor {
   Interruption interruption_;
   std::set<Index> skips_;
   std::atomic<bool> stopped_{false};  // set by ledger and shim; asked before and behind each read
+  std::atomic<bool> can_shrink_{false};
   std::atomic<std::uint64_t> applied_{0}, acknowledged_{0};
   std::atomic<std::uint64_t> begun_{0};
   std::atomic<std::uint64_t> database_bytes_{0};

@@ -5,6 +5,7 @@
 
 #include "base/go_text.h"
 #include "base/hex.h"
+#include "command/packed_parameters.h"
 #include "history/proposals.h"
 
 namespace rq::history {
@@ -33,10 +34,11 @@ void append_value(std::string& out, const pb::Value& value) {
 
 // An array, or an object if some have names; the others are then named by their number.
 std::string parameters_json(const pb::Statement& statement) {
-  const bool named = std::ranges::any_of(statement.parameters(), [](const auto& one) { return !one.name().empty(); });
+  const command::ParameterList parameters(statement);
+  const bool named = std::ranges::any_of(parameters.get(), [](const auto& one) { return !one.name().empty(); });
   std::string out = named ? "{" : "[";
-  for (int i = 0; i < statement.parameters_size(); ++i) {
-    const pb::Parameter& parameter = statement.parameters(i);
+  for (int i = 0; i < parameters.get().size(); ++i) {
+    const pb::Parameter& parameter = parameters.get()[i];
     if (i > 0) out += ',';
     if (named) {
       append_json_string(out, parameter.name().empty() ? std::to_string(i + 1) : parameter.name());
@@ -102,7 +104,8 @@ std::string printable(std::string_view text) {
 std::string to_text(const pb::Statement& statement) {
   std::string text = statement.sql();
   const char* separator = "  -- ";
-  for (const pb::Parameter& parameter : statement.parameters()) {
+  const command::ParameterList parameters(statement);
+  for (const pb::Parameter& parameter : parameters.get()) {
     text += std::exchange(separator, ", ");
     text += (parameter.name().empty() ? "" : parameter.name() + " = ") + literal(parameter.value());
   }

@@ -14,6 +14,7 @@
 #include "base/letters.h"
 #include "base/log.h"
 #include "http/api_answers.h"
+#include "http/large_body.h"
 #include "http/session_cookie.h"
 
 namespace rq::http {
@@ -81,9 +82,11 @@ auto Api::by() {
 
 void Api::add_own_routes() {
   using enum Match;
-  add({"/db/execute", Prefix, {"POST"}, {"execute"}, by<&Api::execute>()});
-  add({"/db/query", Prefix, {"GET", "POST"}, {"query"}, by<&Api::query>(), {.only_asks = true, .has_levels = true}});
-  add({"/db/request", Prefix, {"POST"}, {"query", "execute"}, by<&Api::request>(), {.has_levels = true}});
+  add({"/db/execute", Prefix, {"POST"}, {"execute"}, by<&Api::execute>(), {.packs = true}});
+  add({"/db/query", Prefix, {"GET", "POST"}, {"query"}, by<&Api::query>(),
+       {.only_asks = true, .has_levels = true, .packs = true}});
+  add({"/db/request", Prefix, {"POST"}, {"query", "execute"}, by<&Api::request>(),
+       {.has_levels = true, .packs = true}});
   add({"/db/backup", Prefix, {"GET"}, {"backup"}, by<&Api::backup>(), {.typed = false}});
   add({"/db/load", Prefix, {"POST"}, {"load"}, nullptr, {.opener = by<&Api::load>(), .typed = false}});
   add({"/boot", Exact, {"POST"}, {"load"}, nullptr, {.opener = by<&Api::boot>(), .typed = false}});
@@ -506,6 +509,11 @@ std::shared_ptr<BodySink> Api::open(const std::shared_ptr<Exchange>& exchange) {
 
 // A route that takes its body in pieces gets it whole if the request's database was not known when its head arrived.
 void Api::run(const Route& route, Call& call) {
+  if (const std::optional<std::size_t> cost = excessive_cost(call.exchange->request.body)) {
+    if (!route.traits.packs || !backend_.supports_packed_parameters())
+      return refuse_for_memory(*call.exchange, route, process_budget().refuse(*cost));
+    call.packing = Packing::Parameters;
+  }
   if (route.handler) return route.handler(call);
   const std::shared_ptr<Exchange> exchange = call.exchange;  // the opener may take `call`
   const std::shared_ptr<BodySink> sink = route.traits.opener(call);
@@ -532,10 +540,13 @@ void Api::handle(std::shared_ptr<Exchange> exchange) {
 void Api::reject(const std::shared_ptr<Exchange>& exchange, const Error& why) {
   Call call;
   const Route* route = locate(exchange, call);
-  if (route == nullptr) return;
+  if (route != nullptr) refuse_for_memory(*exchange, *route, why);
+}
+
+void Api::refuse_for_memory(Exchange& exchange, const Route& route, const Error& why) const {
   const bool busy = why.code == Errc::Busy;
-  if (route->traits.refuse) return route->traits.refuse(*exchange, busy ? 503 : 413, why.text());
-  busy ? respond_busy(*exchange, why.text()) : respond_error(*exchange, 413, why.text());
+  if (route.traits.refuse) return route.traits.refuse(exchange, busy ? 503 : 413, why.text());
+  busy ? respond_busy(exchange, why.text()) : respond_error(exchange, 413, why.text());
 }
 
 // ---- operations

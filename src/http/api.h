@@ -122,7 +122,8 @@ class Api final : public Service {
   template <auto kMethod>
   auto by();
   Result<Target> target_of(const Request& request) const;  // Target::path is without the prefix
-  static void run(const Route& route, Call& call);
+  void run(const Route& route, Call& call);
+  void refuse_for_memory(Exchange& exchange, const Route& route, const Error& why) const;
   const Entry* find(std::string_view path, bool web_socket = false) const;
   EndpointStats& stats_of(const Entry* entry, const Parameters& parameters) const;
   const Route* locate(const std::shared_ptr<Exchange>& exchange, Call& call);

@@ -132,7 +132,7 @@ void Api::run_sql(Call& call, pb::Request::Kind kind) {
     if (exchange.request.body.size() > bytes_max) return respond_error(exchange, 413, write_too_large().text());
     if (!exchange.request.body.empty()) request.add_statements()->set_sql(std::move(exchange.request.body));
   } else if (!may_be_empty || !exchange.request.body.empty()) {
-    const Result<std::size_t> elements = parse_statements(exchange.request.body, request, bytes_max);
+    const Result<std::size_t> elements = parse_statements(exchange.request.body, request, bytes_max, call.packing);
     std::string().swap(exchange.request.body);
     if (!elements) return respond_error(exchange, status_of(elements.error().code), elements.error().text());
     if (*elements == 0 && !may_be_empty) return respond_error(exchange, 400, "no statements");
@@ -183,7 +183,7 @@ void Api::enqueue(Call& call) {
     return respond_error(exchange, 503, "leader not found");
   }
   pb::Request request;
-  const Result<std::size_t> elements = parse_statements(exchange.request.body, request);
+  const Result<std::size_t> elements = parse_statements(exchange.request.body, request, SIZE_MAX, call.packing);
   std::string().swap(exchange.request.body);  // the exchange may wait for long
   if (!elements) return respond_error(exchange, 400, elements.error().text());
   if (*elements == 0 && !parameters.wait) return respond_error(exchange, 400, "no statements");

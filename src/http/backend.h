@@ -91,6 +91,8 @@ struct ProofQuery {
 class Backend : public session::Backend {
  public:
   virtual bool has_leader() const = 0;
+  // Whether all members know pb::Statement::packed_parameters.
+  virtual bool supports_packed_parameters() const { return false; }
   virtual void nodes(const NodesQuery& query, ReplyFn reply) = 0;
   virtual void leader(bool pretty, std::chrono::nanoseconds timeout, ReplyFn reply) = 0;
   virtual void step_down(std::string node_id, bool wait, const Routing& routing, ReplyFn reply) = 0;

@@ -10,6 +10,8 @@
 #include <map>
 #include <vector>
 
+#include "command/packed_parameters.h"
+
 namespace rq::http {
 namespace {
 
@@ -77,8 +79,8 @@ enum class Defect { None, NotJson, NotRequest, Number, Type, TooLarge };
 // Told of the JSON text by RapidJSON; false ends the reading. Where it stands in the array decides what is allowed.
 class Handler {
  public:
-  Handler(pb::Request& request, bool keep_empty, std::size_t bytes_max)
-      : request_(request), keep_empty_(keep_empty), bytes_left_(bytes_max) {}
+  Handler(pb::Request& request, bool keep_empty, std::size_t bytes_max, Packing packing)
+      : request_(request), keep_empty_(keep_empty), packing_(packing), bytes_left_(bytes_max) {}
 
   bool Null() {
     return value(
@@ -169,6 +171,7 @@ class Handler {
   }
   void end_statement() {
     ++elements_;
+    if (packing_ == Packing::Parameters) command::pack_parameters(*statement_);
     if (statement_->sql().empty() && !keep_empty_) request_.mutable_statements()->RemoveLast();
     statement_ = nullptr;
     sql_seen_ = parameters_began_ = false;
@@ -259,6 +262,7 @@ class Handler {
 
   pb::Request& request_;
   const bool keep_empty_;
+  const Packing packing_;
   std::size_t bytes_left_;
   pb::Statement* statement_ = nullptr;
   std::size_t elements_ = 0;
@@ -310,10 +314,11 @@ std::string number_at(const std::string& body, std::size_t at) {
   return body.substr(begin, end - begin);
 }
 
-Result<std::size_t> parse(std::string& body, pb::Request& request, bool keep_empty, std::size_t bytes_max) {
+Result<std::size_t> parse(std::string& body, pb::Request& request, bool keep_empty, std::size_t bytes_max,
+                          Packing packing) {
   using namespace rapidjson;
   if (body.find("\\u") != std::string::npos || body.find("\\U") != std::string::npos) mend_surrogates(body);
-  Handler handler(request, keep_empty, bytes_max);
+  Handler handler(request, keep_empty, bytes_max, packing);
   Reader reader;
   InsituStringStream stream(body.data());
   // Recursion is safe: the handler refuses a fifth level of nesting.
@@ -345,11 +350,11 @@ Error write_too_large() {
   return {Errc::TooLarge, "the request exceeds the maximum size of a Raft log entry; split it into smaller requests"};
 }
 
-Result<std::size_t> parse_statements(std::string& body, pb::Request& request, std::size_t bytes_max) {
-  return parse(body, request, false, bytes_max);
+Result<std::size_t> parse_statements(std::string& body, pb::Request& request, std::size_t bytes_max, Packing packing) {
+  return parse(body, request, false, bytes_max, packing);
 }
 Result<std::size_t> parse_all_statements(std::string& body, pb::Request& request) {
-  return parse(body, request, true, SIZE_MAX);
+  return parse(body, request, true, SIZE_MAX, Packing::None);
 }
 
 }  // namespace rq::http

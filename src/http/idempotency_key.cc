@@ -12,6 +12,7 @@
 
 #include "base/assert.h"
 #include "command/outcome.h"
+#include "command/packed_parameters.h"
 
 namespace rq::http {
 namespace {
@@ -136,7 +137,7 @@ pb::Once once_of(std::string_view user, std::string_view key, const pb::Request&
   what.add(static_cast<std::uint64_t>(request.statements_size()));
   for (const pb::Statement& statement : request.statements()) {
     what.add(std::string_view(statement.sql()));
-    add(what, statement.parameters());
+    add(what, command::ParameterList(statement).get());
   }
   once.set_digest(what.value());
   return once;

@@ -53,7 +53,7 @@ class LargeBody final : public BodySink, public std::enable_shared_from_this<Lar
   }
 
  private:
-  std::size_t cost() const { return request_cost(std::max(announced_, size_), counter_.items()); }
+  std::size_t cost() const { return counter_.cost(std::max(announced_, size_), limits_.budget->largest()); }
 
   // Frees the body at once: the client may take long to send the rest.
   void reject(const Error& why) {
@@ -159,8 +159,28 @@ void ItemCounter::add(std::string_view piece) {
       in_blob_ = false;
     } else if (c == ',' && !in_blob_) {
       ++items_;
+      if (depth_ == 1) ++statements_;
+      parameters_ = depth_ == 1 ? 0 : parameters_ + 1;
+      parameters_max_ = std::max(parameters_max_, parameters_);
     }
   }
+}
+
+// The packed parameters of a statement are one item, and one statement at a time is unpacked.
+std::size_t ItemCounter::cost(std::size_t body_bytes, std::size_t largest) const {
+  const std::size_t unpacked = request_cost(body_bytes, items_);
+  if (unpacked <= largest) return unpacked;
+  return std::min(unpacked, request_cost(body_bytes, 2 * statements_ + parameters_max_));
+}
+
+std::optional<std::size_t> excessive_cost(std::string_view body) {
+  if (body.size() <= kUnreservedBytes) return std::nullopt;
+  const std::size_t largest = process_budget().largest();
+  if (request_cost(body.size(), body.size()) <= largest) return std::nullopt;  // no need to count
+  ItemCounter counter;
+  counter.add(body);
+  const std::size_t cost = request_cost(body.size(), counter.items());
+  return cost > largest ? std::optional(cost) : std::nullopt;
 }
 
 }  // namespace rq::http

@@ -9,6 +9,7 @@
 
 #include <cstddef>
 #include <memory>
+#include <optional>
 #include <string_view>
 
 #include "http/server.h"
@@ -26,12 +27,19 @@ class ItemCounter {
  public:
   void add(std::string_view piece);
   std::size_t items() const { return items_; }
+  // The request_cost() of the body. If that exceeds `largest`, its cost with packed parameters: Api then either packs
+  // them or rejects the request.
+  std::size_t cost(std::size_t body_bytes, std::size_t largest) const;
 
  private:
   enum class Place : unsigned char { Start, Structure, String, Escape, NotJson } place_ = Place::Start;
   bool in_blob_ = false;  // a parameter that is an array of bytes, which counts once
   std::ptrdiff_t depth_ = 0;
-  std::size_t items_ = 0;
+  std::size_t items_ = 0, statements_ = 0;
+  std::size_t parameters_ = 0, parameters_max_ = 0;  // of the current statement, and of any
 };
+
+// The request_cost() of a body without packing, if the process's budget can never grant that much.
+std::optional<std::size_t> excessive_cost(std::string_view body);
 
 }  // namespace rq::http

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "http/backend.h"
+#include "http/body_parser.h"
 #include "http/request_target.h"
 #include "http/server.h"
 #include "http/session_cookie.h"
@@ -23,6 +24,7 @@ struct Call {
   Target target;
   Credentials credentials;               // none where nobody has to log in
   std::optional<SessionCookie> session;  // the credentials are its own
+  Packing packing = Packing::None;       // how the body has to be parsed to fit into memory
 };
 
 // Called on a net thread, which it must not block. It answers exactly once, from any thread.
@@ -37,6 +39,7 @@ struct RouteTraits {
   bool typed = true;        // an empty refusal names a type
   bool only_asks = false;   // changes nothing, whatever the method: pages of other sites may send it
   bool has_levels = false;  // statistics are kept for each read level
+  bool packs = false;       // the handler honors Call::packing
   bool logs_in = false;     // does nothing without the password in its body
   bool any = false;         // one of the permissions is enough
   // Takes only WebSocket handshakes, which no other route gets. The handler checks the permissions, against a token in

@@ -79,6 +79,7 @@ class Shim final : public ShimVfs {
   int sync_written(ShimFile* file, int flags);
   int database_sync(ShimFile* file, int flags);
   int flush(ShimFile* file);
+  int begin_epoch(Salts salts);
   Result<> check_index();
   int shm_lock(ShimFile* file, int first, int count, int flags);
   int shm_unmap(ShimFile* file, int remove);
@@ -161,6 +162,7 @@ int file_truncate(sqlite3_file* file, sqlite3_int64 size) {
   ShimFile* self = of(file);
   if (self->role == Role::Wal) {
     if (const int rc = self->shim->flush(self); rc != SQLITE_OK) return rc;
+    if (const int rc = size == 0 ? self->shim->begin_epoch({}) : SQLITE_OK; rc != SQLITE_OK) return rc;
   }
   return self->shim->note(self->base->pMethods->xTruncate(self->base, size), "truncate", self->role);
 }
@@ -386,13 +388,19 @@ int Shim::header_write(ShimFile* file, std::string_view bytes) {
   const auto header = parse_wal_header(bytes);
   if (!header) return note(Error{Errc::Internal, "SQLite wrote a WAL header of unknown form"});
   if (const int rc = flush(file); rc != SQLITE_OK) return rc;
-  if (auto begun = ledger_->begin_epoch(header->salts); !begun) return note(begun.error());
+  if (const int rc = begin_epoch(header->salts); rc != SQLITE_OK) return rc;
   page_bytes_ = header->page_bytes;
+  return write_through(file, bytes, 0);
+}
+
+// SQLite has checkpointed all frames, and is about to overwrite or truncate them.
+int Shim::begin_epoch(Salts salts) {
+  if (auto begun = ledger_->begin_epoch(salts); !begun) return note(begun.error());
   append_at_ = 0;
   wal_end_ = 0;
   wal_kept_ = kWalHeaderBytes;
   effect_.clear();
-  return write_through(file, bytes, 0);
+  return SQLITE_OK;
 }
 
 // A header of a frame behind all that were written is followed by its page and waits for it. Others are corrections

@@ -4,6 +4,7 @@
 //   - The frames of one commit are gathered and written with one call. Before the commit frame leaves, its ledger line
 //     is written. A commit that nobody announced (arm()) is refused: it would be one that no entry owns.
 //   - A WAL header with new salts (SQLite restarts its WAL): the ledger begins the epoch, durably, first.
+//     Likewise before the WAL is truncated to nothing, which only the apply thread may ask for.
 //   - xSync of the WAL: ledger, WAL, then the mark that checkpoints may follow. A failed sync is final.
 //   - xCurrentTimeInt64 answers the time that was set: the sealed time of the entry.
 //   - What a commit writes is hashed on its way (effect.h): the line carries the chain after it.

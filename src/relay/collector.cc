@@ -26,7 +26,7 @@ class Collector final : public http::BodySink, public std::enable_shared_from_th
       self->memory_ = *std::move(memory);
       post_spill_io([self] { self->deliver(); });
     };
-    waiter_ = process_budget().wait(request_cost(bytes_.size(), items_.items()),
+    waiter_ = process_budget().wait(items_.cost(bytes_.size(), process_budget().largest()),
                                     steady_now() + http::Limits().memory_wait, granted);
   }
 

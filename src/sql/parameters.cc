@@ -63,6 +63,7 @@ std::string quoted(std::string_view name) {
 }  // namespace
 
 Result<> ParameterFeed::check_names() const {
+  if (source_.malformed()) return fail(Errc::BadRequest, "malformed parameters");
   for (const pb::Parameter& parameter : list_)
     if (!parameter.name().empty() && !begins_with_letter(parameter.name()))
       return fail(Errc::BadRequest, "name " + quoted(parameter.name()) + " does not begin with a letter");

@@ -9,12 +9,12 @@
 #include <unordered_map>
 
 #include "base/result.h"
-#include "command/command.pb.h"
+#include "command/packed_parameters.h"
 #include "sql/connection.h"
 
 namespace rq::sql {
 
-using Parameters = google::protobuf::RepeatedPtrField<pb::Parameter>;
+using command::Parameters;
 
 // For a statement that has variables while the request gave no parameter at all.
 enum class Missing : std::uint8_t { Null, Error };
@@ -24,20 +24,24 @@ enum class Missing : std::uint8_t { Null, Error };
 // Values are bound without copy: the list must outlive the Statements (until they are reset and given back).
 class ParameterFeed {
  public:
-  ParameterFeed(const Parameters& parameters, Missing missing) : list_(parameters), missing_(missing) {}
+  ParameterFeed(const Parameters& parameters, Missing missing) : source_(parameters), missing_(missing) {}
+  // The feed owns the list if the parameters are packed, so it must outlive the Statements too.
+  ParameterFeed(const pb::Statement& text, Missing missing) : source_(text), missing_(missing) {}
 
   // `name "NAME" does not begin with a letter`. Call once, before the first bind.
   Result<> check_names() const;
   // `not enough args to execute query: want N got M`; also SQLite's own errors (value too big).
   Result<> bind(Statement& statement);
   int taken() const { return taken_; }  // places of the list, by the statements so far
+  const Parameters& list() const { return list_; }
 
  private:
   using Named = std::unordered_map<std::string_view, const pb::Value*>;
   const Named& named();
   Result<> bind_named(Statement& statement);
 
-  const Parameters& list_;
+  const command::ParameterList source_;
+  const Parameters& list_ = source_.get();
   Missing missing_;
   int taken_ = 0;
   std::optional<Named> named_;  // found out when it is needed first

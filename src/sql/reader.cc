@@ -285,7 +285,7 @@ Result<> Reader::describe(std::string_view sql, ResultWriter& writer) {
 // within it.
 Result<> Reader::run_string(const pb::Statement& statement, ResultWriter& writer) {
   const Stopwatch watch = Stopwatch::started(clock_, writer.format().render);
-  ParameterFeed feed(statement.parameters(), Missing::Error);
+  ParameterFeed feed(statement, Missing::Error);
   compiled_ = false;
   RQ_CHECK(feed.check_names());
   std::string_view rest = statement.sql();

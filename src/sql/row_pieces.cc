@@ -12,12 +12,11 @@ Result<std::unique_ptr<RowPieces>> RowPieces::begin(Reader& reader, const pb::St
                                                     const Counters& counters) {
   std::unique_ptr<RowPieces> rows(new RowPieces(reader, text));
   rq_set_counters(rows->connection_.handle(), counters.last_insert_rowid, counters.changes, counters.total_changes);
-  ParameterFeed feed(rows->text_.parameters(), Missing::Error);
-  RQ_CHECK(feed.check_names());
+  RQ_CHECK(rows->feed_.check_names());
   // Not from the cache: an EXPLAIN there may be of an earlier schema.
   RQ_TRY(rows->statement_, rows->connection_.prepare(rows->text_.sql(), Connection::Reuse::Fresh));
   if (rows->statement_.empty()) return fail(Errc::Sql, "no statement");
-  RQ_CHECK(feed.bind(rows->statement_));
+  RQ_CHECK(rows->feed_.bind(rows->statement_));
   return rows;
 }
 

@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "sql/parameters.h"
 #include "sql/reader.h"
 
 namespace rq::sql {
@@ -24,6 +25,7 @@ class RowPieces {
 
   Connection& connection_;
   const pb::Statement text_;  // its values are bound where they are
+  ParameterFeed feed_{text_, Missing::Error};
   Statement statement_;
   int code_ = SQLITE_OK;  // of the last step
 };

@@ -109,6 +109,13 @@ void Keeper::work(std::vector<Request> requests) {
       log::warn("store", "cannot preallocate the next Raft log segment: " + made.error().text());
   }
   propose_maintenance();
+  if (executor_.can_shrink()) {
+    const auto shrink = [&executor = executor_] {
+      if (const Result<> done = executor.shrink(); !done)
+        log::warn("store", "cannot shrink the database files after VACUUM: " + done.error().text());
+    };
+    replica_.on_apply_thread(shrink, [](const Error& /*apply_stopped*/) {});
+  }
   if (options_.release_unused && clock_.now() >= release_at_) {
     release_at_ = clock_.now() + kReleaseEvery;
     replica_.on_apply_thread(options_.release_unused, [](const Error& /*apply_stopped*/) {});

@@ -45,6 +45,8 @@ void SqlJob::applied(command::Outcome&& outcome) {
   pass.leave();
   if (outcome.other_request) return finish(fail(Errc::KeyReused));
   if (store != nullptr) store->note_time(*this, store->clock_.now() - begun, nullptr, "log", outcome);
+  if (store != nullptr && outcome.vacuum_deferred)
+    return store->run_deferred_vacuum(shared_from_this(), std::move(outcome));
   finish(std::move(outcome));
 }
 
@@ -492,6 +494,10 @@ void Store::propose_setting(const std::string& pragma, std::function<void(Result
       {.bytes = proposal.SerializeAsString(), .alone = true, .waiter = std::make_shared<LoadWaiter>(std::move(done))});
 }
 
+bool Store::supports_packed_parameters() const {
+  return executor::apply_rules(settings()) >= executor::kPackedParameters;
+}
+
 Result<> Store::can_capture() const {
   if (executor_->status().apply_rules >= executor::kCapturingRules) return {};
   return fail(Errc::Unsupported, "a node runs a version that does not support change capture; upgrade all nodes");
@@ -629,7 +635,9 @@ void Store::run(const std::shared_ptr<SqlJob>& job) {
   count(job->request);
   job->only_rows = (facts & sql::kMoreThanRows) == 0 && !job->request.load();
   job->alone = (facts & kOnItsOwn) != 0;
-  if ((facts & sql::kVacuum) != 0 && replica_->is_leader()) {
+  // A VACUUM among other statements is checked after them, because they may delete rows.
+  const bool one_statement = job->request.statements_size() == 1 && (facts & sql::kMany) == 0;
+  if ((facts & sql::kVacuum) != 0 && one_statement && replica_->is_leader()) {
     // for good: not tried again
     if (const Result<> room = room_for_vacuum(); !room)
       return job->finish(command::Outcome{.error = room.error().text(), .error_code = SQLITE_FULL});

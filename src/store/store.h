@@ -144,6 +144,7 @@ class Store {
   bool does_transactions() const { return does_transactions_.load(std::memory_order_acquire); }
   // The same for pb::Request::session.
   bool supports_sessions() const { return supports_sessions_.load(std::memory_order_acquire); }
+  bool supports_packed_parameters() const;
   // The cluster's settings, as applied here; the counters in it mean nothing.
   ledger::Registers settings() const {
     const std::lock_guard lock(settings_mutex_);
@@ -334,6 +335,7 @@ class Store {
   bool database_failed();
 
   void propose_anything(const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter);
+  void run_deferred_vacuum(std::shared_ptr<SqlJob> job, command::Outcome&& outcome);
   void propose_alone(const pb::Proposal& proposal);
 
   const Options options_;

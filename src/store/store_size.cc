@@ -1,13 +1,41 @@
-// The size of the database, and what limits it: the quota and the free disk space.
+// The size of the database, and what limits it: the quota and the free disk space. VACUUM reduces it.
 #include <sqlite3.h>
 
 #include <algorithm>
 #include <string>
 
+#include "base/log.h"
 #include "executor/settings.h"
 #include "store/store.h"
 
 namespace rq::store {
+namespace {
+
+// Holds back the response of a committed request until its VACUUM has run. A failure must not look like one of the
+// request, which the client would then repeat.
+class DeferredVacuum final : public executor::SqlWaiter {
+ public:
+  DeferredVacuum(std::shared_ptr<SqlJob> job, command::Outcome&& outcome)
+      : job_(std::move(job)), outcome_(std::move(outcome)) {}
+
+  void applied(command::Outcome&& vacuum) override {
+    for (const command::StatementResult& result : vacuum.statements)
+      if (result.error) vacuum.error = result.error->message;
+    if (!vacuum.error.empty()) return failed({Errc::Sql, vacuum.error});
+    job_->finish(std::move(outcome_));
+  }
+  void failed(const Error& error) override {
+    outcome_.warning = "the request was executed, but its VACUUM may not have run; send VACUUM again: " + error.text();
+    log::warn("store", outcome_.warning);
+    job_->finish(std::move(outcome_));
+  }
+
+ private:
+  const std::shared_ptr<SqlJob> job_;
+  command::Outcome outcome_;
+};
+
+}  // namespace
 
 DatabaseFacts Store::database_facts() const {
   const sql::ConnectionSettings settings = connections_->settings().get().second;
@@ -38,6 +66,22 @@ Result<> Store::room_for_vacuum() const {
   if (free >= needed) return {};
   return fail(Errc::NoSpace, "not enough disk space for VACUUM: up to " + std::to_string(needed) + " bytes required, " +
                                  std::to_string(free) + " available");
+}
+
+// Called on the apply thread, which must not wait for a read connection.
+void Store::run_deferred_vacuum(std::shared_ptr<SqlJob> job, command::Outcome&& outcome) {
+  const auto waiter = std::make_shared<DeferredVacuum>(std::move(job), std::move(outcome));
+  const Result<> queued = connections_->pool().submit([this, waiter](sql::Reader* reader, const Error* error) {
+    if (reader == nullptr) return waiter->failed(*error);
+    if (const Result<> room = room_for_vacuum(); !room) return waiter->failed(room.error());
+    pb::Proposal proposal;
+    pb::Request& request = *proposal.mutable_request();
+    request.add_statements()->set_sql("VACUUM");
+    request.set_keep_rowids(true);
+    request.mutable_session();  // for Outcome::statements
+    propose_anything(proposal, waiter);
+  });
+  if (!queued) waiter->failed(queued.error());
 }
 
 std::uint64_t Store::quota() const { return executor::quota(settings()); }

@@ -84,6 +84,9 @@ def test_write_that_no_disk_can_take():
     with node_on_small_disk("60m") as (n, _):
         n.execute("INSERT INTO t VALUES(randomblob(20000000))")
         wait_for(lambda: refused(n, "VACUUM", "disk space for vacuum"), "the VACUUM to be refused")
+        response = n.json("POST", "/db/execute", ["INSERT INTO t VALUES(0)", "VACUUM"])
+        assert "not enough disk space for VACUUM" in response["warning"] and "error" not in response, response
+        assert n.rows("SELECT count(*) FROM t WHERE v = 0") == [[1]]
         n.execute("INSERT INTO t VALUES(1)")
         assert refused(
             n,

@@ -133,6 +133,25 @@ def test_the_largest_write_succeeds_and_a_larger_one_gets_413():
         assert_within_limit(cluster)
 
 
+def test_a_bulk_insert_with_more_parameters_than_fit_when_parsed():
+    rows = [[n, f"é{n}", None, n + 0.5, "", 1, 2, 3, 4, 5] for n in range(30_000 * SCALE)]
+    statements = [["INSERT INTO t VALUES(?,?,?,?,?,?,?,?,?,?)", *row] for row in rows]
+    statements.append(["UPDATE t SET a = :a WHERE a = 0 AND :blob = x'00ff'", {"blob": [0, 255], "a": -1}])
+    rows[0][0] = -1
+    with limited(2) as cluster:
+        leader, follower = cluster.start().nodes
+        leader.execute("CREATE TABLE t(a, b, c, d, e, f, g, h, i, j)")
+        assert post(leader, "/db/session", json.dumps(statements))[0] == 413  # it does not pack them
+        for node, path in ((leader, "execute?transaction"), (follower, "request"), (follower, "execute?queue&wait")):
+            post_until_accepted(node, "/db/" + path, lambda: json.dumps(["DELETE FROM t", *statements]))
+            assert leader.rows("SELECT * FROM t") == rows, path
+        for value, status in ((1, 200), (2, 422)):  # the key covers the packed values
+            statements[5][1] = value
+            assert leader.request("POST", "/db/execute", statements, headers={"Idempotency-Key": "k"})[0] == status
+        harness.assert_equal_databases(cluster)
+        assert_within_limit(cluster)
+
+
 def test_reads_that_need_too_much_memory_fail_alone():
     numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {}) "
     too_much = [

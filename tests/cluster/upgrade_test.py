@@ -277,6 +277,19 @@ def test_a_directory_under_the_fifth_rules():
             node.execute("INSERT INTO t(v) SELECT uuid4() WHERE 'a' REGEXP 'a'")
 
 
+def test_a_directory_of_feature_version_8():
+    """In its log, a VACUUM among other statements still fails, and so ends its SQL string."""
+    script = ["INSERT INTO t VALUES('before'); VACUUM; INSERT INTO t VALUES('after')"]
+    for power_cut in (False, True):
+        with Cluster(1) as c:
+            node = c.nodes[0]
+            open_old(node, "32b65cf", power_cut)
+            wait_for(lambda: proof(c)["apply_rules"] > 8, "the current feature version")
+            assert "cannot VACUUM" in node.request("POST", "/db/execute", script, headers={"Idempotency-Key": "k"})[1]
+            assert node.rows("SELECT rowid, v FROM t") == [[1, "kept"], [2, "before"]]
+            node.execute(*script)
+
+
 def test_a_directory_of_feature_version_7():
     """Replay applies its batch of transactions and its max_page_count. Databases can be created after the upgrade."""
     for power_cut in (False, True):
