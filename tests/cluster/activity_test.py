@@ -1,8 +1,5 @@
 #!/usr/bin/env python3
-"""Running statements, open transactions, cancellation and statistics, through the routes and the shell.
-
-RQLITED_OLD=/path/to/rqlited of the release before /activity enables the test that mixes releases.
-"""
+"""Running statements, open transactions, cancellation and statistics, through the routes and the shell."""
 
 import base64
 import concurrent.futures
@@ -15,7 +12,7 @@ import signal
 import subprocess
 import tempfile
 
-from harness import BINARY, Cluster, Skip, run_tests, wait_for
+from harness import BINARY, OLD_BINARY, Cluster, mixed, run_tests, wait_for
 from web_socket import Hrana
 
 SHELL = os.environ.get("RQLITE", os.path.join(os.path.dirname(BINARY), "rqlite"))
@@ -285,12 +282,11 @@ def test_permissions():
         assert f"canceled on request, id={one['id']} node=n1 user=dba" in node.log()
 
 
+@mixed(since=2, until=2)
 def test_members_of_an_earlier_release():
-    if not os.environ.get("RQLITED_OLD"):
-        raise Skip("RQLITED_OLD names no earlier release")
     with Cluster(3) as cluster:
         old, silent, new = cluster.nodes
-        old.binary = silent.binary = os.environ["RQLITED_OLD"]
+        old.binary = silent.binary = OLD_BINARY
         silent.args.append("-http-no-console")
         cluster.start()
         nodes = new.json("GET", "/activity")["nodes"]

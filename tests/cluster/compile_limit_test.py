@@ -1,16 +1,15 @@
 #!/usr/bin/env python3
 """Statements that double with each step are refused on every route, with little memory and never on a net thread.
 
-usage: compile_limit_test.py [name...]     (RQLITED: the program; RQLITED_OLD: that of 983d5cf)
+usage: compile_limit_test.py [name...]     (RQLITED: the program)
 """
 
 import json
-import os
 import re
 import sqlite3
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import Cluster, Skip, assert_equal_databases, run_tests, wait_for
+from harness import OLD_BINARY, Cluster, assert_equal_databases, mixed, run_tests, wait_for
 
 REFUSAL = "too much memory to compile"
 
@@ -80,11 +79,10 @@ def test_what_is_too_much_for_a_net_thread_runs_in_the_pool():
         assert node.rows("SELECT a FROM empty") == expected
 
 
+@mixed(since=2, until=2)
 def test_a_cluster_with_an_earlier_release_has_one_engine_and_no_limit_for_writes():
-    if "RQLITED_OLD" not in os.environ:
-        raise Skip("RQLITED_OLD is not set")
     with Cluster(3) as cluster:
-        cluster.nodes[0].binary = os.environ["RQLITED_OLD"]
+        cluster.nodes[0].binary = OLD_BINARY
         cluster.start()
         node = cluster.leader()
         large = doubling(11, "length(a||'" + "x" * 80_000 + "') FROM t")

@@ -1,13 +1,12 @@
 #!/usr/bin/env python3
 """Concurrent transactions in a cluster that still has nodes of the release before them.
 
-usage: concurrent_upgrade_test.py [name...]     (RQLITED_OLD: the rqlited of 6efa11e)
+usage: concurrent_upgrade_test.py [name...]
 """
 
 import contextlib
 import http.client
 import itertools
-import os
 import threading
 
 from connections import (
@@ -21,7 +20,7 @@ from connections import (
     feature_version,
     threads,
 )
-from harness import BINARY, Cluster, Skip, assert_equal_databases, run_tests, wait_for
+from harness import BINARY, OLD_BINARY, Cluster, assert_equal_databases, mixed, run_tests, wait_for
 
 INCREMENT = "UPDATE c SET n = n + 1"
 NETWORK = (OSError, http.client.HTTPException)
@@ -29,14 +28,10 @@ NETWORK = (OSError, http.client.HTTPException)
 
 @contextlib.contextmanager
 def old_cluster():
-    if "RQLITED_OLD" not in os.environ:
-        raise Skip("RQLITED_OLD is not set")
     with Cluster(3) as cluster:
         for node in cluster.nodes:
-            node.binary = os.environ["RQLITED_OLD"]
+            node.binary = OLD_BINARY
         leader = cluster.start().leader()
-        if feature_version(leader) != 6:
-            raise Skip("RQLITED_OLD does not have feature version 6")
         leader.execute("CREATE TABLE c(n)", "INSERT INTO c VALUES(0)", "CREATE TABLE t(v)")
         yield cluster
 
@@ -52,6 +47,7 @@ def make_leader(cluster, node):
     wait_for(lambda: all(other.leader() == node.id for other in cluster.nodes), "the new leader")
 
 
+@mixed(commit="6efa11e")
 def test_an_old_leader_runs_them_as_deferred_transactions():
     with old_cluster() as cluster:
         leader, new, _ = cluster.nodes
@@ -69,6 +65,7 @@ def test_an_old_leader_runs_them_as_deferred_transactions():
         assert_equal_databases(cluster)
 
 
+@mixed(commit="6efa11e")
 def test_a_new_leader_with_old_followers():
     with old_cluster() as cluster:
         old, new, _ = cluster.nodes
@@ -96,6 +93,7 @@ def test_a_new_leader_with_old_followers():
         assert_equal_databases(cluster)
 
 
+@mixed(commit="6efa11e")
 def test_a_rolling_upgrade_under_load():
     stopping, numbers, committed = threading.Event(), itertools.count(), []
 

@@ -6,7 +6,6 @@ random step (writes, DDL, a load, a restore into a new cluster, a failover, a re
 their copies are compared with the database file, as plain SQLite reads it.
 
 Longer searches: RQ_SEED=7 RQ_STEPS=1000. RQ_FAULTS=drop,restore limits the run to some of FAULTS.
-RQLITED_OLD names the rqlited of 74f27e6, for the rolling upgrade.
 """
 
 import contextlib
@@ -337,12 +336,11 @@ def test_the_consumers_of_the_manual_equal_the_database():
         assert len(scenario.webhook.histories) == 1 + steps[:STEPS].count("restore"), scenario.webhook.histories
 
 
+@harness.mixed(since=2, until=2)
 def test_a_rolling_upgrade_needs_no_resynchronization():
-    if "RQLITED_OLD" not in os.environ:
-        raise harness.Skip("RQLITED_OLD is not set")
     with Cluster(3, ["-fk"]) as cluster:
         for node in cluster.nodes:
-            node.binary = os.environ["RQLITED_OLD"]
+            node.binary = harness.OLD_BINARY
         with Scenario(cluster, SEED) as scenario:
             scenario.step("writes")
             wait_for(lambda: all(n.status()["journal"]["delivered_index"] > 1 for n in cluster.nodes), "a position")

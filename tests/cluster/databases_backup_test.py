@@ -1,7 +1,7 @@
 """Automatic backups, point-in-time recovery and change data capture for named databases.
 
 Plain SQLite judges: it runs the same statements, and reads the files of the restored copies.
-RQ_HISTORY_LONG=1 adds kills during a restore, and the loss of a cluster that was itself restored.
+RQ_LONG=1 adds the loss of a cluster that was itself restored.
 """
 
 import contextlib
@@ -10,14 +10,13 @@ import json
 import os
 import random
 import sqlite3
-import subprocess
 import time
 from pathlib import Path
 
 import databases_harness as databases
 from databases_harness import PATIENCE, Load, Scoped, create, drop, manage
-from harness import Cluster, Skip, run_tests, wait_for
-from history_harness import LONG, Archive, bootstrap, new_key, rewind, rfc3339, sync, wipe
+from harness import LONG, OLD_BINARY, Cluster, mixed, run_tests, wait_for
+from history_harness import Archive, bootstrap, new_key, rewind, rfc3339, sync, wipe
 from history_model import assert_same, contents, file_contents, image_of, node_contents
 from history_stores import Blockade, open_store
 
@@ -360,8 +359,6 @@ def test_a_database_cannot_be_created_while_the_cluster_is_restored():
 
 
 def test_a_restore_resumes_after_kills():
-    if not LONG:
-        raise Skip("set RQ_HISTORY_LONG=1")
     seed = int(os.environ.get("RQ_SEED", "1"))
     rng = random.Random(seed)
     with archiving(3, "file") as (cluster, archive):
@@ -397,10 +394,9 @@ def test_a_restore_resumes_after_kills():
                 assert_restored(cluster.nodes, wanted)
 
 
+@mixed(commit="7f73701")
 def test_the_last_release_ignores_the_archives_of_named_databases():
-    old = os.environ.get("RQLITED_OLD")
-    if not old or subprocess.run([old, "history", "-h"], capture_output=True, check=False).returncode != 0:
-        raise Skip("RQLITED_OLD does not name a release with -history")
+    old = OLD_BINARY
     with archiving(1, "file") as (cluster, archive):
         backups, node = Backups(cluster, timestamp=True, keep=1), cluster.leader()
         node.stop()

@@ -3,7 +3,7 @@
 
 usage: databases_faults_test.py [name...]
 
-RQ_DATABASES_LONG=1 adds the slow tests, and kills at every call instead of at a sample. RQ_SEED selects the sample.
+RQ_LONG=1 kills at every call instead of at a sample. RQ_SEED selects the sample.
 """
 
 import concurrent.futures
@@ -17,7 +17,6 @@ from pathlib import Path
 from connections import threads
 from crash_test import killed_at
 from databases_harness import (
-    LONG,
     PATIENCE,
     TABLE,
     Load,
@@ -33,12 +32,11 @@ from databases_harness import (
     in_parallel,
     make_leader,
     manage,
-    only_in_long_runs,
     rows,
     trash,
     wait_settled,
 )
-from harness import Cluster, run_tests, wait_for
+from harness import LONG, Cluster, run_tests, wait_for
 from ports import free_port
 
 CALLS = ["rename", "fsync", "fdatasync", "mkdir"]  # each durable step ends with one of these
@@ -324,7 +322,6 @@ def test_quorum_loss_with_two_survivors():
 
 
 def test_quorum_loss_with_one_survivor_that_is_killed_midway():
-    only_in_long_runs()
     with Cluster(3) as cluster:
         node = cluster.start().nodes[1]
         for name in "ab":

@@ -9,17 +9,11 @@ import json
 import os
 from pathlib import Path
 
-from harness import Node, Skip, Writers, differences, wait_for
+from harness import Node, Writers, differences, wait_for
 
 NETWORK = (OSError, http.client.HTTPException)
 PATIENCE = 90  # seconds, for anything that takes several elections or membership changes
-LONG = bool(os.environ.get("RQ_DATABASES_LONG"))
 TABLE = "CREATE TABLE t(v)"
-
-
-def only_in_long_runs():
-    if not LONG:
-        raise Skip("RQ_DATABASES_LONG is not set")
 
 
 class Scoped(Node):

@@ -1,12 +1,11 @@
 #!/usr/bin/env python3
 """What separates the databases of a node: quotas, memory, sets of extensions, and the blame for a crash.
 
-extension/sample.c has the functions that block a write or kill the node. RQ_LIMITS_LONG=1 adds a test of 10 s.
+extension/sample.c has the functions that block a write or kill the node.
 """
 
 import contextlib
 import os
-import shutil
 import sqlite3
 import struct
 import threading
@@ -25,7 +24,7 @@ from databases_harness import (
     rows,
     wait_settled,
 )
-from harness import Cluster, Skip, run_tests, wait_for
+from harness import Cluster, run_tests, wait_for
 from history_harness import archiving_cluster, request_rewind, sync
 from large_sessions_test import memory_mb
 from sync_test import failing, failures
@@ -337,8 +336,6 @@ def test_only_the_entry_that_crashes_the_node_is_blamed():
 
 
 def test_a_restart_for_a_failed_disk_blames_no_entry():
-    if not os.environ.get("RQ_LIMITS_LONG") or not shutil.which("strace"):
-        raise Skip("needs RQ_LIMITS_LONG=1 and strace")
     with Cluster(1, FIRST) as c:
         node = c.start().nodes[0]
         gate = Path(c.base) / "gate"

@@ -1,13 +1,12 @@
 #!/usr/bin/env python3
 """Databases on some nodes of a larger cluster: spreading, moves, and nodes that join and leave.
 
-usage: databases_placement_test.py [name...]     (RQ_DATABASES_LONG=1 adds the slow tests)
+usage: databases_placement_test.py [name...]     (RQ_LONG=1: more databases and moves)
 """
 
 import collections
 
 from databases_harness import (
-    LONG,
     PATIENCE,
     TABLE,
     Load,
@@ -22,11 +21,10 @@ from databases_harness import (
     in_parallel,
     manage,
     members,
-    only_in_long_runs,
     trash,
     wait_settled,
 )
-from harness import Cluster, run_tests, wait_for
+from harness import LONG, Cluster, run_tests, wait_for
 
 
 def create_all(node, names, **options):
@@ -119,7 +117,6 @@ def test_remove_moves_the_databases_first():
 
 
 def test_reaping_replaces_the_copies_of_a_dead_node():
-    only_in_long_runs()
     with Cluster(5, ["-raft-reap-node-timeout", "3s"]) as cluster:
         first, _, _, needed, dead = cluster.start().nodes
         create_marked(first, "x", nodes=["n1", "n2", "n5"])

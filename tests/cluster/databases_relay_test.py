@@ -1,13 +1,10 @@
 #!/usr/bin/env python3
-"""Nodes serve databases of which they have no copy, and WebSockets find their database by their token.
-
-RQ_RELAY_LONG=1 adds the tests that wait for the timeouts of the relay."""
+"""Nodes serve databases of which they have no copy, and WebSockets find their database by their token."""
 
 import base64
 import contextlib
 import functools
 import json
-import os
 import signal
 import socket
 import sqlite3
@@ -18,7 +15,7 @@ from pathlib import Path
 
 from databases_harness import NETWORK, PATIENCE, Load, Scoped, copies, create, drop, manage
 from event_source import EventSource
-from harness import Skip, run_tests, wait_for
+from harness import run_tests, wait_for
 from secure_nodes import ADMIN, basic, folder, make, user, write_users
 from web_socket import Closed, Hrana, Refused
 
@@ -462,8 +459,6 @@ def test_the_relaying_node_dies():
 
 
 def test_memory_is_bounded_for_a_slow_client():
-    if not os.environ.get("RQ_RELAY_LONG"):
-        raise Skip("set RQ_RELAY_LONG=1")
     _, relay = cluster().alone("slow", "CREATE TABLE t(v)")
 
     def anonymous_kb():
@@ -477,8 +472,6 @@ def test_memory_is_bounded_for_a_slow_client():
 
 
 def test_a_frozen_node_is_given_up():
-    if not os.environ.get("RQ_RELAY_LONG"):
-        raise Skip("set RQ_RELAY_LONG=1")
     nodes = cluster()
     holder, relay = nodes.alone("frozen", "CREATE TABLE t(v)")
     client, changes = web_socket(relay.node, "admin", "/d/frozen/"), subscribe(relay)[1]

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Named databases in a healthy cluster: their life cycle, how a request selects one, users, quotas and limits.
 
-usage: databases_test.py [name...]     (RQ_DATABASES_LONG=1: more databases)
+usage: databases_test.py [name...]     (RQ_LONG=1: more databases)
 """
 
 import codecs
@@ -17,7 +17,6 @@ from pathlib import Path
 
 from connections import threads
 from databases_harness import (
-    LONG,
     PATIENCE,
     TABLE,
     Scoped,
@@ -35,7 +34,7 @@ from databases_harness import (
     trash,
     wait_settled,
 )
-from harness import Cluster, dump, run_tests, wait_for
+from harness import LONG, Cluster, dump, run_tests, wait_for
 from history_model import image_of
 from secure_nodes import ADMIN, Authority, basic, folder, make, user, write_users
 

@@ -2,11 +2,10 @@
 """Named databases and other releases: their stored files keep opening, and a rolling upgrade from a release without
 them never runs their requests on main.
 
-usage: databases_upgrade_test.py [name...]     (RQLITED_OLD: the rqlited of 7f73701 or 74f27e6)
+usage: databases_upgrade_test.py [name...]
        databases_upgrade_test.py --write-fixture FILE
 """
 
-import os
 import sys
 import tarfile
 from pathlib import Path
@@ -27,17 +26,11 @@ from databases_harness import (
     thread_names,
     wait_settled,
 )
-from harness import BINARY, Cluster, Skip, run_tests
+from harness import BINARY, OLD_BINARY, Cluster, mixed, run_tests
 from secure_nodes import ADMIN, SecureNode, basic, user, write_users
 
 DATA = Path(__file__).resolve().parent / "data"
 STRAY = ["INSERT INTO t(v) VALUES('stray')"]
-
-
-def old_binary():
-    if "RQLITED_OLD" not in os.environ:
-        raise Skip("RQLITED_OLD is not set")
-    return os.environ["RQLITED_OLD"]
 
 
 def write_fixture(path):
@@ -73,6 +66,7 @@ def test_the_directories_of_all_releases_open():
             assert_marked([node.start()], ["dropped", "pinned"])
 
 
+@mixed(commit="7f73701")
 def test_without_databases_the_files_and_threads_are_those_of_the_last_release():
     def footprint(binary):
         with Cluster(1) as cluster:
@@ -83,11 +77,7 @@ def test_without_databases_the_files_and_threads_are_those_of_the_last_release()
             files = {str(path.relative_to(node.dir)) for path in Path(node.dir).rglob("*")}
             return files, set(thread_names(node)) - {Path(binary).name}
 
-    with Cluster(1) as cluster:
-        cluster.nodes[0].binary = old_binary()
-        if cluster.start().leader().json("GET", "/db/proof")["apply_rules"] != 7:
-            raise Skip("RQLITED_OLD does not have feature version 7")
-    old, new = footprint(old_binary()), footprint(BINARY)
+    old, new = footprint(OLD_BINARY), footprint(BINARY)
     assert old == new, (old[0] ^ new[0], old[1] ^ new[1])
 
 
@@ -99,13 +89,14 @@ def assert_nothing_reaches_main(cluster):
                 assert response[0] in (401, 404, 503), (node.id, path, response)
 
 
+@mixed(since=2, until=2)
 def test_a_rolling_upgrade_under_load():
     with Cluster(0) as cluster:
         users = [user("admin", "all"), user("shop", "query@x", "execute@x", database="x")]
         flags = ["-auth", write_users(cluster.base + "/users.json", users), "-join-as", "admin"]
         for name in ("n1", "n2", "n3", "n4"):
             cluster.nodes.append(SecureNode(cluster.base, name, flags))
-            cluster.nodes[-1].binary, cluster.nodes[-1].user = old_binary(), ADMIN
+            cluster.nodes[-1].binary, cluster.nodes[-1].user = OLD_BINARY, ADMIN
         latecomer = cluster.nodes.pop()
         cluster.start().leader().execute(TABLE)
         first = cluster.nodes[0]
@@ -134,7 +125,7 @@ def test_a_rolling_upgrade_under_load():
         cluster.nodes.append(latecomer.start([first.raft_addr], ["-join-attempts", "1"]))
         assert latecomer.process.wait(PATIENCE) != 0 and members(first) == {"n1", "n2", "n3"}
         assert first.stop() == 0
-        first.binary = old_binary()
+        first.binary = OLD_BINARY
         assert first.start().process.wait(PATIENCE) != 0
         first.binary = BINARY
         first.start().wait_ready(PATIENCE)

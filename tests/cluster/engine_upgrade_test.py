@@ -2,7 +2,7 @@
 """Rolling upgrades to a SQLite that writes other bytes and stores other values (rqlited_next, next_engine.cc).
 
 No write is refused, nothing is treated as corruption, and the files are equal afterwards. Python's own SQLite and a
-byte comparison judge the files. RQLITED_OLD may name the rqlited of an earlier release, for the mixed clusters.
+byte comparison judge the files.
 """
 
 import contextlib
@@ -264,16 +264,11 @@ def test_a_copy_survives_the_loss_of_its_source_and_a_read_replica_follows_last(
         assert_no_corruption_reported(c)
 
 
-def release():
-    if "RQLITED_OLD" not in os.environ:
-        raise harness.Skip("RQLITED_OLD does not name an earlier release")
-    return os.environ["RQLITED_OLD"]
-
-
+@harness.mixed(since=2)
 def test_the_leader_of_an_earlier_release_does_not_compare_upgraded_nodes():
     with Cluster(3) as c:
         for node in c.nodes:
-            node.binary = release()
+            node.binary = harness.OLD_BINARY
         n1, n2, n3 = start(c)
         with Load(c) as load:
             for node in (n3, n2):
@@ -295,14 +290,15 @@ def test_the_leader_of_an_earlier_release_does_not_compare_upgraded_nodes():
         assert_no_corruption_reported(c)
 
 
+@harness.mixed(since=2)
 def test_a_node_that_returns_to_an_earlier_release_gets_the_majority_file():
     with Cluster(3) as c:
-        c.nodes[0].binary = c.nodes[2].binary = release()
+        c.nodes[0].binary = c.nodes[2].binary = harness.OLD_BINARY
         n1, n2, n3 = start(c)
         lead(c, n2)
         restart(n3, NEXT)
         store_version(c)
-        restart(n3, release())
+        restart(n3, harness.OLD_BINARY)
         wait_closed(c)
         assert n3.rows("SELECT v FROM versions", "none") == n1.rows("SELECT v FROM versions", "none")
         assert_equal_databases(c)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A damaged or wrongly keyed archive gives the exact state or an error, never another state; and encryption.
 
-RQ_SEED selects the damage. RQ_HISTORY_LONG=1 flips more bits and restores more points after each.
+RQ_SEED selects the damage. RQ_LONG=1 flips more bits and restores more points after each.
 """
 
 import contextlib
@@ -11,9 +11,8 @@ import re
 import subprocess
 from pathlib import Path
 
-from harness import Cluster, run_tests, wait_for
+from harness import LONG, Cluster, run_tests, wait_for
 from history_harness import (
-    LONG,
     TABLE,
     Archive,
     archiving_cluster,

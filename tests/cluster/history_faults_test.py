@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Archiving under faults: a failing store, two leaders, copied data directories. Also packs and retention.
 
-RQ_HISTORY_LONG=1 adds the tests that wait for a timeout of the server.
+RQ_LONG=1 adds the tests that wait for a timeout of the server.
 """
 
 import json
@@ -12,9 +12,8 @@ import subprocess
 import time
 from pathlib import Path
 
-from harness import BINARY, Node, Skip, run_tests, wait_for
+from harness import BINARY, LONG, Node, only_if, run_tests, wait_for
 from history_harness import (
-    LONG,
     TABLE,
     archiving_cluster,
     covers,
@@ -257,9 +256,8 @@ def test_recovery_from_quorum_loss_with_all_data():
         archive.check(model, before)
 
 
+@only_if(LONG, "./dev release-check")  # it waits for 60 seconds
 def test_a_stalled_base_upload_is_abandoned_and_repeated():
-    if not LONG:
-        raise Skip("waits for 60 seconds; set RQ_HISTORY_LONG=1")
     with archiving_cluster(1, kind="s3") as (cluster, archive, model):
         node = cluster.leader()
         with Blockade(archive.store, "PUT", r"\.sqlite\.zst") as blockade:

@@ -17,7 +17,6 @@ from history_model import Model, assert_same, file_contents
 from history_stores import open_store
 
 NEXT_ENGINE = os.path.abspath(os.environ.get("RQLITED_NEXT", BINARY + "_next"))
-LONG = bool(os.environ.get("RQ_HISTORY_LONG"))
 TABLE = "CREATE TABLE t(id INTEGER PRIMARY KEY, v)"
 SEGMENT = re.compile(r"[0-9a-f]{16}/log/\d{6}/\d{10}")
 

@@ -9,9 +9,8 @@ import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import Node, assert_equal_databases, run_tests, wait_for
+from harness import LONG, Node, assert_equal_databases, run_tests, wait_for
 from history_harness import (
-    LONG,
     TABLE,
     archiving_cluster,
     bootstrap,

@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """The life of an archive in each kind of store: the fakes of S3, Google Cloud Storage and Azure, and SeaweedFS.
 
-To run the other history tests against SeaweedFS too, set RQ_HISTORY_STORE=seaweedfs.
+./dev seaweedfs also runs the other history tests against SeaweedFS.
 """
 
+import os
 import random
 
-from harness import run_tests
+from harness import only_if, run_tests
 from history_harness import (
     TABLE,
     archiving_cluster,
@@ -62,6 +63,7 @@ def test_azure():
     life_of_an_archive("azure")
 
 
+@only_if(os.environ.get("RQ_HISTORY_STORE") == "seaweedfs", "./dev seaweedfs")
 def test_seaweedfs():
     life_of_an_archive("seaweedfs")
 

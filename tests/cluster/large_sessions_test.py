@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Large results and requests on the routes with sessions: libSQL over HTTP and WebSocket, and /db/session.
 
-RQ_RESULT_MB: the size of each result whose memory is measured. RQLITED_OLD: a release whose bytes must be the same.
+RQ_RESULT_MB: the size of each result whose memory is measured.
 """
 
 import base64
@@ -15,7 +15,7 @@ import re
 import sqlite3
 from unittest import mock
 
-from harness import BINARY, Cluster, Skip, run_tests, wait_for
+from harness import BINARY, OLD_BINARY, Cluster, mixed, run_tests, wait_for
 from web_socket import Closed, Hrana
 
 RESULT_MB = int(os.environ.get("RQ_RESULT_MB", "40"))
@@ -154,15 +154,14 @@ def test_a_cursor_entry_may_be_larger_than_a_fetch():
     assert [value_of(value) for (value,) in rows] == [1, "]" * 6_000_000, "next"]
 
 
+@mixed(since=2)
 def test_an_earlier_release_has_the_same_bytes():
-    if "RQLITED_OLD" not in os.environ:
-        raise Skip("RQLITED_OLD is not set")
     prefixes = re.compile(rb'(?<="message":")(SQLite error|SQL string could not be parsed): ')  # 983d5cf has none
 
     def comparable(node, keeper):
         return {name: prefixes.sub(b"", body) for name, body in bodies(node, keeper, "/v").items()}
 
-    cluster = start_cluster(3, binary=os.environ["RQLITED_OLD"])
+    cluster = start_cluster(3, binary=OLD_BINARY)
     old, upgraded = cluster.leader(), cluster.followers()
     expected = comparable(old, old)
     for restarted in (upgraded, [old]):  # the old node leads at first, and follows after its restart

@@ -1,13 +1,12 @@
-"""Responses compared with those of an earlier release, whose rqlited RQLITED_OLD names (983d5cf).
-
-The /db/ routes must return the same bytes, and libSQL clients must be served while the two share a cluster.
-"""
+"""This version beside an earlier release: the same responses, rolling upgrades and stored data. See ./dev releases."""
 
 import json
 import os
 import random
+import urllib.request
 
-from harness import BINARY, Cluster, Skip, run_tests, wait_for
+from databases_harness import Load, assert_equal_copies, create, make_leader
+from harness import BINARY, OLD_BINARY, Cluster, assert_equal_databases, dump, mixed, run_tests, wait_for
 
 SCHEMA = [
     "CREATE TABLE t(a INTEGER PRIMARY KEY, b UNIQUE, c BLOB, d DATETIME, e BOOLEAN, f VARCHAR(9))",
@@ -43,20 +42,15 @@ RENDERING = ["associative", "blob_array", "qualify_columns", "pretty", "exact", 
 OPTIONS = [*RENDERING, "transaction", "level=strong"]
 
 
-def old_binary():
-    if "RQLITED_OLD" not in os.environ:
-        raise Skip("RQLITED_OLD is not set")
-    return os.environ["RQLITED_OLD"]
-
-
 def random_statement(rng):
     fill = {"@": lambda: rng.choice(VALUES), "#": lambda: str(rng.randint(1, 9))}
     return "".join(fill[c]() if c in fill else c for c in rng.choice(STATEMENTS))
 
 
+@mixed(since=2)
 def test_the_db_routes_return_the_same_bytes():
     with Cluster(1, ["-fk"]) as old, Cluster(2, ["-fk"]) as new:
-        old.nodes[0].binary = old_binary()
+        old.nodes[0].binary = OLD_BINARY
         for cluster in (old, new):
             cluster.start().leader().execute(*SCHEMA)
         rng = random.Random(1)
@@ -66,6 +60,8 @@ def test_the_db_routes_return_the_same_bytes():
             body = [random_statement(rng) for _ in range(rng.randint(1, 4))]
             if path.startswith("/db/query"):  # the response to these depends on how old the reader's schema is
                 body = [";" if sql.startswith("CREATE") else sql for sql in body]
+            if len(body) > 1 and "transaction" not in options:  # up to Release 3, this wrongly failed
+                body = [";" if sql == "VACUUM" else sql for sql in body]
             headers = {"Idempotency-Key": str(number)} if rng.random() < 0.2 else {}
             expected = old.nodes[0].request("POST", path, body, headers=headers)
             got = rng.choice(new.nodes).request("POST", path, body, headers=headers)
@@ -118,10 +114,11 @@ def assert_same(got, expected):
         assert one == other, (one, other)
 
 
+@mixed(since=2)
 def test_a_mixed_cluster_serves_libsql_clients_with_either_leader():
     with Cluster(2) as cluster:
         old, new = cluster.nodes
-        old.binary, new.binary = old_binary(), BINARY
+        old.binary, new.binary = OLD_BINARY, BINARY
         assert cluster.start().leader() is old
         expected = libsql_responses(old)
         assert sum(response["type"] == "row" for response in expected) == 3002
@@ -130,6 +127,98 @@ def test_a_mixed_cluster_serves_libsql_clients_with_either_leader():
         wait_for(lambda: old.leader() == new.id == new.leader(), "the new release to lead")
         assert_same(libsql_responses(old), expected)
         assert_same(without_messages(libsql_responses(new)), without_messages(expected))
+
+
+def feature_version(node):
+    return node.json("GET", "/db/proof").get("apply_rules", 1)
+
+
+def start_old(cluster):
+    for node in cluster.nodes:
+        node.binary = OLD_BINARY
+    cluster.start().leader().execute("CREATE TABLE t(v)")
+    return cluster.nodes
+
+
+def upgrade(node):
+    assert node.stop() == 0
+    node.binary = BINARY
+    node.start().wait_ready()
+
+
+def wait_for_newest_feature_version(cluster):
+    def enabled():
+        proof = cluster.leader().json("GET", "/db/proof")
+        return all(node.get("knows_apply_rules") == proof["apply_rules"] for node in proof["nodes"])
+
+    wait_for(enabled, "the newest feature version")
+    cluster.wait_equal_index()
+
+
+@mixed()
+def test_a_rolling_upgrade_keeps_every_acknowledged_write():
+    with Cluster(3) as cluster:
+        nodes = start_old(cluster)
+        with Load(cluster.live, None) as load:
+            for node in nodes:
+                for leader in nodes:
+                    make_leader(leader)
+                    load.wait_progress()
+                    assert feature_version(leader) == int(os.environ["RQ_OLD_FEATURE_VERSION"])  # as in the manual
+                upgrade(node)
+            load.wait_progress()
+        wait_for_newest_feature_version(cluster)
+        load.verify(nodes[0])
+        assert_equal_databases(cluster)
+
+
+@mixed(since=3)
+def test_a_rolling_upgrade_of_a_named_database_with_a_relaying_node():
+    with Cluster(4) as cluster:
+        nodes = start_old(cluster)
+        create(nodes[0], "x", "CREATE TABLE t(v)", nodes=["n1", "n3", "n4"])
+        with Load(cluster.live, "x") as load:
+            for node in nodes:
+                load.wait_progress()
+                upgrade(node)
+            load.wait_progress()
+        load.verify(nodes[1])
+        assert_equal_copies(cluster, "x")
+
+
+@mixed()
+def test_its_backups_and_its_data_directory_after_a_crash_are_read_whole():
+    with Cluster(1) as old, Cluster(1) as new:
+        [node], target = start_old(old), new.start().leader()
+        node.execute(*(f"INSERT INTO t VALUES({value})" for value in [*VALUES, "random()"]))
+        expected = dump(node)
+        for query in ("", "?fmt=sql", "?compress"):
+            with urllib.request.urlopen(f"http://{node.http_addr}/db/backup{query}", timeout=30) as backup:
+                target.execute("DROP TABLE IF EXISTS t")
+                target.json("POST", "/db/load", backup.read())
+            assert dump(target) == expected, query
+        node.kill()
+        node.binary = BINARY
+        node.start().wait_ready()
+        assert dump(node) == expected
+
+
+@mixed(until=3)
+def test_feature_version_9_waits_for_the_last_node():
+    script = ["INSERT INTO t VALUES(1); VACUUM; INSERT INTO t VALUES(2)"]
+    bulk = [["INSERT INTO t VALUES(?99)", *range(99)]] * 3000
+    with Cluster(2) as cluster:
+        new, old = start_old(cluster)
+        new.args += ["-memory-limit", "128MiB"]
+        upgrade(new)
+        make_leader(new)
+        assert "cannot VACUUM" in new.request("POST", "/db/execute", script)[1]
+        assert new.request("POST", "/db/execute", bulk)[0] == 413
+        upgrade(old)
+        wait_for_newest_feature_version(cluster)
+        new.execute(*script, *bulk)
+        assert new.rows("SELECT v, count(*) FROM t GROUP BY v") == [[1, 2], [2, 1], [98, 3000]]
+        assert_equal_databases(cluster)
 
 
 if __name__ == "__main__":

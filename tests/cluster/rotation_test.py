@@ -14,7 +14,7 @@ import signal
 import subprocess
 import threading
 
-from harness import BINARY, Skip, run_tests, wait_for
+from harness import BINARY, OLD_BINARY, mixed, run_tests, wait_for
 from secure_nodes import ADMIN, basic, folder, join_result, make, user, write_users
 from web_socket import Closed, Hrana
 
@@ -185,12 +185,11 @@ def test_a_token_is_created_for_either_password():
             assert printed == (token(expected).rstrip("=") if expected else ""), given
 
 
+@mixed(until=2)
 def test_an_earlier_release_accepts_only_the_primary_password():
-    if "RQLITED_OLD" not in os.environ:
-        raise Skip("RQLITED_OLD is not set")
     with folder() as (base, nodes):
         node = new_node(base, nodes, "admin", entry("app", "new", "old"))
-        node.binary = os.environ["RQLITED_OLD"]
+        node.binary = OLD_BINARY
         node.start().wait_ready()
         for password, status in (("new", 200), ("old", 401), ("", 401)):
             assert node.request("GET", "/db/query?q=SELECT+1", headers=basic("app", password))[0] == status

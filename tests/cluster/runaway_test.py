@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Writes that run long or never end: -write-timeout, cancel and `recover -skip` stop them, and nothing else is lost.
 
-usage: runaway_test.py [NAME...]     (RQLITED: the binary; RQLITED_OLD: an earlier release;
+usage: runaway_test.py [NAME...]     (RQLITED: the binary;
                                       RQ_LONG_SECONDS: how long the write that must succeed runs, 1 by default)
 """
 
@@ -290,12 +290,11 @@ def test_a_partitioned_node_that_applied_a_stopped_write_resynchronizes():
         assert_equal_databases(c)
 
 
+@harness.mixed(since=2, until=2)
 def test_nothing_is_held_beside_an_earlier_release():
-    if not os.environ.get("RQLITED_OLD"):
-        raise harness.Skip("RQLITED_OLD names no earlier release")
     with Cluster(3) as c:
         for node in c.nodes:
-            node.binary = os.environ["RQLITED_OLD"]
+            node.binary = harness.OLD_BINARY
         c.start().leader().execute("CREATE TABLE t(v)")
         new = c.followers()[0]
         new.stop()

@@ -1,8 +1,5 @@
 #!/usr/bin/env python3
-"""The cluster secret: the public cluster ID opens nothing, and clusters of older versions migrate without a pause.
-
-RQLITED_OLD=/path/to/rqlited of release 74f27e6 enables the tests that mix versions.
-"""
+"""The cluster secret: the public cluster ID opens nothing, and clusters of older versions migrate without a pause."""
 
 import json
 import os
@@ -12,7 +9,7 @@ import subprocess
 import tarfile
 
 from doors_test import field, frame
-from harness import BINARY, Cluster, Node, Skip, Writers, assert_equal_databases, run_tests, wait_for
+from harness import BINARY, OLD_BINARY, Cluster, Node, Writers, assert_equal_databases, mixed, run_tests, wait_for
 from libsql_test import Stream
 
 HELLO, REFUSED, REQUEST = 1, 3, 20  # frame types, docs/formats/peer-wire.md
@@ -72,12 +69,6 @@ def write_peers(node):
         json.dump([{"id": node.id, "address": node.raft_addr}], file)
 
 
-def old_binary():
-    if "RQLITED_OLD" not in os.environ:
-        raise Skip("RQLITED_OLD is not set")
-    return os.environ["RQLITED_OLD"]
-
-
 def test_the_id_opens_nothing_before_or_after_a_recovery():
     with Cluster(1) as cluster:
         node = cluster.nodes[0]
@@ -132,8 +123,9 @@ def test_a_recovery_that_an_old_version_began_is_completed():
         assert_id_opens_nothing(node, public_id)
 
 
+@mixed(until=2)
 def test_a_rolling_upgrade_under_writes():
-    old = old_binary()
+    old = OLD_BINARY
     with Cluster(3) as cluster:
         for node in cluster.nodes:
             node.binary = old

@@ -162,9 +162,8 @@ def test_spatialite():
         assert_equal_databases(c)
 
 
+@harness.mixed(since=2, until=2)
 def test_a_rolling_upgrade_enables_them_on_all_nodes_at_once():
-    if not os.environ.get("RQLITED_OLD"):
-        raise harness.Skip("RQLITED_OLD names no earlier release")
     statements = [
         "INSERT INTO t(a) VALUES(uuid4())",
         "DELETE FROM t WHERE a REGEXP '^x'",
@@ -174,7 +173,7 @@ def test_a_rolling_upgrade_enables_them_on_all_nodes_at_once():
     ]
     with Cluster(3) as c:
         for node in c.nodes:
-            node.binary = os.environ["RQLITED_OLD"]
+            node.binary = harness.OLD_BINARY
         c.start()
         c.leader().execute(
             "CREATE TABLE t(a, v F32_BLOB(1)); CREATE VIRTUAL TABLE f USING fts4; INSERT INTO f VALUES(1)"

@@ -1,0 +1,79 @@
+"""The releases, and builds of them from git history.
+
+A build is unoptimized, and is kept in the user's cache under its commit ID. It appears there only when it is complete;
+an interrupted one continues. Several processes may ask for it at once.
+"""
+
+import fcntl
+import os
+import re
+import shutil
+import subprocess
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+TOP = Path(__file__).resolve().parent.parent
+CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "rqlitepp/releases"
+
+
+@dataclass(frozen=True)
+class Release:
+    number: int
+    commit: str
+    feature_version: int
+
+
+def releases() -> list[Release]:
+    """Oldest first. The table in the manual is the only list."""
+    rows = re.findall(r"^\| Release (\d+) \| (\w+) \| (\d+) \|", (TOP / "docs/upgrading.md").read_text(), re.M)
+    found = [Release(int(number), commit, int(version)) for number, commit, version in rows]
+    assert found and [release.number for release in found] == list(range(1, len(found) + 1)), found
+    return found
+
+
+def extract(commit: str, directory: Path, *paths: str) -> None:
+    archive = subprocess.run(["git", "archive", commit, *paths], cwd=TOP, stdout=subprocess.PIPE, check=False)
+    if archive.returncode != 0:
+        sys.exit(f"cannot read commit {commit}: this needs a clone with its history; try git fetch --unshallow")
+    directory.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["tar", "-x", "-C", directory], input=archive.stdout, check=True)
+
+
+def share_crates(source: Path) -> list[str]:
+    """Gives a tree that predates tools/cargo the Rust library from the shared cache. Returns options for CMake."""
+    if (source / "tools/cargo").exists() or not (source / "Cargo.lock").exists():
+        return []
+    cargo = [str(TOP / "tools/cargo"), str(source)]
+    vendor = source / "build/crates/vendor"
+    vendor.parent.mkdir(parents=True, exist_ok=True)
+    vendor.unlink(missing_ok=True)
+    vendor.symlink_to(subprocess.check_output([*cargo, "vendor"], text=True).strip())
+    subprocess.run([*cargo, "library", source / "build/rust/release/librq_rust.a"], check=True)
+    return ["-DCARGO=/bin/true"]
+
+
+def build(commit: str, source: Path) -> Path:
+    extract(commit, source)
+    component = source / "cmake/Component.cmake"
+    component.write_text(component.read_text().replace("PRIVATE -O1", "PRIVATE -O0"))  # COLD components
+    directory, log = source / "build/plain", source / "build.log"
+    options = ["-DCMAKE_BUILD_TYPE=None", "-DRQ_TESTS=OFF", "-DRQ_WERROR=OFF", "-DCCACHE=OFF", *share_crates(source)]
+    configure = ["cmake", "-G", "Ninja", "-S", str(source), "-B", str(directory), *options]
+    for command in (configure, ["cmake", "--build", str(directory), "--target", "rqlited"]):
+        with log.open("w") as file:
+            if subprocess.run(command, stdout=file, stderr=file, check=False).returncode != 0:
+                sys.exit(f"{log.read_text()[-3000:]}\ncannot build {commit}; the complete output is in {log}")
+    return directory / "bin/rqlited"
+
+
+def rqlited_of(commit: str) -> Path:
+    binary, source = CACHE / commit / "rqlited", CACHE / commit / "source"
+    binary.parent.mkdir(parents=True, exist_ok=True)
+    with (binary.parent / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not binary.exists():
+            print(f"building {commit} once, which takes some minutes; progress is in {source}/build.log", flush=True)
+            build(commit, source).rename(binary)
+            shutil.rmtree(source)
+    return binary
