@@ -437,9 +437,9 @@ Result<> Driver::apply_conf(const raft::Entry& entry) {
   if (!record.secret) record.secret = secret_in(change);
   apply_to(record.attachment, change);
   record.changed = true;
-  // A new member's silence begins now, not when we were elected.
+  // A new member's silence begins now, not when we were elected or before an earlier removal.
   for (const Member& member : record.members.all())
-    if (leads() && record_.members.find(member.raft_id) == nullptr) contacts_.try_emplace(member.raft_id, now_);
+    if (leads() && record_.members.find(member.raft_id) == nullptr) contacts_[member.raft_id] = now_;
   const SteadyTime begun = clock_.now();
   RQ_CHECK(
       outputs_.persist_now({.membership = wal::Membership{entry.index, result, encode(record)}, .must_sync = true}));

@@ -382,6 +382,18 @@ TEST_F(DriverTest, AMembershipIsDurableBeforeItIsActedOn) {
   EXPECT_EQ(outputs.persisted_now.size(), 1u);
 }
 
+TEST_F(DriverTest, TheSilenceOfARemovedNodeDoesNotCountAfterItRejoins) {
+  lead();
+  driver.step({raft::Message{.type = raft::MessageType::HeartbeatResponse, .from = RaftId{4}}});
+  run(timing.tick);
+  driver.join(member(4), clock.now() + 1h, note_conf());
+  run();
+  engine->conf_after = record.base_conf;
+  engine->conf_after.learners = {RaftId{4}};
+  commit(outputs.persisted.at(0).entries.at(0));
+  EXPECT_EQ(driver.contacts().at(RaftId{4}), clock.now());
+}
+
 // The commit of a membership change waits for the wal thread, which could be the substitute.
 TEST_F(DriverTest, NothingIsRoutineAroundAMembershipChangeOrATick) {
   start();
