@@ -22,7 +22,8 @@ constexpr nanoseconds kLookRarely = milliseconds(250);  // the same for the data
 constexpr nanoseconds kRetryMin = milliseconds(100), kRetryMax = std::chrono::seconds(2);
 // Each attempt at a base makes every node hash its database.
 constexpr nanoseconds kBaseRetryMin = std::chrono::seconds(1), kBaseRetryMax = std::chrono::minutes(10);
-constexpr nanoseconds kTidyEvery = std::chrono::hours(1), kTidyRetry = std::chrono::minutes(1);
+constexpr nanoseconds kTidyEvery = std::chrono::hours(1);
+constexpr nanoseconds kTidyRetryMin = std::chrono::seconds(1), kTidyRetryMax = std::chrono::minutes(1);
 constexpr nanoseconds kPackedStay = std::chrono::hours(1);
 constexpr std::uint64_t kLogGrowthMax = 32U << 20;
 constexpr auto kLastWrites = milliseconds(500);
@@ -42,7 +43,7 @@ Mark restorable_end(const Timeline& timeline) {
 // What the thread `history-base` remembers.
 struct Archiver::Upkeep {
   std::optional<Base> newest;
-  nanoseconds applied_at_base{0}, upload_time{0}, base_retry = kBaseRetryMin;
+  nanoseconds applied_at_base{0}, upload_time{0}, base_retry = kBaseRetryMin, tidy_retry = kTidyRetryMin;
   SteadyTime base_at, tidy_at;
   WallTime store_now;
   TimelineId packed;
@@ -251,7 +252,8 @@ void Archiver::keep_up() {
     const Result<> tidied = tidy_if_due(*timeline, upkeep);
     if (!tidied) {
       report(tidy_error_, "pack and expire the archive", tidied);
-      upkeep.tidy_at = std::min(upkeep.tidy_at, clock_.now() + kTidyRetry);
+      upkeep.tidy_at = std::min(upkeep.tidy_at, clock_.now() + upkeep.tidy_retry);
+      upkeep.tidy_retry = std::min(2 * upkeep.tidy_retry, kTidyRetryMax);
     }
   }
 }
@@ -342,6 +344,7 @@ Result<> Archiver::tidy_if_due(const Timeline& timeline, Upkeep& upkeep) {
   }
   refresh();  // this is also how an idle cluster notices that its timeline was removed
   report(tidy_error_, "pack and expire the archive", result);
+  if (result) upkeep.tidy_retry = kTidyRetryMin;
   return result;
 }
 

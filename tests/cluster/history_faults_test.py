@@ -76,6 +76,25 @@ def test_an_outage_within_the_backlog_loses_nothing():
             )
 
 
+def test_a_failure_of_maintenance_is_no_longer_reported_soon_after_the_store_recovers():
+    probes = set()
+
+    def refuse_later_probes(request):  # the first is that of the log's writer
+        if request.command == "PUT" and "/probes/" in request.path:
+            probes.add(request.path)
+            if len(probes) > 1:
+                refuse(request)
+
+    with archiving_cluster(1, kind="s3") as (cluster, archive, _):
+        node = cluster.leader()
+        node.stop()
+        archive.store.server.fault = refuse_later_probes
+        node.start().wait_ready()
+        wait_for(lambda: "pack and expire" in node.status("history")["error"], "the error")
+        archive.store.server.fault = None
+        wait_for(lambda: node.status("history")["error"] == "", "the error to clear")
+
+
 def test_an_outage_beyond_the_backlog_begins_a_new_timeline():
     with archiving_cluster(1, ["-history-backlog", "1MiB"], kind="s3") as (cluster, archive, model):
         node, server = cluster.leader(), archive.store.server
