@@ -325,8 +325,17 @@ void FileAuthority::open(const std::string& username, std::string_view before, s
                          std::function<void(Result<std::string>)> done) {
   std::string id(id_of_session(before));
   if (id.empty()) id = hex_text(SystemRng().next());
-  const auto answer = [this, username, id, time, done = std::move(done)] {
+  const auto users = [this] {
+    const std::lock_guard lock(mutex_);
+    return store_;
+  };
+  const auto answer = [=, this, password = std::string(before), checked = users(), done = std::move(done)] {
     const auto signing = has_sessions() ? this->signing() : nullptr;
+    if (users() != checked)  // the file was reloaded meanwhile, and the password may have changed
+      return who(username, password, [=, this](const Result<std::optional<User>>& user) {
+        if (!user || !*user) return done(fail(Errc::Busy, "the users file was just reloaded; retry"));
+        open(username, password, time, done);
+      });
     if (!signing)
       return done(fail(Errc::Busy, "cannot log in: this node has not joined a cluster or is stopping; retry"));
     done(signing->key.token(username, id, clock_->wall() + time));

@@ -8,6 +8,9 @@
 #include <filesystem>
 #include <fstream>
 #include <future>
+#include <thread>
+
+#include "auth/sessions.h"
 
 namespace rq::auth {
 namespace {
@@ -50,6 +53,27 @@ TEST_F(AuthorityTest, KnowsPlainPasswordsAtOnce) {
   EXPECT_TRUE(authority_->anybody().may("ready"));
   EXPECT_EQ(authority_->password_of("u"), "p");
   EXPECT_EQ(authority_->password_of("nobody"), "");
+}
+
+TEST_F(AuthorityTest, ALoginThatOverlapsAReloadIsJudgedByTheNewFile) {
+  const SystemClock clock;
+  for (const std::string password : {"p", "changed"}) {
+    open(R"([{"username":"u","password":"p"}])");
+    Sessions& sessions = Sessions::of(*authority_);
+    bool reloaded = false;
+    sessions.allow(clock, [&, test = std::this_thread::get_id()] {
+      if (std::this_thread::get_id() != test && !std::exchange(reloaded, true)) {  // the key is being derived
+        write(R"([{"username":"u","perms":["query"],"password":")" + password + "\"}]");
+        EXPECT_TRUE(authority_->reload());
+      }
+      return 7;
+    });
+    std::promise<Result<std::string>> done;
+    sessions.open("u", "p", std::chrono::seconds(60), [&](const Result<std::string>& token) { done.set_value(token); });
+    const Result<std::string> token = done.get_future().get();
+    EXPECT_EQ(token && wait("u", *token).may("query"), password == "p");
+    authority_.reset();
+  }
 }
 
 TEST_F(AuthorityTest, ComputesAHashOnceAndRemembersBothAnswers) {
