@@ -73,6 +73,7 @@ Result<> SqlExecutor::try_attach() {
                                 options_.spill_pages, &journal_},
                                *shim_, position_.registers));
   database_bytes_ = writer_->database_bytes();
+  can_shrink_ = writer_->file_is_oversized();
   // The name of the WAL is durable before its first frame: a missing one was removed by somebody.
   RQ_CHECK(options_.disk->sync_dir(options_.dir));
   checkpointer_ = std::make_unique<Checkpointer>(paths_.database, *shim_, options_.clock);

@@ -144,7 +144,7 @@ TEST_F(ExecutorTest, StateOfOneConnectionIsRefused) {
             R"({"error":"temporary objects are not supported"},{"error":"temporary objects are not supported"},)"
             R"({"error":"temporary objects are not supported"},{"error":"temporary objects are not supported"})");
   EXPECT_EQ(run(execute({"VACUUM INTO '/data/copy'", "SELECT load_extension('x')"})),
-            R"({"error":"cannot VACUUM from within a transaction"},{"error":"not authorized"})");
+            R"({"error":"not authorized"},{"error":"not authorized"})");
   EXPECT_EQ(run(execute({"VACUUM INTO '/data/copy'"})), R"({"error":"not authorized"})");
   EXPECT_NE(run(execute({"UPDATE sqlite_dbpage SET data=zeroblob(4096)"})).find("error"), std::string::npos);
   EXPECT_NE(run(execute({"SELECT data FROM sqlite_dbpage"})).find("error"), std::string::npos);

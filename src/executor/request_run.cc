@@ -67,12 +67,13 @@ std::size_t line_of(std::string_view text, std::string_view rest) {
   return 1 + static_cast<std::size_t>(std::count(text.data(), found ? facts.text.data() : rest.data(), '\n'));
 }
 
-// VACUUM [schema], without INTO.
-bool is_plain_vacuum(const sql::Statement& statement) {
+enum class Vacuum : std::uint8_t { No, InPlace, IntoFile };
+
+Vacuum vacuum_of(const sql::Statement& statement) {
   sql::TokenCursor tokens(sqlite3_sql(statement.handle()));
-  if (!tokens.take("vacuum")) return false;
-  tokens.advance();
-  return tokens.at_end();
+  if (!tokens.take("vacuum")) return Vacuum::No;
+  tokens.advance();  // the schema, or INTO
+  return tokens.at_end() ? Vacuum::InPlace : Vacuum::IntoFile;
 }
 
 bool gives_up(const Error& error) { return error.code == Errc::Canceled || Writer::of_device(error); }
@@ -404,9 +405,10 @@ Result<> RequestRun::execute(Piece& piece) {
     if ((piece.marks & Guard::kSetting) != 0) return set(writer_.guard().pragma(), piece.last);
   }
   if (is_query() && !piece.reads) return sql_error(kQueryChanges, SQLITE_READONLY);
-  // It cannot run in the entry's transaction. In the user's own it fails, as in SQLite.
-  if (!piece.reads && transaction_ == Transaction::None && is_plain_vacuum(piece.statement) &&
-      apply_rules(writer_.settings()) >= kDeferredVacuum) {
+  // VACUUM cannot run in the entry's transaction. In the user's own it fails, as in SQLite.
+  const Vacuum vacuum = piece.reads || transaction_ != Transaction::None ? Vacuum::No : vacuum_of(piece.statement);
+  if (vacuum != Vacuum::No && apply_rules(writer_.settings()) >= kDeferredVacuum) {
+    if (vacuum == Vacuum::IntoFile) return sql_error("not authorized", SQLITE_AUTH);
     outcome_.vacuum_deferred = true;
     return {};
   }

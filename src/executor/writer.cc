@@ -312,6 +312,13 @@ std::uint64_t Writer::database_bytes() const {
   return std::uint64_t{rq_pages(connection_->handle())} * rq_page_bytes(connection_->handle());
 }
 
+bool Writer::file_is_oversized() const {
+  sqlite3_file* file = nullptr;
+  sqlite3_file_control(connection_->handle(), "main", SQLITE_FCNTL_FILE_POINTER, static_cast<void*>(&file));
+  sqlite3_int64 bytes = 0;
+  return file->pMethods->xFileSize(file, &bytes) == SQLITE_OK && static_cast<std::uint64_t>(bytes) > database_bytes();
+}
+
 Result<> Writer::note_schema_version() {
   const Guard::Trusted trusted(guard_);
   RQ_TRY(schema_version_, connection_->number("PRAGMA schema_version"));

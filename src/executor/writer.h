@@ -95,6 +95,7 @@ class Writer {
   void reload_schema();
   bool schema_changed() const;  // by the transaction under way
   std::uint64_t database_bytes() const;  // pages times page size, as of the last access
+  bool file_is_oversized() const;  // a commit that is still in the WAL has made the database smaller than its file
 
   // An error that isn't the statements' own but the device's or the process's: the entry must be given up.
   static bool of_device(const Error& error) {

@@ -57,6 +57,19 @@ def test_the_files_shrink_after_an_older_reader_has_finished():
         wait_until_files_are_minimal(node)
 
 
+def test_the_files_shrink_after_a_crash_that_came_first():
+    with Cluster(1) as cluster:
+        node = cluster.start().leader()
+        node.execute("CREATE TABLE t(v)", FILL, "VACUUM")
+        wait_until_files_are_minimal(node)
+        with contextlib.closing(sqlite3.connect(f"file:{node.dir}/db.sqlite?mode=ro", uri=True)) as reader:
+            rows = reader.execute("SELECT 1 FROM t")  # delays the checkpoint
+            node.execute("DELETE FROM t", "VACUUM")
+            node.kill()
+            rows.close()
+        wait_until_files_are_minimal(node.start().wait_ready())
+
+
 def test_the_rowids_in_the_response_remain_valid():
     with Cluster(1) as cluster:
         node = cluster.start().leader()
