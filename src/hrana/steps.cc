@@ -64,7 +64,7 @@ Text examine(std::string_view sql) {
   if (sql::StatementFacts more; scanner.next(more))
     return {.refusal = error_json("the SQL string contains more than one statement", "SQL_MANY_STATEMENTS")};
   session::Statement statement = session::classify(facts);
-  statement.may_disable_foreign_keys = true;
+  statement.may_switch_foreign_keys = true;
   return {.statement = std::move(statement)};
 }
 

@@ -79,8 +79,8 @@ std::string text_of(const State& state, const Statement& statement, bool in_tran
   if (is_pragma(statement, "query_only") && facts.pragma_form == sql::PragmaForm::Read)
     return state.query_only ? "SELECT 1 AS query_only" : "SELECT 0 AS query_only";
   if (in_transaction && statement.kind == Kind::Setting && is_pragma(statement, "foreign_keys") &&
-      (!statement.may_disable_foreign_keys || sql::pragma_truth(facts.pragma_value)))
-    return std::string(kNoOperation);  // the node honors it at the start of a transaction
+      !statement.may_switch_foreign_keys)
+    return std::string(kNoOperation);  // the node would honor it at the start of a transaction
   return std::string(facts.text);
 }
 

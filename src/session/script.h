@@ -35,9 +35,9 @@ struct Statement {
   Kind kind = Kind::Write;
   std::string savepoint;                   // of Savepoint, Release and RollbackTo
   const Parameters* parameters = nullptr;  // null: none
-  // PRAGMA foreign_keys=OFF at the start of a transaction applies to that transaction, although SQLite would ignore it.
+  // PRAGMA foreign_keys at the start of a transaction applies to that transaction, although SQLite would ignore it.
   // For clients that send BEGIN themselves, so that their user cannot put anything before it.
-  bool may_disable_foreign_keys = false;
+  bool may_switch_foreign_keys = false;
 };
 
 Statement classify(const sql::StatementFacts& facts);

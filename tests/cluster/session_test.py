@@ -256,6 +256,10 @@ def test_a_libsql_transaction_can_begin_by_disabling_foreign_keys():
                     stream.run(node, sql)
                 assert node.rows("SELECT p FROM c") == [[1]], statements
                 assert "FOREIGN KEY" in str(failure(stream, node, "INSERT INTO c VALUES(2)")), statements
+            for sql in ("BEGIN", "PRAGMA foreign_keys=OFF", "PRAGMA foreign_keys=ON"):
+                stream.run(node, sql)
+            assert "FOREIGN KEY" in str(failure(stream, node, "INSERT INTO c VALUES(2)"))
+            stream.run(node, "ROLLBACK")
             script = "BEGIN; PRAGMA foreign_keys=OFF; INSERT INTO c VALUES(2); COMMIT"  # others behave like SQLite
             assert "FOREIGN KEY" in Session().send(node, script, query="close")["results"][-1]["error"]
         assert_equal_databases(cluster)

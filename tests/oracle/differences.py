@@ -48,9 +48,9 @@ def keeps_part(program, step, statement, result):
     return result.code == "SQLITE_CONSTRAINT_FOREIGNKEY" and not result.autocommit and "FAIL" in program.text()
 
 
-def disables_foreign_keys(program, step, statement, result):
-    is_off = statement.kind == "pragma foreign_keys" and re.search(r"(?i)\b(off|0|no|false)\b", statement.sql)
-    return is_off and result.began_in_transaction and step.via in ("execute", "batch", "cursor")
+def switches_foreign_keys(program, step, statement, result):
+    switches = statement.kind == "pragma foreign_keys" and sets(statement)
+    return switches and result.began_in_transaction and step.via in ("execute", "batch", "cursor")
 
 
 def hidden_rollback(program, step, statement, result):
@@ -91,8 +91,8 @@ DIFFERENCES = {
     "Temporary tables and `ATTACH` are rejected. PRAGMAs for caches, journals and locks have no effect.": not_removed,
     "The conditional `ROLLBACK` at the end of a libSQL batch succeeds even if the transaction has "
     "already ended.": not_removed,
-    "A libSQL client can [disable foreign keys](libsql.md#foreign-keys) at the start of a "
-    "transaction.": disables_foreign_keys,
+    "A libSQL client can [switch foreign keys](libsql.md#foreign-keys) at the start of a "
+    "transaction.": switches_foreign_keys,
     "A Hrana 2 client cannot detect that an error rolled back its transaction, so the session treats that as "
     "an abort.": hidden_rollback,
     "In a [shell](shell.md) script, an error inside a transaction rolls it back and skips its remaining statements. A "
