@@ -204,11 +204,12 @@ void Session::leave() {
     if (const Result<> shared = connection_.share_settings(); !shared) error(shared.error());
     return;
   }
+  const std::string flag = client_.database().empty() ? "" : " -D " + client_.database();
   for (const std::string& name : setting_scope_.possibly_for_cluster())  // never on stdout, which programs parse
     std::fprintf(stderr,
                  "note: PRAGMA %s applied to this run only, not to other clients. To set it for the cluster, run it "
-                 "alone: rqlite -e 'PRAGMA %s=...'\n",
-                 name.c_str(), name.c_str());
+                 "alone: rqlite%s -e 'PRAGMA %s=...'\n",
+                 name.c_str(), flag.c_str(), name.c_str());
 }
 
 bool Session::refused_in_transaction(std::string_view command) {

@@ -161,6 +161,7 @@ void Session::run_restore(const std::string& argument) {
     if (const std::string& top = (*json)["error"].text(); !top.empty()) return error(top);
     for (const Json& result : (*json)["results"].elements())
       if (result.has("error")) return result_error(restore_problem(result, path));
+    if (json->has("warning")) note((*json)["warning"].text());
     if (!is_image && !(*json)["results"].elements().empty()) {
       const Json& first = (*json)["results"].elements()[0];
       const auto number = [&](std::string_view name) {

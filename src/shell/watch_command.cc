@@ -37,6 +37,11 @@ void Session::run_watch(const std::string& argument) {
   for (const std::string& table : tables) names += (names.empty() ? "" : ",") + table;
   for (const std::string& table : tables)
     if (!is_known(schema(), table)) note("there is no table " + table + " yet");
+  const std::string target = "db/changes?tables=" + query_escaped(names);
+  if (tables.size() > 1) {  // the headers of the stream itself are available only when it has ended
+    const auto head = client_.send({.target = target, .only_head = true});
+    if (head && !head->header("X-Rqlite-Warning").empty()) note(head->header("X-Rqlite-Warning"));
+  }
 
   const bool as_json = settings_.render.mode == Mode::Json;
   const bool once = std::exchange(once_, false);  // all that comes now is one result
@@ -60,7 +65,7 @@ void Session::run_watch(const std::string& argument) {
   };
 
   for (std::chrono::seconds pause = kFirstPause;; pause = std::min(pause * 2, kLongestPause)) {
-    web::Request request{.target = "db/changes?tables=" + query_escaped(names)};
+    web::Request request{.target = target};
     request.headers.emplace_back("Accept", "application/x-ndjson");
     if (!last.empty()) request.headers.emplace_back("Last-Event-ID", last);
     const std::string before = last;

@@ -259,6 +259,17 @@ def test_a_setting_that_release_2_shared_with_the_cluster_gets_a_note():
             assert shell(node, *arguments)[2] == "", arguments
 
 
+def test_watch_says_which_table_has_no_changes():
+    with harness.Cluster(1, ["-watch"]) as cluster:
+        node = cluster.start().leader()
+        node.execute("CREATE TABLE t(v)", "CREATE VIEW w AS SELECT 1")
+        watch = ["timeout", "30", *command(node, "-e", ".watch t,w")]
+        with subprocess.Popen(watch, stderr=subprocess.PIPE, text=True) as process:
+            line = process.stderr.readline()
+            process.terminate()
+        assert line.startswith("note: w is a view"), line
+
+
 class Typist:
     """Types a line and waits for the prompt: at a terminal without a line editor, or through a pipe."""
 

@@ -684,6 +684,12 @@ class Transfers(ShellTest):
             self.assertEqual(self.shell(server.port, "-e", ".restore in.sql")[0], 0)
             self.assertEqual(server.requests[-1].body, body)
 
+    def test_a_restore_shows_the_warning_of_the_server(self):
+        server = self.server({"/status": {}, "/db/load": {"results": [{}], "warning": "no VACUUM"}})
+        self.path("in.sql", "SELECT 1; VACUUM;\n")
+        code, _, error = self.shell(server.port, "-e", ".restore in.sql")
+        self.assertEqual((code, error), (0, "note: no VACUUM\n"))
+
     def test_packed_files_go_back_in(self):
         server = self.server({"/status": {}, "/db/load": {"results": []}, "/boot": b""})
         image, text = gzip.compress(b"SQLite format 3\0" + bytes(5000)), gzip.compress("SELECT 'ö';".encode())
