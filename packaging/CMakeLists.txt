@@ -34,16 +34,15 @@ foreach(program rqlited rqlite rqbench)
   set_target_properties(${program}_static PROPERTIES OUTPUT_NAME ${program} LINKER_LANGUAGE CXX
     RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/static)
 endforeach()
-add_custom_target(tarball
-  COMMAND rm -rf ${tarball}
-  COMMAND ${CMAKE_COMMAND} --install ${CMAKE_BINARY_DIR} --prefix ${tarball} > /dev/null
-  COMMAND cp static/rqlited static/rqlite static/rqbench ${tarball}/${CMAKE_INSTALL_BINDIR}
-  COMMAND cp /usr/share/doc/libc6-dev/copyright ${tarball}/${doc_dir}/copyright.glibc
-  COMMAND mkdir -p ${CMAKE_BINARY_DIR}/package
-  COMMAND tar --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX --sort=name
-          -czf ${CMAKE_BINARY_DIR}/package/${tarball}.tar.gz ${tarball}
-  COMMAND rm -rf ${tarball}
-  COMMENT "Packing ${tarball}.tar.gz" VERBATIM)
+file(GENERATE OUTPUT tarball.sh CONTENT "rm -rf ${tarball}
+'${CMAKE_COMMAND}' --install .. --prefix ${tarball} > /dev/null
+cp static/rqlited static/rqlite static/rqbench ${tarball}/${CMAKE_INSTALL_BINDIR}
+cp /usr/share/doc/libc6-dev/copyright ${tarball}/${doc_dir}/copyright.glibc
+mkdir -p ../package
+tar --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX --sort=name -czf ../package/${tarball}.tar.gz ${tarball}
+rm -rf ${tarball}
+")
+add_custom_target(tarball COMMAND sh -e tarball.sh COMMENT "Packing ${tarball}.tar.gz" VERBATIM)
 add_dependencies(tarball rqlited rqlite rqbench rqlited_static rqlite_static rqbench_static)
 
 set(CPACK_GENERATOR DEB)

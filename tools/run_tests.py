@@ -43,9 +43,9 @@ def main() -> int:
     for path in results.glob("*.json"):
         path.unlink()
     cores, started = len(os.sched_getaffinity(0)), time.monotonic()
-    background = ["nice", "-n", "19", *ctest(build, cores, "-L", COMPUTING)]
+    background = ["chrt", "--idle", "0", *ctest(build, cores, "-L", COMPUTING)]
     with computing_log.open("w") as log, subprocess.Popen(background, stdout=log, stderr=log) as computing:
-        timed = subprocess.run(ctest(build, cores + 1, "-LE", COMPUTING, "--output-log", str(timed_log)), check=False)
+        timed = subprocess.run(ctest(build, 2 * cores, "-LE", COMPUTING, "--output-log", str(timed_log)), check=False)
         print("waiting for the simulator, the models and the linters", flush=True)
     print(computing_log.read_text(errors="replace"))
     print_times(results, time.monotonic() - started)

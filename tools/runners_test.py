@@ -115,7 +115,7 @@ class CargoTest(Base):
                 "Cargo.toml": '[workspace]\nmembers = ["src/x/y"]\n',
                 "Cargo.lock": 'version = 3\n\n[[package]]\nname = "y"\nversion = "0.1.0"\n',
                 "src/x/y/Cargo.toml": '[package]\nname = "y"\nversion = "0.1.0"\n',
-                "src/x/y/src/main.rs": f'fn main() {{ print!("{word}") }}',
+                "./src/x/y/src/main.rs": f'fn main() {{ print!("{word}") }}',
             }.items():
                 (self.directory / name / path).parent.mkdir(parents=True, exist_ok=True)
                 (self.directory / name / path).write_text(text)

@@ -33,7 +33,7 @@ SKIP_COUNTS = [
     r"^OK \(skipped=(\d+)",
     r"^[#ℹ] skipped (\d+)",
 ]
-SKIP_LINE = re.compile(r"^(?:\w+: )?skip(?:ped)?[ ,].*|^.* \.\.\. skipped .*", re.M)
+SKIP_LINE = re.compile(r"^(?:\w+: )?skip(?:ped)?[,:]? \S.*|^.* \.\.\. skipped .*", re.M)
 EXPECTED_SKIPS = [
     # ./dev test installs neither these toolchains nor an init system for one example each.
     "there is no go run",

@@ -438,7 +438,7 @@ def test_cdc_sends_the_listed_databases_to_one_file_or_stdout():
             node.execute(wide)
             for name in ("tenant-a", "tenant-b", "other"):
                 create(node, name, wide)
-            assert databases.thread_names(node)["cdc"] == 3
+            wait_for(lambda n=node: databases.thread_names(n)["cdc"] == 3, "each thread to start and name itself")
             with contextlib.ExitStack() as stack:
                 loads = [Load(cluster.live, name, 1) for name in ("main", "tenant-a", "tenant-b", "other")]
                 for load in [stack.enter_context(load) for load in loads]:

@@ -10,8 +10,8 @@ import sqlite3
 import zlib
 
 from disk_test import Mounts
-from harness import BINARY, Cluster, assert_equal_databases, run_tests, wait_for
-from releases_test import OPTIONS, SCHEMA, old_binary, random_statement
+from harness import BINARY, OLD_BINARY, Cluster, assert_equal_databases, mixed, run_tests, wait_for
+from releases_test import OPTIONS, SCHEMA, random_statement
 
 MB = int(os.environ.get("RQ_RESULT_MB", "48"))
 EXTRA_MB_MAX = min(MB // 2, 100)
@@ -229,6 +229,7 @@ def test_a_leader_that_dies_during_the_copy_causes_a_retry_or_an_error():
         assert cluster.leader().rows("SELECT count(*) FROM t", "strong") == [[1]]
 
 
+@mixed(since=2)
 def test_the_previous_release_returns_and_stores_the_same():
     large = rows(30_000, "i, printf('%.*c', i % 300, '<') AS s, CAST(hex(zeroblob(i % 9)) AS BLOB) AS b")
     late_error = rows(30_000, "i, hex(zeroblob(200)), abs(iif(i = 29999, 1 << 63, i))")
@@ -237,10 +238,9 @@ def test_the_previous_release_returns_and_stores_the_same():
         *[("/db/query?" + options, [large, late_error, "SELECT 1"]) for options in ("", "pretty", "associative&exact")],
         ("/db/request?tx=begin&pretty", ["DELETE FROM t WHERE 0", large, late_date, "ROLLBACK"]),
     ]
-    previous = old_binary()
     with Cluster(2) as cluster:
         old, new = cluster.nodes
-        old.binary, new.binary = previous, BINARY
+        old.binary, new.binary = OLD_BINARY, BINARY
         cluster.start().leader().execute("CREATE TABLE t(day DATE)", "INSERT INTO t VALUES(0), (1 << 60)")
         expected = [digest(old, *request) for request in requests]
         for leader in (old, new):

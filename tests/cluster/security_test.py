@@ -205,7 +205,6 @@ def hostile_traffic(https):
             node = make(base, nodes, "n1").start().wait_ready()
         node.execute("CREATE TABLE t(v)")
         before = resident(node)
-        until = time.monotonic() + seconds
         held, took, answers, peak = [], [], [], [0]
         for i in range(min(connections, hard - 1000)):
             s = socket.create_connection(("127.0.0.1", node.http), timeout=10)
@@ -213,6 +212,7 @@ def hostile_traffic(https):
                 s.sendall(b"\x16\x03\x01\x02\x00\x01" if https else b"GET /readyz HTTP/1.1\r\nHo")
             held.append(s)
         silent = [socket.create_connection(("127.0.0.1", node.raft), timeout=10) for _ in range(600)]
+        until = time.monotonic() + seconds
         threads = [
             threading.Thread(target=noise, args=(node, port, until, random.Random(i)), daemon=True)
             for i, port in enumerate([node.http, node.raft] * 2)
@@ -228,7 +228,7 @@ def hostile_traffic(https):
         for thread in threads:
             thread.start()
         count = 0
-        while time.monotonic() < until:
+        while time.monotonic() < until or count <= 20:
             begun = time.monotonic()
             node.execute("INSERT INTO t VALUES(1)")
             assert node.rows("SELECT count(*) FROM t") == [[count + 1]]
@@ -254,7 +254,7 @@ def hostile_traffic(https):
             )
         )
         # Of a few dozen the slowest one says more about the machine than about the server.
-        assert count > 20 and took[len(took) * 9 // 10] < 2
+        assert took[len(took) * 9 // 10] < 2
         assert peak[0] - before < 1400 << 20, peak[0]
         assert all(b" 413 " in a for a in answers if a), answers
         assert node.ready() and node.stop() == 0

@@ -16,7 +16,8 @@ def output(*command):
 
 
 def main(build, directory):
-    subprocess.run(["cmake", "--build", build, "--target", "tarball"], check=True, stderr=subprocess.STDOUT)
+    # Not the target `tarball`: after an edit or a commit, it would relink the binaries that other tests are running.
+    subprocess.run(["sh", "-e", "tarball.sh"], cwd=build / "packaging", check=True, stderr=subprocess.STDOUT)
     (tarball,) = (build / "package").glob("rqlite-*.tar.gz")
     with tarfile.open(tarball) as archive:
         for member in archive:

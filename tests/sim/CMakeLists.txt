@@ -34,6 +34,9 @@ rq_test(NAME sim_mutants COMMAND sim --known-mutants 200)
 set_tests_properties(sim_mutants PROPERTIES LABELS mutants TIMEOUT 3600 COST 300)  # a long test starts first
 set_tests_properties(sim_seeds_1 sim_seeds_2 sim_seeds_3 sim_seeds_4 sim_seeds_5 sim_seeds_6 sim_seeds_7 sim_fresh
   sim_upgrades sim_long_writes sim_named_databases sim_concurrent sim_regressions PROPERTIES LABELS sim TIMEOUT 3600)
+get_directory_property(simulations TESTS)  # with larger caches in malloc, they take a tenth less time
+set_tests_properties(${simulations} PROPERTIES ENVIRONMENT
+  GLIBC_TUNABLES=glibc.malloc.tcache_count=4096:glibc.malloc.trim_threshold=268435456:glibc.malloc.mmap_threshold=33554432)
 add_executable(test_sim_checkers ${sim_tests})
 target_compile_options(test_sim_checkers PRIVATE ${RQ_WARNINGS})
 rq_precompiled(test_sim_checkers TEST)
