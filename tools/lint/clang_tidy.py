@@ -2,10 +2,11 @@
 
 Nearly all of the time goes into library headers, several seconds per run. So the source files of one directory are
 checked as one translation unit, or in smaller groups if their private names collide. A header is checked as part of the
-given source files that include it, or else by itself. A group that passed is not checked again until its preprocessed
-text, its flags or the configuration change; the directory of the clone does not count.
+given source files that include it, or else by itself. A group that passed is not checked again until a file that it
+includes, its flags or the configuration change; the directory of the clone does not count.
 """
 
+import functools
 import hashlib
 import json
 import os
@@ -53,6 +54,11 @@ def flags_for(path: Path, known: dict[Path, list[str]]) -> list[str]:
     return language
 
 
+@functools.cache
+def digest(path: str) -> str:
+    return hashlib.sha256(Path(path).read_bytes()).hexdigest()
+
+
 def check(top: Path, build: Path, passed: Path, files: list[str]) -> list[str]:
     known = compile_flags(top, build)
     units = build / "clang-tidy"
@@ -65,25 +71,24 @@ def check(top: Path, build: Path, passed: Path, files: list[str]) -> list[str]:
         flags = max((flags_for(top / name, known) for name in names), key=len)
         source = units / (names[0].replace("/", "-") + (".c" if names[0].endswith(".c") else ".cc"))
         source.write_text("".join(f'#include "{top / name}"  // NOLINT\n' for name in names))
-        command = ["c++", "-E", "-C", "-dD", "-w", *flags, str(source)]  # comments and macros are checked too
-        preprocessed = subprocess.run(command, capture_output=True, check=False)
-        if preprocessed.returncode != 0:
-            return preprocessed.stderr.decode()
-        own = [header for header in headers if f'"{top / header}"'.encode() in preprocessed.stdout]
+        rule = subprocess.run(["c++", "-M", "-w", *flags, source], capture_output=True, text=True, check=False)
+        if rule.returncode != 0:
+            return rule.stderr
+        included = shlex.split(rule.stdout.replace("\\\n", " "))[2:]  # after the target and `source`
+        own = [header for header in headers if str(top / header) in included]
         checked_headers.update(own)
         header_filter = "/(" + "|".join(re.escape(each) for each in [*names, *own]) + ")$"
         command = [PROGRAM, "--quiet", f"--config-file={top}/.clang-tidy", "--header-filter=" + header_filter]
         command += [str(source), "--", "-w", *flags]
-        inputs = preprocessed.stdout + (top / ".clang-tidy").read_bytes() + shlex.join(command).encode()
-        stamp = passed / hashlib.sha256(inputs.replace(bytes(top) + b"/", b"")).hexdigest()
+        inputs = [*command, *included, *map(digest, [*included, f"{top}/.clang-tidy"])]
+        stamp = passed / hashlib.sha256("\n".join(inputs).replace(f"{top}/", "").encode()).hexdigest()
         if stamp.exists():
             return ""
-        syntax = ["c++", "-fsyntax-only", "-w", "-Wfatal-errors", *flags, str(source)]
-        if len(names) > 1 and subprocess.run(syntax, capture_output=True, check=False).returncode != 0:
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        if len(names) > 1 and "[clang-diagnostic-error]" in done.stdout:
             half = len(names) // 2
             problem = "\n".join(filter(None, [check_group(names[:half]), check_group(names[half:])]))
         else:
-            done = subprocess.run(command, capture_output=True, text=True, check=False)
             exited = f"{names[0]}: {PROGRAM} exited with {done.returncode}"
             problem = "" if done.returncode == 0 else done.stdout.strip() or done.stderr.strip() or exited
         if not problem:
