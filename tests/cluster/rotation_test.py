@@ -185,7 +185,7 @@ def test_a_token_is_created_for_either_password():
             assert printed == (token(expected).rstrip("=") if expected else ""), given
 
 
-@mixed(until=2)
+@mixed(since=2, until=2)
 def test_an_earlier_release_accepts_only_the_primary_password():
     with folder() as (base, nodes):
         node = new_node(base, nodes, "admin", entry("app", "new", "old"))
