@@ -196,7 +196,8 @@ def test_restarts_of_a_single_node_during_a_hold():
 
 
 def test_the_quorum_needs_a_snapshot_during_a_hold():
-    with cluster(3) as c:
+    # The lease must outlast the start of `stale`: a leader that steps down forgets a cancel that it has not released.
+    with cluster(3, [f"-raft-{name}-timeout=6s" for name in ("heartbeat", "election", "leader-lease")]) as c:
         leader, (stale, other) = c.leader(), c.followers()
         stale.stop()
         leader.execute("CREATE TABLE filler(v)")
