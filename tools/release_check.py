@@ -31,7 +31,7 @@ STEPS = {
     "clients": "./dev clients",
     "mistakes": "./dev mistakes --minutes 2",
     "asan": "./dev asan -V -L 'unit|model' && ./dev cycles asan 500",
-    "tsan": "./dev tsan -V -L unit && ./dev cycles tsan 500",
+    "tsan": "./dev tsan -V -L 'unit|model' && ./dev cycles tsan 500",
 }
 
 
