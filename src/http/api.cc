@@ -510,8 +510,11 @@ std::shared_ptr<BodySink> Api::open(const std::shared_ptr<Exchange>& exchange) {
 // A route that takes its body in pieces gets it whole if the request's database was not known when its head arrived.
 void Api::run(const Route& route, Call& call) {
   if (const std::optional<std::size_t> cost = excessive_cost(call.exchange->request.body)) {
-    if (!route.traits.packs || !backend_.supports_packed_parameters())
+    if (!route.traits.packs || !backend_.supports_packed_parameters()) {
+      // A node that is starting does not know the cluster's feature version yet, and clients do not retry after 413.
+      if (route.traits.packs && !backend_.has_leader()) return respond_error(*call.exchange, 503, "leader not found");
       return refuse_for_memory(*call.exchange, route, process_budget().refuse(*cost));
+    }
     call.packing = Packing::Parameters;
   }
   if (route.handler) return route.handler(call);

@@ -494,8 +494,9 @@ void Store::propose_setting(const std::string& pragma, std::function<void(Result
       {.bytes = proposal.SerializeAsString(), .alone = true, .waiter = std::make_shared<LoadWaiter>(std::move(done))});
 }
 
+// The state at index 1 may be a new node's own, which has the newest feature version whatever cluster it is joining.
 bool Store::supports_packed_parameters() const {
-  return executor::apply_rules(settings()) >= executor::kPackedParameters;
+  return applied() > Index{1} && executor::apply_rules(settings()) >= executor::kPackedParameters;
 }
 
 Result<> Store::can_capture() const {

@@ -138,7 +138,7 @@ def counts(node: Node) -> dict[str, int]:
 
 
 def feature_version(node: Node) -> int:
-    return int(node.json("GET", "/db/proof")["apply_rules"])
+    return int(node.json("GET", "/db/proof").get("apply_rules", 1))  # Release 1 does not report it
 
 
 @contextlib.contextmanager

@@ -26,6 +26,11 @@ OLD_BINARY = os.environ.get("RQLITED_OLD")  # for the tests that are marked with
 LONG = bool(os.environ.get("RQ_LONG"))  # ./dev release-check: more rounds, and the tests that take minutes
 
 
+def raft_timeouts(seconds):
+    """Flags for a test whose leader must stay in office while its quorum is away or slow."""
+    return ["-raft-%s-timeout=%ds" % (name, seconds) for name in ("heartbeat", "election", "leader-lease")]
+
+
 def wait_for(condition, what, seconds=30.0, pause=None):
     """Polls until condition() is true; its value is returned. Exceptions of a connection count as false."""
     begun = time.monotonic()

@@ -24,8 +24,7 @@ def limited(nodes):
         if re.search(rb"__[at]san_init", program.read()):
             raise Skip("a sanitizer multiplies the memory of the process")
     # A busy disk may take longer than the default lease to sync a large entry.
-    timeouts = [f"-raft-{name}-timeout=6s" for name in ("heartbeat", "election", "leader-lease")]
-    return Cluster(nodes, ["-memory-limit", str(LIMIT), *timeouts])
+    return Cluster(nodes, ["-memory-limit", str(LIMIT), *harness.raft_timeouts(6)])
 
 
 def peak(node):
@@ -150,6 +149,15 @@ def test_a_bulk_insert_with_more_parameters_than_fit_when_parsed():
             assert leader.request("POST", "/db/execute", statements, headers={"Idempotency-Key": "k"})[0] == status
         harness.assert_equal_databases(cluster)
         assert_within_limit(cluster)
+
+
+def test_a_bulk_insert_is_not_too_large_for_a_node_that_has_not_joined_yet():
+    with limited(2) as cluster:
+        absent, node = cluster.nodes
+        node.start(join=[absent.raft_addr], extra=["-join-attempts", "1000"])
+        wait_for(lambda: node.request("GET", "/readyz"), "the HTTP port")
+        bulk = [["INSERT INTO t VALUES(?99)", *range(99)]] * 3000 * SCALE
+        assert node.request("POST", "/db/execute", bulk) == (503, "leader not found\n")
 
 
 def test_reads_that_need_too_much_memory_fail_alone():

@@ -3,11 +3,16 @@
 import json
 import os
 import random
+import subprocess
 import urllib.request
 
+from concurrent_upgrade_test import upgrade
+from connections import feature_version
 from databases_harness import Load, assert_equal_copies, create, make_leader
+from disk_test import Mounts
 from harness import BINARY, OLD_BINARY, Cluster, assert_equal_databases, dump, mixed, run_tests, wait_for
 
+OLD_FEATURE_VERSION = int(os.environ.get("RQ_OLD_FEATURE_VERSION", "0"))  # from the table in the manual
 SCHEMA = [
     "CREATE TABLE t(a INTEGER PRIMARY KEY, b UNIQUE, c BLOB, d DATETIME, e BOOLEAN, f VARCHAR(9))",
     "CREATE TABLE child(p REFERENCES t DEFERRABLE INITIALLY DEFERRED)",
@@ -40,6 +45,7 @@ STATEMENTS = [
 ]
 RENDERING = ["associative", "blob_array", "qualify_columns", "pretty", "exact", "max_rows=2"]
 OPTIONS = [*RENDERING, "transaction", "level=strong"]
+BULK = [["INSERT INTO t VALUES(?99)", *range(99)]] * 3000  # needs packed parameters with a memory limit of 128 MiB
 
 
 def random_statement(rng):
@@ -60,7 +66,7 @@ def test_the_db_routes_return_the_same_bytes():
             body = [random_statement(rng) for _ in range(rng.randint(1, 4))]
             if path.startswith("/db/query"):  # the response to these depends on how old the reader's schema is
                 body = [";" if sql.startswith("CREATE") else sql for sql in body]
-            if len(body) > 1 and "transaction" not in options:  # up to Release 3, this wrongly failed
+            if OLD_FEATURE_VERSION < 9 and len(body) > 1 and "transaction" not in options:  # this wrongly failed
                 body = [";" if sql == "VACUUM" else sql for sql in body]
             headers = {"Idempotency-Key": str(number)} if rng.random() < 0.2 else {}
             expected = old.nodes[0].request("POST", path, body, headers=headers)
@@ -129,21 +135,11 @@ def test_a_mixed_cluster_serves_libsql_clients_with_either_leader():
         assert_same(without_messages(libsql_responses(new)), without_messages(expected))
 
 
-def feature_version(node):
-    return node.json("GET", "/db/proof").get("apply_rules", 1)
-
-
 def start_old(cluster):
     for node in cluster.nodes:
         node.binary = OLD_BINARY
     cluster.start().leader().execute("CREATE TABLE t(v)")
     return cluster.nodes
-
-
-def upgrade(node):
-    assert node.stop() == 0
-    node.binary = BINARY
-    node.start().wait_ready()
 
 
 def wait_for_newest_feature_version(cluster):
@@ -164,7 +160,7 @@ def test_a_rolling_upgrade_keeps_every_acknowledged_write():
                 for leader in nodes:
                     make_leader(leader)
                     load.wait_progress()
-                    assert feature_version(leader) == int(os.environ["RQ_OLD_FEATURE_VERSION"])  # as in the manual
+                    assert feature_version(leader) == OLD_FEATURE_VERSION
                 upgrade(node)
             load.wait_progress()
         wait_for_newest_feature_version(cluster)
@@ -206,19 +202,36 @@ def test_its_backups_and_its_data_directory_after_a_crash_are_read_whole():
 @mixed(until=3)
 def test_feature_version_9_waits_for_the_last_node():
     script = ["INSERT INTO t VALUES(1); VACUUM; INSERT INTO t VALUES(2)"]
-    bulk = [["INSERT INTO t VALUES(?99)", *range(99)]] * 3000
     with Cluster(2) as cluster:
         new, old = start_old(cluster)
         new.args += ["-memory-limit", "128MiB"]
         upgrade(new)
         make_leader(new)
         assert "cannot VACUUM" in new.request("POST", "/db/execute", script)[1]
-        assert new.request("POST", "/db/execute", bulk)[0] == 413
+        assert new.request("POST", "/db/execute", BULK)[0] == 413
         upgrade(old)
         wait_for_newest_feature_version(cluster)
-        new.execute(*script, *bulk)
+        new.execute(*script, *BULK)
         assert new.rows("SELECT v, count(*) FROM t GROUP BY v") == [[1, 2], [2, 1], [98, 3000]]
         assert_equal_databases(cluster)
+
+
+@mixed(until=3)
+def test_a_node_without_the_clusters_state_does_not_pack_parameters():
+    """The old leader would ignore them, and insert NULL."""
+    with Mounts() as mounts, Cluster(2) as cluster:
+        old, new = cluster.nodes
+        old.binary = OLD_BINARY
+        old.start().wait_ready().execute("CREATE TABLE t(v)", "CREATE TABLE large AS SELECT randomblob(50000000)")
+        cluster.outgrow_log()
+        new.dir = mounts.mount("tmpfs", "small", "-t", "tmpfs", "-o", "size=40m")  # too small for the snapshot
+        new.start(join=[old.raft_addr], extra=["-memory-limit", "128MiB", "-join-attempts", "100"])
+        wait_for(lambda: "cannot receive a snapshot" in new.log(), "contact with the leader")
+        status, _ = new.request("POST", "/db/execute?queue", BULK)
+        subprocess.check_call(["mount", "-o", "remount,size=400m", new.dir])
+        new.wait_ready(60).execute("INSERT INTO t VALUES(1)", query="?queue&wait")
+        stored = old.rows("SELECT DISTINCT v FROM t")
+        assert (status, stored) == (413, [[1]]), (status, stored)
 
 
 if __name__ == "__main__":
