@@ -12,6 +12,7 @@ import json
 import os
 import random
 import shutil
+import subprocess
 from pathlib import Path
 
 from connections import threads
@@ -36,6 +37,7 @@ from databases_harness import (
     trash,
     wait_settled,
 )
+from disk_test import node_on_small_disk
 from harness import LONG, Cluster, run_tests, wait_for
 from ports import free_port
 
@@ -83,6 +85,17 @@ def test_a_database_serves_while_main_has_no_quorum():
         assert first.request("POST", "/d/z/db/execute", [TABLE])[0] == 503  # it might exist
         first.kill()
         assert_marked([first.start()], ["x"])
+
+
+def test_a_create_that_fills_the_disk_leaves_no_directory():
+    with node_on_small_disk("200m") as (node, disk):
+        create_marked(node, "first")
+        usage = os.statvfs(disk)  # one more inode is enough for the directory, but not for its files
+        subprocess.check_call(["mount", "-o", f"remount,nr_inodes={usage.f_files - usage.f_ffree + 1}", disk])
+        assert node.request("PUT", "/databases/second?timeout=1s")[0] == 503
+        wait_for(lambda: ".tmp/" in node.log(), "the error in the unfinished directory")
+        drop(node, "second")
+        wait_for(lambda: not list(Path(node.dir).glob("databases/*.tmp")), "the directory to be removed")
 
 
 def has_died(node):

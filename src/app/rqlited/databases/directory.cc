@@ -95,10 +95,16 @@ Result<> DatabaseDirectory::create(catalog::DatabaseId id, const CopyFile& file,
                                    const std::string& node_id) {
   const std::string unfinished = path_of(id).append(kUnfinished);
   RQ_CHECK(remove_tree(unfinished));
-  RQ_CHECK(disk_.make_dirs(unfinished));
-  RQ_CHECK(store::write_node_file(disk_, unfinished, {.raft_id = raft_id, .node_id = node_id}));
-  RQ_CHECK(write_copy_file(disk_, unfinished, file));
-  RQ_CHECK(disk_.rename(unfinished, path_of(id)));
+  const auto build = [&]() -> Result<> {
+    RQ_CHECK(disk_.make_dirs(unfinished));
+    RQ_CHECK(store::write_node_file(disk_, unfinished, {.raft_id = raft_id, .node_id = node_id}));
+    RQ_CHECK(write_copy_file(disk_, unfinished, file));
+    return disk_.rename(unfinished, path_of(id));
+  };
+  if (Result<> built = build(); !built) {
+    (void)remove_tree(unfinished);  // the database may be dropped before the next attempt
+    return built;
+  }
   RQ_CHECK(disk_.sync_dir(parent()));
   return disk_.sync_dir(data_dir_);
 }
