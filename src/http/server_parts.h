@@ -25,6 +25,7 @@
 #include "http/server.h"
 #include "http/server_stream.h"
 #include "http/upgraded_connection.h"
+#include "net/listen.h"
 
 namespace rq::http {
 
@@ -32,7 +33,7 @@ namespace net = boost::asio;
 using Tcp = net::ip::tcp;
 using boost::system::error_code;
 using Socket = Stream::Socket;
-using Acceptor = net::basic_socket_acceptor<Tcp, net::io_context::executor_type>;
+using rq::net::Acceptor;
 using SteadyTime = std::chrono::steady_clock::time_point;
 
 constexpr std::size_t kScratch = 64 * 1024;

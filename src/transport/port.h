@@ -23,6 +23,7 @@
 #include <thread>
 #include <vector>
 
+#include "net/listen.h"
 #include "transport/link.h"
 #include "transport/name_dials.h"
 #include "transport/transport.h"
@@ -76,7 +77,7 @@ class Port final : public LinkOwner {
   void tell_refused(const std::string& addr, const std::string& why);
 
  private:
-  using Acceptor = net::basic_socket_acceptor<Tcp, net::io_context::executor_type>;
+  using Acceptor = rq::net::Acceptor;
   class CallResponder;
 
   [[nodiscard]] std::size_t connections_max() const;
