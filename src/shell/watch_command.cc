@@ -40,6 +40,7 @@ void Session::run_watch(const std::string& argument) {
   const std::string target = "db/changes?tables=" + query_escaped(names);
   if (tables.size() > 1) {  // the headers of the stream itself are available only when it has ended
     const auto head = client_.send({.target = target, .only_head = true});
+    if (!head && head.error().code == Errc::Canceled) return print("\n");
     if (head && !head->header("X-Rqlite-Warning").empty()) note(head->header("X-Rqlite-Warning"));
   }
 
