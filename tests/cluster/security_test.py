@@ -131,7 +131,7 @@ def resident(node):
         return int(re.search(r"VmRSS:\s+(\d+) kB", f.read()).group(1)) * 1024
 
 
-def noise(node, port, until, rng):
+def noise(node, port, running, rng):
     """Random bytes, and bytes that begin well."""
     starts = [
         b"",
@@ -141,22 +141,22 @@ def noise(node, port, until, rng):
         b"GET / HTTP/1.1\r\n",
         b"\x00\x00\x10\x00",
     ]
-    while time.monotonic() < until:
+    while running():
         with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), timeout=5) as s:
             s.settimeout(0.2)
             s.sendall(rng.choice(starts) + rng.randbytes(rng.choice([10, 1000, 100000])))
             s.recv(1000)
 
 
-def header_bomb(node, until):
-    while time.monotonic() < until:
+def header_bomb(node, running):
+    while running():
         with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", node.http), timeout=5) as s:
             s.sendall(b"GET / HTTP/1.1\r\nHost: x\r\n")
             for i in range(200):
                 s.sendall(b"X-%d: %s\r\n" % (i, b"a" * 16000))
 
 
-def body_of_a_gigabyte(node, until, chunked, answers):
+def body_of_a_gigabyte(node, running, chunked, answers):
     with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", node.http), timeout=10) as s:
         s.sendall(
             b"POST /db/execute HTTP/1.1\r\nHost: x\r\n"
@@ -164,7 +164,7 @@ def body_of_a_gigabyte(node, until, chunked, answers):
         )
         piece = b"a" * (1 << 20)
         for _ in range(1024):
-            if time.monotonic() > until:
+            if not running():
                 return
             try:
                 s.sendall(b"100000\r\n" + piece + b"\r\n" if chunked else piece)
@@ -173,7 +173,7 @@ def body_of_a_gigabyte(node, until, chunked, answers):
         answers.append(s.recv(100))
 
 
-def handshakes(node, until):
+def handshakes(node, running):
     """Handshakes that are paid for and not used, or left in the middle."""
     context = ssl.create_default_context(cafile=node.ca)
     hello = ssl.MemoryBIO()
@@ -181,7 +181,7 @@ def handshakes(node, until):
     with contextlib.suppress(ssl.SSLWantReadError):
         half.do_handshake()
     client_hello = hello.read()
-    while time.monotonic() < until:
+    while running():
         with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", node.http), timeout=5) as s:
             s.sendall(client_hello)
         with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", node.http), timeout=5) as s:
@@ -213,22 +213,26 @@ def hostile_traffic(https):
             held.append(s)
         silent = [socket.create_connection(("127.0.0.1", node.raft), timeout=10) for _ in range(600)]
         until = time.monotonic() + seconds
+
+        def running():
+            return node.alive() and (time.monotonic() < until or len(took) <= 20)
+
         threads = [
-            threading.Thread(target=noise, args=(node, port, until, random.Random(i)), daemon=True)
+            threading.Thread(target=noise, args=(node, port, running, random.Random(i)), daemon=True)
             for i, port in enumerate([node.http, node.raft] * 2)
         ]
         if https:
-            threads += [threading.Thread(target=handshakes, args=(node, until), daemon=True) for _ in range(2)]
+            threads += [threading.Thread(target=handshakes, args=(node, running), daemon=True) for _ in range(2)]
         else:
-            threads += [threading.Thread(target=header_bomb, args=(node, until), daemon=True)]
+            threads += [threading.Thread(target=header_bomb, args=(node, running), daemon=True)]
             threads += [
-                threading.Thread(target=body_of_a_gigabyte, args=(node, until, chunked, answers), daemon=True)
+                threading.Thread(target=body_of_a_gigabyte, args=(node, running, chunked, answers), daemon=True)
                 for chunked in (False, True)
             ]
         for thread in threads:
             thread.start()
         count = 0
-        while time.monotonic() < until or count <= 20:
+        while running():
             begun = time.monotonic()
             node.execute("INSERT INTO t VALUES(1)")
             assert node.rows("SELECT count(*) FROM t") == [[count + 1]]

@@ -49,7 +49,7 @@ def keeps_part(program, step, statement, result):
 
 
 def switches_foreign_keys(program, step, statement, result):
-    switches = statement.kind == "pragma foreign_keys" and sets(statement)
+    switches = statement.kind == "pragma foreign_keys" and sets(statement) and not result.has_written
     return switches and result.began_in_transaction and step.via in ("execute", "batch", "cursor")
 
 

@@ -120,6 +120,7 @@ class Result:
     read_only: bool = False  # by the permission of the connection, or by PRAGMA query_only
     deferring: bool = False  # PRAGMA defer_foreign_keys was on
     has_snapshot: bool = False  # afterwards
+    has_written: bool = False  # an earlier write of its transaction has succeeded
     locked: bool = False  # another connection is in a transaction that has tried to write
     outdated: bool = False  # others have written since this transaction first read or tried to write
 

@@ -65,7 +65,7 @@ class Connection:
     def __init__(self, path, user="all", peers=None):
         self.db, self.user = c_void_p(), user
         self.peers = {} if peers is None else peers  # the connections of the program
-        self.wrote = self.outdated = False  # of the open transaction
+        self.wrote = self.has_written = self.outdated = False  # of the open transaction
         flags = OPEN_READONLY if user == "query" else OPEN_READWRITE_CREATE
         assert open_v2(path.encode(), byref(self.db), flags, None) == 0
         extended_result_codes(self.db, 1)
@@ -105,7 +105,7 @@ class Connection:
         """Executes a statement, and records how it meets the transactions of other connections."""
         others = [peer for peer in self.peers.values() if peer is not self]
         if self.autocommit:
-            self.wrote = self.outdated = False
+            self.wrote = self.has_written = self.outdated = False
         deferring = self.is_on("defer_foreign_keys")
         # Which of two errors SQLite reports depends on its cached schema. An unknown table makes it reload that.
         self.execute("SELECT * FROM reload_the_schema")
@@ -114,6 +114,8 @@ class Connection:
         read_only = self.user == "query" or self.is_on("query_only")
         result = self.execute(statement.sql, statement.args)
         result.deferring, result.has_snapshot = deferring, txn_state(self.db, None) != 0
+        result.has_written = self.has_written
+        self.has_written |= bool(statement.changes_rows and not result.code)
         if self.user == "execute" and "RETURNING" not in statement.words:
             result.rows, result.columns = [], []
         result.locked = any(peer.wrote and not peer.autocommit for peer in others)

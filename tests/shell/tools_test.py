@@ -5,7 +5,6 @@ usage: tools_test.py [unittest arguments]     (RQLITED, RQLITE, RQBENCH: the pro
 """
 import os
 import re
-import shutil
 import socket
 import subprocess
 import sys
@@ -222,8 +221,7 @@ class Completions(unittest.TestCase):
 
     def test_scripts_parse(self):
         for shell, script in (("bash", "rqlite.bash"), ("zsh", "_rqlite"), ("fish", "rqlite.fish")):
-            if shutil.which(shell):
-                subprocess.run([shell, "-n", os.path.join(TOP, "packaging/completions", script)], check=True)
+            subprocess.run([shell, "-n", os.path.join(TOP, "packaging/completions", script)], check=True)
 
 
 if __name__ == "__main__":
