@@ -4,7 +4,7 @@
 
 #include <gtest/gtest.h>
 
-#include <chrono>
+#include <ctime>
 #include <filesystem>
 #include <random>
 
@@ -76,9 +76,9 @@ TEST_F(DumpTest, OneLongTextCostsNoMoreThanManyShortOnes) {
     test::TestDatabase(path(name))
         .run("CREATE TABLE t(v);WITH r(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM r LIMIT " + std::to_string(rows) +
              ") INSERT INTO t SELECT " + text + " FROM r");
-    const auto begun = std::chrono::steady_clock::now();
+    const std::clock_t begun = std::clock();  // CPU time, which other tests do not add to
     EXPECT_GT(dump_of(path(name)).size(), 6u * static_cast<std::size_t>(rows * length));
-    return std::chrono::duration<double>(std::chrono::steady_clock::now() - begun).count();
+    return static_cast<double>(std::clock() - begun) / CLOCKS_PER_SEC;
   };
   const double many = seconds_of("many", 1000, 6400);
   EXPECT_LT(seconds_of("one", 1, 6'400'000), 5 * many + 0.2);

@@ -131,8 +131,12 @@ def test_series_are_labelled_and_those_of_main_stay_as_they_are():
         assert summary["count"] == 2 and sorted(summary["by_name"]) == ["blog", "main", "shop"]
         assert summary["by_name"]["shop"]["bytes"] == shop.status("database.bytes") > 290000
 
-        size = ("rqlite.database.bytes", "shop")
-        points = wait_for(lambda: (got := otlp_points(collector)).get(size, 0) > 290000 and got, "an export", PATIENCE)
+        def current_export():  # the collector also has earlier ones
+            got = otlp_points(collector)
+            has_error = got.get(("rqlite.database.client_errors", "shop"))
+            return has_error and got["rqlite.database.bytes", "shop"] > 290000 and got
+
+        points = wait_for(current_export, "an export", PATIENCE)
         assert points["rqlite.database.client_errors", "shop"] == 1 and points["rqlite.database.state", "blog"] == 1
 
         wait_for(lambda: metrics(node).get("rqlite_database_backup_last_success_time", database="shop"), "a backup")

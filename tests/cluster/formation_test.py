@@ -243,8 +243,9 @@ def test_a_node_replaces_a_member_with_its_id_only_when_that_has_stopped():
 
 def test_too_few_expected_is_told():
     with Cluster(4) as cluster:
-        for node in cluster.nodes:
-            node.start(join=addresses(cluster.nodes), extra=["-bootstrap-expect", "2"])
+        for node in cluster.nodes[1:]:  # if these expected 2, the first two to start would form a cluster
+            says(node.start(join=addresses(cluster.nodes), extra=["-bootstrap-expect", "5"]), "more of 5 nodes")
+        cluster.nodes[0].start(join=addresses(cluster.nodes), extra=["-bootstrap-expect", "2"])
         says(cluster.nodes[0], "-bootstrap-expect 2 is too small for 4 nodes")
         assert not any(node.ready() for node in cluster.nodes)
 

@@ -160,8 +160,10 @@ def test_no_request_fails_during_rotations():
         for future in running:
             future.result()
         assert nodes[0].rows("SELECT count(*) FROM t") == [[4 * sum(one.rounds for one in applications)]]
-        for node in nodes:  # once for each file with two passwords, and not for each request
-            assert node.log().count("a client used the secondary password, user=app") == len(passwords) - 1
+        for node in nodes:  # once after each reload; a node that notices a file before the signal loads it twice
+            logged = node.log().count("a client used the secondary password, user=app")
+            repeated_reloads = node.log().count("reloaded credentials") - 2 * (len(passwords) - 1)
+            assert 0 <= logged - (len(passwords) - 1) <= repeated_reloads, node.log()
 
 
 def test_nodes_join_while_their_files_are_one_step_apart():

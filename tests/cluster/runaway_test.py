@@ -27,8 +27,7 @@ ENDLESS = SERIES % "" + "INSERT INTO t SELECT 'secret' FROM g WHERE i<10"
 COSTLY = SERIES % "" + "INSERT INTO t SELECT i FROM g WHERE length(hex(zeroblob(60000000+i)))=0"
 TIMED_OUT = "statement stopped because its request exceeded -write-timeout; it had no effect"
 CANCELED = "statement canceled by an operator; it had no effect"
-# A Raft tick of one second.
-LATE_HOLD = ["-raft-heartbeat-timeout", "20s", "-raft-election-timeout", "20s", "-raft-leader-lease-timeout", "20s"]
+LATE_HOLD = harness.raft_timeouts(20)  # a Raft tick of one second
 background = ThreadPoolExecutor(16)
 
 
@@ -197,7 +196,7 @@ def test_restarts_of_a_single_node_during_a_hold():
 
 def test_the_quorum_needs_a_snapshot_during_a_hold():
     # The lease must outlast the start of `stale`: a leader that steps down forgets a cancel that it has not released.
-    with cluster(3, [f"-raft-{name}-timeout=6s" for name in ("heartbeat", "election", "leader-lease")]) as c:
+    with cluster(3, harness.raft_timeouts(6)) as c:
         leader, (stale, other) = c.leader(), c.followers()
         stale.stop()
         leader.execute("CREATE TABLE filler(v)")
@@ -214,7 +213,7 @@ def test_the_quorum_needs_a_snapshot_during_a_hold():
 
 
 def skip_a_write_without_a_hold(size):
-    with cluster(size, LATE_HOLD) as c:
+    with cluster(size, harness.raft_timeouts(40)) as c:  # the nodes are killed within a tick, before the hold
         leader = c.leader()
         leader.execute(insert(1))
         background.submit(errors, leader, [ENDLESS])
