@@ -314,6 +314,7 @@ void FileAuthority::derive_key(std::unique_lock<std::mutex>& lock) {
   const std::uint64_t cluster_key = cluster_key_();
   const auto made = std::make_shared<const Signing>(Signing{store, cluster_key, SessionKey::derive(text, cluster_key)});
   lock.lock();
+  if (store != store_) return;  // the file was reloaded meanwhile: the waiters need the next key
   signing_ = made;
   const auto waiters = std::exchange(want_key_, {});
   lock.unlock();

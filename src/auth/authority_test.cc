@@ -76,6 +76,26 @@ TEST_F(AuthorityTest, ALoginThatOverlapsAReloadIsJudgedByTheNewFile) {
   }
 }
 
+TEST_F(AuthorityTest, ALoginAfterAReloadDoesNotFailWhileTheOldKeyIsBeingDerived) {
+  const SystemClock clock;
+  open(R"([{"username":"u","password":"p"}])");
+  Sessions& sessions = Sessions::of(*authority_);
+  bool reloaded = false;
+  std::promise<Result<std::string>> done;
+  const auto logged_in = [&](const Result<std::string>& token) { done.set_value(token); };
+  sessions.allow(clock, [&, test = std::this_thread::get_id()] {
+    if (std::this_thread::get_id() != test && !std::exchange(reloaded, true)) {
+      write(R"([{"username":"u","password":"changed"}])");
+      EXPECT_TRUE(authority_->reload());
+      sessions.open("u", "changed", std::chrono::seconds(60), logged_in);
+    }
+    return 7;
+  });
+  sessions.open("u", "p", std::chrono::seconds(60), [](const Result<std::string>& token) { EXPECT_FALSE(token); });
+  EXPECT_TRUE(done.get_future().get());
+  authority_.reset();
+}
+
 TEST_F(AuthorityTest, ComputesAHashOnceAndRemembersBothAnswers) {
   open(kHashed);
   EXPECT_FALSE(authority_->identify("h", "secret"));

@@ -73,6 +73,7 @@ class Client:
             with contextlib.closing(nodes[0].connect()) as connection:
                 connection.request("POST", "/console/api/login", json.dumps({"username": name, "password": password}))
                 response = connection.getresponse()
+                assert response.status == 200, (response.status, response.read())
                 cookie = response.headers["Set-Cookie"].split(";")[0]
                 self.headers = {"Cookie": cookie, "X-Rqlite-Csrf": json.load(response)["csrf"]}
         for node in nodes:  # a password that a node has never verified does not count once "*" no longer suffices
