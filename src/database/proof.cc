@@ -369,8 +369,12 @@ void Proof::operate(const pb::ProofOperation& operation, std::function<void(Resu
     case pb::ProofOperation::SCRUB: {
       pb::ProofMark mark;
       mark.set_scrub(true);
-      return store_.propose_proof(mark, [done = std::move(done)](const Result<Index>& index) {
+      return store_.propose_proof(mark, [this, done = std::move(done)](const Result<Index>& index) {
         if (!index) return done(fail(index.error()));
+        {
+          const std::lock_guard lock(mutex_);
+          book_.scrub_requested(*index);
+        }
         done("{\"scrub\":{\"index\":" + std::to_string(index->value) + "}}");
       });
     }

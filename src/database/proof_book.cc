@@ -234,7 +234,7 @@ std::optional<pb::ProofMark> ProofBook::mark_due(std::optional<std::chrono::nano
     return mark;
   }
   if (std::optional<pb::ProofMark> mark = written_over_due(now)) return mark;
-  if (!scrub_due(age, now)) return std::nullopt;
+  if (!requested_scrub_due(now) && !scrub_due(age, now)) return std::nullopt;
   pb::ProofMark mark;
   mark.set_scrub(true);
   return mark;
@@ -257,6 +257,18 @@ std::optional<pb::ProofMark> ProofBook::written_over_due(SteadyTime now) {
   mark.set_equal_index(scrub_question_.index.value);
   mark.set_equal_hash(hash);
   return mark;
+}
+
+bool ProofBook::requested_scrub_due(SteadyTime now) {
+  bool skipped = false;
+  for (const auto& [member, last] : last_) {
+    const ProofAnswer& said = last.said;
+    if (!said.scrub.index || now - last.heard > timing_.silent_after) continue;
+    if (said.scrub.report.value == 0 && !said.scrub_failed) return false;  // it would skip the next one too
+    skipped |= said.scrub.index < requested_scrub_ && requested_scrub_ <= said.now.index;
+  }
+  if (skipped) requested_scrub_ = {};
+  return skipped;
 }
 
 bool ProofBook::scrub_due(std::optional<std::chrono::nanoseconds> age, SteadyTime now) {

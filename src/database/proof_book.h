@@ -122,6 +122,8 @@ class ProofBook {
   const GapPlan& gap_plan() const { return gap_.plan(); }
   // The entry to propose now, if any: a scrub, or a restart of the chains. `age`: as for scrub_due().
   std::optional<pb::ProofMark> mark_due(std::optional<std::chrono::nanoseconds> age, SteadyTime now);
+  // An operator's scrub has this index. If a member skips it because it is busy with another one, it is repeated once.
+  void scrub_requested(Index index) { requested_scrub_ = index; }
   // Whether a scrub is to be proposed. `age`: how long ago the newest one began here.
   bool scrub_due(std::optional<std::chrono::nanoseconds> age, SteadyTime now);
   // The newest apply rules that each of the members knows, if they are later than the `present` ones and no member is
@@ -159,6 +161,7 @@ class ProofBook {
   bool judge_scrub(const raft::ConfState& conf, SteadyTime now);
   bool settle(Subject& subject, Index index, const ProofVerdict& verdict, bool old, bool trusted);
   std::optional<pb::ProofMark> written_over_due(SteadyTime now);
+  bool requested_scrub_due(SteadyTime now);
 
   const RaftId self_;
   const ProofTiming timing_;
@@ -172,6 +175,7 @@ class ProofBook {
   std::map<RaftId, Last> last_;
   std::deque<Question> questions_;
   Question scrub_question_;
+  Index requested_scrub_;
   ProofCopies scrubbed_copies_;  // those of the last scrub that was proposed for copies
   Subject chains_{.what = "write checksums", .odd = &Last::odd_chain, .contradiction = {}};
   Subject databases_{.what = "database hashes", .odd = &Last::odd_database, .contradiction = {}};

@@ -204,6 +204,17 @@ TEST_F(ProofBookTest, ScrubsComeByTheClockAndWhenThereIsReason) {
   EXPECT_FALSE(book.scrub_due(1h, now));
 }
 
+TEST_F(ProofBookTest, ARequestedScrubThatAMemberSkippedIsRepeatedOnce) {
+  book.scrub_requested(Index{11});
+  round(scrub(11, 5), scrub(11, 5), scrub(10, 5));
+  EXPECT_FALSE(book.mark_due(1s, now));  // member 3 has not applied it yet
+  hear(3, {.now = at(11, 1), .scrub = at(10, 0)});
+  EXPECT_FALSE(book.mark_due(1s, now));  // it is still busy
+  hear(3, {.now = at(11, 1), .scrub = at(10, 5)});
+  EXPECT_TRUE(book.mark_due(1s, now));
+  EXPECT_FALSE(book.mark_due(1s, now));
+}
+
 // A large database: one disk takes 280 s, the other 460.
 TEST_F(ProofBookTest, ScrubsThatTakeLongMeetEachOther) {
   conf.voters.resize(2);

@@ -404,5 +404,13 @@ def test_untouched_page():
     damaged_follower(b"idle: " + MARK, lambda c: c.leader().json("POST", "/db/proof?scrub"), "untouched page")
 
 
+def test_a_scrub_that_is_requested_during_another_one_follows_it():
+    with Cluster(1) as c:
+        node = c.start().leader()
+        node.execute("CREATE TABLE t AS SELECT zeroblob(20000000)")
+        indexes = [node.json("POST", "/db/proof?scrub")["scrub"]["index"] for _ in range(2)]
+        wait_for(lambda: proof(c)["agreed_scrub_index"] >= indexes[1], "the second scrub")
+
+
 if __name__ == "__main__":
     run_tests("proof", globals())
