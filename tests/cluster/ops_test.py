@@ -748,7 +748,7 @@ def test_memory_of_a_large_request_goes_back_to_the_system():
         n.execute("CREATE TABLE t(v)")
         before = resident_mb(n)
         n.json("POST", "/db/execute", ["INSERT INTO t VALUES(1)"] * 300_000)
-        assert resident_mb(n) > before + 60
+        assert resident_mb(n, "VmHWM") > before + 60
         wait_for(lambda: resident_mb(n) < before + 40, "the memory to go back")
         with open("/proc/%d/clear_refs" % n.process.pid, "w") as f:
             f.write("5")  # resets the peak: the value may be freed before its response arrives

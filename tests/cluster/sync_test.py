@@ -237,8 +237,7 @@ def test_pages_that_wait_for_the_disk_hold_nobody_up():
         n = c.start().nodes[0]
         n.execute("CREATE TABLE t(v)")
         pages = []
-        with failing([n], error="delay_enter=2000000", calls="getdents64"):
-            begun = time.monotonic()
+        with failing([n], error="delay_enter=60000000", calls="getdents64"):  # until the end of this block
             asking = [
                 threading.Thread(target=lambda path=path: pages.append(n.request("GET", path)[0]))
                 for path in ("/status", "/metrics", "/status?key=store")
@@ -249,7 +248,7 @@ def test_pages_that_wait_for_the_disk_hold_nobody_up():
             for _ in range(20):
                 n.execute("INSERT INTO t(v) VALUES(1)")
                 assert n.rows("SELECT count(*) FROM t")
-            assert time.monotonic() - begun < 2 and not pages, (time.monotonic() - begun, pages)
+            assert not pages, pages
         for t in asking:
             t.join()
         assert pages == [200, 200, 200], pages

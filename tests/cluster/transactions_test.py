@@ -133,14 +133,17 @@ def test_a_counter_of_two():
         done, end = collections.Counter(), time.monotonic() + 4
 
         def count(name, node):
-            while time.monotonic() < end:
-                t = Transaction(node)
+            mode = "begin"
+            while time.monotonic() < end or done.total() < 40:
+                t = Transaction(node, mode)
+                mode = "immediate"  # for a retry: as in SQLite, a deferred transaction can lose every time
                 n = t.rows(node, "SELECT n FROM c")[0][0]
                 try:
                     if "error" in t.run(node, ["UPDATE c SET n = ?", n + 1])[0]:
                         t.run(node, "ROLLBACK")
                     elif "error" not in t.run(node, "COMMIT")[0]:
                         done[name] += 1
+                        mode = "begin"
                 except Over:
                     pass
 
