@@ -22,6 +22,7 @@ foreach(suite ${suites})
            COMMAND ${isolated} ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${suite} ${arguments_${name}})
   set_tests_properties(cluster_${name} PROPERTIES LABELS cluster TIMEOUT 900 ENVIRONMENT "${programs}")
 endforeach()
+set_tests_properties(cluster_databases_faults PROPERTIES TIMEOUT 1800)  # 12 minutes with RQ_LONG
 
 # An SQLite extension in two versions, ext1/sample.so and ext2/sample.so.
 foreach(version 1 2)
