@@ -135,6 +135,10 @@ class Echo final : public Service {
     for (auto& exchange : held) exchange->respond({.status = 200, .body = "late" + std::string(late_bytes, '.')});
     return !held.empty();
   }
+  void forget() {
+    const std::lock_guard lock(mutex_);
+    held_.clear();
+  }
   std::size_t held() {
     const std::lock_guard lock(mutex_);
     return held_.size();
@@ -185,6 +189,7 @@ class HttpServer : public ::testing::Test {
   }
   void TearDown() override {
     if (server_) server_->stop();
+    echo_.forget();  // an exchange must not outlive its server
   }
   Echo echo_;
   Binder::Ending ending_;  // outlives its references, as a database does
