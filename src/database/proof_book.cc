@@ -54,6 +54,7 @@ void ProofBook::set_leading(bool leads) {
   questions_.clear();
   last_.clear();
   scrub_question_ = {};
+  requested_scrub_ = {};
   scrubbed_copies_.clear();
   gap_ = GapRules(timing_.propose_pause);
   planning_since_.reset();
@@ -142,7 +143,7 @@ bool ProofBook::judge_scrub(const raft::ConfState& conf, SteadyTime now) {
     const ProofValue& scrub = last.said.scrub;
     if (scrub.index != newest || last.said.quarantined) continue;
     if (scrub.report.value != 0) scrub_question_.reports[member] = last.said.comparable_scrub().report;
-    busy |= scrub.report.value == 0 && !last.said.scrub_failed && !last.said.in_gap();
+    busy |= last.said.scrubbing() && !last.said.in_gap();
   }
   if (busy) scrub_question_.asked = now;
   const ProofVerdict verdict = database::judge(conf, scrub_question_.reports, copies());
@@ -234,7 +235,7 @@ std::optional<pb::ProofMark> ProofBook::mark_due(std::optional<std::chrono::nano
     return mark;
   }
   if (std::optional<pb::ProofMark> mark = written_over_due(now)) return mark;
-  if (!requested_scrub_due(now) && !scrub_due(age, now)) return std::nullopt;
+  if (!scrub_due(age, now)) return std::nullopt;
   pb::ProofMark mark;
   mark.set_scrub(true);
   return mark;
@@ -259,15 +260,14 @@ std::optional<pb::ProofMark> ProofBook::written_over_due(SteadyTime now) {
   return mark;
 }
 
-bool ProofBook::requested_scrub_due(SteadyTime now) {
+bool ProofBook::requested_scrub_skipped(SteadyTime now) const {
   bool skipped = false;
   for (const auto& [member, last] : last_) {
     const ProofAnswer& said = last.said;
     if (!said.scrub.index || now - last.heard > timing_.silent_after) continue;
-    if (said.scrub.report.value == 0 && !said.scrub_failed) return false;  // it would skip the next one too
+    if (said.scrubbing()) return false;  // it would skip the next one too
     skipped |= said.scrub.index < requested_scrub_ && requested_scrub_ <= said.now.index;
   }
-  if (skipped) requested_scrub_ = {};
   return skipped;
 }
 
@@ -288,7 +288,10 @@ bool ProofBook::scrub_due(std::optional<std::chrono::nanoseconds> age, SteadyTim
                      std::ranges::any_of(last_, [](const auto& one) { return one.second.said.suspects; });
   const bool suspected = doubt && now >= suspicion_again_;
   if (suspected) suspicion_again_ = now + timing_.suspicion_pause;
-  if (!copied && !suspected && (!regular || now < scrub_again_ || (age && *age < timing_.scrub_interval))) return false;
+  const bool requested = requested_scrub_skipped(now);
+  if (requested) requested_scrub_ = {};
+  const bool scheduled = regular && now >= scrub_again_ && (!age || *age >= timing_.scrub_interval);
+  if (!copied && !suspected && !requested && !scheduled) return false;
   scrub_again_ = now + timing_.propose_pause;
   return true;
 }

@@ -61,6 +61,7 @@ struct ProofAnswer {
   store::CheckReport check;
   store::CopyReport copy;
 
+  bool scrubbing() const { return scrub.index && scrub.report.value == 0 && !scrub_failed; }
   bool in_gap() const { return now.index && now.report.value == 0; }
   // In a gap the file may differ without being corrupt, so its hash neither contradicts nor is contradicted. That also
   // holds once the gap is closed: a member that has not applied the closing entry yet would look corrupt.
@@ -161,7 +162,7 @@ class ProofBook {
   bool judge_scrub(const raft::ConfState& conf, SteadyTime now);
   bool settle(Subject& subject, Index index, const ProofVerdict& verdict, bool old, bool trusted);
   std::optional<pb::ProofMark> written_over_due(SteadyTime now);
-  bool requested_scrub_due(SteadyTime now);
+  bool requested_scrub_skipped(SteadyTime now) const;
 
   const RaftId self_;
   const ProofTiming timing_;
