@@ -23,6 +23,7 @@ from harness import BINARY, Cluster, Node  # noqa: E402
 from manual import write_examples  # noqa: E402
 from recorder import Recorder  # noqa: E402
 
+ISOLATED = os.path.join(HERE, "../../tools/isolated")
 FOLDER = os.path.abspath(os.environ.get("RQ_CLIENTS_DIR", os.path.join(HERE, "../../build/clients")))
 
 
@@ -225,6 +226,19 @@ def servers():
             guarded.kill()
 
 
+def run_program(name: str, command: list[str], record: bool) -> int:
+    """Runs an installed client against new servers, and returns its exit code."""
+    with servers() as addresses:
+        environment = {k: v for k, v in os.environ.items() if not k.lower().endswith("_proxy")}
+        recorder = Recorder(addresses["RQ_SINGLE"]) if record else None
+        if recorder:
+            addresses = {**addresses, "RQ_SINGLE": recorder.address, "RQ_RECORDS": "1"}
+        code = subprocess.call(command, cwd=os.path.join(FOLDER, name), env={**environment, **addresses}, timeout=300)
+        if recorder:
+            recorder.write(os.path.join(HERE, "recorded", name.replace("@", "npm-").replace("/", "-") + ".json"))
+    return code
+
+
 def run(name, client, record=False):
     """(outcome, version, flows passed, flows failed, seconds)"""
     begun = time.monotonic()
@@ -238,22 +252,9 @@ def run(name, client, record=False):
     except AssertionError as reason:
         print("FAIL %s" % reason, flush=True)
         return "failed", "-", 0, 1, time.monotonic() - begun
-    with servers() as addresses:
-        environment = {k: v for k, v in os.environ.items() if not k.lower().endswith("_proxy")}
-        recorder = Recorder(addresses["RQ_SINGLE"]) if record else None
-        if recorder:
-            addresses = {**addresses, "RQ_SINGLE": recorder.address, "RQ_RECORDS": "1"}
-        done = subprocess.run(
-            command,
-            cwd=folder,
-            env={**environment, **addresses},
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            timeout=300,
-            check=False,
-        )
-        if recorder:
-            recorder.write(os.path.join(HERE, "recorded", name.replace("@", "npm-").replace("/", "-") + ".json"))
+    # Only the installation has a network.
+    flows = [sys.executable, "-B", __file__, name, "--program", json.dumps(command), *["--record"] * record]
+    done = subprocess.run([ISOLATED, *flows], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
     text = done.stdout.decode("utf-8", "replace")
     print(text, end="", flush=True)
     count = lambda mark: sum(1 for line in text.splitlines() if line.startswith(mark + " "))  # noqa: E731
@@ -268,11 +269,14 @@ def main():
     parser = argparse.ArgumentParser(description="Client libraries against this server.")
     parser.add_argument("--install", action="store_true", help="install and build only")
     parser.add_argument("--record", action="store_true", help="write what they say to a server into recorded/")
+    parser.add_argument("--program", type=json.loads, help=argparse.SUPPRESS)
     parser.add_argument("name", nargs="*", help="which clients (all): " + ", ".join(CLIENTS))
     arguments = parser.parse_args()
     unknown = [n for n in arguments.name if n not in CLIENTS]
     if unknown:
         parser.error("unknown: %s" % ", ".join(unknown))
+    if arguments.program:
+        sys.exit(run_program(arguments.name[0], arguments.program, arguments.record))
     table = []
     for name in arguments.name or CLIENTS:
         print("==> %s" % name, flush=True)
