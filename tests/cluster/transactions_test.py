@@ -134,7 +134,7 @@ def test_a_counter_of_two():
 
         def count(name, node):
             mode = "begin"
-            while time.monotonic() < end or done.total() < 40:
+            while time.monotonic() < end + (60 if done.total() < 40 else 0):
                 t = Transaction(node, mode)
                 mode = "immediate"  # for a retry: as in SQLite, a deferred transaction can lose every time
                 n = t.rows(node, "SELECT n FROM c")[0][0]
@@ -153,6 +153,7 @@ def test_a_counter_of_two():
         for t in threads:
             t.join()
         assert cluster.leader().rows("SELECT n FROM c") == [[sum(done.values())]], done
+        assert done.total() >= 40, done
         assert min(done.values()) > 0.2 * max(done.values()) and len(done) == 2, done
         print("counted", dict(done))
 
