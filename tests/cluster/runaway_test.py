@@ -15,12 +15,14 @@ import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "torture"))
 import harness
 import network
 from harness import BINARY, Cluster, assert_equal_databases, wait_for
 from snapshot_test import cut_all
+from sql_test import SAMPLE
 
 SERIES = "WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM g%s) "
 ENDLESS = SERIES % "" + "INSERT INTO t SELECT 'secret' FROM g WHERE i<10"
@@ -104,20 +106,29 @@ def test_timeout_stops_only_the_statement():
 
 
 def test_timeout_in_transactions_and_libsql():
-    with cluster(1, ["-write-timeout", "300ms"]) as c:
+    with cluster(1, ["-write-timeout", "300ms", "-extensions-path", SAMPLE]) as c:
         node = c.leader()
 
-        def pipeline(*statements):
+        def pipeline(*statements, baton=None):
             requests = [{"type": "execute", "stmt": {"sql": sql}} for sql in statements]
-            return node.json("POST", "/v2/pipeline", {"requests": requests})["results"]
+            return node.json("POST", "/v2/pipeline", {"baton": baton, "requests": requests})
 
-        assert TIMED_OUT in pipeline(ENDLESS)[0]["error"]["message"]
+        assert TIMED_OUT in pipeline(ENDLESS)["results"][0]["error"]["message"]
         requests = [{"type": "execute", "stmt": {"sql": sql}} for sql in ("BEGIN", insert(0), ENDLESS)]
         status, body = node.request("POST", "/v2/pipeline", {"requests": requests})
         assert status == 400 and "-write-timeout" in body, (status, body)
-        # Each statement fits into the timeout, but COMMIT runs them all again.
-        results = pipeline("BEGIN", "SELECT count(*) FROM t", *[slow(0.02, 0)] * 50, "COMMIT")
-        assert "-write-timeout" in results[-1]["error"]["message"], results[-1]
+        # Each statement fits into the timeout, but COMMIT runs them all again. A write that ends before its hold is
+        # synced commits, so the last statement then blocks until the node has decided to stop it.
+        gate = Path(c.base) / "gate"
+        gate.touch()
+        opened = pipeline("BEGIN", "SELECT count(*) FROM t", *[slow(0.02, 0)] * 50, insert(f"await('{gate}')"))
+        assert all(result["type"] == "ok" for result in opened["results"]), opened
+        gate.unlink()
+        stops = node.log().count("that exceeded -write-timeout")
+        commit = background.submit(pipeline, "COMMIT", baton=opened["baton"])
+        wait_for(lambda: node.log().count("that exceeded -write-timeout") > stops, "the decision to stop COMMIT")
+        gate.touch()
+        assert "-write-timeout" in commit.result()["results"][0]["error"]["message"], commit.result()
         status, body = node.request("POST", "/db/load", slow(0.6, 1), headers={"Content-Type": "text/plain"})
         assert status == 200 and "error" not in body, body
         assert values(node) == [1]
