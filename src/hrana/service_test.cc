@@ -2,6 +2,7 @@
 #include "hrana/service.h"
 
 #include <gtest/gtest.h>
+#include <openssl/crypto.h>
 
 #include <deque>
 #include <future>
@@ -16,6 +17,12 @@ constexpr std::string_view kInserted =
 constexpr std::string_view kFailed = R"({"error":{"message":"no","code":"SQLITE_CONSTRAINT"}})";
 const std::string kError =
     R"({"message":"SQLite error: no","code":"SQLITE_CONSTRAINT","extended_code":"SQLITE_CONSTRAINT"})";
+
+// This may be a spill thread, which never exits, so LeakSanitizer would report OpenSSL's state for it.
+void run_inline(const std::function<void()>& work) {
+  work();
+  OPENSSL_thread_stop();
+}
 
 // Answers each statement by what its text says: "bad" fails, "SELECT" has a row, others insert one.
 class Node final : public session::Backend {
@@ -80,7 +87,7 @@ class HranaService : public ::testing::Test {
     Received out;
     Question question{.form = form, .body = std::move(body), .caller = {}};
     question.caller.credentials.username = user;
-    question.caller.on_net_thread = [](const std::function<void()>& work) { work(); };
+    question.caller.on_net_thread = run_inline;
     question.caller.version = version_;
     question.caller.gone = [this] { return gone_; };
     question.caller.takes_pieces = form == Form::Cursor;
@@ -494,7 +501,7 @@ TEST_F(HranaService, AResultWithoutRoomInMemoryOrOnDiskBecomesTheErrorOfItsState
   std::promise<Reply> reply;
   const std::string requests = execute("SELECT") + "," + execute("SELECT") + "," + execute("a");
   service_.answer({.body = R"({"requests":[)" + requests + "]}",
-                   .caller = {.on_net_thread = [](const std::function<void()>& work) { work(); }}},
+                   .caller = {.on_net_thread = run_inline}},
                   [&](Reply&& given) { reply.set_value(std::move(given)); });
   const Rope body = reply.get_future().get().body;
   configure_spills({});

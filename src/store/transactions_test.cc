@@ -167,8 +167,12 @@ TEST_F(TransactionsTest, ATooLargeWalEndsThoseThatHoldStates) {
   ASSERT_FALSE(run({"CREATE TABLE t(v)"}).error);
   const command::Ticket old = ticket();
   ASSERT_TRUE(send(old, {"SELECT count(*) FROM t"}, Opens::ReadOnly).get().open);
-  ASSERT_FALSE(run({"INSERT INTO t VALUES(randomblob(3000000))"}).error);
-  std::this_thread::sleep_for(400ms);  // until it is noticed, which nobody tells
+  ASSERT_FALSE(run({"INSERT INTO t VALUES(zeroblob(3000000))"}).error);
+  const transaction::WalLimit& limit = store_->transactions().wal_limit();
+  for (const SteadyTime end = clock_.now() + 10s; limit.admits(transaction::WalLimit::Reader::Transaction);) {
+    ASSERT_LT(clock_.now(), end);
+    std::this_thread::sleep_for(5ms);
+  }
   auto later = send(ticket(), {"SELECT count(*) FROM t"}, Opens::ReadOnly);
   EXPECT_EQ(later.wait_for(1s), std::future_status::timeout);
   ASSERT_EQ(later.wait_for(10s), std::future_status::ready);

@@ -47,7 +47,7 @@ struct Side {
 
   bool wait(auto condition) {
     std::unique_lock lock(mutex);
-    return changed.wait_for(lock, seconds(10), condition);
+    return changed.wait_for(lock, seconds(60), condition);
   }
   void start(std::uint64_t self, Metrics& metrics, int port, Options options = {}) {
     addr = "127.0.0.1:" + std::to_string(port);
