@@ -9,6 +9,8 @@ list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
 
 option(RQ_TESTS "build tests" ON)
 option(RQ_FUZZ "build the libFuzzer programs of tests/fuzz (clang)" OFF)
+set(RQ_UNIT_TIMEOUT 600 CACHE STRING "seconds for the unit tests of one component")
+set(RQ_EXCLUDED_CASES "" CACHE STRING "GoogleTest patterns of unit tests that this build does not run")
 set(RQ_SQLITE_DIR "" CACHE PATH "folder with sqlite3.c and sqlite3.h to use instead of the pinned crate's")
 
 find_program(CCACHE ccache)
