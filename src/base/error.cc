@@ -1,5 +1,7 @@
 #include "base/error.h"
 
+#include <utility>
+
 namespace rq {
 
 std::string_view fixed_text(Errc code) {
@@ -77,6 +79,31 @@ std::string Error::text() const {
   const std::string_view fixed = fixed_text(code);
   if (!fixed.empty()) return std::string(fixed);
   return detail.empty() ? std::string(name_of(code)) : detail;
+}
+
+Error without_effect(Errc code, std::string detail) { return {code, std::move(detail), WriteEffect::None}; }
+
+Error without_effect(Error error) {
+  error.effect = WriteEffect::None;
+  return error;
+}
+
+std::string_view effect_name(WriteEffect effect) {
+  switch (effect) {
+    case WriteEffect::None:
+      return "none";
+    case WriteEffect::Committed:
+      return "committed";
+    case WriteEffect::Unknown:
+      break;
+  }
+  return "unknown";
+}
+
+WriteEffect effect_named(std::string_view name) {
+  for (const WriteEffect effect : {WriteEffect::None, WriteEffect::Committed})
+    if (name == effect_name(effect)) return effect;
+  return WriteEffect::Unknown;
 }
 
 }  // namespace rq

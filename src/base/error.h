@@ -2,6 +2,7 @@
 // of each code. CONTRIBUTING.md says which texts must not change.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -45,9 +46,28 @@ enum class Errc {
   Internal,
 };
 
+// What a failed request did to the database (docs/reference/errors.md#did-the-write-happen). The code that detects the
+// failure sets it, and everything else passes it on. It is never derived from the code or the text, except for the
+// errors of older nodes (transport/codec.cc).
+enum class WriteEffect : std::uint8_t {
+  Unknown,    // it may have been committed, or may still be
+  None,       // nothing was changed, and nothing will be
+  Committed,  // it was executed, and only its response is missing
+};
+
+// Distinguishes errors that have the same code, for the few callers that must.
+enum class Cause : std::uint8_t {
+  Unspecified,
+  IndexNotReached,    // Busy: the node has not applied the index that a read waits for
+  ConnectionRefused,  // Unreachable: nothing listens at the address
+  NotApplied,         // Timeout: leadership was confirmed, but the node has not applied the entries before the read
+};
+
 struct Error {
   Errc code = Errc::Internal;
   std::string detail;
+  WriteEffect effect = WriteEffect::Unknown;
+  Cause cause = Cause::Unspecified;
 
   // The text for people and clients: the code's fixed text, or the detail where the code has none.
   std::string text() const;
@@ -55,5 +75,13 @@ struct Error {
 };
 
 std::string_view fixed_text(Errc code);  // empty: the detail is the text
+
+// The error of a request that certainly changed nothing.
+Error without_effect(Errc code, std::string detail = {});
+Error without_effect(Error error);
+
+// "none", "committed" or "unknown": the value of the header X-Rqlite-Effect and of the field "effect".
+std::string_view effect_name(WriteEffect effect);
+WriteEffect effect_named(std::string_view name);  // Unknown for any other string
 
 }  // namespace rq

@@ -19,6 +19,9 @@ inline tl::unexpected<Error> fail(Errc code, std::string detail = {}) {
   return tl::unexpected<Error>(Error{code, std::move(detail)});
 }
 inline tl::unexpected<Error> fail(Error error) { return tl::unexpected<Error>(std::move(error)); }
+inline tl::unexpected<Error> fail_without_effect(Errc code, std::string detail = {}) {
+  return fail(without_effect(code, std::move(detail)));
+}
 
 }  // namespace rq
 

@@ -96,6 +96,7 @@ struct Outcome {
   Rope spilled;
   bool vacuum_deferred = false;  // the request has a VACUUM, which the leader still has to run as an entry of its own
   std::string warning;           // shown beside the results
+  WriteEffect error_effect = WriteEffect::Unknown;  // of a request with `error`
 };
 
 inline std::size_t results_size(const Outcome& outcome) { return outcome.spilled.size() + outcome.results.size(); }
