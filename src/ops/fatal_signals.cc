@@ -10,6 +10,8 @@
 #include <charconv>
 #include <csignal>
 #include <cstdint>
+#include <cstdio>
+#include <ctime>
 #include <span>
 #include <string_view>
 
@@ -74,12 +76,19 @@ void write_heading(int number, const siginfo_t& info) {
   line.write();
 }
 
+// Keeps the log lines of other threads out of the report. The wait is bounded: the lock's owner may never continue.
+void silence_log() {
+  constexpr timespec kPause{.tv_nsec = 1'000'000};
+  for (int tries = 0; tries < 500 && ::ftrylockfile(stderr) != 0; ++tries) ::nanosleep(&kPause, nullptr);
+}
+
 void on_fatal_signal(int number, siginfo_t* info, void* context) {
   if (int none = 0; !reported_signal.compare_exchange_strong(none, number)) {
     for (;;) ::pause();  // the first report ends the process, or its alarm does
   }
   (void)std::signal(SIGALRM, die_of_reported_signal);
   ::alarm(kReportSeconds);
+  silence_log();
   write_heading(number, *info);
 
   Stack stack;

@@ -6,8 +6,10 @@
 #include <array>
 #include <csignal>
 #include <cstdlib>
+#include <future>
 #include <thread>
 
+#include "base/log.h"
 #include "base/thread_name.h"
 
 namespace rq::ops {
@@ -21,6 +23,15 @@ namespace {
 [[gnu::noinline]] int overflow_stack(int depth) {
   std::array<volatile char, 512> frame{};
   return depth < 0 ? 0 : overflow_stack(depth + 1) + frame[static_cast<std::size_t>(depth) % frame.size()];
+}
+
+void raise_segfault_while_logging() {
+  std::promise<void> started;
+  const std::jthread logger([&started] {
+    for (started.set_value();; std::this_thread::sleep_for(std::chrono::microseconds(50))) log::info("other", "line");
+  });
+  started.get_future().wait();
+  raise_segfault();
 }
 
 void crash_on_thread(void (*crash)()) {
@@ -41,6 +52,11 @@ class FatalSignals : public testing::Test {
 TEST_F(FatalSignals, ReportsSignalThreadAndFunction) {
   EXPECT_EXIT(crash_on_thread(raise_segfault), testing::KilledBySignal(SIGSEGV),
               "fatal signal SIGSEGV in thread doomed\nstack offsets: 0x.*raise_segfault");
+}
+
+TEST_F(FatalSignals, OtherThreadsDoNotLogIntoTheReport) {
+  EXPECT_EXIT(crash_on_thread(raise_segfault_while_logging), testing::KilledBySignal(SIGSEGV),
+              "in thread doomed\nstack offsets: [^\n]*\n(    [^\n]*\n)+$");
 }
 
 TEST_F(FatalSignals, ReportsAbort) {
