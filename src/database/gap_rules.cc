@@ -65,8 +65,7 @@ GapPlan scrub_after(Index newest) {
 
 std::optional<GapPlan> wait_for_scrub(const Members& involved, Index scrub) {
   for (const GapMember* m : involved) {
-    const bool running = m->scrub.index && m->scrub.hash == 0 && !m->scrub_failed;  // it would skip another one
-    if (running || m->applied < scrub) return step_of(Step::Scrubbing, m->id);
+    if (is_scrubbing(m->scrub, m->scrub_failed) || m->applied < scrub) return step_of(Step::Scrubbing, m->id);
   }
   const auto has_it = [scrub](const GapMember* m) { return m->scrub.index == scrub || is_copy(*m, scrub); };
   if (scrub && std::ranges::all_of(involved, has_it)) return std::nullopt;

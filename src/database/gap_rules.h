@@ -25,6 +25,11 @@
 
 namespace rq::database {
 
+// A member that is still hashing its database skips any further scrub.
+inline bool is_scrubbing(const store::ScrubResult& newest, bool failed) {
+  return newest.index && newest.hash == 0 && !failed;
+}
+
 // What the leader knows of one member.
 struct GapMember {
   RaftId id;

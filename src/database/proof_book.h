@@ -61,7 +61,7 @@ struct ProofAnswer {
   store::CheckReport check;
   store::CopyReport copy;
 
-  bool scrubbing() const { return scrub.index && scrub.report.value == 0 && !scrub_failed; }
+  bool scrubbing() const { return is_scrubbing({scrub.index, scrub.report.value}, scrub_failed); }
   bool in_gap() const { return now.index && now.report.value == 0; }
   // In a gap the file may differ without being corrupt, so its hash neither contradicts nor is contradicted. That also
   // holds once the gap is closed: a member that has not applied the closing entry yet would look corrupt.

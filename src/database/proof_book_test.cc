@@ -215,6 +215,14 @@ TEST_F(ProofBookTest, ARequestedScrubThatAMemberSkippedIsRepeatedOnce) {
   EXPECT_FALSE(book.mark_due(1s, now));
 }
 
+TEST_F(ProofBookTest, ARequestedScrubEndsWithTheLeadership) {
+  book.scrub_requested(Index{11});
+  book.set_leading(false);
+  book.set_leading(true);
+  round(scrub(11, 5), scrub(11, 5), {.now = at(11, 1), .scrub = at(10, 5)});
+  EXPECT_FALSE(book.mark_due(1s, now));
+}
+
 // A large database: one disk takes 280 s, the other 460.
 TEST_F(ProofBookTest, ScrubsThatTakeLongMeetEachOther) {
   conf.voters.resize(2);
