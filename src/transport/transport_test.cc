@@ -45,9 +45,9 @@ struct Side {
   std::unique_ptr<Transport> transport;
   std::string addr;
 
-  bool wait(auto condition) {
+  bool wait(auto condition, seconds limit = seconds(10)) {
     std::unique_lock lock(mutex);
-    return changed.wait_for(lock, seconds(60), condition);
+    return changed.wait_for(lock, limit, condition);
   }
   void start(std::uint64_t self, Metrics& metrics, int port, Options options = {}) {
     addr = "127.0.0.1:" + std::to_string(port);
@@ -311,7 +311,8 @@ TEST_P(TransportTest, CarriesLargeMessages) {
   large.entries.push_back(
       {.term = Term{3}, .index = Index{5}, .payload = std::make_shared<const std::string>(50'000'000, 'L')});
   a.transport->send({large});
-  ASSERT_TRUE(b.wait([&] { return !b.messages.empty() && b.messages.back().term == Term{3}; }));
+  // TLS is slow under the sanitizers.
+  ASSERT_TRUE(b.wait([&] { return !b.messages.empty() && b.messages.back().term == Term{3}; }, seconds(60)));
   EXPECT_EQ(b.messages.back().entries[0].payload->size(), 50'000'000u);
 }
 

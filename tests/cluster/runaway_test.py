@@ -117,17 +117,26 @@ def test_timeout_in_transactions_and_libsql():
         requests = [{"type": "execute", "stmt": {"sql": sql}} for sql in ("BEGIN", insert(0), ENDLESS)]
         status, body = node.request("POST", "/v2/pipeline", {"requests": requests})
         assert status == 400 and "-write-timeout" in body, (status, body)
-        # Each statement fits into the timeout, but COMMIT runs them all again. A write that ends before its hold is
-        # synced commits, so the last statement then blocks until the node has decided to stop it.
-        gate = Path(c.base) / "gate"
-        gate.touch()
-        opened = pipeline("BEGIN", "SELECT count(*) FROM t", *[slow(0.02, 0)] * 50, insert(f"await('{gate}')"))
+        # Each statement fits into the timeout, but COMMIT runs them all again. There, one statement is let through
+        # every 30 ms until the node has decided to stop the write: one that ends before its hold is synced commits.
+        gates = [Path(c.base) / f"gate{i}" for i in range(500)]
+        for gate in gates:
+            gate.touch()
+        opened = pipeline("BEGIN", "SELECT count(*) FROM t", *(insert(f"await('{gate}')") for gate in gates))
         assert all(result["type"] == "ok" for result in opened["results"]), opened
-        gate.unlink()
+        for gate in gates:
+            gate.unlink()
         stops = node.log().count("that exceeded -write-timeout")
         commit = background.submit(pipeline, "COMMIT", baton=opened["baton"])
-        wait_for(lambda: node.log().count("that exceeded -write-timeout") > stops, "the decision to stop COMMIT")
-        gate.touch()
+
+        def stopped():
+            assert gates, "COMMIT was not stopped"
+            gates.pop(0).touch()
+            return node.log().count("that exceeded -write-timeout") > stops
+
+        wait_for(stopped, "the decision to stop COMMIT", pause=0.03)
+        for gate in gates:
+            gate.touch()
         assert "-write-timeout" in commit.result()["results"][0]["error"]["message"], commit.result()
         status, body = node.request("POST", "/db/load", slow(0.6, 1), headers={"Content-Type": "text/plain"})
         assert status == 200 and "error" not in body, body
