@@ -20,8 +20,6 @@ import suite
 from release_builds import TOP
 
 LONG_SUITES = "cluster_(databases(_faults|_placement|_backup)?|history_(faults|damage|restore))$"
-# Mostly long searches on one thread, for which ThreadSanitizer is too slow. unit_store runs the executor's threads.
-SERIAL_SUITES = "unit_(ledger|executor|import|upgrade)$"
 STEPS = {
     "conformance": "./dev conformance --database prefix && ./dev conformance --database login",
     "seaweedfs": "./dev seaweedfs",
@@ -33,7 +31,7 @@ STEPS = {
     "clients": "./dev clients",
     "mistakes": "./dev mistakes --minutes 2",
     "asan": "./dev asan -V -L 'unit|model' && ./dev cycles asan 500",
-    "tsan": f"./dev tsan -V -L unit -E '{SERIAL_SUITES}' && ./dev cycles tsan 500",
+    "tsan": "./dev tsan -V -L unit && ./dev cycles tsan 500",
 }
 
 
