@@ -1317,6 +1317,9 @@ components:
         X-Rqlite-Transaction:
           description: The transaction ID, while the request's interactive transaction is open.
           schema: {type: string, pattern: "^[0-9a-f]{32}-[0-9]+$"}
+        X-Rqlite-Effect:
+          description: With a top-level `error`, and with every error status. What the request did to the database.
+          schema: {type: string, enum: [none, committed, unknown]}
         X-Rqlite-Served-By:
           description: The address of the node that ran the request.
           schema: {type: string}
@@ -1510,7 +1513,10 @@ components:
         text: {type: integer, description: "The index in the body, or -1 for a statement added by `transaction`."}
         offset: {type: integer, description: In bytes.}
         length: {type: integer, description: In bytes.}
-        code: {type: string, description: "SQLite's extended error code, `TRANSACTION_ABORTED` or `OUTCOME_UNKNOWN`."}
+        code:
+          type: string
+          description: "SQLite's extended error code, `TRANSACTION_ABORTED`, `TRANSACTION_COMMITTED` or `OUTCOME_UNKNOWN`."
+        effect: {type: string, enum: [none, committed, unknown], description: Of a statement that failed.}
     SyntaxResponse:
       type: object
       required: [results]
@@ -1932,6 +1938,7 @@ components:
         message: {type: string}
         code: {type: string}
         extended_code: {type: string}
+        effect: {type: string, enum: [committed, unknown], description: Absent if the failure changed nothing.}
         error: {type: string, description: Repeats `message`.}
     HranaExecuteResponse:
       type: object

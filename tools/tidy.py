@@ -25,6 +25,8 @@ BANNED = {
     r'"/?db\.(sqlite(-wal|-shm)?|ledger)"': ("src/ledger/recovery.h", "src/import/placement.cc", "tests/", "bench/"),
     # Everything else uses the functions of Store and Database.
     r"[.>]replica\(\)": ("src/store/", "src/database/", "src/app/rqlited/database.cc", "tests/"),
+    # Error::effect says whether a write happened. Only the errors of older nodes get theirs from a list of codes.
+    r"\bbool \w*(no_effect|without_effect|never_proposed|is_refusal)\w*(\(| =)(?!.*\beffect\b)": (),
     r"sleep_for": (
         "src/base/contain.cc",
         "src/replica/replica.cc",

@@ -28,7 +28,7 @@ enum class Errc {
   DeadlineExceeded,  // an already expired db_timeout
   OpenTransaction,   // the request ended with a transaction open
   KeyReused,         // its Idempotency-Key is another request's; nothing was done
-  // A transaction over several requests is over, nothing of it was done, and nothing of the request. Detail: why.
+  // A transaction over several requests is over, and the request was not executed. Detail: why.
   TransactionTimeout,  // it was open for too long
   TransactionLost,     // any other reason: the leader changed, it had ended before ...
   TransactionConflict,  // a concurrent transaction would get other results on the current database

@@ -104,6 +104,7 @@ const std::vector<Names>& names_of_the_reference() {
         "queued_executions_num_stmts_rx",
         "queued_executions_num_stmts_tx",
         "queued_executions_ok",
+        "queued_executions_rolled_back",
         "queued_executions_unknown_error",
         "queued_executions_wait",
         "queued_executions_wait_timeout",

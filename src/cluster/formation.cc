@@ -46,8 +46,7 @@ struct LookedUp {
 FoundingRules::Silence silence_of(const Error& error) {
   switch (error.code) {
     case Errc::Unreachable:
-      return error.detail.ends_with("connection refused") ? FoundingRules::Silence::Nobody
-                                                          : FoundingRules::Silence::Unknown;
+      return error.cause == Cause::ConnectionRefused ? FoundingRules::Silence::Nobody : FoundingRules::Silence::Unknown;
     case Errc::Timeout:
     case Errc::Closed:
     case Errc::Canceled:

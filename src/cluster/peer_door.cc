@@ -16,8 +16,8 @@ void PeerDoor::receive(transport::CallType type, const std::string& payload, Res
   const State state = state_.load(std::memory_order_acquire);
   const Handler* handler = handlers_[static_cast<std::size_t>(type)].load(std::memory_order_acquire);
   if (state == State::Closed || (state == State::NotOpen && handler == nullptr))
-    return responder->reply(fail(Errc::NotOpen));
-  if (handler == nullptr) return responder->reply(fail(Errc::Unsupported, "unknown call"));
+    return responder->reply(fail_without_effect(Errc::NotOpen));
+  if (handler == nullptr) return responder->reply(fail_without_effect(Errc::Unsupported, "unknown call"));
   (*handler)(payload, std::move(responder));
 }
 

@@ -83,7 +83,8 @@ class PeerDoor {
   template <class Message>
   void serve(const Call<Message>& call, const std::string& payload, Responder responder) {
     Message message;
-    if (!message.ParseFromString(payload)) return responder->reply(fail(Errc::BadRequest, "malformed RPC request"));
+    if (!message.ParseFromString(payload))
+      return responder->reply(fail_without_effect(Errc::BadRequest, "malformed RPC request"));
     std::optional<auth::Caller> caller;
     if constexpr (kOfUser<Message>) {
       if (authority_ != nullptr) caller = identify(message.credentials(), call.type, payload, responder);
@@ -91,11 +92,11 @@ class PeerDoor {
     }
     if (call.counter) metrics_.counter("cluster", call.counter(message)).add();
     if constexpr (kOfUser<Message>) {
-      if (caller && !call.may(*caller, message)) return responder->reply(fail(Errc::Unauthorized));
+      if (caller && !call.may(*caller, message)) return responder->reply(fail_without_effect(Errc::Unauthorized));
     }
     if constexpr (kOfMember<Message>) {
       if (!view_.is_member(message.reader().peer_key(), RaftId{message.reader().raft_id()}))
-        return responder->reply(fail(Errc::Unauthorized));
+        return responder->reply(fail_without_effect(Errc::Unauthorized));
     }
     call.serve(message, std::move(responder));
   }

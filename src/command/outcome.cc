@@ -77,7 +77,10 @@ Result<> gather_results(Outcome& outcome) {
 void replace_lost_results(Outcome& outcome, const Error& why) {
   const std::string message = "the request was executed, but its results could not be delivered: " + why.text();
   (void)take_results(outcome);
-  if (outcome.statements.empty() && outcome.error.empty()) outcome.error = message;
+  if (outcome.statements.empty() && outcome.error.empty()) {
+    outcome.error = message;
+    outcome.error_effect = WriteEffect::Committed;
+  }
   for (StatementResult& statement : outcome.statements) {
     statement.encoded = statement.columns = statement.all_rows = {};
     statement.more = false;

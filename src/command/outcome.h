@@ -97,6 +97,7 @@ struct Outcome {
   bool vacuum_deferred = false;  // the request has a VACUUM, which the leader still has to run as an entry of its own
   std::string warning;           // shown beside the results
   WriteEffect error_effect = WriteEffect::Unknown;  // of a request with `error`
+  bool rolled_back = false;  // the request is one transaction, or left one open, and that was rolled back
 };
 
 inline std::size_t results_size(const Outcome& outcome) { return outcome.spilled.size() + outcome.results.size(); }

@@ -14,6 +14,9 @@ inline constexpr std::uint32_t kExact = 1u << 6;
 // members know it: the client can't read anything else.
 inline constexpr std::uint32_t kHrana = 1u << 7;
 
+// Without an insert ID, libSQL drivers report that of an earlier INSERT.
+constexpr bool needs_insert_id(std::uint32_t render) { return (render & kHrana) != 0; }
+
 // From bit 8 on: how many rows of each result are shown at most. 0: all. With kHrana: of those that are read outside of
 // the log, and 1 MiB of them; StatementResult::more says whether others follow.
 inline constexpr std::uint32_t kMaxRowsShift = 8;

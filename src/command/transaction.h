@@ -19,6 +19,11 @@ struct Transaction {
   Counters counters;
 };
 
+// The transaction is over, and Error::effect says how it ended. A retry of the request would not change that.
+inline bool ends_transaction(Errc code) {
+  return code == Errc::TransactionTimeout || code == Errc::TransactionLost || code == Errc::TransactionConflict;
+}
+
 // What a client holds while its transaction is open. Made by the node that he asked first.
 struct Ticket {
   std::string secret;  // 16 random bytes

@@ -14,6 +14,7 @@ namespace rq::console {
 namespace {
 
 constexpr auto kResponseTime = std::chrono::seconds(3);  // of a member
+constexpr auto kCancelTime = std::chrono::seconds(6);    // more than Replica::cancel_running() waits
 constexpr std::string_view kNoStore = "Cache-Control: no-store\r\n";
 
 pb::LookRequest request_for(pb::LookRequest::Part part) {
@@ -81,14 +82,12 @@ void Activity::add_console_routes() {
 void Activity::serve(const pb::LookRequest& request, const Members::Reply& reply) {
   store::Store* const store = node_.store_if_open();
   if (store == nullptr) return reply(fail(Errc::NotOpen));
-  if (!request.cancel().empty()) {
+  const bool posted = (request.cancel().empty() ? workers_ : cancels_).post([this, store, request, reply] {
     pb::LookResponse out;
-    local_.cancel(*store, request.cancel(), out);
-    return reply(std::move(out));
-  }
-  const bool posted = workers_.post([this, store, request, reply] {
-    pb::LookResponse out;
-    if (!contained("activity", [&] { local_.report(*store, request, out); })) return reply(fail(Errc::Internal));
+    const auto work = [&] {
+      request.cancel().empty() ? local_.report(*store, request, out) : local_.cancel(*store, request.cancel(), out);
+    };
+    if (!contained("activity", work)) return reply(fail(Errc::Internal));
     reply(std::move(out));
   });
   if (!posted) reply(fail(Errc::Busy, "the node is stopping, or too many requests for its activity are waiting"));
@@ -139,7 +138,7 @@ void Activity::send(const Cancel& cancel) {
   pb::LookRequest request;
   request.set_cancel(cancel.id);
   members_.ask_all(
-      request, kResponseTime, [this, cancel](const std::vector<Answer>& answers) { respond(cancel, answers); },
+      request, kCancelTime, [this, cancel](const std::vector<Answer>& answers) { respond(cancel, answers); },
       [](const pb::LookResponse& said) { return said.owns_id() || said.canceled(); });
 }
 
@@ -154,7 +153,8 @@ void Activity::respond(const Cancel& cancel, const std::vector<Answer>& answers)
                               (cancel.user.empty() ? "" : " user=" + cancel.user));
     return api_.respond(*cancel.exchange, 200, http::kJson, "{\"canceled\":true}\n", kNoStore);
   }
-  if (owner != answers.end() && !owner->said->cannot_cancel().empty()) return refuse(409, owner->said->cannot_cancel());
+  if (owner != answers.end() && !owner->said->cannot_cancel().empty())
+    return refuse(owner->said->cancel_undecided() ? 503 : 409, owner->said->cannot_cancel());
   if (const std::string silent = silent_in(answers); owner == answers.end() && !silent.empty())
     return refuse(503, "the ID may belong to a node that did not respond (" + silent + "); retry");
   refuse(404, "no running statement or open transaction has this ID; it may have ended already");

@@ -18,7 +18,10 @@ class Activity {
  public:
   Activity(database::Node& node, http::Api& api, Members& members, Rng& rng);  // adds the routes
   void add_console_routes();  // /console/api/statements and cancel, of earlier releases
-  void stop() { workers_.stop(); }
+  void stop() {
+    workers_.stop();
+    cancels_.stop();
+  }
 
  private:
   using Render = std::function<std::string(const std::vector<Answer>&)>;
@@ -37,6 +40,7 @@ class Activity {
   Members& members_;
   const LocalActivity local_;
   Workers workers_{"activity", 1, 100};
+  Workers cancels_{"cancel", 1, 100};  // they wait for the cluster, and must not delay the lists
 };
 
 }  // namespace rq::console

@@ -192,6 +192,7 @@ void LocalActivity::cancel(store::Store& store, std::string_view id, pb::LookRes
   out.set_owns_id(true);
   out.set_canceled(canceled.has_value());
   if (!canceled && canceled.error().code != Errc::NotFound) out.set_cannot_cancel(canceled.error().text());
+  out.set_cancel_undecided(!canceled && canceled.error().code == Errc::Timeout);
 }
 
 }  // namespace rq::console

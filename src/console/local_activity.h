@@ -22,7 +22,8 @@ class LocalActivity {
 
   // Fills in what the request wants. It compiles SQL, so it may block, but never for the apply thread or the read pool.
   void report(store::Store& store, const pb::LookRequest& request, pb::LookResponse& out) const;
-  // Does not block. An ID of another process leaves `out` as it is.
+  // Blocks for up to 5 seconds, until a write can no longer commit. An ID of another process leaves `out`
+  // as it is.
   void cancel(store::Store& store, std::string_view id, pb::LookResponse& out) const;
 
  private:

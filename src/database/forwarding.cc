@@ -1,16 +1,29 @@
 #include "database/forwarding.h"
 
-namespace rq::database {
+#include "session/resend.h"
 
-bool had_no_effect(Errc code) {
+namespace rq::database {
+namespace {
+
+bool lost_the_leader(Errc code) {
+  return code == Errc::Closed || code == Errc::Canceled || code == Errc::LeadershipLost;
+}
+
+}  // namespace
+
+bool awaits_leader(Errc code) {
   return code == Errc::NotLeader || code == Errc::LeaderNotFound || code == Errc::TransferInProgress ||
          code == Errc::NotReady || code == Errc::Unreachable;
 }
 
-bool is_open(Errc code) { return code == Errc::Closed || code == Errc::Canceled || code == Errc::LeadershipLost; }
+bool leaves_doubt(const Error& error, const pb::Request& request) {
+  return error.effect != WriteEffect::None &&
+         session::effect_of(error.effect, session::resend_of(request)) != WriteEffect::None;
+}
 
 NextStep after_local_failure(const Error& error, const pb::Request& request, bool parked) {
   if (error.code == Errc::LeadershipLost && request.has_once()) return {NextStep::What::Park, error};
+  if (leaves_doubt(error, request)) return {NextStep::What::Tell, error};
   if (error.code == Errc::NotLeader) return {NextStep::What::Forward, error};
   if (error.code == Errc::TransferInProgress || error.code == Errc::NotReady ||
       (error.code == Errc::LeaderNotFound && parked))
@@ -19,17 +32,19 @@ NextStep after_local_failure(const Error& error, const pb::Request& request, boo
 }
 
 NextStep after_forwarding_failed(const Error& error, const pb::Request& request) {
-  const bool repeatable = (request.kind() == pb::Request::QUERY || request.has_once()) && is_open(error.code);
-  if (had_no_effect(error.code) || repeatable) return {NextStep::What::Park, error};
+  if ((awaits_leader(error.code) || lost_the_leader(error.code)) &&
+      session::may_resend(error.effect, session::resend_of(request)))
+    return {NextStep::What::Park, error};
   return {NextStep::What::Tell, error.code == Errc::Canceled ? Error{Errc::LeadershipLost, {}} : error};
 }
 
 bool repeats_after_lost_result(const Error& error, const pb::Request& request) {
-  return request.kind() == pb::Request::QUERY && (error.code == Errc::Unreachable || is_open(error.code));
+  return (error.code == Errc::Unreachable || lost_the_leader(error.code)) &&
+         session::resend_of(request) == session::Resend::Read;
 }
 
 Error told_after_waiting(Error last) {
-  return last.code == Errc::NotLeader ? Error{Errc::LeaderNotFound, {}} : std::move(last);
+  return last.code == Errc::NotLeader ? Error{Errc::LeaderNotFound, {}, last.effect} : std::move(last);
 }
 
 }  // namespace rq::database

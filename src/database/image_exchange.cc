@@ -346,7 +346,7 @@ void ImageExchange::collect_over() {
 
 void ImageExchange::load(const pb::LoadImage& image, const std::string& source_addr, RaftId source, SteadyTime deadline,
                          Loaded done) {
-  if (const Result<> fits = store_.check_quota(image.size()); !fits) return done(fail(fits.error()));
+  if (const Result<> fits = store_.check_quota(image.size()); !fits) return done(fail(without_effect(fits.error())));
   const RaftId here = view_.self().raft_id;
   auto spread = std::make_shared<Spread>();
   spread->image = image;
@@ -417,7 +417,8 @@ void ImageExchange::spread_one(const std::shared_ptr<Spread>& spread, RaftId mem
       if (!answer) why = answer.error();
   }
   if (!propose)
-    return done(fail(Errc::Unreachable, "cannot copy the database file to a quorum of nodes: " + why.text()));
+    return done(
+        fail_without_effect(Errc::Unreachable, "cannot copy the database file to a quorum of nodes: " + why.text()));
   if (why.code != Errc::Internal || !why.detail.empty())
     log::warn("store",
               "some nodes did not receive the database file to load and will fetch a snapshot instead: " + why.text());

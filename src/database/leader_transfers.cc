@@ -11,12 +11,6 @@ using transport::CallType;
 
 constexpr auto kLoadTime = std::chrono::hours(1);  // at the most, of spreading an image
 
-// Refused before anything was proposed: no entry will ever name the image.
-bool never_proposed(const Error& error) {
-  return error.code == Errc::LeaderNotFound || error.code == Errc::NotLeader || error.code == Errc::Unauthorized ||
-         error.code == Errc::Unreachable || error.code == Errc::TooLarge;
-}
-
 }  // namespace
 
 LeaderTransfers::LeaderTransfers(const cluster::View& view, store::Store& store, ClientTransfers& transfers,
@@ -42,7 +36,7 @@ LeaderTransfers::LeaderTransfers(const cluster::View& view, store::Store& store,
 
 Result<> LeaderTransfers::check_leads() const {
   if (view_.leads()) return {};
-  return fail(view_.has_leader() ? Errc::NotLeader : Errc::LeaderNotFound);
+  return fail_without_effect(view_.has_leader() ? Errc::NotLeader : Errc::LeaderNotFound);
 }
 
 void LeaderTransfers::backup(const http::BackupQuery& query, const session::Routing& routing,
@@ -77,13 +71,13 @@ void LeaderTransfers::load(const pb::LoadImage& image, const session::Routing& r
   const Loaded done = [this, name = image.name(), loaded = std::move(loaded)](const Result<Index>& result,
                                                                               std::string served_by) {
     if (result) metrics_.counter("store", "num_loads").add();
-    if (!result && never_proposed(result.error())) transfers_.discard(name);
+    if (!result && result.error().effect == WriteEffect::None) transfers_.discard(name);  // no entry will name it
     loaded(result, std::move(served_by));
   };
   const SteadyTime deadline = clock_.now() + std::max<std::chrono::nanoseconds>(routing.timeout, kLoadTime);
   const replica::Member& self = view_.self();
   const std::optional<cluster::View::Leader> leader = view_.leader();
-  if (!leader) return done(fail(Errc::LeaderNotFound), {});
+  if (!leader) return done(fail_without_effect(Errc::LeaderNotFound), {});
   if (leader->self) {
     return images_.load(image, self.raft_addr, self.raft_id, deadline,
                         [done, api = self.api_addr](const Result<Index>& result) { done(result, api); });

@@ -76,6 +76,7 @@ std::string_view refused_text(const pb::Request& request) {
 }
 
 void fail_call(session::SqlCall& call, Error error) {
+  if (!leaves_doubt(error, call.request)) error.effect = WriteEffect::None;
   if (call.open) error = {Errc::LeadershipLost, {}};
   call.done({.failure = std::move(error)});
 }
@@ -180,7 +181,7 @@ void Node::stop_parking() {
     parking_ = false;
     parked.swap(parked_);
   }
-  for (Parked& one : parked) fail_call(*one.call, {Errc::LeaderNotFound, {}});
+  for (Parked& one : parked) fail_call(*one.call, without_effect(Errc::LeaderNotFound));
 }
 
 void Node::close() {
@@ -194,7 +195,7 @@ void Node::close() {
     changed_.notify_all();
   }
   membership_.close();
-  for (Parked& one : parked) fail_call(*one.call, {Errc::NotOpen, {}});
+  for (Parked& one : parked) fail_call(*one.call, without_effect(Errc::NotOpen));
   if (parts_) parts_->proof.stop();
   if (thread_.joinable()) thread_.join();
   if (parts_) parts_->stop();
@@ -243,7 +244,7 @@ Result<> Node::leave(const session::Credentials& credentials) {
 void Node::sql(std::shared_ptr<session::SqlCall> call) {
   if (call->transaction.ticket.empty()) return dispatch(call, SteadyTime::max());
   Parts* const parts = parts_if_open();
-  if (parts == nullptr) return fail_call(*call, {Errc::NotOpen, {}});
+  if (parts == nullptr) return TransactionRequests::refuse(*call, {Errc::NotOpen, {}});
   parts->transactions.run(std::move(call), net_poster_);
 }
 
@@ -259,9 +260,10 @@ bool Node::supports_packed_parameters() const {
 
 void Node::dispatch(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until) {
   store::Store* const store = store_if_open();
-  if (store == nullptr) return fail_call(*call, {Errc::NotOpen, {}});
+  if (store == nullptr) return fail_call(*call, without_effect(Errc::NotOpen));
   if (call->request.has_once() && !store->does_once()) {
-    if (call->request.once().batch() == 0) return fail_call(*call, {Errc::Busy, std::string(kNotYetOnce)});
+    if (call->request.once().batch() == 0)
+      return fail_call(*call, without_effect(Errc::Busy, std::string(kNotYetOnce)));
     call->request.clear_once();
   }
   store->run(std::make_shared<LocalJob>(*this, call, parked_until));
@@ -289,12 +291,14 @@ void Node::add_sql_calls(store::Store& store) {
 void Node::forward(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until) {
   const std::optional<cluster::View::Leader> leader = membership_.leader();
   if (!leader) {
-    if (parked_until == SteadyTime::max() && !leader_just_left()) return fail_call(*call, {Errc::LeaderNotFound, {}});
-    return park(call, parked_until, {Errc::LeaderNotFound, {}});
+    const Error error = without_effect(Errc::LeaderNotFound);
+    if (parked_until == SteadyTime::max() && !leader_just_left()) return fail_call(*call, error);
+    return park(call, parked_until, error);
   }
-  if (leader->self) return park(call, parked_until, {Errc::NotLeader, {}});  // just became it: once more, here
+  if (leader->self)  // just became it: once more, here
+    return park(call, parked_until, without_effect(Errc::NotLeader));
   if (call->routing.redirect)
-    return call->done({.failure = Error{Errc::NotLeader, {}}, .redirect_to = leader->member.api_url()});
+    return call->done({.failure = without_effect(Errc::NotLeader), .redirect_to = leader->member.api_url()});
   SteadyTime deadline = clock_.now() + call->routing.timeout;
   pb::SqlRequest message;
   message.mutable_request()->Swap(&call->request);
@@ -343,7 +347,7 @@ void Node::forwarded(const std::shared_ptr<session::SqlCall>& call, const std::s
 
 void Node::park(const std::shared_ptr<session::SqlCall>& call, SteadyTime until, Error last) {
   const SteadyTime now = clock_.now();
-  call->open |= is_open(last.code) && call->request.kind() != pb::Request::QUERY;
+  call->open |= leaves_doubt(last, call->request);
   if (until == SteadyTime::max()) until = now + std::min<std::chrono::nanoseconds>(kParkMax, call->routing.timeout);
   {
     const std::lock_guard lock(mutex_);
@@ -593,7 +597,7 @@ Result<> Node::may_boot() const {
 void Node::load_image(const pb::LoadImage& image, const session::Routing& routing,
                       std::function<void(Result<Index> result, std::string served_by)> done) {
   Parts* const parts = parts_if_open();
-  if (parts == nullptr) return done(fail(Errc::NotOpen), {});
+  if (parts == nullptr) return done(fail_without_effect(Errc::NotOpen), {});
   parts->leader_transfers.load(image, routing, std::move(done));
 }
 

@@ -19,8 +19,15 @@ pb::SqlOutcome to_message(command::Outcome&& outcome);
 Result<command::Outcome> from_message(pb::SqlOutcome&& message);
 
 template <class Response>
-void put_outcome(const pb::Request& request, command::Outcome&& outcome, Response& response) {
+void put_flags(const command::Outcome& outcome, Response& response) {
   response.set_top_level_error(!outcome.error.empty());
+  if (!outcome.error.empty()) response.set_error_effect(std::string(effect_name(outcome.error_effect)));
+  response.set_rolled_back(outcome.rolled_back);
+}
+
+template <class Response>
+void put_outcome(const pb::Request& request, command::Outcome&& outcome, Response& response) {
+  put_flags(outcome, response);
   if (request.has_session())
     *response.mutable_outcome() = to_message(std::move(outcome));
   else
@@ -53,7 +60,7 @@ void send_outcome(const Requester& to, const pb::Request& request, command::Outc
     put_outcome(request, std::move(outcome), response);
   } else if (to.relay != nullptr) {
     const pb::HeldResult held = to.relay->hold(command::take_results(outcome));
-    response.set_top_level_error(!outcome.error.empty());
+    put_flags(outcome, response);
     *response.mutable_outcome() = to_message(std::move(outcome));
     *response.mutable_outcome()->mutable_held() = held;
   } else {
@@ -75,10 +82,14 @@ template <class Response>
 bool take_outcome(const std::string& bytes, Response& response, session::SqlReply& reply) {
   if (!response.ParseFromString(bytes)) return false;
   reply.rendered = std::move(*response.mutable_body());
-  if (!response.has_outcome()) return true;
-  Result<command::Outcome> outcome = from_message(std::move(*response.mutable_outcome()));
-  if (!outcome) return false;
-  reply.outcome = *std::move(outcome);
+  reply.rendered_error = !reply.rendered.empty() && response.top_level_error();
+  if (response.has_outcome()) {
+    Result<command::Outcome> outcome = from_message(std::move(*response.mutable_outcome()));
+    if (!outcome) return false;
+    reply.outcome = *std::move(outcome);
+  }
+  reply.outcome.error_effect = effect_named(response.error_effect());
+  reply.outcome.rolled_back = response.rolled_back();
   return true;
 }
 

@@ -37,7 +37,19 @@ std::optional<Opens> opens_of(std::string_view word) {
   return std::nullopt;
 }
 
+// A session knows whether its client can have sent the request before. Any other client can have.
+bool may_have_ended_before(const session::SqlCall& call) {
+  if (call.open || call.request.has_session() || opens_of(call.transaction.ticket)) return call.open;
+  return std::ranges::any_of(call.request.statements(),
+                             [](const pb::Statement& one) { return sql::ends_transaction(one.sql(), {}); });
+}
+
 }  // namespace
+
+void TransactionRequests::refuse(session::SqlCall& call, Error why) {
+  why.effect = may_have_ended_before(call) ? WriteEffect::Unknown : WriteEffect::None;
+  call.done({.failure = std::move(why)});
+}
 
 // ---- at the leader, for another node
 
@@ -48,7 +60,7 @@ class TransactionRequests::Served final : public TransactionCall {
 
   void finished(Result<command::Outcome>&& result) override {
     if (!result && result.error().code == Errc::TransactionConflict && !knows_conflict_)
-      result = fail(Errc::TransactionLost, result.error().detail);
+      result.error().code = Errc::TransactionLost;
     if (!result) return requester_.responder->reply(fail(result.error()));
     pb::TransactionResponse response;
     response.set_open(open);
@@ -113,9 +125,9 @@ class TransactionRequests::Attempt : public std::enable_shared_from_this<Attempt
           const NetPoster& net_poster)
       : all_(all), net_poster_(net_poster), call_(std::move(call)), ticket_(std::move(ticket)), opens_(opens),
         begun_(all.clock_.now()),
-        until_(begun_ + std::min<std::chrono::nanoseconds>(kParkMax, call_->routing.timeout)) {}
+        until_(begun_ + std::min<std::chrono::nanoseconds>(kParkMax, call_->routing.timeout)), asks_(call_->asks) {}
   ~Attempt() {
-    if (call_) tell({.failure = Error{Errc::NotOpen, {}}});  // the node is being stopped
+    if (call_) give_up({Errc::NotOpen, {}});  // the node is being stopped
   }
 
   void run();
@@ -127,6 +139,8 @@ class TransactionRequests::Attempt : public std::enable_shared_from_this<Attempt
   void answered(Result<std::string>&& response, const std::string& leader_addr);
   void done(session::SqlReply&& reply, bool open, std::uint64_t raft_index);
   void failed(const Error& error);
+  void ended(const Error& how);
+  void give_up(const Error& last);
   void tell(session::SqlReply&& reply) { std::exchange(call_, nullptr)->done(std::move(reply)); }
   void abandon();
 
@@ -138,7 +152,7 @@ class TransactionRequests::Attempt : public std::enable_shared_from_this<Attempt
   const SteadyTime begun_;
   SteadyTime until_;           // then it is given up
   bool on_net_thread_ = true;  // at first
-  bool asks_ = false;          // an answer was lost: what became of the transaction is all that is of interest
+  bool asks_;                  // an answer was lost: what became of the transaction is all that is of interest
 };
 
 class TransactionRequests::Attempt::Here final : public TransactionCall {
@@ -184,9 +198,9 @@ void TransactionRequests::Attempt::run() {
 
 void TransactionRequests::Attempt::forward() {
   const std::optional<cluster::View::Leader> leader = all_.view_.leader();
-  if (!leader || leader->self) return failed({Errc::LeaderNotFound, {}});  // it may be this node in a moment
+  if (!leader || leader->self) return failed(without_effect(Errc::LeaderNotFound));  // it may be this node soon
   if (call_->routing.redirect)
-    return tell({.failure = Error{Errc::NotLeader, {}}, .redirect_to = leader->member.api_url()});
+    return tell({.failure = without_effect(Errc::NotLeader), .redirect_to = leader->member.api_url()});
   pb::TransactionRequest message;
   message.mutable_request()->Swap(&call_->request);
   cluster::fill(*message.mutable_credentials(), call_->routing.credentials);
@@ -246,37 +260,47 @@ void TransactionRequests::Attempt::abandon() {
 void TransactionRequests::Attempt::done(session::SqlReply&& reply, bool open, std::uint64_t raft_index) {
   if (open) reply.transaction.ticket = ticket_.text();
   // It was committed; what else the request answered is lost.
-  if (asks_ && !transaction::is_commit(call_->request)) {
-    reply.rendered.clear();
-    reply.outcome = {.error = "done at index " + std::to_string(raft_index) + "; the answer was lost on its way"};
-  }
+  if (asks_ && !transaction::is_commit(call_->request))
+    return ended({Errc::TransactionLost,
+                  "done at index " + std::to_string(raft_index) + "; the answer was lost on its way",
+                  WriteEffect::Committed});
   tell(std::move(reply));
+}
+
+// Clients take a failure of their COMMIT for a rollback, so one that has happened is not reported as one.
+void TransactionRequests::Attempt::ended(const Error& how) {
+  if (how.effect != WriteEffect::Committed || !transaction::has_commit(call_->request)) return tell({.failure = how});
+  tell({.outcome = {.error = how.detail, .error_effect = WriteEffect::Committed}});
 }
 
 void TransactionRequests::Attempt::failed(const Error& error) {
   if (error.code == Errc::NotLeader && !all_.view_.leads() && all_.view_.leader()) return forward();
-  const bool again = had_no_effect(error.code);
-  const bool lost = is_open(error.code) || error.code == Errc::Timeout;
-  if (!again && !lost) return tell({.failure = error});
+  if (command::ends_transaction(error.code)) return ended(error);
   const SteadyTime now = all_.clock_.now();
-  if (lost && !std::exchange(asks_, true))
+  if (error.effect != WriteEffect::None && !std::exchange(asks_, true))
     until_ = std::max(until_, now + std::min<std::chrono::nanoseconds>(kParkMax, call_->routing.timeout));
-  if (now < until_) return all_.try_later_([self = shared_from_this()] { self->run(); });
-  if (!asks_) return tell({.failure = told_after_waiting(error)});
-  const bool may_have_committed = (sql::examine(call_->request) & sql::kTransactionControl) != 0;
+  if (now < until_ && (asks_ || awaits_leader(error.code)))
+    return all_.try_later_([self = shared_from_this()] { self->run(); });
+  give_up(told_after_waiting(error));
+}
+
+// No leader has said what became of the transaction.
+void TransactionRequests::Attempt::give_up(const Error& last) {
+  if (!asks_) return refuse(*std::exchange(call_, nullptr), last);
+  const bool may_have_committed = transaction::has_commit(call_->request) || may_have_ended_before(*call_);
   tell({.failure = may_have_committed ? Error{Errc::LeadershipLost, {}}
-                                      : Error{Errc::TransactionLost, std::string(kNobodyKnows)}});
+                                      : without_effect(Errc::TransactionLost, std::string(kNobodyKnows))});
 }
 
 void TransactionRequests::run(std::shared_ptr<session::SqlCall> call, const NetPoster& net_poster) {
-  if (!store_.does_transactions()) return call->done({.failure = Error{Errc::Unsupported, std::string(kNotYet)}});
+  if (!store_.does_transactions()) return refuse(*call, {Errc::Unsupported, std::string(kNotYet)});
   const std::string& text = call->transaction.ticket;
   const std::optional<Opens> opens = opens_of(text);
   if (opens == Opens::Immediate && call->request.kind() == pb::Request::QUERY)
-    return call->done({.failure = Error{Errc::BadRequest, std::string(kOnlyReads)}});
+    return refuse(*call, {Errc::BadRequest, std::string(kOnlyReads)});
   std::optional<command::Ticket> ticket = opens ? command::Ticket::make(rng_, store_.applied())
                                                 : command::Ticket::parse(text);
-  if (!ticket) return call->done({.failure = Error{Errc::BadRequest, std::string(kNoTicket)}});
+  if (!ticket) return call->done({.failure = without_effect(Errc::BadRequest, std::string(kNoTicket))});
   std::make_shared<Attempt>(*this, std::move(call), *std::move(ticket), opens.value_or(Opens::None), net_poster)->run();
 }
 

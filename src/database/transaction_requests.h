@@ -32,6 +32,8 @@ class TransactionRequests {
   // Runs work on the network thread of that number. May be null. Must outlive the request.
   using NetPoster = std::function<void(unsigned, std::function<void()>)>;
   void run(std::shared_ptr<session::SqlCall> call, const NetPoster& net_poster);
+  // Fails a request that was not executed. If it ends its transaction, an earlier copy may have been.
+  static void refuse(session::SqlCall& call, Error why);
 
  private:
   class Attempt;

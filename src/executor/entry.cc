@@ -135,7 +135,7 @@ Result<bool> SqlExecutor::write_once() {
 Result<bool> SqlExecutor::run_requests(const raft::Group& group, EntryRun& run) {
   for (std::size_t i = 0; i < proposals_.size(); ++i) {
     command::Outcome& outcome = outcomes_[i];
-    outcome = {.raft_index = group.index.value};
+    outcome = {.raft_index = group.index.value, .error_effect = WriteEffect::None};  // a refusal undoes the request
     if (!runs(*proposals_[i])) continue;
     const bool once = done_once(*proposals_[i]);
     if (once && once_) {
@@ -300,6 +300,7 @@ Result<> SqlExecutor::refuse_group(const raft::Group& group, Position& next, con
     command::truncate(outcome, {});
     outcome.error = error.text();
     outcome.error_code = code;
+    outcome.error_effect = WriteEffect::None;
     outcome.counters.reset();
   }
   next.registers = position_.registers;

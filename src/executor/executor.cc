@@ -204,7 +204,7 @@ Result<> SqlExecutor::apply(const raft::Group& group) {
   passed_over |= supervised.skipped();
   if (todo == Work::None || passed_over) {
     for (command::Outcome& outcome : outcomes_) {
-      outcome = {};
+      outcome = {.error_effect = WriteEffect::None};
       if (supervised.skipped()) outcome.error = stopped_text(raft::Stop::Reason::Skip);
     }
     if (supervised.skipped())

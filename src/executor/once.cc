@@ -146,11 +146,14 @@ command::Outcome OnceTable::answer(const OnceRecord& record, const pb::Once& onc
     outcome.other_request = true;
   } else if (record.kind == OnceRecord::Kind::Done) {
     outcome.error = "done at index " + std::to_string(entry.value) + "; the answer was too long to be kept";
+    outcome.error_effect = WriteEffect::Committed;
   } else if (record.kind == OnceRecord::Kind::Changes) {
     outcome.results = changes_text(record.last_insert_id, record.rows_affected);
   } else {
     outcome.results = record.results;
     outcome.error = record.error;
+    // The record does not say whether its SQL string had committed something before BEGIN.
+    if (record.error != fixed_text(Errc::OpenTransaction)) outcome.error_effect = WriteEffect::None;
   }
   return outcome;
 }

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/assert.h"
+#include "command/render.h"
 #include "executor/request_run.h"
 #include "executor/settings.h"
 #include "executor/unit_steps.h"
@@ -280,7 +281,7 @@ Result<PrivateView::Ran> SqlPrivateView::run(Past& past, EntryRun& entry) {
   RQ_ASSERT(steps_.ended() == UnitSteps::End::None);
   RQ_ASSERT(past.request.statements_size() == 1);
   entry.open = &steps_;
-  entry.omits_insert_id = past.context.concurrent;
+  entry.omits_insert_id = past.context.concurrent && !command::needs_insert_id(past.request.render());
   const Writer::Draws draws(*writer_);
   writer_->set_time(past.context.wall_ms);
   steps_.begin_request(past.context.wall_ms, past.context.seed, past.setting);

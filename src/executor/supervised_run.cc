@@ -56,10 +56,8 @@ bool SupervisedRun::may_exceed_memory() {
 
 const raft::Stop* SupervisedRun::enter(raft::StatementId statement) {
   statement_.store(std::uint64_t{statement.proposal} << 32 | statement.statement, std::memory_order_relaxed);
-  const auto found = std::ranges::find_if(stops_, [statement](const raft::Stop& stop) {
-    return stop.statement == statement ||
-           (stop.rest && stop.statement.proposal == statement.proposal && stop.statement < statement);
-  });
+  const auto found = std::ranges::find_if(stops_,
+                                          [statement](const raft::Stop& stop) { return stop.covers(statement); });
   return found == stops_.end() ? nullptr : &*found;
 }
 

@@ -389,7 +389,7 @@ void Connection::spill_entries(const LanePtr& lane) {
 
 void Connection::fail_cursor(const LanePtr& lane, const Error& why) {
   lane->cursor.reset();
-  finish(lane, failure(lane->jobs.front().message, json_of(why)));
+  finish(lane, failure(lane->jobs.front().message, json_of(without_effect(why))));
 }
 
 // Ends the first job. An empty response is not sent.

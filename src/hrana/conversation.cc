@@ -70,6 +70,7 @@ session::Client client_of(Caller&& caller) {
   return {.permission = caller.kind,
           .routing = {.timeout = kPatience, .credentials = std::move(caller.credentials)},
           .sees_autocommit = caller.version >= 3,
+          .may_resend = caller.may_resend,
           .net_thread = caller.net_thread,
           .on_net_thread = std::move(caller.on_net_thread),
           .gone = std::move(caller.gone),
@@ -78,7 +79,7 @@ session::Client client_of(Caller&& caller) {
 
 }  // namespace
 
-std::string json_of(const Error& error) { return error_json(error.text(), session::code_name(error.code)); }
+std::string json_of(const Error& error) { return error_json(error.text(), session::code_name(error), error.effect); }
 
 std::optional<std::string> reserve_for_stored_sql(MemoryBudget::Reservation& memory, std::size_t bytes) {
   if (bytes <= kUnreservedBytes) return std::nullopt;

@@ -27,6 +27,7 @@ std::string message_of(const command::StatementError& error) {
 std::string error_json(const command::StatementError& error) {
   std::string out;
   append_error_object(out, error, message_of(error));
+  if (error.took_effect) out.insert(out.size() - 1, R"(,"effect":"committed")");
   return out;
 }
 

@@ -71,8 +71,11 @@ Reply reply_of(Form form, const Conversation::Ended& ended, const std::string& b
 
 // The transaction is gone: an error of HTTP, since after an answer the client would go on without it.
 Reply lost(const Error& error) {
-  if (error.code == Errc::LeadershipLost)
-    return refusal(503, "the outcome of the commit is not known yet; resend the same request to find out", kUnknown);
+  if (error.effect == WriteEffect::Unknown)
+    return refusal(503, "the outcome of the commit is not known yet; resend the same request to find out", kUnknown,
+                   error.effect);
+  if (error.effect == WriteEffect::Committed)
+    return refusal(400, error.text(), session::code_name(error), error.effect);
   const std::string_view code = error.code == Errc::TransactionTimeout ? "TRANSACTION_TIMEOUT" : kExpired;
   return refusal(400, "the transaction was rolled back, and none of it took effect: " + error.text(), code);
 }
@@ -92,8 +95,8 @@ Ends ends_of(const Body& body) {
 
 }  // namespace
 
-Reply refusal(int status, std::string_view message, std::string_view code) {
-  std::string body = error_json(message, code);
+Reply refusal(int status, std::string_view message, std::string_view code, WriteEffect effect) {
+  std::string body = error_json(message, code, effect);
   body.pop_back();
   body += ",\"error\":";  // the Go client reads this one
   append_json_string(body, message);
@@ -126,7 +129,8 @@ void Service::answer(Question question, Done done, Way way) {
       [this, asked, body = std::make_shared<Body>(*std::move(body)), baton, done = std::move(done)](PassedOn&& there) {
         if (there.reply) return done(*std::move(there.reply));
         // What became of a COMMIT can be asked for anywhere.
-        if (there.open && ends_of(*body) == Ends::No) return done(refusal(503, no_answer(there.why), kUnknown));
+        if (there.open && ends_of(*body) == Ends::No && !only_reads(*body))
+          return done(refusal(503, no_answer(there.why), kUnknown, WriteEffect::Unknown));
         asked->caller.on_net_thread([=, this] { run(*asked, std::move(*body), baton, done); });
       });
 }
@@ -135,14 +139,16 @@ void Service::run(const Question& question, Body&& body, const std::optional<pb:
   const std::string user = question.caller.credentials.username;
   const Ends ends = baton ? ends_of(body) : Ends::No;
   const bool commit = ends == Ends::Commit;
-  Result<Streams::Taken> taken = baton ? streams_.take(*baton, user, ends) : streams_.fresh();
+  Result<Streams::Taken> taken = baton ? streams_.take(*baton, user, ends, question.caller.uptime) : streams_.fresh();
   if (!taken) {
     const bool expired = taken.error().code == Errc::NotFound;
-    return done(refusal(400, taken.error().text(), expired ? kExpired : kBadRequest));
+    return done(refusal(400, taken.error().text(), expired ? kExpired : kBadRequest, taken.error().effect));
   }
   Stream stream = std::move(taken->stream);
+  Caller client = question.caller;
+  client.may_resend = taken->may_be_resent;
   Conversation::start(
-      around_.backend, question.caller, std::move(stream), std::move(body.requests),
+      around_.backend, std::move(client), std::move(stream), std::move(body.requests),
       [this, form = question.form, caller = question.caller, user, commit, taken = *std::move(taken),
        done](Conversation::Ended&& ended) {
         std::string next;

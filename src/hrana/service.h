@@ -43,7 +43,7 @@ struct PassedOn {
 };
 
 // The body of all that isn't 200.
-Reply refusal(int status, std::string_view message, std::string_view code);
+Reply refusal(int status, std::string_view message, std::string_view code, WriteEffect effect = WriteEffect::None);
 
 class Service {
  public:

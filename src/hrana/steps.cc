@@ -1,8 +1,10 @@
 #include "hrana/steps.h"
 
 #include <algorithm>
+#include <set>
 
 #include "base/go_text.h"
+#include "session/resend.h"
 
 namespace rq::hrana {
 namespace {
@@ -50,10 +52,29 @@ bool follows(const std::optional<Condition>& condition, std::size_t at, bool in_
 
 }  // namespace
 
-std::string error_json(std::string_view message, std::string_view code) {
+std::string error_json(std::string_view message, std::string_view code, WriteEffect effect) {
   std::string out = "{\"message\":";
   append_json_string(out, message);
-  return out.append(",\"code\":\"").append(code).append("\"}");
+  out.append(",\"code\":\"").append(code);
+  if (effect != WriteEffect::None) out.append("\",\"effect\":\"").append(effect_name(effect));
+  return out.append("\"}");
+}
+
+bool only_reads(const Body& body) {
+  const session::Scope scope = body.baton.empty() ? session::Scope::NewSession : session::Scope::Session;
+  std::set<std::int32_t> stored_reads;
+  const auto reads = [&](const Sql& sql) {
+    return sql.text ? session::only_reads(*sql.text, scope) : sql.id && stored_reads.contains(*sql.id);
+  };
+  for (const Request& request : body.requests) {
+    if (request.type == Request::Type::StoreSql && request.sql.id) {
+      stored_reads.erase(*request.sql.id);
+      if (reads(request.sql)) stored_reads.insert(*request.sql.id);
+    }
+    if (request.type == Request::Type::Sequence && !reads(request.sql)) return false;
+    if (!std::ranges::all_of(request.steps, [&](const Step& step) { return reads(step.statement.sql); })) return false;
+  }
+  return true;
 }
 
 Text examine(std::string_view sql) {

@@ -24,7 +24,10 @@ struct Outcome {
 };
 
 // An error as clients read it: {"message":..,"code":..}.
-std::string error_json(std::string_view message, std::string_view code);
+std::string error_json(std::string_view message, std::string_view code, WriteEffect effect = WriteEffect::None);
+
+// Whether the body cannot change the database (session::only_reads()).
+bool only_reads(const Body& body);
 
 // The text of a step. `refusal`: why it can't be run, as error_json(); empty: it is one statement.
 struct Text {

@@ -16,6 +16,13 @@ Stream stream_of(const pb::Baton& baton) {
   return stream;
 }
 
+// While its node was down, the client may have failed to send further statements and a ROLLBACK. A pool then hands the
+// connection to its next user, whose COMMIT would store half a transaction.
+void abandon_transaction(Stream& stream) {
+  if (!stream.session.ticket.empty())
+    stream.session.aborted = "the transaction cannot continue, because its node has restarted";
+}
+
 }  // namespace
 
 Streams::Taken Streams::fresh() {
@@ -23,7 +30,8 @@ Streams::Taken Streams::fresh() {
   return {.id = random_bytes16(rng_), .stream = {}};
 }
 
-Result<Streams::Taken> Streams::take(const pb::Baton& baton, const std::string& user, Ends ends) {
+Result<Streams::Taken> Streams::take(const pb::Baton& baton, const std::string& user, Ends ends,
+                                     std::chrono::milliseconds uptime) {
   const std::lock_guard lock(mutex_);
   Taken out{.id = baton.stream(), .turn = baton.turn(), .stream = {}};
   auto at = records_.find(baton.stream());
@@ -34,9 +42,12 @@ Result<Streams::Taken> Streams::take(const pb::Baton& baton, const std::string& 
     at = records_.end();
   }
   if (at == records_.end()) {
-    if (baton.bound())
-      return fail(Errc::NotFound, "the stream has expired: it was idle for too long, or its node restarted");
+    if (baton.bound() && (baton.transaction().empty() || ends == Ends::No))
+      return fail_without_effect(Errc::NotFound,
+                                 "the stream has expired: it was idle for too long, or its node restarted");
     out.stream = stream_of(baton);
+    out.may_be_resent = true;
+    if (baton.bound() || RaftId{baton.node()} == self_) abandon_transaction(out.stream);
     Record& record = record_of(out.id);
     record.user = user;
     record.last = baton.turn();
@@ -44,12 +55,12 @@ Result<Streams::Taken> Streams::take(const pb::Baton& baton, const std::string& 
     return out;
   }
   Record& record = at->second;
-  if (record.user != user) return fail(Errc::BadRequest, "the baton belongs to another user");
+  if (record.user != user) return fail_without_effect(Errc::BadRequest, "the baton belongs to another user");
   if (record.busy) return fail(Errc::BadRequest, "the baton is in use: a stream accepts one request at a time");
   const bool previous = record.last == baton.turn();
   if (previous && ends == Ends::Commit && record.committed && !baton.transaction().empty()) {
     out.stream = stream_of(baton);
-    out.repeats = true;
+    out.repeats = out.may_be_resent = true;
     return out;
   }
   // A client that did not get the last response can only roll back.
@@ -59,6 +70,7 @@ Result<Streams::Taken> Streams::take(const pb::Baton& baton, const std::string& 
   record.last = baton.turn();
   out.stream = std::move(record.stream);
   record.stream = {};
+  if (uptime.count() != 0 && uptime < clock_.now() - record.used) abandon_transaction(out.stream);
   return out;
 }
 

@@ -35,6 +35,7 @@ class Streams {
     Stream stream;
     // It is the request before once more, a COMMIT whose answer was lost: nothing is given back.
     bool repeats = false;
+    bool may_be_resent = false;  // an earlier request may have had the same baton
   };
 
   Streams(RaftId self, const Clock& clock, Rng& rng, Limits limits)
@@ -44,7 +45,8 @@ class Streams {
   Taken fresh();
   enum class Ends : std::uint8_t { No, Commit, Rollback };  // the request does that to its transaction and nothing else
   // Errc::BadRequest: the baton is another user's, was used before, or is in use; NotFound: the stream has expired.
-  Result<Taken> take(const pb::Baton& baton, const std::string& user, Ends ends);
+  // A transaction cannot continue after a restart of the node that its client uses. `uptime`: Caller::uptime.
+  Result<Taken> take(const pb::Baton& baton, const std::string& user, Ends ends, std::chrono::milliseconds uptime);
   enum class Turn : std::uint8_t { Next, Same };  // Same: the response has no baton, so the client keeps its last one
   // The baton for the next request. `commits`: Ends::Commit.
   pb::Baton give_back(const Taken& taken, Stream&& stream, const std::string& user, bool commits, Turn turn);

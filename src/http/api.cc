@@ -14,6 +14,7 @@
 #include "base/letters.h"
 #include "base/log.h"
 #include "http/api_answers.h"
+#include "http/effect_header.h"
 #include "http/large_body.h"
 #include "http/session_cookie.h"
 
@@ -179,10 +180,17 @@ std::string Api::headers_for(const Exchange& exchange, std::string_view type, st
   return out.append(type).append(extra);
 }
 
+std::string Api::effect_headers(WriteEffect effect) const {
+  if (options_.allow_origin.empty()) return effect_header(effect);
+  return effect_header(effect).append("Access-Control-Expose-Headers: ").append(kEffectHeader).append("\r\n");
+}
+
 void Api::respond(Exchange& exchange, int status, std::string_view type, std::string body,
                   std::string_view extra) const {
   if (exchange.stats != nullptr) exchange.stats->answered(status, clock_.now() - exchange.begun);
-  exchange.respond({.status = status, .headers = headers_for(exchange, type, extra), .body = std::move(body)});
+  std::string headers = headers_for(exchange, type, extra);
+  if (status >= 400 && exchange.effect) headers += effect_headers(*exchange.effect);
+  exchange.respond({.status = status, .headers = std::move(headers), .body = std::move(body)});
 }
 
 void Api::respond_in_pieces(Exchange& exchange, std::string_view type, std::string first,
@@ -448,6 +456,13 @@ bool Api::is_foreign(const Call& call, const Route& route) {
   return true;
 }
 
+namespace {
+std::shared_ptr<BodySink> open_body(const Route& route, Call& call) {
+  call.exchange->effect.reset();
+  return route.traits.opener(call);
+}
+}  // namespace
+
 // Holds the first piece of a body back until it is known whose it is.
 class Api::WaitingSink final : public BodySink, public std::enable_shared_from_this<WaitingSink> {
  public:
@@ -498,11 +513,11 @@ std::shared_ptr<BodySink> Api::open(const std::shared_ptr<Exchange>& exchange) {
   const std::optional<bool> may = permitted_now(call, route);
   if (!route.traits.opener && may != false) return nullptr;
   if (locate(exchange, call) == nullptr) return nullptr;
-  if (may) return enter(call, route, *may) && route.traits.opener ? route.traits.opener(call) : nullptr;
+  if (may) return enter(call, route, *may) && route.traits.opener ? open_body(route, call) : nullptr;
   auto waiting = std::make_shared<WaitingSink>();
   permitted_later(call, route, [this, call, &route, weak = std::weak_ptr<WaitingSink>(waiting)](bool allowed) mutable {
     const std::shared_ptr<WaitingSink> sink = weak.lock();
-    if (sink) sink->go_on(enter(call, route, allowed) ? route.traits.opener(call) : nullptr);
+    if (sink) sink->go_on(enter(call, route, allowed) ? open_body(route, call) : nullptr);
   });
   return waiting;
 }
@@ -517,6 +532,7 @@ void Api::run(const Route& route, Call& call) {
     }
     call.packing = Packing::Parameters;
   }
+  call.exchange->effect.reset();
   if (route.handler) return route.handler(call);
   const std::shared_ptr<Exchange> exchange = call.exchange;  // the opener may take `call`
   const std::shared_ptr<BodySink> sink = route.traits.opener(call);

@@ -96,7 +96,7 @@ class Api final : public Service {
 
   void status(JsonTree& tree) const;  // writes the member `http` of /status
 
-  void stop_queue(std::chrono::milliseconds within) { queue_.stop(within); }
+  bool stop_queue(std::chrono::milliseconds within) { return queue_.stop(within); }
   const std::vector<std::unique_ptr<EndpointStats>>& stats() const { return stats_; }
   const WriteQueue& queue() const { return queue_; }
 
@@ -137,6 +137,7 @@ class Api final : public Service {
   bool is_foreign(const Call& call, const Route& route);
   bool has_session(const Call& call) const;
   std::string headers_for(const Exchange& exchange, std::string_view type, std::string_view extra = {}) const;
+  std::string effect_headers(WriteEffect effect) const;
   void respond_empty(Exchange& exchange, int status, bool json) const;
   void respond(Exchange& exchange, TextReply&& reply, std::string_view raw_path, std::string_view raw_query) const;
 

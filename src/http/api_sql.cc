@@ -59,6 +59,17 @@ void Api::DbCall::done(SqlReply&& reply) {
     exchange_->on_net_thread([unused = std::move(statements)] {});
   }
   if ((request.render() & command::kTimings) != 0) reply.outcome.elapsed = api_.clock_.now() - begun_;
+  if (request.kind() == pb::Request::QUERY && transaction.ticket.empty())
+    reply.outcome.error_effect = WriteEffect::None;
+  if (reply.failure) {
+    // The client may have sent the same key before, and only the log knows what became of that.
+    const Errc code = reply.failure->code;
+    const bool may_be_resent = request.has_once() && !is_last_word(code) && status_of(code) / 100 != 4;
+    exchange_->effect = may_be_resent ? WriteEffect::Unknown : reply.failure->effect;
+    // Status 409 promises a rollback.
+    if (command::ends_transaction(code) && reply.failure->effect == WriteEffect::Unknown)
+      return api_.respond_error(*exchange_, 500, reply.failure->text());
+  }
   // Asked to redirect, and nowhere to: rqlite v10 answers 500 then.
   if (routing.redirect && reply.failure && reply.failure->code == Errc::LeaderNotFound)
     return api_.respond_error(*exchange_, 500, reply.failure->text());
@@ -92,10 +103,12 @@ void Api::sql_answered(const std::shared_ptr<Exchange>& holder, std::uint32_t re
     if (error.code == Errc::Busy) return respond_busy(exchange, error.text());
     if (status != 200) return respond_error(exchange, status, error.text());
     return respond(exchange, 200, type,
-                   command::render_body({.error = error.text(), .elapsed = reply.outcome.elapsed}, render));
+                   command::render_body({.error = error.text(), .elapsed = reply.outcome.elapsed}, render),
+                   effect_headers(error.effect));
   }
   std::string extra;
-  if (!reply.served_by.empty()) extra = "X-Rqlite-Served-By: " + reply.served_by + "\r\n";
+  if (reply.rendered_error || !reply.outcome.error.empty()) extra = effect_headers(reply.outcome.error_effect);
+  if (!reply.served_by.empty()) extra += "X-Rqlite-Served-By: " + reply.served_by + "\r\n";
   if (!reply.transaction.ticket.empty()) {
     extra += "X-Rqlite-Transaction: " + reply.transaction.ticket + "\r\n";
     if (!options_.allow_origin.empty()) extra += "Access-Control-Expose-Headers: X-Rqlite-Transaction\r\n";
@@ -119,6 +132,7 @@ void Api::request(Call& call) { run_sql(call, pb::Request::REQUEST); }
 void Api::run_sql(Call& call, pb::Request::Kind kind) {
   Exchange& exchange = *call.exchange;
   const Parameters& parameters = call.target.parameters;
+  exchange.effect = WriteEffect::None;
   counts_.requests[kind]->add();
   auto sql = std::make_shared<DbCall>(*this, call);
   pb::Request& request = sql->request;
@@ -170,14 +184,18 @@ void Api::run_sql(Call& call, pb::Request::Kind kind) {
 void Api::enqueue(Call& call) {
   Exchange& exchange = *call.exchange;
   const Parameters& parameters = call.target.parameters;
+  exchange.effect = WriteEffect::None;
+  const auto refuse = [&](const std::string& why) {
+    respond(exchange, 200, kJson, command::render_body({.error = why}, render_of(parameters)),
+            effect_headers(WriteEffect::None));
+  };
   metrics_.counter("http", "queued_executions").add();
   if (exchange.request.idempotency_key)
     return respond_error(
         exchange, 400, "Idempotency-Key cannot be used with a queued write; remove the header or the queue parameter");
   if (!parameters.tx.empty())
     return respond_error(exchange, 400, "a queued write cannot be part of a transaction; remove the queue parameter");
-  if (!queue_refusal_.empty())
-    return respond(exchange, 200, kJson, command::render_body({.error = queue_refusal_}, render_of(parameters)));
+  if (!queue_refusal_.empty()) return refuse(queue_refusal_);
   if (!parameters.no_leader && !backend_.has_leader()) {
     metrics_.counter("http", "leader_not_found").add();
     return respond_error(exchange, 503, "leader not found");
@@ -189,8 +207,7 @@ void Api::enqueue(Call& call) {
   if (*elements == 0 && !parameters.wait) return respond_error(exchange, 400, "no statements");
   for (const pb::Statement& statement : request.statements())
     if (options_.queue.disallowed && options_.queue.disallowed(statement.sql()))
-      return respond(exchange, 200, kJson,
-                     command::render_body({.error = Error{Errc::DisallowedPragma, {}}.text()}, render_of(parameters)));
+      return refuse(Error{Errc::DisallowedPragma, {}}.text());
   metrics_.counter("http", "queued_executions_num_stmts_rx").add(request.statements_size());
   const std::uint32_t render = render_of(parameters) & (command::kPretty | command::kTimings);
   const SteadyTime begun = clock_.now();
@@ -209,10 +226,9 @@ void Api::enqueue(Call& call) {
   // Whoever comes first answers: the batch, or the end of the client's patience.
   waiting->done = [this, keep = waiting, answer, holder = call.exchange](const Result<std::int64_t>& sequence) {
     if (keep->answered.exchange(true)) return;
-    if (sequence)
-      answer(*sequence);
-    else
-      respond_error(*holder, 503, sequence.error().text());
+    if (sequence) return answer(*sequence);
+    holder->effect = sequence.error().effect;
+    respond_error(*holder, 503, sequence.error().text());
   };
   exchange.after(parameters.timeout, [this, weak = std::weak_ptr<Enqueued>(waiting),
                                       weak_exchange = std::weak_ptr<Exchange>(call.exchange)] {
@@ -220,6 +236,7 @@ void Api::enqueue(Call& call) {
     const std::shared_ptr<Exchange> holder = weak_exchange.lock();
     if (!late || !holder || late->answered.exchange(true)) return;
     metrics_.counter("http", "queued_executions_wait_timeout").add();
+    holder->effect = WriteEffect::Unknown;
     respond_error(*holder, 408, "queue wait timeout");
   });
   put_into_queue(call.exchange, waiting);

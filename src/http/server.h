@@ -59,6 +59,7 @@ struct RareHeaders {
   std::string wanted_headers;  // a browser's: what the page would send
   std::string websocket_key, websocket_version, websocket_protocols;
   std::string libsql_namespace;  // x-namespace
+  std::chrono::milliseconds relay_uptime{0};  // of the node that has relayed the request; 0: none, or an older one
 };
 
 struct Request {
@@ -140,6 +141,8 @@ class Exchange {
   MemoryBudget::Reservation memory;  // request_cost() of a large body; whoever keeps its data for longer takes it
   unsigned net_thread = 0;
   bool bound = false;
+  // What a response with an error status says in X-Rqlite-Effect. The service clears it when a handler takes over.
+  std::optional<WriteEffect> effect = WriteEffect::None;
   std::weak_ptr<Service> service;  // if bound
   EndpointStats* stats = nullptr;
   std::string_view cross_origin;  // noted by the service: RouteTraits

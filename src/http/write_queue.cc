@@ -14,6 +14,8 @@ namespace {
 
 constexpr auto kLook = std::chrono::milliseconds(50);
 constexpr auto kRetryEvery = std::chrono::seconds(1);
+constexpr auto kStopWithoutLeader = std::chrono::seconds(2);  // an election takes less
+constexpr auto kLogStopEvery = std::chrono::seconds(2);
 constexpr std::size_t kBatchBytes = 1u << 20;
 constexpr auto kUnknownFor = std::chrono::minutes(5);
 constexpr std::size_t kCallersKnown = 1000;
@@ -170,35 +172,39 @@ void WriteQueue::run() {
     std::vector<Item> batch = take_batch(lock);
     if (batch.empty()) break;
     const Credentials who = batch.front().credentials;
-    const bool in_time = !stopping_ || clock_.now() < stop_by_;
-    lock.unlock();
-    Sent sent = in_time ? send(batch) : Sent::Later;
-    lock.lock();
-    while (sent == Sent::Later) {
-      const SteadyTime again = clock_.now() + kRetryEvery;
-      while (clock_.now() < again && !stopping_) changed_.wait_until(lock, again);
-      if (stopping_ && clock_.now() >= stop_by_) break;
+    Sent sent = Sent::Later;
+    while (true) {
       lock.unlock();
-      sent = send(batch);
+      const bool in_time = !stop_time_is_over();
+      if (in_time) sent = send(batch);
       lock.lock();
-      if (sent != Sent::Yes && stopping_) break;
+      if (!in_time || sent != Sent::Later) break;
+      const bool stopping = stopping_;
+      changed_.wait_for(lock, stopping ? kLook : kRetryEvery, [&] { return stopping_ != stopping; });
     }
     if (sent == Sent::Unknown) {
       if (set_aside(who, batch)) continue;
+      dropped_ = dropped_ || stopping_;
       log::error(
           "http",
           std::to_string(batch.size()) + " queued write requests from user " + who.username +
               " were dropped because the leader does not recognize that user; use the same -auth file on all nodes");
       lock.unlock();
       for (Item& item : batch)
-        if (item.done) item.done(fail(Errc::Unauthorized));
+        if (item.done) item.done(fail({Errc::Unauthorized, {}, item.open ? WriteEffect::Unknown : WriteEffect::None}));
       lock.lock();
       continue;
     }
     known(who);
     if (batch.empty()) continue;  // its fate is open, and all were told
     if (sent != Sent::Yes) {
-      log::error("http", std::to_string(batch.size()) + " queued write requests were not executed before shutdown");
+      const bool open = batch.front().open;
+      dropped_ = true;
+      log::error("http", std::to_string(batch.size()) + " queued write requests " +
+                             (open ? "may not have been" : "were not") + " executed before shutdown");
+      lock.unlock();
+      give_up_waiting(batch, {Errc::NotOpen, {}, open ? WriteEffect::Unknown : WriteEffect::None});
+      lock.lock();
       continue;
     }
     written_ = batch.back().sequence;
@@ -210,9 +216,19 @@ void WriteQueue::run() {
   changed_.notify_all();
 }
 
-bool WriteQueue::stop_time_is_over() const {
+bool WriteQueue::stop_time_is_over() {
+  const bool has_leader = backend_.has_leader();
   const std::lock_guard lock(mutex_);
-  return stopping_ && clock_.now() >= stop_by_;
+  if (!stopping_) return false;
+  const SteadyTime now = clock_.now();
+  if (now >= stop_by_ || (!has_leader && now - leader_seen_ >= kStopWithoutLeader)) stop_by_ = now;
+  if (has_leader) leader_seen_ = now;
+  if (now < stop_by_ && now - logged_wait_ >= kLogStopEvery) {
+    logged_wait_ = now;
+    log::warn("http", "shutdown is waiting for queued writes to be committed; .activity in the shell shows any write "
+                      "that blocks them");
+  }
+  return now >= stop_by_;
 }
 
 // After an exception nobody knows what became of it: who waits is told so, what was taken on is tried again.
@@ -249,31 +265,34 @@ WriteQueue::Sent WriteQueue::send_once(std::vector<Item>& batch) {
   call->routing.credentials = batch.front().credentials;
   auto future = call->promise.get_future();
   backend_.sql(call);
-  while (future.wait_for(kLook) != std::future_status::ready)
-    if (stop_time_is_over()) return Sent::Later;  // its fate is open; the process ends
+  while (future.wait_for(kLook) != std::future_status::ready) {
+    if (!stop_time_is_over()) continue;
+    for (Item& item : batch) item.open = true;
+    return Sent::Later;  // the process ends
+  }
   const SqlReply reply = future.get();
   metrics_.counter("http", "queued_executions_num_stmts_tx").add(statements);
   if (!reply.failure) {
     metrics_.counter("http", "queued_executions_ok").add();
     metrics_.counter("queue", "objects_tx").add(statements);
+    note_rollback(reply, batch.size());
     return Sent::Yes;
   }
   const bool once = call->request.has_once();  // else some node doesn't know that yet
   const Errc code = reply.failure->code;
   const bool for_good = code == Errc::TooLarge || code == Errc::BadRequest || code == Errc::Unsupported;
   note_failure(reply, for_good);
+  const bool was_open = batch.front().open;
   if (for_good) {  // else all behind it would wait for ever
-    give_up_waiting(batch, *reply.failure);
+    give_up_waiting(batch, was_open ? Error{code, reply.failure->detail} : *reply.failure);
     batch.clear();
     return Sent::Yes;
   }
-  const bool was_open = batch.front().open;
   if (code == Errc::Unauthorized) {
     if (!was_open) give_up_waiting(batch, *reply.failure);
     return Sent::Unknown;
   }
-  const bool had_no_effect = code == Errc::LeaderNotFound || code == Errc::NotLeader || code == Errc::Busy ||
-                             code == Errc::Unreachable || code == Errc::NotOpen;
+  const bool had_no_effect = reply.failure->effect == WriteEffect::None;
   if (!had_no_effect && once)
     for (Item& item : batch) item.open = true;
   else if (!had_no_effect)
@@ -289,6 +308,15 @@ void WriteQueue::give_up_waiting(std::vector<Item>& batch, const Error& why) {
   });
 }
 
+// SQLite's message is left out, because it can contain the values of the statements.
+void WriteQueue::note_rollback(const SqlReply& reply, std::size_t requests) {
+  const bool refused = reply.rendered_error || !reply.outcome.error.empty();
+  if (!reply.outcome.rolled_back && !(refused && reply.outcome.error_effect == WriteEffect::None)) return;
+  metrics_.counter("http", "queued_executions_rolled_back").add();
+  log::error("http", "a batch of queued writes was rolled back because one of its statements failed, requests=" +
+                         std::to_string(requests));
+}
+
 void WriteQueue::note_failure(const SqlReply& reply, bool for_good) {
   metrics_.counter("http", "queued_executions_failed").add();
   const char* kind = "queued_executions_unknown_error";
@@ -302,16 +330,18 @@ void WriteQueue::note_failure(const SqlReply& reply, bool for_good) {
     log::warn("http", "execute queue write failed, will retry: " + reply.failure->text());
 }
 
-void WriteQueue::stop(std::chrono::milliseconds within) {
+bool WriteQueue::stop(std::chrono::milliseconds within) {
   {
     std::unique_lock lock(mutex_);
     if (!stopping_) {
       stopping_ = true;
+      leader_seen_ = logged_wait_ = clock_.now();
       stop_by_ = clock_.now() + within;
       changed_.notify_all();
     }
   }
   if (thread_.joinable()) thread_.join();
+  return !dropped_;
 }
 
 }  // namespace rq::http

@@ -13,7 +13,7 @@
 // those of others go on.
 //
 // Threads: add() and checkpoint() from any; the thread `queue` sends. `done` is called once, from any thread. stop()
-// sends what is there and waits for it, within its time.
+// sends what is there, and waits for it for as long as the cluster has a leader, within its time.
 #pragma once
 
 #include <chrono>
@@ -50,8 +50,7 @@ struct QueueOptions {
 
 class WriteQueue {
  public:
-  // The sequence when the request's batch was applied. An error: nobody knows whether it was, and it is not tried
-  // again.
+  // The sequence when the request's batch was applied. After an error it is not tried again.
   using Done = std::function<void(const Result<std::int64_t>& sequence)>;
 
   WriteQueue(const QueueOptions& options, Backend& backend, Clock& clock, Metrics& metrics);
@@ -62,7 +61,7 @@ class WriteQueue {
   Result<std::int64_t> add(google::protobuf::RepeatedPtrField<pb::Statement>& statements,
                            const Credentials& credentials, const Done& done,
                            MemoryBudget::Reservation* memory = nullptr);
-  void stop(std::chrono::milliseconds within);  // what waits is written if that takes no longer
+  bool stop(std::chrono::milliseconds within);  // false: some requests may not have been written
   std::int64_t written_sequence() const;        // of the last request whose batch was applied
   const QueueOptions& options() const { return options_; }
   std::size_t waiting() const;  // requests
@@ -98,7 +97,8 @@ class WriteQueue {
   enum class Sent { Yes, Later, Unknown };  // Unknown: whose requests they are
   Sent send(std::vector<Item>& batch);
   Sent send_once(std::vector<Item>& batch);
-  bool stop_time_is_over() const;
+  bool stop_time_is_over();
+  void note_rollback(const SqlReply& reply, std::size_t requests);
   void note_failure(const SqlReply& reply, bool for_good);
   static void give_up_waiting(std::vector<Item>& batch, const Error& why);
   const pb::Once& once_of(std::vector<Item>& batch);
@@ -115,7 +115,9 @@ class WriteQueue {
   std::int64_t sequence_;
   std::int64_t written_ = 0;
   bool stopping_ = false;
+  bool dropped_ = false;  // since stop()
   SteadyTime stop_by_;
+  SteadyTime leader_seen_, logged_wait_;                                // thread `queue`, since stop()
   const std::string id_;                                                // of this queue since its start
   std::map<std::pair<std::string, std::string>, std::string> callers_;  // thread `queue`: their keys
   std::thread thread_;

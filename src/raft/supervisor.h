@@ -29,6 +29,9 @@ struct Stop {
   StatementId statement;
   Reason reason = Reason::Cancel;
   bool rest = false;  // so do the later statements of its request
+  bool covers(StatementId other) const {
+    return other == statement || (rest && other.proposal == statement.proposal && statement < other);
+  }
   bool operator==(const Stop&) const = default;
 };
 using Stops = std::vector<Stop>;

@@ -18,11 +18,6 @@ Result<wire::Reply> reply_of(const Result<std::string>& bytes) {
 
 }  // namespace
 
-bool is_refusal(Errc code) {
-  return code == Errc::Unreachable || code == Errc::NotReady || code == Errc::Busy || code == Errc::NotOpen ||
-         code == Errc::Unauthorized || code == Errc::Unsupported;
-}
-
 Channel::~Channel() {
   if (!exists_ || thread_.scheduler.stopped()) return;
   (void)contained("relay", [this] {
@@ -70,7 +65,7 @@ void Channel::call(wire::Call message, transport::Patience patience, Done done) 
     Result<wire::Reply> reply = reply_of(bytes);
     if (reads) self->reading_ = false;
     if (reads && reply) self->note(*reply);
-    if (!again && !reply && is_refusal(reply.error().code)) self->exists_ = false;
+    if (!again && !reply && reply.error().effect == WriteEffect::None) self->exists_ = false;
     done(std::move(reply));
   };
   send_(address_, std::move(message), std::move(patience), on_thread<Result<std::string>>(thread_, std::move(replied)));

@@ -52,7 +52,4 @@ class Channel final : public std::enable_shared_from_this<Channel> {
   bool reading_ = false, pinging_ = false, broken_ = false, is_socket_ = false;
 };
 
-// Whether an Open that failed with this code certainly had no effect.
-bool is_refusal(Errc code);
-
 }  // namespace rq::relay

@@ -1,5 +1,7 @@
 #include "relay/protocol.h"
 
+#include "base/uptime.h"
+
 namespace rq::relay {
 
 void fill(wire::RequestHead& out, const http::Request& request) {
@@ -25,9 +27,10 @@ void fill(wire::RequestHead& out, const http::Request& request) {
   out.set_by_console(by_console);
   out.set_has_content_length(has_content_length);
   out.set_websocket(websocket);
+  out.set_uptime_ms(static_cast<std::uint64_t>(uptime().count()));
   if (!rare_headers) return;
   const auto& [if_none_match, range, wanted_headers, websocket_key, websocket_version, websocket_protocols,
-               libsql_namespace] = *rare_headers;
+               libsql_namespace, relay_uptime] = *rare_headers;
   wire::RareHeaders& rare = *out.mutable_rare();
   rare.set_if_none_match(if_none_match);
   rare.set_range(range);
@@ -65,6 +68,7 @@ http::Request request_of(const wire::RequestHead& head) {
                           .websocket_version = rare.websocket_version(),
                           .websocket_protocols = rare.websocket_protocols(),
                           .libsql_namespace = rare.libsql_namespace()};
+  if (head.uptime_ms() != 0) out.mutable_rare().relay_uptime = std::chrono::milliseconds(head.uptime_ms());
   return out;
 }
 

@@ -12,7 +12,7 @@ constexpr std::size_t kSessionsGuaranteed = 16;  // for each database, even beyo
 }  // namespace
 
 void Receiver::receive(wire::Call&& call, Responder responder) {
-  if (call.has_open() && stopping_) return responder->reply(fail(Errc::NotOpen));
+  if (call.has_open() && stopping_) return responder->reply(fail_without_effect(Errc::NotOpen));
   const auto thread = static_cast<unsigned>(call.session() % threads_.size());
   scheduler_.post(thread, [this, thread, call = std::move(call), responder = std::move(responder)]() mutable {
     serve(thread, call, responder);
@@ -44,8 +44,9 @@ void Receiver::serve(unsigned thread, wire::Call& call, const Responder& respond
 void Receiver::open(unsigned thread, wire::Call& call, const Responder& responder) {
   const std::uint64_t database = call.open().database();
   std::shared_ptr<http::Service> service = find_(database, call.open().last_resort());
-  if (!service) return responder->reply(fail(Errc::NotReady));
-  if (!admit(database)) return responder->reply(fail(Errc::Busy, "too many relayed requests are in progress"));
+  if (!service) return responder->reply(fail_without_effect(Errc::NotReady));
+  if (!admit(database))
+    return responder->reply(fail_without_effect(Errc::Busy, "too many relayed requests are in progress"));
   PerThread& own = threads_[thread];
   const auto session = std::make_shared<Session>(NetThread{scheduler_, thread}, std::move(service),
                                                  [this, &own, database, id = call.session()] {

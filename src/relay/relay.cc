@@ -144,10 +144,12 @@ class Relay::Forwarded final : public std::enable_shared_from_this<Forwarded> {
   void attempt_failed(const Error& error) {
     channel_.reset();
     if (!failure_.outcome_unknown) failure_.cause = error.code == Errc::NotReady ? "no copy is ready" : error.text();
-    if (sent_all_ && (accepted_ || !is_refusal(error.code))) {
-      const Retry retry = retry_of(exchange_->request);
-      failure_.outcome_unknown = retry != Retry::Read;
-      if (retry == Retry::Never) return give_up();
+    // Once the request was accepted, an error concerns a later call.
+    const WriteEffect effect = !sent_all_ ? WriteEffect::None : accepted_ ? WriteEffect::Unknown : error.effect;
+    if (effect != WriteEffect::None) {
+      const session::Resend resend = resend_of(exchange_->request);
+      failure_.outcome_unknown = session::effect_of(effect, resend) != WriteEffect::None;
+      if (!session::may_resend(effect, resend)) return give_up();
     }
     if (streamed_ && sent_ > 0) return give_up();  // those bytes are gone
     try_next_node();

@@ -20,18 +20,41 @@ TEST(ChunkDecoder, DecodesAtEverySplitAndEndsOnlyWithTheLastChunk) {
   }
 }
 
+using session::Resend;
+
 TEST(RetryRules, RepeatsOnlyReadsAndDeduplicatedWrites) {
-  const auto retry = [](const char* method, const char* target, std::optional<std::string> key = {}) {
-    return retry_of({.method = method, .target = target, .idempotency_key = std::move(key)});
+  const auto resend = [](const char* method, const char* target, std::optional<std::string> key = {}) {
+    return resend_of(
+        {.method = method, .target = target, .body = R"(["DELETE FROM t"])", .idempotency_key = std::move(key)});
   };
-  EXPECT_EQ(retry("GET", "/d/x/db/backup"), Retry::Read);
-  EXPECT_EQ(retry("POST", "/d/x/db/query"), Retry::Read);
-  EXPECT_EQ(retry("POST", "/db/%71uery"), Retry::Read);
-  EXPECT_EQ(retry("GET", "/d/x/db/query?q=1&tx=begin"), Retry::Never);
-  EXPECT_EQ(retry("POST", "/d/x/db/execute?/db/query"), Retry::Never);
-  EXPECT_EQ(retry("POST", "/d/x/db/request", "k"), Retry::Idempotent);
-  EXPECT_EQ(retry("POST", "/d/x/v2/pipeline", "k"), Retry::Never);
-  EXPECT_EQ(retry("POST", "/d/x/db/session", "k"), Retry::Never);
+  EXPECT_EQ(resend("GET", "/d/x/db/backup"), Resend::Read);
+  EXPECT_EQ(resend("POST", "/d/x/db/query"), Resend::Read);
+  EXPECT_EQ(resend("POST", "/db/%71uery"), Resend::Read);
+  EXPECT_EQ(resend("GET", "/d/x/db/query?q=COMMIT&tx=x"), Resend::Unsafe);
+  EXPECT_EQ(resend("POST", "/d/x/db/execute?/db/query"), Resend::Unsafe);
+  EXPECT_EQ(resend("POST", "/d/x/db/request", "k"), Resend::Idempotent);
+  EXPECT_EQ(resend("POST", "/d/x/v2/pipeline", "k"), Resend::Unsafe);
+  EXPECT_EQ(resend("POST", "/d/x/db/session", "k"), Resend::Unsafe);
+}
+
+TEST(RetryRules, ReadsTheStatementsOfEveryFrontEnd) {
+  const auto reads = [](const char* target, const std::string& body) {
+    return resend_of({.method = "POST", .target = target, .body = body}) == Resend::Read;
+  };
+  EXPECT_TRUE(reads("/d/x/db/request", R"(["SELECT 1", ["SELECT ?", 2]])"));
+  EXPECT_FALSE(reads("/d/x/db/request", R"(["SELECT 1; DELETE FROM t"])"));
+  EXPECT_FALSE(reads("/d/x/db/request", R"(["PRAGMA foreign_keys=ON"])"));
+  EXPECT_TRUE(reads("/d/x/db/session", R"(["PRAGMA foreign_keys=ON; BEGIN; SELECT 1; COMMIT"])"));
+  EXPECT_FALSE(reads("/d/x/db/session?session=s", R"(["SELECT 1; COMMIT"])"));
+  EXPECT_FALSE(reads("/d/x/db/session?session=s", R"(["RELEASE s"])"));
+  const auto stored = [](const std::string& sql, const std::string& id) {
+    return R"({"requests":[{"type":"store_sql","sql_id":1,"sql":")" + sql +
+           R"("},{"type":"execute","stmt":{"sql_id":)" + id + R"(}},{"type":"close"}]})";
+  };
+  EXPECT_TRUE(reads("/d/x/v2/pipeline", stored("SELECT 1", "1")));
+  EXPECT_FALSE(reads("/d/x/v2/pipeline", stored("SELECT 1", "2")));
+  EXPECT_FALSE(reads("/d/x/v2/pipeline", stored("DELETE FROM t", "1")));
+  EXPECT_FALSE(reads("/d/x/v3/pipeline", R"({"requests":[{"type":"sequence","sql":"SELECT 1; DROP TABLE t"}]})"));
 }
 
 TEST(RequestHead, KeepsEmptyHeadersApartFromAbsentOnes) {

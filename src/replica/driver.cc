@@ -129,7 +129,7 @@ Result<> Driver::bootstrap(MembershipRecord record, raft::ConfState conf) {
 // ---- proposals
 
 void Driver::refuse(Proposal& proposal, const Error& error) {
-  if (proposal.waiter) proposal.waiter->failed(error);
+  if (proposal.waiter) proposal.waiter->failed(without_effect(error));
 }
 
 void Driver::propose(Proposal&& proposal) {

@@ -53,6 +53,10 @@ void Holds::set_leader_term(Term term) {
     record.asked_since.reset();
   }
   leader_term_ = term.value;
+  if (canceled_ && !canceled_->result)
+    canceled_->result = fail(Errc::Timeout,
+                             "the leader changed before the write was canceled, so it may still commit; list the "
+                             "running statements again");
   if (current_) {
     current_->decided.clear();
     current_->wanted.reset();
@@ -139,6 +143,7 @@ raft::Stops Holds::expected_stops() const {
 }
 
 void Holds::reconcile() {
+  decide_cancel();
   busy_ = !records_.empty() || (current_ && current_->wanted);
   if (!current_ || current_->run == nullptr || current_->commits) return;
   if (current_->stops != expected_stops() || current_->index <= replaced_ || diverged()) abandon();
@@ -147,6 +152,20 @@ void Holds::reconcile() {
 void Holds::abandon() {
   abandoned_ = true;
   current_->run->interrupt();
+}
+
+// Only a committed release binds every later leader.
+void Holds::decide_cancel() {
+  if (!canceled_ || canceled_->result) return;
+  const Record* record = record_of(canceled_->index);
+  const bool decided = record != nullptr && released(*record);
+  const auto stops_it = [this](const raft::Stop& stop) {
+    return stop.reason == Reason::Skip || stop.covers(canceled_->statement);
+  };
+  if (decided && std::ranges::any_of(record->stops, stops_it))
+    canceled_->result = Result<>();
+  else if (decided || has_applied(canceled_->index))
+    canceled_->result = fail(Errc::Unsupported, "the write finished before it could be canceled");
 }
 
 // ---- the apply thread
@@ -475,12 +494,20 @@ Result<> Holds::cancel(std::uint64_t id) {
   if (current_) sample();
   if (!current_ || current_->id != id) return fail(Errc::NotFound, "the statement is no longer running");
   if (std::optional<Error> refusal = cannot_cancel()) return fail(*std::move(refusal));
-  if (current_->kind == Kind::Trial)
+  canceled_ = Canceled{current_->index, current_->sample.value_or(raft::Run::Progress()).statement};
+  if (current_->kind == Kind::Trial) {
+    canceled_->result = Result<>();
     abandon();
-  else if (!current_->wanted && !abandoned())
+  } else if (!current_->wanted && !abandoned()) {
     current_->wanted = stop_for(Reason::Cancel);
+  }
   reconcile();
   return {};
+}
+
+std::optional<Result<>> Holds::cancel_result() const {
+  const std::lock_guard lock(mutex_);
+  return canceled_ ? canceled_->result : std::nullopt;
 }
 
 void Holds::defer(Index index) {

@@ -99,7 +99,9 @@ class Holds {
   bool in_doubt() const;
   std::uint16_t stopped_entries() const;  // as of the last applied()
   std::optional<RunningEntry> running();
-  Result<> cancel(std::uint64_t id);  // as Replica::cancel_running()
+  Result<> cancel(std::uint64_t id);  // as Replica::cancel_running(), but it does not wait
+  // Of the last cancel() that succeeded: whether its statement was stopped. nullopt: that is not decided yet.
+  std::optional<Result<>> cancel_result() const;
 
   // `recover -skip`. The entry does not begin here until it is released or truncated, or until defer(Index{}).
   void defer(Index index);
@@ -136,6 +138,12 @@ class Holds {
     std::uint64_t id = 0;  // of the sampled request; in a batch, of the statement
   };
 
+  struct Canceled {
+    Index index;
+    raft::StatementId statement;
+    std::optional<Result<>> result;
+  };
+
   Current& turn_to(Index index);
   const Record* record_of(Index index) const;
   bool released(const Record& record) const { return record.release_at && record.release_at <= committed_; }
@@ -146,6 +154,7 @@ class Holds {
   void note(const HoldEntry& entry, Index at, Term term);
   void reconcile();
   void abandon();
+  void decide_cancel();
 
   bool may_hold() const;
   bool may_stop(const Record& record, const raft::ConfState& conf) const;
@@ -166,6 +175,7 @@ class Holds {
   mutable std::mutex mutex_;         // guards all below, and changes of the four above
   std::map<Index, Record> records_;  // by the index of the held entry
   std::optional<Current> current_;
+  std::optional<Canceled> canceled_;
   Index committed_, applied_, replaced_, deferred_;
   std::uint16_t stopped_entries_ = 0;
   std::uint64_t last_id_ = 0;

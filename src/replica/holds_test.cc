@@ -105,6 +105,32 @@ TEST_F(HoldsTest, ACancelNeedsAMajorityOfBothConfigurations) {
   EXPECT_EQ(proposed, (std::vector{hold, stop}));
 }
 
+TEST_F(HoldsTest, ACancelIsConfirmedOnlyByACommittedRelease) {
+  lead();
+  begin();
+  ASSERT_TRUE(cancel());
+  pass(200ms);
+  run_again();
+  EXPECT_EQ(holds.finish(), Verdict::Wait);
+  EXPECT_FALSE(holds.cancel_result());
+  pass(50ms);
+  EXPECT_TRUE(holds.cancel_result().value_or(fail(Errc::Internal)));
+}
+
+TEST_F(HoldsTest, ACancelThatIsTooLateOrForgottenSaysSo) {
+  const auto error = [this] { return holds.cancel_result().value_or(fail(Errc::Internal)).error().code; };
+  lead();
+  begin();
+  ASSERT_TRUE(cancel());
+  holds.set_leader_term(Term{});
+  EXPECT_EQ(error(), Errc::Timeout);
+  lead();
+  ASSERT_TRUE(cancel());
+  EXPECT_EQ(holds.finish(), Verdict::Commit);
+  pass(50ms);
+  EXPECT_EQ(error(), Errc::Unsupported);
+}
+
 TEST_F(HoldsTest, ALateReportOfHavingAppliedPreventsTheStop) {
   reporting = {RaftId{2}};
   lead();

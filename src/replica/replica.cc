@@ -24,6 +24,7 @@ namespace {
 
 constexpr std::size_t kReadChunkBytes = 1u << 20;
 constexpr std::size_t kNoteBytesMax = 16u << 20;
+constexpr auto kCancelWait = std::chrono::seconds(5);
 constexpr auto kRetryPause = std::chrono::milliseconds(200);
 constexpr auto kViewAge = std::chrono::milliseconds(200);  // older views of indexes and peers are renewed
 
@@ -98,7 +99,9 @@ class Replica::Shell final : public Outputs {
       auto applied = [&holds, term, index, done = std::move(done)](const Result<Index>& result) {
         if (result && (!term || holds.leader_term() != term)) return done(fail(Errc::NotLeader));
         if (result || result.error().code != Errc::Timeout) return done(result);
-        done(fail(Errc::Timeout, "index " + std::to_string(index.value) + std::string(kNotApplied)));
+        done(fail({.code = Errc::Timeout,
+                   .detail = "index " + std::to_string(index.value) + ": timeout waiting for fsm",
+                   .cause = Cause::NotApplied}));
       };
       replica_.wait_applied(index, deadline, std::move(applied));
     }
@@ -395,12 +398,13 @@ void Replica::propose(Proposal&& proposal) {
   // Apply is stopped (disk full, I/O): a write could be logged, but not answered. It is refused before it has any
   // effect.
   if (apply_stopped_.load(std::memory_order_acquire)) {
-    if (const std::optional<Error> why = apply_error(); why && proposal.waiter) return proposal.waiter->failed(*why);
+    if (const std::optional<Error> why = apply_error(); why && proposal.waiter)
+      return proposal.waiter->failed(without_effect(*why));
   }
   RaftInput input(std::move(proposal));
   if (raft_inbox_.post_soon(std::move(input))) return;
   auto& refused = std::get<Proposal>(input);
-  if (refused.waiter) refused.waiter->failed({Errc::NotOpen, {}});
+  if (refused.waiter) refused.waiter->failed(without_effect(Errc::NotOpen));
 }
 
 void Replica::propose(std::vector<Proposal>&& proposals) {
@@ -408,7 +412,7 @@ void Replica::propose(std::vector<Proposal>&& proposals) {
   const std::optional<Error> stopped = apply_stopped_.load(std::memory_order_acquire) ? apply_error() : std::nullopt;
   if (!stopped && raft_inbox_.post_or_handle(std::move(input))) return;
   for (const Proposal& proposal : std::get<std::vector<Proposal>>(input))
-    if (proposal.waiter) proposal.waiter->failed(stopped.value_or(Error{Errc::NotOpen, {}}));
+    if (proposal.waiter) proposal.waiter->failed(without_effect(stopped.value_or(Error{Errc::NotOpen, {}})));
 }
 
 void Replica::read_index(ReadDone done, SteadyTime deadline) {
@@ -981,7 +985,18 @@ void Replica::release_waits(bool all) {
 }
 
 std::optional<RunningEntry> Replica::running_entry() const { return holds().running(); }
-Result<> Replica::cancel_running(std::uint64_t id) { return holds().cancel(id); }
+
+Result<> Replica::cancel_running(std::uint64_t id) {
+  RQ_CHECK(holds().cancel(id));
+  for (const SteadyTime end = clock_.now() + kCancelWait; clock_.now() < end;) {
+    if (std::optional<Result<>> result = holds().cancel_result()) return *std::move(result);
+    std::this_thread::sleep_for(std::chrono::milliseconds(5));
+  }
+  return fail(Errc::Timeout,
+              "the write is being canceled, but a quorum has not confirmed that yet and it may still commit; list the "
+              "running statements again");
+}
+
 raft::Supervisor& Replica::supervisor() const { return *supervision_; }
 
 std::optional<Error> Replica::apply_error() const {

@@ -71,9 +71,6 @@ struct View {
   std::unordered_map<RaftId, SteadyTime> contacts;
 };
 
-// How the error of a read_index() ends whose time was up when leadership had been confirmed.
-inline constexpr std::string_view kNotApplied = ": timeout waiting for fsm";
-
 class Replica {
  public:
   class Events {  // to the owner; on the raft thread, must not block
@@ -126,9 +123,9 @@ class Replica {
 
   // Long entries (holds.h). What the apply thread is running now, on any member; nullopt: nothing.
   std::optional<RunningEntry> running_entry() const;
-  // Asks the leader to stop the statement that run `id` is executing. Does not wait: the statement normally fails
-  // within a second, but may still finish. Errors, each with a detail for the operator: Errc::NotFound (the run is
-  // over), Errc::NotLeader, Errc::Unsupported (this write cannot be stopped).
+  // Stops the statement that run `id` is executing, and blocks for up to 5 seconds until it can no longer commit. One
+  // call at a time. Errors, each with a detail for the operator: Errc::NotFound (the run is over), Errc::NotLeader,
+  // Errc::Unsupported (this write cannot be stopped, or has finished), Errc::Timeout (it is not decided yet).
   Result<> cancel_running(std::uint64_t id);
   Holds& holds() const { return driver_->holds(); }
   raft::Supervisor& supervisor() const;  // for work in on_apply_thread() that operators should see and can cancel

@@ -55,24 +55,27 @@ struct Freshness {
 // ended, by COMMIT, ROLLBACK or an error that undoes all (ON CONFLICT ROLLBACK). `counters` are those behind the last
 // statement, also when it has ended: who goes on with the connection's own last_insert_rowid() needs them.
 //
-// SqlReply::failure:
+// SqlReply::failure. Its effect is that of the transaction:
 //   - TransactionTimeout (it was open for too long, and others waited or its time was over), TransactionLost (any other
-//     reason): it is over, nothing of it was done. `detail` says why, for people. TransactionConflict: the same, for a
-//     concurrent transaction whose results another write has changed.
-//   - LeadershipLost, only behind COMMIT: whether it was done isn't known yet. COMMIT with the same ticket, and nothing
-//     else, asks again, on any node, and is answered as the first would have been.
-//   - BadRequest: the ticket is none; Busy: another request with it is under way, or too much is; Unsupported: not
-//     before all nodes run this version. Nothing was done; what was open is open.
+//     reason): it is over. `detail` says why, for people. TransactionConflict: the same, for a concurrent transaction
+//     whose results another write has changed. The effect is None, unless an earlier request committed it (Committed)
+//     or the log has forgotten that (Unknown).
+//   - Any other code with the effect Unknown: this request, or an earlier copy of it, may have committed it. COMMIT
+//     with the same ticket, and nothing else, asks again, on any node, and is answered as the first would have been.
+//   - Any other code with the effect None: the request was not executed; what was open is open. BadRequest: the ticket
+//     is none; Busy: another request with it is under way, or too much is; Unsupported: not before all nodes run this
+//     version.
 using SqlTransaction = command::Transaction;
 
 // How a SQL request ended. `failure` says why it did not run; without one, `outcome` or `rendered` counts.
 struct SqlReply {
   command::Outcome outcome;      // to be rendered; also a large result from elsewhere (command::take_results())
-  std::string rendered;          // ran elsewhere: the body as the leader rendered it (outcome unused)
+  std::string rendered;          // ran elsewhere: the body as the leader rendered it (of `outcome`: only the flags)
   std::optional<Error> failure;  // did not run: LeaderNotFound -> 503, Unauthorized -> 401, NotLeader -> 301 ...
   std::string served_by;         // X-RQLITE-SERVED-BY; empty: header absent
   std::string redirect_to;       // with NotLeader: scheme://host:port of the leader's API
   SqlTransaction transaction;    // of a request with one
+  bool rendered_error = false;   // `rendered` has a top-level error
 };
 
 // One SQL request under way. A front end derives from it; the backend keeps it alive until done() was called.
@@ -90,7 +93,8 @@ class SqlCall {
   Index min_index;  // reads wait, up to routing.timeout, until the node that answers has applied it
   SqlTransaction transaction;
   unsigned net_thread = 0;  // number of the calling net thread, for inline reads
-  bool open = false;        // the backend's note: an earlier try of the request may have taken effect
+  bool open = false;        // an earlier try of the request may have taken effect; the backend sets it, too
+  bool asks = false;        // a COMMIT that only reports the outcome: if the transaction is open, it is rolled back
 };
 
 class Backend {

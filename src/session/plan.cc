@@ -217,10 +217,14 @@ Step plan_inside(const Situation& situation, Statements statements) {
 
 Step plan_aborted(const Situation& situation, const Statement& statement) {
   const State& state = situation.state;
+  if (!state.ticket.empty()) {
+    Step step = plan_end(situation, "COMMIT");
+    step.asks = true;
+    return step;
+  }
   if (statement.kind == Kind::Rollback) return {};
   if (!state.nesting.commits(statement))
     return local_error(SQLITE_ABORT, state.aborted + ": this statement was not executed");
-  if (!state.ticket.empty()) return plan_end(situation, "COMMIT");  // asks what became of the first one
   return local_error(SQLITE_ERROR, "cannot commit - no transaction is active: " + state.aborted);
 }
 

@@ -50,6 +50,7 @@ struct Step {
   std::size_t settings = 0;  // so many statements at the start of `request` are the session's own
   std::string ticket;        // SqlTransaction::ticket
   bool may_write = false;    // it is sent as a query, but Retry::AsWrite is allowed
+  bool asks = false;         // SqlCall::asks: whatever its statement is, it only learns how the transaction ended
 };
 
 // `statements` is not empty. Those after the first are included only if they are to run when all before succeeded.

@@ -20,6 +20,8 @@ namespace {
 using Mode = Step::Mode;
 using sql::Verb;
 
+constexpr std::string_view kCommitted = "the transaction has already been committed";
+constexpr std::string_view kInDoubt = "the outcome of COMMIT is unknown; retry COMMIT to find out";
 constexpr std::size_t kTinyResult = 256;  // bytes: less than the Outcome that refers to it
 
 Outcome error_outcome(int code, std::string message) {
@@ -46,9 +48,9 @@ bool tried_to_write(const command::StatementResult& result) {
   return result.error && (result.error->code & 0xff) == SQLITE_READONLY;
 }
 
-// After these the transaction is as it was.
-bool leaves_transaction(Errc code) {
-  return code == Errc::Busy || code == Errc::Unsupported || code == Errc::LeaderNotFound || code == Errc::Unauthorized;
+// Someone has stopped it on purpose, so it must not run again.
+bool was_stopped(const command::StatementResult& result) {
+  return result.error && (result.error->code & 0xff) == SQLITE_INTERRUPT;
 }
 
 bool sets_changes(const Statement& statement) {
@@ -59,9 +61,13 @@ bool sets_changes(const Statement& statement) {
 
 }  // namespace
 
-std::string_view code_name(Errc code) {
-  switch (code) {
+std::string_view code_name(const Error& failure) {
+  if (failure.effect == WriteEffect::Unknown) return "OUTCOME_UNKNOWN";
+  if (failure.effect == WriteEffect::Committed) return "TRANSACTION_COMMITTED";
+  switch (failure.code) {
     case Errc::Busy:
+    case Errc::Closed:
+    case Errc::LeadershipLost:
     case Errc::LeaderNotFound:
     case Errc::NotLeader:
     case Errc::NotOpen:
@@ -72,9 +78,6 @@ std::string_view code_name(Errc code) {
     case Errc::TransactionTimeout:
     case Errc::StaleRead:
       return "SQLITE_BUSY";
-    case Errc::LeadershipLost:
-    case Errc::Closed:
-      return "OUTCOME_UNKNOWN";
     case Errc::Unauthorized:
       return "SQLITE_AUTH";
     case Errc::DisallowedPragma:
@@ -112,7 +115,8 @@ class Session::Call final : public SqlCall {
 };
 
 Session::Session(Backend& backend, Client client, State state)
-    : backend_(backend), client_(std::move(client)), state_(std::move(state)) {}
+    : backend_(backend), client_(std::move(client)), state_(std::move(state)),
+      resent_ticket_(client_.may_resend ? state_.ticket : std::string()) {}
 
 // ---- from step to step
 
@@ -169,12 +173,15 @@ std::optional<Step> Session::next_step() {
     return plan_check(situation());
   if (!stopped_ && !rest().empty()) {
     if (task_ == Task::Describe) return plan_description(situation(), rest().front());
-    if (rest().front().kind == Kind::Begin && !state_.aborted.empty()) state_.end_transaction();
+    if (rest().front().kind == Kind::Begin && !state_.aborted.empty()) {
+      if (!state_.ticket.empty()) return plan_rollback(situation());  // it may still hold the write lock
+      state_.end_transaction();
+    }
     return plan(situation(), rest());
   }
   if (!std::exchange(rolls_back_, false) || !state_.nesting.open()) return std::nullopt;
   report_.rolled_back = report_.rolled_back || state_.aborted.empty();
-  if (state_.aborted.empty()) return plan_rollback(situation());
+  if (state_.aborted.empty() || (task_ == Task::Close && !state_.ticket.empty())) return plan_rollback(situation());
   state_.end_transaction();
   return std::nullopt;
 }
@@ -195,6 +202,13 @@ std::optional<pb::Request> Session::streamable(const Statement& statement, std::
   return request_of(step, format);
 }
 
+bool Session::may_have_ended_before() const {
+  if (step_.asks) return true;
+  if (resent_ticket_.empty() || step_.ticket != resent_ticket_) return false;
+  return step_.mode == Mode::End ||
+         std::ranges::any_of(rest(), [this](const Statement& one) { return state_.nesting.ends(one); });
+}
+
 Session::Progress Session::send() {
   const auto call = std::make_shared<Call>(*this);
   call->request = request_of(step_, format_);
@@ -204,6 +218,8 @@ Session::Progress Session::send() {
   call->linearizable_timeout = client_.linearizable_timeout;
   call->net_thread = client_.net_thread;
   call->transaction = {.ticket = step_.ticket, .counters = state_.counters};
+  call->open = may_have_ended_before();
+  call->asks = step_.asks;
   meeting_.arrange();
   backend_.sql(call);
   if (!meeting_.is_second()) return Progress::Waiting;
@@ -299,12 +315,20 @@ void Session::take_reply() {
   retry_ = Retry::None;
   SqlReply reply = std::exchange(reply_, {});
   if (task_ == Task::Check) {
-    if (reply.failure && !leaves_transaction(reply.failure->code)) lose(*reply.failure);
+    if (!reply.failure || !command::ends_transaction(reply.failure->code)) return;
+    if (reply.failure->effect == WriteEffect::None) return lose(*reply.failure);
+    state_.aborted = reply.failure->text();
     return;
   }
-  if (step_.count == 0) return state_.end_transaction();  // nobody else has the ticket: at worst it times out
+  if (step_.count == 0) {  // nobody else has the ticket: at worst it times out
+    if (reply.failure && reply.failure->effect != WriteEffect::None) report_.rolled_back = false;
+    return state_.end_transaction();
+  }
   if (reply.failure) return take_failure(*reply.failure);
+  if (step_.asks && !state_.nesting.commits(rest().front()))
+    return take_failure({Errc::TransactionLost, std::string(kCommitted), WriteEffect::Committed});
   if (!reply.rendered.empty()) return take_failure({Errc::Internal, "the leader's response has no statement results"});
+  resent_ticket_.clear();
   report_.raft_index = std::max(report_.raft_index, reply.outcome.raft_index);
   const std::optional<command::Counters> counters = reply.outcome.counters;
   std::vector<Outcome> outcomes = outcomes_of(std::move(reply.outcome), results_, step_.settings);
@@ -323,19 +347,29 @@ void Session::take_reply() {
 }
 
 void Session::take_failure(const Error& error) {
-  const bool inside = step_.mode == Mode::Inside || step_.mode == Mode::End;
-  if (step_.mode == Mode::End && rest().front().kind == Kind::Rollback) return record({});
-  if (!inside || leaves_transaction(error.code)) return record({.failure = error});
-  if (step_.mode == Mode::End && error.code == Errc::LeadershipLost) {
-    report_.lost = error;
-    record({.failure = error});
-    state_.aborted = "the outcome of COMMIT is unknown; retry COMMIT to find out";
-    stopped_ = true;
+  if (step_.mode != Mode::Inside && step_.mode != Mode::End) {
+    // Each write of the request may have been committed, not only the first.
+    const bool all = step_.mode == Mode::Autocommit && error.effect != WriteEffect::None;
+    for (std::size_t i = all ? step_.count : 1; i > 0; --i) record({.failure = error});
     return;
   }
+  if (error.effect != WriteEffect::None) return take_doubt(error);
+  // Even if it has not reached the leader, nobody will commit the transaction. After Busy another request still may.
+  if (step_.mode == Mode::End && rest().front().kind == Kind::Rollback && error.code != Errc::Busy) return record({});
+  if (!command::ends_transaction(error.code)) return record({.failure = error});
   if (error.code == Errc::TransactionConflict) return take_conflict(error);
-  lose(error);
+  lose(step_.asks && state_.aborted != kInDoubt ? without_effect(error.code, state_.aborted) : error);
   record({.failure = report_.lost});
+}
+
+// The transaction may have been committed. The state keeps its ticket, so that the next statement asks again.
+void Session::take_doubt(const Error& error) {
+  const bool settled = command::ends_transaction(error.code) && state_.nesting.ends(rest().front());
+  record({.failure = error});
+  stopped_ = true;
+  if (settled) return state_.end_transaction();
+  report_.lost = error;
+  state_.aborted = error.effect == WriteEffect::Committed ? kCommitted : kInDoubt;
 }
 
 // Clients expect it, so it is an ordinary error of the statement, and their connection stays usable.
@@ -347,9 +381,9 @@ void Session::take_conflict(const Error& error) {
   state_.conflicted = true;
 }
 
-// Without COMMIT nothing of the transaction can have taken effect, whatever the error.
 void Session::lose(const Error& error) {
-  report_.lost = {error.code == Errc::TransactionTimeout ? error.code : Errc::TransactionLost, error.text()};
+  RQ_ASSERT(error.effect == WriteEffect::None);
+  report_.lost = error;
   report_.rolled_back = true;
   abort(error.text());
 }
@@ -365,8 +399,8 @@ void Session::take_autocommit(std::vector<Outcome>&& outcomes, const std::option
 // The node ran the body of the transaction; its first statement and its last have no result of their own.
 void Session::take_whole(std::vector<Outcome>&& outcomes, const std::optional<command::Counters>& counters) {
   const bool failed = !outcomes.empty() && stops(outcomes.back().result);
-  const bool can_replay = step_.count <= kStatementsPerRequest;
-  if (failed && on_error_ != OnError::Rollback && can_replay) {
+  const bool can_replay = failed && step_.count <= kStatementsPerRequest && !was_stopped(outcomes.back().result);
+  if (can_replay && on_error_ != OnError::Rollback) {
     retry_ = Retry::Interactive;
     return;
   }

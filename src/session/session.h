@@ -39,6 +39,8 @@ struct Client {
   std::chrono::nanoseconds db_timeout{0};
   // False: the client cannot learn that a statement rolled its transaction back, so that counts as an abort.
   bool sees_autocommit = true;
+  // The client may have sent these statements before, with the same state, and so have committed its transaction.
+  bool may_resend = false;
   unsigned net_thread = 0;
   std::function<void(std::function<void()>)> on_net_thread;
   std::function<bool()> gone;  // may be null
@@ -48,25 +50,30 @@ struct Client {
 
 // What became of one statement.
 struct Outcome {
-  std::optional<Error> failure;     // the node did not run it, or its fate is unknown (Errc::LeadershipLost)
+  std::optional<Error> failure;     // the node did not run it, or Error::effect says otherwise
   command::StatementResult result;  // otherwise
   // What the spans in `result` refer to: all results of the session, so read it only between the session's calls. Null
   // if the session answered by itself: no rows, or result.error.
   std::shared_ptr<const Rope> bytes;
 
   [[nodiscard]] bool failed() const { return failure || result.error; }
+  // Of one that failed. An error of SQLite's counts as None, although OR FAIL keeps the rows before it.
+  [[nodiscard]] WriteEffect effect() const {
+    if (failure) return failure->effect;
+    return result.error && result.error->took_effect ? WriteEffect::Committed : WriteEffect::None;
+  }
 };
 
 // Turns the outcome into an error if its bytes were lost (Session::lost_results()).
 void report_if_lost(Outcome& outcome);
 
 // The code that clients get for Outcome::failure. SQLITE_BUSY: nothing was done, and the client may retry.
-std::string_view code_name(Errc code);
+std::string_view code_name(const Error& failure);
 
 struct Report {
   std::vector<Outcome> outcomes;  // of the statements that were attempted: the first ones, in order
   bool rolled_back = false;       // a transaction was rolled back, and not by a ROLLBACK among the statements
-  // The node reported that the transaction is gone, or that the outcome of its COMMIT is unknown.
+  // The node reported that the transaction is gone, or that it may have been committed.
   std::optional<Error> lost;
   std::uint64_t raft_index = 0;  // of the last write
 };
@@ -128,6 +135,8 @@ class Session {
   void count(const std::optional<command::Counters>& counters, std::size_t first);
   void take_conflict(const Error& error);
   void lose(const Error& error);
+  void take_doubt(const Error& error);
+  [[nodiscard]] bool may_have_ended_before() const;
   void abort(std::string reason);
 
   [[nodiscard]] std::span<const Statement> rest() const { return statements_.subspan(report_.outcomes.size()); }
@@ -135,6 +144,7 @@ class Session {
   Backend& backend_;
   const Client client_;
   State state_;
+  std::string resent_ticket_;  // Client::may_resend: until the node has shown that this transaction is still open
 
   // The results of all requests. In one rope, many of them need no more memory or files than a single large one.
   std::shared_ptr<Rope> results_;

@@ -19,6 +19,7 @@ class FakeNode final : public Backend {
  public:
   Requests asked;  // [ticket:]KIND[T] sql;sql
   std::deque<Errc> failures;
+  WriteEffect effect = WriteEffect::None;  // of those
   bool current = true;
   bool loses_results = false;
   bool later = false;  // hold the next reply back in `held`
@@ -31,7 +32,7 @@ class FakeNode final : public Backend {
     line += request.transaction() ? "T" : "";
     char separator = ' ';
     for (const pb::Statement& statement : request.statements()) line += std::exchange(separator, ';') + statement.sql();
-    asked.push_back(line);
+    asked.push_back(line + (call->asks ? "?" : call->open ? " (again)" : ""));
     held = [call, reply = reply_to(*call)]() mutable { call->done(std::move(reply)); };
     if (!std::exchange(later, false)) std::exchange(held, nullptr)();
   }
@@ -40,7 +41,7 @@ class FakeNode final : public Backend {
  private:
   SqlReply reply_to(const SqlCall& call) {
     if (!failures.empty()) {
-      SqlReply reply{.failure = Error{failures.front(), "the reason"}};
+      SqlReply reply{.failure = Error{failures.front(), "the reason", effect}};
       failures.pop_front();
       return reply;
     }
@@ -51,6 +52,7 @@ class FakeNode final : public Backend {
       if (sql.starts_with("INSERT")) result = {.affected = 2, .rowid = 7};
       if (sql == "COMMIT" || sql == "ROLLBACK" || sql == "undo") reply.transaction.ticket.clear();
       if (sql == "bad" || sql == "undo") result.error = {.code = SQLITE_CONSTRAINT, .message = "violated"};
+      if (sql == "canceled") result.error = {.code = SQLITE_INTERRUPT, .message = "canceled"};
       if (sql == "SELECT write()" && !call.request.session().writes()) result.error = {.code = SQLITE_READONLY};
       if (result.error) break;
       if (loses_results) result.error = {.code = command::kResultTooLarge, .took_effect = true};
@@ -180,23 +182,55 @@ TEST_F(SessionTest, AConflictBeforeTheCommitAbortsTheTransaction) {
   EXPECT_EQ(run("b; c; ROLLBACK; d", OnError::Continue), "ea..");
 }
 
-TEST_F(SessionTest, RollbackSucceedsWhateverTheNodeSays) {
-  for (const Errc code : {Errc::TransactionLost, Errc::LeaderNotFound, Errc::LeadershipLost}) {
+TEST_F(SessionTest, RollbackSucceedsOnlyIfNobodyCanCommit) {
+  for (const Errc code : {Errc::TransactionLost, Errc::LeaderNotFound}) {
     run("BEGIN");
     node.failures = {code};
     EXPECT_EQ(run("ROLLBACK"), ".");
     EXPECT_FALSE(state.nesting.open() || report.lost);
   }
+  run("BEGIN");
+  node.failures = {Errc::Busy};
+  EXPECT_EQ(run("ROLLBACK"), "f");
+  EXPECT_EQ(state.ticket, "tx");
+  node.failures = {Errc::TransactionLost};
+  node.effect = WriteEffect::Committed;
+  EXPECT_EQ(run("ROLLBACK"), "f");
+  EXPECT_FALSE(state.nesting.open() || report.rolled_back);
 }
 
-TEST_F(SessionTest, ACommitWithAnUnknownOutcomeCanBeSentAgain) {
+TEST_F(SessionTest, AfterACommitWithAnUnknownOutcomeEveryStatementOnlyAsks) {
   run("SAVEPOINT s; a");
-  node.failures = {Errc::LeadershipLost};
+  node.failures = {Errc::Timeout};
+  node.effect = WriteEffect::Unknown;
   EXPECT_EQ(run("RELEASE s; b", OnError::Continue), "f");
-  EXPECT_EQ(run("b"), "a");
+  EXPECT_FALSE(report.rolled_back);
   asked();
+  EXPECT_EQ(run("b"), "f");
+  EXPECT_EQ(report.outcomes[0].effect(), WriteEffect::Committed);
   EXPECT_EQ(run("RELEASE s; b"), "..");
-  EXPECT_EQ(asked(), (Requests{"tx:R COMMIT", "R b"}));
+  EXPECT_EQ(asked(), (Requests{"tx:R COMMIT?", "tx:R COMMIT?", "R b"}));
+}
+
+TEST_F(SessionTest, TellsTheNodeWhenTheTransactionMayHaveEndedBefore) {
+  client.may_resend = true;
+  run("BEGIN; a");
+  run("b");
+  run("c; COMMIT");
+  EXPECT_EQ(asked(), (Requests{"deferred:RT a", "tx:RT b", "tx:RT c (again)", "tx:R COMMIT"}));
+}
+
+TEST_F(SessionTest, EachWriteOfARequestWithAnUnknownOutcomeSaysSo) {
+  node.failures = {Errc::Timeout};
+  node.effect = WriteEffect::Unknown;
+  EXPECT_EQ(run("a; b; SELECT 1; c", OnError::Continue), "ff");
+  EXPECT_EQ(code_name(report.outcomes[1].failure.value_or(without_effect(Errc::Internal))), "OUTCOME_UNKNOWN");
+}
+
+TEST_F(SessionTest, ACanceledTransactionIsNotRunAgain) {
+  EXPECT_EQ(run("BEGIN; a; canceled; b; COMMIT", OnError::Continue), "..eae");
+  EXPECT_TRUE(report.rolled_back);
+  EXPECT_EQ(asked(), Requests{"RT a;canceled;b"});
 }
 
 TEST_F(SessionTest, NothingRunsAfterABeginThatFoundNoLeader) {

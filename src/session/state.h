@@ -25,7 +25,7 @@ struct State {
   bool query_only = false;
   command::Counters counters;
   Nesting nesting;     // open also while the transaction is aborted
-  std::string ticket;  // of the transaction on the leader; kept after an abort only if the outcome of COMMIT is unknown
+  std::string ticket;  // of the transaction on the leader; kept after an abort only if it may have been committed
   // Why the transaction ended although the client did not end it; empty otherwise. Until the client does, its
   // statements are refused: they must not run outside of the transaction that they were meant for.
   std::string aborted;

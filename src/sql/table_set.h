@@ -42,12 +42,14 @@ struct TableUse {
   TableSet written;  // of these: may be changed
   // An INSERT has RETURNING, and its table has an INTEGER PRIMARY KEY.
   bool returns_new_key = false;
+  bool generates_rowid = false;  // an INSERT that leaves the rowid to SQLite
 
   static TableUse everything() { return {TableSet::all(), TableSet::all()}; }
   void add(const TableUse& other) {
     used.add(other.used);
     written.add(other.written);
     returns_new_key = returns_new_key || other.returns_new_key;
+    generates_rowid = generates_rowid || other.generates_rowid;
   }
   bool covers(const TableUse& other) const { return used.contains(other.used) && written.contains(other.written); }
   bool operator==(const TableUse&) const = default;

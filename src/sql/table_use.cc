@@ -156,6 +156,7 @@ TableUse find(Connection& connection, std::string_view sql, TableUses::Place pla
     use.used.add(names.resolve(listener.heard().used));
     use.written.add(names.resolve(listener.heard().written));
     if (!statement->empty() && rq_returns_new_key(statement->handle()) != 0) use.returns_new_key = true;
+    if (!statement->empty() && rq_generates_rowid(statement->handle()) != 0) use.generates_rowid = true;
     sql = statement->tail();
   }
   return use;

@@ -55,6 +55,8 @@ int rq_writes_virtual_tables(sqlite3_stmt* statement);
 int rq_counts(sqlite3_stmt* statement);
 /* Whether it is an INSERT with RETURNING into a table that has an INTEGER PRIMARY KEY. */
 int rq_returns_new_key(sqlite3_stmt* statement);
+/* Whether it is an INSERT that gives no rowid, or a literal NULL for it, or one into a virtual table. */
+int rq_generates_rowid(sqlite3_stmt* statement);
 /* Differs when a setting differs that decides which tables a statement uses: foreign_keys, recursive_triggers. */
 sqlite3_uint64 rq_cascade_settings(sqlite3* db);
 

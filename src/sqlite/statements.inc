@@ -54,6 +54,23 @@ int rq_counts(sqlite3_stmt* statement) {
   return RQ_COUNTS_CHANGES;
 }
 
+int rq_generates_rowid(sqlite3_stmt* statement) {
+  const Vdbe* vdbe = (const Vdbe*)statement;
+  if (vdbe->explain) return 0;
+  for (int i = 0; i < vdbe->nOp; ++i) {
+    const VdbeOp* insert = &vdbe->aOp[i];
+    if (insert->opcode == OP_VUpdate && insert->p1) return 1;
+    if (insert->opcode != OP_Insert || !(insert->p5 & OPFLAG_LASTROWID)) continue;
+    for (int j = 1; j < i; ++j) {
+      const VdbeOp* op = &vdbe->aOp[j];
+      /* OP_NotNull skips it if the statement's own value is not NULL. */
+      const int skipped = op[-1].opcode == OP_NotNull && op[-1].p1 == op->p2;
+      if (op->opcode == OP_NewRowid && op->p2 == insert->p3 && !skipped) return 1;
+    }
+  }
+  return 0;
+}
+
 int rq_returns_new_key(sqlite3_stmt* statement) {
   const Vdbe* vdbe = (const Vdbe*)statement;
   if (vdbe->nResColumn == 0 || vdbe->explain) return 0;

@@ -39,6 +39,11 @@ Term read_term_of(const replica::Replica& replica) {
   return term ? term : Term{UINT64_MAX};
 }
 
+// The top-level error of a request that was not proposed.
+command::Outcome refused(std::string error, int code = 0) {
+  return {.error = std::move(error), .error_code = code, .error_effect = WriteEffect::None};
+}
+
 }  // namespace
 
 void SqlJob::applied(command::Outcome&& outcome) {
@@ -412,9 +417,9 @@ Result<std::string> Store::find_damage(SteadyTime deadline) const {
 
 void Store::load_image(const pb::LoadImage& image, std::function<void(Result<Index>)> done) {
   // Another may have led and written since the backup was chosen.
-  if (held_ && !(replica_->may_serve_weak() && is_untouched())) return done(fail(Errc::NotLeader));
+  if (held_ && !(replica_->may_serve_weak() && is_untouched())) return done(fail_without_effect(Errc::NotLeader));
   if (!replica_->is_leader()) return done(fail(no_leader_here()));
-  if (read_only_ && !held_) return done(fail(Errc::Sql, kReadOnly));
+  if (read_only_ && !held_) return done(fail_without_effect(Errc::Sql, kReadOnly));
   if (options_.main == nullptr || replica_->may_serve_weak()) return propose_load(image, std::move(done));
   // A new leader may not have applied the newest quota yet.
   replica_->read_index(
@@ -422,14 +427,14 @@ void Store::load_image(const pb::LoadImage& image, std::function<void(Result<Ind
         if (index)
           propose_load(image, done);
         else
-          done(fail(Errc::NotLeader));
+          done(fail_without_effect(Errc::NotLeader));
       },
       clock_.now() + kLoadWaitsForLog);
 }
 
 // A quota that is lowered after this check counts as lowered after the load.
 void Store::propose_load(const pb::LoadImage& image, std::function<void(Result<Index>)> done) {
-  if (const Result<> fits = check_quota(image.size()); !fits) return done(fail(fits.error()));
+  if (const Result<> fits = check_quota(image.size()); !fits) return done(fail(without_effect(fits.error())));
   pb::Proposal proposal;
   *proposal.mutable_load_image() = image;
   const auto loaded = [this, done = std::move(done)](const Result<Index>& index) {
@@ -594,7 +599,9 @@ std::optional<WallTime> Store::last_applied_at() const {
   return WallTime(std::chrono::nanoseconds(ns));
 }
 
-Error Store::no_leader_here() const { return {replica_->leader() ? Errc::NotLeader : Errc::LeaderNotFound, {}}; }
+Error Store::no_leader_here() const {
+  return without_effect(replica_->leader() ? Errc::NotLeader : Errc::LeaderNotFound);
+}
 
 // ---- which way a request takes
 
@@ -625,8 +632,7 @@ void Store::run(const std::shared_ptr<SqlJob>& job) {
   // members of an older version would compile it, too
   if ((facts & sql::kTooManyQueries) != 0 && job->request.kind() != pb::Request::QUERY) {
     return job->finish(
-        command::Outcome{.error = "too many common table expressions: max " + std::to_string(sql::kQueriesMax),
-                         .error_code = SQLITE_ERROR});
+        refused("too many common table expressions: max " + std::to_string(sql::kQueriesMax), SQLITE_ERROR));
   }
   // A transaction within one request cannot conflict.
   if ((facts & sql::kTransactionControl) != 0)
@@ -640,8 +646,7 @@ void Store::run(const std::shared_ptr<SqlJob>& job) {
   const bool one_statement = job->request.statements_size() == 1 && (facts & sql::kMany) == 0;
   if ((facts & sql::kVacuum) != 0 && one_statement && replica_->is_leader()) {
     // for good: not tried again
-    if (const Result<> room = room_for_vacuum(); !room)
-      return job->finish(command::Outcome{.error = room.error().text(), .error_code = SQLITE_FULL});
+    if (const Result<> room = room_for_vacuum(); !room) return job->finish(refused(room.error().text(), SQLITE_FULL));
   }
   switch (job->request.kind()) {
     case pb::Request::QUERY:
@@ -688,9 +693,11 @@ void Store::wait_for_min_index(const std::shared_ptr<SqlJob>& job, SteadyTime de
       return read(job);
     }
     if (clock_.now() < deadline && !job->canceled()) return wait_for_min_index(job, deadline);
-    job->finish(fail(Errc::Busy, "index " + std::to_string(job->min_index.value) +
-                                       " was not reached in time, this node is at " +
-                                       std::to_string(replica_->applied().value)));
+    job->finish(fail({.code = Errc::Busy,
+                      .detail = "index " + std::to_string(job->min_index.value) +
+                                " was not reached in time, this node is at " +
+                                std::to_string(replica_->applied().value),
+                      .cause = Cause::IndexNotReached}));
   };
   replica_->wait_applied(job->min_index, std::min(deadline, clock_.now() + kWaitPiece), waited);
 }
@@ -762,9 +769,9 @@ void Store::decide_timeout_then_write(const std::shared_ptr<SqlJob>& job) {
         const bool limited = limit.count() > 0 && !job->request.load();
         const Result<std::uint32_t> decision = executor_->dry_run(
             job->request, limited ? std::min(deadline, clock_.now() + limit) : deadline, &replica_->supervisor());
-        if (!decision && decision.error().code == Errc::Canceled && replica_->holds().abandoned())
-          return job->finish(command::Outcome{.error = std::string(executor::stopped_text(raft::Stop::Reason::Cancel)),
-                                              .error_code = SQLITE_INTERRUPT});
+        if ((decision || decision.error().code == Errc::Canceled) && replica_->holds().abandoned())
+          return job->finish(
+              refused(std::string(executor::stopped_text(raft::Stop::Reason::Cancel)), SQLITE_INTERRUPT));
         if (!decision) return job->finish(fail(decision.error()));
         job->request.set_timed_out_unit(*decision);
         propose(job);
@@ -775,7 +782,7 @@ void Store::decide_timeout_then_write(const std::shared_ptr<SqlJob>& job) {
 void Store::try_load_then_write(const std::shared_ptr<SqlJob>& job) {
   load_trial_->begin(proposal_bytes(job->request), [this, job](const Result<>& fit) {
     if (fit) return propose(job);
-    if (fit.error().code == Errc::Sql) return job->finish(command::Outcome{.error = fit.error().text()});
+    if (fit.error().code == Errc::Sql) return job->finish(refused(fit.error().text()));
     job->finish(fail(fit.error()));
   });
 }
@@ -897,7 +904,7 @@ void Store::read_linearizable(const std::shared_ptr<SqlJob>& job) {
   replica_->read_index(
       [this, job](const Result<Index>& index) {
         if (!index) {
-          if (index.error().code == Errc::Timeout && !index.error().detail.ends_with(replica::kNotApplied))
+          if (index.error().code == Errc::Timeout && index.error().cause != Cause::NotApplied)
             return job->finish(fail(Errc::LeaderNotFound));
           return job->finish(fail(index.error()));
         }

@@ -48,8 +48,10 @@ class Store;
 // One SQL request under way on this node. The owner derives from it; the store keeps it alive until finished().
 class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<SqlJob> {
  public:
-  // Ends the job: exactly once, from any thread. An outcome may hold a top-level error.
+  // Ends the job: exactly once, from any thread. An outcome may hold a top-level error. Nothing that fails here has an
+  // effect; a write that was proposed ends with applied() or failed().
   void finish(Result<command::Outcome>&& result) {
+    if (!result) result.error().effect = WriteEffect::None;
     listed.reset();
     finished(std::move(result));
   }
@@ -82,7 +84,8 @@ class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<S
   command::Progress* reports_to() final { return &progress; }
   void failed(const Error& error) final {
     pass.failed(error);
-    finish(fail(error));
+    listed.reset();
+    finished(fail(request.read_only() ? without_effect(error) : error));
   }
 
  private:

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "transaction/conflict.h"
-#include "transaction/no_effect.h"
 
 namespace rq::transaction {
 namespace {
@@ -23,7 +22,7 @@ class SharedPass {
   void answered(const Error* error) {
     {
       const std::lock_guard lock(mutex_);
-      if (error != nullptr && !surely_without_effect(error->code)) in_doubt_ = *error;
+      if (error != nullptr && error->effect != WriteEffect::None) in_doubt_ = *error;
       if (--unanswered_ > 0) return;
     }
     in_doubt_ ? pass_.failed(*in_doubt_) : pass_.leave();

@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "base/assert.h"
-#include "transaction/no_effect.h"
 
 namespace rq::transaction {
 namespace {
@@ -364,7 +363,7 @@ void Gate::Pass::leave() {
 }
 
 void Gate::Pass::failed(const Error& why) {
-  if (surely_without_effect(why.code)) return leave();
+  if (why.effect == WriteEffect::None) return leave();
   if (Gate* const gate = std::exchange(gate_, nullptr)) gate->doubt(number_);
 }
 

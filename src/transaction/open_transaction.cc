@@ -17,7 +17,6 @@
 #include "sql/statement_facts.h"
 #include "sql/tuning.h"
 #include "transaction/conflict.h"
-#include "transaction/no_effect.h"
 
 namespace rq::transaction {
 namespace {
@@ -33,6 +32,8 @@ constexpr std::string_view kClientGone = "the transaction was rolled back: its c
 constexpr std::string_view kRevoked =
     "the transaction was rolled back: its user logged out, or the user's password or permissions changed";
 constexpr std::string_view kWriteTimeout = "the transaction was rolled back: a statement exceeded -write-timeout";
+constexpr std::string_view kCanceled = "the transaction was rolled back: an operator canceled one of its writes";
+constexpr std::string_view kTooManySteps = "the transaction was rolled back: a write exceeded the limit on steps";
 constexpr std::string_view kTooMuch = "the transaction has too many statements: commit it, or roll it back";
 constexpr std::string_view kTooLarge =
     "the statements of the transaction would exceed -tx-max-size: commit it, or roll it back";
@@ -60,7 +61,7 @@ bool asks_for_concurrent(const pb::Request& request) {
 }
 
 Error not_committed(const Error& why) {
-  return {Errc::TransactionLost, "the transaction was not committed: " + why.text()};
+  return without_effect(Errc::TransactionLost, "the transaction was not committed: " + why.text());
 }
 
 // Whether something stands behind the end of the transaction.
@@ -72,14 +73,28 @@ bool goes_on_behind_end(std::string_view sql) {
   return false;
 }
 
-}  // namespace
-
-bool is_commit(const pb::Request& request) {
-  if (request.statements_size() != 1) return false;
+bool is_only(sql::Verb verb, const pb::Request& request) {
+  if (request.statements_size() != 1 || request.statements(0).describe()) return false;
   sql::StatementScanner scanner(request.statements(0).sql());
   sql::StatementFacts facts;
-  return scanner.next(facts) && facts.verb == sql::Verb::Commit && !facts.explain && sql::control_of(facts.text) &&
-         !scanner.next(facts);
+  if (!scanner.next(facts) || facts.verb != verb || facts.explain) return false;
+  const std::optional<sql::Control> control = sql::control_of(facts.text);
+  return control && !control->savepoint && !scanner.next(facts);
+}
+
+}  // namespace
+
+bool is_commit(const pb::Request& request) { return is_only(sql::Verb::Commit, request); }
+
+bool is_rollback(const pb::Request& request) { return is_only(sql::Verb::Rollback, request); }
+
+bool has_commit(const pb::Request& request) {
+  for (const pb::Statement& statement : request.statements()) {
+    sql::StatementScanner scanner(statement.sql());
+    for (sql::StatementFacts facts; !statement.describe() && scanner.next(facts);)
+      if (facts.verb == sql::Verb::Commit && !facts.explain) return true;
+  }
+  return false;
 }
 
 // Of one statement while it runs.
@@ -120,7 +135,7 @@ class OpenTransaction::ConcurrentCommit final : public Committer::Commit {
  public:
   explicit ConcurrentCommit(std::shared_ptr<OpenTransaction> transaction) : transaction_(std::move(transaction)) {}
   void rejected(const Error& why) override {
-    transaction_->give_up(ends_transaction(why.code) ? why : not_committed(why));
+    transaction_->give_up(command::ends_transaction(why.code) ? why : not_committed(why));
   }
   void applied(command::Outcome&& outcome) override {
     if (command::fate_of(outcome) == command::Fate::Done) transaction_->counters_ = counters;
@@ -204,7 +219,7 @@ void OpenTransaction::run(std::shared_ptr<TransactionCall> call) {
   }
   if (refusal) {
     call->open = refusal->code == Errc::Busy;
-    return call->finished(fail(*std::move(refusal)));
+    return call->finished(fail(without_effect(*std::move(refusal))));
   }
   outcome_ = {};
   at_ = 0;
@@ -303,8 +318,7 @@ void OpenTransaction::ask_leadership() {
 bool OpenTransaction::take_connection() {
   if (!asked_) {
     Error error = asked_.error();
-    if (error.code == Errc::Timeout && !error.detail.ends_with(replica::kNotApplied))
-      error = {Errc::LeaderNotFound, {}};
+    if (error.code == Errc::Timeout && error.cause != Cause::NotApplied) error = {Errc::LeaderNotFound, {}};
     return give_up(std::move(error));
   }
   step_ = &OpenTransaction::begin_reading;
@@ -466,7 +480,9 @@ bool OpenTransaction::find_uses() {
   if (turn_ && !held) return hold_tables();
   if (turn_ || !writes) return then(&OpenTransaction::execute);
   // More than rows cannot be repeated within a batch, and a returned key would nearly always differ in the repeat.
-  if (kind_ == Opens::Concurrent && !use.written.is_all() && !use.returns_new_key) return write_concurrently();
+  const bool returns_key = use.returns_new_key ||
+                           (use.generates_rowid && command::needs_insert_id(statement_.render()));
+  if (kind_ == Opens::Concurrent && !use.written.is_all() && !returns_key) return write_concurrently();
   turn_for_this_ = true;
   return take_turn();
 }
@@ -500,7 +516,7 @@ sql::TableUse OpenTransaction::uses_of_statement() {
 
 std::shared_ptr<Gate::Turn> OpenTransaction::new_turn() {
   return ground_.gate.turn([weak = weak_from_this()](const Error& why) {
-    const Errc code = ends_transaction(why.code) ? why.code : Errc::TransactionTimeout;
+    const Errc code = command::ends_transaction(why.code) ? why.code : Errc::TransactionTimeout;
     if (const auto self = weak.lock()) self->end({code, why.detail});
   });
 }
@@ -624,10 +640,18 @@ bool OpenTransaction::execute_in_pool() {
                       sets_);
   }();
   call_->progress.end(ran ? ran->outcome : none, ground_.clock.now());
-  using Went = executor::PrivateView::Went;
-  if (deadline < end && (!ran || ran->went == Went::Lost) && ground_.clock.now() >= deadline)
+  const bool lost = !ran || ran->went == executor::PrivateView::Went::Lost;
+  if (lost && deadline < end && ground_.clock.now() >= deadline)
     return give_up({Errc::TransactionTimeout, std::string(kWriteTimeout)});
-  if (!ran && ground_.clock.now() >= end) return give_up({Errc::TransactionTimeout, std::string(kTooLong)});
+  if (lost && ground_.clock.now() >= end) return give_up({Errc::TransactionTimeout, std::string(kTooLong)});
+  // SQLite rolls back after an interrupted write. As a mere error of the statement, that would let the client's next
+  // statements run outside the transaction.
+  if (lost && is_over()) return give_up({});
+  if (lost && call_->canceled()) return give_up({Errc::TransactionLost, std::string(kClientGone)});
+  if (call_->progress.canceled() && !use_.written.empty())  // also if it has finished meanwhile
+    return give_up({Errc::TransactionLost, std::string(kCanceled)});
+  if (ran && lost && view_->connection().stopped() == sql::Stop::Steps)
+    return give_up({Errc::TransactionTimeout, std::string(kTooManySteps)});
   return executed(std::move(ran));
 }
 
@@ -640,7 +664,8 @@ bool OpenTransaction::executed(Result<executor::PrivateView::Ran>&& ran) {
   counters_ = view_->counters();
   const bool undone = ran->went == Went::Rollback || ran->went == Went::Lost;
   // Known only after COMMIT, and never if its response is lost.
-  if (kind_ == Opens::Concurrent && view_->changed() && !undone) counters_.last_insert_rowid = 0;
+  if (kind_ == Opens::Concurrent && view_->changed() && !undone && !command::needs_insert_id(call_->request.render()))
+    counters_.last_insert_rowid = 0;
   if (ran->went == Went::Commit) {
     commit_element_ = std::move(ran->outcome);
     return commit();
@@ -707,7 +732,7 @@ void OpenTransaction::committed(const command::Outcome& outcome) {
     command::append(outcome_, commit_element_);
   } else if (fate == command::Fate::NeverDone) {
     ++ground_.counts.lost;
-    return answer_failure({Errc::TransactionLost, outcome.error});
+    return answer_failure(without_effect(Errc::TransactionLost, outcome.error));
   } else {
     ++(fate == command::Fate::Refused ? ground_.counts.refused : ground_.counts.lost);
     const int code = fate == command::Fate::Refused ? SQLITE_BUSY : SQLITE_FULL;
@@ -719,7 +744,7 @@ void OpenTransaction::committed(const command::Outcome& outcome) {
 
 void OpenTransaction::commit_failed(const Error& error) {
   ++ground_.counts.lost;
-  if (surely_without_effect(error.code)) return answer_failure(not_committed(error));
+  if (error.effect == WriteEffect::None) return answer_failure(not_committed(error));
   answer_failure({Errc::LeadershipLost, {}});
 }
 
@@ -762,7 +787,7 @@ void OpenTransaction::answer_failure(Error why) {
   const std::shared_ptr<TransactionCall> call = take_call();
   call->open = false;
   // What became of a COMMIT with an open fate is asked for in the log.
-  const bool open_fate = why.code == Errc::LeadershipLost;
+  const bool open_fate = why.effect != WriteEffect::None;
   if (told_over_) std::exchange(told_over_, nullptr)(open_fate ? std::nullopt : std::optional(why));
   ground_.ran(*call, {.error = why.text()});
   call->finished(fail(std::move(why)));
@@ -799,11 +824,11 @@ bool OpenTransaction::give_up(Error why) {
     over_ = why;
     over_now_ = true;
   }
-  if (reads_ && !ends_transaction(why.code))
+  if (reads_ && !command::ends_transaction(why.code))
     why = {Errc::TransactionLost, "the transaction was rolled back: " + why.text()};
   count_failure(why.code);
   leave_turn();
-  answer_failure(std::move(why));
+  answer_failure(without_effect(std::move(why)));
   release();
   return false;
 }

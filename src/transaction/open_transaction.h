@@ -75,6 +75,8 @@ inline constexpr const char* kTooLong = "the transaction was open for too long a
 
 // COMMIT (or END), and nothing else.
 bool is_commit(const pb::Request& request);
+bool is_rollback(const pb::Request& request);  // of the whole transaction, and nothing else
+bool has_commit(const pb::Request& request);   // among its statements
 
 struct TransactionCounts {
   std::atomic<std::int64_t> opened{0}, committed{0}, rolled_back{0}, timed_out{0}, lost{0}, busy{0}, moved{0},

@@ -12,7 +12,6 @@
 #include "command/unit.h"
 #include "sql/result_writer.h"
 #include "sql/statement_facts.h"
-#include "transaction/no_effect.h"
 
 namespace rq::transaction {
 namespace {
@@ -30,17 +29,33 @@ constexpr std::string_view kUnknown =
 constexpr std::string_view kAnswerLost =
     "the transaction was rolled back because a response was lost between nodes; retry the transaction";
 
+constexpr std::string_view kRolledBack = "the transaction was rolled back by another request";
+
+void refuse(TransactionCall& call, Error why) { call.finished(fail(without_effect(std::move(why)))); }
+
+// The response to a COMMIT or ROLLBACK that did not have to run.
+void acknowledge(TransactionCall& call, sql::EncoderChoice encoders, std::uint64_t raft_index = 0) {
+  command::Outcome outcome{.raft_index = raft_index};
+  sql::ResultWriter(outcome, sql::format_of(call.request, encoders)).nothing({});
+  call.finished(std::move(outcome));
+}
+
 // What became of a transaction, asked in the log.
 class Question final : public executor::SqlWaiter {
  public:
   Question(std::shared_ptr<TransactionCall> call, sql::EncoderChoice encoders)
       : call_(std::move(call)), encoders_(encoders) {}
   void applied(command::Outcome&& outcome) override {
-    if (command::fate_of(outcome) != command::Fate::Done)
-      return call_->finished(fail(Errc::TransactionLost, outcome.error));
-    command::Outcome answer{.raft_index = outcome.raft_index};
-    sql::ResultWriter(answer, sql::format_of(call_->request, encoders_)).nothing({});
-    call_->finished(std::move(answer));
+    const command::Fate fate = command::fate_of(outcome);
+    const bool asked = call_->asks || is_commit(call_->request);
+    if (fate == command::Fate::Forgotten) return call_->finished(fail(Errc::TransactionLost, outcome.error));
+    if (fate != command::Fate::Done)
+      return refuse(*call_, {Errc::TransactionLost, asked ? outcome.error : std::string(kUnknown)});
+    if (asked) return acknowledge(*call_, encoders_, outcome.raft_index);
+    call_->finished(fail({Errc::TransactionLost,
+                          "done at index " + std::to_string(outcome.raft_index) +
+                              "; the transaction had already been committed, and this request was not executed",
+                          WriteEffect::Committed}));
   }
   void failed(const Error& error) override { call_->finished(fail(error)); }
 
@@ -97,9 +112,9 @@ Transactions::Transactions(const TransactionOptions& options, Surroundings aroun
       thread_(start_thread([this] { keep_running("transactions", [this] { loop(); }); })) {}
 
 void Transactions::run(std::shared_ptr<TransactionCall> call) {
-  if (std::optional<Error> refusal = around_.refuses()) return call->finished(fail(*std::move(refusal)));
+  if (std::optional<Error> refusal = around_.refuses()) return refuse(*call, *std::move(refusal));
   if (!around_.replica.is_leader())
-    return call->finished(fail(around_.replica.leader() ? Errc::NotLeader : Errc::LeaderNotFound));
+    return refuse(*call, {around_.replica.leader() ? Errc::NotLeader : Errc::LeaderNotFound, {}});
   const std::string key = call->ticket.key(call->user);
   if (call->asks) return ask(std::move(call), key);
   if (call->opens != TransactionCall::Opens::None) return open(call, key);
@@ -112,10 +127,14 @@ void Transactions::run(std::shared_ptr<TransactionCall> call) {
     else if (const auto ended = ended_.find(key); ended != ended_.end())
       why = ended->second.why;
   }
-  if (transaction) return transaction->run(std::move(call));
-  if (why) return call->finished(fail(*std::move(why)));
-  if (is_commit(call->request)) return ask(std::move(call), key);  // sent again, since its answer is missing
-  call->finished(fail(Errc::TransactionLost, std::string(kUnknown)));
+  if (why) return refuse(*call, *std::move(why));
+  // Only the log knows whether it was committed: the client may have missed that response, and be sending it again.
+  if (!transaction) return ask(std::move(call), key);
+  // A client that has given up on a request must still be able to roll back.
+  if (is_rollback(call->request) && transaction->facts().state != TransactionFacts::State::Idle &&
+      transaction->end({Errc::TransactionLost, std::string(kRolledBack)}))
+    return acknowledge(*call, around_.encoders);
+  transaction->run(std::move(call));
 }
 
 // Put into the log the question has one answer for ever: if the COMMIT isn't there by then, it has no effect any more.
@@ -145,7 +164,7 @@ void Transactions::open(const std::shared_ptr<TransactionCall>& call, const std:
     else if (ended_.contains(key) || !open_.emplace(key, transaction).second)
       refusal = Error{Errc::TransactionLost, std::string(kUnknown)};  // it came twice
   }
-  if (refusal) return call->finished(fail(*std::move(refusal)));
+  if (refusal) return refuse(*call, *std::move(refusal));
   ++counts_.opened;
   transaction->run(call);
 }
@@ -159,7 +178,7 @@ void Transactions::over(const std::string& key, const std::optional<Error>& why)
   gone = std::move(found->second);
   open_.erase(found);
   // Else nothing has happened, and the same request may come again.
-  if (why && !ends_transaction(why->code)) return;
+  if (why && !command::ends_transaction(why->code)) return;
   ended_[key] = {now, why};
   ended_order_.emplace_back(now, key);
   while (ended_order_.size() > kEndedMax || ended_order_.front().first + kEndedKept < now) {

@@ -45,6 +45,20 @@ constexpr std::array kErrors = {
     Errc::TransactionConflict,
 };
 
+constexpr std::array kEffects{WriteEffect::Unknown, WriteEffect::None, WriteEffect::Committed};  // numbered from 1
+
+// Releases 1 to 3 send only a code and a detail. They use these codes only before they have proposed anything.
+Error error_of_older_node(Errc code, std::string detail) {
+  static constexpr std::array kRefusals{
+      Errc::NotLeader,       Errc::LeaderNotFound,     Errc::TransferInProgress,  Errc::Busy,
+      Errc::NotOpen,         Errc::NotReady,           Errc::StaleRead,           Errc::Unauthorized,
+      Errc::BadRequest,      Errc::DisallowedPragma,   Errc::DeadlineExceeded,    Errc::KeyReused,
+      Errc::TransactionLost, Errc::TransactionTimeout, Errc::TransactionConflict, Errc::Sql};
+  const bool refused = std::ranges::find(kRefusals, code) != kRefusals.end();
+  const Cause cause = code == Errc::Busy && detail.starts_with("index ") ? Cause::IndexNotReached : Cause::Unspecified;
+  return {code, std::move(detail), refused ? WriteEffect::None : WriteEffect::Unknown, cause};
+}
+
 std::uint32_t number_of(Errc code) {
   for (std::size_t i = 0; i < kErrors.size(); ++i)
     if (kErrors[i] == code) return static_cast<std::uint32_t>(i + 1);
@@ -259,6 +273,9 @@ std::string encode_response(const Result<std::string>& result) {
   } else {
     out.set_error(number_of(result.error().code));
     out.set_detail(result.error().detail);
+    const auto effect = std::ranges::find(kEffects, result.error().effect) - kEffects.begin();
+    out.set_effect(static_cast<std::uint32_t>(effect) + 1);
+    out.set_cause(result.error().cause == Cause::IndexNotReached ? 1 : 0);
   }
   return out.SerializeAsString();
 }
@@ -273,7 +290,10 @@ Result<std::string> decode_response(std::string_view bytes) {
   if (!parse(in, bytes)) return fail(Errc::Corrupt, "malformed RPC response");
   if (in.error() == 0) return std::move(*in.mutable_payload());
   const Errc code = in.error() <= kErrors.size() ? kErrors[in.error() - 1] : Errc::Internal;
-  return fail(code, std::move(*in.mutable_detail()));
+  if (in.effect() == 0) return fail(error_of_older_node(code, std::move(*in.mutable_detail())));
+  return fail({code, std::move(*in.mutable_detail()),
+               in.effect() <= kEffects.size() ? kEffects[in.effect() - 1] : WriteEffect::Unknown,
+               in.cause() == 1 ? Cause::IndexNotReached : Cause::Unspecified});
 }
 
 }  // namespace rq::transport

@@ -287,7 +287,7 @@ class Port::CallResponder final : public Responder {
   Result<> reserve_for(std::size_t items) override {
     const std::size_t needed = memory_.bytes() + request_cost(0, items);
     if (memory_.bytes() == 0 || memory_.try_resize(needed)) return {};
-    return fail(budget_.refuse(needed));
+    return fail(without_effect(budget_.refuse(needed)));
   }
   std::string peer() const override { return remote_; }
   bool canceled() const override { return abandoned_->load(std::memory_order_relaxed) || link_.expired(); }
@@ -317,8 +317,10 @@ void Port::serve_calls(const std::shared_ptr<Link>& link, std::uint64_t database
 
 bool Port::on_request(const std::shared_ptr<Link>& link, std::uint64_t database, MessageFrame&& frame) {
   if (frame.type != FrameType::Request) return false;
-  if (frame.dropped != 0)
-    return send_response(*link, frame.stream, fail(options_.budget->refuse(request_cost(frame.dropped))), kMessageMax);
+  const auto refuse = [&](Error why) {
+    return send_response(*link, frame.stream, fail(without_effect(std::move(why))), kMessageMax);
+  };
+  if (frame.dropped != 0) return refuse(options_.budget->refuse(request_cost(frame.dropped)));
   Result<CallRequest> request = decode_request(frame.payload);
   std::string().swap(frame.payload);
   if (!request) {
@@ -332,16 +334,16 @@ bool Port::on_request(const std::shared_ptr<Link>& link, std::uint64_t database,
   }
   const auto found = endpoints_.find(database);
   if (found == endpoints_.end())
-    return send_response(*link, frame.stream,
-                         fail(Errc::NotReady, "the database is not open on " + options_.advertised_addr), kMessageMax);
+    return refuse({Errc::NotReady, "the database is not open on " + options_.advertised_addr});
   Endpoint& endpoint = *found->second;
   const std::size_t served = endpoint.calls_served->fetch_add(1);
   auto responder = std::make_shared<CallResponder>(endpoint.calls_served, link, frame.stream, *options_.budget,
                                                    std::move(frame.memory));
   if (served >= kCallsServedMax)
-    responder->reply(fail(Errc::Busy, "too many requests from other nodes are in progress; retry later"));
+    responder->reply(
+        fail_without_effect(Errc::Busy, "too many requests from other nodes are in progress; retry later"));
   else if (request->remaining_ms == 0)
-    responder->reply(fail(Errc::Timeout, "deadline passed before the request arrived"));
+    responder->reply(fail_without_effect(Errc::Timeout, "deadline passed before the request arrived"));
   else
     endpoint.serve_call(request->type, std::move(request->payload), std::move(responder));
   return true;

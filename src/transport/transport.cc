@@ -571,7 +571,7 @@ void TransportImpl::call(const std::string& addr, CallType type, std::string pay
   net::post(context_, [this, state = state_, addr, type, payload = std::move(payload), patience = std::move(patience),
                        done = std::move(done)]() mutable {
     --state->posted_calls;
-    if (state->closed) return done(fail(Errc::Closed, "node is stopping"));
+    if (state->closed) return done(fail_without_effect(Errc::Closed, "node is stopping"));
     std::uint32_t id = ++next_call_;
     while (id == 0 || calls_.contains(id)) id = ++next_call_;
     Call& call = calls_[id];
@@ -629,7 +629,9 @@ void TransportImpl::call_dialed(const std::string& addr, const DialError& error,
   --pool.dialing;
   const std::vector<std::uint32_t> waiting = std::exchange(pool.waiting, {});
   if (!link) {
-    for (const std::uint32_t id : waiting) finish_call(id, fail(Errc::Unreachable, error.text));
+    const Cause cause = error.code == net::error::connection_refused ? Cause::ConnectionRefused : Cause::Unspecified;
+    for (const std::uint32_t id : waiting)
+      finish_call(id, fail({.code = Errc::Unreachable, .detail = error.text, .cause = cause}));
     return;
   }
   std::weak_ptr<Link> weak = link;
@@ -664,7 +666,7 @@ void TransportImpl::send_call(std::uint32_t id, const std::shared_ptr<Link>& lin
   CallRequest request{call.type, static_cast<std::uint64_t>(left), keep ? call.payload : std::move(call.payload)};
   call.link = link;
   if (!send_request(*link, id, std::move(request)))
-    finish_call(id, fail(Errc::Busy, "too many requests are queued for " + call.addr));
+    finish_call(id, fail_without_effect(Errc::Busy, "too many requests are queued for " + call.addr));
 }
 
 void TransportImpl::call_link_ended(const std::string& addr, const std::shared_ptr<Link>& link,
@@ -687,7 +689,7 @@ void TransportImpl::call_link_ended(const std::string& addr, const std::shared_p
       call.link.reset();
       begin_call(id);
     } else {
-      finish_call(id, fail(refused ? Errc::Unreachable : Errc::Closed, refused ? why : text));
+      finish_call(id, refused ? fail_without_effect(Errc::Unreachable, why) : fail(Errc::Closed, text));
     }
   }
 }
@@ -695,6 +697,7 @@ void TransportImpl::call_link_ended(const std::string& addr, const std::shared_p
 void TransportImpl::finish_call(std::uint32_t id, Result<std::string> result) {
   const auto found = calls_.find(id);
   if (found == calls_.end()) return;  // too late: timed out or canceled
+  if (!result && !found->second.link) result.error().effect = WriteEffect::None;  // it was never sent
   auto done = std::move(found->second.done);
   found->second.timer->cancel();
   calls_.erase(found);

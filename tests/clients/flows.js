@@ -12,6 +12,13 @@ exports.fails = async (promise, message, code) => {
   if (code) assert.strictEqual(error.code, code)
 }
 
+// insert(n) stores n in a concurrent transaction and returns the insert ID that the library reports. Several run at once.
+exports.checkInsertIds = async (insert, read) => {
+  const numbers = [101, 102, 103, 104]
+  const ids = await Promise.all(numbers.map(insert))
+  assert.deepStrictEqual(await Promise.all(ids.map(id => read(Number(id)))), numbers)
+}
+
 // Flows that take a URL become flows of (host), once over HTTP and once over WebSocket. Only HTTP can be recorded.
 exports.overBothTransports = flows => Object.fromEntries(
   (process.env.RQ_RECORDS ? ['http'] : ['http', 'ws']).flatMap(scheme =>

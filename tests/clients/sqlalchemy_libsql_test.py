@@ -95,14 +95,17 @@ def new_objects_in_a_concurrent_transaction(address):
     Base.metadata.drop_all(e)
     Base.metadata.create_all(e)
 
+    numbers = iter(range(100))
+
     def add(connection):
         with Session(connection) as session:
-            session.add(Author(name="new", books=[Book(title="one")]))
+            session.add(Author(name=f"new {next(numbers)}", books=[Book(title="one")]))
             session.commit()
 
     python_transact("SQLAlchemy")(e, add)
+    python_transact("SQLAlchemy")(e, add)
     with Session(e) as session:
-        assert session.execute(select(Author.id, Book.author_id).join(Book)).all() == [(1, 1)]
+        assert session.execute(select(Author.id, Book.id).join(Book).order_by(Book.id)).all() == [(1, 1), (2, 2)]
 
 
 if __name__ == "__main__":

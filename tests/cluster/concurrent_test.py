@@ -6,8 +6,8 @@ import sqlite3
 import subprocess
 import tempfile
 
-from connections import FRONT_ENDS, SESSIONS, Session, Tx, counts, started
-from harness import BINARY, assert_equal_databases, run_tests
+from connections import FRONT_ENDS, SESSIONS, Pipeline, Session, Socket, Tx, counts, started, threads
+from harness import BINARY, assert_equal_databases, run_tests, wait_for
 
 SHELL = os.environ.get("RQLITE", os.path.join(os.path.dirname(BINARY), "rqlite"))
 COUNTER = ("CREATE TABLE c(n)", "INSERT INTO c VALUES(0)")
@@ -194,7 +194,7 @@ def test_everything_that_the_client_saw_is_validated():
 def test_the_insert_id_is_known_after_commit():
     with started(2, TABLE) as cluster:
         node = cluster.followers()[0]
-        for kind in FRONT_ENDS:
+        for kind in (Tx, Session):
             node.execute("DELETE FROM t")
             connection = kind(node).begin()
             for sql in ("INSERT INTO t(v) VALUES(0)", "UPDATE t SET v = 'own' WHERE v = 0"):
@@ -206,6 +206,32 @@ def test_the_insert_id_is_known_after_commit():
             assert node.rows("SELECT id FROM t WHERE v = 'own'") == [[42]]
             if kind is not Tx:
                 assert connection.run("SELECT last_insert_rowid(), changes(), total_changes()") == [[42, 1, 2]]
+
+
+def test_libsql_clients_get_the_true_insert_id():
+    with started(2, TABLE) as cluster:
+        leader, node = cluster.leader(), cluster.followers()[0]
+        for kind in (Pipeline, Socket):
+            node.execute("DELETE FROM t")
+            first, second = kind(node).begin("INSERT INTO t(v) VALUES('first')"), kind(node).begin()
+            waiting = threads.submit(second.run, "INSERT INTO t VALUES(NULL, 'second')")
+            wait_for(lambda: '"waiting"' in leader.request("GET", "/activity")[1], "the wait for the write lock")
+            ids = [[first.insert_id]]
+            first.run("COMMIT")
+            waiting.result()
+            ids.append([second.insert_id])
+            second.run("COMMIT")
+            assert node.rows("SELECT id FROM t ORDER BY v") == ids == [[1], [2]]
+
+            fallbacks = counts(leader)["fallbacks"]  # a key that the statement supplies needs no lock
+            writers = {key: kind(node).begin(f"INSERT INTO t VALUES({key}, {key})") for key in (9, 7)}
+            for key, writer in writers.items():
+                assert writer.insert_id == key
+                writer.run("COMMIT")
+            late = kind(node).begin("INSERT INTO t VALUES(nullif(1, 1), 'late')")
+            assert late.insert_id == 10 and counts(leader)["fallbacks"] == fallbacks
+            node.execute("INSERT INTO t(v) VALUES('other')")
+            late.conflict()
 
 
 def test_a_rollback_keeps_the_insert_id_of_the_session():

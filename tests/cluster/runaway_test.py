@@ -215,8 +215,7 @@ def test_restarts_of_a_single_node_during_a_hold():
 
 
 def test_the_quorum_needs_a_snapshot_during_a_hold():
-    # The lease must outlast the start of `stale`: a leader that steps down forgets a cancel that it has not released.
-    with cluster(3, harness.raft_timeouts(6)) as c:
+    with cluster(3) as c:
         leader, (stale, other) = c.leader(), c.followers()
         stale.stop()
         leader.execute("CREATE TABLE filler(v)")

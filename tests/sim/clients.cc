@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "transaction/no_effect.h"
 
 namespace rq::sim {
 namespace {
@@ -50,7 +49,7 @@ void Clients::ask(pb::Request request, Call::Way way, Done done) {
   });
   Node* node = contact(way);
   // Noticed by the operating system: nobody listens there.
-  if (!node->up()) return world().after(milliseconds(5), [call] { call->failed({Errc::NotOpen, {}}); });
+  if (!node->up()) return world().after(milliseconds(5), [call] { call->failed(without_effect(Errc::NotOpen)); });
   node->serve(call);
 }
 
@@ -58,7 +57,7 @@ Fate Clients::fate_of(const Result<command::Outcome>& result, const std::string&
   world().trace(what);
   if (!result) {
     const Errc code = result.error().code;
-    const bool without = code == Errc::Busy || transaction::surely_without_effect(code);
+    const bool without = result.error().effect == WriteEffect::None;
     const bool retried = code == Errc::LeadershipLost && shared_.is(Mutant::RetryOpenWrite);
     world().trace(without ? "refused" : "open");
     return without || retried ? Fate::Refused : Fate::Open;

@@ -40,7 +40,8 @@ class HashedAnswer final : public executor::SqlWaiter {
   void applied(command::Outcome&& outcome) override {
     hash = hash_of(outcome.error, hash_of(outcome.results));
     if (!real_) return;
-    if (outcome.error == executor::stopped_text(raft::Stop::Reason::Skip)) return real_->failed({Errc::Busy, {}});
+    if (outcome.error == executor::stopped_text(raft::Stop::Reason::Skip))
+      return real_->failed(without_effect(Errc::Busy));
     real_->applied(std::move(outcome));
   }
   void failed(const Error& error) override {

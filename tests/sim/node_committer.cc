@@ -75,8 +75,8 @@ class Node::Committing final : public Committer::Host, public std::enable_shared
     ++shared_.concurrent[ConcurrentCounts::RefusedProposal];
     *broken = true;
     // The first certainly has no effect; with the second the gate has to wait for the end of the log.
-    const Errc why = shared_.world.one_in(2) ? Errc::TooLarge : Errc::Busy;
-    node_.input([call, why] { call->failed({why, {}}); });
+    const Error why = shared_.world.one_in(2) ? without_effect(Errc::TooLarge) : Error{Errc::Busy, {}};
+    node_.input([call, why] { call->failed(why); });
   }
 
   void count(command::Fate fate, Term term, bool& broken) {

@@ -90,9 +90,10 @@ void Node::pass_gate(const std::shared_ptr<Call>& call) {
 
 void Node::enter_log(const std::shared_ptr<Call>& call) {
   input([this, call] {
-    if (!leads()) return call->failed({driver_->leader() ? Errc::NotLeader : Errc::LeaderNotFound, {}});
+    if (!leads()) return call->failed(without_effect(driver_->leader() ? Errc::NotLeader : Errc::LeaderNotFound));
     if (apply_error_) return call->failed(*apply_error_);
-    if (!call->request.read_only() && book_->alarm()) return call->failed({Errc::Busy, *book_->alarm()});
+    if (!call->request.read_only() && book_->alarm())
+      return call->failed(without_effect(Errc::Busy, *book_->alarm()));
     if (shared_.is(Mutant::AnswerOnPropose) && !call->request.read_only())
       call->finish(command::Outcome{.results = "{\"rows_affected\":1}"});
     pb::Proposal proposal;

@@ -4,9 +4,9 @@
 namespace rq::sim {
 
 void Node::read_now(const std::shared_ptr<Call>& call) {
-  if (!reader_) return call->failed({Errc::NotOpen, {}});  // the database is being exchanged
-  if (quarantined_) return call->failed({Errc::Busy, "in quarantine"});
-  if (executor_->stopped()) return call->failed({Errc::Busy, "the disk failed under the database"});
+  if (!reader_) return call->failed(without_effect(Errc::NotOpen));  // the database is being exchanged
+  if (quarantined_) return call->failed(without_effect(Errc::Busy, "in quarantine"));
+  if (executor_->stopped()) return call->failed(without_effect(Errc::Busy, "the disk failed under the database"));
   if (world_.seed >= kThirdGeneration && call->way == Call::Way::Local && judged(applied()))
     shared_.found(shared_.checks.state(applied(), content_hash()));
   command::Outcome outcome;
@@ -40,7 +40,7 @@ void Node::decide(const std::shared_ptr<Call>& call, const database::NextStep& n
 void Node::park(const std::shared_ptr<Call>& call, const Error& last) {
   if (call->parked_until == Instant::max())
     call->parked_until = world_.now() + std::chrono::duration_cast<Instant>(database::kParkMax);
-  call->open |= database::is_open(last.code) && call->request.kind() != pb::Request::QUERY;
+  call->open |= database::leaves_doubt(last, call->request);
   if (world_.now() >= call->parked_until)
     return call->failed(call->open ? Error{Errc::LeadershipLost, {}} : database::told_after_waiting(last));
   guard(std::chrono::duration_cast<Instant>(database::kParkedPause), [this, call] {
@@ -58,7 +58,7 @@ void Node::run(const std::shared_ptr<Call>& call) {
     return gated ? pass_gate(call) : enter_log(call);
   }
   input([this, call] {
-    if (!leads()) return call->failed({driver_->leader() ? Errc::NotLeader : Errc::LeaderNotFound, {}});
+    if (!leads()) return call->failed(without_effect(driver_->leader() ? Errc::NotLeader : Errc::LeaderNotFound));
     if (shared_.is(Mutant::WeakAsLinearizable)) return read_now(call);
     const auto done = [this, call](const Result<Index>& index) {
       if (!index) return call->failed(index.error());
@@ -115,10 +115,10 @@ std::vector<std::string> Node::forget_keys(const raft::Entry& entry, std::vector
 // nothing.
 void Node::forward(const std::shared_ptr<Call>& call) {
   const RaftId leader = driver_->leader();
-  if (!leader) return park(call, {Errc::LeaderNotFound, {}});
-  if (leader == raft_id_) return park(call, {Errc::NotLeader, {}});  // just became it
+  if (!leader) return park(call, without_effect(Errc::LeaderNotFound));
+  if (leader == raft_id_) return park(call, without_effect(Errc::NotLeader));  // just became it
   Node* target = shared_.at_address(address_of(leader));
-  if (target == nullptr || target == this || !target->up()) return park(call, {Errc::Unreachable, {}});
+  if (target == nullptr || target == this || !target->up()) return park(call, without_effect(Errc::Unreachable));
   const auto answered = std::make_shared<bool>(false);
   const auto answer = [this, call, answered, life = life_](const Result<command::Outcome>& result) {
     if (std::exchange(*answered, true) || life != life_) return;

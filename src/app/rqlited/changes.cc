@@ -235,7 +235,7 @@ void Changes::begin(const http::Call& call, const Place& place) {
   around_->node.sql(std::make_shared<Question>(
       place.index, call, [this, call, place, after = held.after](const std::optional<Error>& failure) {
         if (!failure) return answer(call, place, place.index, {});
-        if (failure->code == Errc::Busy && failure->detail.starts_with("index "))
+        if (failure->cause == Cause::IndexNotReached)
           return missing(
               call, place, after,
               "index " + place.text + " has not been written yet, or belongs to another history of the database");

@@ -5,6 +5,7 @@
 #include <ranges>
 
 #include "app/rqlited/security.h"
+#include "app/rqlited/signals.h"
 #include "app/rqlited/sql_texts.h"
 #include "app/rqlited/version.h"
 #include "auth/database_authority.h"
@@ -272,7 +273,10 @@ Result<> Database::start(database::NodeOptions options) {
   return {};
 }
 
-void Database::flush_queue() { api_->stop_queue(std::chrono::milliseconds(700)); }
+bool Database::flush_queue(std::chrono::milliseconds within) {
+  const StopPause pause;
+  return api_->stop_queue(within);
+}
 
 void Database::step_down() {
   if (!store_ || !options_.raft_shutdown_stepdown || !store_->is_leader() || node_->view().conf().voters.size() < 2)

@@ -63,10 +63,12 @@ class Database {
   void remove_member(std::string node_id, replica::ConfDone done);
   void attach(replica::Attachment attachment, replica::ConfDone done);
 
-  void flush_queue();  // writes the queued writes that were acknowledged
-  void step_down();    // if this node is the leader; takes two seconds at most
-  void interrupt();    // running requests fail soon
-  void close();        // ends all threads
+  // Writes the queued writes that were acknowledged, for as long as there is a leader. False: some may be lost.
+  bool flush_queue(std::chrono::milliseconds within);
+  static constexpr std::chrono::milliseconds kBriefFlush{700}, kFlushBeforeExit = std::chrono::minutes(5);
+  void step_down();  // if this node is the leader; takes two seconds at most
+  void interrupt();  // running requests fail soon
+  void close();      // ends all threads
   [[nodiscard]] bool is_drained() const { return *drained_; }
   // At the end of the process: what may hold a client's connection must go before the HTTP server, the rest after it.
   void release_requests();

@@ -12,6 +12,7 @@
 #include "auth/revocation.h"
 #include "base/memory_budget.h"
 #include "base/spill.h"
+#include "base/uptime.h"
 #include "cluster/peer_call.h"
 #include "database/result_relay.h"
 #include "database/sql_permission.h"
@@ -223,13 +224,15 @@ void Hrana::ask_as(const http::Call& call, const Path& path, pb::Request::Kind k
   const auto on_net_thread = [this, thread = exchange->net_thread](std::function<void()> work) {
     around_->server.on_net_thread(thread, std::move(work));
   };
+  const std::chrono::milliseconds relay_uptime = exchange->request.rare().relay_uptime;
   hrana::Caller caller{.credentials = call.credentials,
                        .kind = kind,
                        .net_thread = exchange->net_thread,
                        .on_net_thread = on_net_thread,
                        .gone = [exchange] { return exchange->client_gone(); },
                        .version = path.version,
-                       .takes_pieces = path.form == Form::Cursor};
+                       .takes_pieces = path.form == Form::Cursor,
+                       .uptime = relay_uptime.count() != 0 ? relay_uptime : uptime()};
   service_->answer({.form = path.form, .body = std::move(exchange->request.body), .caller = std::move(caller)},
                    [this, exchange](hrana::Reply&& reply) { respond(exchange, std::move(reply)); });
 }
@@ -246,12 +249,12 @@ void Hrana::pass_on(RaftId node, const hrana::Question& question, std::function<
   message.set_kind(static_cast<std::uint32_t>(question.caller.kind));
   message.set_body(question.body);
   message.set_fetches(true);
+  message.set_uptime_ms(static_cast<std::uint64_t>(question.caller.uptime.count()));
   around_->node.transport().call(
       address, CallType::Hrana, message.SerializeAsString(),
       {.deadline = around_->clock.now() + hrana::kPatience, .canceled = question.caller.gone},
       [this, address, gone = question.caller.gone, done = std::move(done)](const Result<std::string>& answer) {
-        const bool untouched = !answer &&
-                               (answer.error().code == Errc::Unreachable || answer.error().code == Errc::NotOpen);
+        const bool untouched = !answer && answer.error().effect == WriteEffect::None;
         pb::HranaResponse response;
         if (!answer || !response.ParseFromString(*answer)) return done({.reply = {}, .open = !untouched});
         const auto with_body = [status = response.status(), lines = response.lines(), done](Result<Rope> body) {
@@ -279,7 +282,8 @@ void Hrana::serve(pb::HranaRequest& message, const cluster::PeerDoor::Responder&
                                       .net_thread = thread,
                                       .on_net_thread = on_net_thread,
                                       .gone = [responder] { return responder->canceled(); },
-                                      .version = static_cast<int>(message.version())}};
+                                      .version = static_cast<int>(message.version()),
+                                      .uptime = std::chrono::milliseconds(message.uptime_ms())}};
   on_net_thread([this, question = std::move(question), responder, fetches = message.fetches()]() mutable {
     service_->answer_here(std::move(question), [this, responder, fetches](hrana::Reply&& reply) {
       reply_to_peer(responder, fetches, std::move(reply));

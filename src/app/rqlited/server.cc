@@ -263,15 +263,16 @@ int Server::stop(Stop how) {
   int code = 0;
   const bool member = main_.store() && main_.node().view().conf().contains(identity_.raft_id);
   log::info("http", "closing HTTP service on " + options_.http_addr);
-  // Queued writes that were acknowledged are written first. All the limits below add up to less than five seconds, also
-  // without a majority.
+  // Queued writes that were acknowledged are written first. The other limits below add up to less than five seconds,
+  // also without a majority.
+  const auto flush_time = how == Stop::ForGood ? Database::kFlushBeforeExit : Database::kBriefFlush;
   const bool leaves = member && how == Stop::ForGood && options_.raft_cluster_remove_shutdown;
   // A node that leaves moves its databases first, so they must still run.
-  auto others = std::async(leaves ? std::launch::deferred : std::launch::async, [this] {
+  auto others = std::async(leaves ? std::launch::deferred : std::launch::async, [this, flush_time] {
     router_->wind_down();
-    databases_->wind_down();
+    return databases_->wind_down(flush_time);
   });
-  main_.flush_queue();
+  if (!main_.flush_queue(flush_time)) code = 1;
   if (leaves) {
     if (const Result<> removed = main_.node().leave(join_credentials()); !removed) {
       log::error("rqlited", "failed to remove this node from cluster before shutdown: " + removed.error().text());
@@ -280,7 +281,7 @@ int Server::stop(Stop how) {
   } else {
     main_.step_down();
   }
-  others.get();
+  if (!others.get()) code = 1;
   main_.interrupt();  // an endless statement must not hold up the end of HTTP
   if (authority_) authority_->stop();
   http_->stop();

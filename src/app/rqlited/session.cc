@@ -92,9 +92,9 @@ std::string_view code_of(const session::Outcome& outcome) {
     if (code == SQLITE_ABORT && !outcome.bytes) return "TRANSACTION_ABORTED";
     return code == 0 ? "SQLITE_ERROR" : sql::code_name(code);
   }
-  const Errc code = outcome.failure->code;
-  if (code == Errc::TransactionLost || code == Errc::TransactionTimeout) return "TRANSACTION_ABORTED";
-  return code == Errc::DisallowedPragma ? "SQLITE_AUTH" : session::code_name(code);
+  const Error& failure = *outcome.failure;
+  if (command::ends_transaction(failure.code) && failure.effect == WriteEffect::None) return "TRANSACTION_ABORTED";
+  return failure.code == Errc::DisallowedPragma ? "SQLITE_AUTH" : session::code_name(failure);
 }
 
 void append_result(Rope& out, const session::Outcome& outcome) {
@@ -138,6 +138,7 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
             .min_index = parameters_.min_index,
             .linearizable_timeout = parameters_.linearizable_timeout,
             .db_timeout = std::max(parameters_.db_timeout, std::chrono::nanoseconds(0)),
+            .may_resend = true,
             .net_thread = thread,
             .on_net_thread = [&server = around_.server,
                               thread](std::function<void()> work) { server.on_net_thread(thread, std::move(work)); },
@@ -158,9 +159,12 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
 
   // 0 unless the node turned the first statement away, so that the client can send the same request elsewhere.
   [[nodiscard]] int refusal_status(const Error& failure) const {
-    if (report_.lost || report_.outcomes.size() > 1) return 0;
+    if (report_.outcomes.size() > 1 || command::ends_transaction(failure.code)) return 0;
+    // A COMMIT that was turned away has an unknown outcome too, because the client may have sent it before.
+    const bool in_doubt = failure.effect != WriteEffect::None;
+    if (in_doubt && (!report_.lost || failure.code == Errc::LeadershipLost)) return 0;
     if (failure.code == Errc::Unauthorized) return 401;
-    return session::code_name(failure.code) == "SQLITE_BUSY" ? 503 : 0;
+    return session::code_name(without_effect(failure)) == "SQLITE_BUSY" ? 503 : 0;
   }
 
   // Clients retry after Retry-After by themselves. That must not prolong a wait for a lock, or a doomed transaction.
@@ -172,6 +176,7 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     if (!report_.outcomes.empty()) {
       const std::optional<Error>& failure = report_.outcomes.front().failure;
       if (const int status = failure ? refusal_status(*failure) : 0; status != 0) {
+        exchange_->effect = failure->effect;
         if (may_lack_memory(*failure)) return around_.api.respond_busy(*exchange_, failure->text());
         return around_.api.respond_error(*exchange_, status, failure->text());
       }
@@ -203,7 +208,10 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     out.append(R"({"text":)").append(std::to_string(origin.text));
     out.append(R"(,"offset":)").append(std::to_string(origin.offset));
     out.append(R"(,"length":)").append(std::to_string(script_.statements[i].facts.text.size()));
-    if (report_.outcomes[i].failed()) out.append(R"(,"code":")").append(code_of(report_.outcomes[i])).append("\"");
+    if (const session::Outcome& outcome = report_.outcomes[i]; outcome.failed()) {
+      out.append(R"(,"code":")").append(code_of(outcome));
+      out.append(R"(","effect":")").append(effect_name(outcome.effect())).append("\"");
+    }
     out += '}';
   }
 
@@ -253,6 +261,7 @@ class SessionRoute final : public Part {
 
  private:
   static void handle(const Surroundings& around, http::Call& call) {
+    call.exchange->effect = WriteEffect::None;
     if (around.node.store_if_open() == nullptr) return around.api.respond_error(*call.exchange, 503, "store not open");
     if (!around.node.supports_sessions()) return around.api.respond_error(*call.exchange, 501, kNotYet);
     if (call.exchange->request.idempotency_key)

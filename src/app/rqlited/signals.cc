@@ -3,6 +3,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <thread>
 #include <utility>
 
@@ -19,6 +20,8 @@ namespace {
 
 // Of our own: replace() was called. SIGRTMIN + 3 is that of ops/stacks.
 const int kReplace = SIGRTMIN + 4;
+
+std::atomic<int> stop_pauses{0};
 
 }  // namespace
 
@@ -90,6 +93,9 @@ void Signals::replace(std::function<void()> exec) {
   failed.wait();
 }
 
+StopPause::StopPause() { ++stop_pauses; }
+StopPause::~StopPause() { --stop_pauses; }
+
 void limit_the_stop(std::chrono::milliseconds time, std::function<void()> instead) {
   std::thread([time, instead = std::move(instead)] {
 #ifdef __SANITIZE_ADDRESS__
@@ -98,8 +104,12 @@ void limit_the_stop(std::chrono::milliseconds time, std::function<void()> instea
     const __lsan::ScopedDisabler not_leaked;
 #endif
     name_this_thread("stop-limit");
-    const timespec span{time.count() / 1000, time.count() % 1000 * 1'000'000};
-    ::nanosleep(&span, nullptr);
+    constexpr std::chrono::milliseconds kSlice{100};
+    constexpr timespec kSpan{0, std::chrono::nanoseconds(kSlice).count()};
+    for (std::chrono::milliseconds left = time; left.count() > 0;) {
+      ::nanosleep(&kSpan, nullptr);
+      if (stop_pauses == 0) left -= kSlice;
+    }
     log::error("rqlited", "graceful shutdown timed out, exiting");
     if (instead) return instead();
     ::_exit(1);

@@ -41,4 +41,13 @@ class Signals {
 inline constexpr std::chrono::milliseconds kStopMax{4800};
 void limit_the_stop(std::chrono::milliseconds time = kStopMax, std::function<void()> instead = nullptr);
 
+// While one exists, the time of limit_the_stop() does not pass. For a step that has a longer limit of its own.
+class StopPause {
+ public:
+  StopPause();
+  ~StopPause();
+  StopPause(const StopPause&) = delete;
+  StopPause& operator=(const StopPause&) = delete;
+};
+
 }  // namespace rq::app

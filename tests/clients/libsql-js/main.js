@@ -10,7 +10,7 @@ const { migrate } = require('drizzle-orm/libsql/migrator')
 const { sqliteTable, integer, text } = require('drizzle-orm/sqlite-core')
 const { eq } = require('drizzle-orm')
 
-const { TEXT, fails, run, overBothTransports } = require('./flows')
+const { TEXT, checkInsertIds, fails, run, overBothTransports } = require('./flows')
 const transact = require('./retry') // these two are extracted from the manual
 const transactWithDrizzle = require('./retry_drizzle')
 
@@ -49,7 +49,7 @@ const concurrentFlows = {
       async tx => (await tx.execute('SELECT n FROM contended')).rows[0].n,
       (tx, n) => tx.execute({ sql: 'UPDATE contended SET n=?', args: [n] }))
     const inserted = await transact(client, tx => tx.execute('INSERT INTO contended(n) VALUES(0)'))
-    assert.strictEqual(inserted.lastInsertRowid, undefined)
+    assert.strictEqual(inserted.lastInsertRowid, 2n)
   },
 
   async concurrentTransactionsWithDrizzle (url) {
@@ -66,6 +66,8 @@ const concurrentFlows = {
       return tx.insert(contended).values({ n }).returning()
     })
     assert.deepStrictEqual([attempts, inserted], [2, [{ id: 2, n: -1 }]])
+    await checkInsertIds(n => transactWithDrizzle(db, async tx => (await tx.insert(contended).values({ n })).lastInsertRowid),
+      async id => (await db.select().from(contended).where(eq(contended.id, id)))[0].n)
   }
 }
 

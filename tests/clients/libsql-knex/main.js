@@ -3,7 +3,7 @@
 const assert = require('assert')
 const Knex = require('knex')
 const Libsql = require('@libsql/knex-libsql')
-const { TEXT, fails, run, overBothTransports } = require('./flows')
+const { TEXT, checkInsertIds, fails, run, overBothTransports } = require('./flows')
 
 const MIGRATIONS = {
   '1_tables': {
@@ -56,6 +56,13 @@ const flows = {
     assert.deepStrictEqual(await knex('pets').pluck('owner'), [1])
     await fails(knex('owners').insert({ name: TEXT }), 'UNIQUE constraint failed: owners.name')
   }),
+
+  insertIds: url => withTables(url, knex => checkInsertIds(
+    age => knex.transaction(async tx => {
+      await tx.raw('PRAGMA concurrent')
+      return (await tx('owners').insert({ name: 'owner ' + age, age }))[0]
+    }),
+    async id => Number((await knex('owners').where({ id }).first()).age))),
 
   transactions: url => withTables(url, async knex => {
     await knex.transaction(async outer => {

@@ -3,7 +3,7 @@
 const assert = require('assert')
 const { Kysely, sql } = require('kysely')
 const { LibsqlDialect } = require('@libsql/kysely-libsql')
-const { TEXT, fails, run, overBothTransports } = require('./flows')
+const { TEXT, checkInsertIds, fails, run, overBothTransports } = require('./flows')
 
 const { RQ_AUTH } = process.env
 
@@ -35,6 +35,13 @@ const flows = {
     assert.deepStrictEqual(tables.find(table => table.name === 'pet').columns.map(column => column.name),
       ['id', 'name', 'age'])
   }),
+
+  insertIds: url => withPets(url, db => checkInsertIds(
+    age => db.transaction().execute(async tx => {
+      await sql`PRAGMA concurrent`.execute(tx)
+      return (await tx.insertInto('pet').values({ name: 'pet ' + age, age }).executeTakeFirst()).insertId
+    }),
+    async id => (await db.selectFrom('pet').select('age').where('id', '=', id).executeTakeFirst()).age)),
 
   transactions: url => withPets(url, async db => {
     const count = async on => (await on.selectFrom('pet').select(on.fn.countAll().as('n')).executeTakeFirst()).n

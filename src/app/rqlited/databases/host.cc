@@ -1,5 +1,6 @@
 #include "app/rqlited/databases/host.h"
 
+#include <atomic>
 #include <future>
 
 #include "base/go_text.h"
@@ -236,13 +237,15 @@ void Host::for_all_at_once(const std::function<void(Database&)>& step) {
           std::async(std::launch::async, log::in_scope(database->log_scope(), [&step, database] { step(*database); })));
 }
 
-void Host::wind_down() {
+bool Host::wind_down(std::chrono::milliseconds flush_time) {
   workers_.stop();
-  for_all_at_once([](Database& database) {
-    database.flush_queue();
+  std::atomic<bool> flushed{true};
+  for_all_at_once([&flushed, flush_time](Database& database) {
+    if (!database.flush_queue(flush_time)) flushed = false;
     database.step_down();
     database.interrupt();
   });
+  return flushed;
 }
 
 void Host::close() { for_all_at_once(&Database::close); }

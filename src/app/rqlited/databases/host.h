@@ -32,7 +32,8 @@ class Host {
                        const Calls::Reply& reply);
   void balance(catalog::DatabaseId id, const catalog::NodeId& to);  // transfers the leadership if that disturbs nobody
 
-  void wind_down();  // Database::flush_queue(), step_down() and interrupt() of all at once
+  // Database::flush_queue(), step_down() and interrupt() of all at once. False: a flush was incomplete.
+  bool wind_down(std::chrono::milliseconds flush_time);
   void close();
   void release_requests();
 

@@ -96,7 +96,7 @@ Result<> LocalCopy::finish_recovery() {
 Result<> LocalCopy::shut_down() {
   if (!database_) return {};
   open_ = false;
-  database_->flush_queue();
+  (void)database_->flush_queue(Database::kBriefFlush);
   database_->interrupt();
   database_->close();
   cluster::View& view = context_.main.node().view();

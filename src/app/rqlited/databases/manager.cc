@@ -44,14 +44,14 @@ Result<> Manager::start() {
   return {};
 }
 
-void Manager::wind_down() {
+bool Manager::wind_down(std::chrono::milliseconds flush_time) {
   loop_.stop();
   if (const auto leader = main_.node().view().leader(); leader && !leader->self && status_) {
     Calls::Call call;
     call.set_stopping(true);  // so that no leadership is transferred back to this node
     calls_.send(leader->member.node_id, std::move(call), kReportTime, [](const auto&) {});
   }
-  host_.wind_down();
+  return host_.wind_down(flush_time);
 }
 
 // ---- the loop
@@ -179,7 +179,7 @@ void Manager::publish() {
 
 void Manager::run(Errand errand) {
   const auto finish = [this](Errand& ended, const Result<Calls::Response>& response) {
-    if (!response && database::had_no_effect(response.error().code) && now() < ended.retry_until) {
+    if (!response && database::awaits_leader(response.error().code) && now() < ended.retry_until) {
       ended.retry_at = now() + kHurriedPass;
       return retries_.push_back(std::move(ended));
     }

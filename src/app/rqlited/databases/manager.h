@@ -24,7 +24,7 @@ class Manager final : public Databases {
   ~Manager() override { loop_.stop(); }
 
   Result<> start();
-  void wind_down();
+  bool wind_down(std::chrono::milliseconds flush_time);  // as Host::wind_down()
   void close() { host_.close(); }
   void release_requests() { host_.release_requests(); }
 

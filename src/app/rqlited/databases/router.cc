@@ -142,6 +142,7 @@ relay::Destination Router::prepare_relay(http::Request& request, const std::stri
   }
   const auto failed = [this, name](http::Exchange& exchange, const relay::Failure& failure) {
     if (!failure.outcome_unknown) return respond_unavailable(exchange, name, {}, failure.cause);
+    exchange.effect = WriteEffect::Unknown;
     api_.respond_error(exchange, 500,
                        "the outcome of the request is unknown: the node that serves database " + name +
                            " did not respond (" + failure.cause +

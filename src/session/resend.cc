@@ -1,0 +1,31 @@
+#include "session/resend.h"
+
+#include <algorithm>
+
+#include "session/script.h"
+#include "sql/extensions.h"
+
+namespace rq::session {
+
+Resend resend_of(const pb::Request& request) {
+  const auto reads = [](const pb::Statement& statement) { return only_reads(statement.sql(), Scope::Request); };
+  if (request.kind() == pb::Request::QUERY) return Resend::Read;
+  if (request.has_once()) return Resend::Idempotent;
+  return !request.session().writes() && std::ranges::all_of(request.statements(), reads) ? Resend::Read
+                                                                                         : Resend::Unsafe;
+}
+
+bool only_reads(std::string_view script, Scope scope) {
+  if (!sql::own_extensions()->files.empty()) return false;
+  sql::StatementScanner scanner(script);
+  for (sql::StatementFacts facts; scanner.next(facts);) {
+    const Kind kind = facts.verb == sql::Verb::Empty ? Kind::Read : classify(facts).kind;
+    const bool may_commit = kind == Kind::Commit || kind == Kind::Release;
+    if (kind == Kind::Write || (scope == Scope::Request && kind != Kind::Read) ||
+        (scope == Scope::Session && may_commit))
+      return false;
+  }
+  return true;
+}
+
+}  // namespace rq::session
