@@ -31,6 +31,7 @@ constexpr std::string_view kNotStored = "EXPLAIN can't be part of a request with
 constexpr std::string_view kNested = "cannot start a transaction within a transaction";
 constexpr std::string_view kFunctionWrites =
     "a function in a SELECT cannot write to the database in an interactive transaction; run it outside of one";
+constexpr std::string_view kAfterRollback = "the transaction was rolled back; this statement was not executed";
 constexpr std::size_t kNoMore = std::string_view::npos;
 // What a restart would decide anew, and on all tables rather than on those that this connection has used.
 constexpr const char* kOptimize = "PRAGMA optimize(0x10012)";
@@ -91,6 +92,7 @@ RequestRun::RequestRun(EntryRun& entry, std::uint32_t proposal, const pb::Reques
   if (open_ == nullptr) return;
   transaction_ = Transaction::Whole;
   names_.swap(open_->names);
+  dropped_.swap(open_->dropped);
   change_begun_ = open_->change_begun;
 }
 
@@ -136,6 +138,7 @@ Result<RequestRun::End> RequestRun::run() {
   progress.end();
   if (open_ != nullptr) {
     names_.swap(open_->names);
+    dropped_.swap(open_->dropped);
     open_->change_begun = change_begun_;
     return End::Done;
   }
@@ -155,7 +158,8 @@ Result<> RequestRun::finish(bool failed) {
   if (transaction_ == Transaction::None) return {};
   const bool violated = transaction_ == Transaction::Whole && !failed && writer_.deferred_violation();
   const bool left_open = transaction_ == Transaction::User;
-  if (failed || violated || left_open) RQ_CHECK(writer_.rollback_to(0));
+  outcome_.rolled_back = failed || violated || left_open;
+  if (outcome_.rolled_back) RQ_CHECK(writer_.rollback_to(0));
   RQ_CHECK(writer_.release(0));
   writer_.end_deferral();
   if (violated) {
@@ -176,6 +180,7 @@ void RequestRun::tell_left_open() {
   if (unsettled_.begin.bytes == 0) {
     outcome_.error = fixed_text(Errc::OpenTransaction);
     outcome_.error_code = SQLITE_ERROR;
+    if (wrote_alone_) outcome_.error_effect = WriteEffect::Unknown;  // a part of the SQL string may remain
     return;
   }
   command::truncate(outcome_, unsettled_.begin);
@@ -190,9 +195,16 @@ bool RequestRun::answer_if_stopped(const std::string& text) {
   if (error.empty()) return false;
   // If it would have begun a transaction, the statements after it must not commit one by one instead.
   if ((sql::examine(text) & sql::kTransactionControl) != 0) rest_stopped_ = error;
+  stop_transaction(error);
   failure_ = {.code = SQLITE_INTERRUPT};
   answer_error({Errc::Sql, std::string(error)}, false);
   return true;
+}
+
+// The statements after it would run without it, and COMMIT would keep them. finish() rolls the transaction back.
+void RequestRun::stop_transaction(std::string_view error) {
+  if (transaction_ == Transaction::User && apply_rules(writer_.settings()) >= kStopEndsTransaction)
+    rest_stopped_ = error;
 }
 
 Result<> RequestRun::timed_out_element(const std::string& text) {
@@ -318,7 +330,7 @@ Result<RequestRun::Piece> RequestRun::prepare(std::string_view rest) {
   auto statement = writer_.prepare(rest);
   const std::uint32_t acting = Guard::kControl | Guard::kSetting | Guard::kPragma |
                                (writer_.capture().on() ? Guard::kCreates : 0u) |
-                               (writer_.capture().exact() ? Guard::kAlters : 0u);
+                               (writer_.capture().exact() || guards_children() ? Guard::kAlters : 0u);
   if (statement && (statement->marks() & acting) != 0) {
     // Compiled now: the guard tells what it is, and SQLite doesn't compile it again in the midst of a step.
     statement = writer_.prepare(rest, sql::Connection::Reuse::Fresh);
@@ -395,6 +407,7 @@ Result<RequestRun::Went> RequestRun::run_piece(const std::string& text, std::str
     RQ_CHECK(writer_.begin());
     if (transaction_ == Transaction::User) transaction_ = Transaction::None;
     names_.clear();
+    dropped_.clear();
   }
   return done ? Went::Well : Went::Failed;
 }
@@ -413,6 +426,7 @@ Result<> RequestRun::execute(Piece& piece) {
     return {};
   }
   if (!piece.reads) change_begun_ = true;
+  if (!piece.reads && transaction_ == Transaction::None) wrote_alone_ = true;
   if (piece.runs_sql()) return execute_with_functions(piece);
   if (!piece.reads && (unit_ || open_ != nullptr) && rq_writes_virtual_tables(piece.statement.handle()) != 0)
     return execute_in_savepoint(piece);
@@ -488,7 +502,7 @@ Result<> RequestRun::step(Piece& piece) {
     const Guard::Trusted trusted(writer_.guard());
     RQ_TRY(before, capture.before_ddl(connection, writer_.guard().altered()));
   }
-  Result<> done = step_statement(piece);
+  Result<> done = step_guarding_children(piece);
   for (const std::string& table : writer_.guard().take_altered_inside()) {
     const bool shadow = before && std::ranges::find(before->uncaptured, table) != before->uncaptured.end();
     if (!shadow && writer_.in_transaction()) capture.table_altered(table);
@@ -496,6 +510,36 @@ Result<> RequestRun::step(Piece& piece) {
   if (!done || !before) return done;
   const Guard::Trusted trusted(writer_.guard());
   return capture.after_ddl(connection, *before);
+}
+
+bool RequestRun::guards_children() const {
+  return writer_.foreign_keys() && apply_rules(writer_.settings()) >= kGuardedRebuilds;
+}
+
+Result<> RequestRun::step_guarding_children(Piece& piece) {
+  if ((piece.marks & (Guard::kAlters | Guard::kCreates)) == 0 || piece.reads || !guards_children())
+    return step_statement(piece);
+  const auto refuse = [this](const Error& why) {
+    return gives_up(why) ? fail(why) : sql_error(why.text(), SQLITE_CONSTRAINT_FOREIGNKEY);
+  };
+  sql::TokenCursor tokens(sqlite3_sql(piece.statement.handle()));
+  if (tokens.take("drop")) {
+    left_some_ = false;
+    Result<std::optional<DroppedParent>> parent = check_drop(writer_, std::string(writer_.guard().altered()));
+    if (!parent) return refuse(parent.error());
+    RQ_CHECK(step_statement(piece));
+    if (*parent && transaction_ != Transaction::None) dropped_.push_back(**std::move(parent));
+    return {};
+  }
+  const Arrival arrival = tokens.take("alter") ? Arrival::Renamed : Arrival::Created;
+  RQ_CHECK(step_statement(piece));
+  const Result<> allowed = check_replacement(writer_, dropped_, arrival);
+  if (allowed) return {};
+  stop_transaction(kAfterRollback);
+  lasts_ = false;
+  piece.statement.reset();
+  writer_.rollback();  // as ON CONFLICT ROLLBACK does
+  return refuse(allowed.error());
 }
 
 Result<> RequestRun::step_statement(Piece& piece) {
@@ -592,6 +636,7 @@ Result<> RequestRun::judge(int code) {
         timed_out_ = number_;
         return sql_error("timeout", code);
       case sql::Stop::Steps:
+        stop_transaction(kAfterRollback);
         return sql_error("statement stopped after " + std::to_string(entry_.steps_max) + " steps", code);
       case sql::Stop::Canceled:
       case sql::Stop::None:
@@ -656,6 +701,8 @@ Result<> RequestRun::end_user_transaction(bool keep) {
   transaction_ = Transaction::None;
   names_.clear();
   trail_.clear();
+  dropped_.clear();
+  wrote_alone_ = wrote_alone_ || keep;
   writer_.end_deferral();
   return {};
 }
@@ -669,7 +716,7 @@ Result<> RequestRun::to_savepoint(const std::string& name, bool roll_back) {
     names_.resize(place + 1);
     RQ_CHECK(writer_.rollback_to(place + 1));
     if (open_ != nullptr) open_->rolled_back_to(place);
-    return {};
+    return forget_existing(writer_, dropped_);
   }
   if (place == 0 && by_savepoint_) return end_user_transaction(true);
   names_.resize(place);
@@ -811,6 +858,7 @@ RequestRun::Went RequestRun::lost() {
     left.last = piece.last;
     left.next = piece.next;
     left.after = piece.after;
+    left.rest_stopped = &piece == &trail_.back() ? rest_stopped_ : std::string_view();
   }
   return Went::Lost;
 }
@@ -823,6 +871,7 @@ RequestRun::Went RequestRun::replay(const UndonePiece& piece) {
     command::append(outcome_, piece.element);
   }
   writer_.restore(piece.after);  // a setting outlives the transaction that it was made in
+  rest_stopped_ = piece.rest_stopped;
   return piece.failed ? Went::Failed : Went::Well;
 }
 

@@ -40,6 +40,7 @@ struct UndonePiece {
   bool last = false;     // of its SQL string
   std::size_t next = 0;  // where the next piece of its string begins
   ledger::Registers after;
+  std::string_view rest_stopped;  // as in RequestRun, after it
 };
 using UndonePieces = std::map<std::pair<std::uint32_t, std::uint32_t>, UndonePiece>;  // (proposal, piece)
 
@@ -122,7 +123,10 @@ class RequestRun {
   void remember(const Piece& piece, std::string_view rest, const sql::ParameterFeed& feed, int first_place,
                 bool failed);
   Result<> step(Piece& piece);
+  Result<> step_guarding_children(Piece& piece);
   Result<> step_statement(Piece& piece);
+  bool guards_children() const;
+  void stop_transaction(std::string_view error);
   Result<> step_rows(Piece& piece);
   Result<> control(const Guard::Control& control);
   Result<> to_savepoint(const std::string& name, bool roll_back);
@@ -166,6 +170,8 @@ class RequestRun {
   bool by_savepoint_ = false;       // the user's transaction was opened by SAVEPOINT: its RELEASE commits
   std::vector<std::string> names_;  // of the user's savepoints; names_[i] is at depth i + 1
   std::vector<Trail> trail_;
+  DroppedParents dropped_;    // by the open transaction
+  bool wrote_alone_ = false;  // a statement that writes was begun outside a transaction, or one was committed
   std::uint32_t number_ = 0;  // of the statement, from 1
   std::uint32_t piece_ = 0;   // of the request, from 0
   std::uint32_t piece_of_text_ = 0;

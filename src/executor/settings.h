@@ -63,7 +63,8 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //   7: pb::Unit.previous.
 //   8: pb::Proposal.quota; the cluster may have named databases.
 //   9: a VACUUM among other statements is deferred; pb::Request.keep_rowids; pb::Statement.packed_parameters.
-inline constexpr std::uint32_t kNewestApplyRules = 9;
+//  10: a stopped statement ends the user's transaction; a table rebuild must not change child rows (rebuild.h).
+inline constexpr std::uint32_t kNewestApplyRules = 10;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
 
@@ -86,6 +87,8 @@ inline constexpr std::uint32_t kChainedUnits = 7;        // the first that knows
 inline constexpr std::uint32_t kDatabases = 8;           // the first with named databases and pb::Proposal.quota
 inline constexpr std::uint32_t kDeferredVacuum = 9;      // the first where VACUUM need not be alone in its request
 inline constexpr std::uint32_t kPackedParameters = 9;    // the first that knows pb::Statement.packed_parameters
+inline constexpr std::uint32_t kStopEndsTransaction = 10;  // the first where no statement runs after such a stop
+inline constexpr std::uint32_t kGuardedRebuilds = 10;      // the first with rebuild.h
 
 // The size in bytes beyond which the database does not grow; 0: no limit. Only pb::Proposal.quota changes it. It is
 // independent of PRAGMA max_page_count, and the lower of the two limits applies.

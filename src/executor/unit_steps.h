@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "command/command.pb.h"
+#include "executor/rebuild.h"
 #include "executor/writer.h"
 #include "sql/parameters.h"
 #include "sql/reader.h"
@@ -51,6 +52,7 @@ class UnitSteps {
   // As RequestRun left them for the next request.
   std::vector<std::string> names;  // of savepoints
   bool change_begun = false;       // a statement that writes was begun
+  DroppedParents dropped;
 
  private:
   struct Step {

@@ -92,9 +92,12 @@ def table_rebuild(address):
 def table_rebuild_with_foreign_keys_enforced():
     with own_cluster(3, "-fk") as cluster:
         for node in (cluster.leader(), cluster.followers()[0]):
-            # The hazard that the manual describes: as in SQLite, DROP TABLE cascades.
             with project(node.http_addr, PLAIN_ENV) as (upgrade, engine):
-                assert children_after_rebuild(upgrade, engine) == 0
+                upgrade("rev0")
+                raises(Exception, lambda upgrade=upgrade: upgrade("rev1"), "cannot rebuild table parents")
+                assert scalar(engine, "SELECT count(*) FROM children") == 1
+                with engine.begin() as connection:
+                    connection.execute(text("DROP TABLE IF EXISTS _alembic_tmp_parents"))
             with project(node.http_addr, SAFE_ENV) as (upgrade, engine):
                 assert children_after_rebuild(upgrade, engine) == 1
                 raises(AssertionError, lambda upgrade=upgrade: upgrade("rev2"))  # it would leave an orphan

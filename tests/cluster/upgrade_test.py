@@ -277,6 +277,17 @@ def test_a_directory_under_the_fifth_rules():
             node.execute("INSERT INTO t(v) SELECT uuid4() WHERE 'a' REGEXP 'a'")
 
 
+def test_a_directory_of_feature_version_9():
+    """In its log, a table rebuild still succeeds and deletes the child rows."""
+    for power_cut in (False, True):
+        with Cluster(1) as c:
+            node = c.nodes[0]
+            open_old(node, "06370e3", power_cut)
+            wait_for(lambda: proof(c)["apply_rules"] > 9, "the current feature version")
+            assert node.rows("SELECT name FROM sqlite_schema ORDER BY name") == [["pets"], ["users"]]
+            assert node.rows("SELECT age, (SELECT count(*) FROM pets) FROM users") == [[30, 0]]
+
+
 def test_a_directory_of_feature_version_8():
     """In its log, a VACUUM among other statements still fails, and so ends its SQL string."""
     script = ["INSERT INTO t VALUES('before'); VACUUM; INSERT INTO t VALUES('after')"]

@@ -1,0 +1,122 @@
+#include <gtest/gtest.h>
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "executor/settings.h"
+#include "executor/test_rig.h"
+
+namespace rq::executor {
+namespace {
+
+using Script = std::vector<std::string>;
+
+constexpr std::string_view kRebuildRefused = "cannot rebuild table users";
+
+class Rebuild : public ::testing::Test {
+ protected:
+  void start(const std::string& action = "CASCADE") {
+    rig.options().foreign_keys = true;
+    rig.open();
+    rig.run(test::execute({"CREATE TABLE users(id INTEGER PRIMARY KEY, age, name)",
+                           "CREATE TABLE pets(owner REFERENCES Users ON DELETE " + action + ")",
+                           "INSERT INTO users VALUES(1, 30, 'a'), (2, 40, 'b')", "INSERT INTO pets VALUES(1), (2)"}));
+  }
+  bool is_refused(const Script& script, test::RequestOptions options = {}) {
+    return rig.run(test::execute(script, options)).find(kRebuildRefused) != std::string::npos;
+  }
+  bool has(const std::string& count, int rows) {
+    return rig.run(test::query({"SELECT " + count})).ends_with("[[" + std::to_string(rows) + "]]}");
+  }
+  bool is_intact() { return has("count(owner) FROM pets", 2) && has("sum(age) FROM users", 70); }
+  static Script rebuild(const std::string& name, const std::string& values) {
+    return {"CREATE TABLE " + name + "(id INTEGER PRIMARY KEY, age NOT NULL, name)",
+            "INSERT INTO " + name + " SELECT " + values + " FROM users", "DROP TABLE users",
+            "ALTER TABLE " + name + " RENAME TO users"};
+  }
+  static Script in_transaction(Script script) {
+    script.insert(script.begin(), "BEGIN");
+    script.emplace_back("COMMIT");
+    return script;
+  }
+
+  test::Rig rig;
+};
+
+TEST_F(Rebuild, ADropIsRefusedWhileAReplacementIsReady) {
+  start();
+  EXPECT_TRUE(is_refused(rebuild("anything", "*")));
+  rig.run(test::execute({"DROP TABLE anything"}));
+  EXPECT_TRUE(is_refused(rebuild("__new_users", "id, age + 1, name")));
+  EXPECT_TRUE(is_intact());
+}
+
+TEST_F(Rebuild, ARenameRollsTheTransactionBack) {
+  start("SET NULL");
+  Script script = rebuild("anything", "id, age + 1, name");
+  EXPECT_TRUE(is_refused(script, {.transaction = true}));
+  script.emplace_back("DELETE FROM pets");
+  EXPECT_TRUE(is_refused(in_transaction(script)));
+  EXPECT_TRUE(is_intact());
+  EXPECT_TRUE(has("count(*) FROM sqlite_schema", 2));
+}
+
+TEST_F(Rebuild, ItIsFoundInTheOtherOrdersToo) {
+  start();
+  const std::string create = "CREATE TABLE users(id INTEGER PRIMARY KEY, age NOT NULL, name)";
+  EXPECT_TRUE(is_refused(in_transaction({"CREATE TABLE saved AS SELECT * FROM users", "DROP TABLE users", create,
+                                         "INSERT INTO users SELECT * FROM saved"})));
+  EXPECT_TRUE(is_intact());
+  const Script rename_first{"ALTER TABLE users RENAME TO users_old", create,
+                            "INSERT INTO users SELECT * FROM users_old", "DROP TABLE users_old"};
+  EXPECT_TRUE(is_refused(rename_first));
+  EXPECT_TRUE(is_intact());
+}
+
+TEST_F(Rebuild, APlainDropCascadesAsInSqlite) {
+  start();
+  rig.run(test::execute({"CREATE TABLE backup AS SELECT * FROM users",
+                         "CREATE TABLE teams(id INTEGER PRIMARY KEY, age, name)",
+                         "INSERT INTO teams VALUES(1, 1, 'x'), (2, 2, 'y')"}));
+  EXPECT_FALSE(is_refused({"BEGIN", "SAVEPOINT s", "DROP TABLE users", "ROLLBACK TO s", "ALTER TABLE pets ADD x",
+                           "DROP TABLE users", "ALTER TABLE teams RENAME TO groups", "COMMIT"}));
+  EXPECT_TRUE(has("count(*) FROM pets", 0));
+}
+
+TEST_F(Rebuild, ATableCanBeDroppedAndCreatedAgain) {
+  start();
+  EXPECT_FALSE(is_refused(in_transaction({"DROP TABLE users", "CREATE TABLE users(id)", "ALTER TABLE users ADD x"})));
+  EXPECT_TRUE(has("count(*) FROM pets", 0));
+}
+
+TEST_F(Rebuild, ItWorksWithoutForeignKeysOrWithoutChildRows) {
+  start();
+  Script script = in_transaction(rebuild("new_users", "*"));
+  script.insert(script.begin(), "PRAGMA foreign_keys=OFF");
+  EXPECT_FALSE(is_refused(script));
+  EXPECT_TRUE(is_intact());
+  rig.run(test::execute({"DELETE FROM pets"}));
+  EXPECT_FALSE(is_refused(in_transaction(rebuild("new_users", "*"))));
+  EXPECT_TRUE(has("count(*) FROM sqlite_schema", 2));
+}
+
+TEST_F(Rebuild, AnEarlierFeatureVersionStillCascades) {
+  rig.options().apply_rules = kGuardedRebuilds - 1;
+  start();
+  EXPECT_FALSE(is_refused(in_transaction(rebuild("new_users", "*"))));
+  EXPECT_TRUE(has("count(*) FROM pets", 0));
+}
+
+TEST_F(Rebuild, ACopyThatExceedsTheStepLimitEndsItsTransaction) {
+  rig.options().steps_max = 100'000;
+  start("NO ACTION");
+  rig.run(test::execute({"DELETE FROM pets"}));
+  const std::string endless = "(WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n)";
+  const std::string results = rig.run(test::execute(in_transaction(rebuild("copy", "id, " + endless + ", name"))));
+  EXPECT_NE(results.find("this statement was not executed"), std::string::npos) << results;
+  EXPECT_TRUE(has("sum(age) FROM users", 70));
+}
+
+}  // namespace
+}  // namespace rq::executor
