@@ -9,6 +9,8 @@ info:
 
     - **Status 200 does not mean that the SQL succeeded.** Check `error` in the response and in each result.
     - A boolean query parameter is enabled by its presence, even with the value `false`. Omit it to disable it.
+    - Only `restoreHistory` supports `dry_run`. Any other request that could change something returns 400 if it has that
+      parameter, unless its value is `false` or `0`, and nothing is executed.
     - Credentials are required only if the node runs with `-auth`. `x-permissions` lists alternatives: the user needs
       all permissions of one of its inner arrays.
     - `x-any-method` marks a path that treats every method like GET. `x-may-be-empty` marks a response whose body can
@@ -429,8 +431,9 @@ paths:
       tags: [backup]
       x-permissions: [[backup, load]]
       description: >-
-        The response is sent when the restore has finished, which can take hours. Never retry it automatically. After a
-        503 or a lost connection the outcome is unknown, and `GET /db/history` shows it.
+        The response is sent when the restore has finished, which can take hours. Never retry it automatically. A
+        failure with `X-Rqlite-Effect: none` changed nothing. After any other 503 or a lost connection the outcome is
+        unknown, and `GET /db/history` shows it.
       parameters:
         - name: at
           in: query
@@ -1409,18 +1412,18 @@ components:
     NoHistory:
       description: The leader runs without `-history`.
       content:
-        application/json: {schema: {$ref: "#/components/schemas/Error"}}
+        application/json: {schema: {$ref: "#/components/schemas/HistoryError"}}
     HistoryUnavailable:
       description: There is no leader, the leader was lost, the archive is unreachable, or `timeout` has passed.
       content:
-        application/json: {schema: {$ref: "#/components/schemas/Error"}}
+        application/json: {schema: {$ref: "#/components/schemas/HistoryError"}}
         text/plain: {schema: {type: string}}
     RestoreError:
       description: >-
         Nothing was changed. The point is misspelled or a parameter is unknown (400); another restore is running, the
         current state is not restorable, or the state cannot be proven (409); or the archive is damaged (500).
       content:
-        application/json: {schema: {$ref: "#/components/schemas/Error"}}
+        application/json: {schema: {$ref: "#/components/schemas/HistoryError"}}
         text/plain: {schema: {type: string}}
     ActivityError:
       description: The ID is missing (400), unknown (404) or cannot be canceled (409), or a node is unavailable (503).
@@ -1629,11 +1632,21 @@ components:
         raft_index: {$ref: "#/components/schemas/Index"}
         undo: {type: [string, "null"], description: "The value of `at` that undoes this restore, if there is one."}
         warning: {type: string, description: Present if the restore is not archived yet.}
+    HistoryError:
+      type: object
+      required: [error]
+      properties:
+        error: {type: string}
+        effect:
+          type: string
+          enum: [none, committed, unknown]
+          description: What the request did to the database. The header `X-Rqlite-Effect` has the same value.
     NotRestorable:
       type: object
       required: [error]
       properties:
         error: {type: string}
+        effect: {type: string, enum: [none]}
         nearest: {type: array, items: {$ref: "#/components/schemas/Point"}}
 
     DatabaseOptions:

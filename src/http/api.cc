@@ -14,6 +14,7 @@
 #include "base/letters.h"
 #include "base/log.h"
 #include "http/api_answers.h"
+#include "http/dry_run.h"
 #include "http/effect_header.h"
 #include "http/large_body.h"
 #include "http/session_cookie.h"
@@ -367,6 +368,10 @@ const Route* Api::locate(const std::shared_ptr<Exchange>& exchange, Call& call) 
     return redirect_to_console(*exchange, target->raw_path, path == "/console" ? 301 : 302), nullptr;
   }
   if (entry == nullptr) return respond(*exchange, 404, {}, {}), nullptr;
+  const Route& route = entry->route;
+  const bool reads = in.method == "GET" || in.method == "HEAD" || route.methods.empty() || route.traits.only_asks;
+  if ((web_socket || !reads) && !route.traits.dry_run && asks_for_dry_run(target->raw_query))
+    return respond_error(*exchange, 400, kNoDryRun), nullptr;
   call.exchange = exchange;
   call.target = *std::move(target);
   call.credentials = {};

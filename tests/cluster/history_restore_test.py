@@ -36,6 +36,12 @@ def assert_cluster_has(cluster, expected, what):
         assert_same(node_contents(node), expected, f"{node.id} {what}")
 
 
+def effect_header(node, point):
+    with contextlib.closing(http.client.HTTPConnection(node.host, node.http, timeout=120)) as connection:
+        connection.request("POST", f"/db/history/restore?at={point}")
+        return connection.getresponse().getheader("X-Rqlite-Effect")
+
+
 def test_restore_undo_and_undo_of_the_undo_with_writers_running():
     with archiving_cluster(3) as (cluster, archive, model):
         leader = cluster.leader()
@@ -82,6 +88,8 @@ def test_refused_points_and_dry_runs_change_nothing():
                 status, body = request_rewind(node, point)
                 assert status == 400 and "before:" in body["error"], (point, status, body)
             assert request_rewind(node, first, "&dryrun")[0] == 400
+            for point in ("yesterday", 1, f"{first}&unknown", f"{first}&timeline={'1' * 16}"):
+                assert effect_header(node, point) == "none", point
             assert request_rewind(node, first, "&timeline=" + "1" * 16)[0] == 404
             for point in (1, last + 1000, "2001-01-01T00:00:00Z", "-30d", rfc3339(time.time() + 3600)):
                 status, body = request_rewind(node, point)
@@ -99,6 +107,7 @@ def test_refused_points_and_dry_runs_change_nothing():
 
         leader.kill()
         wait_for(lambda: follower.request("GET", "/db/history?timeout=200ms")[0] == 503, "503 without a leader")
+        wait_for(lambda: effect_header(follower, first) == "none", "a refusal without a leader")
 
 
 def test_permissions_on_the_leader_and_through_a_follower():
@@ -154,16 +163,15 @@ def test_a_leader_that_dies_during_a_restore_restores_all_or_nothing():
         # Before the load is proposed: the restore waits for its base.
         leader = cluster.leader()
         with Blockade(archive.store, "GET", r"\.sqlite\.zst") as blockade:
-            request = background.submit(request_rewind, cluster.followers()[0], kept)
+            request = background.submit(effect_header, cluster.followers()[0], kept)
             blockade.wait_caught()
             assert leader.json("GET", "/db/history")["restore"]["phase"] in ("search", "base")
             status, body = request_rewind(leader, kept)
-            assert status == 409, (status, body)
+            assert (status, body["effect"]) == (409, "none"), (status, body)
             model.write(leader, insert("writes continue"))
             (child,) = children(leader.process)
             leader.kill()
-            status, body = request.result()
-            assert status >= 500 and body["error"], (status, body)
+            assert request.result() == "unknown"
             wait_for(lambda: has_ended(child), "the end of the dead leader's restore process")
         leader.start().wait_ready()
         assert sync(cluster.leader())["restores"] == []
@@ -195,7 +203,7 @@ def test_a_restore_process_that_is_killed_is_an_error_and_is_not_retried():
             (child,) = children(node.process)
             os.kill(child, signal.SIGKILL)
             status, body = request.result()
-            assert status == 500 and body["error"], (status, body)
+            assert status == 500 and body["error"] and body["effect"] == "none", (status, body)
         assert "restore" not in sync(node) and sync(node)["restores"] == []
         assert_cluster_has(cluster, model.latest(), "after the failed restore")
         rewind(node, kept)

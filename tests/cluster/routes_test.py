@@ -179,6 +179,36 @@ def test_the_table_has_every_route():
         assert set(re.findall(r"route registered, path=(/\S*)", node.log())) == set(REQUESTS)
 
 
+def test_no_route_ignores_dry_run():
+    """Every method of every route refuses dry_run, is not allowed, only reads, or belongs to the one that honors it."""
+    reads = {"/db/query", "/db/sql", "/debug/pprof", "/debug/vars"}
+    with cluster_with_all_features(1) as cluster:
+        node = cluster.nodes[0].start().wait_ready(90)
+        shop = create(node, "shop")
+
+        def refuses(method, target, body=None, headers=None):
+            status, text = node.request(method, target, body, headers=headers)
+            return status == 400 and "does not support dry_run" in text
+
+        for path, requests in REQUESTS.items():
+            if path in ("/", "/db/history/restore"):
+                continue
+            for method in ("POST", "PUT", "PATCH", "DELETE"):
+                rest = {"/databases/": "shop", "/debug/pprof": "/heap"}.get(path, "")
+                assert refuses(method, path + rest + "?dry_run", requests[0][2]) == (path not in reads), (method, path)
+        assert refuses("GET", "/?dry_run", headers=HANDSHAKE)
+        assert refuses("POST", "/d/shop/db/execute?dry_run", [WRITE])
+        assert refuses("POST", "/d/shop/db/load?dry_run", WRITE)
+        for query in ("dry_run=true", "force&dry-run", "dryRun=All", "dry%5Frun", "dry_run=false&dry_run=1"):
+            assert refuses("DELETE", "/databases/shop?" + query), query
+        assert refuses("DELETE", "/databases/shop", {"dry_run": True})
+        assert not refuses("POST", "/db/history/restore?at=latest&dry_run")
+        assert not refuses("GET", "/databases/shop?dry_run")
+        for database in (node, shop):
+            assert database.rows("SELECT name FROM sqlite_schema WHERE name = 'visited'") == []
+        assert node.request("DELETE", "/databases/shop?dry_run=false")[0] == 200
+
+
 def test_startup_and_shutdown():
     with cluster_with_all_features(1) as cluster, Visitors(cluster.nodes[0]) as visitors:
         node = cluster.nodes[0]

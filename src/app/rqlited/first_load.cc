@@ -19,8 +19,10 @@ bool may_have_own_databases(const replica::MembershipRecord& record) {
 Result<Index> load_file(database::Node& node, store::Store& store, const std::string& path, const pb::LoadImage& image,
                         const std::atomic<bool>& stopping) {
   const std::string staged = store.staging_dir() + "/" + image.name();
-  if (!store.disk().link(path, staged)) RQ_CHECK(store.disk().rename(path, staged));
-  RQ_CHECK(store.disk().sync_dir(store.staging_dir()));
+  Result<> ready = store.disk().link(path, staged);
+  if (!ready) ready = store.disk().rename(path, staged);
+  if (ready) ready = store.disk().sync_dir(store.staging_dir());
+  if (!ready) return fail(without_effect(ready.error()));
   return await<Index>(stopping, [&](auto done) {
     node.load_image(image, {}, [done](Result<Index> result, const std::string&) { done(std::move(result)); });
   });

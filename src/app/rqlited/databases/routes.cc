@@ -8,6 +8,7 @@
 #include "app/rqlited/part.h"
 #include "base/go_text.h"
 #include "base/letters.h"
+#include "http/dry_run.h"
 
 namespace rq::app {
 namespace {
@@ -193,6 +194,8 @@ class DatabaseRoutes final : public Part {
       if (request.kind == Kind::Alter && !request.max_bytes && !request.replicas && request.nodes.empty() &&
           !request.foreign_keys)
         return refuse(call, {Errc::BadRequest, "nothing to change: set max_bytes, replicas or nodes"});
+    } else if (http::mentions_dry_run(call.exchange->request.body)) {  // a drop or recovery otherwise ignores its body
+      return refuse(call, {Errc::BadRequest, std::string(http::kNoDryRun)});
     }
     around_->databases.request(
         request, call.target.parameters.timeout, [this, call, request](const Result<Databases::Outcome>& outcome) {

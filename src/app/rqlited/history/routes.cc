@@ -1,10 +1,13 @@
 #include "app/rqlited/history/routes.h"
 
+#include <rapidjson/document.h>
+
 #include <algorithm>
 #include <set>
 
 #include "base/go_text.h"
 #include "cluster/peer_call.h"
+#include "http/effect_header.h"
 
 namespace rq::app {
 namespace {
@@ -48,13 +51,22 @@ pb::HistoryResponse forwarded(const Result<std::string>& reply, const pb::Histor
   pb::HistoryResponse response;
   if (reply && response.ParseFromString(*reply)) return response;
   const Error error = reply ? Error{Errc::Corrupt, "malformed RPC response"} : reply.error();
-  if (error.code == Errc::Unsupported) return history_error(404, kDisabled);  // the leader runs an earlier release
-  if (error.code == Errc::Unauthorized) return history_error(401, error.text());
-  const bool had_no_effect = error.code == Errc::Unreachable || error.code == Errc::NotOpen || error.code == Errc::Busy;
-  if (request.kind() != pb::HistoryRequest::RESTORE || request.dry_run() || had_no_effect)
-    return history_error(503, "no response from the leader: " + error.text());
-  return history_error(
-      503, "the restore may or may not have taken effect; see `restores` in GET /db/history: " + error.text());
+  const bool writes = request.kind() == pb::HistoryRequest::RESTORE && !request.dry_run();
+  if (writes && error.effect != WriteEffect::None) return unconfirmed_restore(error);
+  if (error.code == Errc::Unsupported) return history_refusal(404, kDisabled);  // the leader runs an earlier release
+  if (error.code == Errc::Unauthorized) return history_refusal(401, error.text());
+  return history_refusal(503, "no response from the leader: " + error.text());
+}
+
+// Empty for a success, and for a failure on a leader of an earlier release, whose clients have their own rules.
+std::string effect_header_of(const pb::HistoryResponse& response) {
+  if (response.status() == 200) return {};
+  rapidjson::Document body;
+  body.Parse(response.json().data(), response.json().size());
+  if (body.HasParseError() || !body.IsObject()) return {};
+  const auto effect = body.FindMember("effect");
+  if (effect == body.MemberEnd() || !effect->value.IsString()) return {};
+  return http::effect_header(effect_named(effect->value.GetString()));
 }
 
 class Routes {
@@ -64,10 +76,10 @@ class Routes {
 
   void handle(http::Call& call, Kind kind) const {
     const http::Parameters& parameters = call.target.parameters;
-    const http::ReplyFn reply = api_.replier(call);
-    const auto respond = [reply, pretty = parameters.pretty](const pb::HistoryResponse& response) {
-      reply({.status = static_cast<int>(response.status()),
-             .body = pretty ? pretty_json(response.json()) : response.json()});
+    const auto respond = [&api = api_, exchange = call.exchange,
+                          pretty = parameters.pretty](const pb::HistoryResponse& response) {
+      api.respond(*exchange, static_cast<int>(response.status()), http::kJson,
+                  pretty ? pretty_json(response.json()) : response.json(), effect_header_of(response));
     };
     const std::chrono::nanoseconds timeout = std::clamp(parameters.timeout, {}, kTimeMax);
     pb::HistoryRequest request;
@@ -75,12 +87,12 @@ class Routes {
     request.set_timeout_ms(std::chrono::ceil<std::chrono::milliseconds>(timeout).count());
     const bool restores = kind == pb::HistoryRequest::RESTORE;
     if (const Result<> parsed = restores ? parse_restore(call.target.raw_query, request) : Result<>(); !parsed)
-      return respond(history_error(400, parsed.error().text()));
-    if (node_.store_if_open() == nullptr) return respond(history_error(503, fixed_text(Errc::NotOpen)));
+      return respond(history_refusal(400, parsed.error().text()));
+    if (node_.store_if_open() == nullptr) return respond(history_refusal(503, fixed_text(Errc::NotOpen)));
     const std::optional<cluster::View::Leader> leader = node_.view().leader();
-    if (!leader) return respond(history_error(503, fixed_text(Errc::LeaderNotFound)));
+    if (!leader) return respond(history_refusal(503, fixed_text(Errc::LeaderNotFound)));
     if (leader->self) return serve(request, respond);
-    if (parameters.redirect) return reply({.status = 301, .redirect_to = leader->member.api_url()});
+    if (parameters.redirect) return api_.replier(call)({.status = 301, .redirect_to = leader->member.api_url()});
     cluster::fill(*request.mutable_credentials(), call.credentials);
     node_.transport().call(
         leader->member.raft_addr, transport::CallType::History, request.SerializeAsString(),
@@ -89,9 +101,9 @@ class Routes {
   }
 
   void serve(const pb::HistoryRequest& request, const HistoryService::Respond& respond) const {
-    if (!node_.view().leads()) return respond(history_error(503, fixed_text(Errc::NotLeader)));
+    if (!node_.view().leads()) return respond(history_refusal(503, fixed_text(Errc::NotLeader)));
     HistoryService* const service = service_();
-    if (service == nullptr) return respond(history_error(404, kDisabled));
+    if (service == nullptr) return respond(history_refusal(404, kDisabled));
     service->serve(request, respond);
   }
 
@@ -108,8 +120,12 @@ void add_history_routes(const Surroundings& around, const std::function<HistoryS
   const auto handler = [routes](Kind kind) { return [routes, kind](http::Call& call) { routes.handle(call, kind); }; };
   around.api.add({"/db/history", http::Match::Exact, {"GET"}, {"backup"}, handler(pb::HistoryRequest::SHOW)});
   around.api.add({"/db/history/sync", http::Match::Exact, {"POST"}, {"backup"}, handler(pb::HistoryRequest::SYNC)});
-  around.api.add(
-      {"/db/history/restore", http::Match::Exact, {"POST"}, {"backup", "load"}, handler(pb::HistoryRequest::RESTORE)});
+  around.api.add({"/db/history/restore",
+                  http::Match::Exact,
+                  {"POST"},
+                  {"backup", "load"},
+                  handler(pb::HistoryRequest::RESTORE),
+                  {.dry_run = true}});
   around.node.door().add<pb::HistoryRequest>(
       {.type = transport::CallType::History,
        .may =

@@ -40,7 +40,8 @@ int status_of(const Error& error) {
   }
 }
 
-pb::HistoryResponse failure(const Error& error) { return history_error(status_of(error), error.text()); }
+// For the steps that precede the load.
+pb::HistoryResponse failure(const Error& error) { return history_refusal(status_of(error), error.text()); }
 
 std::string restore_json(const pb::HistoryEvent& event) {
   const std::optional<history::RestoreSource> source = history::parse_load_name(event.name());
@@ -56,6 +57,7 @@ std::string restore_json(const pb::HistoryEvent& event) {
 pb::HistoryResponse not_restorable(const Error& error, const history::Timeline& timeline, const history::Point& point) {
   JsonTree tree;
   tree["error"] = error.text();
+  tree["effect"] = effect_name(WriteEffect::None);
   tree["nearest"].set_raw(json_array(history::nearest(timeline, point), history::to_json));
   return response_of(404, tree);
 }
@@ -72,10 +74,21 @@ struct HistoryService::Target {
   }
 };
 
-pb::HistoryResponse history_error(int status, std::string_view text) {
+pb::HistoryResponse history_error(int status, std::string_view text, WriteEffect effect) {
   JsonTree tree;
   tree["error"] = text;
+  tree["effect"] = effect_name(effect);
   return response_of(status, tree);
+}
+
+pb::HistoryResponse history_refusal(int status, std::string_view text) {
+  return history_error(status, text, WriteEffect::None);
+}
+
+pb::HistoryResponse unconfirmed_restore(const Error& error) {
+  const std::string state = error.effect == WriteEffect::Committed ? "the restore has taken effect"
+                                                                   : "the restore may or may not have taken effect";
+  return history_error(503, state + "; see `restores` in GET /db/history: " + error.text(), error.effect);
 }
 
 void HistoryService::stop() {
@@ -91,9 +104,9 @@ void HistoryService::serve(const pb::HistoryRequest& request, const Respond& res
   const bool posted = syncs_.post([this, deadline, respond] {
     Result<> synced = archiver_.sync(Archiver::Goal::Restorable, deadline);
     if (synced && catalog_ != nullptr) synced = catalog_->sync(deadline);
-    respond(synced ? show() : history_error(503, synced.error().text()));
+    respond(synced ? show() : history_refusal(503, synced.error().text()));
   });
-  if (!posted) respond(history_error(503, kBusy));
+  if (!posted) respond(history_refusal(503, kBusy));
 }
 
 pb::HistoryResponse HistoryService::show() const {
@@ -145,8 +158,8 @@ void HistoryService::begin_restore(const pb::HistoryRequest& request, const Resp
   });
   if (posted && !request.dry_run()) running_ = {request.at(), {"search", 0, 0}};
   lock.unlock();
-  if (other) return respond(history_error(409, "another restore is in progress; GET /db/history shows it"));
-  if (!posted) respond(history_error(503, kBusy));
+  if (other) return respond(history_refusal(409, "another restore is in progress; GET /db/history shows it"));
+  if (!posted) respond(history_refusal(503, kBusy));
 }
 
 pb::HistoryResponse HistoryService::restore(const pb::HistoryRequest& request, const history::Point& point,
@@ -157,10 +170,10 @@ pb::HistoryResponse HistoryService::restore(const pb::HistoryRequest& request, c
                                          node_.clock().now() + kSyncTime);
   if (!synced && synced.error().code != Errc::Timeout) return failure(synced.error());
   if (!synced && needs_undo)
-    return history_error(409, "the restore could not be undone, because " + synced.error().text() +
-                                  "; retry later, or use the option no_undo");
+    return history_refusal(409, "the restore could not be undone, because " + synced.error().text() +
+                                    "; retry later, or use the option no_undo");
   const std::optional<history::Timeline> own = archiver_.status().timeline;
-  if (!id && !own) return history_error(404, "this cluster has not archived anything yet; name a timeline");
+  if (!id && !own) return history_refusal(404, "this cluster has not archived anything yet; name a timeline");
   history::Reader reader(*storage_);
   if (!request.dry_run())
     reader.observe_searches([this](std::uint64_t done, std::uint64_t total) { set_progress({"search", done, total}); });
@@ -185,15 +198,14 @@ pb::HistoryResponse HistoryService::replace_database(const Target& target, bool 
   if (!restored || !node_.view().leads()) {
     const Error error = restored ? Error{Errc::NotLeader, {}} : restored.error();
     log::warn("history", "the restore failed: " + error.text());
-    return history_error(status_of(error), "the database was not changed: " + error.text());
+    return history_refusal(status_of(error), "the database was not changed: " + error.text());
   }
   const Result<Index> loaded = load_file(node_, store_, restored->path, restored->image, stopping_);
-  if (!loaded && loaded.error().code == Errc::TooLarge)
-    return history_error(413, "the database was not changed: " + loaded.error().text());
   if (!loaded) {
-    log::warn("history", "the load of a restore failed: " + loaded.error().text());
-    return history_error(503, "the restore may or may not have taken effect; see `restores` in GET /db/history: " +
-                                  loaded.error().text());
+    const Error& error = loaded.error();
+    log::warn("history", "the load of a restore failed: " + error.text());
+    if (error.effect != WriteEffect::None) return unconfirmed_restore(error);
+    return history_refusal(error.code == Errc::TooLarge ? 413 : 503, "the database was not changed: " + error.text());
   }
   log::warn("history", "restored the database to " + what + "; to undo this, restore " + point_before(*loaded));
   set_progress({"archive", 0, 0});

@@ -19,7 +19,12 @@
 
 namespace rq::app {
 
-pb::HistoryResponse history_error(int status, std::string_view text);
+// The effect is a field of the body, so that it also reaches the client through a follower of an earlier release.
+pb::HistoryResponse history_error(int status, std::string_view text, WriteEffect effect);
+// A failure that certainly left the database unchanged.
+pb::HistoryResponse history_refusal(int status, std::string_view text);
+// A restore that failed after it may have been proposed.
+pb::HistoryResponse unconfirmed_restore(const Error& error);
 
 class HistoryService {
  public:
