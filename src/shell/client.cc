@@ -1,12 +1,12 @@
 #include "shell/client.h"
 
-#include <atomic>
 #include <condition_variable>
-#include <csignal>
 #include <ctime>
 #include <mutex>
 
 #include "base/address.h"
+#include "shell/effect.h"
+#include "shell/interrupt.h"
 #include "web/retry_after.h"
 
 namespace rq::shell {
@@ -19,33 +19,11 @@ constexpr std::chrono::seconds kPollTime{10};
 
 bool is_redirect(int status) { return status == 301 || status == 302 || status == 307 || status == 308; }
 
-// While one lives, Ctrl-C ends what the client does, and not the process.
-class Interruptible {
- public:
-  explicit Interruptible(web::Client& http) {
-    http.resume();
-    client = &http;
-    interrupted = 0;
-    struct sigaction action {};
-    action.sa_handler = [](int) {
-      interrupted = 1;
-      if (web::Client* const running = client) running->cancel();
-    };
-    ::sigaction(SIGINT, &action, &before_);
-  }
-  ~Interruptible() {
-    ::sigaction(SIGINT, &before_, nullptr);
-    client = nullptr;
-  }
-  Interruptible(const Interruptible&) = delete;
-  Interruptible& operator=(const Interruptible&) = delete;
-  static bool hit() { return interrupted != 0; }
+bool is_repeatable(const web::Request& request) { return request.repeatable || request.method == "GET"; }
 
- private:
-  static inline volatile std::sig_atomic_t interrupted = 0;
-  static inline std::atomic<web::Client*> client{nullptr};
-  struct sigaction before_ {};
-};
+bool may_resend(const web::Request& request, const web::Response& response) {
+  return is_repeatable(request) || effect_of(response) == WriteEffect::None;
+}
 
 }  // namespace
 
@@ -85,9 +63,20 @@ web::Limits Client::limits_for(Patience patience) const {
 
 Result<web::Response> Client::exchange(const web::Endpoint& to, const web::Request& request, const web::Limits& limits,
                                        const web::BodySink& sink) {
-  std::optional<Interruptible> interruptible;
-  if (settings_.interruptible) interruptible.emplace(http_);
-  return http_.exchange(to, request, limits, sink);
+  using Blocked = InterruptScope::Blocked;
+  const bool may_change = request.method != "GET";
+  http_.resume();
+  std::optional<InterruptScope> scope;
+  if (settings_.interactive || (may_change && !ignores_interrupts()))
+    scope.emplace(http_, is_repeatable(request) ? Blocked::Stays : Blocked::Delivered);
+  if (interrupted() && !is_repeatable(request)) return fail_without_effect(Errc::Canceled, "interrupted");
+  Result<web::Response> response = http_.exchange(to, request, limits, sink);
+  if (response) return response;
+  Error& error = response.error();
+  if (!may_change || error.code == Errc::Unreachable) error.effect = WriteEffect::None;
+  if (error.code == Errc::Canceled && error.effect != WriteEffect::None)
+    error.detail = "stopped waiting, but the request may still be running and take effect";
+  return response;
 }
 
 Result<web::Endpoint> Client::endpoint_of(std::string_view url) const {
@@ -102,7 +91,7 @@ Result<web::Response> Client::follow(web::Endpoint to, web::Request request, con
   for (int redirects = 0; redirects <= kRedirectsMax; ++redirects) {
     RQ_TRY(web::Response response, exchange(to, request, limits, sink));
     const std::string location(response.header("Location"));
-    if (!is_redirect(response.status) || location.empty()) return response;
+    if (!is_redirect(response.status) || location.empty() || !may_resend(request, response)) return response;
     if (location.starts_with('/')) {
       request.target = location;
       continue;
@@ -111,22 +100,21 @@ Result<web::Response> Client::follow(web::Endpoint to, web::Request request, con
     if (auto url = web::parse_url(location))
       next = *std::move(url);
     else
-      return fail(Errc::Unreachable, "invalid redirect to '" + location + "'");
+      return fail_without_effect(Errc::Unreachable, "invalid redirect to '" + location + "'");
     to = std::move(next.to);
     request.target = std::move(next.target);
   }
   settings_.log("too many redirects from host: '" + first.name() + "'");
-  return fail(Errc::Unreachable, first.name() + ": too many redirects");
+  return fail_without_effect(Errc::Unreachable, first.name() + ": too many redirects");
 }
 
-// A node sends 503 with Retry-After only for a request that it has not run.
 Result<web::Response> Client::retry_while_busy(const web::Request& request, const web::Limits& limits,
                                                const web::BodySink& sink) {
   const SystemClock clock;
   const SteadyTime deadline = clock.now() + kRetryTime;
   for (bool first = true;; first = false) {
     RQ_TRY(web::Response response, follow(current(), request, limits, sink));
-    if (response.status != 503) return response;
+    if (response.status != 503 || !may_resend(request, response)) return response;
     const std::chrono::seconds wait = web::retry_after(response, clock.wall());
     if (wait.count() == 0 || wait > kRetryTime || clock.now() + wait > deadline) return response;
     if (first) settings_.log("host '" + current().name() + "' is busy, retrying");
@@ -145,7 +133,7 @@ Result<web::Response> Client::send_to_cluster(web::Request request, Patience pat
 
 Result<web::Response> Client::fail_over(web::Request request, Patience patience, const web::BodySink& sink) {
   request.target = settings_.prefix + request.target;
-  const bool repeatable = request.repeatable || request.method == "GET";
+  WriteEffect earlier = WriteEffect::None;  // of the attempts at other hosts, which this one knows nothing about
   std::string causes;
   for (std::size_t tried = 0; tried < settings_.hosts.size(); ++tried) {
     bool delivered = false;
@@ -158,19 +146,23 @@ Result<web::Response> Client::fail_over(web::Request request, Patience patience,
     auto response = retry_while_busy(request, limits_for(patience), watched);
     if (response) {
       if (tried > 0) settings_.log("continuing with host '" + current().name() + "'");
+      if (earlier != WriteEffect::None)
+        response->headers.emplace(response->headers.begin(), kEffectHeader, effect_name(earlier));
       return response;
     }
-    const Error error = response.error();
+    Error& error = response.error();
+    if (earlier != WriteEffect::None) error.effect = earlier;
     const bool of_server = error.code == Errc::Unreachable || error.code == Errc::Timeout || error.code == Errc::Closed;
     if (!of_server || delivered) return response;
-    if (error.code != Errc::Unreachable && !repeatable)
+    if (error.effect != WriteEffect::None && !is_repeatable(request))
       return fail(error.code, error.detail + " (the request may have been executed, so it was not retried)");
+    earlier = error.effect;
     settings_.log("host '" + current().name() + "' is unavailable, retrying with the next available host");
     causes += (causes.empty() ? "" : "; ") + error.detail;
     current_ = (current_ + 1) % settings_.hosts.size();
   }
   settings_.log("none of the available hosts are responsive");
-  return fail(Errc::Unreachable, "no host available to perform the request: " + causes);
+  return fail(Error{Errc::Unreachable, "no host available to perform the request: " + causes, earlier});
 }
 
 Result<web::Response> Client::send_once(web::Request request) {
@@ -198,13 +190,13 @@ std::jthread Client::poll(const std::string& target, std::chrono::milliseconds i
 }
 
 bool Client::pause(std::chrono::nanoseconds time) const {
-  std::optional<Interruptible> interruptible;
-  if (settings_.interruptible) interruptible.emplace(http_);
+  std::optional<InterruptScope> scope;
+  if (settings_.interactive || !ignores_interrupts()) scope.emplace(http_, InterruptScope::Blocked::Stays);
   const auto seconds = std::chrono::floor<std::chrono::seconds>(time);
   timespec left{.tv_sec = seconds.count(), .tv_nsec = (time - seconds).count()};
-  while (::nanosleep(&left, &left) != 0)
-    if (interruptible && Interruptible::hit()) return false;
-  return true;
+  while (!interrupted())
+    if (::nanosleep(&left, &left) == 0) return true;
+  return false;
 }
 
 Result<web::Response> Client::ask(const web::Endpoint& host, const std::string& target) {

@@ -1,5 +1,8 @@
 // Client: requests to a cluster of which several hosts are known. Gives a dead host up, goes on with the next one,
 // follows redirects; never sends again what may have been done, unless it only reads. Used by one thread.
+//
+// Every error has its effect. Ctrl-C ends the wait for a response with Errc::Canceled, and from then until
+// clear_interrupt() only repeatable requests are sent, which lets the shell clean up.
 #pragma once
 
 #include <string>
@@ -17,7 +20,7 @@ class Client {
     std::string prefix = "/";          // put in front of every target
     std::chrono::nanoseconds timeout{};
     std::function<void(const std::string&)> log;  // lines for stderr
-    bool interruptible = false;                   // SIGINT ends a request (Errc::Canceled) and not the process
+    bool interactive = false;                     // otherwise, SIGINT during a GET ends the process immediately
     std::function<Result<std::unique_ptr<web::Client>>()> open_another;  // for poll(); may be unset
   };
   Client(web::Client& http, Settings settings);
@@ -26,7 +29,7 @@ class Client {
   enum class Patience { Whole, WhileBytesMove, Listening, Endless };
 
   // Targets have no leading slash ("db/query?q=..."). The error Unreachable: no host took it. Timeout and Closed say in
-  // their detail that the request may have been done. A 503 with Retry-After is retried for up to 30 s.
+  // their detail that the request may have been done. A 503 with Retry-After and no effect is retried for 30 s.
   Result<web::Response> send(web::Request request, Patience patience = Patience::Whole, const web::BodySink& sink = {});
 
   // The same for a route that is not under /d/NAME/.

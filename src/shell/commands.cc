@@ -186,12 +186,16 @@ void Session::execute(std::string_view text) {
   if (const Command* command = find_command(text)) {
     // The statements of a file continue the transaction that is held; any other command comes after their results.
     if (command->run != &Session::run_read) flush();
-    if (done_) return;
+    if (done_ || abandons_input()) return;
     if (command->run != &Session::run_read && command->run != &Session::run_exit) setting_scope_.add_other();
     const std::size_t blank = text.find_first_of(" \t");
     const std::string argument(blank == std::string_view::npos ? "" : text.substr(blank + 1));
+    std::optional<InterruptScope> between_requests;
+    const bool reads_file = command->run == &Session::run_read || command->run == &Session::run_import;
+    if (reads_file && settings_.style == Style::Interactive) between_requests.emplace();
     return (this->*command->run)(argument);
   }
+  if (refused_as_selection(text)) return;
   if (is_command(text))
     return error("unknown command '" + std::string(text.substr(0, text.find(' '))) + "'. See .help");
   execute_sql(text);

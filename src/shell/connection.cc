@@ -9,6 +9,7 @@
 #include "base/go_text.h"
 #include "base/letters.h"
 #include "session/plan.h"
+#include "shell/effect.h"
 #include "sql/tuning.h"
 
 namespace rq::shell {
@@ -32,15 +33,29 @@ std::string json_elements(std::span<const std::string> texts) {
   return out;
 }
 
+std::string_view separator_after(const std::string& text) {
+  return text.ends_with(';') && text.find("--") == std::string::npos ? "\n" : "\n;";  // a comment may end so
+}
+
 // One text, in which each of `texts` begins a line.
 std::string joined(std::span<const std::string> texts) {
   std::string out;
   std::string_view separator;
   for (const std::string& text : texts) {
     out.append(separator).append(text);
-    separator = text.ends_with(';') && text.find("--") == std::string::npos ? "\n" : "\n;";  // a comment may end so
+    separator = separator_after(text);
   }
   return out;
+}
+
+// The index of the text that contains this offset of joined(texts).
+std::size_t text_at(std::span<const std::string> texts, std::size_t offset) {
+  std::size_t index = 0;
+  for (std::size_t end = 0; index + 1 < texts.size(); ++index) {
+    end += texts[index].size() + separator_after(texts[index]).size();
+    if (end > offset) break;
+  }
+  return index;
 }
 
 std::uint64_t number_of(const Json& value) {
@@ -69,6 +84,14 @@ bool has_error(const Connection::Reply& reply) {
   return std::ranges::any_of(reply.elements, [](const auto& element) { return element.result.has("error"); });
 }
 
+// `statement` has failed. An older server has no field for this, and reports a forwarding timeout as an interruption.
+WriteEffect statement_effect(const Json& statement, const Json& response) {
+  if (statement.has("effect")) return effect_named(statement["effect"].text());
+  const std::string& code = statement["code"].text();
+  const bool unknown = code == "OUTCOME_UNKNOWN" || (code == "SQLITE_INTERRUPT" && !response["rolled_back"].truth());
+  return unknown ? WriteEffect::Unknown : WriteEffect::None;
+}
+
 bool is_pragma(const session::Statement& statement, std::string_view name) {
   return sql::same_name(statement.facts.pragma_name, name);
 }
@@ -81,6 +104,13 @@ bool is_cluster_setting(const session::Statement& statement) {
 }
 
 Result<Connection::Reply> Connection::run(std::span<const std::string> texts, const Options& options) {
+  Result<Reply> reply = run_texts(texts, options);
+  if (!reply) return fail(options.may_commit ? with_cancel_advice(reply.error()) : as_harmless(reply.error()));
+  if (!options.may_commit) reply->effect = WriteEffect::None;
+  return reply;
+}
+
+Result<Connection::Reply> Connection::run_texts(std::span<const std::string> texts, const Options& options) {
   if (options.complete && options.edits_schema && !query_only_) return load(texts);
   Result<Reply> reply = fail(Errc::Unsupported);
   if (has_sessions_ && !needs_stateless(texts, options))
@@ -99,20 +129,28 @@ bool Connection::needs_stateless(std::span<const std::string> texts, const Optio
 }
 
 Result<Connection::Reply> Connection::run_atomically(const std::string& statements, Options options) {
+  const bool may_commit = !in_transaction() && !options.repeatable;
+  Result<Reply> reply = try_atomically(statements, std::move(options));
+  if (reply && !reply->stopped && reply->effect == WriteEffect::None) return reply;
+  Error error = reply ? Error{Errc::Sql, reply->elements.back().result["error"].text(), reply->effect} : reply.error();
+  error = may_commit ? with_cancel_advice(std::move(error)) : as_harmless(std::move(error));
+  const bool uncertain = error.code == Errc::Closed || error.code == Errc::Timeout || error.code == Errc::Canceled;
+  if (uncertain == (error.effect != WriteEffect::None)) return fail(std::move(error));
+  const Errc certain = error.code == Errc::Canceled ? Errc::Sql : Errc::Unreachable;
+  return fail(Error{uncertain ? certain : Errc::Closed, error.text(), error.effect});
+}
+
+Result<Connection::Reply> Connection::try_atomically(const std::string& statements, Options options) {
   if (!in_transaction()) {
     Result<Reply> reply = fail(Errc::Unsupported);
     // What can be repeated only fills a staging table. It needs nothing of the session, and is cheaper without it.
     if (has_sessions_ && (!options.repeatable || query_only_))
       reply = run_in_session(statements, "&transaction", options);
-    if (reply && reply->unknown) return fail(Errc::Closed, reply->elements.back().result["error"].text());
     if (reply || reply.error().code != Errc::Unsupported) return reply;
     options.parameters += "&transaction";
     reply = post_stateless("db/execute", settings_, statements, options);
-    if (reply || reply.error().code != Errc::Sql) return reply;
-    // Of the errors of a whole request, only that of a deferred foreign key is known to leave nothing behind.
-    const std::string message = reply.error().text();
-    if (!message.starts_with("FOREIGN KEY")) return fail(Errc::Closed, message);
-    return Reply{.elements = {{kNoText, Json::object({{"error", Json::string(message)}})}}};
+    if (reply || reply.error().code != Errc::Sql || reply.error().effect != WriteEffect::None) return reply;
+    return Reply{.elements = {{kNoText, Json::object({{"error", Json::string(reply.error().text())}})}}};
   }
   options.repeatable = false;
   RQ_TRY(Reply reply, run_in_session(R"("SAVEPOINT shell",)" + statements + R"(,"RELEASE shell")", "", options));
@@ -142,12 +180,16 @@ void Connection::reset() {
 Result<Json> Connection::post(web::Request request, Client::Patience patience) {
   request.method = "POST";
   status_ = 0;
+  refused_ = false;
   RQ_TRY(const web::Response response, client_.send(std::move(request), patience));
   status_ = response.status;
+  refused_ = stated_effect(response) == WriteEffect::None;
   if (status_ != 200)
-    return fail(Errc::Unreachable, "server responded with " + response.status_text() + ": " + response.body);
+    return fail(Error{Errc::Unreachable, "server responded with " + response.status_text() + ": " + response.body,
+                      effect_of(response)});
   RQ_TRY(Json body, Json::parse(response.body));
-  if (!body["error"].text().empty()) return fail(Errc::Sql, body["error"].text());
+  if (const std::string& error = body["error"].text(); !error.empty())
+    return fail(Error{Errc::Sql, error, effect_of(response, error)});
   return body;
 }
 
@@ -167,17 +209,31 @@ Result<Json> Connection::post_in_session(const std::string& statements, const st
 
 Result<Json> Connection::learn_outcome_of_commit(Result<Json> response, const Options& options) {
   const auto is_undecided = [&] {
-    if (!response) return status_ == 503 || (status_ == 0 && response.error().code != Errc::Canceled);
+    if (!response) {
+      const Error& error = response.error();
+      if (error.code == Errc::Canceled || error.effect == WriteEffect::Committed) return false;
+      return status_ == 0 || status_ == 503 || error.effect == WriteEffect::Unknown;
+    }
     const std::vector<Json>& statements = (*response)["statements"].elements();
-    const std::string code = statements.empty() ? "" : statements.back()["code"].text();
-    return in_transaction() && (code == "OUTCOME_UNKNOWN" || code == "SQLITE_BUSY");
+    if (statements.empty() || !in_transaction()) return false;
+    return statement_effect(statements.back(), *response) == WriteEffect::Unknown ||
+           statements.back()["code"].text() == "SQLITE_BUSY";
   };
+  // A refused retry says nothing about an earlier attempt. An older server's 503 does not count as a refusal.
+  const auto was_refused = [&] {
+    return !response && response.error().effect == WriteEffect::None && (status_ != 503 || refused_);
+  };
+  bool all_refused = was_refused();
   const auto deadline = std::chrono::steady_clock::now() + kCommitRetryTime;
-  while (is_undecided() && std::chrono::steady_clock::now() < deadline && client_.pause(kCommitRetryPause))
+  while (is_undecided() && std::chrono::steady_clock::now() < deadline && client_.pause(kCommitRetryPause)) {
     response = post_in_session(R"("COMMIT")", "", options);
+    all_refused = all_refused && was_refused();
+  }
   if (response && !is_undecided()) return response;
-  const Error cause = response ? Error{Errc::Timeout, "no leader confirmed it in time"} : response.error();
+  const Error cause = response ? Error{Errc::Timeout, "no leader has confirmed it"} : response.error();
   roll_back();
+  if (cause.effect == WriteEffect::Committed) return fail(cause);
+  if (all_refused) return fail_without_effect(cause.code, "the transaction was not committed: " + cause.text());
   return fail(cause.code, "the outcome of COMMIT is unknown, check the data before you retry: " + cause.text());
 }
 
@@ -186,12 +242,13 @@ Result<Connection::Reply> Connection::run_in_session(const std::string& statemen
   Result<Json> response = post_in_session(statements, parameters + (options.brief ? "&brief" : ""), options);
   if (options.commits) response = learn_outcome_of_commit(std::move(response), options);
   if (!response) {
+    const bool no_effect = response.error().effect == WriteEffect::None;
     const bool lacks_route = status_ == 501 || (status_ == 404 && !lacks_database(response.error().text()));
-    if (lacks_route && !in_transaction() && !options.commits) {
+    if (lacks_route && no_effect && !in_transaction() && !options.commits) {
       has_sessions_ = false;
-      return fail(Errc::Unsupported);
+      return fail_without_effect(Errc::Unsupported);
     }
-    if (status_ == 0 || status_ == 200) roll_back();  // with any other status nothing was run
+    if (status_ == 0 || status_ == 200 || !no_effect) roll_back();
     return fail(response.error());
   }
   const Json& body = *response;
@@ -202,15 +259,18 @@ Result<Connection::Reply> Connection::run_in_session(const std::string& statemen
   const std::vector<Json>& places = body["statements"].elements();
   for (Json& result : response->take("results")) {
     const Json place = reply.elements.size() < places.size() ? places[reply.elements.size()] : Json();
-    reply.unknown = place["code"].text() == "OUTCOME_UNKNOWN";
-    reply.elements.push_back({place["text"].text() == "-1" ? kNoText : number_of(place["text"]), std::move(result)});
+    if (result.has("error") && reply.effect != WriteEffect::Unknown) reply.effect = statement_effect(place, body);
+    reply.stopped = reply.stopped || place["code"].text() == "SQLITE_INTERRUPT";
+    reply.elements.push_back({place["text"].text() == "-1" ? kNoText : number_of(place["text"]), std::move(result),
+                              number_of(place["offset"])});
   }
   if (reply.aborted) roll_back();
   return reply;
 }
 
 // A long transaction is sent as texts of many statements, which cost the server far less than a text for each. After an
-// error nothing is left of it, and it is sent again with that one group divided, to find the statement that fails.
+// error nothing is left of it. The server may have merged the failed statement with others, so the transaction is sent
+// again with that one group divided, unless it was stopped or failed as a whole, which is reported at its COMMIT.
 Result<Connection::Reply> Connection::run_in_groups(std::span<const std::string> texts, const Options& options) {
   RQ_ASSERT(options.complete && options.on_error == OnError::Rollback);
   const auto attempt = [&](std::size_t divided) -> Result<Reply> {
@@ -222,12 +282,19 @@ Result<Connection::Reply> Connection::run_in_groups(std::span<const std::string>
       starts.push_back(std::exchange(at, at + count));
     }
     RQ_TRY(Reply reply, run_in_session(statements, std::string(parameter_of(options.on_error)), options));
-    for (Element& element : reply.elements) element.text = starts[std::min(element.text, starts.size() - 1)];
+    starts.push_back(texts.size());
+    for (Element& element : reply.elements) {
+      const std::size_t group = std::min(element.text, starts.size() - 2);
+      const std::size_t first = starts[group];
+      element.text = first + text_at(texts.subspan(first, starts[group + 1] - first), element.offset);
+    }
     return reply;
   };
   RQ_TRY(Reply reply, attempt(kNoText));
-  if (!has_error(reply) || !reply.rolled_back || reply.unknown || reply.aborted) return reply;
-  return attempt(reply.elements.back().text / kGroupSize);
+  if (!has_error(reply) || !reply.rolled_back || reply.aborted) return reply;
+  const std::size_t failed = reply.elements.back().text;
+  if (reply.effect != WriteEffect::None || reply.stopped || failed + 1 == texts.size()) return reply;
+  return attempt(failed / kGroupSize);
 }
 
 // ---- without a session
@@ -302,7 +369,8 @@ Result<Connection::Reply> Connection::load(std::span<const std::string> texts) {
   request.body += joined(texts);
   Result<Json> body = post(std::move(request), Client::Patience::Endless);
   if (status_ == 401)
-    return fail(Errc::Unreachable, "unauthorized: a dump with virtual tables requires the permission 'load'");
+    return fail(Error{Errc::Unreachable, "unauthorized: a dump with virtual tables requires the permission 'load'",
+                      body.error().effect});
   if (!body) return fail(body.error());
   Reply reply{.merged = true};
   for (Json& result : body->take("results")) {

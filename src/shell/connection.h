@@ -5,7 +5,7 @@
 // leave a transaction open, and the connection's settings are repeated at the start of each.
 //
 // A write is never sent twice. Only a COMMIT is retried, because the server then reports the outcome of the first one.
-// If the response to any other request is lost, the open transaction is rolled back: nobody knows what it contains.
+// If any other request has an unknown effect, the open transaction is rolled back: nobody knows what it contains.
 #pragma once
 
 #include <cstddef>
@@ -33,6 +33,7 @@ class Connection {
     bool brief = false;         // only rows and errors are needed; for run(), the texts are one transaction
     bool repeatable = false;    // running the statements twice is harmless
     bool commits = false;       // it is the one statement that commits the open transaction
+    bool may_commit = true;     // false: queries, or statements that only add to a transaction
     bool force_writes = false;  // queries go through the log
     bool edits_schema = false;  // a dump that sets writable_schema, which only /db/load allows
     Client::Patience patience = Client::Patience::Whole;
@@ -41,13 +42,16 @@ class Connection {
   struct Element {
     std::size_t text = 0;  // the index of the text that the statement is part of, or kNoText
     Json result;
+    std::size_t offset = 0;  // of the statement in that text
   };
   struct Reply {
     std::vector<Element> elements;  // in order
     Json time;
     std::uint64_t raft_index = 0;
+    // Of the statement that failed.
+    WriteEffect effect = WriteEffect::None;
+    bool stopped = false;      // it was canceled or timed out, so the shell must not run it again
     bool merged = false;       // the texts were sent as one, which has a single result
-    bool unknown = false;      // the statement that failed may have taken effect nevertheless
     bool rolled_back = false;  // a transaction ended without COMMIT or ROLLBACK
     bool aborted = false;      // and not by SQLite's rules: the leader changed, or a limit was exceeded
   };
@@ -55,10 +59,12 @@ class Connection {
   explicit Connection(Client& client) : client_(client) {}
 
   // Errors: those of Client::send; Errc::Unreachable for a status other than 200; Errc::Sql for an error of the whole
-  // request; Errc::Unsupported if the texts are not complete and the server has no sessions (nothing was run).
+  // request; Errc::Unsupported if the texts are not complete and the server has no sessions (nothing was run). Each has
+  // its effect.
   Result<Reply> run(std::span<const std::string> texts, const Options& options);
   // `statements` are the elements of a JSON array. If one fails none has an effect, and an open transaction continues.
-  // Errc::Closed also if the server does not know the outcome.
+  // A reply with an error means that they may be sent again. The errors Closed, Timeout and Canceled mean that they
+  // may have been committed, and all others that they were not.
   Result<Reply> run_atomically(const std::string& statements, Options options);
 
   [[nodiscard]] bool in_transaction() const { return token_ != idle_token_; }
@@ -72,10 +78,12 @@ class Connection {
  private:
   using Settings = std::map<std::string, std::string>;  // PRAGMA statements by name
 
+  Result<Reply> try_atomically(const std::string& statements, Options options);
   Result<Json> post(web::Request request, Client::Patience patience);
   Result<Json> post_in_session(const std::string& statements, const std::string& parameters, const Options& options);
   Result<Json> learn_outcome_of_commit(Result<Json> response, const Options& options);
   Result<Reply> run_in_session(const std::string& statements, const std::string& parameters, const Options& options);
+  Result<Reply> run_texts(std::span<const std::string> texts, const Options& options);
   Result<Reply> run_in_groups(std::span<const std::string> texts, const Options& options);
   Result<Reply> run_stateless(std::span<const std::string> texts, const Options& options);
   Result<Reply> post_stateless(std::string_view route, const Settings& settings, const std::string& statements,
@@ -89,6 +97,7 @@ class Connection {
   std::string token_;         // empty: a new session
   std::string idle_token_;    // the last one without a transaction
   int status_ = 0;            // of the last response; 0: there was none
+  bool refused_ = false;      // the server stated that the last request had no effect
   Settings settings_;         // for stateless requests
   bool query_only_ = false;
 };

@@ -3,6 +3,7 @@
 
 #include "base/database_name.h"
 #include "shell/confirm.h"
+#include "shell/database_mentions.h"
 #include "shell/database_options.h"
 #include "shell/options.h"
 #include "shell/session.h"
@@ -18,6 +19,9 @@ std::vector<std::string> words_of(std::string_view argument) {
   if (argument.ends_with(';')) argument.remove_suffix(1);
   return argument_words(argument);
 }
+
+// It requires no permission: a 401 also shows that the database exists.
+web::Request probe_of(const std::string& name) { return {.method = "GET", .target = "d/" + name + "/readyz?noleader"}; }
 
 Json joined_ids(const Json& ids) {
   std::string text;
@@ -59,11 +63,9 @@ void Session::reset_session() {
   schema_read_ = {};
 }
 
-// The probe requires no permission: a 401 also shows that the database exists.
 Result<> Session::use_database(const std::string& name) {
   RQ_CHECK(check_database_name(name));
-  RQ_TRY(const web::Response probe,
-         client_.send_to_cluster({.method = "GET", .target = "d/" + name + "/readyz?noleader"}));
+  RQ_TRY(const web::Response probe, client_.send_to_cluster(probe_of(name)));
   const bool only_main = probe.status == 404 && !lacks_database(probe.body);
   if (only_main && name != kMainDatabase) return fail(Errc::BadRequest, std::string(kNoSupport));
   if (!only_main && (probe.status == 400 || probe.status == 404))
@@ -71,6 +73,66 @@ Result<> Session::use_database(const std::string& name) {
   client_.use(only_main ? "" : name);
   reset_session();
   return {};
+}
+
+Result<bool> Session::has_database(const std::string& name) {
+  RQ_TRY(const web::Response probe, client_.send_to_cluster(probe_of(name)));
+  return probe.status == 200 || probe.status == 401 || probe.status >= 500;
+}
+
+bool Session::has_named_databases() {
+  return std::ranges::any_of(database_names(), [](const std::string& name) { return name != kMainDatabase; });
+}
+
+// Scripts that were written for a cluster with only `main` may pass any words, as they could to rqlite v10's shell.
+Result<> Session::check_unused_names(std::span<const std::string> arguments, std::string_view host_variable) {
+  for (const std::string& name : databases_mentioned(host_variable)) {
+    RQ_TRY(const bool exists, has_database(name));
+    if (exists && name != kMainDatabase)
+      return fail(Errc::BadRequest, "RQLITE_HOST does not select a database in this form; end it with /d/" + name);
+  }
+  for (const std::string& word : arguments) {
+    for (const std::string& name : databases_mentioned(word)) {
+      if (name == kMainDatabase) continue;
+      RQ_TRY(const bool exists, has_database(name));
+      if (exists || (name != "true" && name != "false" && has_named_databases()))  // as in --insecure true
+        return fail(Errc::BadRequest,
+                    "an argument does not select a database; use -D " + name + ", or remove the argument");
+    }
+  }
+  return {};
+}
+
+bool Session::refused_as_selection(std::string_view statement) {
+  if (!selects_database(statement)) return false;
+  if (!scripted_) flush();
+  error("this does not select a database; use .use NAME, on a line of its own");
+  abandon_input();
+  return true;
+}
+
+// sqlite3 has `.backup DATABASE FILE`. Here that would be one file name with a space, and the current database.
+bool Session::refused_as_database_and_file(std::string_view command, std::string_view argument) {
+  const std::vector<std::string> words = argument_words(argument);
+  if (words.size() < 2) return false;
+  // What follows the file of .dump are tables.
+  for (const std::string& word : {words.front(), command == ".dump" ? std::string() : words.back()}) {
+    const bool is_current = client_.database().empty() ? word == kMainDatabase : word == client_.database();
+    if (!is_database_name(word) || is_current) continue;
+    const Result<bool> exists = has_database(word);
+    if (exists && !*exists) continue;
+    error(exists ? Error{Errc::BadRequest, std::string(command) + " takes no database name; run .use " + word +
+                                               " first, or choose a file name without that word"}
+                 : exists.error());
+    return true;
+  }
+  return false;
+}
+
+void Session::abandon_input() {
+  abandons_input_ = true;
+  done_ = done_ || settings_.style != Style::Interactive;
+  if (done_ || !scripts_.empty()) note("the rest of the input is not executed, because it is meant for that database");
 }
 
 void Session::learn_default_database() {
@@ -106,9 +168,7 @@ void Session::run_use(const std::string& argument) {
     if (used) return;
     error(used.error());
   }
-  abandons_input_ = true;
-  done_ = done_ || settings_.style != Style::Interactive;
-  if (done_ || !scripts_.empty()) note("the rest of the input is not executed, because it is meant for that database");
+  abandon_input();
 }
 
 void Session::run_create(const std::string& argument) {

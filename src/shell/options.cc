@@ -162,11 +162,18 @@ Result<> settle_database(Options& options) {
   return {};
 }
 
+// take_database() for the path of RQLITE_HOST.
+Result<std::optional<std::string>> take_host_database(std::string& path) {
+  std::optional<std::string> name = take_database(path);
+  if (!name && path.find("/d/") != std::string::npos)
+    return fail(Errc::BadRequest, "RQLITE_HOST must end with /d/NAME");
+  if (name) RQ_CHECK(check_database_name(*name));
+  return name;
+}
+
 Result<> apply_host_path(std::string path, Options& options) {
-  const std::optional<std::string> name = take_database(path);
-  if (!name && path.starts_with("/d/")) return fail(Errc::BadRequest, "RQLITE_HOST must end with /d/NAME");
+  RQ_TRY(const std::optional<std::string> name, take_host_database(path));
   if (!name) return {};
-  RQ_CHECK(check_database_name(*name));
   if (!options.database) options.database = name;
   if (options.prefix == "/") options.prefix = path;
   return {};
@@ -264,6 +271,20 @@ Result<> apply_host_variable(std::string_view value, Options& options) {
   if (!scheme.empty()) options.scheme = scheme;
   const std::string_view path = value.substr(2 + authority.size());
   return apply_host_path(std::string(path.substr(0, path.find_first_of("?#"))), options);
+}
+
+Result<> apply_database_variables(std::string_view database, std::string_view host, Options& options) {
+  if (options.database) return {};
+  std::string path(host.substr(0, host.find_first_of("?#")));
+  if (const std::size_t authority = path.find("//"); authority != std::string::npos)
+    path.erase(0, path.find('/', authority + 2));
+  RQ_TRY(options.database, take_host_database(path));
+  if (database.empty()) return {};
+  RQ_CHECK(check_database_name(database));
+  if (options.database && options.database != database)
+    return fail(Errc::BadRequest, "RQLITE_DATABASE and RQLITE_HOST name different databases; unset one, or use -D");
+  options.database = database;
+  return {};
 }
 
 std::string proxy_url(bool tls, std::string_view host, std::uint16_t port,

@@ -50,6 +50,10 @@ std::string usage_text(bool bold);
 // it supplies the prefix and the database, where the flags do not. The error is for stderr, as it is.
 Result<> apply_host_variable(std::string_view value, Options& options);
 
+// RQLITE_DATABASE, and the database of RQLITE_HOST, which also applies if the flags name another host. Either value may
+// be empty. The flags override both.
+Result<> apply_database_variables(std::string_view database, std::string_view host, Options& options);
+
 // Errc::BadRequest unless a database can have this name.
 Result<> check_database_name(std::string_view name);
 

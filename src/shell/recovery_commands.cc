@@ -7,6 +7,7 @@
 #include <thread>
 
 #include "shell/confirm.h"
+#include "shell/effect.h"
 #include "shell/files.h"
 #include "shell/recovery_text.h"
 #include "shell/session.h"
@@ -32,8 +33,9 @@ std::string question(const Rewind& rewind, const Json& restored, const std::stri
   return text;
 }
 
-// A node sends these errors before it proposes the restored database. Any other can follow the proposal.
 bool changed_nothing(const web::Response& response) {
+  if (const std::optional<WriteEffect> effect = stated_effect(response)) return effect == WriteEffect::None;
+  // An older node sends these errors before it proposes the restored database. Any other can follow the proposal.
   const Json body = body_of(response);
   return (response.status >= 400 && response.status < 500) || (response.status == 500 && body.has("error")) ||
          body["error"].text().starts_with("the database was not changed");
@@ -90,7 +92,7 @@ void Session::run_rewind(const std::string& argument) {
   preview.dry_run = true;
   const Result<web::Response> response = client_.send(
       {.method = "POST", .target = preview.target(), .repeatable = true}, Client::Patience::Endless);
-  if (!response) return error(response.error());
+  if (!response) return error(as_harmless(response.error()));
   const Json restored = body_of(*response)["restored"];
   if (response->status != 200 || !restored.has("index")) return report_history_error(*response, kRewindPermissions);
   if (rewind->dry_run) return print("Would rewind to " + restored_text(restored) + ".\n");
@@ -109,13 +111,14 @@ void Session::rewind_to(const std::string& target, const std::string& index) {
     return client_.send_once({.method = "POST", .target = target});
   }();
   schema_read_ = {};
-  if (!response && response.error().code == Errc::Unreachable)
+  if (!response && response.error().effect == WriteEffect::None)
     return error(response.error().text() + "; the rewind was not started", 2);
   if (response && changed_nothing(*response)) return report_history_error(*response, kRewindPermissions);
 
   const Json body = response ? body_of(*response) : Json();
   if (!response || response->status != 200 || !body.has("restored")) {
-    if (!response && response.error().code == Errc::Canceled) print("\n");  // after the terminal's ^C
+    if (!response && response.error().code == Errc::Canceled && settings_.style == Style::Interactive)
+      print("\n");  // after the terminal's ^C
     const std::string cause = !response           ? response.error().text()
                               : body.has("error") ? body["error"].text()
                                                   : "server responded with " + response->status_text();

@@ -48,10 +48,14 @@ Session::Transaction Session::transaction() const {
 void Session::execute_sql(std::string_view text) {
   const std::vector<session::Statement> statements = session::split(text);
   // rqlite v10 sends a line as it is, and shows the last result only.
-  if (settings_.style == Style::Piped) return submit(text, statements);
+  if (settings_.style == Style::Piped) {
+    const auto refused = [this](const session::Statement& one) { return refused_as_selection(one.facts.text); };
+    if (std::ranges::none_of(statements, refused)) submit(text, statements);
+    return;
+  }
   std::size_t counted = 0;
   for (const session::Statement& statement : statements) {
-    if (done_) return;
+    if (done_ || abandons_input() || refused_as_selection(statement.facts.text)) return;
     const auto begin = static_cast<std::size_t>(statement.facts.text.data() - text.data());
     if (!scripts_.empty())
       scripts_.back().line += static_cast<std::uint64_t>(
@@ -77,9 +81,11 @@ void Session::submit(std::string_view text, std::span<const session::Statement> 
   // A misspelled BEGIN was meant to open a transaction too. It is sent immediately, so that nothing follows its error.
   const bool misspelled = alone && first == Kind::Write && statements[0].facts.verb == sql::Verb::Begin;
   if (misspelled) nesting_.apply({.kind = Kind::Begin});
-  bool opens = false;
+  bool opens = false, writes = false, may_commit = false;
   if (scripts_.empty()) setting_scope_.end_part();
   for (const session::Statement& statement : statements) {
+    writes = writes || statement.kind == Kind::Write;
+    may_commit = may_commit || nesting_.commits(statement) || (statement.kind == Kind::Write && !nesting_.open());
     nesting_.apply(statement);
     opens = opens || (!was_open && nesting_.open());
     setting_scope_.add(statement);
@@ -89,6 +95,8 @@ void Session::submit(std::string_view text, std::span<const session::Statement> 
   if (skipping_) return skip(first);
   held_.opens = held_.opens || opens;
   held_.commits = commits;
+  held_.writes = held_.writes || writes;
+  held_.may_commit = held_.may_commit || may_commit;
   held_.reads = held_.texts.empty() && alone && first == Kind::Read;
   held_.edits_schema = held_.edits_schema || std::ranges::any_of(statements, enables_writable_schema);
   held_.texts.emplace_back(text);
@@ -126,12 +134,15 @@ void Session::flush() {
                          held_.origins.front().place.script == held_.origins.back().place.script;
   OnError on_error = several ? OnError::Continue : OnError::Stop;
   if (scripted_ || (complete && !piped_lines)) on_error = OnError::Rollback;
+  // After ON CONFLICT ROLLBACK, the statements that continue run in autocommit mode.
+  const bool may_commit = held_.may_commit || (held_.writes && on_error == OnError::Continue);
   const Result<Connection::Reply> reply = connection_.run(held_.texts, {.parameters = sql_parameters(),
                                                                         .on_error = on_error,
                                                                         .complete = complete,
                                                                         .brief = one_block,
                                                                         .repeatable = held_.reads,
                                                                         .commits = was_open && held_.commits,
+                                                                        .may_commit = may_commit,
                                                                         .force_writes = settings_.force_writes,
                                                                         .edits_schema = held_.edits_schema});
   if (!reply && reply.error().code == Errc::Unsupported) return wait_for_end_of_transaction();
@@ -144,8 +155,7 @@ void Session::flush() {
     error(reply.error());
     for (const Origin& origin : sent.origins) print(origin.after);
   }
-  if (reply && reply->unknown && settings_.style != Style::Piped)
-    note("the outcome of this write is unknown: check the data before you run it again");
+  note_effect(reply ? reply->effect : reply.error().effect);
   place_ = place;
   follow_connection(sent, reply);
 }
@@ -174,7 +184,7 @@ void Session::follow_connection(const Held& sent, const Result<Connection::Reply
     if (!skipping_) nesting_ = {};
   } else if (nesting_.open()) {
     roll_back_after_error();
-  } else if (reply && reply->rolled_back && settings_.style != Style::Piped) {
+  } else if (reply && reply->rolled_back && reply->effect == WriteEffect::None && settings_.style != Style::Piped) {
     note("the transaction was rolled back");
   }
 }
@@ -191,6 +201,7 @@ void Session::roll_back_after_error() {
 
 void Session::leave() {
   roll_back_after_error();
+  if (interrupted()) held_ = {};
   flush();
   if (transaction() == Transaction::Open) {
     connection_.roll_back();
@@ -199,7 +210,7 @@ void Session::leave() {
     else
       print("(the open transaction is rolled back)\n");
   }
-  if (exit_code_ != 0 || settings_.style == Style::Interactive) return;
+  if (exit_code_ != 0 || interrupted() || settings_.style == Style::Interactive) return;
   if (setting_scope_.only_settings()) {
     if (const Result<> shared = connection_.share_settings(); !shared) error(shared.error());
     return;

@@ -35,9 +35,9 @@ std::string continuation_prompt(const Session& session) {
   return std::string(width > 5 ? width - 5 : 0, ' ') + "...> ";
 }
 
-// After a failed .use at a terminal: what was pasted with it must not run in the previous database.
+// At a terminal, what was pasted must not run after Ctrl-C, nor after a failed .use in the previous database.
 bool discards_pasted_input(Session& session) {
-  if (!session.abandons_input()) return false;
+  if (!session.abandons_input() || session.style() != Style::Interactive) return false;
   ::tcflush(STDIN_FILENO, TCIFLUSH);
   session.resume_input();
   return true;
@@ -54,7 +54,7 @@ class Typed {
   // Runs what is complete. `pasted`: more input is there already, so that a statement without semicolon may go on.
   void add(const std::string& line, bool pasted, History& history, LineEditor& editor) {
     if (!text_.empty() && begins_statement(line) && !is_incomplete(text_)) run(history, editor);
-    if (text_.empty() && is_empty(line)) return;
+    if (session_.abandons_input() || (text_.empty() && is_empty(line))) return;
     if (text_.empty() && session_.is_command(line)) {
       text_ = line;
       return run(history, editor);
@@ -124,6 +124,7 @@ void run_lines(Session& session, TextInput& input, bool prompts) {
     // Only a long transaction, such as a dump from another process, is given time to continue.
     const auto patience = session.held() >= kLongTransaction ? kPipePatience : std::chrono::milliseconds(0);
     if (session.held() > 0 && !input.has_more(patience)) session.flush();
+    if (session.done()) break;
     if (prompts && text.empty()) session.prompt(prompt_of(session));
     auto line = input.line();
     if (!line) session.error(Error{line.error().code, input.name() + ": " + line.error().text()});

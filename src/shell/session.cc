@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/go_text.h"
+#include "shell/effect.h"
 #include "shell/files.h"
 #include "shell/statement.h"
 
@@ -131,10 +132,23 @@ void Session::error(std::string_view text, int code) {
 }
 
 void Session::error(const Error& problem) {
-  if (problem.code == Errc::Canceled) print("\n");  // the terminal shows ^C
+  if (problem.code == Errc::Canceled && settings_.style == Style::Interactive) print("\n");  // the terminal shows ^C
   const bool server_gone = problem.code == Errc::Unreachable || problem.code == Errc::Timeout ||
                            problem.code == Errc::Closed;
   error(problem.text(), server_gone ? 2 : 1);
+}
+
+void Session::note_effect(WriteEffect effect) {
+  const std::string text(effect_note(effect));
+  if (text.empty()) return;
+  if (settings_.style != Style::Piped) return note(text);
+  std::fputs(("note: " + text + "\n").c_str(), stderr);  // stdout stays that of rqlite v10
+}
+
+void Session::resume_input() {
+  if (settings_.style != Style::Interactive) return;
+  abandons_input_ = false;
+  clear_interrupt();
 }
 
 void Session::result_error(const std::string& text) {
@@ -227,6 +241,10 @@ void Session::end_script() {
   scripts_.pop_back();
   setting_scope_.end_part();
   place_.clear();
+  if (scripts_.empty() && interrupted()) {
+    failed_ = true;  // so that its transaction is rolled back
+    if (settings_.style != Style::Piped) note("Ctrl-C ended the script; any remaining statements are not executed");
+  }
   if (!scripts_.empty() || settings_.style == Style::Script || !scripted_) return;
   // What the script leaves open continues with the lines that are typed or piped.
   roll_back_after_error();
@@ -278,7 +296,8 @@ Result<Json> Session::own_query(const std::string& sql, const std::string& targe
     if (!body["error"].text().empty()) return fail(Errc::Sql, body["error"].text());
     return only_result(body.take("results"));
   }
-  auto reply = connection_.run({&sql, 1}, {.parameters = sql_parameters(), .repeatable = true});
+  auto reply = connection_.run({&sql, 1},
+                               {.parameters = sql_parameters(), .repeatable = true, .may_commit = false});
   notice_lost_transaction();
   if (!reply) return fail(reply.error());
   std::vector<Json> results;

@@ -15,6 +15,7 @@
 #include "shell/client.h"
 #include "shell/completion.h"
 #include "shell/connection.h"
+#include "shell/interrupt.h"
 #include "shell/json.h"
 #include "shell/render.h"
 #include "shell/setting_scope.h"
@@ -68,16 +69,19 @@ class Session {
   // Checks that the database exists, and starts a new session in it. After an error nothing has changed.
   Result<> use_database(const std::string& name);
   void learn_default_database();  // of the user, for the prompt
-  // A .use has failed. Scripts end, and input that was pasted with it must be discarded before resume_input().
-  bool abandons_input() const { return abandons_input_; }
-  void resume_input() { abandons_input_ = false; }
+  // Fails if an ignored argument, or the unused part of RQLITE_HOST, may be meant to name a database.
+  Result<> check_unused_names(std::span<const std::string> arguments, std::string_view host_variable);
+  // After a failed .use or Ctrl-C. Scripts end, and input that was pasted must be discarded before resume_input().
+  bool abandons_input() const { return abandons_input_ || interrupted(); }
+  void resume_input();
 
   // A script is a file, an argument, or standard input with -q; .read nests them. Its errors say where they come from.
   void begin_script(std::string name);  // for messages; empty: an argument
   void end_script();
   void at(std::uint64_t line, std::string_view text);  // of the script: this is executed next; 0: nothing
 
-  bool done() const { return done_; }  // the user left, or an error ended a script
+  // The user left, or an error or Ctrl-C ended a script.
+  bool done() const { return done_ || (settings_.style != Style::Interactive && interrupted()); }
   // 0; 1: a statement or command failed; 2: no server answered, or it refused the request.
   int exit_code() const { return exit_code_; }
   const Client& client() const { return client_; }
@@ -123,6 +127,7 @@ class Session {
   std::string own_writes() const;
   void show_result(const Json& result, bool typed = true);
   void show_rows(const Rows& rows);
+  void note_effect(WriteEffect effect);  // after the error of a write
   void result_error(const std::string& text);
   bool read_schema();  // into schema_, from the leader. False: an error was reported
   void put(std::string_view text);  // where results go
@@ -139,6 +144,7 @@ class Session {
     session::Nesting before;
     bool opens = false, edits_schema = false;  // one of them does
     bool commits = false;                      // the last one does
+    bool writes = false, may_commit = false;   // one of them does; or commits, also in autocommit mode
     bool reads = false;                        // they are a single query
     bool must_wait = false;                    // the server takes only complete transactions
   };
@@ -200,6 +206,12 @@ class Session {
   std::vector<std::string> database_names();  // for completion
   std::optional<web::Response> request_databases(web::Request request, std::string_view permission);
   void reset_session();
+  Result<bool> has_database(const std::string& name);
+  bool has_named_databases();
+  // True: the error was reported.
+  bool refused_as_selection(std::string_view statement);
+  bool refused_as_database_and_file(std::string_view command, std::string_view argument);
+  void abandon_input();
   void run_databases(const std::string& argument);
   void run_use(const std::string& argument);
   void run_create(const std::string& argument);
@@ -215,6 +227,7 @@ class Session {
   void run_import(const std::string& argument);
   void run_restore(const std::string& argument);
   void note(std::string_view text);  // that something was understood in a way which people may not expect
+  std::optional<web::Response> upload_database(web::Request request, bool is_image);  // nothing: an error was reported
   bool download(const std::string& target, const std::string& path, std::string_view what);
 
   Client& client_;

@@ -121,8 +121,10 @@ bool begins_statement(std::string_view line) {
       "REPLACE", "PRAGMA",  "EXPLAIN", "BEGIN",  "COMMIT", "END",  "ROLLBACK", "SAVEPOINT", "RELEASE",
       "ANALYZE", "REINDEX", "VACUUM",  "ATTACH", "DETACH", "EXIT", "QUIT"};
   const std::string_view text = trimmed(line);
-  if (text.starts_with('.')) return true;
+  if (text.starts_with('.') || text.starts_with('\\')) return true;
   const Tokens tokens = tokenize(text.substr(0, 200));
+  const std::size_t words = tokens.list.size() - (!tokens.list.empty() && tokens.list.back().text == ";" ? 1 : 0);
+  if (words == 2 && same_word(tokens.list.front().text, "USE")) return true;  // alone it can be a column's name
   return !tokens.list.empty() && one_of(tokens.list.front().text, kStarters);
 }
 

@@ -1,4 +1,5 @@
 #include "base/go_text.h"
+#include "shell/effect.h"
 #include "shell/files.h"
 #include "shell/session.h"
 #include "shell/text_input.h"
@@ -104,15 +105,27 @@ bool Session::download(const std::string& target, const std::string& path, std::
   return true;
 }
 
+std::optional<web::Response> Session::upload_database(web::Request request, bool is_image) {
+  Result<web::Response> response = client_.send(std::move(request), Client::Patience::Endless);
+  schema_read_ = {};
+  if (response) return *std::move(response);
+  Error& problem = response.error();
+  if (is_image && problem.code == Errc::Canceled && problem.effect != WriteEffect::None)
+    problem.detail += ". The load of a database file cannot be stopped once it has been uploaded";
+  error(is_image ? problem : with_cancel_advice(problem));
+  note_effect(problem.effect);
+  return std::nullopt;
+}
+
 void Session::run_backup(const std::string& argument) {
   if (argument.empty()) return error("please specify an output file for the backup");
-  if (refused_in_transaction(".backup")) return;
+  if (refused_in_transaction(".backup") || refused_as_database_and_file(".backup", argument)) return;
   if (download("db/backup", argument, "backup")) print("backup file written successfully\n");
 }
 
 void Session::run_dump(const std::string& argument) {
   if (argument.empty()) return error("please specify an output file for the SQL text");
-  if (refused_in_transaction(".dump")) return;
+  if (refused_in_transaction(".dump") || refused_as_database_and_file(".dump", argument)) return;
   const std::size_t blank = argument.find(' ');
   std::string tables;
   std::string_view rest = blank == std::string::npos ? std::string_view()
@@ -131,6 +144,7 @@ void Session::run_restore(const std::string& argument) {
   if (argument.empty()) return error("please specify an input file to restore from");
   if (refused_in_transaction(".restore")) return;
   const auto [path, encoding] = file_argument(argument);
+  if (refused_as_database_and_file(".restore", path)) return;
   auto upload = upload_of(path);
   if (!upload) return error(upload.error());
   const bool is_image = upload->is_image;
@@ -152,13 +166,17 @@ void Session::run_restore(const std::string& argument) {
     upload->file->watch(progress);
     load.source = upload->file.get();
   }
-  const auto response = request(std::move(load), StatusForm::Colon, Client::Patience::Endless);
+  const auto response = upload_database(std::move(load), is_image);
   if (!response) return;
-  schema_read_ = {};
+  if (response->status != 200 && response->status != 204) {
+    error(response->status == 401 ? unauthorized() : status_problem(*response, StatusForm::Colon), 2);
+    return note_effect(effect_of(*response));
+  }
   if (!response->body.empty()) {
     const auto json = Json::parse(response->body);
-    if (!json) return error(json.error().text());
-    if (const std::string& top = (*json)["error"].text(); !top.empty()) return error(top);
+    if (!json) return error(json.error().text()), note_effect(WriteEffect::Unknown);
+    if (const std::string& top = (*json)["error"].text(); !top.empty())
+      return error(top), note_effect(effect_of(*response, top));
     for (const Json& result : (*json)["results"].elements())
       if (result.has("error")) return result_error(restore_problem(result, path));
     if (json->has("warning")) note((*json)["warning"].text());
@@ -175,7 +193,7 @@ void Session::run_restore(const std::string& argument) {
 
 void Session::run_boot(const std::string& argument) {
   if (argument.empty()) return error("please specify an input file to boot with");
-  if (refused_in_transaction(".boot")) return;
+  if (refused_in_transaction(".boot") || refused_as_database_and_file(".boot", argument)) return;
   if (!request({.method = "GET", .target = "status"}, StatusForm::Colon)) return;
   const auto upload = upload_of(argument);
   if (!upload || !upload->is_image) return error(argument + " is not a valid SQLite file");
@@ -183,12 +201,13 @@ void Session::run_boot(const std::string& argument) {
   upload->file->watch(progress);
   web::Request boot{.method = "POST", .target = "boot", .source = upload->file.get()};
   if (upload->packed) boot.headers.emplace_back("Content-Encoding", "gzip");
-  const auto response = client_.send(std::move(boot), Client::Patience::Endless);
-  if (!response) return error(response.error());
+  const auto response = upload_database(std::move(boot), /*is_image=*/true);
+  if (!response) return;
   if (response->status == 401) return error(unauthorized(), 2);
-  if (response->status != 200)
-    return error("boot failed, status code: " + response->status_text() + ", " + response->body, 2);
-  schema_read_ = {};
+  if (response->status != 200) {
+    error("boot failed, status code: " + response->status_text() + ", " + response->body, 2);
+    return note_effect(effect_of(*response));
+  }
   print("Node booted successfully.\n");
 }
 

@@ -62,7 +62,7 @@ Error named(const std::string& name, Error error) {
 // Before a request is sent nobody can have acted on it, whatever goes wrong.
 tl::unexpected<Error> unreached(const std::string& name, Error error) {
   if (error.code != Errc::Canceled) error.code = Errc::Unreachable;
-  return fail(named(name, std::move(error)));
+  return fail(without_effect(named(name, std::move(error))));
 }
 
 }  // namespace
@@ -219,9 +219,10 @@ Result<Response> Client::Impl::exchange(const Endpoint& to, const Request& reque
   if (!connection) {
     RQ_TRY(connection, connect(to, proxy));
   }
-  // A server that refuses answers before it has read all; its answer says more than the broken pipe.
+  // A server that refuses answers before it has read all; its answer says more than the broken pipe. After any other
+  // error the request is incomplete, so no server executes it.
   const Result<> sent = send(*connection, std::move(head), request);
-  if (!sent && sent.error().code != Errc::Closed) return fail(named(to.name(), sent.error()));
+  if (!sent && sent.error().code != Errc::Closed) return fail(without_effect(named(to.name(), sent.error())));
   bool keep = false;
   const Body body = request.method == "HEAD" || request.only_head ? Body::None
                     : request.status_suffices                     ? Body::Optional

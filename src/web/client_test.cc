@@ -328,7 +328,7 @@ TEST(WebClient, SaysThatNobodyIsThere) {
   Client client({});
   const Result<Response> response = client.exchange(nobody, {}, kPatient);
   ASSERT_FALSE(response);
-  EXPECT_EQ(response.error(), (Error{Errc::Unreachable, nobody.name() + ": connection refused"}));
+  EXPECT_EQ(response.error(), without_effect(Errc::Unreachable, nobody.name() + ": connection refused"));
 }
 
 class WebClientTls : public ::testing::Test {

@@ -131,6 +131,45 @@ def test_a_mistake_never_reaches_another_database():
         assert tables(node, "shop") == "in_shop,piped"
 
 
+def test_a_database_that_is_named_in_another_way_is_used_or_stops_the_shell():
+    def attempt(*arguments, stdin="", **variables):
+        options = {"env": variables, "cwd": os.path.dirname(node.dir), "capture_output": True, "text": True}
+        done = subprocess.run([SHELL, *arguments], input=stdin, check=False, timeout=60, **options)
+        assert tables(node, "main") == "in_main", (arguments, stdin, variables, done)
+        return done.stdout + done.stderr
+
+    stray = "CREATE TABLE stray(a);"
+    with node_with_shop() as node:
+        port, url = ["-p", str(node.http)], "http://" + node.http_addr
+        attempt(*port, "-e", "CREATE TABLE a(a)", RQLITE_HOST="http://localhost/d/shop")
+        attempt(*port, "-e", "CREATE TABLE b(a)", RQLITE_DATABASE="shop")
+        attempt(*port, "-D", "shop", "-e", "CREATE TABLE c(a)", RQLITE_DATABASE="main", RQLITE_HOST=url + "/d/main")
+        assert "different databases" in attempt("-e", stray, RQLITE_DATABASE="main", RQLITE_HOST=url + "/d/shop")
+        for path in ("/shop", "?database=shop", "/proxy/d/shop/db/query"):
+            assert "/d/" in attempt("-e", stray, RQLITE_HOST=url + path)
+            assert "/d/" in attempt(*port, "-e", stray, RQLITE_HOST=url + path)
+        for word in ("shop", "shpo", "Shop", "shop.db", "dbname=shop", url + "/shop", node.http_addr + "/d/shop"):
+            assert "use -D" in attempt(*port, word, "-e", stray)
+
+        for line in ("USE shop;", "use `shop`", "\\c shop", "\\connect shop", ".open shop", "SELECT 2; .use shop"):
+            script = f"SELECT 1\n{line}\n{stray}\n"
+            write(node, "script.sql", script)
+            for arguments, stdin in ((each(line, stray), ""), (["-q"], script), ([], script), ([], ".read script.sql")):
+                assert "use .use NAME" in attempt(*port, *arguments, stdin=stdin), (line, arguments)
+        assert "use .use NAME" in attempt(*port, "-e", f"BEGIN; {stray} USE shop; COMMIT;")
+
+        run(node, "-D", "shop", *each(".backup ./shop copy.db", ".backup copy.db"))
+        for line in (".restore shop copy.db", ".boot shop copy.db", ".backup new.db shop", ".dump shop new.sql"):
+            assert "run .use shop first" in attempt(*port, "-e", line)
+        assert "run .use main first" in attempt(*port, "-D", "shop", "-e", ".backup main new.db")
+        assert tables(node, "shop") == "a,b,c,in_shop"
+
+        # What names no database keeps working.
+        run(node, "-i", "true", "main", *each(".backup my copy.db", ".restore my copy.db", "SELECT 1\nuse"))
+        run(node, "-e", ".drop shop")
+        run(node, "word", "-e", "SELECT 1")
+
+
 def test_a_server_without_databases_gets_no_statement():
     missing = ("/d/shop/readyz", "/d/main/readyz", "/databases/shop")
     routes = dict.fromkeys(missing, lambda handler, _: handler.give(404))

@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "shell/client.h"
 #include "shell/files.h"
+#include "shell/interrupt.h"
 #include "shell/open_client.h"
 #include "shell/options.h"
 #include "shell/script.h"
@@ -181,15 +182,18 @@ int run(const Options& options) {
                                wipe_progress();
                                log::write(log::Level::Info, "client", text);
                              },
-                         .interruptible = style == Style::Interactive,
+                         .interactive = style == Style::Interactive,
                          .open_another = open_http});
   const auto settings = settings_of(options, style);
   if (!settings) return refuse(settings.error(), style);
   Session session(client, *settings);
   if (!options.output.empty())
     if (auto set = session.set_output(options.output); !set) return refuse(set.error(), style);
-  if (options.database)
-    if (auto used = session.use_database(*options.database); !used) return refuse(used.error(), style);
+  const Result<> selected = options.database ? session.use_database(*options.database)
+                                             : session.check_unused_names(options.ignored, environment("RQLITE_HOST"));
+  if (!selected) return refuse(selected.error(), style);
+  for (const std::string& word : options.ignored)
+    std::fputs(("rqlite: '" + word + "' was ignored; use -e to run SQL\n").c_str(), stderr);
 
   if (style == Style::Script) {
     run_scripts(session, options);
@@ -245,13 +249,14 @@ int main(int argc, char** argv) {
                stdout);
     return 0;
   }
-  if (const char* host = std::getenv("RQLITE_HOST"); host != nullptr && !options->host_given) {
-    if (auto applied = apply_host_variable(host, *options); !applied) {
-      std::fputs((applied.error().text() + "\n").c_str(), stderr);
-      return kUsageError;
-    }
+  Result<> applied = apply_database_variables(environment("RQLITE_DATABASE"), environment("RQLITE_HOST"), *options);
+  if (const char* host = std::getenv("RQLITE_HOST"); applied && host != nullptr && !options->host_given)
+    applied = apply_host_variable(host, *options);
+  if (!applied) {
+    std::fputs((applied.error().text() + "\n").c_str(), stderr);
+    return kUsageError;
   }
-  for (const std::string& word : options->ignored)
-    std::fputs(("rqlite: '" + word + "' was ignored; use -e to run SQL\n").c_str(), stderr);
-  return run(*options);
+  const int exit_code = run(*options);
+  if (style_of(*options) != Style::Interactive) exit_if_interrupted();
+  return exit_code;
 }
