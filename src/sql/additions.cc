@@ -6,10 +6,25 @@
 #include <utility>
 
 #include "base/letters.h"
+#include "sql/tokens.h"
 #include "sql/vector_index.h"
 
 namespace rq::sql {
 namespace {
+
+// For a statement that SQLite rejected at this offset.
+std::string_view advice_for(std::string_view sql, int error_offset) {
+  TokenCursor tokens(sql);
+  if (!tokens.take("create")) return {};
+  while (!tokens.at_end() && std::cmp_less(tokens.begin(), error_offset)) {
+    if (!tokens.take("random"))
+      tokens.advance();
+    else if (std::cmp_equal(tokens.begin(), error_offset) && tokens.take("rowid"))
+      return "libSQL's RANDOM ROWID is not supported; for random IDs, declare a column as "
+             "id INT PRIMARY KEY DEFAULT (abs(random()))";
+  }
+  return {};
+}
 
 // One element for each variant of a function that is not built in: its name and what distinguishes it.
 Result<std::set<std::pair<std::string, std::string>>> registered_functions(Connection& connection) {
@@ -61,6 +76,7 @@ void Additions::offer(bool on) {
 }
 
 Result<std::optional<Additions::Replacement>> Additions::replacement(std::string_view sql, bool accepted) {
+  advice_ = accepted ? std::string_view() : advice_for(sql, sqlite3_error_offset(connection_.handle()));
   if (!offered_) return std::nullopt;
   if (!accepted) {
     const std::optional<AlterColumn> alter = parse_alter_column(sql);

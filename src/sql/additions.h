@@ -54,6 +54,8 @@ class Additions {
   // `accepted`: SQLite has compiled the statement. None: that verdict stands.
   Result<std::optional<Replacement>> replacement(std::string_view sql, bool accepted);
   bool may_run_sql(std::string_view function) const;
+  // If the last statement was rejected because it uses libSQL syntax that we lack: what to use instead. Static text.
+  [[nodiscard]] std::string_view advice() const { return advice_; }
 
  private:
   struct Registration {
@@ -67,6 +69,7 @@ class Additions {
   Connection& connection_;
   RandomBytes random_;
   Alter alter_;
+  std::string_view advice_;
   FunctionSql function_sql_;
   std::vector<Registration> registrations_;  // SQLite points at them
   std::set<std::string, std::less<>> extension_functions_;

@@ -8,6 +8,7 @@
 #include "base/go_text.h"
 #include "base/spill.h"
 #include "command/render.h"
+#include "sql/additions.h"
 #include "sql/code_names.h"
 #include "sql/heap_meter.h"
 
@@ -122,13 +123,16 @@ Result<> RowOutput::base64(std::string_view value) {
 Format format_of(const pb::Request& request, EncoderChoice encoders) {
   return {.encoder = encoders == nullptr ? &json_encoder() : &encoders(request.render()),
           .render = request.render(),
-          .describes = request.has_session()};
+          .describes = request.has_session(),
+          .advises = true};
 }
 
-Failure last_failure(const Connection& connection, bool compiling) {
+Failure last_failure(Connection& connection, bool compiling) {
   const int code = connection.last_code();
   if (!is_error(code)) return {.compiling = compiling};
-  return {code, compiling, compiling ? sqlite3_error_offset(connection.handle()) : -1};
+  Failure failure{code, compiling, compiling ? sqlite3_error_offset(connection.handle()) : -1};
+  if (failure.offset >= 0) failure.advice = connection.additions().advice();
+  return failure;
 }
 
 std::size_t ResultWriter::begin_element() {
@@ -231,6 +235,7 @@ void ResultWriter::error(const Error& error, Failed failed, const Failure& failu
     typed.compiling = false;
     typed.offset = -1;
   }
+  if (format_.advises && !failure.advice.empty()) typed.message.append("; ").append(failure.advice);
   const std::size_t begin = begin_element();
   format_.encoder->error(outcome_.results, format_.render, typed, failed == Failed::Read);
   if (auto* const described = end_element(begin, {.failed = true, .too_long = failure.too_long}))

@@ -23,6 +23,7 @@ struct Format {
   bool describes = false;    // Outcome::statements is filled in
   ResultLimits limits = {};
   bool omits_insert_id = false;  // it is not final: a concurrent transaction gets its rowids at COMMIT
+  bool advises = false;  // errors include Failure::advice; not in stored responses, which all versions must agree on
 };
 Format format_of(const pb::Request& request, EncoderChoice encoders);
 
@@ -34,9 +35,10 @@ struct Failure {
   std::size_t line = 0;
   bool took_effect = false;
   bool too_long = false;  // as in command::Tally
+  std::string_view advice = {};  // static text: Additions::advice()
 };
 // Of the call on `connection` that has just failed; SQLITE_ERROR if SQLite itself reported nothing.
-Failure last_failure(const Connection& connection, bool compiling);
+Failure last_failure(Connection& connection, bool compiling);
 
 class ResultWriter {
  public:

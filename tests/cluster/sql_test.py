@@ -41,6 +41,23 @@ def begin(node):
         return "/db/request?tx=" + connection.getresponse().getheader("X-Rqlite-Transaction")
 
 
+def test_the_error_for_random_rowid_names_an_alternative_that_works():
+    create, plain = "CREATE TABLE r(a) STRICT, random /* libSQL */ ROWID", 'near "ROWID": syntax error'
+    with Cluster(1) as c:
+        (node,) = c.start().nodes
+        transaction = begin(node)
+        for path in ("/db/execute", "/db/request", "/db/query", transaction):
+            assert error(node, "SELECT 1; " + create, path=path).startswith(plain + "; libSQL's RANDOM ROWID"), path
+        assert not error(node, "ROLLBACK", path=transaction)
+        assert "RANDOM ROWID is not supported" in node.request("POST", "/v1/execute", {"stmt": {"sql": create}})[1]
+        assert error(node, "SELECT 1 random ROWID") == plain
+        # A stored response is replicated, so its text cannot change.
+        assert "libSQL" not in node.request("POST", "/db/execute", [create], headers={"Idempotency-Key": "k"})[1]
+        column = error(node, create).split("declare a column as ")[1]
+        node.execute("CREATE TABLE r(%s, a)" % column, "INSERT INTO r(a) VALUES(1), (2), (3)")
+        assert node.rows("SELECT count(DISTINCT id), max(id) > 1e9 FROM r") == [[3, 1]]
+
+
 def test_replicas_backups_and_loads_agree():
     draw = random.Random(1)
     with Cluster(3, args=["-watch"]) as c:
