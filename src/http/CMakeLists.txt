@@ -1,4 +1,4 @@
-component(http DEPS base command session auth net tls LIBS dep_boost dep_protobuf)
+component(http DEPS base command sql session auth net tls LIBS dep_boost dep_protobuf)
 
 # Every request runs these. In a unity unit, GCC inlines less into them.
 if(CMAKE_BUILD_TYPE STREQUAL "Release")

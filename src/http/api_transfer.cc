@@ -6,6 +6,8 @@
 #include "base/letters.h"
 #include "command/render.h"
 #include "http/api_answers.h"
+#include "http/effect_header.h"
+#include "http/load_script.h"
 
 namespace rq::http {
 namespace {
@@ -105,6 +107,21 @@ int status_of_backup(const Error& error, bool redirect) {
   }
 }
 
+// The response to a load or boot that failed.
+void respond_failed(const Api& api, Exchange& exchange, int status, std::string_view text, WriteEffect effect) {
+  api.respond(exchange, status, kText, std::string(text) + "\n", effect_header(effect));
+}
+
+// The same before anything was proposed.
+void respond_refused(const Api& api, Exchange& exchange, int status, std::string_view text) {
+  respond_failed(api, exchange, status, text, WriteEffect::None);
+}
+
+void respond_retry(const Api& api, Exchange& exchange, std::string_view text) {
+  api.respond(exchange, 503, kText, std::string(text) + "\n",
+              std::string(kRetryAfter) + effect_header(WriteEffect::None));
+}
+
 }  // namespace
 
 void Api::backup(Call& call) {
@@ -199,33 +216,34 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
   }
   bool refused_as_revoked() {
     if (!revoked_ || !revoked_()) return false;
-    api_.respond_empty(exchange(), 401, false);
+    api_.respond(exchange(), 401, {}, {}, effect_header(WriteEffect::None));
     return true;
   }
   bool may_boot() {
     const Result<> may = api_.backend_.may_boot();
-    if (!may) api_.respond_error(exchange(), 503, may.error().text());
+    if (!may) respond_refused(api_, exchange(), 503, may.error().text());
     return may.has_value();
   }
 
   void refuse(const Error& error) {
     switch (error.code) {
       case Errc::Truncated:
-        return api_.respond_error(exchange(), 503, error.text());
+        return respond_refused(api_, exchange(), 503, error.text());
       case Errc::Corrupt:
-        return api_.respond_error(exchange(), boot_ ? 400 : 500,
-                                  (boot_ ? "" : "error swapping databases: ") + error.text());
+        return respond_refused(api_, exchange(), boot_ ? 400 : 500,
+                               (boot_ ? "" : "error swapping databases: ") + error.text());
       case Errc::BadRequest:
-        return api_.respond_error(exchange(), 400, error.text());
+        return respond_refused(api_, exchange(), 400, error.text());
       // as of a text that fails
       case Errc::Sql:
-        return api_.respond(exchange(), 200, kPlainText, command::render_body({.error = error.text()}, render()));
+        return api_.respond(exchange(), 200, kPlainText, command::render_body({.error = error.text()}, render()),
+                            effect_header(WriteEffect::None));
       case Errc::TooLarge:
-        return api_.respond_error(exchange(), 413, error.text());
+        return respond_refused(api_, exchange(), 413, error.text());
       case Errc::Busy:
-        return api_.respond_busy(exchange(), error.text());
+        return respond_retry(api_, exchange(), error.text());
       default:
-        return api_.respond_error(exchange(), 500, error.text());
+        return respond_refused(api_, exchange(), 500, error.text());
     }
   }
 
@@ -244,30 +262,30 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
   }
 
   void load_failed(const Error& error) {
+    const auto respond = [&](int status, std::string_view text) {
+      respond_failed(api_, exchange(), status, text, error.effect);
+    };
     switch (error.code) {
       case Errc::LeaderNotFound:
       case Errc::NotLeader:
-        return api_.respond_error(exchange(), 503, boot_ ? "not leader" : "leader not found");
+        return respond(503, boot_ ? "not leader" : "leader not found");
       case Errc::Unauthorized:
-        return api_.respond_error(exchange(), 401, "remote load not authorized");
+        return respond(401, "remote load not authorized");
       case Errc::TooLarge:
-        return api_.respond_error(exchange(), 413, error.text());
+        return respond(413, error.text());
       case Errc::Busy:
-        return api_.respond_error(exchange(), 503, error.text());
+        return respond(503, error.text());
       default:
-        return api_.respond_error(exchange(), 500, error.text());
+        return respond(500, error.text());
     }
   }
 
   void run(std::string&& text) {
     auto sql = std::make_shared<DbCall>(api_, call_, kPlainText);
-    sql->request.set_kind(pb::Request::EXECUTE);
-    sql->request.set_load(true);
     sql->request.set_render(render());
-    if (!text.empty()) sql->request.add_statements()->set_sql(std::move(text));
     sql->routing = api_.routing(call_);
     sql->net_thread = exchange().net_thread;
-    api_.backend_.sql(std::move(sql));
+    api_.backend_.sql(load_script(std::move(text), std::move(sql)));
   }
 
   Api& api_;
@@ -282,14 +300,17 @@ std::shared_ptr<BodySink> Api::load(Call& call) {
   metrics_.counter("http", "loads").add();
   const Result<std::string> url = backend_.leader_url();
   const bool redirect = call.target.parameters.redirect;
+  const std::string no_effect = effect_header(WriteEffect::None);
   if (!url && url.error().code == Errc::NotOpen)
-    return respond(*call.exchange, 200, kJson, command::render_body({.error = url.error().text()}, 0)), nullptr;
+    return respond(*call.exchange, 200, kJson, command::render_body({.error = url.error().text()}, 0), no_effect),
+           nullptr;
   if (!url) {
     metrics_.counter("http", "leader_not_found").add();
-    return respond_error(*call.exchange, redirect ? 500 : 503, url.error().text()), nullptr;
+    return respond_refused(*this, *call.exchange, redirect ? 500 : 503, url.error().text()), nullptr;
   }
   if (redirect && !url->empty())
-    return respond(*call.exchange, 301, {}, {}, location_of(*url, call.target.raw_path, call.target.raw_query)),
+    return respond(*call.exchange, 301, {}, {},
+                   location_of(*url, call.target.raw_path, call.target.raw_query) + no_effect),
            nullptr;
   return replace(call, false);
 }
@@ -302,21 +323,23 @@ std::shared_ptr<BodySink> Api::boot(Call& call) {
 std::shared_ptr<BodySink> Api::replace(Call& call, bool boot) {
   // Silence would be taken for a promise.
   if (call.exchange->request.idempotency_key)
-    return respond_error(
-               *call.exchange, 400,
+    return respond_refused(
+               *this, *call.exchange, 400,
                "Idempotency-Key cannot be used with a load, because loads are not deduplicated; remove the header"),
            nullptr;
   if (!call.target.parameters.tx.empty())
-    return respond_error(*call.exchange, 400, "a load cannot be part of a transaction; remove the tx parameter"),
+    return respond_refused(*this, *call.exchange, 400,
+                           "a load cannot be part of a transaction; remove the tx parameter"),
            nullptr;
   Result<std::shared_ptr<UploadWriter>> upload = backend_.begin_upload(
       {.encoding = call.target.parameters.encoding, .images_only = boot});
   if (upload) return std::make_shared<Replacement>(*this, std::move(call), boot, *std::move(upload));
   const Error& error = upload.error();
   if (error.code == Errc::NotOpen)
-    return respond_error(*call.exchange, boot ? 503 : 500, boot ? error.text() : "store not ready"), nullptr;
-  if (error.code == Errc::Busy) return respond_busy(*call.exchange, error.text()), nullptr;
-  return respond_error(*call.exchange, 500, error.text()), nullptr;
+    return respond_refused(*this, *call.exchange, boot ? 503 : 500, boot ? error.text() : "store not ready"),
+           nullptr;
+  if (error.code == Errc::Busy) return respond_retry(*this, *call.exchange, error.text()), nullptr;
+  return respond_refused(*this, *call.exchange, 500, error.text()), nullptr;
 }
 
 }  // namespace rq::http

@@ -206,6 +206,22 @@ TEST_F(ApiTransfer, LoadSaysWhatIsWrong) {
   EXPECT_EQ(backend_.writers, 0);
 }
 
+TEST_F(ApiTransfer, AFailedLoadReportsTheEffectOfItsError) {
+  const auto has_effect = [this](const char* target, const std::string& effect) {
+    return send("POST", target, image_)->answer.headers.find("X-Rqlite-Effect: " + effect + "\r\n") !=
+           std::string::npos;
+  };
+  for (const char* target : {"/db/load", "/boot"}) {
+    backend_.load_error = Error{Errc::Timeout, {}};
+    EXPECT_TRUE(has_effect(target, "unknown"));
+    backend_.load_error = without_effect(Errc::Timeout);
+    EXPECT_TRUE(has_effect(target, "none"));
+    backend_.begin_error = Error{Errc::Busy, "too many uploads at a time"};
+    EXPECT_TRUE(has_effect(target, "none"));
+    backend_.begin_error.reset();
+  }
+}
+
 TEST_F(ApiTransfer, LoadIsRefusedBeforeItsBody) {
   backend_.url = fail(Errc::LeaderNotFound);
   EXPECT_EQ(status_and_body("/db/load", image_), "503 leader not found\n");
