@@ -281,6 +281,8 @@ class JsonEncoder final : public Encoder {
              bool of_read) const override {
     out += of_read && is_associative(render) ? "{\"rows\":[],\"error\":" : "{\"error\":";
     append_json_string(out, error.message);
+    if (of_read && error.code == command::kResultTooLarge && (render & command::kExact) != 0)
+      out += R"(,"code":"RESPONSE_TOO_LARGE")";
     if (error.line != 0) out += ",\"line\":" + std::to_string(error.line);
     out += '}';
   }

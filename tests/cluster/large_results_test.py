@@ -188,6 +188,8 @@ def test_results_yield_the_disk_to_the_database():
             failed, counted = node.json("POST", "/db/request", [insert, "SELECT count(*) FROM t"])["results"]
             assert failed["error"].startswith("the result does not fit in memory: not enough disk space"), failed
             assert counted["values"] == [[1000]]
+            [read] = node.json("POST", "/db/query?exact", [rows(1000, "hex(zeroblob(75000))")])["results"]
+            assert read["code"] == "RESPONSE_TOO_LARGE", read
             wait_for_no_spill_files([node])
             with send(node, "/db/query", [text_rows(40)]) as connection:
                 response = connection.getresponse()
