@@ -24,6 +24,7 @@ Result<std::vector<std::string>> CsvReader::next() {
 Result<std::vector<std::string>> CsvReader::read_row() {
   std::vector<std::string> row;
   std::string field;
+  quoted_.clear();
   int c = 0;
   do {
     row_line_ = line_;
@@ -32,6 +33,7 @@ Result<std::vector<std::string>> CsvReader::read_row() {
   if (c == TextInput::kEnd) return row;
   while (true) {
     while (trim_ && c == ' ') c = get();
+    quoted_.push_back(c == '"');
     if (c == '"') {
       while (true) {
         c = get();

@@ -29,6 +29,7 @@ class CsvReader {
   void keep_empty_lines() { keep_empty_lines_ = true; }
   void trim() { trim_ = true; }                     // blanks around a field are no part of it, but within quotes
   std::uint64_t line() const { return row_line_; }  // where the last row began, from 1
+  bool quoted(std::size_t field) const { return quoted_[field]; }  // in the last row
 
  private:
   Result<std::vector<std::string>> read_row();
@@ -36,6 +37,7 @@ class CsvReader {
   TextInput& input_;
   const char separator_, line_end_;
   bool keep_empty_lines_ = false, trim_ = false;
+  std::vector<bool> quoted_;
   std::uint64_t line_ = 1, row_line_ = 1;
 };
 

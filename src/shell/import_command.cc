@@ -3,12 +3,14 @@
 
 #include <algorithm>
 #include <charconv>
+#include <set>
 
 #include "base/clock.h"
 #include "base/go_text.h"
 #include "base/letters.h"
 #include "shell/csv_layout.h"
 #include "shell/csv_reader.h"
+#include "shell/csv_value.h"
 #include "shell/files.h"
 #include "shell/importer.h"
 #include "shell/session.h"
@@ -23,7 +25,7 @@ constexpr std::size_t kHeadBytes = 64 * 1024;
 struct ImportOptions {
   std::string file, table, encoding;
   std::uint64_t skip = 0;
-  bool header = false, trim = false;
+  bool header = false, trim = false, exact = false;
   std::optional<char> separator;
   std::optional<std::string> null_text;
 };
@@ -37,6 +39,8 @@ Result<ImportOptions> import_options(const std::string& argument) {
     if (takes_value && i + 1 >= words.size()) return fail(Errc::BadRequest, word + " needs a value");
     if (word == "--header") {
       options.header = true;
+    } else if (word == "--exact") {
+      options.exact = options.header = true;
     } else if (word == "--trim") {
       options.trim = true;
     } else if (word == "--skip") {
@@ -67,10 +71,26 @@ Result<ImportOptions> import_options(const std::string& argument) {
   return options;
 }
 
+std::string quoted_text(std::string_view text) {
+  std::string out = "'";
+  for (const char c : text) out.append(c == '\'' ? 2 : 1, c);
+  return out + "'";
+}
+
 bool has_column(const std::vector<std::string>& columns, std::string_view name) {
   return equal_but_case(name, "rowid") || equal_but_case(name, "oid") || equal_but_case(name, "_rowid_") ||
          std::any_of(columns.begin(), columns.end(),
                      [&](const std::string& column) { return equal_but_case(column, name); });
+}
+
+// Whether one of the first `width` fields of a row is empty and not quoted, from `first_line` on.
+bool has_unquoted_empty_field(CsvReader& reader, std::uint64_t first_line, std::size_t width) {
+  for (auto row = reader.next(); row && !row->empty(); row = reader.next()) {
+    if (reader.line() < first_line || row->size() < width) continue;
+    for (std::size_t i = 0; i < width; ++i)
+      if ((*row)[i].empty() && !reader.quoted(i)) return true;
+  }
+  return false;
 }
 
 // Ctrl-C comes when nothing is half done. In scripts, where it ends the process, that is behind a request; else within
@@ -117,7 +137,8 @@ void Session::note(std::string_view text) {
 class Session::CsvImport {
  public:
   CsvImport(Session& session, const ImportOptions& options, TextInput& input)
-      : session_(session), options_(options), input_(input), in_transaction_(session.connection_.in_transaction()) {}
+      : session_(session), options_(options), input_(input), in_transaction_(session.connection_.in_transaction()),
+        dialect_{.exact = options.exact, .null_text = options.null_text, .quoted_null = !options.exact} {}
   void run();
 
  private:
@@ -127,7 +148,10 @@ class Session::CsvImport {
   Result<> find_first_row(std::string_view head);
   bool is_header() const;
   Result<> take_header(const std::string& place);
+  Result<> take_exact_header(const std::string& place);
+  Result<bool> distinguishes_null(const std::string& head) const;
   Result<> next_row();
+  std::vector<CsvValue> values_of_row(const std::vector<TableColumn>& columns);
   std::vector<TableColumn> columns_of_fields() const;
   void load();
   Result<> send_rows(const InterruptsLater& interrupts, CsvRows& rows, ValueCheck& values, Importer& importer);
@@ -138,6 +162,7 @@ class Session::CsvImport {
   TextInput& input_;
   const bool in_transaction_;  // the import is part of an open transaction
   std::optional<Error> lost_;  // why that transaction ended during the import
+  CsvDialect dialect_;
   Importer::Target target_;
   std::vector<std::string> existing_;  // columns of the table
   std::vector<std::string> types_;     // their declared types
@@ -145,14 +170,20 @@ class Session::CsvImport {
   std::optional<CsvReader> reader_;
   std::vector<std::string> row_;  // that was read last
   std::size_t unnamed_ = 0;       // columns at its end
+  std::set<std::size_t> generated_;  // its fields that belong to generated columns, and are skipped
 };
 
 void Session::CsvImport::run() {
-  const std::string_view head = input_.peek(kHeadBytes);
+  const std::string head(input_.peek(kHeadBytes));
   if (input_.problem()) return refuse(*input_.problem());
   if (!session_.read_schema()) return;
   look_at_tables();
   if (const Result<> found = find_first_row(head); !found) return refuse(found.error());
+  if (!options_.exact && options_.null_text == "") {
+    const Result<bool> distinguishes = distinguishes_null(head);
+    if (!distinguishes) return refuse(distinguishes.error());
+    dialect_.quoted_null = !*distinguishes;
+  }
   load();
 }
 
@@ -161,7 +192,7 @@ void Session::CsvImport::refuse(const Error& problem) const {
 }
 
 void Session::CsvImport::look_at_tables() {
-  target_ = {.table = options_.table, .null_text = options_.null_text};
+  target_ = {.table = options_.table, .typed = options_.exact};
   const std::string beside = Importer::table_beside(options_.table, "");
   for (const auto& [name, columns] : session_.schema_.columns) {
     if (equal_but_case(name, options_.table)) {
@@ -184,6 +215,8 @@ Result<> Session::CsvImport::next_row() {
 Result<> Session::CsvImport::find_first_row(std::string_view head) {
   RQ_TRY(layout_, find_layout(head, head.size() < kHeadBytes,
                               {options_.separator, options_.skip, options_.header ? 0 : existing_.size()}));
+  if (options_.exact && layout_.first > 0 && head.starts_with('"'))  // the only column is named "sep=;"
+    layout_ = {options_.separator.value_or(','), layout_.line_end};
   if (!options_.separator && layout_.separator != ',')
     note("columns are separated by " +
          (layout_.separator == '\t' ? "tabs" : std::string("'") + layout_.separator + "'"));
@@ -194,8 +227,9 @@ Result<> Session::CsvImport::find_first_row(std::string_view head) {
   if (target_.exists && !options_.header && existing_.size() == 1) reader_->keep_empty_lines();
   RQ_CHECK(next_row());
   if (row_.empty() && (!target_.exists || options_.header)) return fail(Errc::BadRequest, "there is no header line");
+  const std::string place = "line " + std::to_string(reader_->line());
   if (!target_.exists || options_.header || is_header())
-    RQ_CHECK(take_header("line " + std::to_string(reader_->line())));
+    RQ_CHECK(options_.exact ? take_exact_header(place) : take_header(place));
   target_.width = target_.columns.empty() ? row_.size() : target_.columns.size();
   return {};
 }
@@ -230,12 +264,67 @@ Result<> Session::CsvImport::take_header(const std::string& place) {
   return next_row();
 }
 
+// An export has the names as they are, and includes generated columns.
+Result<> Session::CsvImport::take_exact_header(const std::string& place) {
+  std::vector<std::string> generated;
+  if (target_.exists && row_.size() > 1) {
+    const std::string sql = "SELECT name FROM pragma_table_xinfo(" + quoted_text(options_.table) + ") WHERE hidden > 1";
+    RQ_TRY(const Json result, session_.own_query(sql, "db/query?level=weak&q=" + query_escaped(sql)));
+    for (const Json& row : result["values"].elements())
+      for (const Json& name : row.elements()) generated.push_back(name.text());
+  }
+  for (std::size_t i = 0; i < row_.size(); ++i) {
+    const auto is_this = [&](const std::string& name) { return equal_but_case(name, row_[i]); };
+    if (std::ranges::any_of(target_.columns, is_this))
+      return fail(Errc::BadRequest, place + " has the column '" + row_[i] + "' twice");
+    if (std::ranges::any_of(generated, is_this))
+      generated_.insert(i);
+    else if (target_.exists && !has_column(existing_, row_[i]))
+      return fail(Errc::BadRequest, place + ": the table has no column '" + row_[i] + "'");
+    else
+      target_.columns.push_back(row_[i]);
+  }
+  if (target_.columns.empty()) return fail(Errc::BadRequest, place + " has only generated columns");
+  if (row_.size() == 1) reader_->keep_empty_lines();
+  return next_row();
+}
+
+// Some programs write NULL as "". So "" is empty text only in a file that also has empty fields without quotes. A pipe
+// cannot be read twice, so its beginning decides.
+Result<bool> Session::CsvImport::distinguishes_null(const std::string& head) const {
+  std::unique_ptr<TextInput> again = TextInput::of_text(head.substr(0, head.rfind(layout_.line_end) + 1));
+  if (head.size() < kHeadBytes) {
+    again = TextInput::of_text(head);
+  } else if (options_.file != "-" && input_.file_size() > 0) {
+    RQ_TRY(again, TextInput::open(options_.file, {.encoding = options_.encoding, .sql = false}));
+  }
+  CsvReader reader(*again, layout_.separator, layout_.line_end);
+  reader.pass(layout_.first);
+  if (options_.trim) reader.trim();
+  if (target_.width + unnamed_ == 1) reader.keep_empty_lines();
+  return has_unquoted_empty_field(reader, reader_->line(), target_.width);
+}
+
+std::vector<CsvValue> Session::CsvImport::values_of_row(const std::vector<TableColumn>& columns) {
+  std::vector<CsvValue> values;
+  values.reserve(row_.size());
+  for (std::size_t i = 0; i < row_.size(); ++i) {
+    if (generated_.contains(i)) continue;
+    CsvValue value = csv_value(std::move(row_[i]), reader_->quoted(i), dialect_);
+    // SQLite would spell the number in its own way.
+    if (value.kind == CsvValue::Kind::Real && columns[values.size()].has_text_affinity())
+      value.kind = CsvValue::Kind::Text;
+    values.push_back(std::move(value));
+  }
+  return values;
+}
+
 std::vector<TableColumn> Session::CsvImport::columns_of_fields() const {
   std::vector<TableColumn> columns;
   for (const std::string& name : target_.columns.empty() ? existing_ : target_.columns) {
     const auto found = std::ranges::find_if(existing_, [&](const auto& other) { return equal_but_case(other, name); });
     const auto index = static_cast<std::size_t>(found - existing_.begin());
-    columns.push_back({name, index < types_.size() ? types_[index] : "TEXT"});
+    columns.push_back({name, index < types_.size() ? types_[index] : options_.exact ? "" : "TEXT"});
   }
   return columns;
 }
@@ -244,8 +333,8 @@ void Session::CsvImport::load() {
   const InterruptsLater interrupts(session_.settings_.style == Style::Interactive);
   Importer importer(target_, hex_text(static_cast<std::uint64_t>(SystemClock().wall().time_since_epoch().count())),
                     [&](const Importer::Request& wanted) { return send(interrupts, wanted); });
-  CsvRows rows(target_.width, unnamed_, layout_.separator);
-  ValueCheck values(columns_of_fields(), options_.null_text);
+  CsvRows rows(target_.width + generated_.size(), unnamed_, layout_.separator);
+  ValueCheck values(columns_of_fields(), dialect_);
   if (const Result<> sent = send_rows(interrupts, rows, values, importer); !sent) {
     if (lost_) return refuse(*lost_);
     if (importer.fate_is_unknown())
@@ -265,11 +354,13 @@ void Session::CsvImport::load() {
 Result<> Session::CsvImport::send_rows(const InterruptsLater& interrupts, CsvRows& rows, ValueCheck& values,
                                        Importer& importer) {
   Progress progress("import", session_.settings_.style != Style::Piped);
+  const std::vector<TableColumn> columns = columns_of_fields();
   while (!row_.empty()) {
     RQ_TRY(const bool has_fields, rows.take(row_, reader_->line()));
     if (has_fields) {
-      values.add(row_, reader_->line());
-      RQ_CHECK(importer.add(row_, reader_->line()));
+      const std::vector<CsvValue> row = values_of_row(columns);
+      values.add(row, reader_->line());
+      RQ_CHECK(importer.add(row, reader_->line()));
     }
     progress.show(input_.bytes(), input_.file_size());
     if (interrupts.waiting()) return fail(Errc::Canceled, "interrupted");
@@ -303,12 +394,14 @@ Result<AnswerError> Session::CsvImport::send(const InterruptsLater& interrupts, 
 }
 
 void Session::run_import(const std::string& argument) {
-  const auto options = import_options(argument);
+  auto options = import_options(argument);
   if (!options) return error(options.error());
   // The transaction is lost, or the server cannot keep it open.
   if (!connection_.in_transaction() && refused_in_transaction(".import")) return;
-  const auto input = TextInput::open(
-      options->file, {.encoding = options->encoding.empty() ? settings_.encoding : options->encoding, .sql = false});
+  if (options->encoding.empty()) options->encoding = settings_.encoding;
+  // An exported text can contain NUL, which is accepted only in a named encoding.
+  if (options->encoding.empty() && options->exact) options->encoding = "utf-8";
+  const auto input = TextInput::open(options->file, {.encoding = options->encoding, .sql = false});
   if (!input) return error(input.error());
   CsvImport(*this, *options, **input).run();
 }

@@ -72,21 +72,28 @@ Importer::Importer(Target target, std::string id, Send send)
       beside_columns_(target_.exists ? numbered(target_.width) : target_.columns),
       number_(number_column(beside_columns_)), send_(std::move(send)) {}
 
-void Importer::add_value(Row& row, const std::string& text) const {
-  const bool null = target_.null_text && text == *target_.null_text;
-  const bool as_bytes = !null && has_blob_form(text);  // as a JSON string it would become a BLOB
+void Importer::add_value(Row& row, const CsvValue& value) {
+  using Kind = CsvValue::Kind;
   row.values += row.values.empty() ? "" : ",";
-  row.values += as_bytes ? "CAST(? AS TEXT)" : "?";
+  if (value.kind == Kind::Real && value.text.ends_with("e999")) {  // JSON has no infinity
+    row.values += value.text;
+    return;
+  }
+  // As a JSON string, text in the form of a BLOB would become one.
+  const bool cast = value.kind == Kind::RawText || (value.kind == Kind::Text && has_blob_form(value.text));
+  row.values += cast ? "CAST(? AS TEXT)" : "?";
   row.parameters += ',';
-  if (null)
+  if (value.kind == Kind::Null)
     row.parameters += "null";
-  else if (as_bytes)
-    append_byte_array(row.parameters, text);
+  else if (cast || value.kind == Kind::Blob)
+    append_byte_array(row.parameters, value.text);
+  else if (value.kind == Kind::Text)
+    append_json_string(row.parameters, value.text);
   else
-    append_json_string(row.parameters, text);
+    row.parameters += value.text;
 }
 
-Result<> Importer::add(const std::vector<std::string>& fields, std::uint64_t line) {
+Result<> Importer::add(const std::vector<CsvValue>& fields, std::uint64_t line) {
   const auto is_full = [&](const Batch& batch) {
     return batch.rows.size() >= kPieceRows || batch.bytes >= kPieceBytes ||
            (batch.rows.size() + 1) * fields.size() > kPieceParameters;
@@ -96,7 +103,7 @@ Result<> Importer::add(const std::vector<std::string>& fields, std::uint64_t lin
     waiting_.push_back({.first = rows_});
   }
   Row row{.line = line};
-  for (const std::string& field : fields) add_value(row, field);
+  for (const CsvValue& field : fields) add_value(row, field);
   Batch& batch = waiting_.back();
   const std::size_t bytes = row.values.size() + row.parameters.size();
   batch.bytes += bytes;
@@ -139,7 +146,7 @@ Result<> Importer::send_aside() {
   };
   if (!std::exchange(aside_, true))
     RQ_CHECK(must(
-        json("CREATE TABLE IF NOT EXISTS " + beside_ + name_list(beside_columns_, target_.exists ? "" : " TEXT"))));
+        json("CREATE TABLE IF NOT EXISTS " + beside_ + name_list(beside_columns_, column_type()))));
   for (const Batch& batch : waiting_) {
     RQ_CHECK(must(insert_aside(batch)));
     pieces_.push_back({batch.first, batch.rows[0].line});
@@ -158,34 +165,36 @@ Result<> Importer::finish() {
 Result<> Importer::finish_at_once() {
   const std::string create = target_.exists ? ""
                                             : json("CREATE TABLE " + quoted_name(target_.table) +
-                                                   name_list(target_.columns, " TEXT")) +
+                                                   name_list(target_.columns, column_type())) +
                                                   ",";
   const std::size_t before = create.empty() ? 0 : 1;
   const auto run = [&](std::optional<std::size_t> row_by_row) {
     std::string body = create;
-    for (std::size_t i = 0; i < waiting_.size(); ++i) {
+    for (std::size_t i = 0; i < (row_by_row ? *row_by_row + 1 : waiting_.size()); ++i) {
       const Batch& batch = waiting_[i];
       const std::size_t step = i == row_by_row ? 1 : batch.rows.size();
       for (std::size_t from = 0; from < batch.rows.size(); from += step) body += insert(batch, from, step) + ",";
     }
+    // A search must store nothing, even if the error does not recur. The staging table does not exist, so this fails.
+    if (row_by_row) body += json("DELETE FROM " + beside_) + ",";
     if (!body.empty()) body.pop_back();
     auto answer = send_({.body = std::move(body)});
-    fate_is_unknown_ = !answer && (answer.error().code == Errc::Timeout || answer.error().code == Errc::Closed ||
-                                   answer.error().code == Errc::Canceled);
+    fate_is_unknown_ = !answer && !row_by_row &&
+                       (answer.error().code == Errc::Timeout || answer.error().code == Errc::Closed ||
+                        answer.error().code == Errc::Canceled);
     return answer;
   };
   if (create.empty() && waiting_.empty()) return {};
   RQ_TRY(const AnswerError wrong, run(std::nullopt));
   if (!wrong) return {};
   if (wrong.results < before || wrong.results - before >= waiting_.size()) return fail(Errc::Sql, wrong.text);
-  // One of the rows of that statement. Once more, with a statement for each: nothing was stored, and what fails again
-  // stores nothing.
+  // To find the row, send that statement again as one statement for each row.
   const std::size_t failed = wrong.results - before;
   RQ_TRY(const AnswerError exact, run(failed));
-  if (!exact) return {};
   const std::size_t row = exact.results - std::min(exact.results, before + failed);
   const std::vector<Row>& rows = waiting_[failed].rows;
-  return fail(Errc::Sql, "line " + std::to_string(rows[std::min(row, rows.size() - 1)].line) + ": " + exact.text);
+  if (!exact || row >= rows.size()) return fail(Errc::Sql, wrong.text);
+  return fail(Errc::Sql, "line " + std::to_string(rows[row].line) + ": " + exact.text);
 }
 
 // Only for an existing table: the columns beside have names of ours.

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "shell/csv_value.h"
 
 namespace rq::shell {
 
@@ -31,7 +32,7 @@ class Importer {
     bool exists = false;
     std::vector<std::string> columns;      // of the rows; empty: all of an existing table
     std::size_t width = 0;                 // fields of a row
-    std::optional<std::string> null_text;  // a field that is this text is NULL
+    bool typed = false;                    // the columns of a new table keep each value's type, instead of being TEXT
   };
   struct Request {
     std::string body;  // the statements of one transaction: a JSON array without the brackets
@@ -44,7 +45,7 @@ class Importer {
   Importer(Target target, std::string id, Send send);
 
   // Takes a row that began on that line of the file. After an error call give_up().
-  Result<> add(const std::vector<std::string>& row, std::uint64_t line);
+  Result<> add(const std::vector<CsvValue>& row, std::uint64_t line);
   Result<> finish();
   // Takes away what was sent. The error says what is left.
   Result<> give_up();
@@ -65,7 +66,8 @@ class Importer {
     std::size_t bytes = 0;
     std::uint64_t first = 0;  // of all rows, from 0
   };
-  void add_value(Row& row, const std::string& text) const;
+  static void add_value(Row& row, const CsvValue& value);
+  std::string_view column_type() const { return target_.exists || target_.typed ? "" : " TEXT"; }
   std::string insert(const Batch& batch, std::size_t from, std::size_t count) const;
   std::string insert_aside(const Batch& batch) const;
   std::string move(std::uint64_t rows) const;

@@ -18,6 +18,7 @@ class Importing : public testing::Test {
   Result<AnswerError> serve(const Importer::Request& request) {
     ++requests_;
     if (requests_ == fails_before_) return fail(Errc::Closed, "connection lost");
+    if (requests_ == canceled_) return AnswerError{"canceled"};
     const auto body = Json::parse("[" + request.body + "]");
     EXPECT_TRUE(body.has_value()) << request.body;
     AnswerError wrong;
@@ -74,7 +75,7 @@ class Importing : public testing::Test {
     Importer importer(std::move(target), "x", [this](const Importer::Request& request) { return serve(request); });
     Result<> result;
     for (int i = 1; i <= count && result; ++i)
-      result = importer.add({id(i), std::string(field_bytes, 'x')}, static_cast<std::uint64_t>(i) + 1);
+      result = importer.add({{id(i)}, {std::string(field_bytes, 'x')}}, static_cast<std::uint64_t>(i) + 1);
     if (result) result = importer.finish();
     const std::string error = result ? "" : result.error().text();
     if (const auto gone = importer.give_up(); !gone) return error + "; " + gone.error().text();
@@ -88,7 +89,7 @@ class Importing : public testing::Test {
 
   sqlite3* db_ = nullptr;
   std::string last_;
-  int requests_ = 0, fails_before_ = 0, fails_behind_ = 0;
+  int requests_ = 0, fails_before_ = 0, fails_behind_ = 0, canceled_ = 0;
 };
 
 TEST_F(Importing, SmallFilesAreOneTransaction) {
@@ -122,6 +123,13 @@ TEST_F(Importing, ARefusedRowIsNamedAndNothingStays) {
   EXPECT_EQ(value("SELECT count(*) FROM t"), "0");
   EXPECT_EQ(tables(), "t");
   EXPECT_EQ(import({.table = "t", .columns = {"a", "b"}, .width = 2}, 2, 3), "table \"t\" already exists");
+}
+
+TEST_F(Importing, TheSearchForARefusedRowStoresNothing) {
+  run("CREATE TABLE t(id INTEGER PRIMARY KEY, text)");
+  canceled_ = 1;
+  EXPECT_EQ(import(existing(), 5, 3), "canceled");
+  EXPECT_EQ(value("SELECT count(*) FROM t"), "0");
 }
 
 // The connection breaks at each request in turn, before or behind what it does.

@@ -7,6 +7,7 @@
 
 #include "base/go_text.h"
 #include "base/hex.h"
+#include "shell/csv_value.h"
 #include "shell/tree.h"
 
 namespace rq::shell {
@@ -16,7 +17,7 @@ struct ModeName {
   Mode mode;
   std::string_view name;
 };
-constexpr std::array<ModeName, 11> kModes{{{Mode::Column, "column"},
+constexpr std::array<ModeName, 12> kModes{{{Mode::Column, "column"},
                                            {Mode::Csv, "csv"},
                                            {Mode::Json, "json"},
                                            {Mode::Line, "line"},
@@ -26,7 +27,8 @@ constexpr std::array<ModeName, 11> kModes{{{Mode::Column, "column"},
                                            {Mode::Html, "html"},
                                            {Mode::Insert, "insert"},
                                            {Mode::Tabs, "tabs"},
-                                           {Mode::List, "list"}}};
+                                           {Mode::List, "list"},
+                                           {Mode::CsvExact, "csv-exact"}}};
 
 using Cells = std::vector<std::vector<std::string>>;
 
@@ -99,6 +101,19 @@ std::string separated_text(const Rows& rows, const Cells& cells, bool headers, c
   };
   if (headers) line(rows.columns);
   for (const auto& row : cells) line(row);
+  return out;
+}
+
+std::string exact_csv_text(const Rows& rows, bool headers) {
+  std::string out;
+  const auto line = [&](const std::vector<Json>& row) {
+    for (std::size_t i = 0; i < row.size(); ++i) out.append(i > 0 ? "," : "").append(exact_csv_field(row[i]));
+    out += '\n';
+  };
+  std::vector<Json> names;
+  for (const std::string& name : rows.columns) names.push_back(Json::string(name));
+  if (headers) line(names);
+  for (const auto& row : rows.values) line(row);
   return out;
 }
 
@@ -342,6 +357,7 @@ std::string_view default_null(Mode mode) {
     case Mode::Insert:
     case Mode::Tabs:
     case Mode::List:
+    case Mode::CsvExact:
       return "";
   }
   return "";
@@ -404,6 +420,31 @@ std::string render(const Rows& rows, const RenderOptions& options) {
       return separated_text(rows, cells, options.headers, '\t', false);
     case Mode::List:
       return separated_text(rows, cells, options.headers, '|', false);
+    case Mode::CsvExact:
+      return exact_csv_text(rows, options.headers);
+  }
+  return {};
+}
+
+std::string csv_export_note(const Rows& rows, Mode mode) {
+  if (mode != Mode::Csv && mode != Mode::CsvExact) return {};
+  // The API converts the values of these types (docs/reference/http.md#values).
+  constexpr std::array<std::string_view, 5> kConverted{"date", "datetime", "timestamp", "boolean", "blob"};
+  for (std::size_t i = 0; i < rows.columns.size(); ++i) {
+    const auto any = [&](const auto& test) {
+      return std::ranges::any_of(rows.values, [&](const std::vector<Json>& row) { return test(row[i]); });
+    };
+    const bool converted = i < rows.types.size() && std::ranges::count(kConverted, rows.types[i]) > 0 &&
+                           any([](const Json& value) { return !value.is(Json::Kind::Null); });
+    const bool replaced_bytes = any(
+        [](const Json& value) { return value.text().find("\xEF\xBF\xBD") != std::string::npos; });
+    const std::string column = "column '" + rows.columns[i] + "'";
+    if (mode == Mode::Csv && (converted || replaced_bytes))
+      return "csv mode converts dates, booleans and BLOBs, as in " + column +
+             ". To export values as they are stored, use the mode csv-exact";
+    if (replaced_bytes)
+      return column + " contains U+FFFD, which may replace bytes that are not UTF-8. To keep such bytes, use .dump or "
+                      "Export in the console";
   }
   return {};
 }

@@ -95,8 +95,12 @@ std::string quoted_example(std::string_view value) {
 
 }  // namespace
 
-ValueCheck::ValueCheck(const std::vector<TableColumn>& columns, std::optional<std::string> null_text)
-    : null_text_(std::move(null_text)) {
+bool TableColumn::has_text_affinity() const {
+  const std::string lower = lower_case(type);
+  return !contains_any(lower, {"int"}) && contains_any(lower, {"char", "clob", "text"});
+}
+
+ValueCheck::ValueCheck(const std::vector<TableColumn>& columns, CsvDialect dialect) : dialect_(std::move(dialect)) {
   for (const TableColumn& declared : columns) {
     const std::string type = lower_case(declared.type);
     const bool integer = contains_any(type, {"int"});
@@ -104,30 +108,44 @@ ValueCheck::ValueCheck(const std::vector<TableColumn>& columns, std::optional<st
     // ANY has no affinity in a STRICT table, the only place where that type is in use.
     column.converts = integer ||
                       !(type.empty() || type == "any" || contains_any(type, {"char", "clob", "text", "blob"}));
+    column.keeps_types = !column.converts && !declared.has_text_affinity();
     column.real = column.converts && !integer && contains_any(type, {"real", "floa", "doub"});
     column.holds_numbers = integer || column.real ||
                            (column.converts && contains_any(type, {"num", "dec", "money", "currency", "bool", "bit"}));
   }
 }
 
-std::optional<ValueCheck::Kind> ValueCheck::kind_of(const Column& column, const std::string& field) const {
-  if (field == null_text_) return std::nullopt;
+std::optional<ValueCheck::Kind> ValueCheck::kind_of(const Column& column, const CsvValue& value) const {
+  using Type = CsvValue::Kind;
+  if (value.kind != Type::Text && value.kind != Type::Integer) return std::nullopt;
+  if (!dialect_.exact && !value.quoted && (column.keeps_types || value.text.find('\'') != std::string::npos)) {
+    const Type exact = csv_value(value.text, false, {.exact = true}).kind;
+    if (exact != Type::Text && exact != Type::Null) return Literal;
+  }
   if (column.converts) {
-    if (const std::optional<Number> number = parse_number(field))
+    if (const std::optional<Number> number = parse_number(value.text))
       return loses_digits(*number, column.real) ? std::optional(LosesDigits) : std::nullopt;
     if (column.holds_numbers) return NotANumber;
   }
-  return !null_text_ && is_null_word(field) ? std::optional(NullWord) : std::nullopt;
+  const bool may_mean_null = !dialect_.null_text && !(dialect_.exact && value.quoted);
+  return may_mean_null && is_null_word(value.text) ? std::optional(NullWord) : std::nullopt;
 }
 
-void ValueCheck::add(const std::vector<std::string>& row, std::uint64_t line) {
-  for (std::size_t i = 0; i < std::min(row.size(), columns_.size()); ++i) {
-    const std::optional<Kind> kind = kind_of(columns_[i], row[i]);
-    if (!kind) continue;
-    Finding& finding = columns_[i].findings[*kind];
-    if (finding.count++ > 0) continue;
+void ValueCheck::add(const std::vector<CsvValue>& row, std::uint64_t line) {
+  const auto count = [line](Finding& finding, const std::string& example) {
+    if (finding.count++ > 0) return;
     finding.line = line;
-    finding.value = quoted_example(row[i]);
+    finding.value = quoted_example(example);
+  };
+  for (std::size_t i = 0; i < std::min(row.size(), columns_.size()); ++i) {
+    Column& column = columns_[i];
+    const CsvValue& value = row[i];
+    if (const std::optional<Kind> kind = kind_of(column, value))
+      count(column.findings[*kind], value.text);
+    else if (value.text.empty() && value.kind == CsvValue::Kind::Text && !value.quoted && !dialect_.null_text)
+      count(empty_text_, column.declared.name);
+    else if (value.text.empty() && value.kind == CsvValue::Kind::Null && value.quoted)
+      count(quoted_null_, column.declared.name);
   }
 }
 
@@ -140,6 +158,7 @@ std::vector<std::string> ValueCheck::notes() const {
        "SQLite does not treat such values as numbers. Correct them, or use --null TEXT if they mean NULL"},
       {"stored without leading zeros, or rounded", "Use a TEXT column to keep every digit"},
       {"stored as text, not as NULL", "Use --null TEXT to import such fields as NULL"},
+      {"stored as text, not as a number or BLOB", "Use --exact to import numbers and BLOBs with their types"},
   }};
   std::vector<std::string> notes;
   for (const Column& column : columns_) {
@@ -152,6 +171,16 @@ std::vector<std::string> ValueCheck::notes() const {
       note.append(": ").append(finding.value).append("). ").append(kWordings[kind].advice);
     }
   }
+  const auto add_total = [&](const Finding& finding, std::string_view problem, std::string_view advice) {
+    if (finding.count == 0) return;
+    std::string& note = notes.emplace_back(std::to_string(finding.count));
+    note.append(finding.count == 1 ? " empty field was " : " empty fields were ").append(problem);
+    note.append(" (first on line ").append(std::to_string(finding.line)).append(", column ").append(finding.value);
+    note.append("). ").append(advice);
+  };
+  add_total(empty_text_, "stored as empty text, not as NULL",
+            "Use --null '' to import them as NULL, or --exact for a file from the console");
+  add_total(quoted_null_, "quoted, but stored as NULL", "Use --exact to import \"\" as empty text");
   return notes;
 }
 

@@ -11,7 +11,7 @@ rq_test(NAME console_unit COMMAND node --test ${CMAKE_CURRENT_SOURCE_DIR}/unit)
 set_tests_properties(console_unit PROPERTIES LABELS console TIMEOUT 120)
 rq_test(NAME console_headless COMMAND ${isolated} ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/headless_test.py)
 set_tests_properties(console_headless PROPERTIES LABELS console TIMEOUT 300
-  ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONDONTWRITEBYTECODE=1")
+  ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;RQLITE=$<TARGET_FILE:rqlite>;PYTHONDONTWRITEBYTECODE=1")
 rq_test(NAME console_databases COMMAND ${isolated} ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/databases_test.py)
 set_tests_properties(console_databases PROPERTIES LABELS console TIMEOUT 300
   ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONDONTWRITEBYTECODE=1")

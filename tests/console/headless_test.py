@@ -20,7 +20,9 @@ import urllib.request
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "../cluster"))
+sys.path.insert(0, os.path.join(HERE, "../shell"))
 from harness import Cluster, run_tests  # noqa: E402
+from real_server import each, shell  # noqa: E402
 
 TYPES = ["", "TEXT", "INTEGER", "REAL", "NUMERIC", "BLOB", "DATETIME", "VARCHAR(9) COLLATE NOCASE", "BOOLEAN"]
 NAMES = [
@@ -165,6 +167,57 @@ def test_export_and_import_give_the_same_rows():
         rig = Rig(cluster.start())
         for seed in range(int(os.environ.get("SEEDS", "2"))):
             round_trip(rig, seed)
+
+
+def exchange_csv(rig, seed):
+    """Each table is exported by the console and by the shell, and each file is imported by both."""
+    rng = random.Random(seed)
+    everything = [("?", value) for value in (None, *INTEGERS, *REALS, *TEXTS, b"", b"12", b"\0\xff", 1700000000)]
+    everything += [("CAST(? AS TEXT)", value) for value in INVALID]
+    typed = [f"c{i} {kind}" for i, kind in enumerate([*TYPES, "DATE"])]
+    tables = [([one.split()[0] for one in typed], f"CREATE TABLE TABLE_NAME({', '.join(typed)})")]
+    tables += [(["sep=;"], 'CREATE TABLE TABLE_NAME("sep=;")'), *(random_table(rng) for _ in range(10))]
+    exports, imports, commands, copies = [], [], [], []
+    with connect(rig.path(f"csv{seed}.db")) as source:
+        source.execute("BEGIN")
+        for number, (names, create) in enumerate(tables):
+            rows = [[random_value(rng) for _ in names] for _ in range(30)]
+            rows += [[value] * len(names) for value in everything if number < 2]
+            for writer in ("console", "shell"):
+                table, file = f"{writer}{number}", rig.path(f"{writer}{number}.csv")
+                for name in (table, f"{table}_by_console", f"{table}_by_shell"):
+                    source.execute(create.replace("TABLE_NAME", name))
+                for row in rows:
+                    marks, values = zip(*row, strict=True)
+                    if writer == "shell" and any(mark != "?" for mark in marks):
+                        continue  # the shell cannot export text that is not UTF-8, and says so
+                    with contextlib.suppress(sqlite3.IntegrityError):
+                        columns = ", ".join(map(quoted, names))
+                        source.execute(f"INSERT INTO {table}({columns}) VALUES({', '.join(marks)})", values)
+                if writer == "console":
+                    exports.append({"export": table, "format": "csv-raw", "file": file})
+                else:
+                    commands += [f".once {file}", f"SELECT * FROM {table}"]
+                imports.append({"import": f"{table}_by_console", "file": file})
+                commands += [f".import {file} {table}_{copy} --exact" for copy in ("by_shell", "new")]
+                copies += [(table, f"{table}_{copy}") for copy in ("by_console", "by_shell", "new")]
+        source.execute("COMMIT")
+        rig.load(rig.path(f"csv{seed}.db"))
+        outcomes = rig.run(*exports)
+        code, _, error = shell(rig.node, "-m", "csv-exact", *each(*commands))
+        assert code == 0, (seed, error)
+        outcomes += rig.run(*imports)
+        assert not any("error" in outcome for outcome in outcomes), (seed, outcomes)
+        with rig.backup() as result:
+            for table, copy in copies:
+                assert_same(rows_of(result, copy), rows_of(source, table), (seed, copy))
+
+
+def test_the_console_and_the_shell_read_each_others_csv():
+    with Cluster(1) as cluster:
+        rig = Rig(cluster.start())
+        for seed in range(int(os.environ.get("SEEDS", "1"))):
+            exchange_csv(rig, seed)
 
 
 def test_an_export_is_one_state_or_an_error():

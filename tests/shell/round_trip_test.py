@@ -169,7 +169,8 @@ def test_csv_is_imported_back():
             put(node, db)
             export = (".mode csv", ".nullvalue <null>", ".once t.csv", "SELECT * FROM t")
             _, notes = run(node, *export, "DELETE FROM t", ".import t.csv t --header --sep , --null <null>")
-            assert "column" not in notes, (seed, notes)
+            # The text x'41' is a BLOB in the exact format, which deserves a note.
+            assert all("x'41'" in line for line in notes.splitlines() if "column" in line), (seed, notes)
             assert_same(node, db, seed)
 
 
@@ -225,6 +226,58 @@ def test_import_reports_null_words_but_not_dates():
             "note: t.csv: column 'n': 1 value was stored as text, not as a number",
         ], notes
         assert run(node, ".import t.csv t --header --null NULL") == ("2 rows imported\n", "")
+
+
+def test_null_is_told_from_empty_text_where_the_file_does():
+    filler = 'x,"x"\n' * 20_000  # more than the beginning that decides the layout
+    with one_node() as node:
+        run(node, "CREATE TABLE t(a TEXT, b TEXT)")
+        for text, wanted, note in (
+            ('a,b\n1,""\n2,\n', ["", None], ""),
+            (f'a,b\n1,""\n{filler}2,\n', ["", None], ""),
+            ('"a","b"\n"1",""\n', [None], "1 empty field was quoted, but stored as NULL"),
+            ('a,b,\n1,"",\n', [None], "1 empty field was quoted, but stored as NULL"),
+        ):
+            write(node, "t.csv", text)
+            _, notes = run(node, "DELETE FROM t", ".import t.csv t --header --null ''")
+            assert [b for (b,) in node.rows("SELECT b FROM t WHERE a != 'x'")] == wanted, text[:30]
+            assert note in notes and bool(note) == bool(notes), (text[:30], notes)
+
+
+def test_import_without_exact_reports_what_exact_would_keep():
+    with one_node() as node:
+        write(node, "t.csv", 'b,n,t\r\nx\'00ff\',1.5,\r\n"x\'00\'","2",""\r\n')
+        _, notes = run(node, "CREATE TABLE t(b BLOB, n, t TEXT)", ".import t.csv t --header")
+        assert [line.partition(" (")[0] for line in notes.splitlines()] == [
+            "note: t.csv: column 'b': 1 value was stored as text, not as a number or BLOB",
+            "note: t.csv: column 'n': 1 value was stored as text, not as a number or BLOB",
+            "note: t.csv: 1 empty field was stored as empty text, not as NULL",
+        ], notes
+        assert run(node, "DELETE FROM t", ".import t.csv t --exact")[1] == ""
+        stored = node.rows("SELECT quote(b), quote(n), quote(t) FROM t")
+        assert stored == [["X'00FF'", "1.5", "NULL"], ["'x''00'''", "'2'", "''"]], stored
+
+
+def test_exact_import_keeps_other_spellings_as_text():
+    fields = ["007", "3.10", "+1", "-0", "1e5", "inf", "nan", "9223372036854775808", "x'0'", "x'-1'", "x'zz'", "x'"]
+    with one_node() as node:
+        write(node, "t.csv", "a\n" + "\n".join(fields))
+        run(node, ".import t.csv t --exact")
+        assert node.rows("SELECT typeof(a), a FROM t") == [["text", field] for field in fields]
+        for header, problem in (("a,A", "has the column 'A' twice"), ("a,b", "the table has no column 'b'")):
+            write(node, "t.csv", header + "\n1,2\n")
+            code, _, error = shell(node, "-e", ".import t.csv t --exact")
+            assert code == 1 and problem in error, error
+
+
+def test_csv_modes_report_what_they_change():
+    with one_node() as node:
+        run(node, "CREATE TABLE t(n INT, at DATETIME, t TEXT)", "INSERT INTO t VALUES(1, 17, CAST(x'fc' AS TEXT))")
+        assert run(node, ".mode csv", "SELECT n FROM t") == ("n\n1\n", "")
+        out, notes = run(node, ".mode csv", "SELECT at FROM t")
+        assert out == "at\n1970-01-01T00:00:17Z\n" and "use the mode csv-exact" in notes, (out, notes)
+        assert run(node, ".mode csv-exact", "SELECT at FROM t") == ("at\n17\n", "")
+        assert "column 't' contains U+FFFD" in run(node, ".mode csv-exact", "SELECT t FROM t")[1]
 
 
 def test_a_file_without_statements_is_not_restored():

@@ -714,9 +714,9 @@ class Import(ShellTest):
         columns = {
             "results": [
                 {
-                    "columns": ["name", "name"],
-                    "types": ["text", "text"],
-                    "values": [[t, c] for t in tables for c in columns],
+                    "columns": ["name", "name", "type"],
+                    "types": ["text", "text", "text"],
+                    "values": [[t, c, "TEXT"] for t in tables for c in columns],
                 }
             ]
         }

@@ -45,6 +45,14 @@ test("with one column an empty line is NULL, and that is reported", () => {
   assert.match(readSheet("a\n\nx\n").warnings[0], /without any value/);
 });
 
+test("the word NULL is reported, or read as NULL on request", () => {
+  const text = 'a,b,c\nNULL,"NULL",\n';
+  assert.deepEqual(rowsOf(text), ["'NULL' 'NULL' NULL"]);
+  assert.match(readSheet(text).warnings[0], /word NULL, first in line 2/);
+  assert.deepEqual(rowsOf(text, { nulls: "word" }), ["NULL 'NULL' ''"]);
+  assert.deepEqual(readSheet(text, { nulls: "word" }).warnings, []);
+});
+
 test("200,000 rows without a header", () => {
   assert.equal(readSheet("1,x\n".repeat(200_000), { header: false }).rows.length, 200_000);
 });

@@ -15,7 +15,8 @@ import { Bytes, fromLiteral, isNumber, Numeral, RawText } from "./json64.js";
  * @property {string} [separator]  detected if empty
  * @property {number} [skip]  lines at the start
  * @property {boolean} [header]
- * @property {string} [nulls]  which empty cells are NULL: "unquoted", "all" or "none"
+ * @property {string} [nulls]  which empty cells are NULL: "unquoted", "all" or "none"; or "word": none, but an unquoted
+ *   NULL is, as in the csv mode of the shell
  *
  * @typedef {{cells: string[], quoted: boolean[], line: number}} CsvRecord
  */
@@ -192,10 +193,16 @@ function readCsv(text, { header = true, nulls = "unquoted", skip = 0, separator:
   );
   const rows = lines.map(({ cells, quoted }) =>
     cells.map((cell, i) => {
+      if (nulls === "word" && cell === "NULL" && !quoted[i]) return null;
       if (cell === "") return nulls === "all" || (nulls === "unquoted" && !quoted[i]) ? null : cell;
       return quoted[i] || (!numeric[i] && isNumber(cell)) ? cell : (fromLiteral(cell) ?? cell);
     }),
   );
+  const word = lines.find(({ cells, quoted }) => cells.some((cell, i) => cell === "NULL" && !quoted[i]));
+  if (word && nulls !== "word")
+    warnings.push(
+      `The word NULL, first in line ${word.line}, is imported as text. If it stands for NULL, select that under “Empty cells”.`,
+    );
   const blank = lines.filter(({ cells, quoted }) => cells.every((cell, i) => cell === "" && !quoted[i])).length;
   if (blank > 0) warnings.push(`Lines without any value are imported as rows: ${blank.toLocaleString("en")}.`);
   return { columns, named: header, rows, about: `CSV with ${kSeparators[separator]}`, warnings };

@@ -24,7 +24,7 @@ export const kFormats = {
   "csv-raw": {
     label: "CSV for programs",
     ending: "csv",
-    about: "Import restores every value. NULL is an empty cell and a BLOB is x'00ff'.",
+    about: "Import and the shell’s “.import --exact” restore every value. NULL is an empty cell and a BLOB is x'00ff'.",
     writer: (sheet) => csv(sheet, "", (value) => value),
   },
   json: {
@@ -108,7 +108,8 @@ function csv({ columns }, mark, adapt) {
   const cell = (/** @type {Value} */ original) => {
     const value = adapt(original);
     if (typeof value !== "string") return value === null ? "" : toLiteral(value);
-    const quoted = /^$|^[\s[{]|^sep=|[",;|\t\r\n\0]|\s$/.test(value) || isNumber(value) || fromLiteral(value) !== null;
+    const quoted =
+      /^$|^NULL$|^[\s[{]|^sep=|[",;|\t\r\n\0]|\s$/.test(value) || isNumber(value) || fromLiteral(value) !== null;
     return quoted ? `"${value.replaceAll('"', '""')}"` : value;
   };
   const row = (/** @type {Value[]} */ values) => `${values.map(cell).join(",")}\r\n`;

@@ -9,7 +9,12 @@ import { insertRows, matchColumns, warningsFor } from "./insert.js";
 import { fillCell, inBytes } from "./value.js";
 
 const kFileMax = 100_000_000; // bytes: the import is one write, which every node holds in memory
-const kNulls = { unquoted: 'NULL, but "" is text', all: "all NULL", none: "all text" };
+const kNulls = {
+  unquoted: 'NULL, but "" is text',
+  all: "all NULL",
+  none: "all text",
+  word: "text, but the word NULL is NULL",
+};
 const kEncodings = [
   "UTF-8",
   "UTF-16LE",
@@ -135,7 +140,7 @@ export async function importFile(table) {
     if (!chosen) return;
     if (chosen.size > kFileMax)
       return refuse(
-        `The file is too large: ${inBytes(chosen.size)}, and the limit is ${inBytes(kFileMax)}. The rqlite shell has no limit: use “.import” for CSV or “.read” for SQL.`,
+        `The file is too large: ${inBytes(chosen.size)}, and the limit is ${inBytes(kFileMax)}. The rqlite shell has no limit: use “.import” for CSV (with --exact for “CSV for programs”) or “.read” for SQL.`,
       );
     try {
       bytes = new Uint8Array(await chosen.arrayBuffer());
