@@ -7,6 +7,7 @@ import cluster_checks
 import data_checks
 import database_checks
 import history_checks
+import outcome_checks
 import proxy_checks
 import session_checks
 from console import Console
@@ -14,5 +15,5 @@ from harness import run_tests
 
 if __name__ == "__main__":
     with Console() as console:
-        modules = session_checks, data_checks, proxy_checks, history_checks, database_checks, cluster_checks
-        run_tests("console", console.checks(*modules))
+        modules = session_checks, data_checks, outcome_checks, proxy_checks, history_checks, database_checks
+        run_tests("console", console.checks(*modules, cluster_checks))

@@ -42,7 +42,7 @@ class Console:
         self.let_in(ALL)
         self.drop_all()
         self.browser.open(self.node, "plain")
-        self.browser.run("localStorage.clear()")
+        self.browser.run("localStorage.clear(); sessionStorage.clear()")
         self.browser.driver.delete_all_cookies()
         self.browser.look(1280, 900, "light")
         self.browser.complaints()

@@ -494,7 +494,7 @@ def test_a_cancelled_read_ends_where_it_runs(console):
 
     wait_for(running, "the statement runs", pause=0.05)
     browser.click("Cancel")
-    browser.wait(".output .error", "Cancelled.")
+    browser.wait(".output .error", "Canceled.")
     wait_for(lambda: not running(), "its end", 15, pause=0.05)  # the time limit is 30 s
 
 

@@ -19,7 +19,7 @@ import { Session } from "../../src/console/web/lib/session.js";
 
 const kFailures = {
   lost: () => new Response("the transaction was open for too long", { status: 409 }),
-  large: () => new Response('{"results":[{"error":"result above 1 GiB"}]}'),
+  large: () => new Response('{"results":[{"error":"too much","code":"RESPONSE_TOO_LARGE"}]}'),
   cut: () => new Response('{"results":[{"columns":["a"],"types":[""],"values":[[1],'),
 };
 

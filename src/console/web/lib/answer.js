@@ -50,6 +50,7 @@ export class Rows {
  * @property {Rows} rows
  * @property {boolean} [more]  there are more rows than were asked for
  * @property {string} [error]
+ * @property {string} [code]  of the error, where the server states one
  * @property {number} [time]  seconds
  * @property {number | bigint} [last_insert_id]
  * @property {number} [rows_affected]
@@ -59,7 +60,8 @@ export class Rows {
  * @property {string} [error]  of the whole request
  * @property {number} [time]
  * @property {number} [raft_index]
- * @property {{text: number, offset: number, length: number, code?: string}[]} [statements]  from here on: /db/session
+ * @property {{text: number, offset: number, length: number, code?: string, effect?: string}[]} [statements]
+ *   from here on: /db/session
  * @property {string} [session]
  * @property {"none" | "open" | "aborted"} [transaction]
  * @property {string} [reason]

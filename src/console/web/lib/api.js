@@ -10,6 +10,7 @@
 // API that all clients use. What fails throws an ApiError whose `message` is a sentence to be shown. An aborted request
 // throws what `fetch` throws (`isAbort` tells).
 import { rootOf } from "./databases.js";
+import { effectOf, kConsequences, kEffectHeader } from "./effect.js";
 
 /**
  * @typedef {object} Me
@@ -36,18 +37,24 @@ import { rootOf } from "./databases.js";
  * @property {AbortSignal} [signal]
  * @property {number} [timeout]  milliseconds until the answer begins; 0: none. 30 s if not given
  * @property {boolean} [once]  do not retry after a 503
+ * @property {boolean} [keepalive]  the request outlives the page
  */
 
 export class ApiError extends Error {
   /**
    * @param {string} message @param {number} status  0: there was no answer
-   * @param {any} [json]  the body of the response, if it is JSON
+   * @param {object} [details]
+   * @param {string | null} [details.effect]  as the server states it
+   * @param {any} [details.json]  the body of the response, if it is JSON
+   * @param {string} [details.code]  of the statement that failed
    */
-  constructor(message, status, json) {
+  constructor(message, status, { effect, json, code } = {}) {
     super(message);
     this.name = "ApiError";
     this.status = status;
     this.json = json;
+    this.code = code;
+    this.effect = effectOf({ effect, status });
   }
 }
 
@@ -124,6 +131,15 @@ export function inWords(error) {
   return error instanceof Error ? error.message : String(error);
 }
 
+/** What a request that threw this did to the database. @param {unknown} error */
+export const effectOfError = (error) => (error instanceof ApiError ? error.effect : "unknown");
+
+/** The error of a write, with a warning unless it had no effect. @param {unknown} error */
+export function failedWriteInWords(error) {
+  if (!(error instanceof ApiError) || error.effect === "none") return inWords(error);
+  return `${error.message.replace(/\.?$/, ".")} ${kConsequences[error.effect]}`;
+}
+
 export async function loadSession() {
   const before = session;
   session = { ...kNobody, ...(await api.get("api/me", { timeout: 10_000 })) };
@@ -176,7 +192,8 @@ export const api = {
  * @param {string} path
  * @param {Options} [options]
  */
-async function request(path, { method = "GET", json, body, headers = {}, signal, timeout = 30_000, once } = {}) {
+async function request(path, options = {}) {
+  const { method = "GET", json, body, headers = {}, signal, timeout = 30_000, once, keepalive } = options;
   const limit = new AbortController();
   const timer = timeout > 0 ? setTimeout(() => limit.abort(), timeout) : undefined;
   const stop = () => limit.abort();
@@ -193,6 +210,7 @@ async function request(path, { method = "GET", json, body, headers = {}, signal,
       body: json === undefined ? body : JSON.stringify(json),
       signal: limit.signal,
       credentials: "same-origin",
+      keepalive,
     });
     if (answer.ok) return answer;
     throw await refusal(answer);
@@ -208,14 +226,16 @@ async function request(path, { method = "GET", json, body, headers = {}, signal,
 const kRetryTime = 20_000;
 
 /**
- * Retries after a 503 with Retry-After, which a node sends only for a request that it has not run.
+ * Retries after a 503 with Retry-After, unless it may have had an effect. Older nodes, which do not state the effect,
+ * send Retry-After only for a request that they have not run.
  * @param {URL} url @param {RequestInit & {signal: AbortSignal}} init
  */
 async function fetchWhenReady(url, init) {
   for (const deadline = performance.now() + kRetryTime; ; ) {
     const response = await fetch(url, init);
     const pause = response.status === 503 ? 1000 * Number(response.headers.get("Retry-After")) : 0;
-    if (!(pause > 0 && performance.now() + pause <= deadline)) return response;
+    const effect = response.headers.get(kEffectHeader) ?? "none";
+    if (!(pause > 0 && performance.now() + pause <= deadline) || effect !== "none") return response;
     await response.body?.cancel();
     await new Promise((resolve) => {
       setTimeout(resolve, pause);
@@ -240,8 +260,8 @@ async function parse(answer) {
 /** @type {Record<number, string>} */
 const kProxyErrors = {
   413: "The reverse proxy refused the request as too large. Raise its limit (client_max_body_size in nginx).",
-  502: "The reverse proxy received no valid response from a node. If this was a write, its outcome is unknown.",
-  504: "The reverse proxy timed out waiting for a node. If this was a write, its outcome is unknown.",
+  502: "The reverse proxy received no valid response from a node.",
+  504: "The reverse proxy timed out waiting for a node.",
 };
 
 /**
@@ -269,11 +289,12 @@ export function errorText(status, type, body) {
 async function refusal(answer) {
   const body = await answer.text().catch(() => "");
   const text = errorText(answer.status, answer.headers.get("Content-Type"), body);
+  const effect = answer.headers.get(kEffectHeader);
   if (answer.status === 401 && !answer.url.endsWith("api/login") && !(await checkSession()))
-    return new ApiError("Your session has ended. Log in again; your work on this page is kept.", 401);
+    return new ApiError("Your session has ended. Log in again; your work on this page is kept.", 401, { effect });
   try {
-    return new ApiError(text, answer.status, JSON.parse(body));
+    return new ApiError(text, answer.status, { effect, json: JSON.parse(body) });
   } catch {
-    return new ApiError(text, answer.status);
+    return new ApiError(text, answer.status, { effect });
   }
 }

@@ -1,6 +1,7 @@
 // SQL on this node's API, with exact values (lib/json64.js), however long the answer.
 import { AnswerReader } from "./answer.js";
 import { ApiError, api, can, inPlainWords } from "./api.js";
+import { kEffectHeader } from "./effect.js";
 import { stringify } from "./json64.js";
 
 /** @typedef {import("./json64.js").Value} Value */
@@ -16,6 +17,7 @@ import { stringify } from "./json64.js";
  * @property {number} [maxRows]  of each result; 0: all
  * @property {string} [timeLimit]  for the statements together, as `30s`
  * @property {AbortSignal} [signal]
+ * @property {boolean} [keepalive]  the request outlives the page
  * @property {import("./answer.js").AnswerReader["onrows"]} [onrows]
  * @property {(bytes: number) => void} [onprogress]
  *
@@ -52,13 +54,14 @@ export function queryOf({ level, freshness, transaction, tx, maxRows, timeLimit 
  * @param {string} url @param {Statement[]} statements @param {RunOptions} options
  * @returns {Promise<Done>}
  */
-export async function post(url, statements, { signal, onrows, onprogress }) {
+export async function post(url, statements, { signal, keepalive, onrows, onprogress }) {
   const begun = performance.now();
   const answer = await api.request(url, {
     method: "POST",
     body: stringify(statements),
     headers: { "Content-Type": "application/json" },
     timeout: 0,
+    keepalive,
     ...(signal && { signal }),
   });
   const reader = new AnswerReader();
@@ -75,7 +78,7 @@ export async function post(url, statements, { signal, onrows, onprogress }) {
     onprogress?.(size);
   }
   const done = finish(reader);
-  if (done.error) throw new ApiError(inPlainWords(done.error), 200);
+  if (done.error) throw new ApiError(inPlainWords(done.error), 200, { effect: answer.headers.get(kEffectHeader) });
   return { ...done, took: (performance.now() - begun) / 1000, ticket: answer.headers.get("X-Rqlite-Transaction") };
 }
 

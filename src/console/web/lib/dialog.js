@@ -1,5 +1,6 @@
 // Dialogs and short notices.
-import { inWords, isAbort } from "./api.js";
+import { failedWriteInWords, inWords, isAbort } from "./api.js";
+import { kStillRunning } from "./effect.js";
 import { el } from "./el.js";
 
 /**
@@ -10,6 +11,7 @@ import { el } from "./el.js";
  * @property {string} [name]  must be typed before the button works: for what can't be undone
  * @property {boolean} [danger]
  * @property {(signal: AbortSignal) => Promise<unknown>} [run]  done while the dialog stays open; its error is shown there
+ * @property {boolean} [reads]  `run` changes nothing on the server, so Cancel stops it
  */
 
 /**
@@ -17,7 +19,7 @@ import { el } from "./el.js";
  * @param {Question} question
  * @returns {Promise<boolean>}
  */
-export function ask({ title, body, action, name, danger, run }) {
+export function ask({ title, body, action, name, danger, run, reads }) {
   const abort = new AbortController();
   const error = el("p", { class: "error", role: "alert", hidden: true });
   const confirm = el("button", { class: danger ? "danger" : "primary", type: "submit", text: action });
@@ -47,24 +49,31 @@ export function ask({ title, body, action, name, danger, run }) {
       dialog.remove();
       resolve(result);
     };
-    cancel.addEventListener("click", () => close(false));
+    let running = false;
+    const dismiss = () => {
+      if (running && !reads) notify(`“${title}” was already sent. ${kStillRunning}`, "warn");
+      close(false);
+    };
+    cancel.addEventListener("click", dismiss);
     dialog.addEventListener("cancel", (event) => {
       event.preventDefault();
-      close(false);
+      dismiss();
     });
     form.addEventListener("submit", async (event) => {
       event.preventDefault();
-      if (confirm.disabled) return;
+      if (confirm.disabled || running) return;
       if (!run) return close(true);
       confirm.disabled = true;
       confirm.classList.add("busy");
       error.hidden = true;
+      running = true;
       try {
         await run(abort.signal);
         close(true);
       } catch (failure) {
+        running = false;
         if (isAbort(failure)) return;
-        error.textContent = inWords(failure);
+        error.textContent = reads ? inWords(failure) : failedWriteInWords(failure);
         error.hidden = false;
         confirm.classList.remove("busy");
         check();

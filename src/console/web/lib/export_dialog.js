@@ -39,6 +39,7 @@ export function exportTable(table, shown) {
       progress,
     ],
     action: "Export",
+    reads: true,
     async run(signal) {
       const kind = chosen();
       try {

@@ -1,4 +1,5 @@
 // Inserts the rows of a file into a table: all of them or none. No DOM.
+import { effectOfError, inWords } from "./api.js";
 import { storedIn, warningFor } from "./column.js";
 import { run } from "./db.js";
 import { count, list, plural } from "./format.js";
@@ -79,7 +80,9 @@ export async function insertRows(table, sheet, targets, signal) {
   });
   // A row may refer to a later row of the file.
   const statements = ["PRAGMA defer_foreign_keys = ON", ...batches.map((batch) => batch.sql)];
-  const { results } = await run(statements, { transaction: true, signal });
+  const { results } = await run(statements, { transaction: true, signal }).catch((error) => {
+    throw effectOfError(error) === "none" ? new Error(`Nothing was imported: ${inWords(error)}`) : error;
+  });
   const failed = results.findIndex((result) => result.error !== undefined);
   if (failed < 0) return results.slice(1).reduce((sum, result) => sum + (result.rows_affected ?? 0), 0);
   const { first, last } = batches[Math.max(failed - 1, 0)];

@@ -5,19 +5,24 @@ import { session } from "./api.js";
 const key = (name) =>
   `rqlite.${name}${session.database === "main" ? "" : `@${session.database}`}.${session.user ?? ""}`;
 
-/** @template T @param {string} name @param {T} otherwise @returns {T} */
-export function recall(name, otherwise) {
+/** @typedef {"localStorage" | "sessionStorage"} Store  shared by all windows, or this window's own */
+
+/** @template T @param {string} name @param {T} otherwise @param {Store} [store] @returns {T} */
+export function recall(name, otherwise, store = "localStorage") {
   try {
-    return JSON.parse(localStorage.getItem(key(name)) ?? "null") ?? otherwise;
+    return JSON.parse(globalThis[store].getItem(key(name)) ?? "null") ?? otherwise;
   } catch {
     return otherwise;
   }
 }
 
-/** False if there is no room, or the browser keeps nothing. @param {string} name @param {unknown} value */
-export function keep(name, value) {
+/**
+ * False if there is no room, or the browser keeps nothing.
+ * @param {string} name @param {unknown} value @param {Store} [store]
+ */
+export function keep(name, value, store = "localStorage") {
   try {
-    localStorage.setItem(key(name), JSON.stringify(value));
+    globalThis[store].setItem(key(name), JSON.stringify(value));
     return true;
   } catch {
     return false;

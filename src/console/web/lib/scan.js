@@ -42,7 +42,7 @@ function swapBack(value) {
 async function select(statements, options) {
   const { results } = await run(statements.map(own), { reads: true, ...options });
   const failed = results.find((result) => result.error !== undefined);
-  if (failed) throw new ApiError(failed.error ?? "", 200);
+  if (failed) throw new ApiError(failed.error ?? "", 200, { code: failed.code });
   return results.map((result) => result.rows);
 }
 
@@ -119,7 +119,7 @@ export async function scan(table, shown, { signal, onprogress, pageBytes = kPage
   }
   if (!paged) {
     await read(null, null).catch((error) => {
-      throw isTooLarge(error) ? new Error(`Nothing was saved: the rows exceed 1 GiB. ${advice}`) : error;
+      throw isTooLarge(error) ? new Error(`Nothing was saved: ${error.message}. ${advice}`) : error;
     });
   }
   return {
@@ -135,4 +135,4 @@ export async function scan(table, shown, { signal, onprogress, pageBytes = kPage
 }
 
 /** @param {unknown} error */
-const isTooLarge = (error) => error instanceof ApiError && error.message.includes("above 1 GiB");
+const isTooLarge = (error) => error instanceof ApiError && error.code === "RESPONSE_TOO_LARGE";

@@ -2,9 +2,10 @@
 //
 // The server splits the script and keeps settings, counters and the transaction; this side only returns its token. No
 // DOM, so that tests can run it under Node.js.
-import { ApiError, session as login } from "./api.js";
+import { ApiError, effectOfError, session as login } from "./api.js";
 import { post, queryOf, run } from "./db.js";
-import { firstWord, parameterSlots, parametersOf, reads, split } from "./sql.js";
+import { effectOf } from "./effect.js";
+import { firstWord, onlyReads, parameterSlots, parametersOf, reads, split } from "./sql.js";
 
 /** @typedef {import("./json64.js").Value} Value */
 /** @typedef {import("./db.js").Statement} Statement */
@@ -19,7 +20,8 @@ import { firstWord, parameterSlots, parametersOf, reads, split } from "./sql.js"
  *   `parameter`: the value of `:name`, or of the nth `?` of the script, from 1
  *
  * @typedef {object} Outcome
- * @property {(import("./answer.js").SqlResult & Part & {code?: string})[]} results  one for each statement that ran
+ * @property {(import("./answer.js").SqlResult & Part & {effect?: import("./effect.js").Effect})[]} results  one for
+ *   each statement that ran; `effect`: of one that failed in a session
  * @property {boolean} rolledBack  an error rolled the transaction back
  * @property {boolean} skipped  statements after an error were not run
  * @property {boolean} stateless  it ran without a session, so no setting or transaction outlives the run
@@ -32,7 +34,7 @@ export class Session {
   transaction = "none";
   /** Why the transaction was aborted. */
   reason = "";
-  /** The last request may have committed the transaction: its response was lost, or says OUTCOME_UNKNOWN. */
+  /** The last request may have committed the transaction: its response was lost, or its outcome is unknown. */
   uncertain = false;
   #token = "";
   #base;
@@ -55,7 +57,7 @@ export class Session {
     try {
       return await this.#run(script, parts, options);
     } catch (error) {
-      if (!(error instanceof ApiError && [404, 501].includes(error.status))) throw error;
+      if (!(error instanceof ApiError && [404, 501].includes(error.status) && error.effect === "none")) throw error;
       if (!this.#token) return this.#runStateless(script, parts, options);
       const why = "a node of the cluster runs an older version, which lacks this tab's settings and transaction";
       throw new ApiError(`Nothing was run: ${why}. Use a new tab.`, error.status);
@@ -80,6 +82,13 @@ export class Session {
     if (this.transaction !== "none") await this.#send([], new URLSearchParams({ close: "" }), {});
   }
 
+  /** Like `close`, for a page that is being unloaded: it cannot wait for an earlier request or for the response. */
+  abandon() {
+    if (this.transaction === "none") return;
+    const query = new URLSearchParams({ close: "", session: this.#token });
+    post(`${this.#base}db/session?${query}`, [], { keepalive: true }).catch(() => {}); // else its time limit ends it
+  }
+
   /** @param {string} script @param {Part[]} parts @param {ScriptOptions} options @returns {Promise<Outcome>} */
   async #run(script, parts, options) {
     // Parameters belong to single statements. Without any, the server decides where statements end.
@@ -91,14 +100,15 @@ export class Session {
     const encoded = sent.map((part) => new TextEncoder().encode(part.text));
     const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
     const results = done.results.map((result, i) => {
-      const { text: index = 0, offset = 0, length = 0, code } = done.statements?.[i] ?? {};
+      const { text: index = 0, offset = 0, length = 0, code, effect } = done.statements?.[i] ?? {};
+      const failure = result.error !== undefined && { code, effect: effectOf({ code, effect }) };
       const part = sent[index];
       // The COMMIT that the option `transaction` adds has a result only if it fails.
-      if (!part) return { ...result, code, ...whole("COMMIT", []), begin: script.length, end: script.length };
+      if (!part) return { ...result, ...failure, ...whole("COMMIT", []), begin: script.length, end: script.length };
       const begin = part.begin + decoder.decode(encoded[index].subarray(0, offset)).length;
       const text = decoder.decode(encoded[index].subarray(offset, offset + length));
       const statement = part.statement === part.text ? text : part.statement;
-      return { ...result, code, text, begin, end: begin + text.length, statement };
+      return { ...result, ...failure, text, begin, end: begin + text.length, statement };
     });
     const last = results.at(-1);
     const skipped = last?.error !== undefined && split(script.slice(last.end)).length > 0;
@@ -110,12 +120,11 @@ export class Session {
     const done = this.#queue.then(async () => {
       if (this.#token) query.set("session", this.#token);
       const response = await post(`${this.#base}db/session?${query}`, statements, options).catch((error) => {
-        const refused =
-          error instanceof ApiError && error.status >= 400 && error.status !== 502 && error.status !== 504;
-        this.uncertain ||= !refused && statements.length > 0 && this.transaction !== "none";
+        const writes = statements.some((one) => !onlyReads(typeof one === "string" ? one : one[0]));
+        this.uncertain ||= writes && effectOfError(error) !== "none" && this.transaction !== "none";
         throw error;
       });
-      this.uncertain = response.transaction !== "none" && response.statements?.at(-1)?.code === "OUTCOME_UNKNOWN";
+      this.uncertain = response.transaction !== "none" && effectOf(response.statements?.at(-1) ?? {}) === "unknown";
       this.#token = response.session ?? this.#token;
       this.transaction = response.transaction ?? this.transaction;
       this.reason = response.reason ?? "";

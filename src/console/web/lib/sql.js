@@ -89,6 +89,9 @@ export function reads(sql) {
   return ![...tokens(sql)].some((token) => /^(into|update|delete)$/i.test(token.text));
 }
 
+/** Whether every statement of a script surely changes nothing. @param {string} script */
+export const onlyReads = (script) => split(script).every((one) => reads(one.text));
+
 /** Each use of a parameter, as written: `?`, `?2`, `:a`, `@a`, `$a`. @param {string} sql @returns {string[]} */
 function parameterUses(sql) {
   /** @type {string[]} */

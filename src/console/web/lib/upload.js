@@ -1,11 +1,12 @@
 // Uploads with progress, which `fetch` doesn't tell.
 import { ApiError, errorText, session } from "./api.js";
+import { kEffectHeader } from "./effect.js";
 
 /**
  * @param {string} path
  * @param {Blob} file
  * @param {{signal: AbortSignal, onprogress: (sent: number) => void}} options  `sent`: bytes; all of them: the node works
- * @returns {Promise<string>} the answer
+ * @returns {Promise<{text: string, effect: string | null}>} the body and the effect header of a response with status 200
  */
 export function upload(path, file, { signal, onprogress }) {
   return new Promise((resolve, reject) => {
@@ -29,8 +30,10 @@ export function upload(path, file, { signal, onprogress }) {
     );
     request.addEventListener("load", () => {
       const text = request.responseText.trim();
-      if (request.status === 200) return resolve(text);
-      reject(new ApiError(errorText(request.status, request.getResponseHeader("Content-Type"), text), request.status));
+      const effect = request.getResponseHeader(kEffectHeader);
+      if (request.status === 200) return resolve({ text, effect });
+      const message = errorText(request.status, request.getResponseHeader("Content-Type"), text);
+      reject(new ApiError(message, request.status, { effect }));
     });
     request.send(file);
   });

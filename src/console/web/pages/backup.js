@@ -1,6 +1,7 @@
 // The database as a file: taken away, and brought back.
-import { theDatabase, api, can, inWords, isAbort, session } from "../lib/api.js";
+import { theDatabase, api, can, effectOfError, inWords, isAbort, session } from "../lib/api.js";
 import { ask, notify } from "../lib/dialog.js";
+import { effectOf, kConsequences } from "../lib/effect.js";
 import { el } from "../lib/el.js";
 import { save } from "../lib/save.js";
 import { upload } from "../lib/upload.js";
@@ -157,27 +158,27 @@ function restore(view) {
   );
   const found = el("div", { class: "stack", role: "status" });
   const state = progress();
-  let stop = new AbortController();
-  state.whenCancelled(() => stop.abort());
+  const { user } = session;
 
-  /** @param {string} path @param {File} file @param {string} doing @param {string} then */
-  const send = (path, file, doing, then) => {
-    stop = new AbortController();
-    const signal = AbortSignal.any([stop.signal, view.signal]);
-    const onprogress = (/** @type {number} */ sent) =>
-      sent < file.size
-        ? state.say(`${doing}: ${inBytes(sent)} of ${inBytes(file.size)}`, sent / file.size)
-        : state.say(then);
-    onprogress(0);
-    return upload(path, file, { signal, onprogress });
-  };
+  /** @param {File} file @param {number} sent @param {string} doing @param {string} then */
+  const sayProgress = (file, sent, doing, then) =>
+    sent < file.size
+      ? state.say(`${doing}: ${inBytes(sent)} of ${inBytes(file.size)}`, sent / file.size)
+      : state.say(then);
 
   const check = async (/** @type {File | undefined} */ file) => {
+    if (input.disabled) return; // a restore is running
     found.replaceChildren();
     if (!file) return;
     if (file.size === 0) return refuse(`${file.name} is empty.`);
+    const stop = new AbortController();
+    state.whenCancelled(() => stop.abort());
+    const signal = AbortSignal.any([stop.signal, view.signal]);
+    const onprogress = (/** @type {number} */ sent) =>
+      sayProgress(file, sent, "Checking", "Checking the file's integrity…");
+    onprogress(0);
     try {
-      const answer = JSON.parse(await send("api/check", file, "Checking", "Checking the file's integrity…"));
+      const answer = JSON.parse((await upload("api/check", file, { signal, onprogress })).text);
       if (answer.error) return refuse(`${file.name} can't be restored: ${answer.error}`);
       offer(file, answer);
     } catch (error) {
@@ -186,12 +187,12 @@ function restore(view) {
       state.hide();
     }
   };
-  const refuse = (/** @type {string} */ why) => {
-    found.replaceChildren(
-      el("p", { class: "error", role: "alert", text: why }),
-      el("p", { class: "muted", text: "Nothing was changed." }),
-    );
+  /** @param {string} why @param {string} consequence */
+  const report = (why, consequence) => {
+    found.replaceChildren(el("p", { class: "error", role: "alert", text: why }), el("p", { text: consequence }));
   };
+  /** A check only reads the file. @param {string} why */
+  const refuse = (why) => report(why, kConsequences.none);
   const offer = (/** @type {File} */ file, /** @type {{kind: string, tables?: number}} */ { kind, tables }) => {
     const image = kind === "sqlite";
     const about = image
@@ -215,29 +216,31 @@ function restore(view) {
     });
     if (!sure) return;
     found.replaceChildren();
-    try {
-      const text = await send("../db/load", file, "Uploading", "Restoring on all nodes…");
-      const result = text ? JSON.parse(text) : {};
-      const failed = result.error ?? result.results?.find((/** @type {any} */ one) => one.error)?.error;
-      if (failed) return refuse(failed);
-      found.replaceChildren(
-        el("p", { class: "badge good", text: "Done" }),
-        el("p", { text: `${file.name} was ${image ? "restored" : "loaded"}.` }),
-      );
-      input.value = "";
-    } catch (error) {
-      found.replaceChildren(
-        el("p", {
-          class: "error",
-          role: "alert",
-          text: isAbort(error)
-            ? "Cancelled. If the upload was already complete, the restore may still have taken effect."
-            : inWords(error),
-        }),
-      );
-    } finally {
-      state.hide();
-    }
+    // Closing the connection would not stop a restore, so it continues when the user leaves the page.
+    const stop = new AbortController();
+    let uploaded = false;
+    state.whenCancelled(() =>
+      uploaded
+        ? state.say("The upload is complete, so the restore is still running and cannot be canceled here…")
+        : stop.abort(),
+    );
+    const onprogress = (/** @type {number} */ sent) => {
+      uploaded = sent >= file.size;
+      sayProgress(file, sent, "Uploading", "Restoring on all nodes…");
+    };
+    onprogress(0);
+    input.disabled = true;
+    const failure = await upload("../db/load?exact", file, { signal: stop.signal, onprogress })
+      .then(failureOfLoad)
+      .catch(failureOfUpload);
+    input.disabled = false;
+    state.hide();
+    const done = `${file.name} was ${image ? "restored" : "loaded"}.`;
+    if (session.user !== user) return;
+    if (view.signal.aborted) return failure ? notify(`${file.name}: ${failure.join(" ")}`, "bad") : notify(done);
+    if (failure) return report(...failure);
+    found.replaceChildren(el("p", { class: "badge good", text: "Done" }), el("p", { text: done }));
+    input.value = "";
   };
 
   input.addEventListener("change", () => check(input.files?.[0]));
@@ -258,6 +261,31 @@ function restore(view) {
     state.element,
     found,
   );
+}
+
+/** @typedef {[why: string, consequence: string]} Failure */
+
+/** @param {{text: string, effect: string | null}} response  of /db/load @returns {Failure | null} */
+function failureOfLoad({ text, effect }) {
+  /** @type {{error?: string, results?: {error?: string, line?: number}[]}} */
+  const { error, results } = text ? JSON.parse(text) : {};
+  const failed = results?.find((one) => one.error);
+  // A SQL file is not atomic unless it is one transaction.
+  if (failed)
+    return [
+      `The script failed${failed.line ? ` at line ${failed.line}` : ""}: ${failed.error}`,
+      "It may have been applied in part. Earlier statements are not undone, except those of a transaction that was still open. Check the data before you run it again.",
+    ];
+  return error ? [error, kConsequences[effectOf({ effect, status: 200 })]] : null;
+}
+
+/** @param {unknown} error @returns {Failure} */
+function failureOfUpload(error) {
+  if (!isAbort(error)) return [inWords(error), kConsequences[effectOfError(error)]];
+  return [
+    "The upload was canceled.",
+    "An incomplete file is not loaded. If its last bytes had just been sent, the restore is still running: check the data.",
+  ];
 }
 
 /** What became of the last restores, whoever asked for them: of this page, of the API, of -auto-restore. @param {import("../app.js").View} view */

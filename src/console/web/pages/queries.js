@@ -1,5 +1,5 @@
 // Which statements take the time of the cluster, which run now, and which transactions are open.
-import { api, can, inWords, isAbort } from "../lib/api.js";
+import { ApiError, api, can, inWords, isAbort } from "../lib/api.js";
 import { isOwn } from "../lib/db.js";
 import { notify } from "../lib/dialog.js";
 import { el, setText } from "../lib/el.js";
@@ -169,9 +169,11 @@ export async function show(view) {
   const cancel = async (/** @type {Running} */ one) => {
     try {
       await api.post("../activity/cancel", { id: one.id });
-      notify("Cancelled");
+      notify("Canceled");
     } catch (error) {
-      notify(inWords(error), "bad");
+      const ended = error instanceof ApiError && error.status === 404;
+      const state = ended ? "It has already ended, and may have taken effect" : "It may still be running";
+      notify(`${state}: ${inWords(error)}`, "bad");
     }
     await update();
   };

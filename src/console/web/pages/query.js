@@ -1,7 +1,8 @@
 // SQL: tabs with an editor, parameters and results. Each tab is one session (lib/session.js).
-import { can, inWords, isAbort, sessionEvents } from "../lib/api.js";
+import { can, failedWriteInWords, inWords, isAbort, sessionEvents } from "../lib/api.js";
 import { ask, notify } from "../lib/dialog.js";
 import { Editor } from "../lib/editor.js";
+import { kConsequences, kStillRunning } from "../lib/effect.js";
 import { el } from "../lib/el.js";
 import { pickQuery, remember, saveQuery } from "../lib/history.js";
 import { keep, recall } from "../lib/keep.js";
@@ -10,7 +11,7 @@ import { planTree } from "../lib/plan.js";
 import { inTime, ResultView } from "../lib/results.js";
 import { loadSchema } from "../lib/schema.js";
 import { Session } from "../lib/session.js";
-import { parametersOf, reads, split, statementAt, tokens } from "../lib/sql.js";
+import { onlyReads, parametersOf, split, statementAt, tokens } from "../lib/sql.js";
 
 /**
  * @typedef {object} Tab  what is remembered
@@ -23,6 +24,7 @@ import { parametersOf, reads, split, statementAt, tokens } from "../lib/sql.js";
  * @property {HTMLElement | null} output  of the last run
  * @property {number} begun  when that began
  * @property {AbortController | null} stop  while it runs
+ * @property {boolean} writes  that run may change something
  * @property {number} opened  when the transaction was first seen open
  *
  * @typedef {{text: string, offset: number | null}} Script  `offset`: in the editor; null: it comes from a button
@@ -38,28 +40,74 @@ const lives = new Map();
 
 /** @param {Tab} tab */
 function liveOf({ id }) {
-  const live = lives.get(id) ?? { session: new Session(), output: null, begun: 0, stop: null, opened: 0 };
+  const live = lives.get(id) ?? {
+    session: new Session(),
+    output: null,
+    begun: 0,
+    stop: null,
+    writes: false,
+    opened: 0,
+  };
   lives.set(id, live);
   return live;
 }
 
+/**
+ * The tabs of this window. They are read from storage only once: other windows overwrite it, and a tab must not change
+ * or disappear under its transaction.
+ * @type {{tabs: Tab[], current: number} | null}
+ */
+let workspace = null;
+
+/** A reloaded window gets its own tabs back, and a new one starts with those that were edited last. */
+function loadWorkspace() {
+  workspace ??= {
+    tabs: recall("tabs", recall("tabs", []), "sessionStorage"),
+    current: recall("tab", recall("tab", 0), "sessionStorage"),
+  };
+  return workspace;
+}
+
+function saveWorkspace() {
+  if (!workspace) return;
+  for (const store of /** @type {const} */ (["sessionStorage", "localStorage"])) {
+    keep("tabs", workspace.tabs, store);
+    keep("tab", workspace.current, store);
+  }
+}
+
+/** @param {Tab} tab */
+const hasTransaction = (tab) => lives.get(tab.id)?.session.transaction === "open";
+
 /** @param {number} id */
-function endTab(id) {
-  lives.get(id)?.stop?.abort();
-  lives
-    .get(id)
-    ?.session.close()
-    .catch(() => {}); // else the transaction's time limit ends it
+async function endTab(id) {
+  const live = lives.get(id);
+  if (!live) return;
   lives.delete(id);
+  const { session, stop } = live;
+  const running = stop !== null && live.writes;
+  if (running) notify(`The script of the closed tab was already sent. ${kStillRunning}`, "warn");
+  // Otherwise a COMMIT may have come first.
+  const uncommitted = session.transaction === "open" && !session.uncertain && !running;
+  stop?.abort();
+  await session.close().catch(() => {}); // reported below
+  if (session.transaction === "open")
+    notify("The transaction of the closed tab could not be rolled back. It may stay open until its timeout.", "warn");
+  else if (uncommitted) notify("The transaction of the closed tab was rolled back.");
 }
 
 sessionEvents.addEventListener("user", () => {
   // The server has ended the transactions of the previous user, or will when their time is up.
   for (const live of lives.values()) live.stop?.abort();
   lives.clear();
+  workspace = null;
 });
 window.addEventListener("beforeunload", (event) => {
   if ([...lives.values()].some((live) => live.session.transaction === "open")) event.preventDefault(); // the browser asks
+});
+// Also fires when the user switches to another database. Nobody could end these transactions afterward.
+window.addEventListener("pagehide", () => {
+  for (const live of lives.values()) live.session.abandon();
 });
 
 /** A run may end after the user has left the page and come back. @type {QueryPage | null} */
@@ -74,12 +122,13 @@ class QueryPage {
   /** @param {import("../app.js").View} view */
   constructor(view) {
     this.view = view;
-    /** @type {Tab[]} */
-    this.tabs = recall("tabs", []);
+    this.workspace = loadWorkspace();
+    this.tabs = this.workspace.tabs;
     /** @type {Tab} */
     this.current = this.#firstTab();
     /** @type {ReturnType<typeof setTimeout> | undefined} */
     this.offering = undefined;
+    this.seconds = 0;
 
     this.tabList = el("div", { class: "tabs", role: "tablist", "aria-label": "Queries" });
     this.parameters = el("div", { class: "fields parameters", hidden: true });
@@ -99,6 +148,12 @@ class QueryPage {
       this.#send("BEGIN"),
     );
     this.held = el("div", { class: "held", role: "status", hidden: true });
+    this.elsewhere = el("p", {
+      class: "hint elsewhere",
+      role: "status",
+      hidden: true,
+      text: "Another tab (●) has an open transaction. Statements in this tab run outside of it, and may have to wait for it.",
+    });
     this.heldTime = el("span", { class: "muted" });
 
     view.actions.append(
@@ -122,6 +177,7 @@ class QueryPage {
       this.parameters,
       el("div", { class: "toolbar" }, this.all, this.cancel, this.one, this.explain, this.begin, this.options.element),
       this.held,
+      this.elsewhere,
     );
     // Before the editor sees the key.
     panel.addEventListener("keydown", (event) => this.#key(event), true);
@@ -143,7 +199,7 @@ class QueryPage {
     if (linked !== null) this.view.setQuery({});
     const wanted =
       linked === null
-        ? this.tabs.find((tab) => tab.id === recall("tab", 0))
+        ? this.tabs.find((tab) => tab.id === this.workspace.current)
         : this.tabs.find((tab) => tab.text === linked);
     return wanted ?? (linked === null ? this.tabs[0] : undefined) ?? this.#add(linked ?? "");
   }
@@ -163,7 +219,7 @@ class QueryPage {
   /** @param {Tab} tab */
   #open(tab) {
     this.current = tab;
-    keep("tab", tab.id);
+    this.workspace.current = tab.id;
     this.editor.value = tab.text;
     this.#changed();
     this.#drawTabs();
@@ -190,7 +246,7 @@ class QueryPage {
         role: "tab",
         "aria-selected": String(selected),
         tabIndex: selected ? 0 : -1,
-        text: title,
+        text: hasTransaction(tab) ? `● ${title}` : title,
         title: "Press Delete to close this tab",
         onclick: () => this.#open(tab),
       });
@@ -221,7 +277,7 @@ class QueryPage {
   #changed() {
     const title = this.current.text.slice(0, 60);
     this.current.text = this.editor.value;
-    keep("tabs", this.tabs);
+    saveWorkspace();
     if (title !== this.current.text.slice(0, 60)) this.#drawTabs();
     this.#drawParameters();
     this.#nameButtons();
@@ -254,12 +310,12 @@ class QueryPage {
         text.disabled = value.type === "null";
         text.addEventListener("input", () => {
           value.text = text.value;
-          keep("tabs", this.tabs);
+          saveWorkspace();
         });
         type.addEventListener("change", () => {
           value.type = type.value;
           text.disabled = type.value === "null";
-          keep("tabs", this.tabs);
+          saveWorkspace();
         });
         return el("div", { class: "field" }, el("span", { text: label }), el("div", { class: "joined" }, text, type));
       }),
@@ -305,7 +361,8 @@ class QueryPage {
     }, 1000);
     const statements = split(script.text);
     const output = el("div", { class: `results${statements.length === 1 ? " single" : ""}` }, summary);
-    Object.assign(live, { output, begun, stop, ...(session.transaction === "none" && { opened: begun }) });
+    const writes = !onlyReads(script.text);
+    Object.assign(live, { output, begun, stop, writes, ...(session.transaction === "none" && { opened: begun }) });
     this.#showRun();
     /** @type {ResultView[]} */
     const views = [];
@@ -337,18 +394,15 @@ class QueryPage {
       const effect = sayEffect(done, session);
       if (effect) summary.after(el("p", { class: "hint", role: "alert", text: effect }));
     } catch (error) {
-      const text = !isAbort(error)
-        ? inWords(error)
-        : statements.every((one) => reads(one.text))
-          ? "Cancelled."
-          : "Cancelled. A write that has already started keeps running: check whether it took effect, or cancel it on the Queries page.";
-      output.replaceChildren(el("p", { class: "error", role: "alert", text }));
+      output.replaceChildren(el("p", { class: "error", role: "alert", text: sayFailure(error, writes) }));
     }
     clearInterval(ticking);
     live.stop = null;
     if (lives.get(tab.id) !== live) return; // the tab was closed, or another user has logged in
     remember({ text: script.text.trim(), at: begun, seconds: (Date.now() - begun) / 1000, ...(failed && { failed }) });
-    if (shown) shown.#showRun();
+    if (!shown) return;
+    shown.#drawTabs();
+    shown.#showRun();
   }
 
   /**
@@ -362,7 +416,7 @@ class QueryPage {
     /** @type {import("../lib/results.js").Asked} */
     const asked = { text };
     if (offset !== null) asked.reveal = () => shown?.editor.select(offset + begin, offset + end);
-    if (split(text).every((one) => reads(one.text)))
+    if (onlyReads(text))
       asked.again = (more) => session.repeat(statement, { ...options, ...more, transaction: false, maxRows: 0 });
     if (!stateless && changesSetting(result))
       asked.note =
@@ -382,6 +436,7 @@ class QueryPage {
     this.begin.hidden = !none || !can("execute");
     this.options.inTransaction(!none);
     this.held.hidden = none;
+    this.elsewhere.hidden = !this.tabs.some((tab) => tab !== this.current && hasTransaction(tab));
     if (none) return;
     const end = (/** @type {string} */ text, /** @type {string} */ title, /** @type {string} */ kind) =>
       el("button", {
@@ -427,16 +482,19 @@ class QueryPage {
   #sayHeldTime() {
     const seconds = Math.round((Date.now() - liveOf(this.current).opened) / 1000);
     this.heldTime.textContent = `for ${seconds} s`;
-    return seconds;
   }
 
   /** Nodes abort transactions that take too long: the page says so when it happens. */
   async #watchTransaction() {
-    const { session, stop } = liveOf(this.current);
-    if (session.transaction !== "open") return;
-    if (this.#sayHeldTime() % kCheckEverySeconds !== 0 || stop || document.hidden) return;
-    await session.check().catch(() => {}); // the next run reports what is wrong
-    if (session.transaction !== "open") this.#drawTransaction();
+    this.#sayHeldTime();
+    if (++this.seconds % kCheckEverySeconds !== 0 || document.hidden) return;
+    for (const tab of this.tabs.filter(hasTransaction)) {
+      const { session, stop } = liveOf(tab);
+      if (!stop) await session.check().catch(() => {}); // the next run reports what is wrong
+      if (hasTransaction(tab)) continue;
+      this.#drawTabs();
+      this.#drawTransaction();
+    }
   }
 
   /** @param {Tab} tab @param {Script} script */
@@ -613,15 +671,22 @@ function changesSetting({ text, columns, error }) {
   return words.includes("=") || (words.includes("(") && !columns);
 }
 
+/** A run that has no results. @param {unknown} error @param {boolean} writes */
+function sayFailure(error, writes) {
+  if (isAbort(error)) return writes ? `Stopped waiting for the script. ${kStillRunning}` : "Canceled.";
+  return writes ? failedWriteInWords(error) : inWords(error);
+}
+
 /** What an error did to the script and its transaction. @param {import("../lib/session.js").Outcome} done @param {Session} session */
 function sayEffect({ results, rolledBack, skipped, stateless }, { transaction }) {
   const last = results.at(-1);
-  if (stateless && results.some(({ text }) => !split(text).every((one) => reads(one.text))))
+  if (stateless && results.some(({ text }) => !onlyReads(text)))
     return "Sessions are not available, because a node runs an older version or the console is read-only. The script ran as one statement with one result: an error stops it and rolls its transaction back, and settings and transactions end with the run.";
   if (stateless || last?.error === undefined) return "";
-  if (last.code === "OUTCOME_UNKNOWN")
+  if (last.effect === "unknown")
     return "It is unknown whether this statement and the writes directly after it took effect. Check before you run them again.";
   return [
+    last.effect === "committed" && !onlyReads(last.text) && kConsequences.committed,
     skipped &&
       `The script stopped at statement ${results.length} (${last.error}); the statements after it were not run.`,
     rolledBack && "The transaction was rolled back: none of its changes were kept.",

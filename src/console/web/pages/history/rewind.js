@@ -1,7 +1,8 @@
 // The form that restores the database in place. It resolves the point with a dry run, asks for a typed confirmation,
 // and then sends one request for exactly that index. The request is never retried, and it outlives the page.
-import { theDatabase, ApiError, api, inWords, isAbort } from "../../lib/api.js";
+import { theDatabase, ApiError, api, effectOfError, inWords, isAbort } from "../../lib/api.js";
 import { ask, notify } from "../../lib/dialog.js";
+import { kConsequences } from "../../lib/effect.js";
 import { el } from "../../lib/el.js";
 import { pointText, zoned } from "../../lib/point.js";
 
@@ -16,13 +17,6 @@ import { pointText, zoned } from "../../lib/point.js";
  */
 const restore = (query, signal) =>
   api.post(`../db/history/restore?${query}`, undefined, { signal, timeout: 0, once: true });
-
-/** A node sends these errors before it proposes the restored database. @param {unknown} error */
-const changedNothing = (error) =>
-  error instanceof ApiError &&
-  ((error.status >= 400 && error.status < 500) ||
-    (error.status === 500 && error.json) ||
-    error.message.startsWith("the database was not changed"));
 
 /** @param {Restored} restored @param {URLSearchParams} query */
 function confirmRewind(restored, query) {
@@ -133,10 +127,11 @@ export function rewindForm(signal, changed) {
       outcome.replaceChildren(el("p", { class: "badge good", text: "Done" }), el("p", { text }));
       element.reset();
     } catch (error) {
+      const effect = effectOfError(error);
       report(
         error,
-        changedNothing(error)
-          ? "Nothing was changed."
+        effect !== "unknown"
+          ? kConsequences[effect]
           : `The outcome is unknown, and the rewind may still be running. It has succeeded when the History page lists a new rewind that restored index ${target.index}.`,
       );
     }
@@ -154,7 +149,7 @@ export function rewindForm(signal, changed) {
       const { restored } = await restore(new URLSearchParams([...query, ["dry_run", ""]]), signal);
       if ((await confirmRewind(restored, query)) && !signal.aborted) await rewind(restored, query);
     } catch (error) {
-      if (!isAbort(error)) report(error, "Nothing was changed.");
+      if (!isAbort(error)) report(error, kConsequences.none); // it was a dry run
     }
     enter("idle");
   };
