@@ -75,10 +75,10 @@ const std::vector<Session::Command>& Session::commands() {
       {".help", "", "Show this message", &Session::run_help},
       {".history", "", "Show the restorable points in time, and past rewinds", &Session::run_history, {}, true},
       {".import",
-       "FILE TABLE [--header] [--skip N] [--sep C] [--trim] [--null TEXT] [--encoding NAME]",
+       "FILE TABLE [--header] [--exact] [--skip N] [--sep C] [--trim] [--null TEXT] [--encoding NAME]",
        "Import a CSV file into TABLE atomically",
        &Session::run_import,
-       {"FILE", "TABLE", "--header", "--skip", "--sep", "--trim", "--null", "--encoding"},
+       {"FILE", "TABLE", "--header", "--exact", "--skip", "--sep", "--trim", "--null", "--encoding"},
        true},
       {".indexes", "", "Show names of all indexes", &Session::run_indexes},
       {".leader", "", "Show the current cluster leader", &Session::run_leader},
@@ -86,7 +86,7 @@ const std::vector<Session::Command>& Session::commands() {
        "[column|csv|json|line]",
        "Show or set output mode for query results",
        &Session::run_mode,
-       {"column", "csv", "json", "line", "box", "table", "markdown", "html", "insert", "tabs", "list"}},
+       {"column", "csv", "json", "line", "box", "table", "markdown", "html", "insert", "tabs", "list", "csv-exact"}},
       {".nodes",
        "[all]",
        "Show connection status of voting nodes. 'all' to show all nodes",
@@ -290,7 +290,7 @@ void Session::run_help(const std::string& argument) {
         "Input files can be UTF-8 or UTF-16, and gzip-compressed. For other encodings, pass\n"
         "--encoding NAME to .read, .import or .restore.\n"
         "A POINT is latest, a time with a zone (2026-03-01T14:05:00Z), -15m, a log index, or before:INDEX.\n"
-        "Additional output modes: box, table, markdown, html, insert [TABLE], tabs, list.\n"
+        "Additional output modes: box, table, markdown, html, insert [TABLE], tabs, list, csv-exact.\n"
         "A statement can span lines. It ends at a semicolon, or at the end of a line if it is complete.\n"
         "Press Tab to complete commands and names.\n");
 }

@@ -25,6 +25,7 @@ std::optional<Rows> rows_of(const Json& result) {
   if (!result.has("columns")) return std::nullopt;
   Rows rows;
   for (const Json& name : result["columns"].elements()) rows.columns.push_back(name.text());
+  for (const Json& type : result["types"].elements()) rows.types.push_back(type.text());
   for (const Json& row : result["values"].elements()) {
     rows.values.push_back(row.elements());
     rows.values.back().resize(rows.columns.size());
@@ -32,8 +33,8 @@ std::optional<Rows> rows_of(const Json& result) {
   return rows;
 }
 
-// An INSERT must write each value as it is stored. rqlite v10 ignores `exact`; there, byte arrays tell BLOBs from text.
-bool needs_exact_values(Mode mode) { return mode == Mode::Insert; }
+// These write each value as it is stored. rqlite v10 ignores `exact`; there, byte arrays tell BLOBs from text.
+bool needs_exact_values(Mode mode) { return mode == Mode::Insert || mode == Mode::CsvExact; }
 
 Result<Json> only_result(std::vector<Json> results) {
   if (results.size() != 1) return fail(Errc::Sql, "unexpected results length: " + std::to_string(results.size()));
@@ -318,6 +319,8 @@ void Session::fixed_query(const std::string& sql) {
 void Session::show_result(const Json& result, bool typed) {
   if (auto rows = rows_of(result)) {
     if (!typed) std::erase_if(rows->values, is_own_table);
+    if (const std::string loss = csv_export_note(*rows, settings_.render.mode); !loss.empty())
+      std::fprintf(stderr, "note: %s\n", loss.c_str());  // never on stdout, which has the CSV
     std::string text = render(*rows, settings_.render);
     if (settings_.timer) text += "Run Time: " + six_digits(result["time"]) + " seconds\n";
     return put(text);
