@@ -165,7 +165,9 @@ Caller identify(Authority& authority, const std::string& name, const std::string
 // The invariant that the file at `path` violates; empty if none.
 std::string violation(const Generator& generator, const std::string& path) {
   bool warned = false;
-  log::watch([&warned](log::Level level, std::string_view, std::string_view) { warned |= level == log::Level::Warn; });
+  log::watch([&warned](log::Level level, log::Event, std::string_view, std::string_view) {
+    warned |= level == log::Level::Warn;
+  });
   const Result<std::unique_ptr<Authority>> authority = Authority::open(path);
   log::watch(nullptr);
   if (!authority) return authority.error().text().find("line ") == std::string::npos ? "an error has no line" : "";

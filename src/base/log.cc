@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/go_text.h"
 #include "base/letters.h"
+#include "base/log_event.h"
 #include "base/log_scope.h"
 #include "base/log_watch.h"
 
@@ -92,10 +93,12 @@ void watch(Watcher watcher) {
   place.watcher = std::move(watcher);
 }
 
-void write(Level at, std::string_view component, std::string_view text) {
+void write(Level at, std::string_view component, std::string_view text) { write(at, Event::None, component, text); }
+
+void write(Level at, Event event, std::string_view component, std::string_view text) {
   if (Watch& place = the_watch(); at > Level::Debug && place.on.load(std::memory_order_relaxed)) {
     const std::lock_guard lock(place.mutex);
-    if (place.watcher) place.watcher(at, component, text);
+    if (place.watcher) place.watcher(at, event, component, text);
   }
   if (at < level() || (component == "raft" && at < lowest_raft_level.load(std::memory_order_relaxed))) return;
   const bool json = line_format.load(std::memory_order_relaxed) == Format::Json;

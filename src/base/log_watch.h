@@ -5,11 +5,11 @@
 #include <functional>
 #include <string_view>
 
-#include "base/log.h"
+#include "base/log_event.h"
 
 namespace rq::log {
 
-using Watcher = std::function<void(Level at, std::string_view component, std::string_view text)>;
+using Watcher = std::function<void(Level at, Event event, std::string_view component, std::string_view text)>;
 // One at a time; null: none. When it returns nobody is in the old one any more.
 void watch(Watcher watcher);
 

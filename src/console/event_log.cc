@@ -6,42 +6,42 @@
 namespace rq::console {
 namespace {
 
-// Lines that tell of something ordinary. `begin`: how the text begins; `within`: what else is in it; `said`: what
-// people are told, behind the node's name (empty: the text).
-struct Rule {
-  std::string_view component, begin, within, kind, said;
-};
-constexpr auto kRules = std::to_array<Rule>({
-    {"raft", "heartbeat timeout reached, starting election", "", "election", "started an election"},
-    {"store", "the leader's process exited", "", "election", "detected that the leader's process exited"},
-    {"store", "this node (", "is now Leader", "leader", "became the leader"},
-    {"store", "lost contact with a quorum", "", "stop", "lost quorum and stepped down"},
-    {"rqlited", "stepping down as Leader", "", "leader", "is transferring leadership before it stops"},
-    {"store", "installed a snapshot from another node", "", "snapshot", "installed a snapshot from another node"},
-    {"store", "receiving a snapshot from", "", "snapshot", ""},
-    {"store", "node recovered successfully", "", "restore", ""},
-    {"rqlited", "auto-restore: ", "", "restore", ""},
-    {"history", "restoring the database to ", "", "restore", ""},
-    {"history", "restored ", "", "restore", ""},
-    {"proof", "resynchronized: ", "", "restore", ""},
-    {"import", "imported ", "", "upgrade", ""},
-    {"upgrade", "", "", "upgrade", ""},
-    {"cluster", "every node was started with the same new SQLite extensions", "", "upgrade", ""},
-    {"proof", "all nodes support feature version", "", "upgrade", ""},
-    {"rqlited", "received signal \"terminated\"", "", "stop", "received a signal to stop"},
-    {"rqlited", "received signal \"interrupt\"", "", "stop", "received a signal to stop"},
-});
 // Warnings and errors of these are about what clients or strangers send.
 constexpr std::array<std::string_view, 4> kNotOurs = {"slow", "http", "mux", "sql"};
 
 }  // namespace
 
-std::optional<Event> event_of(std::string_view node, log::Level at, std::string_view component, std::string_view text) {
+std::optional<Event> event_of(std::string_view node, log::Level at, log::Event event, std::string_view component,
+                              std::string_view text) {
   const std::string name(node);
-  for (const Rule& rule : kRules)
-    if (component == rule.component && text.starts_with(rule.begin) && text.find(rule.within) != std::string_view::npos)
-      return Event{.kind = std::string(rule.kind),
-                   .text = rule.said.empty() ? name + ": " + std::string(text) : name + " " + std::string(rule.said)};
+  const auto said = [&name](const char* kind, const char* what) {
+    return Event{.kind = kind, .text = name + " " + what};
+  };
+  const auto quoted = [&](const char* kind) { return Event{.kind = kind, .text = name + ": " + std::string(text)}; };
+  switch (event) {
+    case log::Event::ElectionStarted:
+      return said("election", "started an election");
+    case log::Event::LeaderExited:
+      return said("election", "detected that the leader's process exited");
+    case log::Event::BecameLeader:
+      return said("leader", "became the leader");
+    case log::Event::QuorumLost:
+      return said("stop", "lost quorum and stepped down");
+    case log::Event::SteppingDown:
+      return said("leader", "is transferring leadership before it stops");
+    case log::Event::ReceivingSnapshot:
+      return quoted("snapshot");
+    case log::Event::SnapshotInstalled:
+      return said("snapshot", "installed a snapshot from another node");
+    case log::Event::Restore:
+      return quoted("restore");
+    case log::Event::Upgrade:
+      return quoted("upgrade");
+    case log::Event::StopSignal:
+      return said("stop", "received a signal to stop");
+    case log::Event::None:
+      break;
+  }
   if (at != log::Level::Error && (at != log::Level::Warn || std::ranges::find(kNotOurs, component) != kNotOurs.end()))
     return std::nullopt;
   return Event{.kind = "error", .text = name + ": " + std::string(component) + ": " + std::string(text)};
@@ -60,8 +60,8 @@ void EventLog::add(std::string_view kind, std::string_view whole) {
   added_();
 }
 
-void EventLog::read(log::Level at, std::string_view component, std::string_view text) {
-  if (const std::optional<Event> event = event_of(node_, at, component, text)) add(event->kind, event->text);
+void EventLog::read(log::Level at, log::Event event, std::string_view component, std::string_view text) {
+  if (const std::optional<Event> found = event_of(node_, at, event, component, text)) add(found->kind, found->text);
 }
 
 std::vector<Event> EventLog::after(std::uint64_t number) const {

@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/log_event.h"
 
 namespace rq::console {
 
@@ -27,7 +27,8 @@ struct Event {
 };
 
 // What a line of the log tells; nullopt: nothing that belongs here. Pure.
-std::optional<Event> event_of(std::string_view node, log::Level at, std::string_view component, std::string_view text);
+std::optional<Event> event_of(std::string_view node, log::Level at, log::Event event, std::string_view component,
+                              std::string_view text);
 
 class EventLog {
  public:
@@ -37,7 +38,7 @@ class EventLog {
       : node_(std::move(node)), clock_(clock), added_(std::move(added)) {}
 
   void add(std::string_view kind, std::string_view text);  // a sentence that names the node
-  void read(log::Level at, std::string_view component, std::string_view text);
+  void read(log::Level at, log::Event event, std::string_view component, std::string_view text);
   std::vector<Event> after(std::uint64_t number) const;
   std::uint64_t newest() const;
 

@@ -9,17 +9,16 @@ namespace {
 
 using log::Level;
 
-std::string told(Level at, std::string_view component, std::string_view text) {
-  const std::optional<Event> event = event_of("n1", at, component, text);
+std::string told(Level at, std::string_view component, std::string_view text, log::Event kind = log::Event::None) {
+  const std::optional<Event> event = event_of("n1", at, kind, component, text);
   return event ? event->kind + ": " + event->text : "";
 }
 
 TEST(EventLog, KnowsWhatALineOfTheLogMeans) {
-  EXPECT_EQ(told(Level::Info, "store", "this node (ID=n1, addr=h:1) is now Leader"), "leader: n1 became the leader");
-  EXPECT_EQ(told(Level::Info, "store", "node n2 at h:2 is now Leader"), "");  // it tells so itself
-  EXPECT_EQ(
-      told(Level::Warn, "raft", "heartbeat timeout reached, starting election: last-leader-addr= last-leader-id="),
-      "election: n1 started an election");
+  EXPECT_EQ(told(Level::Info, "store", "any text", log::Event::BecameLeader), "leader: n1 became the leader");
+  EXPECT_EQ(told(Level::Info, "store", "this node (ID=n1, addr=h:1) is now Leader"), "");  // the text decides nothing
+  EXPECT_EQ(told(Level::Warn, "raft", "any text", log::Event::ElectionStarted), "election: n1 started an election");
+  EXPECT_EQ(told(Level::Error, "upgrade", "no baseline", log::Event::Upgrade), "upgrade: n1: no baseline");
   EXPECT_EQ(told(Level::Error, "store", "disk full"), "error: n1: store: disk full");
   EXPECT_EQ(told(Level::Warn, "slow", "request was slow"), "");
   EXPECT_EQ(told(Level::Info, "rqlited", "launch command: x"), "");
@@ -44,10 +43,11 @@ TEST(EventLog, KeepsTheNewestAndRepeatsNothing) {
 TEST(EventLog, HearsLinesThatTheLogLeavesOut) {
   const SystemClock clock;
   EventLog events("n1", clock, [] {});
-  log::watch(
-      [&events](Level at, std::string_view component, std::string_view text) { events.read(at, component, text); });
+  log::watch([&events](Level at, log::Event event, std::string_view component, std::string_view text) {
+    events.read(at, event, component, text);
+  });
   log::set_level(Level::Off);
-  log::info("store", "this node (ID=n1, addr=h:1) is now Leader");
+  log::info(log::Event::BecameLeader, "store", "this node (ID=n1, addr=h:1) is now Leader");
   log::set_level(Level::Info);
   log::watch(nullptr);
   log::error("store", "nobody reads this");

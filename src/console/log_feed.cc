@@ -7,11 +7,11 @@
 namespace rq::console {
 
 LogFeed::LogFeed() {
-  log::watch([this](log::Level at, std::string_view component, std::string_view text) {
+  log::watch([this](log::Level at, log::Event event, std::string_view component, std::string_view text) {
     const std::string_view database = log::Scope::current().database();
     const std::lock_guard lock(mutex_);
     if (const auto found = logs_.find(database.empty() ? kMainDatabase : database); found != logs_.end())
-      found->second->read(at, component, text);
+      found->second->read(at, event, component, text);
   });
 }
 

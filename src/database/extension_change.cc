@@ -3,6 +3,7 @@
 #include <functional>
 
 #include "base/log.h"
+#include "base/log_event.h"
 
 namespace rq::database {
 namespace {
@@ -105,7 +106,7 @@ void ExtensionChange::heard(std::uint64_t round, const std::string& node_id, con
 
 void ExtensionChange::conclude(const Round& round) {
   if (round.waits_for.empty()) {
-    log::info("cluster",
+    log::info(log::Event::Upgrade, "cluster",
               "every node was started with the same new SQLite extensions; the cluster is switching to them");
     return go_over();
   }

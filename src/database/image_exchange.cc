@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "base/log_event.h"
 #include "cluster/peer_call.h"
 #include "database/client_transfers.h"
 #include "replica/snapshot_data.h"
@@ -135,8 +136,9 @@ void ImageExchange::start_install(raft::Message&& message, const ImageSource& so
   const std::string path = store_.replica().staged_image(index);
   if (const Result<> room = make_room(path, source.bytes); !room)
     return log::error("store", "cannot receive a snapshot: " + room.error().text());
-  log::info("store", "receiving a snapshot from " + source.addr + ", index=" + std::to_string(index.value) +
-                         " bytes=" + std::to_string(source.bytes));
+  log::info(log::Event::ReceivingSnapshot, "store",
+            "receiving a snapshot from " + source.addr + ", index=" + std::to_string(index.value) +
+                " bytes=" + std::to_string(source.bytes));
   const std::lock_guard lock(mutex_);
   if (stopped_) return;
   install_message_ = std::move(message);

@@ -4,6 +4,7 @@
 
 #include "base/contain.h"
 #include "base/log.h"
+#include "base/log_event.h"
 #include "base/log_scope.h"
 #include "base/spill.h"
 #include "base/thread_name.h"
@@ -438,7 +439,8 @@ void Node::role_changed(const raft::Status& status) {
   if (observer_) observer_();
   metrics_.counter("store", "leader_changes_observed").add();
   if (status.leader == identity_.raft_id)
-    log::info("store", "this node (ID=" + identity_.node_id + ", addr=" + identity_.raft_addr + ") is now Leader");
+    log::info(log::Event::BecameLeader, "store",
+              "this node (ID=" + identity_.node_id + ", addr=" + identity_.raft_addr + ") is now Leader");
   else if (change->now)
     log::info("store", "node " + change->now->node_id + " at " + change->now->raft_addr + " is now Leader");
   else if (status.leader)

@@ -5,6 +5,7 @@
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/log_event.h"
 #include "base/log_scope.h"
 #include "base/thread_name.h"
 #include "cluster/peer_call.h"
@@ -267,9 +268,9 @@ void Proof::close_gap() {
   if (std::exchange(gap_logged_, text) != text && !text.empty()) {
     if (plan.step == GapPlan::Step::Blocked) {
       metrics_.counter("proof", "num_contradictions").add();
-      log::error("upgrade", text);
+      log::error(log::Event::Upgrade, "upgrade", text);
     } else {
-      log::info("upgrade", text);
+      log::info(log::Event::Upgrade, "upgrade", text);
     }
   }
   if (plan.step == GapPlan::Step::Check && plan.member == view_.self().raft_id)
@@ -351,7 +352,8 @@ void Proof::go_over_to_new_rules() {
     level = book_.apply_rules_due(members, store_.apply_status().apply_rules, clock_.now());
   }
   if (!level) return;
-  log::info("proof", "all nodes support feature version " + std::to_string(*level) + "; enabling it for the cluster");
+  log::info(log::Event::Upgrade, "proof",
+            "all nodes support feature version " + std::to_string(*level) + "; enabling it for the cluster");
   store_.propose_apply_rules(*level);
 }
 

@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "base/log_event.h"
 #include "replica/group.h"
 #include "replica/holds.h"
 #include "replica/snapshot_data.h"
@@ -686,7 +687,7 @@ void Driver::unreachable(RaftId peer) {
 void Driver::peer_dead(RaftId peer) {
   unreachable(peer);
   if (broken_ || engine_->leader() != peer || peer == self_) return;
-  log::info("store", "the leader's process exited, starting an election");
+  log::info(log::Event::LeaderExited, "store", "the leader's process exited, starting an election");
   check(engine_->leader_died());
   if (conf_.is_voter(self_)) campaign_at_ = now_ + rank_delay(peer);
 }
@@ -698,9 +699,10 @@ std::chrono::nanoseconds Driver::rank_delay(RaftId without) const {
 void Driver::note_election() {
   stats_.elections.add();
   const Member* leader = record_.members.find(last_leader_);
-  log::warn("raft", "heartbeat timeout reached, starting election: last-leader-addr=" +
-                        (leader == nullptr ? "" : leader->raft_addr) +
-                        " last-leader-id=" + (leader == nullptr ? "" : leader->node_id));
+  log::warn(
+      log::Event::ElectionStarted, "raft",
+      "heartbeat timeout reached, starting election: last-leader-addr=" + (leader == nullptr ? "" : leader->raft_addr) +
+          " last-leader-id=" + (leader == nullptr ? "" : leader->node_id));
 }
 
 // If all members have restarted, waiting for the election timeout would only prolong the outage. Pre-votes disturb no
@@ -774,7 +776,8 @@ void Driver::check_lease(SteadyTime now) {
     return count > voters.size() / 2;
   };
   if (in_contact(conf_.voters) && in_contact(conf_.voters_outgoing)) return;
-  log::warn("store", "lost contact with a quorum of voters for longer than the leader lease, stepping down");
+  log::warn(log::Event::QuorumLost, "store",
+            "lost contact with a quorum of voters for longer than the leader lease, stepping down");
   check(engine_->leader_died());
 }
 

@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "base/contain.h"
 #include "base/log.h"
+#include "base/log_event.h"
 #include "base/log_scope.h"
 #include "base/memory_budget.h"
 #include "base/thread_name.h"
@@ -866,7 +867,8 @@ bool Replica::take_adoption() {
     log::error("store", "cannot install the snapshot from another node: " + restored.error().text());
     return false;
   }
-  log::info("store", "installed a snapshot from another node, index=" + std::to_string(adoption->snapshot.index.value));
+  log::info(log::Event::SnapshotInstalled, "store",
+            "installed a snapshot from another node, index=" + std::to_string(adoption->snapshot.index.value));
   set_applied(adoption->snapshot.index, adoption->snapshot.term);
   return true;
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "base/log_event.h"
 #include "store/quarantine.h"
 
 namespace rq::store {
@@ -47,7 +48,8 @@ void Integrity::begin_copy(const CopyOrder& order) {
     copy_order_taken_ = false;
     copying_.store(true, std::memory_order_release);
   }
-  log::info("upgrade", "copying the baseline database; the leader serves this node's requests meanwhile");
+  log::info(log::Event::Upgrade, "upgrade",
+            "copying the baseline database; the leader serves this node's requests meanwhile");
   replica->replace_state([this, replica] {
     if (replica->is_leader()) abandon_copy("the node became the leader");
     if (quarantined()) abandon_copy("the node was quarantined");
@@ -67,7 +69,8 @@ void Integrity::abandon_copy(const std::string& why) {
     copy_.abandon(why, clock_.now());
     copying_.store(false, std::memory_order_release);
   }
-  log::warn("upgrade", "the baseline database was not copied; this node continues with its own and retries: " + why);
+  log::warn(log::Event::Upgrade, "upgrade",
+            "the baseline database was not copied; this node continues with its own and retries: " + why);
 }
 
 CopyReport Integrity::copy_report() const {
@@ -126,7 +129,7 @@ void Integrity::damaged(const std::string& why) {
 Result<> Integrity::will_copy(const raft::MachineSnapshot& snapshot) {
   if (copying()) {  // the versions may have stored different values, so the old file must not be lost
     RQ_TRY(const std::string folder, keep_file_before_upgrade(disk_, dir_, clock_.wall()));
-    log::info("upgrade", "the previous database is kept until you delete it, directory=" + folder);
+    log::info(log::Event::Upgrade, "upgrade", "the previous database is kept until you delete it, directory=" + folder);
   }
   std::vector<RaftId> sources{snapshot.source};
   for (const RaftId id : snapshot.copied_from)
@@ -181,8 +184,9 @@ void Integrity::exchanged(Index index, std::uint64_t chain) {
   }
   quarantined_.store(false, std::memory_order_release);
   metrics_.counter("proof", "num_heals").add();
-  log::info("proof", "resynchronized: the database was replaced with a snapshot from another node, index=" +
-                         std::to_string(index.value));
+  log::info(log::Event::Restore, "proof",
+            "resynchronized: the database was replaced with a snapshot from another node, index=" +
+                std::to_string(index.value));
 }
 
 std::optional<std::string> Integrity::quarantine_reason() const {

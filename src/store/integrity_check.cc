@@ -6,6 +6,7 @@
 
 #include "base/contain.h"
 #include "base/log.h"
+#include "base/log_event.h"
 #include "base/log_scope.h"
 #include "base/thread_name.h"
 #include "sql/soundness.h"
@@ -96,7 +97,8 @@ void IntegrityCheck::run() {
   (void)contained("check", [&] { found = find_corruption(open_, {.cancellation = this}); });
   const std::string error = found ? *found : "the database cannot be read: " + found.error().text();
   if (!error.empty() && !canceled())
-    log::error("upgrade", "the integrity check failed, so no other node will copy this database: " + error);
+    log::error(log::Event::Upgrade, "upgrade",
+               "the integrity check failed, so no other node will copy this database: " + error);
   const std::lock_guard lock(mutex_);
   running_ = false;
   if (canceled()) return;

@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/log_event.h"
 #include "executor/executor.h"
 #include "ledger/ledger.h"
 #include "ledger/recovery.h"
@@ -265,7 +266,8 @@ Result<bool> recover_membership(io::Disk& disk, const std::string& data_dir, Nod
   RQ_CHECK(io::write_file_atomically(disk, data_dir + "/raft/peers.info", peers_text(peers)));
   RQ_CHECK(disk.remove(path));
   RQ_CHECK(disk.sync_dir(data_dir + "/raft"));
-  log::info("store", "node recovered successfully using " + path + ", recovery=" + std::to_string(recovery));
+  log::info(log::Event::Restore, "store",
+            "node recovered successfully using " + path + ", recovery=" + std::to_string(recovery));
   return true;
 }
 
@@ -315,7 +317,7 @@ Result<> enter_recovery(io::Disk& disk, const std::string& data_dir, const std::
   RQ_CHECK(write_node_file(disk, data_dir, node));
   RQ_CHECK(write_last_recovery(disk, data_dir, {peers, number, Term{kTermStep}, {}}));
   RQ_CHECK(retire_peers_file(disk, data_dir));
-  log::info("store",
+  log::info(log::Event::Restore, "store",
             "node recovered successfully using " + peers_path(data_dir) + ", recovery=" + std::to_string(number));
   return {};
 }

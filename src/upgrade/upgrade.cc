@@ -5,6 +5,7 @@
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/log_event.h"
 #include "cluster/peer_call.h"
 #include "database/image_server.h"
 #include "import/placement.h"
@@ -324,7 +325,8 @@ Result<> Upgrade::look_at_import() {
     return {};
   }
   if (result.error().code == Errc::Canceled) return {};
-  log::error("upgrade", "this node's data cannot be imported, so another node will try: " + result.error().text());
+  log::error(log::Event::Upgrade, "upgrade",
+             "this node's data cannot be imported, so another node will try: " + result.error().text());
   metrics_.counter("snapshot", "upgrade_fail").add(import::steps_to_v10(disk_, options_.dir).value_or(0));
   const Errc code = result.error().code;
   if (code == Errc::NoSpace || code == Errc::Io) import_again_ = clock_.now() + kImportAgain;
@@ -423,7 +425,7 @@ Result<> Upgrade::fetch_next() {
 // ---- telling
 
 void Upgrade::say(const std::string& text) {
-  log::info("upgrade", text);
+  log::info(log::Event::Upgrade, "upgrade", text);
   tell_again_ = clock_.now() + kTellEvery;
 }
 

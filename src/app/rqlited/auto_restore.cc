@@ -16,6 +16,7 @@
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/log_event.h"
 #include "base/log_scope.h"
 #include "base/thread_name.h"
 
@@ -88,7 +89,8 @@ class DatabaseAutoRestore final : public Part {
                              *clock_, *metrics_));
     SavedSettings settings = parse_settings_label(download.settings);
     for (const std::string& item : settings.unknown)
-      log::warn("rqlited", "auto-restore: skipping a saved setting that this version does not support: " + item);
+      log::warn(log::Event::Restore, "rqlited",
+                "auto-restore: skipping a saved setting that this version does not support: " + item);
     DatabaseRestore::Image out{.path = folder(store) + "/" + kImage,
                                .pragmas = std::move(settings.pragmas),
                                .description = friendly_size(download.image.bytes) + " from " + download.file.name};
@@ -150,8 +152,9 @@ class AutoRestore final : public Part {
       return clean(store);
     }
     if (!*download) {
-      log::warn("rqlited", "auto-restore: there is no backup at " + config->target.shown(config->target.name) +
-                               " yet, starting without one");
+      log::warn(log::Event::Restore, "rqlited",
+                "auto-restore: there is no backup at " + config->target.shown(config->target.name) +
+                    " yet, starting without one");
       metrics_->counter("store", "num_auto_restores_skipped").add();
       return clean(store);
     }
@@ -159,7 +162,8 @@ class AutoRestore final : public Part {
     image_.set_digest((*download)->image.digest);
     settings_ = parse_settings_label((*download)->settings);
     for (const std::string& item : settings_.unknown)
-      log::warn("rqlited", "auto-restore: skipping a saved setting that this version does not support: " + item);
+      log::warn(log::Event::Restore, "rqlited",
+                "auto-restore: skipping a saved setting that this version does not support: " + item);
     store.hold(true);
     if (!plan_.databases.empty()) store.expect_long_hold();
     thread_ = start_thread([this, &store] {
@@ -222,7 +226,8 @@ class AutoRestore final : public Part {
   void tell(const Result<Index>& loaded) {
     metrics_->counter("store", loaded ? "num_auto_restores" : "num_auto_restores_failed").add();
     if (loaded)
-      log::info("rqlited", "auto-restore: restored " + friendly_size(image_.size()) + " from the backup");
+      log::info(log::Event::Restore, "rqlited",
+                "auto-restore: restored " + friendly_size(image_.size()) + " from the backup");
     else
       log::error("rqlited", "auto-restore failed, the database is empty: " + loaded.error().text());
   }

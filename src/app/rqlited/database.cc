@@ -11,6 +11,7 @@
 #include "auth/database_authority.h"
 #include "base/assert.h"
 #include "base/log.h"
+#include "base/log_event.h"
 #include "cluster/peer_call.h"
 #include "base/spill.h"
 #include "hrana/encoder.h"
@@ -281,7 +282,7 @@ bool Database::flush_queue(std::chrono::milliseconds within) {
 void Database::step_down() {
   if (!store_ || !options_.raft_shutdown_stepdown || !store_->is_leader() || node_->view().conf().voters.size() < 2)
     return;
-  log::info("rqlited", "stepping down as Leader before shutdown");
+  log::info(log::Event::SteppingDown, "rqlited", "stepping down as Leader before shutdown");
   auto done = std::make_shared<std::promise<Result<>>>();
   auto future = done->get_future();
   store_->transactions().when_none_writes(std::chrono::milliseconds(500), [this, done] {

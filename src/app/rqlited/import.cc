@@ -10,6 +10,7 @@
 
 #include "app/rqlited/commands.h"
 #include "base/log.h"
+#include "base/log_event.h"
 #include "config/go_flags.h"
 #include "import/import.h"
 #include "import/placement.h"
@@ -281,8 +282,9 @@ Result<> import_at_start(io::Disk& disk, const config::Options& options, const i
   }
   RQ_CHECK(import::finish_placement(disk, dir));
   count_steps(disk, dir, metrics);
-  log::info("import", "imported " + what_it_did(*report) + "; the old files are in " + dir + "/" + import::kSetAside +
-                          " and may be removed");
+  log::info(log::Event::Upgrade, "import",
+            "imported " + what_it_did(*report) + "; the old files are in " + dir + "/" + import::kSetAside +
+                " and may be removed");
   return {};
 }
 

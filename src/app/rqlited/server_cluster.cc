@@ -4,6 +4,7 @@
 
 #include "app/rqlited/server.h"
 #include "base/log.h"
+#include "base/log_event.h"
 #include "cluster/joiner.h"
 #include "cluster/key_formation.h"
 #include "discovery/fixed_names.h"
@@ -186,7 +187,7 @@ Result<> Server::wait_for_data() {
   const auto member = [&] { return view.has_leader() && view.conf().contains(identity_.raft_id); };
   while (!view.wait_until(clock_.now() + kTellAgain, member)) {
     if (view.stopping()) return fail(Errc::Canceled, "stopped while waiting for the cluster's data");
-    log::info("upgrade", "waiting for the cluster's data: no leader among its nodes at " + names);
+    log::info(log::Event::Upgrade, "upgrade", "waiting for the cluster's data: no leader among its nodes at " + names);
   }
   return {};
 }

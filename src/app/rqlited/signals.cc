@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/log.h"
+#include "base/log_event.h"
 #include "base/thread_name.h"
 #include "ops/stacks.h"
 
@@ -66,7 +67,8 @@ void Signals::run(const std::function<void()>& on_stop, const std::function<void
         ::_exit(2);
       }
       default:
-        log::info("rqlited", number == SIGINT ? "received signal \"interrupt\"" : "received signal \"terminated\"");
+        log::info(log::Event::StopSignal, "rqlited",
+                  number == SIGINT ? "received signal \"interrupt\"" : "received signal \"terminated\"");
         if (!std::exchange(told, true)) call(on_stop);
     }
   }

@@ -17,6 +17,7 @@
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/log_event.h"
 #include "base/log_scope.h"
 #include "base/thread_name.h"
 #include "history/rules.h"
@@ -211,7 +212,9 @@ class History final : public Part {
       const std::optional<Result<Index>> loaded = restored ? create_and_load(first, store, *restored)
                                                            : Result<Index>(fail(restored.error()));
       if (!loaded) continue;
-      if (*loaded) return log::info("history", "restored " + what_ + (restored->proven ? ": proven" : ": not proven"));
+      if (*loaded)
+        return log::info(log::Event::Restore, "history",
+                         "restored " + what_ + (restored->proven ? ": proven" : ": not proven"));
       const Error& error = loaded->error();
       if (!restored && error.code != Errc::Io && error.code != Errc::Timeout)
         die("-history-restore failed: " + error.text());

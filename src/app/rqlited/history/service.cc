@@ -6,6 +6,7 @@
 #include "base/go_text.h"
 #include "base/json_tree.h"
 #include "base/log.h"
+#include "base/log_event.h"
 #include "history/rules.h"
 
 namespace rq::app {
@@ -192,7 +193,7 @@ pb::HistoryResponse HistoryService::restore(const pb::HistoryRequest& request, c
 
 pb::HistoryResponse HistoryService::replace_database(const Target& target, bool allow_unproven) {
   const std::string what = describe(target.mark) + " of timeline " + id_text(target.timeline);
-  log::info("history", "restoring the database to " + what);
+  log::info(log::Event::Restore, "history", "restoring the database to " + what);
   const Result<Restorer::Restored> restored = restorer_.run({target.timeline, target.mark.index}, allow_unproven,
                                                             [this](const auto& progress) { set_progress(progress); });
   if (!restored || !node_.view().leads()) {
@@ -207,7 +208,8 @@ pb::HistoryResponse HistoryService::replace_database(const Target& target, bool 
     if (error.effect != WriteEffect::None) return unconfirmed_restore(error);
     return history_refusal(error.code == Errc::TooLarge ? 413 : 503, "the database was not changed: " + error.text());
   }
-  log::warn("history", "restored the database to " + what + "; to undo this, restore " + point_before(*loaded));
+  log::warn(log::Event::Restore, "history",
+            "restored the database to " + what + "; to undo this, restore " + point_before(*loaded));
   set_progress({"archive", 0, 0});
   const Result<> archived = archiver_.sync(Archiver::Goal::Archived, node_.clock().now() + kSyncTime);
   const std::optional<history::Timeline> own = archiver_.status().timeline;
