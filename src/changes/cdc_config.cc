@@ -187,13 +187,14 @@ Result<> take_databases(ConfigObject& keys, CdcConfig& out) {
   return {};
 }
 
-Result<CdcConfig> parse_file_of_keys(std::string_view bytes) {
+// Everything but the destination, whose errors have a prefix of their own.
+Result<CdcConfig> parse_file_of_keys(std::string_view bytes, std::string& endpoint) {
   CdcConfig out;
   RQ_TRY(const std::string json, text::decode(bytes));
   rapidjson::Document document;
   RQ_CHECK(text::parse_config(json, document));
   ConfigObject keys(document, "");
-  RQ_TRY(const std::string endpoint, keys.text("endpoint"));
+  RQ_TRY(endpoint, keys.text("endpoint"));
   RQ_TRY(out.service_id, keys.text("service_id"));
   RQ_TRY(out.row_ids_only, keys.flag("row_ids_only"));
   RQ_TRY(out.snapshot, keys.flag("snapshot"));
@@ -209,9 +210,6 @@ Result<CdcConfig> parse_file_of_keys(std::string_view bytes) {
   out.timeout = timeout.count() > 0 ? std::optional(timeout) : std::nullopt;
   RQ_CHECK(take_retry_rule(keys, out.retry, out.remarks));
   keys.name_unknown(out.remarks);
-  RQ_TRY(out.to, parse_destination(endpoint));
-  if (out.to.kind != Destination::Kind::Http && !out.signature_key.empty())
-    out.remarks.emplace_back("signature has no effect: only webhook requests are signed");
   return out;
 }
 
@@ -246,9 +244,13 @@ Result<CdcConfig> read_cdc_config(const std::string& value, io::Disk& disk) {
     return out;
   }
   const Result<std::string> file = io::read_file(disk, value, kFileBytesMax);
-  Result<CdcConfig> out = file ? parse_file_of_keys(*file) : fail(file.error());
-  if (out || out.error().detail.starts_with("failed to create sink")) return out;
-  return fail(Errc::BadRequest, "failed to create CDC config: " + out.error().text());
+  std::string endpoint;
+  Result<CdcConfig> out = file ? parse_file_of_keys(*file, endpoint) : fail(file.error());
+  if (!out) return fail(Errc::BadRequest, "failed to create CDC config: " + out.error().text());
+  RQ_TRY(out->to, parse_destination(endpoint));
+  if (out->to.kind != Destination::Kind::Http && !out->signature_key.empty())
+    out->remarks.emplace_back("signature has no effect: only webhook requests are signed");
+  return out;
 }
 
 }  // namespace rq::changes

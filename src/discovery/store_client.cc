@@ -33,13 +33,13 @@ Result<std::string> authorities_in(const std::string& folder) {
 Result<std::string> StoreClient::in_memory(const std::string& label, std::string_view text) {
   const int fd = ::memfd_create(label.c_str(), MFD_CLOEXEC);
   if (fd < 0) return fail(Errc::Io, label + ": out of memory");
-  files_.push_back({fd, label, "/proc/self/fd/" + std::to_string(fd)});
+  files_.push_back(fd);
   while (!text.empty()) {
     const ssize_t written = ::write(fd, text.data(), text.size());
     if (written <= 0) return fail(Errc::Io, label + ": out of memory");
     text.remove_prefix(static_cast<std::size_t>(written));
   }
-  return files_.back().path;
+  return "/proc/self/fd/" + std::to_string(fd);
 }
 
 Result<std::unique_ptr<StoreClient>> StoreClient::create(const TlsConfig& tls, bool certificates) {
@@ -53,17 +53,21 @@ Result<std::unique_ptr<StoreClient>> StoreClient::create(const TlsConfig& tls, b
     options.verify_server = tls.verify;
     options.server_name = tls.server_name;
     if (options.cert_file.empty() && !tls.cert_pem.empty()) {
-      RQ_TRY(options.cert_file, out->in_memory("cert_pem", tls.cert_pem));
+      options.cert_name = "cert_pem";
+      RQ_TRY(options.cert_file, out->in_memory(options.cert_name, tls.cert_pem));
     }
     if (options.key_file.empty() && !tls.key_pem.empty()) {
-      RQ_TRY(options.key_file, out->in_memory("key_pem", tls.key_pem));
+      options.key_name = "key_pem";
+      RQ_TRY(options.key_file, out->in_memory(options.key_name, tls.key_pem));
     }
     if (options.ca_file.empty() && !tls.ca_pem.empty()) {
-      RQ_TRY(options.ca_file, out->in_memory("ca_pem", tls.ca_pem));
+      options.ca_name = "ca_pem";
+      RQ_TRY(options.ca_file, out->in_memory(options.ca_name, tls.ca_pem));
     }
     if (options.ca_file.empty() && !tls.ca_path.empty()) {
       RQ_TRY(const std::string all, authorities_in(tls.ca_path));
-      RQ_TRY(options.ca_file, out->in_memory(tls.ca_path, all));
+      options.ca_name = tls.ca_path;
+      RQ_TRY(options.ca_file, out->in_memory(options.ca_name, all));
     }
     if (options.cert_file.empty() != options.key_file.empty())
       return fail(Errc::BadRequest, "tls_config needs both a certificate and its key, or neither");
@@ -73,19 +77,12 @@ Result<std::unique_ptr<StoreClient>> StoreClient::create(const TlsConfig& tls, b
   };
   out->grpc_ = std::make_unique<web::GrpcClient>(settings.tls, settings.canceled);
   out->http_ = std::make_unique<web::Client>(std::move(settings));
-  if (!certificates) return out;
-  if (const Result<> loaded = out->http_->load_certificates(); !loaded) {
-    Error error = loaded.error();
-    for (const MemoryFile& file : out->files_)  // what the operator knows it as
-      if (const std::size_t at = error.detail.find(file.path); at != std::string::npos)
-        error.detail.replace(at, file.path.size(), file.label);
-    return fail(std::move(error));
-  }
+  if (certificates) RQ_CHECK(out->http_->load_certificates());
   return out;
 }
 
 StoreClient::~StoreClient() {
-  for (const MemoryFile& file : files_) ::close(file.fd);
+  for (const int fd : files_) ::close(fd);
 }
 
 Result<web::Response> StoreClient::exchange(const web::Endpoint& to, const web::Request& request,

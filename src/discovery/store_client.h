@@ -32,11 +32,7 @@ class StoreClient {
   StoreClient() = default;
   Result<std::string> in_memory(const std::string& label, std::string_view text);
 
-  struct MemoryFile {
-    int fd;
-    std::string label, path;
-  };
-  std::vector<MemoryFile> files_;  // TLS reads files only
+  std::vector<int> files_;  // in memory: TLS reads files only
   const net::Patience* patience_ = nullptr;
   std::unique_ptr<web::Client> http_;
   std::unique_ptr<web::GrpcClient> grpc_;

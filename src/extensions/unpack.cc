@@ -101,7 +101,7 @@ Result<> unpack_tar(const std::string& path, FileSink& out) {
         const std::string_view name = without_dot(whole);
         if (passes_over(name)) return false;
         if (name.find('/') != std::string_view::npos)
-          return fail(Errc::BadRequest, std::string(kTarFailed) + "tar.gz file contains subdirectories");
+          return fail(Errc::BadRequest, "tar.gz file contains subdirectories");
         RQ_CHECK(out.begin(name));
         return true;
       },
@@ -111,8 +111,7 @@ Result<> unpack_tar(const std::string& path, FileSink& out) {
   Result<> done = read(path, [&](std::string_view bytes) { return gzip.add(bytes, take); });
   if (done) done = gzip.end(take);
   if (done) done = tar.end();
-  if (!done && done.error().code == Errc::BadRequest && !done.error().detail.starts_with(kTarFailed))
-    return fail(Errc::BadRequest, kTarFailed + done.error().detail);
+  if (!done && done.error().code == Errc::BadRequest) return fail(Errc::BadRequest, kTarFailed + done.error().detail);
   return done;
 }
 

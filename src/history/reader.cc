@@ -151,7 +151,11 @@ Result<Segment> Reader::segment(TimelineId id, std::uint64_t number) {
   RQ_TRY(const bool packed, read_pack(pack));
   if (packed && !pack_) return fail(pack_.error());
   if (packed) return decode_segment(id, number, pack_->segments(static_cast<int>(number % kPackSegments)), pack);
-  if (!own) return own.error().code == Errc::NotFound ? missing(name) : fail(own.error());
+  if (!own && own.error().code != Errc::NotFound) return fail(own.error());
+  if (!own) {
+    missing_segment_ = name;
+    return missing(name);
+  }
   return decode_segment(id, number, *own, name);
 }
 

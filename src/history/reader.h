@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <utility>
 #include <vector>
 
 #include "archive/storage.h"
@@ -45,6 +46,8 @@ class Reader {
   Result<Segment> segment(TimelineId id, std::uint64_t number);
   Result<Base> base(const BaseName& name);
   Result<std::string> file(const std::string& name);  // Errc::NotFound: it does not exist
+  // The last segment file that segment() has reported as missing since the previous call; empty: none.
+  std::string take_missing_segment() { return std::exchange(missing_segment_, {}); }
 
   // The state that a point means. A time after the last entry is accepted up to `complete_until_ms`, if the caller
   // knows that nothing was written until then. Errc::NotFound: it is not restorable (rules.h).
@@ -60,6 +63,7 @@ class Reader {
 
   archive::Storage& storage_;
   Observer observer_;
+  std::string missing_segment_;
   std::string pack_name_;  // of the cached pack
   Result<pb::HistoryPack> pack_;
 };

@@ -280,6 +280,25 @@ TEST_F(HistoryReplay, VerifyMissesTheOldestImage) {
   EXPECT_EQ(verdicts(), (std::vector{Verdict::Ok, Verdict::Failed}));
 }
 
+TEST_F(HistoryReplay, VerifyReportsAMissingImageOnce) {
+  take_base();
+  insert();
+  const Base newest = take_base();
+  files_.erase(newest.name.image_file());
+  EXPECT_EQ(verdicts(), (std::vector{Verdict::Ok, Verdict::Failed}));
+}
+
+TEST_F(HistoryReplay, VerifyReportsAMissingSegmentOnce) {
+  const Base oldest = take_base();
+  for (int i = 0; i < 3; ++i) {
+    insert();
+    archive();
+  }
+  take_base();
+  ASSERT_EQ(files_.erase(segment_file(Use(*this).timeline.id, oldest.name.segment + 1)), 1U);
+  EXPECT_EQ(verdicts(), (std::vector{Verdict::Failed, Verdict::Ok}));
+}
+
 TEST_F(HistoryReplay, VerifyIgnoresABaseThatExpiresMeanwhile) {
   take_base();
   insert();

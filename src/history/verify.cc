@@ -54,6 +54,7 @@ Result<> verify(const ReplayContext& context, const Timeline& timeline, Index fr
     const Range& range = *std::ranges::find_if(all, [&](const Range& one) { return one.contains(base.mark.index); });
     const bool reaches_next = next != nullptr && range.contains(next->mark.index);
     Verified verified{.from = base.mark, .to = reaches_next ? next->mark : range.to, .detail = {}};
+    context.reader.take_missing_segment();
     Result<> done = replay_and_compare(context, timeline, base, verified.to.index, reaches_next ? next : nullptr);
     if (!done && done.error().code == kUnproven) {
       verified.verdict = Verdict::Unproven;
@@ -70,8 +71,13 @@ Result<> verify(const ReplayContext& context, const Timeline& timeline, Index fr
         continue;
       }
     }
-    if (!done) verified = {verified.from, verified.to, Verdict::Failed, done.error().text()};
-    std::erase_if(missing, [&](const std::string& name) { return verified.detail.find(name) != std::string::npos; });
+    if (!done) {
+      verified = {verified.from, verified.to, Verdict::Failed, done.error().text()};
+      // The file at which this check stopped is not reported again. A replay reads the manifest, the image, the log.
+      const std::string segment = context.reader.take_missing_segment();
+      if (!segment.empty() || context.reader.base(base))
+        std::erase(missing, segment.empty() ? base.image_file() : segment);
+    }
     report(verified);
   }
   for (const std::string& name : missing)

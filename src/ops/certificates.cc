@@ -68,11 +68,9 @@ Result<CertificateFacts> read_certificate(const std::string& path) {
 }
 
 Result<> key_fits(const std::string& cert_path, const std::string& key_path) {
-  const Result<tls::Pair> pair = tls::read_pair(cert_path, key_path);
-  if (pair) return {};
-  const bool other = pair.error().detail == tls::kOtherKey;
-  return fail(pair.error().code, other ? "the key in " + key_path + " does not match the certificate in " + cert_path
-                                       : pair.error().detail);
+  const std::string other_key = "the key in " + key_path + " does not match the certificate in " + cert_path;
+  RQ_CHECK(tls::read_pair(cert_path, key_path, {}, other_key));
+  return {};
 }
 
 Result<> is_vouched_for(const std::string& cert_path, const std::string& ca_path) {

@@ -44,9 +44,11 @@ void put_copy(JsonTree& tree, const CopySummary& copy) {
   tree["lag_entries"] = copy.lag_entries;
   tree["apply_running_seconds"] = copy.apply_running_seconds;
   if (copy.backup_error) tree["auto_backups"]["error"] = *copy.backup_error;
+  if (copy.backup_error) tree["auto_backups"]["catalog_error"] = copy.backup_catalog_error;
   if (copy.cdc_error) tree["cdc"]["error"] = *copy.cdc_error;
   if (!copy.history_error) return;
   tree["history"]["error"] = *copy.history_error;
+  tree["history"]["catalog_error"] = copy.history_catalog_error;
   tree["history"]["unrestorable_seconds"] = copy.unrestorable_seconds;
 }
 

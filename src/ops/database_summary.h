@@ -28,6 +28,8 @@ struct CopySummary {
   Histogram::Snapshot request_times;                  // the same requests
   // Each is present if the feature is enabled, and empty while it works.
   std::optional<std::string> backup_error, history_error, cdc_error;
+  // Of `main`: why that feature cannot save the list of databases, if nothing else is wrong with it.
+  std::string backup_catalog_error, history_catalog_error;
   std::int64_t backup_success_time = 0, unrestorable_seconds = 0;
 };
 

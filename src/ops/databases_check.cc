@@ -190,16 +190,22 @@ class DatabasesCheck {
           "GET /d/" + name + "/db/history shows whether a base backup is being uploaded");
   }
 
-  void check_catalog_backups(const Field& main) {
+  static std::string catalog_error(const Field& job) {
+    if (const Field error = job["catalog_error"]) return error.text();
+    // Release 3 has no such field, and marks the error with a prefix.
     constexpr std::string_view kOfCatalog = "catalog: ";
+    const std::string error = job["error"].text();
+    return error.starts_with(kOfCatalog) ? error.substr(kOfCatalog.size()) : "";
+  }
+
+  void check_catalog_backups(const Field& main) {
     const std::string leader = main["leader"].text();
     if (!main_has_jobs_ || leader.empty()) return;
     const bool here = main["copy"]["is_leader"].is_true();
     const Field copy = (here ? main : peer(leader)["by_name"][std::string(kMainDatabase)])["copy"];
     for (const auto& [key, flag] : {std::pair("auto_backups", "-auto-backup"), std::pair("history", "-history")})
-      if (const std::string error = copy[key]["error"].text(); error.starts_with(kOfCatalog))
-        add(Level::Bad,
-            "the leader " + leader + " cannot save the list of databases: " + error.substr(kOfCatalog.size()),
+      if (const std::string error = catalog_error(copy[key]); !error.empty())
+        add(Level::Bad, "the leader " + leader + " cannot save the list of databases: " + error,
             std::string("check that the destination of ") + flag + " allows writes under databases/");
   }
 

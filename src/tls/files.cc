@@ -19,13 +19,14 @@ using BioPtr = std::unique_ptr<BIO, Freer<&BIO_free_all>>;
 inline void free_infos(STACK_OF(X509_INFO) * infos) { sk_X509_INFO_pop_free(infos, X509_INFO_free); }
 using InfosPtr = std::unique_ptr<STACK_OF(X509_INFO), Freer<&free_infos>>;
 
-Result<std::string> read_file(const std::string& path) {
+Result<std::string> read_file(const File& source) {
+  const std::string& path = source.name;
   const auto failed = [&] {
     std::string reason = std::strerror(errno);
     reason.front() = static_cast<char>(reason.front() | 0x20);
     return fail(Errc::Io, "open " + path + ": " + reason);
   };
-  const std::unique_ptr<FILE, Freer<&std::fclose>> file(std::fopen(path.c_str(), "re"));
+  const std::unique_ptr<FILE, Freer<&std::fclose>> file(std::fopen(source.path.c_str(), "re"));
   if (!file) return failed();
   std::string out;
   char piece[16384];
@@ -51,7 +52,7 @@ std::string plain(std::string text) {
   return text;
 }
 
-// What a file without PEM is.
+// What a file without PEM is; empty: nothing that is known.
 std::string other_form(const std::string& path, const std::string& bytes) {
   if (bytes.empty()) return "tls: " + path + " is empty";
   const auto begin = [&] { return reinterpret_cast<const unsigned char*>(bytes.data()); };
@@ -71,14 +72,20 @@ std::string other_form(const std::string& path, const std::string& bytes) {
     EVP_PKEY_free(key);
   }
   ERR_clear_error();
-  return out.empty() ? "tls: failed to find any PEM data in " + path : "tls: " + path + " is " + out;
+  return out.empty() ? out : "tls: " + path + " is " + out;
 }
 
-Result<std::string> read_pem(const std::string& path) {
-  RQ_TRY(std::string bytes, read_file(path));
+// `unknown_form`: the error for a file that is neither PEM nor any other known form.
+Result<std::string> read_pem(const File& file, const std::string& unknown_form) {
+  RQ_TRY(std::string bytes, read_file(file));
   std::string text = plain(bytes);
-  if (text.find("-----BEGIN ") == std::string::npos) return fail(Errc::BadRequest, other_form(path, bytes));
-  return text;
+  if (text.find("-----BEGIN ") != std::string::npos) return text;
+  const std::string form = other_form(file.name, bytes);
+  return fail(Errc::BadRequest, form.empty() ? unknown_form : form);
+}
+
+Result<std::string> read_pem(const File& file) {
+  return read_pem(file, "tls: failed to find any PEM data in " + file.name);
 }
 
 BioPtr reader(const std::string& text) { return BioPtr(BIO_new_mem_buf(text.data(), static_cast<int>(text.size()))); }
@@ -181,19 +188,19 @@ Result<std::vector<CertificatePtr>> read_certificates(const std::string& path) {
   return chain;
 }
 
-Result<Pair> read_pair(const std::string& cert_path, const std::string& key_path, const AskPassphrase& ask) {
-  RQ_TRY(const std::string cert_text, read_pem(cert_path));
+Result<Pair> read_pair(const File& cert, const File& key, const AskPassphrase& ask, const std::string& other_key) {
+  RQ_TRY(const std::string cert_text, read_pem(cert));
   std::string key_text = cert_text;
-  if (key_path != cert_path) {
-    RQ_TRY(key_text, read_pem(key_path));
+  if (key.path != cert.path) {
+    RQ_TRY(key_text, read_pem(key));
   }
   Pair out;
-  RQ_TRY(out.chain, certificates_in(cert_text, cert_path));
-  RQ_TRY(out.key, key_in(key_text, key_path, ask));
+  RQ_TRY(out.chain, certificates_in(cert_text, cert.name));
+  RQ_TRY(out.key, key_in(key_text, key.name, ask));
   const bool fits = put_in_order(
       out.chain, [&](const CertificatePtr& one) { return X509_check_private_key(one.get(), out.key.get()) == 1; });
   ERR_clear_error();
-  if (!fits) return fail(Errc::BadRequest, kOtherKey);
+  if (!fits) return fail(Errc::BadRequest, other_key);
   return out;
 }
 
@@ -207,13 +214,11 @@ Result<> use_pair(SSL_CTX* context, const Pair& pair, const std::string& cert_pa
   return {};
 }
 
-Result<Authorities> read_authorities(const std::string& path) {
-  const std::string failed = "failed to parse root certificate(s) in \"" + path + "\"";
-  Result<std::string> text = read_pem(path);
+Result<Authorities> read_authorities(const File& file) {
+  const std::string failed = "failed to parse root certificate(s) in \"" + file.name + "\"";
+  Result<std::string> text = read_pem(file, "");
   if (!text && text.error().code == Errc::Io) return fail(text.error());
-  if (!text)
-    return fail(Errc::BadRequest,
-                text.error().detail.starts_with("tls: failed to find") ? failed : failed + ": " + text.error().detail);
+  if (!text) return fail(Errc::BadRequest, text.error().detail.empty() ? failed : failed + ": " + text.error().detail);
   ERR_clear_error();
   // Keys in the file aren't looked at: one with a passphrase doesn't matter.
   const InfosPtr infos(PEM_X509_INFO_read_bio(

@@ -10,6 +10,7 @@
 
 #include <functional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/result.h"
@@ -22,13 +23,21 @@ using KeyPtr = std::unique_ptr<EVP_PKEY, Freer<&EVP_PKEY_free>>;
 // The passphrase of the key in this file. Empty: there is none to be had.
 using AskPassphrase = std::function<std::string(const std::string& path)>;
 
+// A file, and its name in errors: by default its path.
+struct File {
+  File(std::string at, const std::string& shown = {}) : path(std::move(at)), name(shown.empty() ? path : shown) {}
+  File(const char* at) : File(std::string(at)) {}
+  std::string path, name;
+};
+
 struct Pair {
   std::vector<CertificatePtr> chain;  // that of the key, then each one's issuer
   KeyPtr key;
 };
 // the detail when the two don't belong together
 inline constexpr const char* kOtherKey = "tls: private key does not match public key";
-Result<Pair> read_pair(const std::string& cert_path, const std::string& key_path, const AskPassphrase& ask = {});
+Result<Pair> read_pair(const File& cert, const File& key, const AskPassphrase& ask = {},
+                       const std::string& other_key = kOtherKey);
 Result<> use_pair(SSL_CTX* context, const Pair& pair, const std::string& cert_path);
 
 // At least one; the end of the chain first, then each one's issuer.
@@ -39,7 +48,7 @@ struct Authorities {
   StorePtr store;
   NamesPtr names;  // told to clients, so that they can choose a certificate
 };
-Result<Authorities> read_authorities(const std::string& path);
+Result<Authorities> read_authorities(const File& file);
 
 // "expired 2026-01-02T03:04:05Z", "is not valid before ..."; empty: valid now.
 std::string out_of_time(const X509* certificate);

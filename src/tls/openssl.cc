@@ -153,32 +153,46 @@ std::string refused_text(X509_STORE_CTX* context, const std::string& host, const
   }
 }
 
-std::string take_error(const SSL* ssl, const std::string& refused) {
-  const unsigned long code = ERR_peek_last_error();  // those before are of the layers below
-  ERR_clear_error();
-  if (code == 0) return "EOF";
+Session::Cause::Kind kind_of(unsigned long code) {
+  using Kind = Session::Cause::Kind;
+  if (code == 0) return Kind::Closed;
   const int reason = ERR_GET_REASON(code);
   if (ERR_GET_LIB(code) == ERR_LIB_SSL && reason > SSL_AD_REASON_OFFSET && reason < SSL_AD_REASON_OFFSET + 256)
-    return "remote error: tls: " + alert_text(reason - SSL_AD_REASON_OFFSET);
+    return Kind::PeerAlert;
   switch (reason) {
-    case SSL_R_CERTIFICATE_VERIFY_FAILED:
-      return refused.empty() ? "tls: failed to verify certificate" : refused;
-    case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
-      return "tls: client didn't provide a certificate";
     case SSL_R_HTTP_REQUEST:
     case SSL_R_HTTPS_PROXY_REQUEST:
     case SSL_R_WRONG_VERSION_NUMBER:
     case SSL_R_PACKET_LENGTH_TOO_LONG:
     case SSL_R_BAD_RECORD_TYPE:
-      return "tls: first record does not look like a TLS handshake";
+      return Kind::NotTls;
+    case SSL_R_UNEXPECTED_EOF_WHILE_READING:
+      return Kind::Closed;
+    default:
+      return Kind::Other;
+  }
+}
+
+std::string take_error(const SSL* ssl, const std::string& refused) {
+  const unsigned long code = ERR_peek_last_error();  // those before are of the layers below
+  ERR_clear_error();
+  using Kind = Session::Cause::Kind;
+  const Kind kind = kind_of(code);
+  const int reason = ERR_GET_REASON(code);
+  if (kind == Kind::Closed) return "EOF";
+  if (kind == Kind::PeerAlert) return "remote error: tls: " + alert_text(reason - SSL_AD_REASON_OFFSET);
+  if (kind == Kind::NotTls) return "tls: first record does not look like a TLS handshake";
+  switch (reason) {
+    case SSL_R_CERTIFICATE_VERIFY_FAILED:
+      return refused.empty() ? "tls: failed to verify certificate" : refused;
+    case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
+      return "tls: client didn't provide a certificate";
     case SSL_R_UNSUPPORTED_PROTOCOL:
     case SSL_R_VERSION_TOO_LOW:
       return SSL_is_server(ssl) ? "tls: client offered only unsupported versions"
                                 : "tls: server selected unsupported protocol version";
     case SSL_R_NO_SHARED_CIPHER:
       return "tls: no cipher suite supported by both client and server";
-    case SSL_R_UNEXPECTED_EOF_WHILE_READING:
-      return "EOF";
     default:
       return std::string("tls: ") + (ERR_reason_error_string(code) ? ERR_reason_error_string(code) : "unknown error");
   }

@@ -7,6 +7,8 @@
 #include <memory>
 #include <string>
 
+#include "tls/tls.h"
+
 namespace rq::tls {
 
 template <auto Free>
@@ -22,6 +24,7 @@ using StorePtr = std::unique_ptr<X509_STORE, Freer<&X509_STORE_free>>;
 inline void free_names(STACK_OF(X509_NAME) * names) { sk_X509_NAME_pop_free(names, X509_NAME_free); }
 using NamesPtr = std::unique_ptr<STACK_OF(X509_NAME), Freer<&free_names>>;
 
+Session::Cause::Kind kind_of(unsigned long code);  // of a failure; `code` as ERR_get_error() gives it
 // Takes the error that the last call left behind. `refused`: what refused_text() said of the peer's certificate.
 std::string take_error(const SSL* ssl, const std::string& refused);
 // Why a certificate is refused, in a verify callback.

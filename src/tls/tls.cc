@@ -141,7 +141,7 @@ int SslSession::on_verify(int right, X509_STORE_CTX* context) {
 
 bool SslSession::failed() {
   in_ = {};
-  cause_ = {ERR_peek_last_error(), SSL_get_verify_result(ssl_.get())};
+  cause_ = {ERR_peek_last_error(), SSL_get_verify_result(ssl_.get()), kind_of(ERR_peek_last_error())};
   error_ = take_error(ssl_.get(), refused_);
   return false;
 }
@@ -175,6 +175,7 @@ bool SslSession::receive(std::string_view bytes, std::string& plain) {
     const int why = SSL_get_error(ssl_.get(), result);
     if (why == SSL_ERROR_WANT_READ) break;
     if (why != SSL_ERROR_ZERO_RETURN) return failed();
+    cause_.kind = Cause::Kind::Closed;
     error_ = "EOF";
     return false;
   }
@@ -316,12 +317,13 @@ Result<SslConfig::SharedCtx> SslConfig::make() const {
   RQ_ASSERT(SSL_CTX_set_ciphersuites(raw, kCiphers13) == 1);
   SSL_CTX_set_session_cache_mode(raw, SSL_SESS_CACHE_OFF);
   if (!cert_file_.empty()) {
-    RQ_TRY(const Pair pair, read_pair(cert_file_, key_file_, client_.ask_passphrase));
-    RQ_CHECK(use_pair(raw, pair, cert_file_));
+    const File cert(cert_file_, client_.cert_name);
+    RQ_TRY(const Pair pair, read_pair(cert, {key_file_, client_.key_name}, client_.ask_passphrase));
+    RQ_CHECK(use_pair(raw, pair, cert.name));
   }
   Authorities authorities;
   if (!ca_file_.empty()) {  // also where it isn't used: a wrong file is told
-    RQ_TRY(authorities, read_authorities(ca_file_));
+    RQ_TRY(authorities, read_authorities({ca_file_, client_.ca_name}));
     SSL_CTX_set1_cert_store(raw, authorities.store.get());
   } else if (system_authorities_) {
     SSL_CTX_set1_cert_store(raw, system_authorities_.get());

@@ -36,6 +36,7 @@ struct ClientOptions {
   std::string protocol;  // asked for by ALPN; empty: none
   // Gives the passphrase of the key in a file; empty: there is none to be had. May be unset: nobody is asked.
   std::function<std::string(const std::string& path)> ask_passphrase;
+  std::string cert_name, key_name, ca_name;  // of the files in errors; empty: their paths
 };
 
 class Session {
@@ -55,8 +56,10 @@ class Session {
   virtual const std::string& error() const = 0;  // why it failed; "EOF" after an orderly end
   // The same as OpenSSL numbers it, for who has words of his own.
   struct Cause {
+    enum class Kind { None, Closed, PeerAlert, NotTls, Other };  // None: the session has neither failed nor ended
     unsigned long error = 0;  // as ERR_get_error() gives it
     long verified = 0;        // why the peer's certificate was refused; X509_V_OK: it wasn't
+    Kind kind = Kind::None;
   };
   virtual Cause cause() const = 0;
 };

@@ -27,8 +27,8 @@ std::string text_of(const Tcp::endpoint& endpoint) {
   return (endpoint.address().is_v6() ? "[" + host + "]" : host) + ":" + std::to_string(endpoint.port());
 }
 
-std::string with_hint(const std::string& tls_error) {
-  if (!tls_error.ends_with("does not look like a TLS handshake")) return tls_error;
+std::string with_hint(const std::string& tls_error, TlsEnd end) {
+  if (end != TlsEnd::NotTls) return tls_error;
   return tls_error +
          "; HTTP clients must use the HTTP port, and node-to-node TLS must be enabled on all nodes or on none";
 }
@@ -98,6 +98,7 @@ bool Link::decrypt(std::string_view bytes, std::string& plain, std::string& why)
     }
     if (!session_->out().empty()) queue(std::exchange(session_->out(), {}), lock);
     if (!good) why = session_->error();
+    tls_end_ = session_->cause().kind;
   }
   if (good && established) established();
   return good;
@@ -120,7 +121,7 @@ void Link::on_read(const error_code& error, std::size_t size) {
   bool going_on = true;
   if (session_) {
     going_on = decrypt(bytes, plain, why);
-    if (!going_on && why != "EOF" && !heard) owner_.handshake_failed(remote_, with_hint(why));
+    if (!going_on && tls_end_ != TlsEnd::Closed && !heard) owner_.handshake_failed(remote_, with_hint(why, tls_end_));
     if (!going_on) return end(net::error::operation_aborted, why);
     bytes = plain;
   }

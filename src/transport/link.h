@@ -31,6 +31,7 @@ namespace net = boost::asio;
 using Tcp = net::ip::tcp;
 using boost::system::error_code;
 using Socket = net::basic_stream_socket<Tcp, net::io_context::executor_type>;
+using TlsEnd = tls::Session::Cause::Kind;
 
 // The words in which Go's net package says it; clients print them.
 std::string reason(const error_code& error);
@@ -70,6 +71,7 @@ class Link : public std::enable_shared_from_this<Link> {
   Socket& socket() { return socket_; }
   const std::string& remote() const { return remote_; }
   const std::string& local() const { return local_; }
+  TlsEnd tls_end() const { return tls_end_; }
   // Set by the owner. on_frame: false ends the link. on_end: once, after an error or the end of the stream.
   std::function<bool(MessageFrame&&)> on_frame;
   std::function<bool(MessageFrame&&)> next_on_frame;  // takes on_frame's place when that returns
@@ -104,6 +106,7 @@ class Link : public std::enable_shared_from_this<Link> {
   std::string in_;
   std::size_t held_ = 0;  // its part of owner_.held
   std::string remote_, local_;
+  TlsEnd tls_end_ = TlsEnd::None;
   mutable std::mutex mutex_;  // guards the output side below, and the closing of the socket
   std::unique_ptr<tls::Session> session_;
   std::function<void()> established_;

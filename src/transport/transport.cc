@@ -682,7 +682,7 @@ void TransportImpl::call_link_ended(const std::string& addr, const std::shared_p
     if (call.link == link) affected.push_back(id);
   const std::string text = "read tcp " + link->local() + "->" + link->remote() + ": " + why;
   // A server that refuses our certificate says so after we have sent: nothing of it was looked at.
-  const bool refused = !link->heard && why.starts_with("remote error: tls: ");
+  const bool refused = !link->heard && link->tls_end() == TlsEnd::PeerAlert;
   for (const std::uint32_t id : affected) {
     Call& call = calls_.at(id);
     if (call.type == CallType::NodeMeta && !refused && !std::exchange(call.retried, true)) {

@@ -134,8 +134,8 @@ Result<std::size_t> Connection::receive(Piece& piece) {
 }
 
 Result<bool> Connection::read() {
-  constexpr std::string_view kGoodbye = "EOF";
-  if (session_ && session_->error() == kGoodbye) return false;
+  constexpr auto kGoodbye = tls::Session::Cause::Kind::Closed;
+  if (session_ && session_->cause().kind == kGoodbye) return false;
   Piece piece;
   for (const std::size_t before = received_.size(); received_.size() == before;) {
     RQ_TRY(const std::size_t size, receive(piece));
@@ -146,7 +146,7 @@ Result<bool> Connection::read() {
     // Without the goodbye of TLS anybody on the way may have cut the answer.
     if (size == 0) return fail(Errc::Closed, "the server closed the connection");
     if (session_->receive({piece.data(), size}, received_)) continue;
-    if (session_->error() != kGoodbye) return fail(tls_failed().error());
+    if (session_->cause().kind != kGoodbye) return fail(tls_failed().error());
     return received_.size() > before;
   }
   return true;

@@ -51,13 +51,13 @@ void add_jobs(ops::CopySummary& copy, const Surroundings& around) {
     return value.IsString() ? std::optional<std::string>(value.GetString()) : std::nullopt;
   };
   // `main` also saves the list of databases, without which a restore would not find the others.
-  const auto error_of = [&text](const std::string& block) {
+  const auto error_of = [&text](const std::string& block, std::string& of_catalog) {
     const std::optional<std::string> own = text(block + ".error");
-    const std::string of_catalog = text(block + ".catalog.error").value_or("");
-    return own && own->empty() && !of_catalog.empty() ? "catalog: " + of_catalog : own;
+    if (own && own->empty()) of_catalog = text(block + ".catalog.error").value_or("");
+    return of_catalog.empty() ? own : "catalog: " + of_catalog;
   };
-  copy.backup_error = error_of("auto_backups");
-  copy.history_error = error_of("history");
+  copy.backup_error = error_of("auto_backups", copy.backup_catalog_error);
+  copy.history_error = error_of("history", copy.history_catalog_error);
   copy.cdc_error = text("cdc.error");
   if (const rapidjson::Document lag = value_at(status, "history.unrestorable_seconds"); lag.IsInt64())
     copy.unrestorable_seconds = lag.GetInt64();
