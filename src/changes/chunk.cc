@@ -21,8 +21,13 @@ void frame(Chunk& chunk) {
 
 }  // namespace
 
-ChunkWriter::ChunkWriter(bool lines, const std::string& id_end, Position from)
-    : lines_(lines), id_end_(id_end), chunk_(std::make_shared<Chunk>()) {
+std::string id_suffix(std::uint32_t history, journal::Stamp stamp) {
+  const std::uint64_t number = static_cast<std::uint64_t>(stamp) << 32 | history;
+  return number == 0 ? std::string() : "-" + std::to_string(number);
+}
+
+ChunkWriter::ChunkWriter(bool lines, std::string id_end, Position from)
+    : lines_(lines), id_end_(std::move(id_end)), chunk_(std::make_shared<Chunk>()) {
   chunk_->from = from;
   chunk_->bytes.assign(kHeadRoom, ' ');
 }

@@ -17,6 +17,7 @@
 
 #include "changes/render.h"
 #include "journal/journal.h"
+#include "journal/retractions.h"
 
 namespace rq::changes {
 
@@ -46,10 +47,14 @@ struct Chunk {
   std::size_t frame = 0, begin = 0, end = 0;
 };
 
+// What follows the index in an event ID: "-N" with the history in the low 32 bits of N and the stamp in the high ones,
+// or nothing if both are 0. An earlier release takes an ID with a stamp for one of another cluster, which is safe.
+std::string id_suffix(std::uint32_t history, journal::Stamp stamp);
+
 class ChunkWriter {
  public:
   // `id_end` follows the index in each id.
-  ChunkWriter(bool lines, const std::string& id_end, Position from);
+  ChunkWriter(bool lines, std::string id_end, Position from);
 
   // Whether there was anything to tell of the piece; `even_empty`: there is.
   bool add(const journal::Piece& piece, const RenderOptions& options, bool even_empty = false);
@@ -64,7 +69,7 @@ class ChunkWriter {
   void begin(Position at, const std::string& id, bool reset);
 
   const bool lines_;
-  const std::string& id_end_;
+  const std::string id_end_;
   std::shared_ptr<Chunk> chunk_;
 };
 

@@ -3,6 +3,8 @@
 //      joins either holds its position in the chain or stands before it.
 //   2. A stream reads on only when one of its clients has all it holds: the journal is the buffer for all others.
 //   3. The newest chunk of a chain is never thrown away: whoever waited for it gets it.
+//   4. A stream is read or joined only while its position is valid, and only as far as retractions_ knows the entries.
+//      So the stamp of an id is never older than its record, and never hides a retraction.
 #include "changes/feed.h"
 
 #include <sys/epoll.h>
@@ -29,6 +31,7 @@ namespace rq::changes {
 namespace {
 
 using std::chrono::milliseconds;
+using Verdict = journal::Retractions::Verdict;
 
 constexpr double kShare = 0.05;  // of all processors
 constexpr auto kLongestRest = milliseconds(1000);
@@ -81,6 +84,8 @@ class Feed::Room {
     std::uint64_t end() const { return first + chain.size(); }
 
     Position position;
+    journal::Stamp stamp = journal::Stamp::None;  // of its ids
+    Verdict verdict = Verdict::Unknown;           // about its position
     std::unique_ptr<journal::Reader> reader;
     bool told_part = false;                          // of the record under way
     std::deque<std::shared_ptr<const Chunk>> chain;  // their numbers begin with `first`
@@ -100,7 +105,7 @@ class Feed::Room {
     std::vector<std::unique_ptr<Stream>> streams;
   };
   struct Client {
-    bool has_all() const { return !sending && next >= stream->end(); }
+    bool has_all() const { return !sending && !reset && next >= stream->end(); }
 
     Door::Newcomer who;
     Group* group = nullptr;
@@ -108,6 +113,7 @@ class Feed::Room {
     std::uint64_t next = 0;  // the chunk that follows
     Position position;
     std::shared_ptr<const Chunk> sending;
+    std::shared_ptr<const Chunk> reset;  // follows `sending`, before any chunk of the stream
     std::size_t at = 0;  // so much of it was taken
     SteadyTime taken;    // when
     bool blocked = false, gone = false;
@@ -117,7 +123,12 @@ class Feed::Room {
   void wait();
   bool take_what_came();
   void admit(Door::Newcomer&& newcomer);
-  void attach(Client& client);
+  void attach(Client& client, journal::Stamp stamp);
+  void check_positions();
+  void retract(Client& client);
+  ChunkWriter writer_for(const Group& group, journal::Stamp stamp, Position from) const {
+    return {group.lines, id_suffix(options_.history, stamp), from};
+  }
   void round();
   void rest();
   void count_clients();
@@ -140,6 +151,7 @@ class Feed::Room {
   std::map<std::pair<bool, std::vector<std::string>>, Group> groups_;
   std::vector<std::unique_ptr<Client>> clients_;
   std::size_t streams_ = 0;
+  journal::Retractions retractions_;  // as of the last check_positions()
   SteadyTime now_, next_round_, access_checked_, captured_;
   SteadyTime woken_;                  // since when it works
   SteadyTime::duration worked_{0};    // before that, since the last rest
@@ -253,6 +265,7 @@ bool Feed::Room::take_what_came() {
     if (door_.stopping) return false;
     newcomers.swap(door_.newcomers);
   }
+  if (!newcomers.empty()) check_positions();
   for (Door::Newcomer& newcomer : newcomers) admit(std::move(newcomer));
   return true;
 }
@@ -270,8 +283,9 @@ void Feed::Room::admit(Door::Newcomer&& newcomer) {
       return std::ranges::binary_search(tables, lower_case(name));
     };
   }
+  const journal::Stamp stamp = listener.stamp.value_or(retractions_.stamp(listener.after));
   // The first bytes tell where it is, also to who asked for what is new only.
-  ChunkWriter first(group.lines, options_.id_end, {listener.after});
+  ChunkWriter first = writer_for(group, stamp, {listener.after});
   first.add_retry(kRetryMs);
   if (listener.reset.empty())
     first.add_id(listener.after);
@@ -282,15 +296,22 @@ void Feed::Room::admit(Door::Newcomer&& newcomer) {
   client->group = &group;
   client->taken = now_;
   client->who = std::move(newcomer);
-  attach(*client);
+  attach(*client, stamp);
   watch(client->who.outlet->socket(), EPOLLIN | EPOLLRDHUP | EPOLLOUT | EPOLLET, client.get());
   clients_.push_back(std::move(client));
 }
 
 // To a stream that has what is behind its position, or will have it soon; else it gets one of its own.
-void Feed::Room::attach(Client& client) {
+// `stamp` belongs to its position. Until that is known to be valid, it shares a stream only with its equals.
+void Feed::Room::attach(Client& client, journal::Stamp stamp) {
+  const bool valid = retractions_.check(client.position.index, stamp) == Verdict::Valid;
   Stream* found = nullptr;
   for (const auto& stream : client.group->streams) {
+    if (stream->verdict != (valid ? Verdict::Valid : Verdict::Unknown)) continue;
+    if (!valid) {
+      if (stream->position == client.position && stream->stamp == stamp) found = stream.get();
+      continue;
+    }
     if (stream->covers(client.position)) {
       found = stream.get();
       break;
@@ -302,6 +323,8 @@ void Feed::Room::attach(Client& client) {
     found = client.group->streams.emplace_back(std::make_unique<Stream>()).get();
     ++streams_;
     found->position = client.position;
+    found->stamp = stamp;
+    found->verdict = valid ? Verdict::Valid : Verdict::Unknown;
     found->reader = journal_.read(client.position.whole());
     found->told = now_;
   }
@@ -309,10 +332,47 @@ void Feed::Room::attach(Client& client) {
   client.next = found->first;
 }
 
+// Streams with a retracted position lose their clients, and are then removed with the chunks that they keep.
+void Feed::Room::check_positions() {
+  retractions_ = options_.retractions ? options_.retractions() : journal::Retractions(journal_.held().newest);
+  const auto retracted = [](const Stream& stream) {
+    return stream.verdict != Verdict::Valid && stream.verdict != Verdict::Unknown;
+  };
+  bool any = false;
+  for (auto& [wish, group] : groups_) {
+    for (const auto& stream : group.streams) {
+      stream->verdict = retractions_.check(stream->position.index, stream->stamp);
+      if (stream->verdict == Verdict::Valid) stream->stamp = retractions_.stamp(stream->position.index);
+      any = any || retracted(*stream);
+    }
+  }
+  if (!any) return;
+  for (const auto& client : clients_)
+    if (retracted(*client->stream)) retract(*client);
+}
+
+void Feed::Room::retract(Client& client) {
+  const Index index = retractions_.applied();
+  const journal::Stamp stamp = retractions_.stamp(index);
+  ChunkWriter writer = writer_for(*client.group, stamp, {index});
+  writer.add({.index = index,
+              .committed = clock_.wall(),
+              .reset = client.stream->verdict == Verdict::StoppedWrite
+                           ? "earlier events may include a write that the cluster stopped"
+                           : "earlier events may be wrong, because this node has diverged and resynchronized"},
+             {});
+  client.reset = writer.finish({index});
+  client.position = {index};
+  attach(client, stamp);
+  ++door_.resets;
+}
+
 // ---- what is new
 
 void Feed::Room::round() {
-  const journal::Held held = journal_.held();
+  check_positions();
+  journal::Held held = journal_.held();
+  held.newest = std::min(held.newest, retractions_.applied());
   if (held.on) captured_ = now_;
   if (now_ - captured_ > kOff) return end_all();
   count_clients();
@@ -356,15 +416,18 @@ void Feed::Room::count_clients() {
 }
 
 void Feed::Room::advance(Group& group, Stream& stream, const journal::Held& held) {
+  const bool valid = stream.verdict == Verdict::Valid;
   for (const auto& other : group.streams) {
+    if (!valid || other->verdict != Verdict::Valid) continue;
     const bool first = other->position > stream.position ||
                        (other->position == stream.position && other.get() < &stream);
     if (other.get() != &stream && first && other->covers(stream.position)) stream.into = other.get();
   }
   if (stream.into != nullptr) return;
-  if (stream.wanted && stream.position < Position{held.newest} && now_ >= stream.again) read(group, stream, held);
+  if (valid && stream.wanted && stream.position < Position{held.newest} && now_ >= stream.again)
+    read(group, stream, held);
   if (now_ - stream.told >= options_.heartbeat) {
-    ChunkWriter writer(group.lines, options_.id_end, stream.position);
+    ChunkWriter writer = writer_for(group, stream.stamp, stream.position);
     writer.add_id(stream.position.whole());
     append(stream, writer.finish(stream.position));
   }
@@ -372,9 +435,9 @@ void Feed::Room::advance(Group& group, Stream& stream, const journal::Held& held
 }
 
 void Feed::Room::read(Group& group, Stream& stream, const journal::Held& held) {
-  ChunkWriter writer(group.lines, options_.id_end, stream.position);
+  ChunkWriter writer = writer_for(group, stream.stamp, stream.position);
   const std::size_t most = std::min(options_.batch_bytes, options_.round_bytes / stream.clients);
-  for (std::size_t bytes = 0; bytes < kReadAtOnce && writer.size() < most;) {
+  for (std::size_t bytes = 0; bytes < kReadAtOnce && writer.size() < most && stream.position < Position{held.newest};) {
     Result<journal::Piece> piece = stream.reader->next(milliseconds(0));
     if (!piece && (piece.error().code == Errc::DeadlineExceeded || piece.error().code == Errc::Canceled)) break;
     if (!piece) {
@@ -421,7 +484,12 @@ void Feed::Room::forget_old(Stream& stream) const {
 // ---- clients
 
 bool Feed::Room::next_chunk(Client& client) {
-  if (client.next < client.stream->first) attach(client);
+  client.sending = std::move(client.reset);
+  if (client.sending) return true;
+  if (client.next < client.stream->first) {
+    const bool valid = client.stream->verdict == Verdict::Valid;
+    attach(client, valid ? retractions_.stamp(client.position.index) : client.stream->stamp);
+  }
   const Stream& stream = *client.stream;
   while (client.next < stream.end()) {
     const auto& chunk = stream.chain[client.next++ - stream.first];

@@ -3,6 +3,7 @@
 //
 //   - Each listener gets the records behind its position in order, none twice, none left out. Where the journal lacks
 //     some it is told `reset`, and goes on with what is new.
+//   - A listener whose position is retracted (journal/retractions.h), now or later, is also told `reset`.
 //   - What is new is sent every `pace`, all of it in one write. After `heartbeat` without anything there is an id.
 //   - All listeners together take a twentieth of the processors at most. Where that isn't enough they get more at a
 //     time, and later: writes come first.
@@ -17,6 +18,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <thread>
 #include <vector>
@@ -25,6 +27,7 @@
 #include "changes/chunk.h"
 #include "http/outlet.h"
 #include "journal/journal.h"
+#include "journal/retractions.h"
 
 namespace rq::changes {
 
@@ -39,10 +42,12 @@ struct Listener {
   Wish wish;
   Index after;        // tell what is behind it
   std::string reset;  // tell first why all before that isn't known; empty: it is
+  std::optional<journal::Stamp> stamp;  // of the id that `after` comes from; none: it does not come from an id
 };
 
 struct FeedOptions {
-  std::string id_end;  // behind the index in each id
+  std::uint32_t history = 0;                          // in each id
+  std::function<journal::Retractions()> retractions;  // of this node, as of now; unset: there are none
   std::size_t listeners_max = 10'000;
   std::chrono::milliseconds pace{10}, heartbeat{10'000}, stall{10'000};
   std::size_t batch_bytes = 1u << 20;   // read in one go; a single piece may be larger

@@ -97,7 +97,7 @@ TEST_F(FeedTest, TellsWhatIsBehindAnIndexAndWhatComes) {
 }
 
 TEST_F(FeedTest, SpeaksServerSentEvents) {
-  Feed feed(scribe_.journal(), clock_, {.id_end = "-1", .heartbeat = milliseconds(50)});
+  Feed feed(scribe_.journal(), clock_, {.history = 1, .heartbeat = milliseconds(50)});
   Client client(feed, {.wish = {}, .after = Index{1}});
   EXPECT_EQ(client.until("\n\n"), "retry: 1000\nid: 1-1\n\n");
   EXPECT_EQ(client.until("\n\n"), "id: 1-1\n\n");  // the connection lives
@@ -181,6 +181,51 @@ TEST_F(FeedTest, TellsWhereSomethingIsMissing) {
             std::string::npos);
   later.entry(Index{12}, [&] { later.insert("t", 12, {{"v", "x"}}); });
   EXPECT_EQ(client.until("\n"), line(12));
+}
+
+class RetractingFeedTest : public FeedTest {
+ protected:
+  static constexpr std::string_view kStamp = "-281479271677952";  // one stopped entry
+
+  void apply(std::uint64_t index, std::uint16_t stopped_entries) {
+    insert(index);
+    log_.applied(Index{index}, stopped_entries, Index{index + 2});
+  }
+  static Listener resumed(std::uint64_t after, journal::Stamp stamp = journal::Stamp::None) {
+    Listener listener = lines(after);
+    listener.stamp = stamp;
+    return listener;
+  }
+  static std::string id(std::uint64_t index) { return R"({"id":")" + std::to_string(index) + std::string(kStamp); }
+
+  journal::RetractionLog log_{scribe_.disk(), "/data", Index{1}, 0};
+  Feed feed_{scribe_.journal(), clock_, {.retractions = [this] { return log_.current(); }}};
+};
+
+TEST_F(RetractingFeedTest, AResynchronizationResetsLiveListenersOnce) {
+  apply(2, 0);
+  Client client(feed_, lines(1));
+  EXPECT_EQ(client.until(line(2)), hello(1) + line(2));
+  log_.replaced(Index{2}, 0, Index{2}, true);
+  EXPECT_NE(client.until("\n").find(R"("index":2,"seq":0,"reset":"earlier events may be wrong)"), std::string::npos);
+  apply(3, 0);
+  EXPECT_NE(client.until("\n").find(R"("new_row_id":3)"), std::string::npos);
+}
+
+// The listener has seen the stopped entry 3 on another node, and arrives before this node has applied it.
+TEST_F(RetractingFeedTest, AnIdIsCheckedWhenTheNodeReachesIt) {
+  apply(2, 0);
+  Client wrong(feed_, resumed(3)), earlier(feed_, resumed(2));
+  EXPECT_EQ(wrong.until("\n"), hello(3));
+  EXPECT_EQ(earlier.until("\n"), hello(2));
+  apply(3, 1);
+  EXPECT_TRUE(earlier.until("\n").starts_with(id(3) + R"(","index":3,"seq":0,"commit)"));
+  Client right(feed_, resumed(3, log_.current().stamp(Index{3})));
+  right.until("\n");
+  apply(4, 1);
+  EXPECT_TRUE(wrong.until("\n").starts_with(id(4) + R"(","index":4,"seq":0,"reset":"earlier events may include)"));
+  for (Client* client : {&earlier, &right})
+    EXPECT_TRUE(client->until("\n").starts_with(id(4) + R"(","index":4,"seq":0,"commit)"));
 }
 
 TEST_F(FeedTest, EndsOrderly) {

@@ -75,5 +75,18 @@ TEST_F(DatabasesCheckTest, AsksTheLeaderAboutArchiving) {
   expect_finding("[BAD!] database shop: archiving fails on the leader n2: denied");
 }
 
+TEST_F(DatabasesCheckTest, FindsACatalogErrorByItsFieldOrByThePrefixOfAnOlderNode) {
+  const auto findings = [](const std::string& job) {
+    const std::string json = R"({"by_name":{"main":{"leader":"n1","copy":{"is_leader":true,"history":)" + job + "}}}}";
+    std::string text;
+    for (const Finding& finding : check_databases(json, nullptr)) text += finding_text(finding);
+    return text;
+  };
+  constexpr std::string_view kFinding = "cannot save the list of databases: denied";
+  EXPECT_NE(findings(R"({"error":"any text","catalog_error":"denied"})").find(kFinding), std::string::npos);
+  EXPECT_NE(findings(R"({"error":"catalog: denied"})").find(kFinding), std::string::npos);
+  EXPECT_EQ(findings(R"({"error":"catalog: denied","catalog_error":""})").find(kFinding), std::string::npos);
+}
+
 }  // namespace
 }  // namespace rq::ops

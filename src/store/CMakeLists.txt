@@ -1,2 +1,2 @@
-component(store DEPS base io command raft wal sql replica ledger executor transaction LIBS dep_protobuf dep_xxhash
-  TEST_DEPS test_support)
+component(store DEPS base io command raft wal sql journal replica ledger executor transaction
+  LIBS dep_protobuf dep_xxhash TEST_DEPS test_support)

@@ -29,6 +29,17 @@ void Integrity::start(replica::Replica& replica) {
   replica.reinstall(**mark, [this] { return quarantined(); });
 }
 
+void Integrity::applied(Index index, std::uint64_t chain) {
+  chains_.note(index, chain);
+  const std::uint16_t stopped = machine_.stopped_entries();
+  retractions_.applied(index, stopped, retractions_.is_new(stopped) ? log_end() : Index{});
+}
+
+Index Integrity::log_end() const {
+  const replica::Replica* const replica = replica_.load();
+  return replica == nullptr ? Index{} : std::max(replica->commit(), replica->log_outline().last.index);
+}
+
 void Integrity::scrub(Index index) {
   suspected_.store(false);
   scrubber_.begin(index);
@@ -161,6 +172,7 @@ void Integrity::proven(std::uint64_t state_number) {
 }
 
 void Integrity::exchanged(Index index, std::uint64_t chain) {
+  retractions_.replaced(index, machine_.stopped_entries(), log_end(), damaged_ || quarantined());
   damaged_ = false;
   {
     const std::lock_guard lock(mutex_);

@@ -21,6 +21,7 @@
 #include "base/metrics.h"
 #include "base/result.h"
 #include "io/disk.h"
+#include "journal/retractions.h"
 #include "raft/state_machine.h"
 #include "replica/replica.h"
 #include "store/chain_ring.h"
@@ -38,7 +39,8 @@ class Integrity {
 
   Integrity(std::string dir, io::Disk& disk, const Clock& clock, Metrics& metrics, raft::StateMachine& machine,
             OpenDatabase open)
-      : dir_(std::move(dir)), disk_(disk), clock_(clock), metrics_(metrics),
+      : dir_(std::move(dir)), disk_(disk), clock_(clock), metrics_(metrics), machine_(machine),
+        retractions_(disk, dir_, machine.applied_index(), machine.stopped_entries()),
         scrubber_(machine, clock, kScrubBytesPerSecond), check_(std::move(open)) {}
 
   void start(replica::Replica& replica);  // a quarantine that outlived the process goes on
@@ -47,7 +49,7 @@ class Integrity {
     check_.stop();
   }
 
-  void applied(Index index, std::uint64_t chain) { chains_.note(index, chain); }
+  void applied(Index index, std::uint64_t chain);
   // All chains begin anew: what is said of earlier ones concerns nobody.
   void begun_anew(Index index, std::uint64_t chain) { chains_.restart(index, chain); }
   // Which state the node has: the number changes whenever the state is exchanged. What was found out about one says
@@ -62,6 +64,7 @@ class Integrity {
   void exchanged(Index index, std::uint64_t chain);
 
   const ChainRing& chains() const { return chains_; }
+  journal::Retractions retractions() const { return retractions_.current(); }
   Scrubber& scrubber() { return scrubber_; }
   const Scrubber& scrubber() const { return scrubber_; }
   OwnScrub own_scrub() const;
@@ -96,11 +99,14 @@ class Integrity {
  private:
   Result<> write_mark();
   void keep_evidence();
+  Index log_end() const;
 
   const std::string dir_;
   io::Disk& disk_;
   const Clock& clock_;
   Metrics& metrics_;
+  const raft::StateMachine& machine_;
+  journal::RetractionLog retractions_;
   ChainRing chains_;
   Scrubber scrubber_;
   IntegrityCheck check_;

@@ -1,6 +1,8 @@
 """EventSource as browsers have it (https://html.spec.whatwg.org/#server-sent-events), over http.client: the parser is
 as strict as the standard, and so is the reconnection, but that it may go to another host."""
+import contextlib
 import http.client
+import json
 
 
 class Refused(Exception):
@@ -70,3 +72,19 @@ class EventSource:
                     self.retry_ms = int(value)
                 else:
                     assert name == "", "a field that no browser knows: " + name
+
+
+@contextlib.contextmanager
+def json_lines(addr, query="", last_id=None):
+    """Subscribes with fmt=json, and gives an iterator of the messages, including heartbeats."""
+    with contextlib.closing(http.client.HTTPConnection(addr, timeout=60)) as connection:
+        connection.request("GET", "/db/changes?fmt=json" + query, headers={"Last-Event-ID": last_id} if last_id else {})
+        response = connection.getresponse()
+        if response.status != 200:
+            raise Refused(response.status, response.read().decode())
+        yield map(json.loads, response)
+
+
+def next_change(messages):
+    """The next message with rows or a reset."""
+    return next(message for message in messages if message["events"] or "reset" in message)

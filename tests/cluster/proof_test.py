@@ -10,6 +10,7 @@ import subprocess
 import threading
 import time
 
+from event_source import json_lines, next_change
 from harness import BINARY, Cluster, Writers, assert_equal_databases, run_tests, wait_for
 
 MARK = b"the text whose first letter is flipped"
@@ -398,6 +399,32 @@ def test_touched_page():
     damaged_follower(
         b"touched: " + MARK, lambda c: c.leader().execute("INSERT INTO touched(v) VALUES('provoked')"), "touched page"
     )
+
+
+def test_subscribers_of_a_diverged_node_get_a_reset():
+    with Cluster(3, args=["-raft-snap-int", "100ms", "-watch"]) as c:
+        c.start()
+        setup(c)
+        node = c.followers()[-1]
+        assert node.stop() == 0
+        flip(node, b"touched: " + MARK)
+        node.start().wait_ready()
+        c.wait_equal_index()
+        with json_lines(node.http_addr) as messages:
+            before = next_change(messages)["id"]
+            c.leader().execute("UPDATE touched SET v = v || '.' WHERE id = 51")  # copies the flipped byte
+            wait_for(lambda: "resynchronized: " in node.log(), "the resynchronization", 60)
+            c.leader().execute("INSERT INTO other VALUES('last')")
+            change = next_change(messages)
+            if change["events"]:
+                assert change["events"][0]["after"]["v"].startswith("Touched"), change
+                change = next_change(messages)
+            assert "diverged" in change.get("reset", ""), change
+        with json_lines(node.http_addr, last_id=before) as messages:
+            assert "reset" in next_change(messages)
+        c.leader().execute("INSERT INTO other VALUES('last')")
+        with json_lines(node.http_addr, last_id=change["id"]) as messages:
+            assert "reset" not in next_change(messages)
 
 
 def test_untouched_page():

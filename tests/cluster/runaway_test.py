@@ -20,6 +20,7 @@ from pathlib import Path
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "torture"))
 import harness
 import network
+from event_source import Refused, json_lines, next_change
 from harness import BINARY, Cluster, assert_equal_databases, wait_for
 from snapshot_test import cut_all
 from sql_test import SAMPLE
@@ -282,8 +283,24 @@ def test_skip_of_an_acknowledged_write_is_refused():
         wait_for(lambda: values(follower, "none") == [1], "the write")
 
 
+def resumed(node, query="", last_id=None):
+    """The first change or reset that a returning subscriber gets."""
+    with json_lines(node.http_addr, query, last_id) as messages:
+        return next_change(messages)
+
+
+def subscribe(stack, node):
+    def connect():
+        with contextlib.suppress(OSError, Refused):
+            return stack.enter_context(json_lines(node.http_addr, "&since=0"))
+
+    return wait_for(connect, "the change stream of " + node.id)
+
+
 def test_a_partitioned_node_that_applied_a_stopped_write_resynchronizes():
-    with contextlib.closing(network.Proxies()) as relays, Cluster(3, LATE_HOLD) as c:
+    with contextlib.ExitStack() as stack:
+        relays = stack.enter_context(contextlib.closing(network.Proxies()))
+        c = stack.enter_context(Cluster(3, [*LATE_HOLD, "-watch"]))
         for number, node in enumerate(c.nodes, 1):
             node.number = number
             relays.attach(node)
@@ -301,11 +318,28 @@ def test_a_partitioned_node_that_applied_a_stopped_write_resynchronizes():
         assert write.result() == [CANCELED]
         wait_for(lambda: values(partitioned, "none") == [1], "the stopped write on the partitioned node", 60)
         partitioned.stop(signal.SIGKILL)  # it must find out even after a restart
-        relays.blocked.clear()
+        relays.cut(other, partitioned)
         other.execute(insert(2))
-        partitioned.start()
+        live = subscribe(stack, partitioned.start())
+        stopped = next_change(live)
+        assert stopped["events"][0]["after"] == {"v": 1}, stopped
+        for node in (leader, other):  # they do not depend on the partitioned node to find out
+            assert "reset" in resumed(node, last_id=stopped["id"])
+            assert "reset" in resumed(node, "&since=" + stopped["id"])
+        # The same position, of a subscriber that has not seen the write.
+        with json_lines(other.http_addr, f"&since={stopped['index']}") as messages:
+            assert resumed(leader, last_id=next(messages)["id"])["events"][0]["after"] == {"v": 2}
+        relays.blocked.clear()
         wait_for(lambda: values(partitioned, "none") == [2] and "resynchronized: " in partitioned.log(), "resync", 60)
         assert "applied a write that the cluster stopped" in partitioned.log()
+        reset = next_change(live)
+        assert "stopped" in reset.get("reset", "") and reset["index"] > stopped["index"], reset
+        other.execute(insert(3))
+        partitioned.stop(signal.SIGKILL)
+        partitioned.start().wait_ready()
+        assert "reset" in resumed(partitioned, last_id=stopped["id"])
+        for node in c.nodes:
+            assert "reset" not in resumed(node, last_id=reset["id"])
         assert_equal_databases(c)
 
 

@@ -19,11 +19,13 @@
 #include "base/memory_budget.h"
 #include "changes/feed.h"
 #include "http/api_answers.h"
+#include "store/store.h"
 
 namespace rq::app {
 namespace {
 
 constexpr auto kAskLeader = std::chrono::seconds(2), kAskOthers = std::chrono::seconds(12);
+constexpr Index kEmptyDatabase{1};
 constexpr std::string_view kStops = "this node is stopping";
 constexpr std::string_view kEvents = "Content-Type: text/event-stream; charset=utf-8\r\n";
 constexpr std::string_view kLines = "Content-Type: application/x-ndjson; charset=utf-8\r\n";
@@ -80,6 +82,7 @@ struct Place {
   Index index;
   bool returns = false;  // a browser, by itself: it can't read refusals
   std::string warning;   // about the first selected table that is not captured
+  journal::Stamp stamp = journal::Stamp::None;
 };
 
 class Changes final : public Part {
@@ -135,10 +138,6 @@ class Changes final : public Part {
     const store::Store* const store = around_->node.store_if_open();
     return store == nullptr ? std::nullopt : public_history(*store);
   }
-  std::string id_end() const {
-    const std::uint32_t number = history().value_or(0);
-    return number == 0 ? std::string() : "-" + std::to_string(number);
-  }
 
   void refuse(const http::Call& call, int status, std::string_view text) const {
     around_->api.respond_error(*call.exchange, status, text);
@@ -168,7 +167,10 @@ class Changes final : public Part {
 std::shared_ptr<changes::Feed> Changes::feed_of(journal::Journal& journal) {
   const std::lock_guard lock(mutex_);
   if (feed_ || stopping_) return stopping_ ? nullptr : feed_;
-  changes::FeedOptions options{.id_end = id_end()};
+  const store::Store* const store = around_->node.store_if_open();
+  if (store == nullptr) return nullptr;
+  changes::FeedOptions options{.history = history().value_or(0),
+                               .retractions = [store] { return store->integrity().retractions(); }};
   for (std::size_t* bytes : {&options.round_bytes, &options.kept_bytes}) *bytes = process_budget().scaled(*bytes, 32);
   options.own_bytes = process_budget().scaled(options.own_bytes, 16);
   return feed_ = std::make_shared<changes::Feed>(journal, around_->clock, std::move(options));
@@ -182,9 +184,11 @@ void Changes::listen(http::Call& call) {
     const std::string_view name = place.returns ? http::kLastEventId : "since";
     const std::size_t dash = std::min(place.text.find('-'), place.text.size());
     const Result<Index> index = http::parse_index(name, std::string_view(place.text).substr(0, dash));
-    const bool whole = dash == place.text.size() || http::parse_index(name, place.text.substr(dash + 1));
-    if (!index || !whole) return refuse(call, 400, std::string(name) + " is not a valid index");
+    const Result<Index> suffix = dash == place.text.size() ? Index{}
+                                                           : http::parse_index(name, place.text.substr(dash + 1));
+    if (!index || !suffix) return refuse(call, 400, std::string(name) + " is not a valid index");
     place.index = *index;
+    place.stamp = static_cast<journal::Stamp>(suffix->value >> 32);
   }
   const journal::Journal* const journal = around_->node.journal();
   if (journal == nullptr) return put_off(call, place, "store not open");
@@ -194,6 +198,8 @@ void Changes::listen(http::Call& call) {
                    watch_ ? "the change stream is not enabled yet: the leader is about to enable it; retry later"
                           : "changes are not kept: start a voting node with -watch");
   if (!history()) return put_off(call, place, "this node has not joined a cluster yet");
+  if (const store::Store* const store = around_->node.store_if_open(); store && store->integrity().quarantined())
+    return put_off(call, place, "this node is quarantined; use another node, or retry after it has resynchronized");
   check_tables(call, place, held);
 }
 
@@ -221,7 +227,8 @@ void Changes::find_start(const http::Call& call, const Place& place, const journ
   const bool recovered = around_->node.view().history() != 0;
   // `since` can be the raft_index of a write, which names no history. Index 0 is the same in all of them.
   const bool bare_index = place.text == index && !recovered && (!place.returns || !place.index);
-  if (bare_index || place.text == index + id_end()) return begin(call, place);
+  if (bare_index || place.text == index + changes::id_suffix(history().value_or(0), place.stamp))
+    return begin(call, place);
   missing(call, place, held.after,
           "id " + place.text +
               (recovered ? " is from before the cluster was recovered, or from another cluster"
@@ -283,6 +290,9 @@ void Changes::answer(const http::Call& call, const Place& place, Index after, st
                                       .tables = names_in(call.target.parameters.tables)},
                              .after = after,
                              .reset = std::move(reset)};
+  // A bare `since` can be a raft_index, which no stream has issued.
+  const bool from_id = place.returns || place.text.find('-') != std::string::npos;
+  if (from_id && listener.reset.empty() && after > kEmptyDatabase) listener.stamp = place.stamp;
   const std::string_view type = listener.wish.lines ? kLines : kEvents;
   std::string headers(kUnbuffered);
   if (!place.warning.empty()) headers += "X-Rqlite-Warning: " + http::header_value(place.warning) + "\r\n";
