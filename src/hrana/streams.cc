@@ -70,6 +70,11 @@ Result<Streams::Taken> Streams::take(const pb::Baton& baton, const std::string& 
   record.last = baton.turn();
   out.stream = std::move(record.stream);
   record.stream = {};
+  // The request whose response was lost has ended the transaction. Only the log knows how.
+  if (record.turn != baton.turn() && out.stream.session.ticket.empty() && !baton.transaction().empty()) {
+    out.stream.session = stream_of(baton).session;
+    out.may_be_resent = true;
+  }
   if (uptime.count() != 0 && uptime < clock_.now() - record.used) abandon_transaction(out.stream);
   return out;
 }

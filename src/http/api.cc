@@ -15,7 +15,6 @@
 #include "base/log.h"
 #include "http/api_answers.h"
 #include "http/dry_run.h"
-#include "http/effect_header.h"
 #include "http/large_body.h"
 #include "http/session_cookie.h"
 
@@ -182,8 +181,9 @@ std::string Api::headers_for(const Exchange& exchange, std::string_view type, st
 }
 
 std::string Api::effect_headers(WriteEffect effect) const {
-  if (options_.allow_origin.empty()) return effect_header(effect);
-  return effect_header(effect).append("Access-Control-Expose-Headers: ").append(kEffectHeader).append("\r\n");
+  std::string lines = "X-Rqlite-Effect: " + std::string(effect_name(effect)) + "\r\n";
+  if (!options_.allow_origin.empty()) lines += "Access-Control-Expose-Headers: X-Rqlite-Effect\r\n";
+  return lines;
 }
 
 void Api::respond(Exchange& exchange, int status, std::string_view type, std::string body,

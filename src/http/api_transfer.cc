@@ -6,7 +6,6 @@
 #include "base/letters.h"
 #include "command/render.h"
 #include "http/api_answers.h"
-#include "http/effect_header.h"
 #include "http/load_script.h"
 
 namespace rq::http {
@@ -109,7 +108,8 @@ int status_of_backup(const Error& error, bool redirect) {
 
 // The response to a load or boot that failed.
 void respond_failed(const Api& api, Exchange& exchange, int status, std::string_view text, WriteEffect effect) {
-  api.respond(exchange, status, kText, std::string(text) + "\n", effect_header(effect));
+  exchange.effect = effect;
+  api.respond_error(exchange, status, text);
 }
 
 // The same before anything was proposed.
@@ -118,8 +118,8 @@ void respond_refused(const Api& api, Exchange& exchange, int status, std::string
 }
 
 void respond_retry(const Api& api, Exchange& exchange, std::string_view text) {
-  api.respond(exchange, 503, kText, std::string(text) + "\n",
-              std::string(kRetryAfter) + effect_header(WriteEffect::None));
+  exchange.effect = WriteEffect::None;
+  api.respond_busy(exchange, text);
 }
 
 }  // namespace
@@ -216,7 +216,8 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
   }
   bool refused_as_revoked() {
     if (!revoked_ || !revoked_()) return false;
-    api_.respond(exchange(), 401, {}, {}, effect_header(WriteEffect::None));
+    exchange().effect = WriteEffect::None;
+    api_.respond_empty(exchange(), 401, false);
     return true;
   }
   bool may_boot() {
@@ -237,7 +238,7 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
       // as of a text that fails
       case Errc::Sql:
         return api_.respond(exchange(), 200, kPlainText, command::render_body({.error = error.text()}, render()),
-                            effect_header(WriteEffect::None));
+                            api_.effect_headers(WriteEffect::None));
       case Errc::TooLarge:
         return respond_refused(api_, exchange(), 413, error.text());
       case Errc::Busy:
@@ -300,7 +301,7 @@ std::shared_ptr<BodySink> Api::load(Call& call) {
   metrics_.counter("http", "loads").add();
   const Result<std::string> url = backend_.leader_url();
   const bool redirect = call.target.parameters.redirect;
-  const std::string no_effect = effect_header(WriteEffect::None);
+  const std::string no_effect = effect_headers(WriteEffect::None);
   if (!url && url.error().code == Errc::NotOpen)
     return respond(*call.exchange, 200, kJson, command::render_body({.error = url.error().text()}, 0), no_effect),
            nullptr;

@@ -57,6 +57,20 @@ TEST(RetryRules, ReadsTheStatementsOfEveryFrontEnd) {
   EXPECT_FALSE(reads("/d/x/v3/pipeline", R"({"requests":[{"type":"sequence","sql":"SELECT 1; DROP TABLE t"}]})"));
 }
 
+TEST(RetryRules, ARefusedRequestMayBeTheResendOfAWrite) {
+  const auto unknown = [](const std::string& target, const char* body, std::optional<std::string> key = {}) {
+    return effect_of_refusal({.method = "POST", .target = target, .body = body, .idempotency_key = std::move(key)}) ==
+           WriteEffect::Unknown;
+  };
+  EXPECT_FALSE(unknown("/d/x/db/execute", R"(["DELETE FROM t"])"));
+  EXPECT_TRUE(unknown("/d/x/db/execute", R"(["DELETE FROM t"])", "k"));
+  EXPECT_FALSE(unknown("/d/x/db/execute?tx=begin", R"(["DELETE FROM t", "COMMIT"])"));
+  EXPECT_TRUE(unknown("/d/x/db/execute?tx=" + std::string(32, 'a') + "-1", R"(["DELETE FROM t", "COMMIT"])"));
+  EXPECT_FALSE(unknown("/db/session?session=s", R"(["BEGIN; DELETE FROM t; COMMIT"])"));
+  EXPECT_TRUE(unknown("/db/session?session=s", R"(["ROLLBACK"])"));
+  EXPECT_TRUE(unknown("/v3/pipeline", R"({"baton":"b","requests":[{"type":"execute","stmt":{"sql":"COMMIT"}}]})"));
+}
+
 TEST(RequestHead, KeepsEmptyHeadersApartFromAbsentOnes) {
   http::Request request{.method = "GET", .target = "/\xff", .origin = "", .last_event_id = "7"};
   request.mutable_rare().range = "bytes=1-";

@@ -9,6 +9,10 @@ namespace rq::relay {
 // By its route and, for SQL, by its statements. A large body is not parsed, and counts as a write.
 session::Resend resend_of(const http::Request& request);
 
+// What a node that cannot serve the request's database may report. Unknown if the request can be the resend of a write:
+// it has an idempotency key, or ends a transaction that an earlier request began.
+WriteEffect effect_of_refusal(const http::Request& request);
+
 // Whether its route takes the body as a stream of any size.
 bool is_upload(const http::Request& request);
 

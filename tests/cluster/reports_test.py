@@ -118,6 +118,17 @@ def test_a_resent_request_finds_that_its_transaction_was_committed():
                 assert values(node) == [1, 2]
 
 
+def test_a_rollback_with_the_baton_of_a_commit_whose_response_was_lost():
+    with started(1) as cluster:
+        client = succeed(Pipeline(cluster.leader()), "BEGIN", insert(1))
+        before = client.state
+        succeed(client, "COMMIT")
+        client.state = before
+        assert client.send("ROLLBACK").effect == COMMITTED
+        succeed(client, insert(2))
+        assert values(cluster.leader()) == [1, 2]
+
+
 def test_a_commit_that_reaches_no_leader_may_have_been_sent_before():
     with started(2) as cluster:
         leader, follower = cluster.leader(), cluster.followers()[0]

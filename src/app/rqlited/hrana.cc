@@ -19,6 +19,7 @@
 #include "hrana/connection.h"
 #include "hrana/service.h"
 #include "hrana/warnings.h"
+#include "relay/retry_rules.h"
 #include "session/permission.h"
 #include "transport/frames.h"
 
@@ -168,7 +169,9 @@ bool Hrana::admit(http::Exchange& exchange) {
   const store::Store* const store = around_->node.store_if_open();
   if (store != nullptr && store->does_transactions()) return true;
   const std::string_view why = store != nullptr ? kNotYet : "store not open";
-  around_->api.respond(exchange, 503, kJson, hrana::refusal(503, why, "SQLITE_BUSY").body.to_string());
+  const Error error{Errc::NotOpen, {}, relay::effect_of_refusal(exchange.request)};
+  around_->api.respond(exchange, 503, kJson,
+                       hrana::refusal(503, why, session::code_name(error), error.effect).body.to_string());
   return false;
 }
 

@@ -15,6 +15,7 @@
 #include "app/rqlited/part.h"
 #include "base/go_text.h"
 #include "http/body_parser.h"
+#include "relay/retry_rules.h"
 #include "session/permission.h"
 #include "sql/code_names.h"
 
@@ -262,7 +263,10 @@ class SessionRoute final : public Part {
  private:
   static void handle(const Surroundings& around, http::Call& call) {
     call.exchange->effect = WriteEffect::None;
-    if (around.node.store_if_open() == nullptr) return around.api.respond_error(*call.exchange, 503, "store not open");
+    if (around.node.store_if_open() == nullptr) {
+      call.exchange->effect = relay::effect_of_refusal(call.exchange->request);
+      return around.api.respond_error(*call.exchange, 503, "store not open");
+    }
     if (!around.node.supports_sessions()) return around.api.respond_error(*call.exchange, 501, kNotYet);
     if (call.exchange->request.idempotency_key)
       return around.api.respond_error(*call.exchange, 400,

@@ -224,6 +224,7 @@ void Router::respond_unavailable(http::Exchange& exchange, const std::string& na
   const catalog::Entry* const entry = state->catalog->find(name);
   const bool gone = entry == nullptr || entry->state == catalog::State::Dropping;
   if (gone && refreshed) return api_.respond_error(exchange, 404, "no such database: " + name);
+  exchange.effect = relay::effect_of_refusal(exchange.request);
   if (gone) return api_.respond_busy(exchange, "cannot look up database " + name + ": " + refreshed.error().text());
   if (entry->state == catalog::State::Lost)
     return api_.respond_error(

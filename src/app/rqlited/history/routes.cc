@@ -3,11 +3,11 @@
 #include <rapidjson/document.h>
 
 #include <algorithm>
+#include <optional>
 #include <set>
 
 #include "base/go_text.h"
 #include "cluster/peer_call.h"
-#include "http/effect_header.h"
 
 namespace rq::app {
 namespace {
@@ -58,15 +58,15 @@ pb::HistoryResponse forwarded(const Result<std::string>& reply, const pb::Histor
   return history_refusal(503, "no response from the leader: " + error.text());
 }
 
-// Empty for a success, and for a failure on a leader of an earlier release, whose clients have their own rules.
-std::string effect_header_of(const pb::HistoryResponse& response) {
+// nullopt for a success, and for a failure on a leader of an earlier release, whose clients have their own rules.
+std::optional<WriteEffect> effect_in(const pb::HistoryResponse& response) {
   if (response.status() == 200) return {};
   rapidjson::Document body;
   body.Parse(response.json().data(), response.json().size());
   if (body.HasParseError() || !body.IsObject()) return {};
   const auto effect = body.FindMember("effect");
   if (effect == body.MemberEnd() || !effect->value.IsString()) return {};
-  return http::effect_header(effect_named(effect->value.GetString()));
+  return effect_named(effect->value.GetString());
 }
 
 class Routes {
@@ -78,8 +78,9 @@ class Routes {
     const http::Parameters& parameters = call.target.parameters;
     const auto respond = [&api = api_, exchange = call.exchange,
                           pretty = parameters.pretty](const pb::HistoryResponse& response) {
+      exchange->effect = effect_in(response);
       api.respond(*exchange, static_cast<int>(response.status()), http::kJson,
-                  pretty ? pretty_json(response.json()) : response.json(), effect_header_of(response));
+                  pretty ? pretty_json(response.json()) : response.json());
     };
     const std::chrono::nanoseconds timeout = std::clamp(parameters.timeout, {}, kTimeMax);
     pb::HistoryRequest request;
