@@ -133,11 +133,7 @@ Result<Connection::Reply> Connection::run_atomically(const std::string& statemen
   Result<Reply> reply = try_atomically(statements, std::move(options));
   if (reply && !reply->stopped && reply->effect == WriteEffect::None) return reply;
   Error error = reply ? Error{Errc::Sql, reply->elements.back().result["error"].text(), reply->effect} : reply.error();
-  error = may_commit ? with_cancel_advice(std::move(error)) : as_harmless(std::move(error));
-  const bool uncertain = error.code == Errc::Closed || error.code == Errc::Timeout || error.code == Errc::Canceled;
-  if (uncertain == (error.effect != WriteEffect::None)) return fail(std::move(error));
-  const Errc certain = error.code == Errc::Canceled ? Errc::Sql : Errc::Unreachable;
-  return fail(Error{uncertain ? certain : Errc::Closed, error.text(), error.effect});
+  return fail(may_commit ? with_cancel_advice(std::move(error)) : as_harmless(std::move(error)));
 }
 
 Result<Connection::Reply> Connection::try_atomically(const std::string& statements, Options options) {

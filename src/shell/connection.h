@@ -63,8 +63,7 @@ class Connection {
   // its effect.
   Result<Reply> run(std::span<const std::string> texts, const Options& options);
   // `statements` are the elements of a JSON array. If one fails none has an effect, and an open transaction continues.
-  // A reply with an error means that they may be sent again. The errors Closed, Timeout and Canceled mean that they
-  // may have been committed, and all others that they were not.
+  // A reply with an error means that they may be sent again. Any other failure is an error, with its effect.
   Result<Reply> run_atomically(const std::string& statements, Options options);
 
   [[nodiscard]] bool in_transaction() const { return token_ != idle_token_; }

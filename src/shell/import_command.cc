@@ -386,7 +386,7 @@ Result<AnswerError> Session::CsvImport::send(const InterruptsLater& interrupts, 
   }
   if (in_transaction_ && !session_.connection_.in_transaction()) {
     session_.notice_lost_transaction();
-    lost_ = reply ? Error{Errc::Sql, wrong.text} : reply.error();
+    lost_ = reply ? without_effect(Errc::Sql, wrong.text) : reply.error();
     return fail(*lost_);
   }
   if (reply) return wrong;

@@ -179,9 +179,7 @@ Result<> Importer::finish_at_once() {
     if (row_by_row) body += json("DELETE FROM " + beside_) + ",";
     if (!body.empty()) body.pop_back();
     auto answer = send_({.body = std::move(body)});
-    fate_is_unknown_ = !answer && !row_by_row &&
-                       (answer.error().code == Errc::Timeout || answer.error().code == Errc::Closed ||
-                        answer.error().code == Errc::Canceled);
+    fate_is_unknown_ = !answer && !row_by_row && answer.error().effect != WriteEffect::None;
     return answer;
   };
   if (create.empty() && waiting_.empty()) return {};
@@ -216,6 +214,7 @@ Result<> Importer::finish_aside() {
     return {};
   }
   if (answer) return fail(Errc::Sql, place_of_problem() + answer->text);
+  if (answer.error().effect == WriteEffect::None) return fail(answer.error());
   // Nobody knows whether it was done; the table beside does.
   const Result<AnswerError> dropped = send_({.body = json(drop)});
   if (!dropped) {

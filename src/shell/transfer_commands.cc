@@ -18,12 +18,12 @@ std::string_view without_blanks(std::string_view text) {
 
 // What .restore puts behind SQL text, so that a dump (which begins with PRAGMA foreign_keys=OFF) doesn't switch the
 // setting of the node off for good. Servers up to v7 tell it in one place, v8 and later in another; ours keeps it by
-// itself.
+// itself. The text may end with a comment, or without a semicolon.
 std::string foreign_keys_suffix(const Json& status) {
   const Json& sqlite = status["store"]["sqlite3"]["fk_constraints"];
-  if (sqlite.text() == "enabled") return "PRAGMA foreign_keys=ON;";
-  if (sqlite.text() == "disabled") return "PRAGMA foreign_keys=OFF;";
-  if (status["store"]["db_conf"]["fk_constraints"].truth()) return "PRAGMA foreign_keys=ON;";
+  if (sqlite.text() == "enabled") return "\n;PRAGMA foreign_keys=ON;";
+  if (sqlite.text() == "disabled") return "\n;PRAGMA foreign_keys=OFF;";
+  if (status["store"]["db_conf"]["fk_constraints"].truth()) return "\n;PRAGMA foreign_keys=ON;";
   return {};
 }
 

@@ -85,6 +85,16 @@ def test_deferred_foreign_keys_are_checked_at_the_end():
             drop_all(node)
 
 
+def test_restore_accepts_any_end_of_a_script():
+    with Cluster(1, ["-fk"]) as cluster:
+        (node,) = cluster.start().nodes
+        for end in ("", ";", " -- done", "; -- done"):
+            assert restore(node, "PRAGMA foreign_keys=OFF; CREATE TABLE t(x); INSERT INTO t VALUES(1)" + end) == "", end
+            assert node.rows("SELECT x FROM t") == [[1]]
+            assert node.rows("PRAGMA foreign_keys") == [[1]]
+            node.execute("DROP TABLE t")
+
+
 def test_deferring_scripts_keep_their_meaning():
     with Cluster(1, ["-fk"]) as cluster:
         (node,) = cluster.start().nodes
