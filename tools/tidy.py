@@ -27,6 +27,15 @@ BANNED = {
     r"[.>]replica\(\)": ("src/store/", "src/database/", "src/app/rqlited/database.cc", "tests/"),
     # Error::effect says whether a write happened. Only the errors of older nodes get theirs from a list of codes.
     r"\bbool \w*(no_effect|without_effect|never_proposed|is_refusal)\w*(\(| =)(?!.*\beffect\b)": (),
+    # Decide by Error::code, cause or effect. These read the texts of toml++, etcd, SQLite and earlier releases.
+    r"(\bdetail|\berror\(\)(\.text\(\))?|\b(error|failure)(\.|->)text\(\)|\bwhy)"
+    r"(\.(starts_with|ends_with|r?find|contains|compare)\(| [!=]= (\"|(\w+::)*k[A-Z]))": (
+        "src/config/sources.cc",
+        "src/discovery/etcd_key.cc",
+        "src/sql/without_values.cc",
+        "src/transport/codec.cc",
+        "tests/",
+    ),
     r"sleep_for": (
         "src/base/contain.cc",
         "src/replica/replica.cc",
