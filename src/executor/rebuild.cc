@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <initializer_list>
+#include <iterator>
 #include <string_view>
 #include <utility>
 
@@ -33,63 +34,99 @@ Result<bool> has_row(Writer& writer, const std::string& select, std::string_view
   return !rows.empty();
 }
 
-// The first table with a row that an ON DELETE action of `parent` would change.
-Result<std::optional<std::string>> affected_child(Writer& writer, const std::string& parent) {
+Result<std::int64_t> count(Writer& writer, const std::string& what, const std::string& table) {
+  RQ_TRY(const Names rows, query(writer, "SELECT count(" + what + ") FROM main." + quoted_name(table)));
+  return std::stoll(rows.at(0));
+}
+
+Result<Names> columns_of(Writer& writer, const std::string& table) {
+  return query(writer, "SELECT name FROM pragma_table_info(?1, 'main') ORDER BY cid", table);
+}
+
+bool contains(const Names& names, std::string_view name) {
+  return std::ranges::any_of(names, [name](const std::string& one) { return equal_but_case(one, name); });
+}
+
+// The foreign keys with a row that an ON DELETE action of `parent` would change.
+Result<DroppedParents> affected_children(Writer& writer, const std::string& parent) {
   const std::string keys =
       " FROM main.sqlite_schema t, pragma_foreign_key_list(t.name, 'main') k WHERE t.type = 'table' AND t.rootpage > 0"
       " AND t.name <> ?1 COLLATE NOCASE AND k.\"table\" = ?1 COLLATE NOCASE"
       " AND k.on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT') AND k.seq = 0 ORDER BY t.name, k.id";
   RQ_TRY(const Names children, query(writer, "SELECT t.name" + keys, parent));
   RQ_TRY(const Names columns, query(writer, "SELECT k.\"from\"" + keys, parent));
+  RQ_TRY(const Names actions, query(writer, "SELECT k.on_delete" + keys, parent));
+  DroppedParents affected;
   for (std::size_t i = 0; i < children.size(); ++i) {
-    RQ_TRY(const bool refers, has_row(writer, "SELECT 1 FROM main." + quoted_name(children[i]) + " WHERE " +
-                                                  quoted_name(columns.at(i)) + " IS NOT NULL"));
-    if (refers) return children[i];
+    RQ_TRY(const std::int64_t references, count(writer, quoted_name(columns.at(i)), children[i]));
+    if (references > 0)
+      affected.push_back({parent, children[i], columns[i], references, actions.at(i) == "SET DEFAULT"});
   }
-  return std::nullopt;
+  return affected;
 }
 
-// Such as new_users, users__temp and _alembic_tmp_users.
-bool is_working_name(std::string_view candidate, std::string_view table) {
-  std::string rest = lower_case(candidate);
+Result<bool> has_lost_rows(Writer& writer, const DroppedParent& parent) {
+  RQ_TRY(const Names columns, columns_of(writer, parent.child));
+  if (columns.empty()) return !parent.child_dropped;  // otherwise it was renamed
+  if (parent.sets_default && !parent.child_dropped) return true;
+  RQ_TRY(const std::int64_t left,
+         count(writer, contains(columns, parent.column) ? quoted_name(parent.column) : "*", parent.child));
+  return left < parent.references;
+}
+
+using Words = std::initializer_list<std::string_view>;
+
+bool has_word(std::string_view name, Words words) {
+  const std::string text = "_" + lower_case(name) + "_";
+  return std::ranges::any_of(
+      words, [&text](std::string_view word) { return text.find("_" + std::string(word) + "_") != std::string::npos; });
+}
+
+// Whether `name` consists of `table`, one of the words, and perhaps more.
+bool is_derived(std::string_view name, std::string_view table, Words words) {
+  std::string rest = lower_case(name);
   const std::size_t at = rest.rfind(lower_case(table));
-  if (at == std::string::npos) return false;
-  rest = "_" + rest.replace(at, table.size(), "_") + "_";
-  return std::ranges::any_of(std::initializer_list<std::string_view>{"_new_", "_tmp_", "_temp_", "_temporary_"},
-                             [&rest](std::string_view word) { return rest.find(word) != std::string::npos; });
+  return at != std::string::npos && has_word(rest.replace(at, table.size(), "_"), words);
 }
 
-// It has as many rows as `table`, and most of its columns with the same values. Under a working name, the migration may
-// also have renamed columns and converted values.
-Result<bool> is_copy(Writer& writer, const std::string& candidate, const std::string& table) {
-  const std::string copy = " FROM main." + quoted_name(candidate), original = " FROM main." + quoted_name(table);
-  const std::string columns_of = "SELECT name FROM pragma_table_info(?1, 'main') ORDER BY cid";
-  RQ_TRY(const Names own, query(writer, columns_of, table));
-  RQ_TRY(Names shared, query(writer, columns_of, candidate));
-  std::erase_if(shared, [&own](const std::string& name) {
-    return std::ranges::none_of(own, [&name](const std::string& one) { return equal_but_case(one, name); });
-  });
-  const bool named = is_working_name(candidate, table);
-  if (named ? shared.empty() : 2 * shared.size() <= own.size() || shared.size() < 2) return false;
-  RQ_TRY(const bool as_many,
-         has_row(writer, "SELECT 1 WHERE (SELECT count(*)" + copy + ") = (SELECT count(*)" + original + ")"));
-  if (!as_many || named) return as_many;
-  std::string select;
-  for (const std::string& name : shared) select += (select.empty() ? "SELECT " : ", ") + quoted_name(name);
-  RQ_TRY(const bool differs, has_row(writer, select + original + " EXCEPT " + select + copy));
-  return !differs;
+// Such as new_users, users__temp and _knex_temp_alter1, or users if the original was renamed to users_old.
+bool is_named_as_replacement(std::string_view candidate, std::string_view table) {
+  return is_derived(candidate, table, {"new", "tmp", "temp", "temporary"}) ||
+         lower_case(candidate).starts_with("_knex_temp_") ||
+         is_derived(table, candidate, {"old", "orig", "backup", "bak", "tmp", "temp"});
 }
 
-Result<DroppedParents> take_existing(Writer& writer, DroppedParents& dropped) {
-  const Guard::Trusted trusted(writer.guard());
-  DroppedParents existing;
-  for (DroppedParent& parent : std::exchange(dropped, {})) {
-    RQ_TRY(const bool exists,
-           has_row(writer, "SELECT 1 FROM main.sqlite_schema WHERE type = 'table' AND name = ?1 COLLATE NOCASE",
-                   parent.name));
-    (exists ? existing : dropped).push_back(std::move(parent));
+enum class Likeness : std::uint8_t { None, Backup, Replacement };
+
+// Under a telling name, a migration may also have renamed columns, converted values and filtered rows. Any other copy
+// has as many rows as `table`, and most of its columns with the same values.
+Result<Likeness> likeness_of(Writer& writer, const std::string& candidate, const std::string& table,
+                             std::int64_t rows) {
+  RQ_TRY(const Names own, columns_of(writer, table));
+  RQ_TRY(Names shared, columns_of(writer, candidate));
+  const std::size_t fewer = std::min(own.size(), shared.size());
+  std::erase_if(shared, [&own](const std::string& name) { return !contains(own, name); });
+  const bool replacement = is_named_as_replacement(candidate, table);
+  const bool named = replacement || is_derived(candidate, table, {"backup", "bak", "copy", "old"});
+  const bool alike = 2 * shared.size() > own.size() && shared.size() >= 2;
+  if (named ? shared.empty() : !alike) return Likeness::None;
+  RQ_TRY(const std::int64_t copied, count(writer, "*", candidate));
+  bool same = false;
+  if (alike && copied == rows && !replacement) {
+    std::string select;
+    for (const std::string& name : shared) select += (select.empty() ? "SELECT " : ", ") + quoted_name(name);
+    RQ_TRY(const bool differs, has_row(writer, select + " FROM main." + quoted_name(table) + " EXCEPT " + select +
+                                                   " FROM main." + quoted_name(candidate)));
+    same = !differs;
   }
-  return existing;
+  const bool converted = named && (copied == rows || (copied > 0 && 2 * shared.size() > fewer));
+  if (!same && !converted) return Likeness::None;
+  // Without a unique key it cannot become the parent.
+  RQ_TRY(const bool keyed, has_row(writer,
+                                   "SELECT 1 FROM pragma_table_info(?1, 'main') WHERE pk > 0 UNION ALL "
+                                   "SELECT 1 FROM pragma_index_list(?1, 'main') WHERE \"unique\"",
+                                   candidate));
+  return keyed && (same || replacement) ? Likeness::Replacement : Likeness::Backup;
 }
 
 Error refusal(const DroppedParent& parent, std::string_view consequence) {
@@ -101,38 +138,67 @@ Error refusal(const DroppedParent& parent, std::string_view consequence) {
 
 }  // namespace
 
-Result<std::optional<DroppedParent>> check_drop(Writer& writer, const std::string& table) {
+Result<DroppedParents> examine_drop(Writer& writer, const std::string& table) {
   const Guard::Trusted trusted(writer.guard());
-  RQ_TRY(std::optional<std::string> child, affected_child(writer, table));
-  if (!child) return std::nullopt;
-  RQ_TRY(const bool has_rows, has_row(writer, "SELECT 1 FROM main." + quoted_name(table)));
-  if (!has_rows) return std::nullopt;
-  DroppedParent parent{.name = table, .child = *std::move(child)};
+  RQ_TRY(DroppedParents drop, affected_children(writer, table));
+  if (drop.empty()) return drop;
+  RQ_TRY(const std::int64_t rows, count(writer, "*", table));
+  if (rows == 0) return DroppedParents();
   RQ_TRY(const Names newer,
          query(writer,
                "SELECT name FROM main.sqlite_schema WHERE type = 'table' AND rootpage > 0 AND rowid > (SELECT rowid "
                "FROM main.sqlite_schema WHERE type = 'table' AND name = ?1 COLLATE NOCASE) ORDER BY rowid",
                table));
+  Likeness closest = Likeness::None;
   for (const std::string& candidate : newer) {
-    RQ_TRY(const bool copy, is_copy(writer, candidate, table));
-    if (!copy) continue;
-    // Without a primary key it is a backup, which cannot become the parent.
-    RQ_TRY(const bool keyed, has_row(writer, "SELECT 1 FROM pragma_table_info(?1, 'main') WHERE pk > 0", candidate));
-    if (keyed) return fail(refusal(parent, "the table was not dropped"));
-    parent.has_copy = true;
+    RQ_TRY(const Likeness likeness, likeness_of(writer, candidate, table, rows));
+    closest = std::max(closest, likeness);
   }
-  return parent;
+  for (DroppedParent& parent : drop) {
+    parent.has_copy = closest != Likeness::None;
+    parent.replaced = closest == Likeness::Replacement;
+  }
+  return drop;
 }
 
-Result<> check_replacement(Writer& writer, DroppedParents& dropped, Arrival arrival) {
-  RQ_TRY(const DroppedParents replaced, take_existing(writer, dropped));
-  for (const DroppedParent& parent : replaced)
-    if (arrival == Arrival::Renamed || parent.has_copy) return fail(refusal(parent, "the transaction was rolled back"));
+Result<> check_drop(const DroppedParents& drop) {
+  if (drop.empty() || !drop.front().replaced) return {};
+  return fail(refusal(drop.front(), "the table was not dropped"));
+}
+
+void note_drop(DroppedParents& dropped, std::string_view table, DroppedParents drop) {
+  for (DroppedParent& parent : dropped) parent.child_dropped |= equal_but_case(parent.child, table);
+  std::ranges::move(drop, std::back_inserter(dropped));
+}
+
+Result<> note_arrival(Writer& writer, DroppedParents& dropped, Arrival arrival) {
+  const Guard::Trusted trusted(writer.guard());
+  for (DroppedParent& parent : std::exchange(dropped, {})) {
+    RQ_TRY(const Names columns, columns_of(writer, parent.name));
+    const bool exists = !columns.empty();
+    parent.replaced |= exists && (arrival == Arrival::Renamed || parent.has_copy);
+    if (parent.replaced || !exists) dropped.push_back(std::move(parent));
+  }
   return {};
 }
 
-Result<> forget_existing(Writer& writer, DroppedParents& dropped) {
-  RQ_CHECK(take_existing(writer, dropped));
+Result<> forget_restored(Writer& writer, DroppedParents& dropped) {
+  const Guard::Trusted trusted(writer.guard());
+  for (DroppedParent& parent : std::exchange(dropped, {})) {
+    RQ_TRY(const bool lost, has_lost_rows(writer, parent));
+    RQ_TRY(const Names columns, columns_of(writer, parent.name));
+    if (columns.empty() || (lost && parent.replaced)) dropped.push_back(std::move(parent));
+  }
+  return {};
+}
+
+Result<> check_commit(Writer& writer, const DroppedParents& dropped) {
+  for (const DroppedParent& parent : dropped) {
+    if (!parent.replaced) continue;
+    const Guard::Trusted trusted(writer.guard());
+    RQ_TRY(const bool lost, has_lost_rows(writer, parent));
+    if (lost) return fail(refusal(parent, "the transaction was not committed"));
+  }
   return {};
 }
 

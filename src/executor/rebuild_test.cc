@@ -52,11 +52,12 @@ TEST_F(Rebuild, ADropIsRefusedWhileAReplacementIsReady) {
   EXPECT_TRUE(is_intact());
 }
 
-TEST_F(Rebuild, ARenameRollsTheTransactionBack) {
+TEST_F(Rebuild, ATransactionThatHasLostChildRowsCannotCommit) {
   start("SET NULL");
   Script script = rebuild("anything", "id, age + 1, name");
   EXPECT_TRUE(is_refused(script, {.transaction = true}));
-  script.emplace_back("DELETE FROM pets");
+  script.insert(script.end(), {"CREATE TABLE new_pets AS SELECT * FROM pets", "DROP TABLE pets",
+                               "ALTER TABLE new_pets RENAME TO pets"});
   EXPECT_TRUE(is_refused(in_transaction(script)));
   EXPECT_TRUE(is_intact());
   EXPECT_TRUE(has("count(*) FROM sqlite_schema", 2));
@@ -72,6 +73,39 @@ TEST_F(Rebuild, ItIsFoundInTheOtherOrdersToo) {
                             "INSERT INTO users SELECT * FROM users_old", "DROP TABLE users_old"};
   EXPECT_TRUE(is_refused(rename_first));
   EXPECT_TRUE(is_intact());
+}
+
+TEST_F(Rebuild, TheCopyMayBeConvertedOrFiltered) {
+  start();
+  const std::string create = "CREATE TABLE users(id INTEGER PRIMARY KEY, age NOT NULL, name)";
+  for (const Script& script : std::vector<Script>{
+           {"ALTER TABLE users RENAME TO users_old", create,
+            "INSERT INTO users SELECT id, age, upper(name) FROM users_old WHERE id = 1", "DROP TABLE users_old"},
+           {"CREATE TABLE users_backup AS SELECT * FROM users WHERE id = 1", "DROP TABLE users", create},
+           {"CREATE TABLE new_users AS SELECT * FROM users", "DROP TABLE users", create,
+            "ALTER TABLE pets RENAME TO animals"}}) {
+    EXPECT_TRUE(is_refused(in_transaction(script))) << script.front();
+    EXPECT_TRUE(is_intact());
+  }
+  for (const std::string name : {"new_users", "_knex_temp_alter1"}) {
+    EXPECT_TRUE(is_refused({"CREATE TABLE " + name + "(id UNIQUE)",
+                            "INSERT INTO " + name + " SELECT min(id) FROM users", "DROP TABLE users"}));
+    rig.run(test::execute({"DROP TABLE " + name}));
+  }
+  EXPECT_TRUE(is_intact());
+}
+
+TEST_F(Rebuild, ATransactionMayRestoreOrDropTheChildRows) {
+  start();
+  Script script = rebuild("new_users", "*");
+  script.insert(script.begin(), "CREATE TABLE saved AS SELECT * FROM pets");
+  script.emplace_back("INSERT INTO pets SELECT * FROM saved");
+  EXPECT_FALSE(is_refused(in_transaction(script)));
+  EXPECT_TRUE(is_intact());
+  script = rebuild("new_users", "*");
+  script.emplace_back("DROP TABLE pets");
+  EXPECT_FALSE(is_refused(script, {.transaction = true}));
+  EXPECT_TRUE(has("count(*) FROM sqlite_schema", 2));
 }
 
 TEST_F(Rebuild, APlainDropCascadesAsInSqlite) {

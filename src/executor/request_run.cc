@@ -156,14 +156,16 @@ Result<RequestRun::End> RequestRun::run() {
 
 Result<> RequestRun::finish(bool failed) {
   if (transaction_ == Transaction::None) return {};
-  const bool violated = transaction_ == Transaction::Whole && !failed && writer_.deferred_violation();
+  const Result<> allowed = transaction_ == Transaction::Whole && !failed ? check_before_commit() : Result<>();
+  if (!allowed && gives_up(allowed.error())) return allowed;
+  const bool violated = !allowed;
   const bool left_open = transaction_ == Transaction::User;
   outcome_.rolled_back = failed || violated || left_open;
   if (outcome_.rolled_back) RQ_CHECK(writer_.rollback_to(0));
   RQ_CHECK(writer_.release(0));
   writer_.end_deferral();
   if (violated) {
-    outcome_.error = kForeignKeyFailed;
+    outcome_.error = allowed.error().text();
     outcome_.error_code = SQLITE_CONSTRAINT_FOREIGNKEY;
   }
   if (unit_ && (failed || violated)) outcome_.error = command::kRefused;
@@ -519,27 +521,30 @@ bool RequestRun::guards_children() const {
 Result<> RequestRun::step_guarding_children(Piece& piece) {
   if ((piece.marks & (Guard::kAlters | Guard::kCreates)) == 0 || piece.reads || !guards_children())
     return step_statement(piece);
-  const auto refuse = [this](const Error& why) {
-    return gives_up(why) ? fail(why) : sql_error(why.text(), SQLITE_CONSTRAINT_FOREIGNKEY);
-  };
   sql::TokenCursor tokens(sqlite3_sql(piece.statement.handle()));
-  if (tokens.take("drop")) {
-    left_some_ = false;
-    Result<std::optional<DroppedParent>> parent = check_drop(writer_, std::string(writer_.guard().altered()));
-    if (!parent) return refuse(parent.error());
+  if (!tokens.take("drop")) {
+    const Arrival arrival = tokens.take("alter") ? Arrival::Renamed : Arrival::Created;
     RQ_CHECK(step_statement(piece));
-    if (*parent && transaction_ != Transaction::None) dropped_.push_back(**std::move(parent));
-    return {};
+    return note_arrival(writer_, dropped_, arrival);
   }
-  const Arrival arrival = tokens.take("alter") ? Arrival::Renamed : Arrival::Created;
+  left_some_ = false;
+  const std::string table(writer_.guard().altered());
+  RQ_TRY(DroppedParents drop, examine_drop(writer_, table));
+  if (transaction_ == Transaction::None) RQ_CHECK(as_violation(check_drop(drop)));
   RQ_CHECK(step_statement(piece));
-  const Result<> allowed = check_replacement(writer_, dropped_, arrival);
-  if (allowed) return {};
-  stop_transaction(kAfterRollback);
-  lasts_ = false;
-  piece.statement.reset();
-  writer_.rollback();  // as ON CONFLICT ROLLBACK does
-  return refuse(allowed.error());
+  if (transaction_ != Transaction::None) note_drop(dropped_, table, std::move(drop));
+  return {};
+}
+
+Result<> RequestRun::as_violation(const Result<>& checked) {
+  if (checked || gives_up(checked.error())) return checked;
+  return sql_error(checked.error().text(), SQLITE_CONSTRAINT_FOREIGNKEY);
+}
+
+// After an error the transaction stays open.
+Result<> RequestRun::check_before_commit() {
+  if (writer_.deferred_violation()) return foreign_key_error();
+  return as_violation(check_commit(writer_, dropped_));
 }
 
 Result<> RequestRun::step_statement(Piece& piece) {
@@ -655,7 +660,7 @@ Result<> RequestRun::control(const Guard::Control& control) {
   const bool whole = transaction_ == Transaction::Whole;
   if (open_ != nullptr && (control.verb == Verb::Commit || control.verb == Verb::Rollback)) {
     const bool keep = control.verb == Verb::Commit;
-    if (keep && writer_.deferred_violation()) return foreign_key_error();  // and it stays open
+    if (keep) RQ_CHECK(check_before_commit());
     open_->end(keep ? UnitSteps::End::Commit : UnitSteps::End::Rollback);
     return {};
   }
@@ -695,7 +700,7 @@ Result<> RequestRun::begin_user_transaction() {
 }
 
 Result<> RequestRun::end_user_transaction(bool keep) {
-  if (keep && writer_.deferred_violation()) return foreign_key_error();  // and it stays open
+  if (keep) RQ_CHECK(check_before_commit());
   if (!keep) RQ_CHECK(writer_.rollback_to(0));
   RQ_CHECK(writer_.release(0));
   transaction_ = Transaction::None;
@@ -716,7 +721,7 @@ Result<> RequestRun::to_savepoint(const std::string& name, bool roll_back) {
     names_.resize(place + 1);
     RQ_CHECK(writer_.rollback_to(place + 1));
     if (open_ != nullptr) open_->rolled_back_to(place);
-    return forget_existing(writer_, dropped_);
+    return forget_restored(writer_, dropped_);
   }
   if (place == 0 && by_savepoint_) return end_user_transaction(true);
   names_.resize(place);

@@ -126,6 +126,8 @@ class RequestRun {
   Result<> step_guarding_children(Piece& piece);
   Result<> step_statement(Piece& piece);
   bool guards_children() const;
+  Result<> as_violation(const Result<>& checked);
+  Result<> check_before_commit();
   void stop_transaction(std::string_view error);
   Result<> step_rows(Piece& piece);
   Result<> control(const Guard::Control& control);

@@ -234,16 +234,17 @@ def test_a_queued_batch_that_is_rolled_back_is_logged_and_counted():
 
 def test_a_rebuild_keeps_the_child_rows():
     copy = ("CREATE TABLE copy(id INTEGER PRIMARY KEY, age)", "INSERT INTO copy SELECT id, age + 1 FROM users")
+    replace = ("DROP TABLE users", "ALTER TABLE copy RENAME TO users")
     with started(2, "-fk") as cluster:
         node = cluster.followers()[0]
         node.execute("CREATE TABLE users(id INTEGER PRIMARY KEY, age)", "INSERT INTO users VALUES(1, 30)")
         node.execute("CREATE TABLE pets(owner REFERENCES users ON DELETE CASCADE)", "INSERT INTO pets VALUES(1)")
         for kind in connections.FRONT_ENDS:
-            connection = kind(node).begin(*copy, "DROP TABLE users", mode="deferred")
-            assert "cannot rebuild table users" in connection.failure("ALTER TABLE copy RENAME TO users").message
-            connection.failure("COMMIT")
+            connection = kind(node).begin(*copy, *replace, mode="deferred")
+            assert "cannot rebuild table users" in connection.failure("COMMIT").message
+            connection.run("ROLLBACK")
             assert node.rows("SELECT owner, age FROM pets, users") == [[1, 30]]
-        script = ["PRAGMA foreign_keys=OFF", "BEGIN", *copy, "DROP TABLE users", "ALTER TABLE copy RENAME TO users"]
+        script = ["PRAGMA foreign_keys=OFF", "BEGIN", *copy, *replace]
         assert Pipeline(node).send(*script, "COMMIT").effect is None  # what the error recommends
         assert node.rows("SELECT owner, age FROM pets, users") == [[1, 31]]
 
