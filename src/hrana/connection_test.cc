@@ -65,7 +65,7 @@ class HranaConnection : public ::testing::Test {
   std::string fail_call() {
     const auto call = std::move(backend_.calls.at(0));
     backend_.calls.pop_front();
-    call->done({.failure = Error{.code = Errc::Busy}});
+    call->done({.failure = without_effect(Errc::Busy)});
     return output();
   }
   static bool has(const std::string& text, std::string_view part) { return text.find(part) != std::string::npos; }

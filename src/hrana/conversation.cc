@@ -71,6 +71,7 @@ session::Client client_of(Caller&& caller) {
           .routing = {.timeout = kPatience, .credentials = std::move(caller.credentials)},
           .sees_autocommit = caller.version >= 3,
           .may_resend = caller.may_resend,
+          .ends_later = caller.ends_later,
           .net_thread = caller.net_thread,
           .on_net_thread = std::move(caller.on_net_thread),
           .gone = std::move(caller.gone),

@@ -41,6 +41,7 @@ struct Caller {
   int version = 3;  // of the protocol
   bool takes_pieces = false;  // of the rows of a single read: see Conversation::Ended::rest
   bool may_resend = false;    // session::Client
+  bool ends_later = false;    // session::Client
   std::chrono::milliseconds uptime{0};  // of the node that the client is connected to; 0: not known
 };
 

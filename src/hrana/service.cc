@@ -93,6 +93,18 @@ Ends ends_of(const Body& body) {
   return found;
 }
 
+// Whether any statement of the body may end a transaction. Scripts and stored SQL are not examined.
+bool may_end_transaction(const Body& body) {
+  const auto may_end = [](const Step& step) {
+    if (!step.statement.sql.text) return true;
+    const session::Kind kind = examine(*step.statement.sql.text).statement.kind;
+    return kind == session::Kind::Commit || kind == session::Kind::Rollback || kind == session::Kind::Release;
+  };
+  return std::ranges::any_of(body.requests, [&](const Request& request) {
+    return request.type == Request::Type::Sequence || std::ranges::any_of(request.steps, may_end);
+  });
+}
+
 }  // namespace
 
 Reply refusal(int status, std::string_view message, std::string_view code, WriteEffect effect) {
@@ -147,6 +159,7 @@ void Service::run(const Question& question, Body&& body, const std::optional<pb:
   Stream stream = std::move(taken->stream);
   Caller client = question.caller;
   client.may_resend = taken->may_be_resent;
+  client.ends_later = !stream.session.aborted.empty() && may_end_transaction(body);
   Conversation::start(
       around_.backend, std::move(client), std::move(stream), std::move(body.requests),
       [this, form = question.form, caller = question.caller, user, commit, taken = *std::move(taken),

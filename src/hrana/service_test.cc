@@ -249,7 +249,7 @@ TEST_F(HranaService, CloseRollsBack) {
 TEST_F(HranaService, ALostTransactionIsAnErrorOfHttp) {
   ask(execute("BEGIN"));
   const std::string baton = baton_;
-  node_.next.push_back({.failure = Error{Errc::TransactionLost, "the leader changed"}});
+  node_.next.push_back({.failure = without_effect(Errc::TransactionLost, "the leader changed")});
   EXPECT_EQ(
       ask(execute("a"), 400),
       R"({"message":"the transaction was rolled back, and none of it took effect: the leader changed",)"
@@ -276,7 +276,11 @@ TEST_F(HranaService, ABatonCountsOnceButForACommitWithoutAnswer) {
   baton_ = old;
   EXPECT_NE(ask(execute("COMMIT") + R"(,{"type":"close"})").find("\"ok\""), std::string::npos);
   baton_ = old;
-  EXPECT_NE(ask(execute("a")).find("the outcome of COMMIT is unknown"), std::string::npos);
+  EXPECT_NE(ask(execute("a") + "," + execute("COMMIT"), 400).find(R"("effect":"committed")"), std::string::npos);
+  baton_ = old;
+  const std::string other = ask(execute("b"));
+  EXPECT_NE(other.find("already been committed: this statement was not executed"), std::string::npos) << other;
+  EXPECT_EQ(other.find("effect"), std::string::npos) << other;
 }
 
 TEST_F(HranaService, AClientThatMissedAResponseCanRollBack) {
@@ -480,7 +484,8 @@ TEST_F(HranaService, ALongReadEndsEarly) {
   reply.more.reset();
   EXPECT_EQ(node_.asked.back(), "tx:Q COMMIT");
   // The transaction has ended.
-  node_.next = {piece("old", true, ""), piece("1", true, "tx"), {.failure = Error{Errc::TransactionLost, "why"}}};
+  node_.next = {piece("old", true, ""), piece("1", true, "tx"),
+                {.failure = without_effect(Errc::TransactionLost, "why")}};
   reply = ask(service_, Form::Cursor, question);
   EXPECT_NE(all_of(*reply.more).find(R"({"type":"error","error":{"message":"why","code":"SQLITE_BUSY"}})"),
             std::string::npos);
@@ -510,7 +515,8 @@ TEST_F(HranaService, AResultWithoutRoomInMemoryOrOnDiskBecomesTheErrorOfItsState
   const std::string rest = text.substr(text.find(R"({"type":"error")"));
   EXPECT_GT(text.size() - rest.size(), Rope::kPieceBytes);
   EXPECT_NE(rest.find("was executed, but its results could not be delivered"), std::string::npos) << rest;
-  EXPECT_TRUE(rest.ends_with(R"("code":"RESPONSE_TOO_LARGE"}},{"type":"ok","response":{"type":"execute","result":)" +
+  EXPECT_TRUE(rest.ends_with(R"("code":"RESPONSE_TOO_LARGE","effect":"committed"}},)"
+                             R"({"type":"ok","response":{"type":"execute","result":)" +
                              std::string(kInserted) + "}}]}"))
       << rest;
 }

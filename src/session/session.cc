@@ -205,8 +205,11 @@ std::optional<pb::Request> Session::streamable(const Statement& statement, std::
 bool Session::may_have_ended_before() const {
   if (step_.asks) return true;
   if (resent_ticket_.empty() || step_.ticket != resent_ticket_) return false;
-  return step_.mode == Mode::End ||
-         std::ranges::any_of(rest(), [this](const Statement& one) { return state_.nesting.ends(one); });
+  return step_.mode == Mode::End || ends_transaction();
+}
+
+bool Session::ends_transaction() const {
+  return std::ranges::any_of(rest(), [this](const Statement& one) { return state_.nesting.ends(one); });
 }
 
 Session::Progress Session::send() {
@@ -325,8 +328,7 @@ void Session::take_reply() {
     return state_.end_transaction();
   }
   if (reply.failure) return take_failure(*reply.failure);
-  if (step_.asks && !state_.nesting.commits(rest().front()))
-    return take_failure({Errc::TransactionLost, std::string(kCommitted), WriteEffect::Committed});
+  if (step_.asks && !state_.nesting.commits(rest().front())) return take_earlier_commit();
   if (!reply.rendered.empty()) return take_failure({Errc::Internal, "the leader's response has no statement results"});
   resent_ticket_.clear();
   report_.raft_index = std::max(report_.raft_index, reply.outcome.raft_index);
@@ -360,6 +362,14 @@ void Session::take_failure(const Error& error) {
   if (error.code == Errc::TransactionConflict) return take_conflict(error);
   lose(step_.asks && state_.aborted != kInDoubt ? without_effect(error.code, state_.aborted) : error);
   record({.failure = report_.lost});
+}
+
+// A request that does not end the transaction cannot be a resend of the one that committed it.
+void Session::take_earlier_commit() {
+  if (client_.ends_later || ends_transaction())
+    return take_failure({Errc::TransactionLost, std::string(kCommitted), WriteEffect::Committed});
+  state_.aborted = kCommitted;
+  record(error_outcome(SQLITE_ABORT, state_.aborted + ": this statement was not executed"));
 }
 
 // The transaction may have been committed. The state keeps its ticket, so that the next statement asks again.

@@ -41,6 +41,7 @@ struct Client {
   bool sees_autocommit = true;
   // The client may have sent these statements before, with the same state, and so have committed its transaction.
   bool may_resend = false;
+  bool ends_later = false;  // a later call for the same request ends the transaction
   unsigned net_thread = 0;
   std::function<void(std::function<void()>)> on_net_thread;
   std::function<bool()> gone;  // may be null
@@ -136,7 +137,9 @@ class Session {
   void take_conflict(const Error& error);
   void lose(const Error& error);
   void take_doubt(const Error& error);
+  void take_earlier_commit();
   [[nodiscard]] bool may_have_ended_before() const;
+  bool ends_transaction() const;  // one of the remaining statements does
   void abort(std::string reason);
 
   [[nodiscard]] std::span<const Statement> rest() const { return statements_.subspan(report_.outcomes.size()); }

@@ -206,10 +206,12 @@ TEST_F(SessionTest, AfterACommitWithAnUnknownOutcomeEveryStatementOnlyAsks) {
   EXPECT_EQ(run("RELEASE s; b", OnError::Continue), "f");
   EXPECT_FALSE(report.rolled_back);
   asked();
-  EXPECT_EQ(run("b"), "f");
+  EXPECT_EQ(run("b"), "a");
+  EXPECT_EQ(report.outcomes[0].effect(), WriteEffect::None);
+  EXPECT_EQ(run("b; RELEASE s"), "f");  // it may be the request that committed
   EXPECT_EQ(report.outcomes[0].effect(), WriteEffect::Committed);
   EXPECT_EQ(run("RELEASE s; b"), "..");
-  EXPECT_EQ(asked(), (Requests{"tx:R COMMIT?", "tx:R COMMIT?", "R b"}));
+  EXPECT_EQ(asked(), (Requests{"tx:R COMMIT?", "tx:R COMMIT?", "tx:R COMMIT?", "R b"}));
 }
 
 TEST_F(SessionTest, TellsTheNodeWhenTheTransactionMayHaveEndedBefore) {
