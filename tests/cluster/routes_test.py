@@ -202,6 +202,9 @@ def test_no_route_ignores_dry_run():
         for query in ("dry_run=true", "force&dry-run", "dryRun=All", "dry%5Frun", "dry_run=false&dry_run=1"):
             assert refuses("DELETE", "/databases/shop?" + query), query
         assert refuses("DELETE", "/databases/shop", {"dry_run": True})
+        assert refuses("POST", "/leader", {"dry_run": True}) and refuses("POST", "/snapshot", "dry_run=true")
+        assert not refuses("POST", "/db/load", "CREATE TABLE jobs(dry_run)")
+        assert "belongs in the URL" in node.request("POST", "/db/history/restore?at=latest", {"dry_run": True})[1]
         assert not refuses("POST", "/db/history/restore?at=latest&dry_run")
         assert not refuses("GET", "/databases/shop?dry_run")
         for database in (node, shop):
