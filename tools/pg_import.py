@@ -413,6 +413,14 @@ def main() -> int:
             work = Import(dump, db)
             work.run()
             db.execute("COMMIT")
+            # Only the main file is uploaded, and closing does not empty the WAL while another connection is open.
+            if db.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchone()[0]:
+                print(
+                    f"rqlite-pg-import: the rows are still in {path}-wal, because another program is reading the "
+                    "file; close that program before you load the file",
+                    file=sys.stderr,
+                )
+                return 1
     except (Refusal, sqlite3.Error) as error:
         place = f"line {dump.line_number} of the dump" if dump.line_number else path
         print(f"rqlite-pg-import: {place}: {error}\n{path} was not changed", file=sys.stderr)

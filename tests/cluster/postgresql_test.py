@@ -264,6 +264,19 @@ def check_refused(schema, dump, message):
         assert done.returncode == 1 and message in done.stderr.decode(), (schema, message, done.stderr)
 
 
+def test_the_rows_reach_the_main_file_while_another_program_has_it_open():
+    psql("postgres", "CREATE DATABASE opened")
+    psql("opened", "CREATE TABLE t(v text); INSERT INTO t VALUES('a')")
+    with tempfile.TemporaryDirectory() as folder:
+        path, copy = Path(folder, "target.sqlite"), Path(folder, "copy.sqlite")
+        with contextlib.closing(sqlite3.connect(path)) as other:
+            other.executescript("PRAGMA journal_mode=WAL; CREATE TABLE t(v TEXT); PRAGMA wal_checkpoint(TRUNCATE)")
+            subprocess.run([IMPORT, path], input=pg_dump("opened"), capture_output=True, check=True)
+            copy.write_bytes(path.read_bytes())
+        with contextlib.closing(sqlite3.connect(copy)) as db:
+            assert db.execute("SELECT v FROM t").fetchall() == [("a",)]
+
+
 def test_values_that_would_change_are_refused():
     cases = [
         ("float8", "'NaN'", "REAL", "cannot hold NaN exactly; declare it as TEXT"),
