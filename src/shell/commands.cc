@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "base/database_name.h"
 #include "base/go_text.h"
 #include "base/letters.h"
 #include "shell/files.h"
@@ -196,9 +197,13 @@ void Session::execute(std::string_view text) {
     return (this->*command->run)(argument);
   }
   if (refused_as_selection(text)) return;
-  if (is_command(text))
-    return error("unknown command '" + std::string(text.substr(0, text.find(' '))) + "'. See .help");
-  execute_sql(text);
+  if (!is_command(text)) return execute_sql(text);
+  error("unknown command '" + std::string(text.substr(0, text.find(' '))) + "'. See .help");
+  // After a mistyped `.use NAME`, the rest of a script would run in the wrong database.
+  const std::vector<std::string> words = argument_words(text);
+  if (words.size() == 2 && words[1] != kMainDatabase && is_database_name(words[1]) &&
+      has_database(words[1]).value_or(false))
+    abandon_input();
 }
 
 std::vector<std::string> Session::command_names() const {

@@ -133,7 +133,10 @@ Result<Connection::Reply> Connection::run_atomically(const std::string& statemen
   Result<Reply> reply = try_atomically(statements, std::move(options));
   if (reply && !reply->stopped && reply->effect == WriteEffect::None) return reply;
   Error error = reply ? Error{Errc::Sql, reply->elements.back().result["error"].text(), reply->effect} : reply.error();
-  return fail(may_commit ? with_cancel_advice(std::move(error)) : as_harmless(std::move(error)));
+  error = may_commit ? with_cancel_advice(std::move(error)) : as_harmless(std::move(error));
+  // The exit code for an unknown outcome is that of a lost connection.
+  if (error.effect == WriteEffect::Unknown && error.code != Errc::Canceled) return fail(Errc::Closed, error.text());
+  return fail(std::move(error));
 }
 
 Result<Connection::Reply> Connection::try_atomically(const std::string& statements, Options options) {

@@ -18,12 +18,12 @@ std::string_view without_blanks(std::string_view text) {
 
 // What .restore puts behind SQL text, so that a dump (which begins with PRAGMA foreign_keys=OFF) doesn't switch the
 // setting of the node off for good. Servers up to v7 tell it in one place, v8 and later in another; ours keeps it by
-// itself. The text may end with a comment, or without a semicolon.
+// itself.
 std::string foreign_keys_suffix(const Json& status) {
   const Json& sqlite = status["store"]["sqlite3"]["fk_constraints"];
-  if (sqlite.text() == "enabled") return "\n;PRAGMA foreign_keys=ON;";
-  if (sqlite.text() == "disabled") return "\n;PRAGMA foreign_keys=OFF;";
-  if (status["store"]["db_conf"]["fk_constraints"].truth()) return "\n;PRAGMA foreign_keys=ON;";
+  if (sqlite.text() == "enabled") return "PRAGMA foreign_keys=ON;";
+  if (sqlite.text() == "disabled") return "PRAGMA foreign_keys=OFF;";
+  if (status["store"]["db_conf"]["fk_constraints"].truth()) return "PRAGMA foreign_keys=ON;";
   return {};
 }
 
@@ -158,11 +158,14 @@ void Session::run_restore(const std::string& argument) {
   const bool wants_line = !is_image && settings_.style != Style::Piped;
   web::Request load{.method = "POST", .target = wants_line ? "db/load?exact" : "db/load"};
   load.headers.emplace_back("Content-Type", is_image ? "application/octet-stream" : "text/plain");
+  std::string suffix = foreign_keys_suffix(*status);
+  // The text may end with a comment, or without a semicolon. With piped input, the request is that of rqlite v10.
+  if (!suffix.empty() && settings_.style != Style::Piped) suffix.insert(0, "\n;");
   if (upload->text) {
-    load.body = std::move(*upload->text) + foreign_keys_suffix(*status);
+    load.body = std::move(*upload->text) + suffix;
   } else {
     if (upload->packed) load.headers.emplace_back("Content-Encoding", "gzip");
-    if (!is_image) upload->file->append(foreign_keys_suffix(*status));
+    if (!is_image) upload->file->append(suffix);
     upload->file->watch(progress);
     load.source = upload->file.get();
   }

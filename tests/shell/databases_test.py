@@ -99,6 +99,7 @@ def test_a_mistake_never_reaches_another_database():
             ([f"http://{node.http_addr}/d/shop"], "RQLITE_HOST"),
             (each(".use shpo"), "no such database: shpo"),
             (each(".use\tshpo"), "no such database: shpo"),
+            (each(".ues shop"), "unknown command"),
             (each(".use"), "usage: .use NAME"),
             (each(".use shop now"), "usage: .use NAME"),
             (each("BEGIN", ".use shop", "COMMIT"), ".use cannot run inside a transaction"),

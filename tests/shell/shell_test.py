@@ -677,7 +677,7 @@ class Transfers(ShellTest):
         self.path("in.sql", "SELECT 1;\n")
         for status, body in (
             ({}, "SELECT 1;\n"),
-            ({"store": {"db_conf": {"fk_constraints": True}}}, "SELECT 1;\nPRAGMA foreign_keys=ON;"),
+            ({"store": {"db_conf": {"fk_constraints": True}}}, "SELECT 1;\n\n;PRAGMA foreign_keys=ON;"),
             ({"store": {"db_conf": {"fk_constraints": False}}}, "SELECT 1;\n"),
         ):
             server.routes["/status"] = status
