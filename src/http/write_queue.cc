@@ -173,14 +173,16 @@ void WriteQueue::run() {
     if (batch.empty()) break;
     const Credentials who = batch.front().credentials;
     Sent sent = Sent::Later;
-    while (true) {
+    constexpr int kQuickRetries = 5;  // during a shutdown; each one is logged
+    for (int quick = 0;;) {
       lock.unlock();
       const bool in_time = !stop_time_is_over();
       if (in_time) sent = send(batch);
       lock.lock();
       if (!in_time || sent != Sent::Later) break;
       const bool stopping = stopping_;
-      changed_.wait_for(lock, stopping ? kLook : kRetryEvery, [&] { return stopping_ != stopping; });
+      const bool soon = stopping && ++quick <= kQuickRetries;
+      changed_.wait_for(lock, soon ? kLook : kRetryEvery, [&] { return stopping_ != stopping; });
     }
     if (sent == Sent::Unknown) {
       if (set_aside(who, batch)) continue;
