@@ -204,11 +204,13 @@ def test_the_committer_alternates_with_holders_of_the_write_lock():
         waiting = [threads.submit(Tx(node).begin, insert("next holder"), mode="immediate") for _ in range(2)]
         wait_for(lambda: counts(node)["open"] == 5, "two transactions that wait for the lock")
         commit = queue_commit(node, first)
+        wait_for(lambda: counts(node)["waiting_to_write"] == 3, "the committer to ask for the lock")
         holder.run("COMMIT")
         assert commit.result() is None
         wait_for(lambda: any(one.done() for one in waiting), "the next holder")
         waiting.sort(key=lambda one: not one.done())
         commit = queue_commit(node, second)
+        wait_for(lambda: counts(node)["waiting_to_write"] == 2, "the committer to ask for the lock again")
         waiting[0].result().run("ROLLBACK")
         assert commit.result() is None
         waiting[1].result().run("COMMIT")
