@@ -90,8 +90,8 @@ TEST_F(PeerDoorTest, AUserMayWhatHisPermissionsSay) {
   PeerDoor door(membership_, &users_, metrics_);
   add_remove(door);
   door.open();
-  EXPECT_EQ(refusal(call(door, CallType::RemoveNode, remove_by("bob", "b"))), (Error{Errc::Unauthorized, {}}));
-  EXPECT_EQ(refusal(call(door, CallType::RemoveNode, remove_by("", ""))), (Error{Errc::Unauthorized, {}}));
+  EXPECT_EQ(refusal(call(door, CallType::RemoveNode, remove_by("bob", "b"))), without_effect(Errc::Unauthorized));
+  EXPECT_EQ(refusal(call(door, CallType::RemoveNode, remove_by("", ""))), without_effect(Errc::Unauthorized));
   EXPECT_TRUE(served_.empty());
   EXPECT_EQ(removals_counted(), 2);  // also what is refused
   const auto answered = call(door, CallType::RemoveNode, remove_by("ann", "a"));
@@ -157,7 +157,8 @@ TEST_F(PeerDoorTest, WhatCantBeReadIsRefusedAndNotCounted) {
   PeerDoor door(membership_, &users_, metrics_);
   add_remove(door);
   door.open();
-  EXPECT_EQ(refusal(call(door, CallType::RemoveNode, "\xff")), (Error{Errc::BadRequest, "malformed RPC request"}));
+  EXPECT_EQ(refusal(call(door, CallType::RemoveNode, "\xff")),
+            without_effect(Errc::BadRequest, "malformed RPC request"));
   EXPECT_EQ(removals_counted(), 0);
 }
 
@@ -168,7 +169,7 @@ TEST_F(PeerDoorTest, UnknownCallsAreToldApartFromThoseThatComeTooEarly) {
   call(door, CallType::RemoveNode, remove_by("ann", "a"));  // what is there before the rest is served
   EXPECT_EQ(served_.size(), 1u);
   door.open();
-  EXPECT_EQ(refusal(call(door, CallType{200}, "")), (Error{Errc::Unsupported, "unknown call"}));
+  EXPECT_EQ(refusal(call(door, CallType{200}, "")), without_effect(Errc::Unsupported, "unknown call"));
   door.close();
   EXPECT_EQ(refusal(call(door, CallType::RemoveNode, remove_by("ann", "a"))).code, Errc::NotOpen);
 }

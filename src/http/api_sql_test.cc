@@ -87,8 +87,10 @@ TEST_F(ApiSql, ATicketThatDoesntCountIsAnError) {
   EXPECT_EQ(post("/db/execute?queue&tx=begin", std::nullopt).substr(0, 4), "400 ");
   EXPECT_TRUE(backend_.sql_request.statements().empty());
   for (const Errc code : {Errc::TransactionTimeout, Errc::TransactionLost}) {
-    backend_.sql_reply = {.failure = Error{code, "why"}};
+    backend_.sql_reply = {.failure = without_effect(code, "why")};
     EXPECT_EQ(post("/db/execute?tx=7-ab-1", std::nullopt), "409 why\n");
+    backend_.sql_reply = {.failure = Error{code, "why"}};  // it may have been committed
+    EXPECT_EQ(post("/db/execute?tx=7-ab-1", std::nullopt), "500 why\n");
   }
   backend_.sql_reply = {.failure = Error{Errc::LeadershipLost, {}}};
   EXPECT_EQ(post("/db/execute?tx=7-ab-1", std::nullopt).substr(0, 4), "503 ");

@@ -190,7 +190,8 @@ TEST(VectorIndex, ASearchCountsAsAUseOfTheTable) {
   TableUses uses(*db);
   for (const char* from : {"vector_top_k('i', '[1,0]', 1)", "w"}) {
     const TableUse use = uses.of(std::string("INSERT INTO hits SELECT count(*) FROM ") + from);
-    EXPECT_EQ(use, (TableUse{TableSet::all(), {"hits"}})) << from;
+    EXPECT_EQ(use.used, TableSet::all()) << from;
+    EXPECT_EQ(use.written, TableSet{"hits"}) << from;
   }
 }
 

@@ -311,7 +311,7 @@ TEST_F(CommitterTest, TheNextBatchWaitsForTheLastResponseOfThisOne) {
   const Committer::Unit b = next_unit();
   apply_one();
   EXPECT_EQ(run(), Strings{});
-  b.waiter->failed({Errc::TooLarge, {}});
+  b.waiter->failed(without_effect(Errc::TooLarge));
   ASSERT_EQ(run(), Strings{"d"});
   apply_all();
   EXPECT_EQ(keys(), "ad\n");

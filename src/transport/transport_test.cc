@@ -364,7 +364,8 @@ TEST_P(TransportTest, AnswersCalls) {
 TEST_P(TransportTest, TellsARefusedDialFromALostAnswer) {
   const auto refused = call("127.0.0.1:1", "x");
   ASSERT_FALSE(refused);
-  EXPECT_EQ(refused.error(), (Error{Errc::Unreachable, "dial tcp 127.0.0.1:1: connect: connection refused"}));
+  EXPECT_EQ(refused.error(), (Error{Errc::Unreachable, "dial tcp 127.0.0.1:1: connect: connection refused",
+                                    WriteEffect::None, Cause::ConnectionRefused}));
   const auto late = call(b.addr, "never", std::chrono::milliseconds(50));
   ASSERT_FALSE(late);
   EXPECT_EQ(late.error().code, Errc::Timeout);
@@ -579,9 +580,9 @@ TEST_P(TransportTls, SaysWhyTheOtherSideIsNotTrusted) {
   Side c;
   certificates.issue("elsewhere", {.names = "DNS:elsewhere"});
   c.start(5, metrics, 15306, options("elsewhere"));
-  EXPECT_EQ(call(c.addr, "x").error(), (Error{Errc::Unreachable,
-                                              "tls: failed to verify certificate: x509: cannot validate certificate "
-                                              "for 127.0.0.1 because it doesn't contain any IP SANs"}));
+  EXPECT_EQ(call(c.addr, "x").error(),
+            without_effect(Errc::Unreachable, "tls: failed to verify certificate: x509: cannot validate certificate "
+                                              "for 127.0.0.1 because it doesn't contain any IP SANs"));
   c.transport->stop();
 }
 
@@ -591,7 +592,7 @@ TEST_P(TransportTls, ARefusedCertificateIsARefusedDial) {
   bare.tls_client = *tls::Config::client({.ca_file = certificates.path("ca.pem")});
   c.start(6, metrics, 15307, bare);
   EXPECT_EQ(call(a, b.addr, "x").value(), "echo x");
-  EXPECT_EQ(call(c, b.addr, "x").error(), (Error{Errc::Unreachable, "remote error: tls: certificate required"}));
+  EXPECT_EQ(call(c, b.addr, "x").error(), without_effect(Errc::Unreachable, "remote error: tls: certificate required"));
   c.transport->stop();
 }
 

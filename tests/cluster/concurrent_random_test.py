@@ -8,9 +8,10 @@ usage: concurrent_random_test.py [name...]     (RQ_SEED, RQ_ROUNDS: another or a
 import collections
 import os
 import random
+import re
 import sqlite3
 
-from connections import FRONT_ENDS, FailedError, Tx, commit_together, counts, started, threads
+from connections import FRONT_ENDS, FailedError, Pipeline, Tx, commit_together, counts, started, threads
 from harness import assert_equal_databases, run_tests
 
 SEED, ROUNDS = int(os.environ.get("RQ_SEED", "1")), int(os.environ.get("RQ_ROUNDS", "40"))
@@ -49,6 +50,8 @@ STATEMENTS = [
     "SAVEPOINT s; UPDATE account SET n = n + 1 WHERE id = #; RELEASE s",
     "SELECT missing FROM item",
 ]
+# For a libSQL client, an insert that generates a rowid takes the write lock.
+WITHOUT_NEW_ROWIDS = [sql for sql in STATEMENTS if not re.search("INTO (item|part|words)", sql)]
 FALLBACK = "INSERT INTO item(v) VALUES(#) RETURNING id"
 
 
@@ -111,7 +114,11 @@ def test_a_transaction_conflicts_exactly_when_a_response_would_differ():
         for number in range(ROUNDS):
             for index, client in enumerate(clients):
                 if client not in pending:
-                    statements = random_transaction(rng, f"{number}-{index}")
+                    if isinstance(client, Pipeline):
+                        _, *statements = random_transaction(rng, "", WITHOUT_NEW_ROWIDS)
+                        statements.insert(0, f"INSERT INTO log VALUES({-1 - number * len(clients) - index}, 'libSQL')")
+                    else:
+                        statements = random_transaction(rng, f"{number}-{index}")
                     client.begin()
                     seen = [response(client, sql) for sql in statements]
                     assert Judge(judge).commit_if_same(statements, seen), (SEED, statements, seen)

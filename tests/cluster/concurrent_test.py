@@ -255,7 +255,7 @@ def test_fallback_to_locking():
             assert connection.insert_id == 9
             connection.run("COMMIT")
 
-            connection.begin(INCREMENT, "INSERT INTO t(v) VALUES('before DDL')")
+            connection.begin(INCREMENT, "INSERT INTO t VALUES((SELECT max(id) + 1 FROM t), 'before DDL')")
             node.execute(INCREMENT, "INSERT INTO t(v) VALUES('between')")
             connection.run(f"CREATE TABLE copy{number} AS SELECT n, id FROM c, t WHERE v = 'before DDL'")
             connection.run("COMMIT")

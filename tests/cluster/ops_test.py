@@ -155,9 +155,9 @@ def test_every_stop_ends_in_time():
         for f in [leader]:
             open_ones.append(begin(f, "POST", "/db/execute", ["INSERT INTO t VALUES(1)"]))
             open_ones.append(begin(f, "POST", "/db/execute?queue&wait&noleader", ["INSERT INTO t VALUES(2)"]))
-            open_ones.append(begin(f, "POST", "/db/execute?queue&noleader", ["INSERT INTO t VALUES(3)"]))
+            assert f.request("POST", "/db/execute?queue&noleader", ["INSERT INTO t VALUES(3)"])[0] == 200
         begun = time.monotonic()
-        assert leader.stop() == 0
+        assert leader.stop() == 1  # it had to drop the queued write
         alone = time.monotonic() - begun
         assert alone < 5, alone
         times = [alone]
