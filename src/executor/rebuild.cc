@@ -84,9 +84,10 @@ bool has_word(std::string_view name, Words words) {
 
 // Whether `name` consists of `table`, one of the words, and perhaps more.
 bool is_derived(std::string_view name, std::string_view table, Words words) {
-  std::string rest = lower_case(name);
-  const std::size_t at = rest.rfind(lower_case(table));
-  return at != std::string::npos && has_word(rest.replace(at, table.size(), "_"), words);
+  const std::string text = lower_case(name), part = lower_case(table);
+  for (std::size_t at = text.find(part); at != std::string::npos; at = text.find(part, at + 1))
+    if (has_word(std::string(text).replace(at, part.size(), "_"), words)) return true;
+  return false;
 }
 
 // Such as new_users, users__temp and _knex_temp_alter1, or users if the original was renamed to users_old.

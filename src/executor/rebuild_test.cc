@@ -95,6 +95,13 @@ TEST_F(Rebuild, TheCopyMayBeConvertedOrFiltered) {
   EXPECT_TRUE(is_intact());
 }
 
+TEST_F(Rebuild, TheNameOfTheTableMayOccurInTheSuffix) {
+  start();
+  rig.run(test::execute({"ALTER TABLE users RENAME TO p"}));
+  const Script script{"CREATE TABLE p_tmp(id UNIQUE)", "INSERT INTO p_tmp VALUES(1)", "DROP TABLE p"};
+  EXPECT_NE(rig.run(test::execute(script)).find("cannot rebuild table p"), std::string::npos);
+}
+
 TEST_F(Rebuild, ATransactionMayRestoreOrDropTheChildRows) {
   start();
   Script script = rebuild("new_users", "*");
