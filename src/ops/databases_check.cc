@@ -203,9 +203,10 @@ class DatabasesCheck {
     if (!main_has_jobs_ || leader.empty()) return;
     const bool here = main["copy"]["is_leader"].is_true();
     const Field copy = (here ? main : peer(leader)["by_name"][std::string(kMainDatabase)])["copy"];
+    const std::string finding = "the leader " + leader + " cannot save the list of databases: ";
     for (const auto& [key, flag] : {std::pair("auto_backups", "-auto-backup"), std::pair("history", "-history")})
       if (const std::string error = catalog_error(copy[key]); !error.empty())
-        add(Level::Bad, "the leader " + leader + " cannot save the list of databases: " + error,
+        add(Level::Bad, finding + error,
             std::string("check that the destination of ") + flag + " allows writes under databases/");
   }
 
