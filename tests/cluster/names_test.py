@@ -65,7 +65,7 @@ def test_a_silent_name_holds_nobody_up():
         assert min(times) < 3, (
             "a node that came back was dialled after %s s" % times
         )  # a silent name takes 4.5 s of each 5
-        leader.execute("INSERT INTO t VALUES(1)")
+        cluster.leader().execute("INSERT INTO t VALUES(1)")  # each restart left it without a quorum
         for node in [other, leader]:
             took, code = seconds_of(node.stop)
             assert code == 0 and took < 4, (node.id, code, took)
