@@ -255,7 +255,8 @@ def test_fallback_to_locking():
             assert connection.insert_id == 9
             connection.run("COMMIT")
 
-            connection.begin(INCREMENT, "INSERT INTO t VALUES((SELECT max(id) + 1 FROM t), 'before DDL')")
+            key = 11 if issubclass(kind, Pipeline) else "NULL"  # for libSQL, a generated one would take the lock
+            connection.begin(INCREMENT, f"INSERT INTO t VALUES({key}, 'before DDL')")
             node.execute(INCREMENT, "INSERT INTO t(v) VALUES('between')")
             connection.run(f"CREATE TABLE copy{number} AS SELECT n, id FROM c, t WHERE v = 'before DDL'")
             connection.run("COMMIT")
