@@ -52,7 +52,10 @@ void Scrubber::forget() {
 
 Scrubber::State Scrubber::newest() const {
   const std::lock_guard lock(mutex_);
-  return state_;
+  State state = state_;
+  // The leader takes a hash to mean that begin() works again, which it does only after the snapshot is released.
+  if (busy_) state.value = state.exact = 0;
+  return state;
 }
 
 bool Scrubber::busy() const {
