@@ -153,7 +153,8 @@ def test_history_respects_permissions(console):
         ann = {"username": "ann", "password": "p", "perms": ["backup", "load"]}
         write_users(users, [ann, {"username": "bob", "password": "p", "perms": ["backup"]}])
         for node in cluster.nodes:
-            wait_for(lambda node=node: node.request("GET", "/db/history")[0] == 401, "the new users", pause=0.1)
+            # Not /db/history: a follower forwards that, so its 401 can come from the leader.
+            wait_for(lambda node=node: node.request("GET", "/status")[0] == 401, "the new users", pause=0.1)
         browser.driver.refresh()
         browser.wait("main", "requires these permissions: backup")
         log_in(browser, "bob", "p")
