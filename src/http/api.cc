@@ -372,7 +372,7 @@ const Route* Api::locate(const std::shared_ptr<Exchange>& exchange, Call& call) 
   const bool reads = in.method == "GET" || in.method == "HEAD" || route.methods.empty() || route.traits.only_asks;
   if ((web_socket || !reads) && !route.traits.dry_run && asks_for_dry_run(target->raw_query))
     return respond_error(*exchange, 400, kNoDryRun), nullptr;
-  if (!reads && has_dry_run_field(in.body))
+  if (!reads && dry_run_field(in.body).value_or(false))
     return respond_error(*exchange, 400, route.traits.dry_run ? kDryRunInBody : kNoDryRun), nullptr;
   call.exchange = exchange;
   call.target = *std::move(target);

@@ -2,13 +2,22 @@
 
 #include <rapidjson/document.h>
 
-#include <algorithm>
 #include <string>
 
 #include "base/letters.h"
 #include "http/request_target.h"
 
 namespace rq::http {
+namespace {
+
+std::optional<bool> dry_run_parameter(std::string_view query) {
+  std::optional<bool> found;
+  for (const auto& [name, value] : parse_query(query).value_or(QueryPairs()))
+    if (mentions_dry_run(name)) found = found.value_or(false) || (value != "0" && !equal_but_case(value, "false"));
+  return found;
+}
+
+}  // namespace
 
 bool mentions_dry_run(std::string_view text) {
   std::string letters = lower_case(text);
@@ -16,22 +25,20 @@ bool mentions_dry_run(std::string_view text) {
   return letters.find("dryrun") != std::string::npos;
 }
 
-bool asks_for_dry_run(std::string_view query) {
-  const Result<QueryPairs> pairs = parse_query(query);
-  return pairs && std::ranges::any_of(*pairs, [](const auto& pair) {
-           return mentions_dry_run(pair.first) && pair.second != "0" && !equal_but_case(pair.second, "false");
-         });
-}
+bool asks_for_dry_run(std::string_view query) { return dry_run_parameter(query).value_or(false); }
 
-bool has_dry_run_field(std::string_view body) {
+std::optional<bool> dry_run_field(std::string_view body) {
   constexpr std::size_t kBodyMax = 4096;
-  if (body.size() > kBodyMax || body.starts_with('[') || !mentions_dry_run(body)) return false;
+  if (body.size() > kBodyMax || body.starts_with('[') || !mentions_dry_run(body)) return std::nullopt;
   rapidjson::Document json;
   json.Parse<rapidjson::kParseIterativeFlag>(body.data(), body.size());
-  if (!json.IsObject()) return body.find_first_of(" \t\n(") == std::string_view::npos && asks_for_dry_run(body);
-  return std::any_of(json.MemberBegin(), json.MemberEnd(), [](const auto& field) {
-    return mentions_dry_run(field.name.GetString()) && !field.value.IsFalse() && !field.value.IsNull();
-  });
+  const bool is_form = body.find_first_of(" \t\n(") == std::string_view::npos;
+  if (!json.IsObject()) return is_form ? dry_run_parameter(body) : std::nullopt;
+  std::optional<bool> found;
+  for (const auto& field : json.GetObject())
+    if (mentions_dry_run(field.name.GetString()))
+      found = found.value_or(false) || !(field.value.IsFalse() || field.value.IsNull());
+  return found;
 }
 
 }  // namespace rq::http

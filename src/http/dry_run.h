@@ -1,6 +1,7 @@
 // Recognizes a request for a dry run, so that a route without one can refuse it instead of making the change. Pure.
 #pragma once
 
+#include <optional>
 #include <string_view>
 
 namespace rq::http {
@@ -16,7 +17,7 @@ bool mentions_dry_run(std::string_view text);
 // Whether the query string has such a parameter with a value other than false or 0.
 bool asks_for_dry_run(std::string_view query);
 
-// Whether the body is a small JSON object or form with such a field. SQL in a body never counts.
-bool has_dry_run_field(std::string_view body);
+// The value of such a field, if the body is a small JSON object or form that has one. SQL in a body never counts.
+std::optional<bool> dry_run_field(std::string_view body);
 
 }  // namespace rq::http

@@ -201,7 +201,8 @@ def test_no_route_ignores_dry_run():
         assert refuses("POST", "/d/shop/db/load?dry_run", WRITE)
         for query in ("dry_run=true", "force&dry-run", "dryRun=All", "dry%5Frun", "dry_run=false&dry_run=1"):
             assert refuses("DELETE", "/databases/shop?" + query), query
-        assert refuses("DELETE", "/databases/shop", {"dry_run": True})
+        for body in ({"dry_run": True}, {"options": {"dryRun": True}}, "dry_run: true", "dry_run:true"):
+            assert refuses("DELETE", "/databases/shop", body), body
         assert refuses("POST", "/leader", {"dry_run": True}) and refuses("POST", "/snapshot", "dry_run=true")
         assert not refuses("POST", "/db/load", "CREATE TABLE jobs(dry_run)")
         assert "belongs in the URL" in node.request("POST", "/db/history/restore?at=latest", {"dry_run": True})[1]
@@ -209,7 +210,7 @@ def test_no_route_ignores_dry_run():
         assert not refuses("GET", "/databases/shop?dry_run")
         for database in (node, shop):
             assert database.rows("SELECT name FROM sqlite_schema WHERE name = 'visited'") == []
-        assert node.request("DELETE", "/databases/shop?dry_run=false")[0] == 200
+        assert node.request("DELETE", "/databases/shop?dry_run=false", {"dry_run": False})[0] == 200
 
 
 def test_startup_and_shutdown():

@@ -188,13 +188,14 @@ class DatabaseRoutes final : public Part {
   }
 
   void change(const http::Call& call, catalog::Request request) {
+    const std::string& options = call.exchange->request.body;
     if (request.kind == Kind::Create || request.kind == Kind::Alter) {
-      if (const Result<> read = read_database_options(call.exchange->request.body, request); !read)
-        return refuse(call, read.error());
+      if (const Result<> read = read_database_options(options, request); !read) return refuse(call, read.error());
       if (request.kind == Kind::Alter && !request.max_bytes && !request.replicas && request.nodes.empty() &&
           !request.foreign_keys)
         return refuse(call, {Errc::BadRequest, "nothing to change: set max_bytes, replicas or nodes"});
-    } else if (http::mentions_dry_run(call.exchange->request.body)) {  // a drop or recovery otherwise ignores its body
+    } else if (http::dry_run_field(options).value_or(http::mentions_dry_run(options))) {
+      // A drop or recovery ignores its body and cannot be undone, so a form that the Api cannot read counts too.
       return refuse(call, {Errc::BadRequest, std::string(http::kNoDryRun)});
     }
     around_->databases.request(
