@@ -10,7 +10,7 @@
 #include "database/forwarding.h"
 #include "database/sql_permission.h"
 #include "database/sql_response.h"
-#include "sql/statement_facts.h"
+#include "session/resend.h"
 #include "transaction/transactions.h"
 
 namespace rq::database {
@@ -40,8 +40,10 @@ std::optional<Opens> opens_of(std::string_view word) {
 // A session knows whether its client can have sent the request before. Any other client can have.
 bool may_have_ended_before(const session::SqlCall& call) {
   if (call.open || call.request.has_session() || opens_of(call.transaction.ticket)) return call.open;
-  return std::ranges::any_of(call.request.statements(),
-                             [](const pb::Statement& one) { return sql::ends_transaction(one.sql(), {}); });
+  const session::Nesting begun(std::vector<std::string>{});
+  return std::ranges::any_of(call.request.statements(), [&begun](const pb::Statement& one) {
+    return session::may_end_transaction(session::split(one.sql()), &begun);
+  });
 }
 
 }  // namespace

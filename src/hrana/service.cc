@@ -8,6 +8,7 @@
 #include "hrana/baton.h"
 #include "hrana/cursor.h"
 #include "hrana/results.h"
+#include "session/resend.h"
 
 namespace rq::hrana {
 namespace {
@@ -97,8 +98,8 @@ Ends ends_of(const Body& body) {
 bool may_end_transaction(const Body& body) {
   const auto may_end = [](const Step& step) {
     if (!step.statement.sql.text) return true;
-    const session::Kind kind = examine(*step.statement.sql.text).statement.kind;
-    return kind == session::Kind::Commit || kind == session::Kind::Rollback || kind == session::Kind::Release;
+    const session::Statement statement = examine(*step.statement.sql.text).statement;
+    return session::may_end_transaction({&statement, 1});
   };
   return std::ranges::any_of(body.requests, [&](const Request& request) {
     return request.type == Request::Type::Sequence || std::ranges::any_of(request.steps, may_end);

@@ -81,12 +81,10 @@ std::optional<Scripts> scripts_of(const http::Request& request, const http::Targ
 
 bool ends_before_it_begins(const std::vector<std::string>& texts) {
   for (const std::string& text : texts) {
-    for (const session::Statement& statement : session::split(text)) {
-      using session::Kind;
-      if (statement.kind == Kind::Begin) return false;
-      if (statement.kind == Kind::Commit || statement.kind == Kind::Rollback || statement.kind == Kind::Release)
-        return true;
-    }
+    const std::vector<session::Statement> statements = session::split(text);
+    const auto begin = std::ranges::find(statements, session::Kind::Begin, &session::Statement::kind);
+    if (session::may_end_transaction({statements.begin(), begin})) return true;
+    if (begin != statements.end()) return false;
   }
   return false;
 }

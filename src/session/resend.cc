@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "session/script.h"
 #include "sql/extensions.h"
 
 namespace rq::session {
@@ -26,6 +25,13 @@ bool only_reads(std::string_view script, Scope scope) {
       return false;
   }
   return true;
+}
+
+bool may_end_transaction(std::span<const Statement> statements, const Nesting* open) {
+  return std::ranges::any_of(statements, [open](const Statement& one) {
+    if (open != nullptr) return open->ends(one);
+    return one.kind == Kind::Commit || one.kind == Kind::Rollback || one.kind == Kind::Release;
+  });
 }
 
 }  // namespace rq::session

@@ -3,10 +3,12 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string_view>
 
 #include "base/error.h"
 #include "command/command.pb.h"
+#include "session/script.h"
 
 namespace rq::session {
 
@@ -33,5 +35,9 @@ enum class Scope : std::uint8_t {
 };
 // Whether the script cannot change the database, by its text. With extensions a query can, through their functions.
 bool only_reads(std::string_view script, Scope scope);
+
+// Whether one of the statements can end a transaction that an earlier request began. Such a request may be the resend
+// of the one that committed. `open` is that transaction; if it is null, any RELEASE counts.
+bool may_end_transaction(std::span<const Statement> statements, const Nesting* open = nullptr);
 
 }  // namespace rq::session

@@ -13,6 +13,7 @@
 #include "base/assert.h"
 #include "base/spill.h"
 #include "command/counters.h"
+#include "session/resend.h"
 
 namespace rq::session {
 namespace {
@@ -205,11 +206,7 @@ std::optional<pb::Request> Session::streamable(const Statement& statement, std::
 bool Session::may_have_ended_before() const {
   if (step_.asks) return true;
   if (resent_ticket_.empty() || step_.ticket != resent_ticket_) return false;
-  return step_.mode == Mode::End || ends_transaction();
-}
-
-bool Session::ends_transaction() const {
-  return std::ranges::any_of(rest(), [this](const Statement& one) { return state_.nesting.ends(one); });
+  return step_.mode == Mode::End || may_end_transaction(rest(), &state_.nesting);
 }
 
 Session::Progress Session::send() {
@@ -366,7 +363,7 @@ void Session::take_failure(const Error& error) {
 
 // A request that does not end the transaction cannot be a resend of the one that committed it.
 void Session::take_earlier_commit() {
-  if (client_.ends_later || ends_transaction())
+  if (client_.ends_later || may_end_transaction(rest(), &state_.nesting))
     return take_failure({Errc::TransactionLost, std::string(kCommitted), WriteEffect::Committed});
   state_.aborted = kCommitted;
   record(error_outcome(SQLITE_ABORT, state_.aborted + ": this statement was not executed"));

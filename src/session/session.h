@@ -139,7 +139,6 @@ class Session {
   void take_doubt(const Error& error);
   void take_earlier_commit();
   [[nodiscard]] bool may_have_ended_before() const;
-  bool ends_transaction() const;  // one of the remaining statements does
   void abort(std::string reason);
 
   [[nodiscard]] std::span<const Statement> rest() const { return statements_.subspan(report_.outcomes.size()); }
