@@ -463,13 +463,6 @@ bool Api::is_foreign(const Call& call, const Route& route) {
   return true;
 }
 
-namespace {
-std::shared_ptr<BodySink> open_body(const Route& route, Call& call) {
-  call.exchange->effect.reset();
-  return route.traits.opener(call);
-}
-}  // namespace
-
 // Holds the first piece of a body back until it is known whose it is.
 class Api::WaitingSink final : public BodySink, public std::enable_shared_from_this<WaitingSink> {
  public:
@@ -520,11 +513,11 @@ std::shared_ptr<BodySink> Api::open(const std::shared_ptr<Exchange>& exchange) {
   const std::optional<bool> may = permitted_now(call, route);
   if (!route.traits.opener && may != false) return nullptr;
   if (locate(exchange, call) == nullptr) return nullptr;
-  if (may) return enter(call, route, *may) && route.traits.opener ? open_body(route, call) : nullptr;
+  if (may) return enter(call, route, *may) && route.traits.opener ? route.traits.opener(call) : nullptr;
   auto waiting = std::make_shared<WaitingSink>();
   permitted_later(call, route, [this, call, &route, weak = std::weak_ptr<WaitingSink>(waiting)](bool allowed) mutable {
     const std::shared_ptr<WaitingSink> sink = weak.lock();
-    if (sink) sink->go_on(enter(call, route, allowed) ? open_body(route, call) : nullptr);
+    if (sink) sink->go_on(enter(call, route, allowed) ? route.traits.opener(call) : nullptr);
   });
   return waiting;
 }
@@ -539,8 +532,10 @@ void Api::run(const Route& route, Call& call) {
     }
     call.packing = Packing::Parameters;
   }
-  call.exchange->effect.reset();
-  if (route.handler) return route.handler(call);
+  if (route.handler) {
+    call.exchange->effect.reset();
+    return route.handler(call);
+  }
   const std::shared_ptr<Exchange> exchange = call.exchange;  // the opener may take `call`
   const std::shared_ptr<BodySink> sink = route.traits.opener(call);
   if (!sink) return;

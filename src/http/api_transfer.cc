@@ -106,22 +106,6 @@ int status_of_backup(const Error& error, bool redirect) {
   }
 }
 
-// The response to a load or boot that failed.
-void respond_failed(const Api& api, Exchange& exchange, int status, std::string_view text, WriteEffect effect) {
-  exchange.effect = effect;
-  api.respond_error(exchange, status, text);
-}
-
-// The same before anything was proposed.
-void respond_refused(const Api& api, Exchange& exchange, int status, std::string_view text) {
-  respond_failed(api, exchange, status, text, WriteEffect::None);
-}
-
-void respond_retry(const Api& api, Exchange& exchange, std::string_view text) {
-  exchange.effect = WriteEffect::None;
-  api.respond_busy(exchange, text);
-}
-
 }  // namespace
 
 void Api::backup(Call& call) {
@@ -203,6 +187,7 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
     if (boot_ && bytes_ >= kBootHeader && !may_boot()) return;  // again: much time may have passed
     upload_->finish([self = shared_from_this()](Result<Upload> upload) {
       if (!upload) return self->refuse(upload.error());
+      self->exchange().effect.reset();  // from here on, a failure may follow the proposal
       if (upload->is_image) return self->load(upload->image);
       self->exchange().memory = std::move(upload->memory);
       self->run(std::move(upload->sql));
@@ -216,35 +201,34 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
   }
   bool refused_as_revoked() {
     if (!revoked_ || !revoked_()) return false;
-    exchange().effect = WriteEffect::None;
     api_.respond_empty(exchange(), 401, false);
     return true;
   }
   bool may_boot() {
     const Result<> may = api_.backend_.may_boot();
-    if (!may) respond_refused(api_, exchange(), 503, may.error().text());
+    if (!may) api_.respond_error(exchange(), 503, may.error().text());
     return may.has_value();
   }
 
   void refuse(const Error& error) {
     switch (error.code) {
       case Errc::Truncated:
-        return respond_refused(api_, exchange(), 503, error.text());
+        return api_.respond_error(exchange(), 503, error.text());
       case Errc::Corrupt:
-        return respond_refused(api_, exchange(), boot_ ? 400 : 500,
-                               (boot_ ? "" : "error swapping databases: ") + error.text());
+        return api_.respond_error(exchange(), boot_ ? 400 : 500,
+                                  (boot_ ? "" : "error swapping databases: ") + error.text());
       case Errc::BadRequest:
-        return respond_refused(api_, exchange(), 400, error.text());
+        return api_.respond_error(exchange(), 400, error.text());
       // as of a text that fails
       case Errc::Sql:
         return api_.respond(exchange(), 200, kPlainText, command::render_body({.error = error.text()}, render()),
                             api_.effect_headers(WriteEffect::None));
       case Errc::TooLarge:
-        return respond_refused(api_, exchange(), 413, error.text());
+        return api_.respond_error(exchange(), 413, error.text());
       case Errc::Busy:
-        return respond_retry(api_, exchange(), error.text());
+        return api_.respond_busy(exchange(), error.text());
       default:
-        return respond_refused(api_, exchange(), 500, error.text());
+        return api_.respond_error(exchange(), 500, error.text());
     }
   }
 
@@ -263,9 +247,8 @@ class Api::Replacement final : public BodySink, public std::enable_shared_from_t
   }
 
   void load_failed(const Error& error) {
-    const auto respond = [&](int status, std::string_view text) {
-      respond_failed(api_, exchange(), status, text, error.effect);
-    };
+    exchange().effect = error.effect;
+    const auto respond = [&](int status, std::string_view text) { api_.respond_error(exchange(), status, text); };
     switch (error.code) {
       case Errc::LeaderNotFound:
       case Errc::NotLeader:
@@ -307,7 +290,7 @@ std::shared_ptr<BodySink> Api::load(Call& call) {
            nullptr;
   if (!url) {
     metrics_.counter("http", "leader_not_found").add();
-    return respond_refused(*this, *call.exchange, redirect ? 500 : 503, url.error().text()), nullptr;
+    return respond_error(*call.exchange, redirect ? 500 : 503, url.error().text()), nullptr;
   }
   if (redirect && !url->empty())
     return respond(*call.exchange, 301, {}, {},
@@ -324,23 +307,21 @@ std::shared_ptr<BodySink> Api::boot(Call& call) {
 std::shared_ptr<BodySink> Api::replace(Call& call, bool boot) {
   // Silence would be taken for a promise.
   if (call.exchange->request.idempotency_key)
-    return respond_refused(
-               *this, *call.exchange, 400,
+    return respond_error(
+               *call.exchange, 400,
                "Idempotency-Key cannot be used with a load, because loads are not deduplicated; remove the header"),
            nullptr;
   if (!call.target.parameters.tx.empty())
-    return respond_refused(*this, *call.exchange, 400,
-                           "a load cannot be part of a transaction; remove the tx parameter"),
+    return respond_error(*call.exchange, 400, "a load cannot be part of a transaction; remove the tx parameter"),
            nullptr;
   Result<std::shared_ptr<UploadWriter>> upload = backend_.begin_upload(
       {.encoding = call.target.parameters.encoding, .images_only = boot});
   if (upload) return std::make_shared<Replacement>(*this, std::move(call), boot, *std::move(upload));
   const Error& error = upload.error();
   if (error.code == Errc::NotOpen)
-    return respond_refused(*this, *call.exchange, boot ? 503 : 500, boot ? error.text() : "store not ready"),
-           nullptr;
-  if (error.code == Errc::Busy) return respond_retry(*this, *call.exchange, error.text()), nullptr;
-  return respond_refused(*this, *call.exchange, 500, error.text()), nullptr;
+    return respond_error(*call.exchange, boot ? 503 : 500, boot ? error.text() : "store not ready"), nullptr;
+  if (error.code == Errc::Busy) return respond_busy(*call.exchange, error.text()), nullptr;
+  return respond_error(*call.exchange, 500, error.text()), nullptr;
 }
 
 }  // namespace rq::http

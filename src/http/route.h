@@ -29,7 +29,8 @@ struct Call {
 
 // Called on a net thread, which it must not block. It answers exactly once, from any thread.
 using Handler = std::function<void(Call&)>;
-// The head of a request is here: who takes the body (BodySink)? Null: answered already.
+// The head of a request is here: who takes the body (BodySink)? Null: answered already. Errors report that the request
+// had no effect until the sink resets Exchange::effect, which it must do before it changes anything.
 using Opener = std::function<std::shared_ptr<BodySink>(Call&)>;
 
 enum class Match : std::uint8_t { Exact, Prefix };  // a prefix is literal: /db/queryX fits /db/query
