@@ -15,7 +15,7 @@ namespace {
 using sql::quoted_name;
 using Names = std::vector<std::string>;
 
-// The first column of each row. `name` is bound to ?1, if the query has it.
+// All values, row by row. `name` is bound to ?1, if the query has it.
 Result<Names> query(Writer& writer, const std::string& text, std::string_view name = {}) {
   sql::Connection& connection = writer.connection();
   Result<sql::Statement> statement = connection.prepare(text, sql::Connection::Reuse::Fresh);
@@ -24,7 +24,9 @@ Result<Names> query(Writer& writer, const std::string& text, std::string_view na
     sqlite3_bind_text(statement->handle(), 1, name.data(), static_cast<int>(name.size()), nullptr);
   Names values;
   int code = statement->step();
-  for (; code == SQLITE_ROW; code = statement->step()) values.emplace_back(statement->text(0));
+  for (; code == SQLITE_ROW; code = statement->step())
+    for (int column = 0; column < sqlite3_column_count(statement->handle()); ++column)
+      values.emplace_back(statement->text(column));
   if (code != SQLITE_DONE) return fail(writer.classify(code, connection.error(code)));
   return values;
 }
@@ -49,18 +51,16 @@ bool contains(const Names& names, std::string_view name) {
 
 // The foreign keys with a row that an ON DELETE action of `parent` would change.
 Result<DroppedParents> affected_children(Writer& writer, const std::string& parent) {
-  const std::string keys =
-      " FROM main.sqlite_schema t, pragma_foreign_key_list(t.name, 'main') k WHERE t.type = 'table' AND t.rootpage > 0"
-      " AND t.name <> ?1 COLLATE NOCASE AND k.\"table\" = ?1 COLLATE NOCASE"
+  const std::string select =
+      "SELECT t.name, k.\"from\", k.on_delete FROM main.sqlite_schema t, pragma_foreign_key_list(t.name, 'main') k"
+      " WHERE t.type = 'table' AND t.rootpage > 0 AND t.name <> ?1 COLLATE NOCASE AND k.\"table\" = ?1 COLLATE NOCASE"
       " AND k.on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT') AND k.seq = 0 ORDER BY t.name, k.id";
-  RQ_TRY(const Names children, query(writer, "SELECT t.name" + keys, parent));
-  RQ_TRY(const Names columns, query(writer, "SELECT k.\"from\"" + keys, parent));
-  RQ_TRY(const Names actions, query(writer, "SELECT k.on_delete" + keys, parent));
+  RQ_TRY(const Names keys, query(writer, select, parent));
   DroppedParents affected;
-  for (std::size_t i = 0; i < children.size(); ++i) {
-    RQ_TRY(const std::int64_t references, count(writer, quoted_name(columns.at(i)), children[i]));
-    if (references > 0)
-      affected.push_back({parent, children[i], columns[i], references, actions.at(i) == "SET DEFAULT"});
+  for (std::size_t i = 0; i < keys.size(); i += 3) {
+    const std::string &child = keys.at(i), &column = keys.at(i + 1), &action = keys.at(i + 2);
+    RQ_TRY(const std::int64_t references, count(writer, quoted_name(column), child));
+    if (references > 0) affected.push_back({parent, child, column, references, action == "SET DEFAULT"});
   }
   return affected;
 }
@@ -97,37 +97,51 @@ bool is_named_as_replacement(std::string_view candidate, std::string_view table)
          is_derived(table, candidate, {"old", "orig", "backup", "bak", "tmp", "temp"});
 }
 
+// Whether every row of `table` is in `copy`, in these columns.
+Result<bool> has_all_rows(Writer& writer, const std::string& copy, const std::string& table, const Names& columns) {
+  std::string select;
+  for (const std::string& name : columns) select += (select.empty() ? "SELECT " : ", ") + quoted_name(name);
+  select += " FROM main.";
+  RQ_TRY(const bool missing, has_row(writer, select + quoted_name(table) + " EXCEPT " + select + quoted_name(copy)));
+  return !missing;
+}
+
+Result<bool> has_unique_key(Writer& writer, const std::string& table) {
+  return has_row(writer,
+                 "SELECT 1 FROM pragma_table_info(?1, 'main') WHERE pk > 0 UNION ALL "
+                 "SELECT 1 FROM pragma_index_list(?1, 'main') WHERE \"unique\"",
+                 table);
+}
+
 enum class Likeness : std::uint8_t { None, Backup, Replacement };
 
-// Under a telling name, a migration may also have renamed columns, converted values and filtered rows. Any other copy
-// has as many rows as `table`, and most of its columns with the same values.
+// `candidate` is a copy of `table`, which has `rows` rows, in two cases:
+// - Exact: it has as many rows, and most of the columns with the same values.
+// - Converted: its name is derived from that of `table`, and it has as many rows or most of the columns. A migration
+//   may have renamed columns, converted values or filtered rows.
+// A converted copy is a replacement only if its name says so. Without a unique key, no copy can become the parent.
 Result<Likeness> likeness_of(Writer& writer, const std::string& candidate, const std::string& table,
                              std::int64_t rows) {
   RQ_TRY(const Names own, columns_of(writer, table));
-  RQ_TRY(Names shared, columns_of(writer, candidate));
-  const std::size_t fewer = std::min(own.size(), shared.size());
+  RQ_TRY(const Names other, columns_of(writer, candidate));
+  Names shared = other;
   std::erase_if(shared, [&own](const std::string& name) { return !contains(own, name); });
-  const bool replacement = is_named_as_replacement(candidate, table);
-  const bool named = replacement || is_derived(candidate, table, {"backup", "bak", "copy", "old"});
-  const bool alike = 2 * shared.size() > own.size() && shared.size() >= 2;
-  if (named ? shared.empty() : !alike) return Likeness::None;
+  const bool named_as_replacement = is_named_as_replacement(candidate, table);
+  const bool named = named_as_replacement || is_derived(candidate, table, {"backup", "bak", "copy", "old"});
+  const bool may_be_exact = shared.size() >= 2 && 2 * shared.size() > own.size();
+  const bool may_be_converted = named && !shared.empty();
+  if (!may_be_exact && !may_be_converted) return Likeness::None;
+
   RQ_TRY(const std::int64_t copied, count(writer, "*", candidate));
-  bool same = false;
-  if (alike && copied == rows && !replacement) {
-    std::string select;
-    for (const std::string& name : shared) select += (select.empty() ? "SELECT " : ", ") + quoted_name(name);
-    RQ_TRY(const bool differs, has_row(writer, select + " FROM main." + quoted_name(table) + " EXCEPT " + select +
-                                                   " FROM main." + quoted_name(candidate)));
-    same = !differs;
+  const bool most_columns = 2 * shared.size() > std::min(own.size(), other.size());
+  const bool converted = may_be_converted && (copied == rows || (copied > 0 && most_columns));
+  bool replaces = converted && named_as_replacement;
+  if (!replaces && may_be_exact && copied == rows) {
+    RQ_TRY(replaces, has_all_rows(writer, candidate, table, shared));
   }
-  const bool converted = named && (copied == rows || (copied > 0 && 2 * shared.size() > fewer));
-  if (!same && !converted) return Likeness::None;
-  // Without a unique key it cannot become the parent.
-  RQ_TRY(const bool keyed, has_row(writer,
-                                   "SELECT 1 FROM pragma_table_info(?1, 'main') WHERE pk > 0 UNION ALL "
-                                   "SELECT 1 FROM pragma_index_list(?1, 'main') WHERE \"unique\"",
-                                   candidate));
-  return keyed && (same || replacement) ? Likeness::Replacement : Likeness::Backup;
+  if (!replaces) return converted ? Likeness::Backup : Likeness::None;
+  RQ_TRY(const bool keyed, has_unique_key(writer, candidate));
+  return keyed ? Likeness::Replacement : Likeness::Backup;
 }
 
 Error refusal(const DroppedParent& parent, std::string_view consequence) {
@@ -186,9 +200,12 @@ Result<> note_arrival(Writer& writer, DroppedParents& dropped, Arrival arrival) 
 Result<> forget_restored(Writer& writer, DroppedParents& dropped) {
   const Guard::Trusted trusted(writer.guard());
   for (DroppedParent& parent : std::exchange(dropped, {})) {
-    RQ_TRY(const bool lost, has_lost_rows(writer, parent));
     RQ_TRY(const Names columns, columns_of(writer, parent.name));
-    if (columns.empty() || (lost && parent.replaced)) dropped.push_back(std::move(parent));
+    bool still_dropped = columns.empty();
+    if (!still_dropped && parent.replaced) {
+      RQ_TRY(still_dropped, has_lost_rows(writer, parent));
+    }
+    if (still_dropped) dropped.push_back(std::move(parent));
   }
   return {};
 }
