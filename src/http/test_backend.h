@@ -32,6 +32,7 @@ class FakeBackend final : public Backend {
  public:
   // What is answered next.
   BackupReply backup_reply;
+  bool knows_leader = true;
   Result<std::string> url = std::string();
   Result<> boot = Result<>();
   std::optional<Error> write_error, finish_error, load_error, begin_error;
@@ -88,7 +89,7 @@ class FakeBackend final : public Backend {
     call->done(on_sql ? on_sql(call->request) : SqlReply(sql_reply));
   }
   bool supports_sessions() const override { return true; }
-  bool has_leader() const override { return true; }
+  bool has_leader() const override { return knows_leader; }
   void nodes(const NodesQuery&, ReplyFn) override {}
   void leader(bool, std::chrono::nanoseconds, ReplyFn) override {}
   void step_down(std::string, bool, const Routing&, ReplyFn) override {}

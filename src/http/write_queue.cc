@@ -176,7 +176,7 @@ void WriteQueue::run() {
     constexpr int kQuickRetries = 5;  // during a shutdown; each one is logged
     for (int quick = 0;;) {
       lock.unlock();
-      const bool in_time = !stop_time_is_over();
+      const bool in_time = keep_waiting();
       if (in_time) sent = send(batch);
       lock.lock();
       if (!in_time || sent != Sent::Later) break;
@@ -218,19 +218,22 @@ void WriteQueue::run() {
   changed_.notify_all();
 }
 
-bool WriteQueue::stop_time_is_over() {
-  const bool has_leader = backend_.has_leader();
-  const std::lock_guard lock(mutex_);
-  if (!stopping_) return false;
+bool WriteQueue::keep_waiting() {
+  SteadyTime stop_by;
+  {
+    const std::lock_guard lock(mutex_);
+    if (!stopping_) return true;
+    stop_by = stop_by_;
+  }
   const SteadyTime now = clock_.now();
-  if (now >= stop_by_ || (!has_leader && now - leader_seen_ >= kStopWithoutLeader)) stop_by_ = now;
-  if (has_leader) leader_seen_ = now;
-  if (now < stop_by_ && now - logged_wait_ >= kLogStopEvery) {
+  if (backend_.has_leader()) leader_seen_ = now;
+  gave_up_ = gave_up_ || now >= stop_by || now - leader_seen_ >= kStopWithoutLeader;
+  if (!gave_up_ && now - logged_wait_ >= kLogStopEvery) {
     logged_wait_ = now;
     log::warn("http", "shutdown is waiting for queued writes to be committed; .activity in the shell shows any write "
                       "that blocks them");
   }
-  return now >= stop_by_;
+  return !gave_up_;
 }
 
 // After an exception nobody knows what became of it: who waits is told so, what was taken on is tried again.
@@ -268,7 +271,7 @@ WriteQueue::Sent WriteQueue::send_once(std::vector<Item>& batch) {
   auto future = call->promise.get_future();
   backend_.sql(call);
   while (future.wait_for(kLook) != std::future_status::ready) {
-    if (!stop_time_is_over()) continue;
+    if (keep_waiting()) continue;
     for (Item& item : batch) item.open = true;
     return Sent::Later;  // the process ends
   }

@@ -97,7 +97,8 @@ class WriteQueue {
   enum class Sent { Yes, Later, Unknown };  // Unknown: whose requests they are
   Sent send(std::vector<Item>& batch);
   Sent send_once(std::vector<Item>& batch);
-  bool stop_time_is_over();
+  // True until a shutdown has reached its time limit, or has been without a leader for too long. Logs a long wait.
+  bool keep_waiting();
   void note_rollback(const SqlReply& reply, std::size_t requests);
   void note_failure(const SqlReply& reply, bool for_good);
   static void give_up_waiting(std::vector<Item>& batch, const Error& why);
@@ -118,6 +119,7 @@ class WriteQueue {
   bool dropped_ = false;  // since stop()
   SteadyTime stop_by_;
   SteadyTime leader_seen_, logged_wait_;                                // thread `queue`, since stop()
+  bool gave_up_ = false;                                                // thread `queue`: keep_waiting() is false
   const std::string id_;                                                // of this queue since its start
   std::map<std::pair<std::string, std::string>, std::string> callers_;  // thread `queue`: their keys
   std::thread thread_;

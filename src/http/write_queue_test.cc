@@ -67,6 +67,23 @@ TEST_F(Queue, ABatchIsSentAgainAsItIs) {
   EXPECT_GT(sent_[3].once().batch(), sent_[0].once().batch());
 }
 
+TEST_F(Queue, AShutdownKeepsRetryingWhileThereIsALeader) {
+  failures_.assign(7, Errc::LeadershipLost);  // more than the quick retries, and the attempt before stop()
+  auto written = add("a");
+  EXPECT_TRUE(queue_->stop(std::chrono::minutes(5)));
+  EXPECT_EQ(written.get(), "ok");
+  EXPECT_EQ(sent_.size(), 8u);
+}
+
+TEST_F(Queue, AShutdownWithoutALeaderGivesUp) {
+  backend_.knows_leader = false;
+  failures_.assign(100, Errc::LeadershipLost);
+  auto written = add("a");
+  EXPECT_FALSE(queue_->stop(std::chrono::minutes(5)));
+  EXPECT_NE(written.get(), "ok");
+  EXPECT_LT(sent_.size(), 20u) << "the retries slow down";
+}
+
 TEST_F(Queue, CallersHaveKeysOfTheirOwn) {
   EXPECT_EQ(add("a", {"ada", "1"}).get(), "ok");
   EXPECT_EQ(add("b", {"ada", "2"}).get(), "ok");
