@@ -211,24 +211,25 @@ void Api::enqueue(Call& call) {
   metrics_.counter("http", "queued_executions_num_stmts_rx").add(request.statements_size());
   const std::uint32_t render = render_of(parameters) & (command::kPretty | command::kTimings);
   const SteadyTime begun = clock_.now();
-  const auto answer = [this, holder = call.exchange, render, begun](std::int64_t sequence) {
-    respond(*holder, 200, kJson, command::render_body({.elapsed = clock_.now() - begun}, render, sequence));
+  const auto answer = [this, holder = call.exchange, render, begun](const WriteQueue::Applied& applied) {
+    respond(*holder, 200, kJson, command::render_body({.elapsed = clock_.now() - begun}, render, applied.sequence),
+            applied.rolled_back ? effect_headers(*applied.rolled_back) : std::string());
   };
   auto waiting = std::make_shared<Enqueued>();
   waiting->statements.Swap(request.mutable_statements());
   waiting->credentials = call.credentials;
   waiting->until = begun + kQueueFullWait;
   if (!parameters.wait) {
-    waiting->accepted = answer;
+    waiting->accepted = [answer](std::int64_t sequence) { answer({.sequence = sequence}); };
     return put_into_queue(call.exchange, waiting);
   }
   metrics_.counter("http", "queued_executions_wait").add();
   // Whoever comes first answers: the batch, or the end of the client's patience.
-  waiting->done = [this, keep = waiting, answer, holder = call.exchange](const Result<std::int64_t>& sequence) {
+  waiting->done = [this, keep = waiting, answer, holder = call.exchange](const Result<WriteQueue::Applied>& applied) {
     if (keep->answered.exchange(true)) return;
-    if (sequence) return answer(*sequence);
-    holder->effect = sequence.error().effect;
-    respond_error(*holder, 503, sequence.error().text());
+    if (applied) return answer(*applied);
+    holder->effect = applied.error().effect;
+    respond_error(*holder, 503, applied.error().text());
   };
   exchange.after(parameters.timeout, [this, weak = std::weak_ptr<Enqueued>(waiting),
                                       weak_exchange = std::weak_ptr<Exchange>(call.exchange)] {

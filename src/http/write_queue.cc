@@ -212,7 +212,7 @@ void WriteQueue::run() {
     written_ = batch.back().sequence;
     lock.unlock();
     for (Item& item : batch)
-      if (item.done) item.done(item.sequence);
+      if (item.done) item.done(Applied{item.sequence, item.rolled_back});
     lock.lock();
   }
   changed_.notify_all();
@@ -280,7 +280,7 @@ WriteQueue::Sent WriteQueue::send_once(std::vector<Item>& batch) {
   if (!reply.failure) {
     metrics_.counter("http", "queued_executions_ok").add();
     metrics_.counter("queue", "objects_tx").add(statements);
-    note_rollback(reply, batch.size());
+    note_rollback(reply, batch);
     return Sent::Yes;
   }
   const bool once = call->request.has_once();  // else some node doesn't know that yet
@@ -314,12 +314,17 @@ void WriteQueue::give_up_waiting(std::vector<Item>& batch, const Error& why) {
 }
 
 // SQLite's message is left out, because it can contain the values of the statements.
-void WriteQueue::note_rollback(const SqlReply& reply, std::size_t requests) {
-  const bool refused = reply.rendered_error || !reply.outcome.error.empty();
-  if (!reply.outcome.rolled_back && !(refused && reply.outcome.error_effect == WriteEffect::None)) return;
+void WriteQueue::note_rollback(const SqlReply& reply, std::vector<Item>& batch) {
+  const bool failed = reply.rendered_error || !reply.outcome.error.empty();
+  const bool refused = failed && reply.outcome.error_effect == WriteEffect::None;
+  if (!reply.outcome.rolled_back && !refused) return;
+  // A request that has a batch of its own may have committed a part itself.
+  const bool whole = refused || (options_.transaction && !batch.front().alone);
+  for (Item& item : batch)
+    if (!item.statements.empty()) item.rolled_back = whole ? WriteEffect::None : WriteEffect::Unknown;
   metrics_.counter("http", "queued_executions_rolled_back").add();
   log::error("http", "a batch of queued writes was rolled back because one of its statements failed, requests=" +
-                         std::to_string(requests));
+                         std::to_string(batch.size()));
 }
 
 void WriteQueue::note_failure(const SqlReply& reply, bool for_good) {

@@ -24,6 +24,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -50,8 +51,12 @@ struct QueueOptions {
 
 class WriteQueue {
  public:
-  // The sequence when the request's batch was applied. After an error it is not tried again.
-  using Done = std::function<void(const Result<std::int64_t>& sequence)>;
+  struct Applied {
+    std::int64_t sequence = 0;
+    std::optional<WriteEffect> rolled_back;  // set if SQLite rolled back the batch, or a part of it: what remains
+  };
+  // Called when the request's batch was applied. After an error it is not tried again.
+  using Done = std::function<void(const Result<Applied>&)>;
 
   WriteQueue(const QueueOptions& options, Backend& backend, Clock& clock, Metrics& metrics);
   ~WriteQueue();
@@ -79,6 +84,7 @@ class WriteQueue {
     pb::Once once;      // of the batch that it was sent with, and stays in
     bool open = false;  // that may have been executed
     std::shared_ptr<MemoryBudget::Reservation> memory;  // null: the request is small
+    std::optional<WriteEffect> rolled_back;             // for Applied
   };
   struct Aside {  // a caller whom the leader doesn't know, and all he asked for, in its order
     Credentials who;
@@ -99,7 +105,7 @@ class WriteQueue {
   Sent send_once(std::vector<Item>& batch);
   // True until a shutdown has reached its time limit, or has been without a leader for too long. Logs a long wait.
   bool keep_waiting();
-  void note_rollback(const SqlReply& reply, std::size_t requests);
+  void note_rollback(const SqlReply& reply, std::vector<Item>& batch);
   void note_failure(const SqlReply& reply, bool for_good);
   static void give_up_waiting(std::vector<Item>& batch, const Error& why);
   const pb::Once& once_of(std::vector<Item>& batch);

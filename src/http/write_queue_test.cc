@@ -17,7 +17,7 @@ class Queue : public ::testing::Test {
     google::protobuf::RepeatedPtrField<pb::Statement> statements;
     statements.Add()->set_sql(sql);
     auto told = std::make_shared<std::promise<std::string>>();
-    const auto done = [told](const Result<std::int64_t>& result) {
+    const auto done = [told](const Result<WriteQueue::Applied>& result) {
       told->set_value(result ? "ok" : result.error().text());
     };
     EXPECT_TRUE(queue_->add(statements, who, done));

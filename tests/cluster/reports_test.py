@@ -222,11 +222,12 @@ def test_a_shutdown_that_drops_queued_writes_fails():
         assert "executed before shutdown" in follower.log()
 
 
-def test_a_queued_batch_that_is_rolled_back_is_logged_and_counted():
+def test_a_queued_batch_that_is_rolled_back_is_reported():
     with started(2, "-write-queue-tx") as cluster:
         for node in cluster.nodes:
-            node.json("POST", "/db/execute?queue&wait", [insert(1), "INSERT INTO secret VALUES(1)"])
-            node.json("POST", "/db/execute?queue&wait", [insert(2)])
+            for statements, effect in (([insert(1), "INSERT INTO secret VALUES(1)"], NONE), ([insert(2)], None)):
+                status, headers, _ = Plain(node).post("/db/execute?queue&wait", statements)
+                assert (status, headers["X-Rqlite-Effect"]) == (200, effect), statements
             assert node.json("GET", "/debug/vars")["http"]["queued_executions_rolled_back"] == 1
             assert "queued writes was rolled back" in node.log() and "secret" not in node.log()
         assert values(node) == [2, 2]
