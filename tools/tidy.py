@@ -48,6 +48,7 @@ BANNED = {
         "src/replica/",
         "src/archive/uploader",
         "src/history/archiver",
+        "src/restore/",
         "src/http/",
         "src/net/names.cc",
         "src/relay/scheduler",

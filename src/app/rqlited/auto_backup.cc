@@ -2,15 +2,15 @@
 #include <cstdlib>
 #include <optional>
 
-#include "app/rqlited/auto_databases.h"
-#include "app/rqlited/auto_settings.h"
-#include "app/rqlited/catalog_archiver.h"
-#include "app/rqlited/first_load.h"
 #include "app/rqlited/part.h"
 #include "archive/database_places.h"
 #include "archive/uploader.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "restore/backup_plan.h"
+#include "restore/catalog_archiver.h"
+#include "restore/first_load.h"
+#include "restore/saved_settings.h"
 
 namespace rq::app {
 namespace {
@@ -39,10 +39,10 @@ class ThisDatabase final : public archive::Database {
     const executor::Status status = store_.apply_status();
     return {.index = status.applied.value,
             .chain = status.chain,
-            .cluster = cluster_label(store_.raft_view().record),
-            .settings = settings_label(store_.settings()),
+            .cluster = restore::cluster_label(store_.raft_view().record),
+            .settings = restore::settings_label(store_.settings()),
             .database = id_.value,
-            .even_if_empty = !id_ && has_own_databases(*databases_.snapshot()->catalog)};
+            .even_if_empty = !id_ && restore::has_own_databases(*databases_.snapshot()->catalog)};
   }
   Result<std::unique_ptr<backup::Source>> open(bool vacuum) override {
     backup::Database database{
@@ -101,7 +101,7 @@ class AutoBackup final : public Part {
     for (const std::string& remark : config->remarks) log::warn("uploader", file_ + ": " + remark);
     auto place = archive::open(config->target, store.disk(), *clock_, archive::Use::Write);
     if (!place) return failed(place.error().text());
-    catalog_.emplace(CatalogArchiver::Options{"uploader", cluster_label, archive::file_name_of(config->target),
+    catalog_.emplace(restore::CatalogArchiver::Options{"uploader", restore::cluster_label, archive::file_name_of(config->target),
                                               retention_of(*config)},
                      archive::open_catalog_files(config->target, store.disk(), *clock_, archive::Use::Write), *node_,
                      store, *databases_);
@@ -150,7 +150,7 @@ class AutoBackup final : public Part {
   const DatabaseInfo* info_ = nullptr;
   const Databases* databases_ = nullptr;
   std::optional<archive::BackupConfig> main_config_;  // only in the other databases
-  std::optional<CatalogArchiver> catalog_;            // only in `main`
+  std::optional<restore::CatalogArchiver> catalog_;            // only in `main`
   std::optional<ThisDatabase> database_;
   std::unique_ptr<archive::Uploader> uploader_;
 };

@@ -1,15 +1,11 @@
 // -auto-restore: a new cluster begins with a backup (archive/downloader.h).
 //
 // The file is brought here before this node founds or joins anything. Then `restore` loads it (first_load.h),
-// after it has created the other databases (cluster_restore.h), each of which then downloads its own backup.
+// after it has created the other databases (restore/database_creation.h), each of which then downloads its own backup.
 #include <atomic>
 #include <cstdlib>
 #include <thread>
 
-#include "app/rqlited/auto_databases.h"
-#include "app/rqlited/auto_settings.h"
-#include "app/rqlited/database_restore.h"
-#include "app/rqlited/first_load.h"
 #include "app/rqlited/part.h"
 #include "archive/database_places.h"
 #include "archive/downloader.h"
@@ -19,6 +15,10 @@
 #include "base/log_event.h"
 #include "base/log_scope.h"
 #include "base/thread_name.h"
+#include "restore/backup_plan.h"
+#include "restore/first_load.h"
+#include "restore/procedure.h"
+#include "restore/saved_settings.h"
 
 namespace rq::app {
 namespace {
@@ -40,7 +40,7 @@ Result<> clean(store::Store& store) {
 // For a database besides `main` whose catalog entry names a backup.
 class DatabaseAutoRestore final : public Part {
  public:
-  explicit DatabaseAutoRestore(std::shared_ptr<RestoreQueue> queue) : queue_(std::move(queue)) {}
+  explicit DatabaseAutoRestore(std::shared_ptr<restore::RestoreQueue> queue) : queue_(std::move(queue)) {}
 
   void start(const Surroundings& around) override {
     // A node that joins cannot have -auto-restore. The backup is found by its label, so another place does no harm.
@@ -59,7 +59,7 @@ class DatabaseAutoRestore final : public Part {
       place_ = archive::open_database_place(config_->target, info_->name, store.disk(), *clock_, archive::Use::Read);
     restore_.emplace(
         *node_, store, *queue_, stopping_,
-        DatabaseRestore::Source{[this, &store] { return build(store); }, [&store] { (void)clean(store); }});
+        restore::DatabaseRestore::Source{[this, &store] { return build(store); }, [&store] { (void)clean(store); }});
     return {};
   }
 
@@ -81,17 +81,17 @@ class DatabaseAutoRestore final : public Part {
     return archive::parse_restore_config(text, std::getenv);
   }
 
-  Result<DatabaseRestore::Image> build(store::Store& store) {
+  Result<restore::DatabaseRestore::Image> build(store::Store& store) {
     if (!config_) return fail(config_.error());
     RQ_CHECK(store.disk().make_dirs(folder(store)));
     RQ_TRY(const archive::Download download,
-           download_database({*config_, info_->name, info_->restore_from, folder(store), kImage}, *place_, store.disk(),
+           restore::download_database({*config_, info_->name, info_->restore_from, folder(store), kImage}, *place_, store.disk(),
                              *clock_, *metrics_));
-    SavedSettings settings = parse_settings_label(download.settings);
+    restore::SavedSettings settings = restore::parse_settings_label(download.settings);
     for (const std::string& item : settings.unknown)
       log::warn(log::Event::Restore, "rqlited",
                 "auto-restore: skipping a saved setting that this version does not support: " + item);
-    DatabaseRestore::Image out{.path = folder(store) + "/" + kImage,
+    restore::DatabaseRestore::Image out{.path = folder(store) + "/" + kImage,
                                .pragmas = std::move(settings.pragmas),
                                .description = friendly_size(download.image.bytes) + " from " + download.file.name};
     out.image.set_size(download.image.bytes);
@@ -100,7 +100,7 @@ class DatabaseAutoRestore final : public Part {
     return out;
   }
 
-  const std::shared_ptr<RestoreQueue> queue_;
+  const std::shared_ptr<restore::RestoreQueue> queue_;
   std::string file_;
   const DatabaseInfo* info_ = nullptr;  // these from start() on
   database::Node* node_ = nullptr;
@@ -109,13 +109,13 @@ class DatabaseAutoRestore final : public Part {
   Result<archive::RestoreConfig> config_;
   std::unique_ptr<archive::Place> place_;
   std::atomic<bool> stopping_{false};
-  std::optional<DatabaseRestore> restore_;
+  std::optional<restore::DatabaseRestore> restore_;
 };
 
 class AutoRestore final : public Part {
  public:
   std::unique_ptr<Part> for_database(const DatabaseInfo& database) const override {
-    if (!is_backup_source(database.restore_from)) return nullptr;
+    if (!restore::is_backup_source(database.restore_from)) return nullptr;
     return std::make_unique<DatabaseAutoRestore>(queue_);
   }
 
@@ -131,7 +131,7 @@ class AutoRestore final : public Part {
     RQ_CHECK(clean(store));
     queue_->main_is_restored = [&store] { return !store.is_untouched(); };
     if (file_.empty()) return {};
-    if (!is_in_new_cluster(store)) {
+    if (!restore::is_in_new_cluster(store)) {
       log::info("rqlited", "auto-restore requested, but data already exists in " + store.data_dir() + ", skipping");
       metrics_->counter("store", "num_auto_restores_skipped").add();
       return {};
@@ -160,7 +160,7 @@ class AutoRestore final : public Part {
     }
     image_.set_size((*download)->image.bytes);
     image_.set_digest((*download)->image.digest);
-    settings_ = parse_settings_label((*download)->settings);
+    settings_ = restore::parse_settings_label((*download)->settings);
     for (const std::string& item : settings_.unknown)
       log::warn(log::Event::Restore, "rqlited",
                 "auto-restore: skipping a saved setting that this version does not support: " + item);
@@ -188,24 +188,24 @@ class AutoRestore final : public Part {
     RQ_TRY(std::optional<archive::Download> download,
            archive::Downloader(config, *place, store.disk(), *clock_, *metrics_).run(folder(store), kImage));
     if (!download) return download;
-    RQ_TRY(plan_, plan_backup_restore(config, *place, download->file, store.disk(), *clock_));
+    RQ_TRY(plan_, restore::plan_backup_restore(config, *place, download->file, store.disk(), *clock_));
     return download;
   }
 
   // Nothing: as for FirstLoad::load().
-  std::optional<Result<Index>> create_and_load(FirstLoad& first, store::Store& store) {
+  std::optional<Result<Index>> create_and_load(restore::FirstLoad& first, store::Store& store) {
     // A cluster that has dropped all its databases and never wrote to `main` only looks new.
-    if (plan_.cluster == cluster_label(node_->record())) plan_.databases.clear();
-    if (const Result<> created = create_databases(plan_.databases, *node_, store, *databases_, stopping_); !created)
+    if (plan_.cluster == restore::cluster_label(node_->record())) plan_.databases.clear();
+    if (const Result<> created = restore::create_databases(plan_.databases, *node_, store, *databases_, stopping_); !created)
       return created.error().code == Errc::Io ? std::optional(Result<Index>(fail(created.error()))) : std::nullopt;
     return first.load(folder(store) + "/" + kImage, image_, settings_.pragmas);
   }
 
   void restore(store::Store& store) {
     cluster::View& view = node_->view();
-    FirstLoad first(*node_, store, stopping_);
-    for (FirstLoad::Turn turn = first.await_turn(); turn != FirstLoad::Turn::Stopping; turn = first.await_turn()) {
-      if (turn == FirstLoad::Turn::HasData) {
+    restore::FirstLoad first(*node_, store, stopping_);
+    for (restore::FirstLoad::Turn turn = first.await_turn(); turn != restore::FirstLoad::Turn::Stopping; turn = first.await_turn()) {
+      if (turn == restore::FirstLoad::Turn::HasData) {
         log::info("rqlited", "different node became leader, not performing auto-restore");
         metrics_->counter("store", "num_auto_restores_skipped").add();
         return;
@@ -237,10 +237,10 @@ class AutoRestore final : public Part {
   Clock* clock_ = nullptr;
   Metrics* metrics_ = nullptr;
   Databases* databases_ = nullptr;
-  const std::shared_ptr<RestoreQueue> queue_ = std::make_shared<RestoreQueue>();
+  const std::shared_ptr<restore::RestoreQueue> queue_ = std::make_shared<restore::RestoreQueue>();
   pb::LoadImage image_;  // these four are the thread's
-  BackupPlan plan_;
-  SavedSettings settings_;
+  restore::BackupPlan plan_;
+  restore::SavedSettings settings_;
   bool continue_on_failure_ = false;
   std::atomic<bool> stopping_{false};
   std::thread thread_;

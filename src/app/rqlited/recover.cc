@@ -4,12 +4,12 @@
 #include <filesystem>
 
 #include "app/rqlited/commands.h"
-#include "app/rqlited/databases/attached_catalog.h"
 #include "app/rqlited/inspect/dry_disk.h"
 #include "app/rqlited/inspect/stored_databases.h"
 #include "app/rqlited/part.h"
 #include "base/go_text.h"
 #include "config/flags.h"
+#include "database/attached_catalog.h"
 #include "executor/attempt.h"
 #include "io/posix_disk.h"
 #include "store/quarantine.h"
@@ -89,7 +89,7 @@ Result<std::vector<StoredDatabase>> databases_in(io::Disk& disk, const std::stri
   if (!disk.exists(dir + "/databases").value_or(true)) return std::vector<StoredDatabase>();
   DryDisk dry(disk);
   const Result<store::LogPosition> main = store::look_at_log(dry, dir);
-  const Result<catalog::Catalog> known = main ? catalog_in(main->record) : fail(main.error());
+  const Result<catalog::Catalog> known = main ? database::catalog_in(main->record) : fail(main.error());
   return read_stored_databases(disk, dir, known ? &*known : nullptr);
 }
 

@@ -6,12 +6,12 @@
 
 #include "app/rqlited/history/command.h"
 #include "app/rqlited/history/database_list.h"
-#include "app/rqlited/history/json.h"
-#include "app/rqlited/history/source.h"
 #include "base/go_text.h"
 #include "history/maintenance.h"
 #include "history/requests.h"
 #include "history/rules.h"
+#include "restore/history_json.h"
+#include "restore/history_source.h"
 
 namespace rq::app {
 namespace {
@@ -22,9 +22,9 @@ using history::Timeline;
 
 std::string event_json(const pb::HistoryEvent& event) {
   JsonTree tree;
-  put_mark(tree, {Index{event.index()}, event.time_ms()});
+  restore::put_mark(tree, {Index{event.index()}, event.time_ms()});
   tree["kind"] = history::kind_of(event);
-  return json_of(tree);
+  return restore::json_of(tree);
 }
 
 std::string timeline_json(const Timeline& timeline, std::uint64_t bytes) {
@@ -32,11 +32,11 @@ std::string timeline_json(const Timeline& timeline, std::uint64_t bytes) {
   tree["id"] = id_text(timeline.id);
   tree["predecessor"].set_raw(timeline.predecessor ? '"' + id_text(timeline.predecessor) + '"' : "null");
   tree["bytes"] = bytes;
-  tree["ranges"].set_raw(json_array(history::ranges(timeline), range_json));
-  put_mark(tree["archived"], timeline.tail.end);
-  tree["bases"].set_raw(json_array(timeline.bases, [](const history::BaseName& base) { return to_json(base.mark); }));
-  tree["events"].set_raw(json_array(timeline.events, event_json));
-  return json_of(tree);
+  tree["ranges"].set_raw(restore::json_array(history::ranges(timeline), restore::range_json));
+  restore::put_mark(tree["archived"], timeline.tail.end);
+  tree["bases"].set_raw(restore::json_array(timeline.bases, [](const history::BaseName& base) { return to_json(base.mark); }));
+  tree["events"].set_raw(restore::json_array(timeline.events, event_json));
+  return restore::json_of(tree);
 }
 
 std::string timeline_text(const Timeline& timeline, std::uint64_t bytes) {
@@ -142,7 +142,7 @@ Result<int> history_list(HistoryCommand& command) {
   RQ_TRY(const history::Catalog catalog, command.catalog());
   std::vector<std::string> items;
   for (const Timeline& timeline : catalog.timelines) {
-    for (const std::string& warning : warnings_about(timeline)) command.warn(warning);
+    for (const std::string& warning : restore::warnings_about(timeline)) command.warn(warning);
     RQ_TRY(const history::Inventory files, history::inventory(command.reader.storage(), timeline));
     for (const std::string& name : files.first_missing)
       command.warn(name + " is missing, so some of the listed states may not be restorable; run `history verify`");
@@ -161,8 +161,8 @@ Result<int> history_list(HistoryCommand& command) {
   if (command.flags.json) {
     const std::string more = databases.empty()
                                  ? ""
-                                 : ",\"databases\":" + json_array(databases, std::mem_fn(&ArchivedDatabase::json));
-    RQ_CHECK(command.print("{\"timelines\":" + json_array(items, std::identity()) + more + "}"));
+                                 : ",\"databases\":" + restore::json_array(databases, std::mem_fn(&ArchivedDatabase::json));
+    RQ_CHECK(command.print("{\"timelines\":" + restore::json_array(items, std::identity()) + more + "}"));
   } else {
     for (const ArchivedDatabase& database : databases) RQ_CHECK(command.print(database.text()));
   }
@@ -185,7 +185,7 @@ Result<int> history_log(HistoryCommand& command) {
   for (const Timeline& timeline : timelines) {
     if (from && from->kind == Point::Kind::Index && from->index > timeline.tail.end.index)
       return fail(history::not_restorable(timeline, *from));
-    for (const std::string& warning : warnings_about(timeline)) command.warn(warning);
+    for (const std::string& warning : restore::warnings_about(timeline)) command.warn(warning);
     if (timelines.size() > 1) {
       const std::string id = id_text(timeline.id);
       RQ_CHECK(command.print(command.flags.json ? R"({"timeline":")" + id + "\"}" : "-- timeline " + id));

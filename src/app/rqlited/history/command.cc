@@ -7,11 +7,11 @@
 #include <cstdlib>
 #include <filesystem>
 
-#include "app/rqlited/history/json.h"
-#include "app/rqlited/history/source.h"
 #include "config/validate.h"
 #include "extensions/folder.h"
 #include "history/requests.h"
+#include "restore/history_json.h"
+#include "restore/history_source.h"
 #include "store/temp_folder.h"
 
 namespace rq::app {
@@ -24,8 +24,8 @@ HistoryCommand::~HistoryCommand() {
 }
 
 Result<history::Timeline> HistoryCommand::timeline_for(const history::Point& point) {
-  RQ_TRY(history::Timeline timeline, select_timeline(reader, flags.timeline, point));
-  for (const std::string& warning : warnings_about(timeline)) warn(warning);
+  RQ_TRY(history::Timeline timeline, restore::select_timeline(reader, flags.timeline, point));
+  for (const std::string& warning : restore::warnings_about(timeline)) warn(warning);
   return timeline;
 }
 
@@ -85,7 +85,7 @@ void HistoryCommand::show(const history::Progress& progress) {
     tree["progress"]["phase"] = progress.phase;
     tree["progress"]["done"] = progress.done;
     tree["progress"]["total"] = progress.total;
-    if (!print(json_of(tree)) || std::fflush(stdout) != 0) canceled_ = true;
+    if (!print(restore::json_of(tree)) || std::fflush(stdout) != 0) canceled_ = true;
     return;
   }
   clear_progress();

@@ -5,8 +5,8 @@
 #include <set>
 #include <tuple>
 
-#include "app/rqlited/history/json.h"
 #include "base/go_text.h"
+#include "restore/history_json.h"
 
 namespace rq::app {
 
@@ -22,7 +22,7 @@ std::string ArchivedDatabase::json() const {
   tree["created"] = history::time_text(listed.created_ms);
   tree["dropped"].set_raw(dropped_ms ? '"' + history::time_text(*dropped_ms) + '"' : "null");
   tree["restored"] = listed.restored;
-  return json_of(tree);
+  return restore::json_of(tree);
 }
 
 Result<std::vector<ArchivedDatabase>> archived_databases(archive::CatalogFiles& files) {

@@ -12,11 +12,11 @@
 
 #include "app/rqlited/commands.h"
 #include "app/rqlited/history/command.h"
-#include "app/rqlited/history/json.h"
-#include "app/rqlited/history/restorer.h"
-#include "app/rqlited/history/source.h"
 #include "base/log.h"
 #include "config/go_flags.h"
+#include "restore/history_json.h"
+#include "restore/history_source.h"
+#include "restore/restorer.h"
 
 namespace rq::app {
 namespace {
@@ -104,8 +104,8 @@ void declare(const Subcommand& subcommand, config::FlagSet& flags, HistoryFlags&
 }
 
 Result<> parse_values(const Texts& texts, const config::FlagSet& flags, HistoryFlags& out) {
-  RQ_TRY(out.database, parse_database(texts.database));
-  RQ_TRY(out.timeline, parse_timeline(texts.timeline));
+  RQ_TRY(out.database, restore::parse_database(texts.database));
+  RQ_TRY(out.timeline, restore::parse_timeline(texts.timeline));
   if (const RE2 pattern(out.match, RE2::Quiet); !pattern.ok())
     return fail(Errc::BadRequest, "-match is not a valid regular expression: " + pattern.error());
   const WallTime now = SystemClock().wall();
@@ -159,7 +159,7 @@ Result<int> run(const Subcommand& subcommand, const HistoryFlags& flags) {
   ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);  // before the storage starts threads
   (void)std::signal(SIGPIPE, SIG_IGN);
   log::set_level(log::Level::Error);  // a replay would repeat the cluster's messages
-  RQ_TRY(archive::HistoryConfig config, read_history_config(flags.config));
+  RQ_TRY(archive::HistoryConfig config, restore::read_history_config(flags.config));
   const std::shared_ptr<archive::CatalogFiles> catalogs = archive::open_catalog_files(config);
   config.database = flags.database;
   RQ_TRY(const std::shared_ptr<archive::Storage> storage, archive::open_storage(config, archive::Use::Read));
@@ -179,11 +179,11 @@ Result<int> run(const Subcommand& subcommand, const HistoryFlags& flags) {
 
 void report(const Subcommand& subcommand, const Error& error, bool json) {
   if (json && subcommand.run == history_restore) {
-    const auto* const known = std::ranges::find(kErrorNames, error.code, &ErrorName::code);
+    const auto* const known = std::ranges::find(restore::kErrorNames, error.code, &restore::ErrorName::code);
     JsonTree tree;
     tree["error"] = error.text();
-    tree["code"] = known != kErrorNames.end() ? known->name : "failed";
-    (void)std::puts(json_of(tree).c_str());
+    tree["code"] = known != restore::kErrorNames.end() ? known->name : "failed";
+    (void)std::puts(restore::json_of(tree).c_str());
   }
   (void)std::fflush(stdout);
   (void)std::fprintf(stderr, "history %s failed: %s\n", std::string(subcommand.name).c_str(), error.text().c_str());

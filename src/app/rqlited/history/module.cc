@@ -6,12 +6,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "app/rqlited/auto_databases.h"
-#include "app/rqlited/database_restore.h"
-#include "app/rqlited/first_load.h"
-#include "app/rqlited/history/databases.h"
 #include "app/rqlited/history/routes.h"
-#include "app/rqlited/history/source.h"
 #include "app/rqlited/server.h"
 #include "app/rqlited/version.h"
 #include "base/contain.h"
@@ -21,6 +16,11 @@
 #include "base/log_scope.h"
 #include "base/thread_name.h"
 #include "history/rules.h"
+#include "restore/backup_plan.h"
+#include "restore/first_load.h"
+#include "restore/history_plan.h"
+#include "restore/history_source.h"
+#include "restore/procedure.h"
 
 namespace rq::app {
 namespace {
@@ -48,10 +48,10 @@ class History final : public Part {
       return fail(Errc::BadRequest, "-history-database requires -history-read-only");
     if (file_.empty()) return at_.empty() ? Result<>() : fail(Errc::BadRequest, "-history-restore requires -history");
     file_ = std::filesystem::absolute(file_).string();
-    RQ_TRY(config_, read_history_config(file_));
-    RQ_TRY(config_.database, parse_database(source_database_));
+    RQ_TRY(config_, restore::read_history_config(file_));
+    RQ_TRY(config_.database, restore::parse_database(source_database_));
     for (const std::string& remark : config_.remarks) log::warn("history", file_ + ": " + remark);
-    RQ_TRY(timeline_id_, parse_timeline(timeline_));
+    RQ_TRY(timeline_id_, restore::parse_timeline(timeline_));
     if (at_.empty()) return {};
     RQ_TRY(point_, history::parse_point(at_, SystemClock().wall()));
     return {};
@@ -81,9 +81,9 @@ class History final : public Part {
   Result<> before_cluster(store::Store& store) override {
     restorer(store).clean();
     if (info_->is_main()) queue_->main_is_restored = [&store] { return !store.is_untouched(); };
-    if (!info_->restore_from.empty() && !is_backup_source(info_->restore_from) && store.is_untouched())
+    if (!info_->restore_from.empty() && !restore::is_backup_source(info_->restore_from) && store.is_untouched())
       restore_.emplace(*node_, store, *queue_, stopping_,
-                       DatabaseRestore::Source{[this, &store] { return build_database(store); },
+                       restore::DatabaseRestore::Source{[this, &store] { return build_database(store); },
                                                [this, &store] { restorer(store).clean(); }});
     if (file_.empty()) return {};
     if (!at_.empty()) {
@@ -136,10 +136,10 @@ class History final : public Part {
     history::TimelineId timeline;
     history::Mark mark;
     std::vector<std::string> warnings;
-    std::vector<PlannedDatabase> databases;
+    std::vector<restore::PlannedDatabase> databases;
   };
 
-  Restorer restorer(store::Store& store) const { return {file_, config_.database, *options_, store, stopping_}; }
+  restore::Restorer restorer(store::Store& store) const { return {file_, config_.database, *options_, store, stopping_}; }
 
   Result<> start_archiving(store::Store& store) {
     store.keeper().retain_for_archive(backlog_);
@@ -151,21 +151,21 @@ class History final : public Part {
                                 sqlite3_libversion();
     RQ_TRY(std::unique_ptr<archive::Storage> storage, archive::open_storage(config_, archive::Use::Write));
     const auto has_databases = [this] {
-      return info_->is_main() && has_own_databases(*databases_->snapshot()->catalog);
+      return info_->is_main() && restore::has_own_databases(*databases_->snapshot()->catalog);
     };
     RQ_TRY(archiver_, history::Archiver::start({config_, release, agreed_scrub, has_databases}, store, node_->clock()));
     if (info_->is_main())
-      catalog_ = std::make_unique<CatalogArchiver>(
-          CatalogArchiver::Options{"history", timeline_cluster, "", config_.keep}, archive::open_catalog_files(config_),
+      catalog_ = std::make_unique<restore::CatalogArchiver>(
+          restore::CatalogArchiver::Options{"history", restore::timeline_cluster, "", config_.keep}, archive::open_catalog_files(config_),
           *node_, store, *databases_);
-    service_ = std::make_unique<HistoryService>(*node_, store, *archiver_, std::move(storage), restorer(store),
+    service_ = std::make_unique<restore::HistoryService>(*node_, store, *archiver_, std::move(storage), restorer(store),
                                                 stopping_, catalog_.get());
     return {};
   }
 
   Result<> begin_restore(store::Store& store) {
     if (!options_->auto_restore.empty()) return fail(Errc::BadRequest, "it cannot be combined with -auto-restore");
-    if (!is_in_new_cluster(store)) {
+    if (!restore::is_in_new_cluster(store)) {
       log::info("history", "ignoring -history-restore, because this node already has data");
       return {};
     }
@@ -189,14 +189,14 @@ class History final : public Part {
 
   Result<Source> find_source() {
     history::Reader reader(*source_storage_);
-    RQ_TRY(const history::Timeline timeline, select_timeline(reader, timeline_id_, point_));
-    Source source{.timeline = timeline.id, .warnings = warnings_about(timeline)};
+    RQ_TRY(const history::Timeline timeline, restore::select_timeline(reader, timeline_id_, point_));
+    Source source{.timeline = timeline.id, .warnings = restore::warnings_about(timeline)};
     // A cluster that has dropped all its databases and never wrote to `main` only looks new.
-    if (read_only_ || timeline.cluster == timeline_cluster(node_->record())) {
+    if (read_only_ || timeline.cluster == restore::timeline_cluster(node_->record())) {
       RQ_TRY(source.mark, reader.resolve(timeline, point_));
       return source;
     }
-    RQ_TRY(HistoryPlan plan, plan_history_restore(config_, reader, timeline, point_, stopping_));
+    RQ_TRY(restore::HistoryPlan plan, restore::plan_history_restore(config_, reader, timeline, point_, stopping_));
     source.mark = plan.main;
     source.warnings.insert(source.warnings.end(), plan.warnings.begin(), plan.warnings.end());
     source.databases = std::move(plan.databases);
@@ -205,10 +205,10 @@ class History final : public Part {
 
   // Clients must never get an empty database instead, so this ends only with a database or with the process.
   void restore(store::Store& store) {
-    FirstLoad first(*node_, store, stopping_);
-    while (first.await_turn() == FirstLoad::Turn::Leader) {
-      const Result<Restorer::Restored> restored = build(store);
-      if (first.await_turn() != FirstLoad::Turn::Leader) return;
+    restore::FirstLoad first(*node_, store, stopping_);
+    while (first.await_turn() == restore::FirstLoad::Turn::Leader) {
+      const Result<restore::Restorer::Restored> restored = build(store);
+      if (first.await_turn() != restore::FirstLoad::Turn::Leader) return;
       const std::optional<Result<Index>> loaded = restored ? create_and_load(first, store, *restored)
                                                            : Result<Index>(fail(restored.error()));
       if (!loaded) continue;
@@ -225,23 +225,23 @@ class History final : public Part {
   }
 
   // Nothing: as for FirstLoad::load().
-  std::optional<Result<Index>> create_and_load(FirstLoad& first, store::Store& store,
-                                               const Restorer::Restored& restored) {
-    if (const Result<> created = create_databases(planned_, *node_, store, *databases_, stopping_); !created)
+  std::optional<Result<Index>> create_and_load(restore::FirstLoad& first, store::Store& store,
+                                               const restore::Restorer::Restored& restored) {
+    if (const Result<> created = restore::create_databases(planned_, *node_, store, *databases_, stopping_); !created)
       return created.error().code == Errc::Io ? std::optional(Result<Index>(fail(created.error()))) : std::nullopt;
     return first.load(restored.path, restored.image, restored.pragmas);
   }
 
-  Result<DatabaseRestore::Image> build_database(store::Store& store) {
-    RQ_TRY(const history::RestoreSource source, parse_history_source(info_->restore_from));
+  Result<restore::DatabaseRestore::Image> build_database(store::Store& store) {
+    RQ_TRY(const history::RestoreSource source, restore::parse_history_source(info_->restore_from));
     if (file_.empty()) return fail(Errc::Unsupported, "this node needs -history until the restore has finished");
-    RQ_TRY(Restorer::Restored restored, restorer(store).run(source, unproven_, progress_log()));
-    return DatabaseRestore::Image{std::move(restored.path), std::move(restored.image), std::move(restored.pragmas),
+    RQ_TRY(restore::Restorer::Restored restored, restorer(store).run(source, unproven_, progress_log()));
+    return restore::DatabaseRestore::Image{std::move(restored.path), std::move(restored.image), std::move(restored.pragmas),
                                   "index " + std::to_string(source.index.value) + " of timeline " +
                                       id_text(source.timeline) + (restored.proven ? ": proven" : ": not proven")};
   }
 
-  Result<Restorer::Restored> build(store::Store& store) {
+  Result<restore::Restorer::Restored> build(store::Store& store) {
     RQ_TRY(const Source source, find_source());
     planned_ = source.databases;
     for (const std::string& warning : source.warnings) log::warn("history", warning);
@@ -270,12 +270,12 @@ class History final : public Part {
   database::Node* node_ = nullptr;
   std::atomic<bool> stopping_{false};
   std::unique_ptr<history::Archiver> archiver_;
-  std::unique_ptr<CatalogArchiver> catalog_;  // only in `main`
-  std::unique_ptr<HistoryService> service_;
-  std::shared_ptr<RestoreQueue> queue_ = std::make_shared<RestoreQueue>();
-  std::optional<DatabaseRestore> restore_;            // only in the other databases
+  std::unique_ptr<restore::CatalogArchiver> catalog_;  // only in `main`
+  std::unique_ptr<restore::HistoryService> service_;
+  std::shared_ptr<restore::RestoreQueue> queue_ = std::make_shared<restore::RestoreQueue>();
+  std::optional<restore::DatabaseRestore> restore_;            // only in the other databases
   std::unique_ptr<archive::Storage> source_storage_;  // these four are for -history-restore
-  std::vector<PlannedDatabase> planned_;
+  std::vector<restore::PlannedDatabase> planned_;
   std::string what_;
   std::thread thread_;
 };

@@ -6,12 +6,12 @@
 #include <cstdio>
 #include <filesystem>
 
-#include "app/rqlited/auto_settings.h"
 #include "app/rqlited/history/command.h"
-#include "app/rqlited/history/json.h"
-#include "app/rqlited/history/source.h"
 #include "history/search.h"
 #include "history/verify.h"
+#include "restore/history_json.h"
+#include "restore/history_source.h"
+#include "restore/saved_settings.h"
 
 namespace rq::app {
 namespace {
@@ -55,7 +55,7 @@ Result<std::string> results_json(command::Outcome outcome) {
   if (outcome.error.empty()) return json;
   JsonTree error;
   error = outcome.error;
-  return json + ",\"error\":" + json_of(error);
+  return json + ",\"error\":" + restore::json_of(error);
 }
 
 Result<> print_found(HistoryCommand& command, const history::Found& found) {
@@ -69,15 +69,15 @@ Result<> print_found(HistoryCommand& command, const history::Found& found) {
     for (const pb::Statement& statement : write.request.statements()) text += "\n  " + history::to_text(statement);
     if (!write.request.has_unit()) text += "\n    {" + history::printable(results) + "}";
   }
-  const std::string before = point_before(found.mark.index);
+  const std::string before = restore::point_before(found.mark.index);
   if (!command.flags.json) return command.print(text + "\nThe state before this entry is the point " + before);
   JsonTree tree;
-  put_mark(tree, found.mark);
+  restore::put_mark(tree, found.mark);
   tree["before"] = before;
-  tree["requests"].set_raw(json_array(requests, std::identity()));
+  tree["requests"].set_raw(restore::json_array(requests, std::identity()));
   if (found.barrier) tree["event"] = history::kind_of(*found.barrier);
   if (!found.error.empty()) tree["query_error"] = found.error;
-  return command.print(json_of(tree));
+  return command.print(restore::json_of(tree));
 }
 
 std::string verified_line(const Timeline& timeline, const history::Verified& verified, bool json) {
@@ -91,11 +91,11 @@ std::string verified_line(const Timeline& timeline, const history::Verified& ver
            verdict + (verified.detail.empty() ? "" : ": " + verified.detail);
   JsonTree tree;
   tree["timeline"] = id_text(timeline.id);
-  put_mark(tree["from"], verified.from);
-  put_mark(tree["to"], verified.to);
+  restore::put_mark(tree["from"], verified.from);
+  restore::put_mark(tree["to"], verified.to);
   tree["result"] = verdict;
   tree["detail"] = verified.detail;
-  return json_of(tree);
+  return restore::json_of(tree);
 }
 
 // The index at which to begin verifying. Nothing: the whole timeline is before the point.
@@ -122,19 +122,19 @@ Result<int> history_restore(HistoryCommand& command) {
   RQ_TRY(const Timeline timeline, command.timeline_for(point));
   RQ_TRY(const Mark mark, command.reader.resolve(timeline, point));
   RQ_TRY(const std::unique_ptr<history::Replay> replay, history::Replay::at(context, timeline, mark.index));
-  const std::string settings = settings_label(replay->settings()), file = context.dir + "/restored.sqlite";
+  const std::string settings = restore::settings_label(replay->settings()), file = context.dir + "/restored.sqlite";
   if (!replay->base().agreed)
     command.warn("no majority of the nodes confirmed the base at " + describe(replay->base().name.mark));
   RQ_TRY(const std::string doubt, replay->save(file));
   RQ_CHECK(move_without_replacing(command.disk, file, path));
   JsonTree tree;
-  put_mark(tree, mark);
+  restore::put_mark(tree, mark);
   tree["timeline"] = id_text(timeline.id);
   tree["proven"] = doubt.empty();
   tree["reason"] = doubt;
   tree["settings"] = settings;
   tree["file"] = flags.output;
-  RQ_CHECK(command.print(flags.json ? json_of(tree)
+  RQ_CHECK(command.print(flags.json ? restore::json_of(tree)
                                     : "restored " + describe(mark) + " of timeline " + id_text(timeline.id) + " to " +
                                           flags.output + ": " + (doubt.empty() ? "proven" : "not proven: " + doubt)));
   return 0;

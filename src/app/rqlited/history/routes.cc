@@ -52,10 +52,10 @@ pb::HistoryResponse forwarded(const Result<std::string>& reply, const pb::Histor
   if (reply && response.ParseFromString(*reply)) return response;
   const Error error = reply ? Error{Errc::Corrupt, "malformed RPC response"} : reply.error();
   const bool writes = request.kind() == pb::HistoryRequest::RESTORE && !request.dry_run();
-  if (writes && error.effect != WriteEffect::None) return unconfirmed_restore(error);
-  if (error.code == Errc::Unsupported) return history_refusal(404, kDisabled);  // the leader runs an earlier release
-  if (error.code == Errc::Unauthorized) return history_refusal(401, error.text());
-  return history_refusal(503, "no response from the leader: " + error.text());
+  if (writes && error.effect != WriteEffect::None) return restore::unconfirmed_restore(error);
+  if (error.code == Errc::Unsupported) return restore::history_refusal(404, kDisabled);  // the leader runs an earlier release
+  if (error.code == Errc::Unauthorized) return restore::history_refusal(401, error.text());
+  return restore::history_refusal(503, "no response from the leader: " + error.text());
 }
 
 // nullopt for a success, and for a failure on a leader of an earlier release, whose clients have their own rules.
@@ -71,7 +71,7 @@ std::optional<WriteEffect> effect_in(const pb::HistoryResponse& response) {
 
 class Routes {
  public:
-  Routes(const Surroundings& around, std::function<HistoryService*()> service)
+  Routes(const Surroundings& around, std::function<restore::HistoryService*()> service)
       : node_(around.node), api_(around.api), service_(std::move(service)) {}
 
   void handle(http::Call& call, Kind kind) const {
@@ -88,10 +88,10 @@ class Routes {
     request.set_timeout_ms(std::chrono::ceil<std::chrono::milliseconds>(timeout).count());
     const bool restores = kind == pb::HistoryRequest::RESTORE;
     if (const Result<> parsed = restores ? parse_restore(call.target.raw_query, request) : Result<>(); !parsed)
-      return respond(history_refusal(400, parsed.error().text()));
-    if (node_.store_if_open() == nullptr) return respond(history_refusal(503, fixed_text(Errc::NotOpen)));
+      return respond(restore::history_refusal(400, parsed.error().text()));
+    if (node_.store_if_open() == nullptr) return respond(restore::history_refusal(503, fixed_text(Errc::NotOpen)));
     const std::optional<cluster::View::Leader> leader = node_.view().leader();
-    if (!leader) return respond(history_refusal(503, fixed_text(Errc::LeaderNotFound)));
+    if (!leader) return respond(restore::history_refusal(503, fixed_text(Errc::LeaderNotFound)));
     if (leader->self) return serve(request, respond);
     if (parameters.redirect) return api_.replier(call)({.status = 301, .redirect_to = leader->member.api_url()});
     cluster::fill(*request.mutable_credentials(), call.credentials);
@@ -101,22 +101,22 @@ class Routes {
         [request, respond](const Result<std::string>& response) { respond(forwarded(response, request)); });
   }
 
-  void serve(const pb::HistoryRequest& request, const HistoryService::Respond& respond) const {
-    if (!node_.view().leads()) return respond(history_refusal(503, fixed_text(Errc::NotLeader)));
-    HistoryService* const service = service_();
-    if (service == nullptr) return respond(history_refusal(404, kDisabled));
+  void serve(const pb::HistoryRequest& request, const restore::HistoryService::Respond& respond) const {
+    if (!node_.view().leads()) return respond(restore::history_refusal(503, fixed_text(Errc::NotLeader)));
+    restore::HistoryService* const service = service_();
+    if (service == nullptr) return respond(restore::history_refusal(404, kDisabled));
     service->serve(request, respond);
   }
 
  private:
   database::Node& node_;
   http::Api& api_;
-  const std::function<HistoryService*()> service_;
+  const std::function<restore::HistoryService*()> service_;
 };
 
 }  // namespace
 
-void add_history_routes(const Surroundings& around, const std::function<HistoryService*()>& service) {
+void add_history_routes(const Surroundings& around, const std::function<restore::HistoryService*()>& service) {
   const Routes routes(around, service);
   const auto handler = [routes](Kind kind) { return [routes, kind](http::Call& call) { routes.handle(call, kind); }; };
   around.api.add({"/db/history", http::Match::Exact, {"GET"}, {"backup"}, handler(pb::HistoryRequest::SHOW)});

@@ -3,12 +3,12 @@
 
 #include <functional>
 
-#include "app/rqlited/history/service.h"
 #include "app/rqlited/part.h"
+#include "restore/history_service.h"
 
 namespace rq::app {
 
 // `service` is called only while the store is open, and returns null if this node does not archive.
-void add_history_routes(const Surroundings& around, const std::function<HistoryService*()>& service);
+void add_history_routes(const Surroundings& around, const std::function<restore::HistoryService*()>& service);
 
 }  // namespace rq::app

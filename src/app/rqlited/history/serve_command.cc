@@ -6,8 +6,8 @@
 
 #include <cstdio>
 
-#include "app/rqlited/history/child.h"
 #include "app/rqlited/history/command.h"
+#include "restore/child.h"
 
 namespace rq::app {
 namespace {
@@ -58,7 +58,7 @@ Result<int> history_serve(HistoryCommand& command) {
   RQ_CHECK(command.print("serving " + describe(mark) + " of timeline " + id_text(timeline.id) + " on " +
                          flags.http_addr + " once it is restored; press Ctrl-C to stop"));
   (void)std::fflush(stdout);
-  RQ_TRY(const int status, run_node(arguments, command.canceled()));
+  RQ_TRY(const int status, restore::run_node(arguments, command.canceled()));
   return status == 0 ? 0 : 1;
 }
 

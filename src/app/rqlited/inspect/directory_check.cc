@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "app/rqlited/databases/attached_catalog.h"
 #include "app/rqlited/inspect/stored_databases.h"
 #include "base/database_name.h"
 #include "base/go_text.h"
+#include "database/attached_catalog.h"
 #include "ops/databases_check.h"
 
 namespace rq::app {
@@ -48,7 +48,7 @@ bool check_state(Findings& findings, const std::string& node_dir, const std::str
 void check_stopped(Findings& findings, io::Disk& disk, const std::string& dir) {
   const Result<StoredState> main = read_stored_state(disk, dir);
   check_state(findings, dir, std::string(kMainDatabase), dir, main);
-  const Result<catalog::Catalog> catalog = main ? catalog_in(main->position.record) : fail(main.error());
+  const Result<catalog::Catalog> catalog = main ? database::catalog_in(main->position.record) : fail(main.error());
   const auto databases = read_stored_databases(disk, dir, catalog ? &*catalog : nullptr);
   if (main && !(catalog && databases))
     findings.push_back({Level::Bad, "databases",

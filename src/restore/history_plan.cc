@@ -1,14 +1,14 @@
-#include "app/rqlited/history/databases.h"
+#include "restore/history_plan.h"
 
 #include <re2/re2.h>
 
 #include <algorithm>
 
-#include "app/rqlited/history/source.h"
 #include "archive/database_places.h"
 #include "history/rules.h"
+#include "restore/history_source.h"
 
-namespace rq::app {
+namespace rq::restore {
 namespace {
 
 constexpr std::string_view kHistorySource = "history:";  // then TIMELINE:INDEX
@@ -134,4 +134,4 @@ Result<history::RestoreSource> parse_history_source(std::string_view source) {
   return fail(Errc::Unsupported, "this release cannot restore from " + std::string(source) + "; upgrade rqlited");
 }
 
-}  // namespace rq::app
+}  // namespace rq::restore

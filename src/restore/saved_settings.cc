@@ -1,10 +1,10 @@
-#include "app/rqlited/auto_settings.h"
+#include "restore/saved_settings.h"
 
 #include <algorithm>
 
 #include "executor/settings.h"
 
-namespace rq::app {
+namespace rq::restore {
 namespace {
 
 constexpr std::string_view kPragma = "PRAGMA ";
@@ -42,4 +42,4 @@ SavedSettings parse_settings_label(std::string_view label) {
   return settings;
 }
 
-}  // namespace rq::app
+}  // namespace rq::restore

@@ -16,12 +16,12 @@
 #include <thread>
 #include <vector>
 
-#include "app/rqlited/databases.h"
 #include "archive/catalog_files.h"
 #include "base/json_tree.h"
+#include "catalog/service.h"
 #include "database/node.h"
 
-namespace rq::app {
+namespace rq::restore {
 
 class CatalogArchiver {
  public:
@@ -32,7 +32,7 @@ class CatalogArchiver {
     std::optional<std::chrono::nanoseconds> keep;  // of the databases' archives; nullopt: forever
   };
   CatalogArchiver(Options options, std::unique_ptr<archive::CatalogFiles> files, database::Node& node,
-                  store::Store& store, const Databases& databases);
+                  store::Store& store, const catalog::Service& databases);
   CatalogArchiver(const CatalogArchiver&) = delete;
   CatalogArchiver& operator=(const CatalogArchiver&) = delete;
   ~CatalogArchiver() { stop(); }
@@ -58,7 +58,7 @@ class CatalogArchiver {
   const std::unique_ptr<archive::CatalogFiles> files_;
   database::Node& node_;
   store::Store& store_;
-  const Databases& databases_;
+  const catalog::Service& databases_;
   std::optional<Stored> stored_;  // of the thread; nullopt: the archive must be read
 
   mutable std::mutex mutex_;  // guards all below
@@ -69,4 +69,4 @@ class CatalogArchiver {
   std::thread thread_;
 };
 
-}  // namespace rq::app
+}  // namespace rq::restore

@@ -1,4 +1,4 @@
-#include "app/rqlited/catalog_archiver.h"
+#include "restore/catalog_archiver.h"
 
 #include <tuple>
 
@@ -8,7 +8,7 @@
 #include "base/thread_name.h"
 #include "store/store.h"
 
-namespace rq::app {
+namespace rq::restore {
 namespace {
 
 // The first one is the precision of the time of a drop.
@@ -36,7 +36,7 @@ std::vector<archive::ListedDatabase> listed_in(const catalog::Catalog& catalog) 
 }  // namespace
 
 CatalogArchiver::CatalogArchiver(Options options, std::unique_ptr<archive::CatalogFiles> files, database::Node& node,
-                                 store::Store& store, const Databases& databases)
+                                 store::Store& store, const catalog::Service& databases)
     : options_(std::move(options)), files_(std::move(files)), node_(node), store_(store), databases_(databases),
       thread_(start_thread([this] { keep_running("catalog-backup", [this] { run(); }); })) {}
 
@@ -161,4 +161,4 @@ void CatalogArchiver::expire(Stored& stored, std::int64_t now_ms) {
   }
 }
 
-}  // namespace rq::app
+}  // namespace rq::restore

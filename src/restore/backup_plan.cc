@@ -1,4 +1,4 @@
-#include "app/rqlited/auto_databases.h"
+#include "restore/backup_plan.h"
 
 #include <re2/re2.h>
 
@@ -11,7 +11,7 @@
 #include "base/go_text.h"
 #include "base/log.h"
 
-namespace rq::app {
+namespace rq::restore {
 namespace {
 
 constexpr std::string_view kBackupSource = "backup:";  // then DATABASE_LABEL:UNTIL_MS:FILE_NAME
@@ -150,4 +150,4 @@ Result<archive::Download> download_database(DatabaseDownload wanted, archive::Pl
   return *std::move(download);
 }
 
-}  // namespace rq::app
+}  // namespace rq::restore

@@ -9,7 +9,7 @@
 #include "archive/config.h"
 #include "history/reader.h"
 
-namespace rq::app {
+namespace rq::restore {
 
 Result<archive::HistoryConfig> read_history_config(const std::string& path);
 
@@ -23,4 +23,4 @@ Result<history::Timeline> select_timeline(history::Reader& reader, history::Time
 // What a reader of this timeline should know before trusting its times and ranges.
 std::vector<std::string> warnings_about(const history::Timeline& timeline);
 
-}  // namespace rq::app
+}  // namespace rq::restore

@@ -1,15 +1,15 @@
-#include "app/rqlited/history/service.h"
+#include "restore/history_service.h"
 
-#include "app/rqlited/first_load.h"
-#include "app/rqlited/history/json.h"
-#include "app/rqlited/history/source.h"
 #include "base/go_text.h"
 #include "base/json_tree.h"
 #include "base/log.h"
 #include "base/log_event.h"
 #include "history/rules.h"
+#include "restore/first_load.h"
+#include "restore/history_json.h"
+#include "restore/history_source.h"
 
-namespace rq::app {
+namespace rq::restore {
 namespace {
 
 using history::Archiver;
@@ -225,4 +225,4 @@ pb::HistoryResponse HistoryService::replace_database(const Target& target, bool 
   return response_of(200, tree);
 }
 
-}  // namespace rq::app
+}  // namespace rq::restore

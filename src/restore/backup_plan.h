@@ -7,11 +7,11 @@
 #include <string_view>
 #include <vector>
 
-#include "app/rqlited/cluster_restore.h"
 #include "archive/downloader.h"
 #include "replica/membership.h"
+#include "restore/database_creation.h"
 
-namespace rq::app {
+namespace rq::restore {
 
 // What backups are labelled with. The ID of a recovered cluster follows from its peers file, so a later, unrelated
 // cluster could get the same one and take these backups for its own. A hash of the secret tells the two apart.
@@ -38,4 +38,4 @@ struct DatabaseDownload {
 Result<archive::Download> download_database(DatabaseDownload wanted, archive::Place& place, io::Disk& disk,
                                             Clock& clock, Metrics& metrics);
 
-}  // namespace rq::app
+}  // namespace rq::restore

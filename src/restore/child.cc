@@ -1,4 +1,4 @@
-#include "app/rqlited/history/child.h"
+#include "restore/child.h"
 
 #include <fcntl.h>
 #include <poll.h>
@@ -12,7 +12,7 @@
 #include <csignal>
 #include <system_error>
 
-namespace rq::app {
+namespace rq::restore {
 namespace {
 
 constexpr int kPollMs = 20;
@@ -111,4 +111,4 @@ Result<int> run_node(const std::vector<std::string>& arguments, const std::atomi
   return supervise(pid, -1, stopping, nullptr);
 }
 
-}  // namespace rq::app
+}  // namespace rq::restore

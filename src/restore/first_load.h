@@ -16,7 +16,7 @@
 #include "catalog/catalog.h"
 #include "database/node.h"
 
-namespace rq::app {
+namespace rq::restore {
 
 // Replaces the database on all nodes by the file at `path`, which is synced and in the data directory.
 // Errors: those of a write; Errc::Canceled.
@@ -49,4 +49,4 @@ class FirstLoad {
   bool has_databases_ = false;
 };
 
-}  // namespace rq::app
+}  // namespace rq::restore

@@ -8,11 +8,11 @@
 #include <string_view>
 #include <vector>
 
-#include "app/rqlited/cluster_restore.h"
 #include "history/reader.h"
 #include "replica/membership.h"
+#include "restore/database_creation.h"
 
-namespace rq::app {
+namespace rq::restore {
 
 // As history::Timeline::cluster has it. For a database besides `main` this is its ID.
 inline std::uint64_t timeline_cluster(const replica::MembershipRecord& record) {
@@ -34,4 +34,4 @@ Result<HistoryPlan> plan_history_restore(const archive::HistoryConfig& config, h
 
 Result<history::RestoreSource> parse_history_source(std::string_view source);  // of catalog::Entry::restore_from
 
-}  // namespace rq::app
+}  // namespace rq::restore

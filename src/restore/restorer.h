@@ -16,7 +16,7 @@
 #include "history/replay.h"
 #include "store/store.h"
 
-namespace rq::app {
+namespace rq::restore {
 
 // The names under which `history restore -json` reports the errors that its caller tells apart.
 struct ErrorName {
@@ -55,4 +55,4 @@ class Restorer {
   const std::atomic<bool>& stopping_;
 };
 
-}  // namespace rq::app
+}  // namespace rq::restore

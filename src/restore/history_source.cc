@@ -1,4 +1,4 @@
-#include "app/rqlited/history/source.h"
+#include "restore/history_source.h"
 
 #include <cstdlib>
 #include <filesystem>
@@ -10,7 +10,7 @@
 #include "history/rules.h"
 #include "io/posix_disk.h"
 
-namespace rq::app {
+namespace rq::restore {
 
 Result<archive::HistoryConfig> read_history_config(const std::string& path) {
   io::PosixDisk disk;
@@ -53,4 +53,4 @@ std::vector<std::string> warnings_about(const history::Timeline& timeline) {
   return warnings;
 }
 
-}  // namespace rq::app
+}  // namespace rq::restore

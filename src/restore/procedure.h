@@ -19,11 +19,11 @@
 #include "base/json_tree.h"
 #include "database/node.h"
 
-namespace rq::app {
+namespace rq::restore {
 
 // What the restores of one node share.
 struct RestoreQueue {
-  std::function<bool()> main_is_restored;  // cluster_restore.h says why they wait for it
+  std::function<bool()> main_is_restored;  // database_creation.h says why they wait for it
   std::counting_semaphore<> slots{2};      // downloads or replays at a time
 };
 
@@ -64,4 +64,4 @@ class DatabaseRestore {
   std::thread thread_;
 };
 
-}  // namespace rq::app
+}  // namespace rq::restore

@@ -6,7 +6,7 @@
 #include "base/json_tree.h"
 #include "history/rules.h"
 
-namespace rq::app {
+namespace rq::restore {
 
 inline std::string json_of(const JsonTree& tree) {
   std::string json;
@@ -35,4 +35,4 @@ inline std::string range_json(const history::Range& range) {
 // The point that undoes an entry.
 inline std::string point_before(Index index) { return "before:" + std::to_string(index.value); }
 
-}  // namespace rq::app
+}  // namespace rq::restore

@@ -1,17 +1,17 @@
-#include "app/rqlited/history/restorer.h"
+#include "restore/restorer.h"
 
 #include <rapidjson/document.h>
 
 #include <algorithm>
 #include <filesystem>
 
-#include "app/rqlited/auto_settings.h"
-#include "app/rqlited/history/child.h"
 #include "base/log.h"
 #include "executor/staged_image.h"
+#include "restore/child.h"
+#include "restore/saved_settings.h"
 #include "text/config_object.h"
 
-namespace rq::app {
+namespace rq::restore {
 namespace {
 
 // The lines of `history restore -json`.
@@ -78,4 +78,4 @@ void Restorer::clean() {
   if (failed) log::warn("history", "cannot remove " + directory() + ": " + failed.message());
 }
 
-}  // namespace rq::app
+}  // namespace rq::restore

@@ -11,13 +11,13 @@
 #include <optional>
 #include <string>
 
-#include "app/rqlited/catalog_archiver.h"
-#include "app/rqlited/history/restorer.h"
 #include "base/workers.h"
 #include "database/node.h"
 #include "history/archiver.h"
+#include "restore/catalog_archiver.h"
+#include "restore/restorer.h"
 
-namespace rq::app {
+namespace rq::restore {
 
 // The effect is a field of the body, so that it also reaches the client through a follower of an earlier release.
 pb::HistoryResponse history_error(int status, std::string_view text, WriteEffect effect);
@@ -67,4 +67,4 @@ class HistoryService {
   Workers syncs_{"history-sync", 8, 256}, rewinds_{"rewind", 1, 8};
 };
 
-}  // namespace rq::app
+}  // namespace rq::restore

@@ -1,15 +1,15 @@
-#include "app/rqlited/cluster_restore.h"
+#include "restore/database_creation.h"
 
 #include <algorithm>
 #include <future>
 #include <map>
 
-#include "app/rqlited/databases/attached_catalog.h"
-#include "app/rqlited/first_load.h"
 #include "base/log.h"
+#include "database/attached_catalog.h"
+#include "restore/first_load.h"
 #include "store/store.h"
 
-namespace rq::app {
+namespace rq::restore {
 namespace {
 
 constexpr const char* kRestoreLog = "databases";
@@ -32,7 +32,7 @@ catalog::Request creation_of(const PlannedDatabase& planned) {
 
 class Creation {
  public:
-  Creation(const std::vector<PlannedDatabase>& plan, database::Node& node, Databases& databases,
+  Creation(const std::vector<PlannedDatabase>& plan, database::Node& node, catalog::Service& databases,
            const std::atomic<bool>& stopping)
       : node_(node), databases_(databases), stopping_(stopping) {
     for (const PlannedDatabase& planned : plan) wanted_.emplace(planned.listed.name, creation_of(planned));
@@ -40,7 +40,7 @@ class Creation {
 
   // True: nothing is left to do.
   Result<bool> round() {
-    RQ_TRY(const catalog::Catalog catalog, catalog_in(node_.record()));
+    RQ_TRY(const catalog::Catalog catalog, database::catalog_in(node_.record()));
     RQ_TRY(std::vector<catalog::Request> requests, next_requests(catalog));
     if (requests.empty() && std::ranges::all_of(catalog.databases, [](const auto& one) {
           return one.second.state != catalog::State::Creating && one.second.state != catalog::State::Dropping;
@@ -83,19 +83,19 @@ class Creation {
 
   // True: one of them has succeeded.
   Result<bool> send(const std::vector<catalog::Request>& requests) {
-    std::vector<std::future<Result<Databases::Outcome>>> outcomes;
+    std::vector<std::future<Result<catalog::Service::Outcome>>> outcomes;
     for (const catalog::Request& request : requests) {
-      const auto promise = std::make_shared<std::promise<Result<Databases::Outcome>>>();
+      const auto promise = std::make_shared<std::promise<Result<catalog::Service::Outcome>>>();
       outcomes.push_back(promise->get_future());
       databases_.request(request, kCreationTime,
-                         [promise](Result<Databases::Outcome> outcome) { promise->set_value(std::move(outcome)); });
+                         [promise](Result<catalog::Service::Outcome> outcome) { promise->set_value(std::move(outcome)); });
     }
     bool progress = false;
     Result<> result;
     for (std::size_t i = 0; i < requests.size(); ++i) {
       while (outcomes[i].wait_for(std::chrono::milliseconds(20)) != std::future_status::ready)
         if (stopping_) return fail(Errc::Canceled);
-      const Result<Databases::Outcome> outcome = outcomes[i].get();
+      const Result<catalog::Service::Outcome> outcome = outcomes[i].get();
       progress |= outcome.has_value();
       if (!outcome && result) result = after_failure(requests[i], outcome.error());
     }
@@ -116,7 +116,7 @@ class Creation {
   }
 
   database::Node& node_;
-  Databases& databases_;
+  catalog::Service& databases_;
   const std::atomic<bool>& stopping_;
   std::map<std::string, catalog::Request> wanted_;
   std::map<std::string, int> attempts_;
@@ -125,7 +125,7 @@ class Creation {
 }  // namespace
 
 Result<> create_databases(const std::vector<PlannedDatabase>& plan, database::Node& node, store::Store& store,
-                          Databases& databases, const std::atomic<bool>& stopping) {
+                          catalog::Service& databases, const std::atomic<bool>& stopping) {
   Creation creation(plan, node, databases, stopping);
   for (bool done = false; !done;) {
     if (stopping || node.view().stopping()) return fail(Errc::Canceled);
@@ -140,4 +140,4 @@ Result<> create_databases(const std::vector<PlannedDatabase>& plan, database::No
   return {};
 }
 
-}  // namespace rq::app
+}  // namespace rq::restore

@@ -12,7 +12,7 @@
 
 #include "base/result.h"
 
-namespace rq::app {
+namespace rq::restore {
 
 // A worker yields the CPU to this process, and is the first to be killed when memory runs out. `on_line` receives its
 // standard output and standard error.
@@ -22,4 +22,4 @@ Result<int> run_worker(const std::vector<std::string>& arguments, const std::ato
 // A node shares the output of this process. It inherits no RQLITED_* variable, which could make it join a real cluster.
 Result<int> run_node(const std::vector<std::string>& arguments, const std::atomic<bool>& stopping);
 
-}  // namespace rq::app
+}  // namespace rq::restore

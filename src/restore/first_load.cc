@@ -1,16 +1,16 @@
-#include "app/rqlited/first_load.h"
+#include "restore/first_load.h"
 
 #include <algorithm>
 
-#include "app/rqlited/databases/attached_catalog.h"
 #include "base/await.h"
+#include "database/attached_catalog.h"
 
-namespace rq::app {
+namespace rq::restore {
 namespace {
 
 // A catalog that cannot be decoded must not pass for that of a new cluster, into which a backup would be restored.
 bool may_have_own_databases(const replica::MembershipRecord& record) {
-  const Result<catalog::Catalog> catalog = catalog_in(record);
+  const Result<catalog::Catalog> catalog = database::catalog_in(record);
   return !catalog || has_own_databases(*catalog);
 }
 
@@ -69,4 +69,4 @@ std::optional<Result<Index>> FirstLoad::load(const std::string& path, const pb::
   return result;
 }
 
-}  // namespace rq::app
+}  // namespace rq::restore

@@ -1,6 +1,6 @@
 // Creates the databases of an archived catalog in a new cluster, for -auto-restore and -history-restore.
 //
-// The leader of `main` does this before it loads `main`, and no database is loaded before that (database_restore.h). So
+// The leader of `main` does this before it loads `main`, and no database is loaded before that (procedure.h). So
 // while `main` is untouched no client has seen restored data, and after a crash any leader can start over. Each entry
 // names its source, which therefore does not change when the new cluster begins to archive.
 //
@@ -11,11 +11,11 @@
 #include <string>
 #include <vector>
 
-#include "app/rqlited/databases.h"
 #include "archive/catalog_files.h"
+#include "catalog/service.h"
 #include "database/node.h"
 
-namespace rq::app {
+namespace rq::restore {
 
 struct PlannedDatabase {
   archive::ListedDatabase listed;
@@ -25,6 +25,6 @@ struct PlannedDatabase {
 // Returns when all of them are ready. Also drops what an interrupted restore of another point has left.
 // Errors: Errc::NotLeader, Canceled; otherwise Errc::Io, and a retry continues.
 Result<> create_databases(const std::vector<PlannedDatabase>& plan, database::Node& node, store::Store& store,
-                          Databases& databases, const std::atomic<bool>& stopping);
+                          catalog::Service& databases, const std::atomic<bool>& stopping);
 
-}  // namespace rq::app
+}  // namespace rq::restore

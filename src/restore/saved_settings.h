@@ -8,7 +8,7 @@
 
 #include "ledger/ledger.h"
 
-namespace rq::app {
+namespace rq::restore {
 
 // The settings that differ from SQLite's defaults.
 std::string settings_label(const ledger::Registers& registers);
@@ -19,4 +19,4 @@ struct SavedSettings {
 };
 SavedSettings parse_settings_label(std::string_view label);
 
-}  // namespace rq::app
+}  // namespace rq::restore

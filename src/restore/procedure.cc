@@ -1,13 +1,13 @@
-#include "app/rqlited/database_restore.h"
+#include "restore/procedure.h"
 
-#include "app/rqlited/first_load.h"
 #include "base/contain.h"
 #include "base/log.h"
 #include "base/log_scope.h"
 #include "base/thread_name.h"
+#include "restore/first_load.h"
 #include "store/store.h"
 
-namespace rq::app {
+namespace rq::restore {
 namespace {
 
 constexpr std::chrono::seconds kFirstRetry{1}, kLongestRetry{300};
@@ -89,4 +89,4 @@ void DatabaseRestore::report(const Error& error) {
   error_ = error.text();
 }
 
-}  // namespace rq::app
+}  // namespace rq::restore
