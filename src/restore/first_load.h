@@ -1,4 +1,4 @@
-// FirstLoad: makes a database file the first content of a new cluster, for -auto-restore and -history-restore.
+// FirstLoad: makes a database file the first content of a new database, for Procedure.
 //
 // The caller holds the store (Store::hold()) until the load has happened here or on another node, because the load
 // would replace what clients wrote before it. The settings enter the log before the load, which keeps them: after a

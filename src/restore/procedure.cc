@@ -10,83 +10,121 @@
 namespace rq::restore {
 namespace {
 
-constexpr std::chrono::seconds kFirstRetry{1}, kLongestRetry{300};
 constexpr auto kQueuePoll = std::chrono::milliseconds(100);
+constexpr auto kLeaseGap = std::chrono::seconds(2);  // a build is not repeated because of a shorter one
+
+}  // namespace
+
+Policy Policy::of_named_database() {
+  const auto failed = [](const Error& error, Step /*step*/) {
+    log::error("databases",
+               "cannot restore this database, retrying; it serves no requests until that succeeds, a file is "
+               "loaded into it, or it is dropped: " +
+                   error.text());
+    return error.code == Errc::Corrupt ? Next::Retry : Next::RetryElsewhere;
+  };
+  const auto restored = [](const Image* image) {
+    if (image != nullptr) log::info("databases", "restored " + image->description);
+  };
+  return {failed, restored, std::chrono::seconds(1), std::chrono::minutes(5)};
+}
+
+Procedure::Procedure(const Context& context, Source source, Policy policy)
+    : context_(context), source_(std::move(source)), policy_(std::move(policy)) {
+  context_.store.hold(true);
+  if (source_.slow) context_.store.expect_long_hold();
+  thread_ = start_thread([this] {
+    name_this_thread("restore");
+    bool ended = false;
+    keep_running("restore", [&] { ended = run(); });
+    source_.clean();
+    if (!ended) return;
+    context_.store.hold(false);
+    const std::lock_guard lock(mutex_);
+    running_ = false;
+  });
+}
+
+void Procedure::join() {
+  if (thread_.joinable()) thread_.join();
+}
+
+void Procedure::status(JsonTree& tree) const {
+  if (!context_.store.is_untouched()) return;
+  const std::lock_guard lock(mutex_);
+  if (running_) tree["restore"]["error"] = error_;
+}
+
+// False: the node is stopping, and the database must stay held.
+bool Procedure::run() {
+  FirstLoad first(context_.node, context_.store, context_.stopping);
+  RestoreQueue& queue = context_.queue;
+  for (std::chrono::seconds retry = policy_.first_retry;;) {
+    const FirstLoad::Turn turn = first.await_turn();
+    if (turn == FirstLoad::Turn::Stopping) return false;
+    if (turn == FirstLoad::Turn::HasData) return policy_.restored(nullptr), true;
+    if ((!context_.is_main && !queue.main_is_restored()) || !queue.slots.try_acquire()) {
+      pause(kQueuePoll);
+      continue;
+    }
+    Policy::Step step = Policy::Step::Build;
+    Result<std::optional<Image>> outcome = fail(Errc::Internal, "an exception ended the restore");
+    contained("restore", [&] { outcome = attempt(step); });
+    queue.slots.release();
+    if (!source_.prepared) source_.clean();
+    if (outcome) {
+      if (const std::optional<Image>& image = *outcome) return policy_.restored(&*image), true;
+      continue;
+    }
+    if (context_.stopping) return false;
+    const Policy::Next next = policy_.failed(outcome.error(), step);
+    if (next == Policy::Next::StartEmpty) return true;
+    {
+      const std::lock_guard lock(mutex_);
+      error_ = outcome.error().text();
+    }
+    if (next == Policy::Next::RetryElsewhere) let_another_copy_try();
+    pause(std::exchange(retry, std::min(2 * retry, policy_.longest_retry)));
+  }
+}
+
+// Nothing: another node has to continue.
+Result<std::optional<Image>> Procedure::attempt(Policy::Step& step) {
+  database::Node& node = context_.node;
+  store::Store& store = context_.store;
+  Result<Image> built = source_.build();
+  (void)node.view().wait_until(node.clock().now() + kLeaseGap,
+                               [&] { return context_.stopping || store.may_serve_weak() || !store.is_leader(); });
+  if (!store.may_serve_weak() || !store.is_untouched()) return std::nullopt;
+  if (!built) return fail(built.error());
+  step = Policy::Step::Load;
+  if (context_.is_main) {
+    const Result<> created = create_databases(built->databases, node, store, context_.databases, context_.stopping);
+    if (!created && created.error().code == Errc::Io) return fail(created.error());
+    if (!created) return std::nullopt;
+  }
+  const std::optional<Result<Index>> loaded =
+      FirstLoad(node, store, context_.stopping).load(built->path, built->image, built->pragmas);
+  if (!loaded) return std::nullopt;
+  RQ_CHECK(*loaded);
+  return *std::move(built);
+}
+
+void Procedure::pause(std::chrono::nanoseconds time) const {
+  (void)context_.node.view().wait_until(context_.node.clock().now() + time,
+                                        [this] { return context_.stopping || !context_.store.is_untouched(); });
+}
 
 // Another node may have the flag, the configuration or the disk space that this one lacks.
-void let_another_copy_try(database::Node& node, store::Store& store) {
+void Procedure::let_another_copy_try() const {
+  database::Node& node = context_.node;
   std::vector<RaftId> others;
   for (const RaftId voter : node.view().conf().voters)
     if (voter != node.identity().raft_id) others.push_back(voter);
   if (others.empty()) return;
-  store.transfer_leadership(others[SystemRng().next() % others.size()], node.clock().now() + std::chrono::seconds(2),
-                            [](const Result<>& /*transferred*/) {});
-}
-
-}  // namespace
-
-DatabaseRestore::DatabaseRestore(database::Node& node, store::Store& store, RestoreQueue& queue,
-                                 const std::atomic<bool>& stopping, Source source)
-    : node_(node), store_(store), queue_(queue), stopping_(stopping), source_(std::move(source)) {
-  store_.hold(true);
-  store_.expect_long_hold();
-  thread_ = start_thread([this] {
-    name_this_thread("restore");
-    keep_running("restore", [this] { run(); });
-    if (!store_.is_untouched()) store_.hold(false);
-  });
-}
-
-void DatabaseRestore::join() {
-  if (thread_.joinable()) thread_.join();
-}
-
-void DatabaseRestore::status(JsonTree& tree) const {
-  if (!store_.is_untouched()) return;
-  const std::lock_guard lock(mutex_);
-  tree["restore"]["error"] = error_;
-}
-
-void DatabaseRestore::run() {
-  FirstLoad first(node_, store_, stopping_);
-  const auto pause = [this](std::chrono::nanoseconds time) {
-    (void)node_.view().wait_until(node_.clock().now() + time, [this] { return stopping_ || !store_.is_untouched(); });
-  };
-  for (std::chrono::seconds retry = kFirstRetry; first.await_turn() == FirstLoad::Turn::Leader;) {
-    if (!queue_.main_is_restored() || !queue_.slots.try_acquire()) {
-      pause(kQueuePoll);
-      continue;
-    }
-    Result<> outcome = fail(Errc::Internal, "an exception ended the restore");
-    contained("restore", [&] { outcome = attempt(); });
-    queue_.slots.release();
-    source_.clean();
-    if (outcome || stopping_) continue;
-    report(outcome.error());
-    if (outcome.error().code != Errc::Corrupt) let_another_copy_try(node_, store_);
-    pause(std::exchange(retry, std::min(2 * retry, kLongestRetry)));
-  }
-}
-
-// Also succeeds if another node has to continue.
-Result<> DatabaseRestore::attempt() {
-  RQ_TRY(const Image built, source_.build());
-  FirstLoad first(node_, store_, stopping_);
-  if (!store_.may_serve_weak() || !store_.is_untouched()) return {};
-  const std::optional<Result<Index>> loaded = first.load(built.path, built.image, built.pragmas);
-  if (!loaded) return {};
-  RQ_CHECK(*loaded);
-  log::info("databases", "restored " + built.description);
-  return {};
-}
-
-void DatabaseRestore::report(const Error& error) {
-  log::error("databases",
-             "cannot restore this database, retrying; it serves no requests until that succeeds, a file is "
-             "loaded into it, or it is dropped: " +
-                 error.text());
-  const std::lock_guard lock(mutex_);
-  error_ = error.text();
+  context_.store.transfer_leadership(others[SystemRng().next() % others.size()],
+                                     node.clock().now() + std::chrono::seconds(2),
+                                     [](const Result<>& /*transferred*/) {});
 }
 
 }  // namespace rq::restore

@@ -1,16 +1,19 @@
-// DatabaseRestore: gives a database besides `main` the content that its catalog entry names (Entry::restore_from).
+// Procedure: gives an untouched database its first content, from a backup or from the history archive.
 //
-// Every copy of such a database is held while it is untouched, whatever flags its node has, so no client sees it empty.
-// Whichever copy leads builds the file and loads it, and retries after any failure. An operator ends a restore that
-// cannot succeed by loading a file into the database, or by dropping it.
+// Every copy of the database is held until then, so no client sees it empty. Whichever copy leads builds the file and
+// loads it. `main` first creates the other databases (database_creation.h), and they wait until it is loaded. An
+// operator ends the restore of one of those by loading a file into it, or by dropping it.
 //
-// Threads: one of its own, `restore`, which ends when the database has data. status() from any.
+// Threads: one of its own, `restore`, which calls the Source and the Policy. status() from any.
 // Crash behavior: that of FirstLoad.
 #pragma once
 
 #include <atomic>
+#include <chrono>
+#include <cstdint>
 #include <functional>
 #include <mutex>
+#include <optional>
 #include <semaphore>
 #include <string>
 #include <thread>
@@ -18,49 +21,72 @@
 
 #include "base/json_tree.h"
 #include "database/node.h"
+#include "restore/database_creation.h"
 
 namespace rq::restore {
 
-// What the restores of one node share.
+// What the databases of one node share.
 struct RestoreQueue {
-  std::function<bool()> main_is_restored;  // database_creation.h says why they wait for it
-  std::counting_semaphore<> slots{2};      // downloads or replays at a time
+  std::function<bool()> main_is_restored;
+  std::counting_semaphore<> slots{2};  // downloads or replays at a time
 };
 
-class DatabaseRestore {
+struct Image {
+  std::string path;  // synced, in the data directory
+  pb::LoadImage image;
+  std::vector<std::string> pragmas;
+  std::string description;                 // for the log
+  std::vector<PlannedDatabase> databases;  // only of `main`
+};
+
+struct Source {
+  std::function<Result<Image>()> build;  // must end soon after `stopping` is set
+  std::function<void()> clean;           // removes what build() has made
+  bool prepared = false;                 // the file exists already, and must stay between attempts
+  bool slow = true;                      // followers are not ready until the leader has loaded it
+};
+
+struct Policy {
+  enum class Step : std::uint8_t { Build, Load };  // an exception is an Errc::Internal of its step
+  enum class Next : std::uint8_t { Retry, RetryElsewhere, StartEmpty };
+  std::function<Next(const Error&, Step)> failed;
+  std::function<void(const Image*)> restored;  // null: another node has done it
+  std::chrono::seconds first_retry{5}, longest_retry{5};
+
+  static Policy of_named_database();  // retries after any failure
+};
+
+class Procedure {
  public:
-  struct Image {
-    std::string path;  // synced, in the data directory
-    pb::LoadImage image;
-    std::vector<std::string> pragmas;
-    std::string description;  // for the log
+  // All of these outlive the procedure, and `stopping` is set before join() or the destructor.
+  struct Context {
+    database::Node& node;
+    store::Store& store;  // untouched
+    catalog::Service& databases;
+    RestoreQueue& queue;
+    const std::atomic<bool>& stopping;
+    bool is_main = false;
   };
-  struct Source {
-    std::function<Result<Image>()> build;  // must end soon after `stopping` is set
-    std::function<void()> clean;           // removes what build() has made
-  };
-  // The store is untouched. All arguments outlive this object, and `stopping` is set before join() or the destructor.
-  DatabaseRestore(database::Node& node, store::Store& store, RestoreQueue& queue, const std::atomic<bool>& stopping,
-                  Source source);
-  DatabaseRestore(const DatabaseRestore&) = delete;
-  DatabaseRestore& operator=(const DatabaseRestore&) = delete;
-  ~DatabaseRestore() { join(); }
+  Procedure(const Context& context, Source source, Policy policy);
+  Procedure(const Procedure&) = delete;
+  Procedure& operator=(const Procedure&) = delete;
+  ~Procedure() { join(); }
   void join();
 
-  void status(JsonTree& tree) const;  // adds "restore" until the database has data
+  void status(JsonTree& tree) const;  // adds "restore" while it runs
 
  private:
-  void run();
-  Result<> attempt();
-  void report(const Error& error);
+  bool run();
+  Result<std::optional<Image>> attempt(Policy::Step& step);
+  void pause(std::chrono::nanoseconds time) const;
+  void let_another_copy_try() const;
 
-  database::Node& node_;
-  store::Store& store_;
-  RestoreQueue& queue_;
-  const std::atomic<bool>& stopping_;
+  const Context context_;
   const Source source_;
-  mutable std::mutex mutex_;  // guards error_
+  const Policy policy_;
+  mutable std::mutex mutex_;  // guards the next two
   std::string error_;
+  bool running_ = true;
   std::thread thread_;
 };
 

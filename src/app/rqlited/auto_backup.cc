@@ -2,6 +2,7 @@
 #include <cstdlib>
 #include <optional>
 
+#include "app/rqlited/databases.h"
 #include "app/rqlited/part.h"
 #include "archive/database_places.h"
 #include "archive/uploader.h"

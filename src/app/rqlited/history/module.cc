@@ -4,17 +4,14 @@
 #include <sqlite3.h>
 
 #include <filesystem>
-#include <thread>
 
+#include "app/rqlited/databases.h"
 #include "app/rqlited/history/routes.h"
 #include "app/rqlited/server.h"
 #include "app/rqlited/version.h"
-#include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
 #include "base/log_event.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
 #include "history/rules.h"
 #include "restore/backup_plan.h"
 #include "restore/first_load.h"
@@ -25,7 +22,7 @@
 namespace rq::app {
 namespace {
 
-constexpr auto kLogEvery = std::chrono::seconds(5), kRetryAfter = std::chrono::seconds(5);
+constexpr auto kLogEvery = std::chrono::seconds(5);
 
 class History final : public Part {
  public:
@@ -82,9 +79,7 @@ class History final : public Part {
     restorer(store).clean();
     if (info_->is_main()) queue_->main_is_restored = [&store] { return !store.is_untouched(); };
     if (!info_->restore_from.empty() && !restore::is_backup_source(info_->restore_from) && store.is_untouched())
-      restore_.emplace(*node_, store, *queue_, stopping_,
-                       restore::DatabaseRestore::Source{[this, &store] { return build_database(store); },
-                                               [this, &store] { restorer(store).clean(); }});
+      begin_procedure(store, [this, &store] { return build_named(store); }, restore::Policy::of_named_database());
     if (file_.empty()) return {};
     if (!at_.empty()) {
       if (const Result<> begun = begin_restore(store); !begun)
@@ -128,7 +123,6 @@ class History final : public Part {
     if (catalog_) catalog_->stop();
     if (service_) service_->stop();
     if (restore_) restore_->join();
-    if (thread_.joinable()) thread_.join();
   }
 
  private:
@@ -176,14 +170,7 @@ class History final : public Part {
       log::warn("history",
                 "-history-restore will fail unless another node restores the cluster: " + source.error().text());
     }
-    store.hold(true);
-    store.expect_long_hold();
-    thread_ = start_thread([this, &store] {
-      name_this_thread("restore");
-      run_or_crash("restore", [&] { restore(store); });
-      restorer(store).clean();
-      if (!stopping_ && !node_->view().stopping()) store.hold(false);
-    });
+    begin_procedure(store, [this, &store] { return build_main(store); }, policy_of_main());
     return {};
   }
 
@@ -203,51 +190,48 @@ class History final : public Part {
     return source;
   }
 
-  // Clients must never get an empty database instead, so this ends only with a database or with the process.
-  void restore(store::Store& store) {
-    restore::FirstLoad first(*node_, store, stopping_);
-    while (first.await_turn() == restore::FirstLoad::Turn::Leader) {
-      const Result<restore::Restorer::Restored> restored = build(store);
-      if (first.await_turn() != restore::FirstLoad::Turn::Leader) return;
-      const std::optional<Result<Index>> loaded = restored ? create_and_load(first, store, *restored)
-                                                           : Result<Index>(fail(restored.error()));
-      if (!loaded) continue;
-      if (*loaded)
-        return log::info(log::Event::Restore, "history",
-                         "restored " + what_ + (restored->proven ? ": proven" : ": not proven"));
-      const Error& error = loaded->error();
-      if (!restored && error.code != Errc::Io && error.code != Errc::Timeout)
+  void begin_procedure(store::Store& store, std::function<Result<restore::Image>()> build, restore::Policy policy) {
+    restore_.emplace(restore::Procedure::Context{*node_, store, *databases_, *queue_, stopping_, info_->is_main()},
+                     restore::Source{std::move(build), [this, &store] { restorer(store).clean(); }}, std::move(policy));
+  }
+
+  // Clients must never get an empty database instead, so it ends only with a database or with the process.
+  static restore::Policy policy_of_main() {
+    const auto failed = [](const Error& error, restore::Policy::Step step) {
+      if (step == restore::Policy::Step::Build && error.code != Errc::Io && error.code != Errc::Timeout)
         die("-history-restore failed: " + error.text());
       log::error("history",
                  "-history-restore failed, retrying; this node serves no requests until it succeeds: " + error.text());
-      (void)node_->view().wait_until(node_->clock().now() + kRetryAfter, [this] { return stopping_.load(); });
-    }
+      return restore::Policy::Next::Retry;
+    };
+    const auto restored = [](const restore::Image* image) {
+      if (image != nullptr) log::info(log::Event::Restore, "history", "restored " + image->description);
+    };
+    return {.failed = failed, .restored = restored};
   }
 
-  // Nothing: as for FirstLoad::load().
-  std::optional<Result<Index>> create_and_load(restore::FirstLoad& first, store::Store& store,
-                                               const restore::Restorer::Restored& restored) {
-    if (const Result<> created = restore::create_databases(planned_, *node_, store, *databases_, stopping_); !created)
-      return created.error().code == Errc::Io ? std::optional(Result<Index>(fail(created.error()))) : std::nullopt;
-    return first.load(restored.path, restored.image, restored.pragmas);
-  }
-
-  Result<restore::DatabaseRestore::Image> build_database(store::Store& store) {
+  Result<restore::Image> build_named(store::Store& store) {
     RQ_TRY(const history::RestoreSource source, restore::parse_history_source(info_->restore_from));
     if (file_.empty()) return fail(Errc::Unsupported, "this node needs -history until the restore has finished");
-    RQ_TRY(restore::Restorer::Restored restored, restorer(store).run(source, unproven_, progress_log()));
-    return restore::DatabaseRestore::Image{std::move(restored.path), std::move(restored.image), std::move(restored.pragmas),
-                                  "index " + std::to_string(source.index.value) + " of timeline " +
-                                      id_text(source.timeline) + (restored.proven ? ": proven" : ": not proven")};
+    return replay(store, source, "index " + std::to_string(source.index.value));
   }
 
-  Result<restore::Restorer::Restored> build(store::Store& store) {
-    RQ_TRY(const Source source, find_source());
-    planned_ = source.databases;
+  Result<restore::Image> build_main(store::Store& store) {
+    RQ_TRY(Source source, find_source());
     for (const std::string& warning : source.warnings) log::warn("history", warning);
-    what_ = describe(source.mark) + " of timeline " + id_text(source.timeline);
-    log::info("history", "restoring " + what_);
-    return restorer(store).run({source.timeline, source.mark.index}, unproven_, progress_log());
+    log::info("history", "restoring " + describe(source.mark) + " of timeline " + id_text(source.timeline));
+    RQ_TRY(restore::Image image, replay(store, {source.timeline, source.mark.index}, describe(source.mark)));
+    image.databases = std::move(source.databases);
+    return image;
+  }
+
+  Result<restore::Image> replay(store::Store& store, const history::RestoreSource& source, const std::string& point) {
+    RQ_TRY(restore::Restorer::Restored restored, restorer(store).run(source, unproven_, progress_log()));
+    return restore::Image{
+        .path = std::move(restored.path),
+        .image = std::move(restored.image),
+        .pragmas = std::move(restored.pragmas),
+        .description = point + " of timeline " + id_text(source.timeline) + (restored.proven ? ": proven" : ": not proven")};
   }
 
   std::function<void(const history::Progress&)> progress_log() const {
@@ -273,11 +257,8 @@ class History final : public Part {
   std::unique_ptr<restore::CatalogArchiver> catalog_;  // only in `main`
   std::unique_ptr<restore::HistoryService> service_;
   std::shared_ptr<restore::RestoreQueue> queue_ = std::make_shared<restore::RestoreQueue>();
-  std::optional<restore::DatabaseRestore> restore_;            // only in the other databases
-  std::unique_ptr<archive::Storage> source_storage_;  // these four are for -history-restore
-  std::vector<restore::PlannedDatabase> planned_;
-  std::string what_;
-  std::thread thread_;
+  std::unique_ptr<archive::Storage> source_storage_;  // for -history-restore
+  std::optional<restore::Procedure> restore_;
 };
 
 }  // namespace
