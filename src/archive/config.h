@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "archive/place.h"
+#include "archive/volume.h"
 #include "base/clock.h"
 #include "base/result.h"
 #include "io/disk.h"
@@ -25,6 +26,7 @@ struct Target {
   std::string type;                            // "s3", "gcs", "azure" or "file"
   std::map<std::string, std::string> options;  // of open_object_store(); of "file": "dir"
   std::string name;                            // "backups/db.sqlite3.gz"; of "file" without the directory
+  std::shared_ptr<Volume> volume = nullptr;    // of "file", shared by all that a node opens there; may be null
 
   // For people: "s3://bucket/backups/db.sqlite3.gz".
   std::string shown(std::string_view file_name) const;

@@ -40,63 +40,70 @@ class OnDemand {
   bool canceled_ = false;
 };
 
+// Null for an object store.
+std::shared_ptr<Volume> volume_of(const Target& main) {
+  if (main.type != "file") return nullptr;
+  return main.volume ? main.volume : std::make_shared<Volume>(main.options.at("dir"));
+}
+
 class DatabasePlace final : public Place {
  public:
-  DatabasePlace(const Target& main, std::string_view database, io::Disk& disk, const Clock& clock, Use use)
-      : main_(main), target_(database_target(main, database)), disk_(disk), use_(use),
-        place_([this, &clock]() -> Result<std::unique_ptr<Place>> {
-          RQ_CHECK(check_root());
+  DatabasePlace(const Target& main, Target own, io::Disk& disk, const Clock& clock, Use use, Volume::IfMissing root)
+      : target_(std::move(own)), volume_(volume_of(main)), disk_(disk), use_(use),
+        place_([this, &clock, root]() -> Result<std::unique_ptr<Place>> {
+          if (volume_) RQ_CHECK(volume_->open(root));
           return open(target_, disk_, clock, use_);
         }) {}
 
+  Result<Place*> usable() {
+    RQ_TRY(Place* const place, place_.get());
+    RQ_CHECK(check_volume());
+    return place;
+  }
+
   Result<> put(const std::string& name, const Metadata& metadata, std::uint64_t bytes_max, backup::Source& source,
                const Check& before_commit) override {
-    RQ_TRY(Place* const place, place_.get());
+    RQ_TRY(Place* const place, usable());
     return place->put(name, metadata, bytes_max, source, before_commit);
   }
   Result<Stored> head(const std::string& name, std::chrono::nanoseconds timeout) override {
     RQ_TRY(const bool absent, is_absent());
     if (absent) return fail(Errc::NotFound, target_.shown(name) + " does not exist");
-    RQ_TRY(Place* const place, place_.get());
+    RQ_TRY(Place* const place, usable());
     return place->head(name, timeout);
   }
   Result<> get(const std::string& name, std::chrono::nanoseconds timeout, const Found& found,
                const Sink& sink) override {
-    RQ_TRY(Place* const place, place_.get());
+    RQ_TRY(Place* const place, usable());
     return place->get(name, timeout, found, sink);
   }
   Result<std::vector<Stored>> list(const std::string& prefix, std::chrono::nanoseconds timeout) override {
     RQ_TRY(const bool absent, is_absent());
     if (absent) return std::vector<Stored>();
-    RQ_TRY(Place* const place, place_.get());
+    RQ_TRY(Place* const place, usable());
     return place->list(prefix, timeout);
   }
   Result<> copy(const std::string& from, const std::string& to, const Check& before_commit) override {
-    RQ_TRY(Place* const place, place_.get());
+    RQ_TRY(Place* const place, usable());
     return place->copy(from, to, before_commit);
   }
   Result<> remove(const std::string& name) override {
-    RQ_TRY(Place* const place, place_.get());
+    RQ_TRY(Place* const place, usable());
     return place->remove(name);
   }
   void cancel() override { place_.cancel(); }
 
  private:
-  // A missing directory may be on a volume that is not mounted. It must be neither created nor taken for empty.
-  Result<> check_root() {
-    if (main_.type != "file") return {};
-    const std::string& root = main_.options.at("dir");
-    RQ_TRY(const bool exists, disk_.exists(root));
-    return exists ? Result<>() : fail(Errc::Io, "the directory " + root + " does not exist");
-  }
+  Result<> check_volume() { return volume_ ? volume_->check() : Result<>(); }
   Result<bool> is_absent() {
-    if (main_.type != "file" || use_ != Use::Read) return false;
-    RQ_CHECK(check_root());
+    if (!volume_ || use_ != Use::Read) return false;
+    RQ_CHECK(check_volume());
     RQ_TRY(const bool exists, disk_.exists(target_.options.at("dir")));
     return !exists;
   }
 
-  const Target main_, target_;
+  const Target target_;
+  const std::shared_ptr<Volume> volume_;
   io::Disk& disk_;
   const Use use_;
   OnDemand<Place> place_;
@@ -104,11 +111,11 @@ class DatabasePlace final : public Place {
 
 class DatabaseStorage final : public Storage {
  public:
-  DatabaseStorage(const HistoryConfig& main, std::string_view database)
-      : prefix_(database.empty() ? "" : subdirectory(database) + "/"), storage_([config = main]() mutable {
+  DatabaseStorage(const HistoryConfig& main, std::string_view database, Use use)
+      : prefix_(database.empty() ? "" : subdirectory(database) + "/"), storage_([config = main, use]() mutable {
           config.database.clear();
-          Result<std::unique_ptr<Storage>> opened = open_storage(config, Use::Read);
-          if (!opened) opened.error().code = Errc::Io;  // the configuration worked for `main`, so a retry may help
+          Result<std::unique_ptr<Storage>> opened = open_storage(config, use);
+          if (!opened) opened.error().code = Errc::Io;  // a retry may help
           return opened;
         }) {}
 
@@ -163,11 +170,21 @@ Target database_target(Target main, std::string_view database) {
 
 std::unique_ptr<Place> open_database_place(const Target& main, std::string_view database, io::Disk& disk,
                                            const Clock& clock, Use use) {
-  return std::make_unique<DatabasePlace>(main, database, disk, clock, use);
+  return std::make_unique<DatabasePlace>(main, database_target(main, database), disk, clock, use,
+                                         Volume::IfMissing::Fail);
 }
 
-std::unique_ptr<Storage> open_database_storage(const HistoryConfig& main, std::string_view database) {
-  return std::make_unique<DatabaseStorage>(main, database);
+std::unique_ptr<Place> open_main_place(const Target& main, io::Disk& disk, const Clock& clock) {
+  return std::make_unique<DatabasePlace>(main, main, disk, clock, Use::Write, Volume::IfMissing::Create);
+}
+
+Result<> try_main_place(const Target& main, io::Disk& disk, const Clock& clock) {
+  RQ_CHECK(DatabasePlace(main, main, disk, clock, Use::Write, Volume::IfMissing::Create).usable());
+  return {};
+}
+
+std::unique_ptr<Storage> open_database_storage(const HistoryConfig& main, std::string_view database, Use use) {
+  return std::make_unique<DatabaseStorage>(main, database, use);
 }
 
 }  // namespace rq::archive

@@ -1,4 +1,4 @@
-// Where the databases besides `main` are archived: in "databases/NAME/" beside the files of `main`.
+// Where each database is archived. Those besides `main` are in "databases/NAME/" beside the files of `main`.
 //
 // The objects returned here open their store at the first call, so that a follower, which makes none, has no thread,
 // descriptor or client for them. Until that succeeds, each call tries again and returns the error.
@@ -24,7 +24,13 @@ Target database_target(Target main, std::string_view database);
 std::unique_ptr<Place> open_database_place(const Target& main, std::string_view database, io::Disk& disk,
                                            const Clock& clock, Use use);
 
-// The history archive of `database`, or of `main` if that is empty. It never creates the archive's root directory.
-std::unique_ptr<Storage> open_database_storage(const HistoryConfig& main, std::string_view database);
+// The place of `main`, for writing. It creates a directory that is missing when it is opened.
+std::unique_ptr<Place> open_main_place(const Target& main, io::Disk& disk, const Clock& clock);
+// Opens it now, to find out whether that works.
+Result<> try_main_place(const Target& main, io::Disk& disk, const Clock& clock);
+
+// The history archive of `database`, or of `main` if that is empty. Only Use::Write creates its root directory.
+std::unique_ptr<Storage> open_database_storage(const HistoryConfig& main, std::string_view database,
+                                               Use use = Use::Read);
 
 }  // namespace rq::archive

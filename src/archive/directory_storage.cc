@@ -39,14 +39,14 @@ tl::unexpected<Error> system_failure(const char* action, const std::string& path
 
 std::string parent_path(const std::string& path) { return path.substr(0, std::max<std::size_t>(path.rfind('/'), 1)); }
 
-WallTime modification_time(const FileStatus& status) {
+WallTime time_in(const FileStatus& status) {
   return WallTime(std::chrono::seconds(status.st_mtim.tv_sec) + std::chrono::nanoseconds(status.st_mtim.tv_nsec));
 }
 
 StoredFile stored_file(std::string name, const FileStatus& status) {
   return {.name = std::move(name),
           .bytes = static_cast<std::uint64_t>(status.st_size),
-          .modified = modification_time(status)};
+          .modified = time_in(status)};
 }
 
 class Descriptor {
@@ -82,14 +82,6 @@ Result<> sync_directory(const std::string& path) {
   const Descriptor directory = Descriptor::of_directory(path);
   if ((directory && ::fsync(directory.get()) == 0) || is_missing(errno) || errno == EINVAL) return {};
   return system_failure("sync", path);
-}
-
-Result<> create_with_parents(const std::string& path) {
-  if (::access(path.c_str(), F_OK) == 0) return {};
-  if (errno != ENOENT) return system_failure("access", path);
-  RQ_CHECK(create_with_parents(parent_path(path)));
-  if (::mkdir(path.c_str(), 0755) != 0 && errno != EEXIST) return system_failure("create the directory", path);
-  return sync_directory(parent_path(path));
 }
 
 // The regular files in a directory, without hidden ones such as the ".nfs" files of NFS. nullopt: no such directory.
@@ -157,11 +149,11 @@ class TemporaryFile {
 
 class DirectoryStorage final : public Storage {
  public:
-  DirectoryStorage(std::string root, LinkCall link) : root_(std::move(root)), link_(std::move(link)) {}
+  DirectoryStorage(std::shared_ptr<Volume> volume, LinkCall link)
+      : volume_(std::move(volume)), root_(volume_->root()), link_(std::move(link)) {}
 
   Result<> open(Use use) {
-    if (use == Use::Write) RQ_CHECK(create_with_parents(root_));
-    RQ_TRY(was_mount_point_, is_mount_point());
+    RQ_CHECK(volume_->open(use == Use::Write ? Volume::IfMissing::Create : Volume::IfMissing::Fail));
     return use == Use::Write ? TemporaryFile(path(kTemporaryDirectory)).create() : Result<>();
   }
 
@@ -206,7 +198,7 @@ class DirectoryStorage final : public Storage {
     RQ_CHECK(begin_call(directory));
     RQ_TRY(std::optional<std::vector<StoredFile>> files, regular_files(path(directory)));
     if (!files) {
-      RQ_CHECK(check_root());
+      RQ_CHECK(volume_->check());
       return std::vector<StoredFile>();
     }
     for (StoredFile& file : *files) file.name.insert(0, directory + "/");
@@ -218,7 +210,7 @@ class DirectoryStorage final : public Storage {
     RQ_CHECK(begin_call(name));
     if (::unlink(path(name).c_str()) != 0) {
       if (!is_missing(errno)) return system_failure("remove", path(name));
-      RQ_CHECK(check_root());
+      RQ_CHECK(volume_->check());
     }
     // rmdir() fails if a writer has added a file, and a writer that loses its directory creates it again.
     std::string directory = parent_path(path(name));
@@ -239,22 +231,8 @@ class DirectoryStorage final : public Storage {
   Result<> check_canceled() const { return canceled_ ? fail(Errc::Canceled) : Result<>(); }
   Result<> begin_call(const std::string& name) const {
     RQ_CHECK(check_canceled());
-    return check_storage_name(name);
-  }
-
-  Result<bool> is_mount_point() const {
-    FileStatus root{};
-    FileStatus parent{};
-    if (::stat(path(".").c_str(), &root) == 0 && ::stat(path("..").c_str(), &parent) == 0)
-      return root.st_dev != parent.st_dev;
-    if (!is_missing(errno)) return system_failure("access", root_);
-    return fail(Errc::Io, "the directory " + root_ + " does not exist; check the path and that its volume is mounted");
-  }
-
-  Result<> check_root() const {
-    RQ_TRY(const bool mounted, is_mount_point());
-    if (was_mount_point_ && !mounted) return fail(Errc::Io, "the volume at " + root_ + " is no longer mounted");
-    return {};
+    RQ_CHECK(check_storage_name(name));
+    return volume_->check();
   }
 
   // An NFS client caches names, including missing ones. Opening the directory and the file makes it check both.
@@ -267,7 +245,7 @@ class DirectoryStorage final : public Storage {
     FileStatus status{};
     if (!file || ::fstat(file.get(), &status) != 0) {
       if (!is_missing(errno)) return system_failure("open", full);
-      RQ_CHECK(check_root());
+      RQ_CHECK(volume_->check());
       return OpenedFile();
     }
     if (!S_ISREG(status.st_mode)) return fail(Errc::Io, full + " is not a regular file");
@@ -276,11 +254,10 @@ class DirectoryStorage final : public Storage {
 
   Result<> begin_file(const std::string& name, TemporaryFile& temporary) {
     RQ_CHECK(begin_call(name));
-    RQ_CHECK(check_root());
     RQ_CHECK(temporary.create());
     // The new file tells the time of the file server, whose clock has also dated the files of other writers.
     FileStatus status{};
-    if (::fstat(temporary.file().get(), &status) == 0) remove_abandoned_files(modification_time(status));
+    if (::fstat(temporary.file().get(), &status) == 0) remove_abandoned_files(time_in(status));
     return {};
   }
 
@@ -297,7 +274,7 @@ class DirectoryStorage final : public Storage {
 
   // Never creates the root. A parent that vanishes meanwhile is left to the caller's next attempt.
   Result<> create_subdirectories(const std::string& name) const {
-    RQ_CHECK(check_root());
+    RQ_CHECK(volume_->check());
     for (std::size_t end = name.find('/'); end != std::string::npos; end = name.find('/', end + 1)) {
       const std::string directory = path(name.substr(0, end));
       if (::mkdir(directory.c_str(), 0755) != 0 && errno != EEXIST && !is_missing(errno))
@@ -337,9 +314,9 @@ class DirectoryStorage final : public Storage {
     return {};
   }
 
+  const std::shared_ptr<Volume> volume_;
   const std::string root_;
   const LinkCall link_;
-  bool was_mount_point_ = false;
   WallTime last_cleanup_;
   Descriptor durable_directory_;  // stays open so that its inode number is not reused
   std::atomic<bool> canceled_{false};
@@ -347,8 +324,8 @@ class DirectoryStorage final : public Storage {
 
 }  // namespace
 
-Result<std::unique_ptr<Storage>> open_directory_storage(const std::string& root, Use use, LinkCall link) {
-  auto storage = std::make_unique<DirectoryStorage>(root, std::move(link));
+Result<std::unique_ptr<Storage>> open_directory_storage(std::shared_ptr<Volume> volume, Use use, LinkCall link) {
+  auto storage = std::make_unique<DirectoryStorage>(std::move(volume), std::move(link));
   if (const Result<> opened = storage->open(use); !opened) return fail(Errc::BadRequest, opened.error().detail);
   return std::unique_ptr<Storage>(std::move(storage));
 }

@@ -4,7 +4,7 @@
 // exists. A crash leaves at most a temporary file, which a later writer removes once it has not changed for an hour.
 // Subdirectories exist only while they contain files. Files have mode 0600.
 //
-// A root that is missing, or was a mount point and no longer is, makes every call fail with Errc::Io: it is neither
+// A root that is missing, or whose volume is no longer mounted, makes every call fail with Errc::Io: it is neither
 // reported as empty nor created again. Calls block for as long as the file system does.
 #pragma once
 
@@ -20,7 +20,7 @@ namespace rq::archive {
 
 using LinkCall = std::function<int(const char* from, const char* to)>;  // link(2); tests imitate other file systems
 
-// Use::Write creates `root`, an absolute path, and checks that it is writable. With Use::Read it must exist.
-Result<std::unique_ptr<Storage>> open_directory_storage(const std::string& root, Use use, LinkCall link = ::link);
+// Use::Write creates the root, and checks that it is writable. With Use::Read it must exist.
+Result<std::unique_ptr<Storage>> open_directory_storage(std::shared_ptr<Volume> volume, Use use, LinkCall link = ::link);
 
 }  // namespace rq::archive

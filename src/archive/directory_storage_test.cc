@@ -18,7 +18,7 @@ using ::testing::HasSubstr;
 class DirectoryStorageTest : public ::testing::Test {
  protected:
   std::unique_ptr<Storage> open(LinkCall link = ::link) const {
-    return open_directory_storage(root_, Use::Write, std::move(link)).value();
+    return open_directory_storage(std::make_shared<Volume>(root_), Use::Write, std::move(link)).value();
   }
 
   const ScratchDirectory scratch_;
@@ -44,7 +44,7 @@ TEST_F(DirectoryStorageTest, FilesArePrivateAndLeaveNothingBehind) {
 }
 
 TEST_F(DirectoryStorageTest, AMissingRootIsNeitherEmptyNorCreatedAgain) {
-  EXPECT_THAT(error_text(open_directory_storage(root_, Use::Read)), HasSubstr(root_ + " does not exist"));
+  EXPECT_THAT(error_text(open_directory_storage(std::make_shared<Volume>(root_), Use::Read)), HasSubstr(root_ + " does not exist"));
   const auto storage = open();
   fs::remove_all(root_);
   ChunkedSource source("b");
@@ -58,7 +58,7 @@ TEST_F(DirectoryStorageTest, AMissingRootIsNeitherEmptyNorCreatedAgain) {
 
   scratch_.write("new/root", "a file");
   for (const Use use : {Use::Read, Use::Write})
-    EXPECT_THAT(error_text(open_directory_storage(root_, use)), HasSubstr("Not a directory"));
+    EXPECT_THAT(error_text(open_directory_storage(std::make_shared<Volume>(root_), use)), HasSubstr("Not a directory"));
 }
 
 TEST_F(DirectoryStorageTest, RemovesOnlyAbandonedTemporaryFiles) {

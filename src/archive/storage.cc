@@ -16,7 +16,8 @@ constexpr auto kStallTimeout = std::chrono::seconds(60);
 Result<std::unique_ptr<Storage>> open_unencrypted(const HistoryConfig& config, Use use) {
   if (config.target.type != "file") return open_object_storage(config.target, kStallTimeout);
   const std::string root = config.location();
-  return open_watched_storage([root, use] { return open_directory_storage(root, use); }, root, kStallTimeout);
+  const std::shared_ptr<Volume> volume = config.target.volume ? config.target.volume : std::make_shared<Volume>(root);
+  return open_watched_storage([volume, use] { return open_directory_storage(volume, use); }, root, kStallTimeout);
 }
 
 }  // namespace

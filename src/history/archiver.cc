@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "archive/database_places.h"
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
@@ -53,10 +54,12 @@ struct Archiver::Upkeep {
 Archiver::Archiver(Options options, store::Store& store, const Clock& clock)
     : options_(std::move(options)), store_(store), clock_(clock), log_(store, stopping_) {}
 
-Result<std::unique_ptr<Archiver>> Archiver::start(Options options, store::Store& store, const Clock& clock) {
+std::unique_ptr<Archiver> Archiver::start(Options options, store::Store& store, const Clock& clock) {
   std::unique_ptr<Archiver> self(new Archiver(std::move(options), store, clock));
-  RQ_TRY(self->log_storage_, archive::open_storage(self->options_.config, archive::Use::Write));
-  RQ_TRY(self->base_storage_, archive::open_storage(self->options_.config, archive::Use::Write));
+  const archive::HistoryConfig& config = self->options_.config;
+  self->log_storage_ = archive::open_database_storage(
+      config, config.database, config.database.empty() ? archive::Use::Write : archive::Use::Read);
+  self->base_storage_ = archive::open_database_storage(config, config.database);
   self->writer_thread_ = start_thread(
       [raw = self.get()] { keep_running("history", [raw] { raw->write_segments(); }); });
   return self;

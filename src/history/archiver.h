@@ -31,8 +31,8 @@ class Archiver {
     // Whether to archive a database that was never written, because other archives are found through this one.
     std::function<bool()> even_if_empty = nullptr;
   };
-  // Errors: those of archive::open_storage().
-  static Result<std::unique_ptr<Archiver>> start(Options options, store::Store& store, const Clock& clock);
+  // The archive is opened when this node first leads. A failure of that is retried like any other.
+  static std::unique_ptr<Archiver> start(Options options, store::Store& store, const Clock& clock);
   Archiver(const Archiver&) = delete;
   Archiver& operator=(const Archiver&) = delete;
   ~Archiver() { stop(); }

@@ -8,10 +8,12 @@
 #include "archive/uploader.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "io/posix_disk.h"
 #include "restore/backup_plan.h"
 #include "restore/catalog_archiver.h"
 #include "restore/first_load.h"
 #include "restore/saved_settings.h"
+#include "restore/startup_check.h"
 
 namespace rq::app {
 namespace {
@@ -100,13 +102,19 @@ class AutoBackup final : public Part {
     Result<archive::BackupConfig> config = archive::parse_backup_config(*text, std::getenv);
     if (!config) return failed("failed to parse auto-backup file: " + config.error().text());
     for (const std::string& remark : config->remarks) log::warn("uploader", file_ + ": " + remark);
-    auto place = archive::open(config->target, store.disk(), *clock_, archive::Use::Write);
-    if (!place) return failed(place.error().text());
+    archive::Target& target = config->target;
+    if (target.type == "file")
+      target.volume = std::make_shared<archive::Volume>(target.options.at("dir"), store.data_dir() + "/backup-volume");
+    const Result<> opened = restore::check_destination(store, target.shown(target.name), [target] {
+      io::PosixDisk disk;
+      return archive::try_main_place(target, disk, SystemClock());
+    });
+    if (!opened) return failed(opened.error().text());
     catalog_.emplace(restore::CatalogArchiver::Options{"uploader", restore::cluster_label, archive::file_name_of(config->target),
                                               retention_of(*config)},
                      archive::open_catalog_files(config->target, store.disk(), *clock_, archive::Use::Write), *node_,
                      store, *databases_);
-    begin(*std::move(config), *std::move(place), store);
+    begin(*config, archive::open_main_place(target, store.disk(), *clock_), store);
     return {};
   }
 

@@ -9,6 +9,7 @@
 #include "app/rqlited/history/routes.h"
 #include "app/rqlited/server.h"
 #include "app/rqlited/version.h"
+#include "archive/database_places.h"
 #include "base/go_text.h"
 #include "base/log.h"
 #include "base/log_event.h"
@@ -18,6 +19,7 @@
 #include "restore/history_plan.h"
 #include "restore/history_source.h"
 #include "restore/procedure.h"
+#include "restore/startup_check.h"
 
 namespace rq::app {
 namespace {
@@ -71,6 +73,9 @@ class History final : public Part {
     databases_ = &around.databases;
     options_ = &around.options;
     node_ = &around.node;
+    if (info_->is_main() && config_.target.type == "file" && !read_only_)
+      config_.target.volume = std::make_shared<archive::Volume>(
+          config_.location(), std::filesystem::absolute(info_->dir).string() + "/history-volume");
     if (read_only_) around.api.refuse_queued_writes(store::Store::kReadOnly);
     add_history_routes(around, [this] { return service_.get(); });
   }
@@ -143,16 +148,20 @@ class History final : public Part {
     };
     const std::string release = "rqlited " + std::string(build_info().commit.substr(0, 12)) + " with SQLite " +
                                 sqlite3_libversion();
-    RQ_TRY(std::unique_ptr<archive::Storage> storage, archive::open_storage(config_, archive::Use::Write));
+    if (info_->is_main())
+      RQ_CHECK(restore::check_destination(store, config_.location(), [config = config_]() -> Result<> {
+        RQ_CHECK(archive::open_storage(config, archive::Use::Write));
+        return {};
+      }));
     const auto has_databases = [this] {
       return info_->is_main() && restore::has_own_databases(*databases_->snapshot()->catalog);
     };
-    RQ_TRY(archiver_, history::Archiver::start({config_, release, agreed_scrub, has_databases}, store, node_->clock()));
+    archiver_ = history::Archiver::start({config_, release, agreed_scrub, has_databases}, store, node_->clock());
     if (info_->is_main())
       catalog_ = std::make_unique<restore::CatalogArchiver>(
           restore::CatalogArchiver::Options{"history", restore::timeline_cluster, "", config_.keep}, archive::open_catalog_files(config_),
           *node_, store, *databases_);
-    service_ = std::make_unique<restore::HistoryService>(*node_, store, *archiver_, std::move(storage), restorer(store),
+    service_ = std::make_unique<restore::HistoryService>(*node_, store, *archiver_, archive::open_database_storage(config_, config_.database), restorer(store),
                                                 stopping_, catalog_.get());
     return {};
   }

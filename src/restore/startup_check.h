@@ -1,0 +1,16 @@
+// Tries the destination of -history or -auto-backup when a node starts.
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "store/store.h"
+
+namespace rq::restore {
+
+// On a new node, the error of `open` is most likely one of the configuration, and is returned. A node that has data or
+// belongs to a cluster must serve: it waits only briefly, and logs the error, which its retries then report.
+// `open` may outlive this call, so it must own what it uses. Before the store is started.
+Result<> check_destination(store::Store& store, const std::string& location, std::function<Result<>()> open);
+
+}  // namespace rq::restore
