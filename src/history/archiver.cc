@@ -49,6 +49,7 @@ struct Archiver::Upkeep {
   WallTime store_now;
   TimelineId packed;
   std::uint64_t pack_from = 0, packed_runs = 0;
+  bool told_of_refusal = false;
 };
 
 Archiver::Archiver(Options options, store::Store& store, const Clock& clock)
@@ -343,7 +344,14 @@ Result<> Archiver::tidy_if_due(const Timeline& timeline, Upkeep& upkeep) {
   for (const TimelineId id : ids) {
     const milliseconds keep_min = id == timeline.id ? std::chrono::ceil<milliseconds>(keep) : milliseconds(0);
     const Result<std::size_t> expired = expire(*base_storage_, id, {clock_.wall(), upkeep.store_now, keep_min});
-    if (!expired && (id == timeline.id || !is_unreadable(expired.error()))) result = fail(expired.error());
+    if (expired) continue;
+    if (expired.error().code == kRemovalRefused) {
+      if (!std::exchange(upkeep.told_of_refusal, true))
+        log::warn("history", "old files stay in the archive, because the store refuses to remove them: " +
+                                 expired.error().text());
+    } else if (id == timeline.id || !is_unreadable(expired.error())) {
+      result = fail(expired.error());
+    }
   }
   refresh();  // this is also how an idle cluster notices that its timeline was removed
   report(tidy_error_, "pack and expire the archive", result);

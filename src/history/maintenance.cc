@@ -19,6 +19,12 @@ using std::chrono::milliseconds;
 constexpr auto kProbeAgeMax = std::chrono::hours(24);
 constexpr std::uint64_t kMissingNamed = 5;
 
+Result<> remove_expired(archive::Storage& storage, const std::string& name) {
+  Result<> removed = storage.remove(name);
+  if (!removed && removed.error().code == Errc::Unauthorized) removed.error().code = kRemovalRefused;
+  return removed;
+}
+
 // The files of the segments that belong in one pack.
 struct Run {
   std::optional<StoredFile> pack;
@@ -63,7 +69,9 @@ Result<bool> pack_run(archive::Storage& storage, TimelineId id, std::uint64_t fi
   if (run.pack) {
     if (run.segments.empty()) return true;
     if (run.pack->modified >= options.remove_before) return false;
-    for (const StoredFile& file : run.segments) RQ_CHECK(storage.remove(file.name));
+    for (const StoredFile& file : run.segments)
+      if (const Result<> removed = remove_expired(storage, file.name); !removed)
+        return removed.error().code == kRemovalRefused ? Result<bool>(true) : fail(removed.error());
     return true;
   }
   std::uint64_t bytes = 0;
@@ -121,7 +129,7 @@ Result<> remove_log_before(archive::Storage& storage, TimelineId id, std::uint64
     RQ_TRY(const std::vector<StoredFile> files, storage.list(group_directory(id, group)));
     for (const StoredFile& file : files)
       if (const auto log = parse_log_file(id, file.name); log && log->last() < segment)
-        RQ_CHECK(storage.remove(file.name));
+        RQ_CHECK(remove_expired(storage, file.name));
   }
   return {};
 }
@@ -144,7 +152,8 @@ Result<WallTime> probe(archive::Storage& storage, Rng& rng) {
   const auto own = std::ranges::find(probes, name, &StoredFile::name);
   if (own == probes.end()) return fail(Errc::Io, "the store does not list " + name + ", which was just created");
   for (const StoredFile& file : probes)
-    if (file.name == name || file.modified + kProbeAgeMax < own->modified) RQ_CHECK(storage.remove(file.name));
+    if (file.modified + kProbeAgeMax < own->modified && !storage.remove(file.name)) break;
+  (void)storage.remove(name);  // otherwise a later probe does
   if (second) return unsupported("ignores the condition to create a file only if it is absent");
   if (second.error().code != Errc::AlreadyExists) return fail(second.error());
   return own->modified;
@@ -194,12 +203,12 @@ Result<std::size_t> expire(archive::Storage& storage, TimelineId id, const Expir
     if (name->mark.index >= kept.mark.index) {
       first_segment = std::min(first_segment, name->segment);
     } else if (file.name == name->manifest_file()) {
-      RQ_CHECK(storage.remove(file.name));
+      RQ_CHECK(remove_expired(storage, file.name));
     } else {
       images.push_back(file.name);
     }
   }
-  for (const std::string& image : images) RQ_CHECK(storage.remove(image));
+  for (const std::string& image : images) RQ_CHECK(remove_expired(storage, image));
   RQ_CHECK(remove_log_before(storage, id, first_segment));
   return expired;
 }

@@ -17,7 +17,7 @@
 namespace rq::history {
 
 // Creates a file twice, and returns the time by the store's clock. Errc::Unsupported: the store ignores or refuses
-// create-if-absent, so two writers could overwrite each other.
+// create-if-absent, so two writers could overwrite each other. A store that refuses to remove the file keeps it.
 Result<WallTime> probe(archive::Storage& storage, Rng& rng);
 
 struct PackOptions {
@@ -34,7 +34,9 @@ struct ExpireOptions {
   WallTime now, store_now;
   std::chrono::milliseconds keep_min{0};  // applies if it is longer than the `keep` of the timeline's last base
 };
-// Removes what retention no longer keeps (rules.h). Returns the number of bases removed.
+// The store is protected against deletion, by its permissions or by a retention policy.
+inline constexpr Errc kRemovalRefused = Errc::NotReady;
+// Removes what retention no longer keeps (rules.h). Returns the number of bases removed. Also kRemovalRefused.
 Result<std::size_t> expire(archive::Storage& storage, TimelineId id, const ExpireOptions& options);
 
 // Removes a timeline, even if it is unreadable. Errc::Busy: it has a file that was written after `idle_since`, by the

@@ -31,6 +31,14 @@ pub fn of_create(error: Error) -> Fail {
     }
 }
 
+/// The error of a request to delete an object. Azure reports an immutability policy with status 409.
+pub fn of_delete(error: Error) -> Fail {
+    match Fail::from(error) {
+        Fail::Failed(text) if text.starts_with("BlobImmutable") => Fail::Denied(text),
+        other => other,
+    }
+}
+
 impl From<Error> for Fail {
     fn from(error: Error) -> Self {
         match error {
@@ -94,6 +102,13 @@ fn element<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     Some(rest.split_once(&format!("</{name}>"))?.0.trim())
 }
 
+/// Whether the store has rejected an upload for lack of a checksum, as a bucket with Object Lock does.
+pub fn needs_checksum(fail: &Fail) -> bool {
+    let Fail::Failed(text) = fail else { return false };
+    let text = text.to_ascii_lowercase();
+    ["content-md5", "contentmd5", "x-amz-checksum"].iter().any(|header| text.contains(header))
+}
+
 /// Whether `fail` has no reason in it: an answer to HEAD has no body.
 pub fn is_bare(fail: &Fail) -> bool {
     let (Fail::Failed(text) | Fail::Denied(text)) = fail else { return false };
@@ -122,6 +137,14 @@ mod tests {
         assert!(matches!(of_create(conflict("ContainerBeingDeleted")), Fail::Failed(_)));
         assert!(matches!(of_create(generic("400 Bad Request: <Code>NotImplemented</Code>")), Fail::Unsupported(_)));
         assert!(matches!(of_create(generic("Server returned non-2xx status code: 501 ")), Fail::Unsupported(_)));
+    }
+
+    #[test]
+    fn recognizes_a_demand_for_checksums() {
+        let said = |code, message| of_create(generic(&format!("<Code>{code}</Code><Message>{message}</Message>")));
+        assert!(needs_checksum(&said("InvalidRequest", "Content-MD5 OR x-amz-checksum- HTTP header is required")));
+        assert!(needs_checksum(&said("MissingContentMD5", "")));
+        assert!(!needs_checksum(&said("InvalidRequest", "The bucket is being deleted")));
     }
 
     #[test]

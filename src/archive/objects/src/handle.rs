@@ -1,6 +1,6 @@
 //! The calls of one handle. Each runs on its caller's thread, which may wait for the disk between two pieces, while
 //! what is under way goes on on the runtime's.
-use crate::fail::{is_bare, of_create, Fail};
+use crate::fail::{is_bare, needs_checksum, of_create, of_delete, Fail};
 use crate::options::{self, Options, Store};
 use crate::parts::{part_bytes, Parts};
 use crate::patience::{self, Patience};
@@ -11,11 +11,11 @@ use object_store::list::PaginatedListOptions;
 use object_store::path::Path;
 use object_store::{
     Attribute, Attributes, GetOptions, GetResult, GetResultPayload, MultipartUpload, ObjectMeta, ObjectStore,
-    ObjectStoreExt, PutMode, PutMultipartOptions, PutOptions, PutPayload,
+    ObjectStoreExt, PutMode, PutMultipartOptions, PutOptions,
 };
 use std::collections::HashSet;
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
@@ -27,7 +27,9 @@ const CLEANING_UP: Duration = Duration::from_secs(5);
 const CLEANING_UP_IF_CANCELED: Duration = Duration::from_millis(500);
 
 pub struct Handle {
+    options: Options,
     store: Arc<dyn Store>,
+    with_checksums: OnceLock<Arc<dyn Store>>, // for uploads, once the bucket has asked for them
     runtime: &'static Runtime,
     canceled: watch::Sender<bool>,
     progress: Option<Arc<Progress>>,
@@ -50,7 +52,8 @@ impl Handle {
             Fail::Failed(text) => Fail::BadOptions(text),
             other => other,
         })?;
-        Ok(Handle { store, runtime, canceled: watch::Sender::new(false), progress })
+        let canceled = watch::Sender::new(false);
+        Ok(Handle { options, store, with_checksums: OnceLock::new(), runtime, canceled, progress })
     }
 
     pub fn cancel(&self) {
@@ -81,11 +84,31 @@ impl Handle {
         }
     }
 
+    /// Repeats `attempt` with checksums if the bucket requires them.
+    fn uploading<T>(&self, attempt: impl Fn(&dyn Store) -> Result<T, Fail>) -> Result<T, Fail> {
+        if let Some(store) = self.with_checksums.get() {
+            return attempt(&**store);
+        }
+        match attempt(&*self.store) {
+            Err(fail) if needs_checksum(&fail) => {
+                let store = {
+                    let _context = self.runtime.enter();
+                    options::open(&self.options.with_checksums(), self.progress.clone())?
+                };
+                attempt(&**self.with_checksums.get_or_init(|| store))
+            }
+            result => result,
+        }
+    }
+
     pub fn create(&self, name: &str, content: Bytes) -> Result<(), Fail> {
         let path = Path::parse(name).map_err(object_store::Error::from)?;
         let attributes = [(Attribute::ContentType, "application/octet-stream")].into_iter().collect();
         let options = PutOptions { mode: PutMode::Create, attributes, ..Default::default() };
-        self.run(async { self.store.put_opts(&path, content.into(), options).await.map(drop).map_err(of_create) })
+        self.uploading(|store| {
+            let put = store.put_opts(&path, content.clone().into(), options.clone());
+            self.run(async { put.await.map(drop).map_err(of_create) })
+        })
     }
 
     /// The callbacks run outside the runtime, so they may make other calls on this handle.
@@ -106,21 +129,36 @@ impl Handle {
         if ended {
             before_commit()?;
             let options = PutOptions { attributes, ..Default::default() };
-            return self.run(async { Ok(self.store.put_opts(&path, first, options).await.map(drop)?) });
+            return self.uploading(|store| {
+                self.run(async { Ok(store.put_opts(&path, first.clone(), options.clone()).await.map(drop)?) })
+            });
         }
         // Sending a part again counts as progress, so retries need a limit. A shorter one keeps the store's error.
         let patience = Patience(self.progress.as_ref().map_or(patience::LIMIT, |progress| progress.limit * 3 / 4));
         let options = PutMultipartOptions { attributes, ..Default::default() }.with_retry_policy(Arc::new(patience));
-        let mut upload = self.run(async { Ok(self.store.put_multipart_opts(&path, options).await?) })?;
-        let result = self
-            .send(&mut *upload, first, parts)
-            .and_then(|()| before_commit())
-            .and_then(|()| self.run(async { Ok(upload.complete().await.map(drop)?) }));
-        if result.is_err() {
-            // Parts that belong to nothing cost money until somebody removes them.
-            let _ = self.runtime.block_on(async { tokio::time::timeout(CLEANING_UP, self.abort(upload)).await });
-        }
-        result
+        // The first part is sent alone, because only it can still be sent again with a checksum.
+        let upload = self.uploading(|store| {
+            let upload = self.run(async { Ok(store.put_multipart_opts(&path, options.clone()).await?) })?;
+            self.or_abort(upload, |upload| self.run(async { Ok(upload.put_part(first.clone()).await?) }))
+        })?;
+        drop(first);
+        self.or_abort(upload, |upload| {
+            self.send(upload, parts)?;
+            before_commit()?;
+            self.run(async { Ok(upload.complete().await.map(drop)?) })
+        })
+        .map(drop)
+    }
+
+    fn or_abort(
+        &self,
+        mut upload: Box<dyn MultipartUpload>,
+        step: impl FnOnce(&mut dyn MultipartUpload) -> Result<(), Fail>,
+    ) -> Result<Box<dyn MultipartUpload>, Fail> {
+        let Err(fail) = step(&mut *upload) else { return Ok(upload) };
+        // Parts that belong to nothing cost money until somebody removes them.
+        let _ = self.runtime.block_on(async { tokio::time::timeout(CLEANING_UP, self.abort(upload)).await });
+        Err(fail)
     }
 
     async fn abort(&self, mut upload: Box<dyn MultipartUpload>) {
@@ -137,12 +175,11 @@ impl Handle {
     fn send(
         &self,
         upload: &mut dyn MultipartUpload,
-        first: PutPayload,
         mut parts: Parts<impl FnMut() -> Result<Bytes, Fail>>,
     ) -> Result<(), Fail> {
         let mut under_way = JoinSet::new();
-        let (mut payload, mut ended) = (first, false);
         loop {
+            let (payload, ended) = parts.read()?;
             self.run(async {
                 under_way.spawn(upload.put_part(payload));
                 while under_way.len() >= PARTS_UNDER_WAY || (ended && !under_way.is_empty()) {
@@ -156,7 +193,6 @@ impl Handle {
             if ended {
                 return Ok(());
             }
-            (payload, ended) = parts.read()?;
         }
     }
 
@@ -267,7 +303,7 @@ impl Handle {
 
     pub fn delete(&self, name: &str) -> Result<(), Fail> {
         let path = Path::parse(name).map_err(object_store::Error::from)?;
-        match self.run(within(DELETE_TIMEOUT_MS, async { Ok(self.store.delete(&path).await?) })) {
+        match self.run(within(DELETE_TIMEOUT_MS, async { self.store.delete(&path).await.map_err(of_delete) })) {
             Err(Fail::NotFound(_)) => Ok(()),
             result => result,
         }

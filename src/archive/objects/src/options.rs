@@ -12,7 +12,7 @@ use crate::google;
 use crate::profile;
 use crate::progress::{Connector, Progress};
 use crate::request_timeout;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, S3ConditionalPut};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum, S3ConditionalPut};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::list::PaginatedListStore;
@@ -42,6 +42,12 @@ impl Options {
     }
     pub fn stall_timeout(&self) -> Option<Duration> {
         self.get("stall_timeout_ms")?.parse().ok().map(Duration::from_millis)
+    }
+    /// For a bucket that has asked for them. Not every store that resembles S3 accepts checksums.
+    pub fn with_checksums(&self) -> Self {
+        let mut options = self.0.clone();
+        options.insert("checksums".into(), "true".into());
+        Options(options)
     }
     fn needed(&self, key: &str) -> Result<&str, Fail> {
         self.get(key).ok_or_else(|| Fail::BadOptions(format!("{key} is missing")))
@@ -112,6 +118,9 @@ fn s3(options: &Options, mut connector: Connector) -> Result<Arc<dyn Store>, Fai
     let style = style(endpoint.as_deref(), bucket, by_path)?;
     if let Some(endpoint) = style.endpoint {
         builder = builder.with_endpoint(endpoint);
+    }
+    if options.get("checksums").is_some() {
+        builder = builder.with_checksum_algorithm(Checksum::SHA256);
     }
     let store = builder
         .with_bucket_name(bucket)
