@@ -4,10 +4,12 @@
 
 #include <algorithm>
 #include <charconv>
+#include <map>
 #include <utility>
 
 #include "archive/checksum.h"
 #include "archive/database_places.h"
+#include "archive/encrypted_storage.h"
 #include "base/database_name.h"
 #include "base/go_text.h"
 #include "base/json_tree.h"
@@ -45,6 +47,7 @@ class Fields {
     const rapidjson::Value* const value = find(key, &rapidjson::Value::IsString);
     return value != nullptr ? value->GetString() : "";
   }
+  std::string optional_text(const char* key) { return object_.IsObject() && object_.HasMember(key) ? text(key) : ""; }
   std::span<const rapidjson::Value> array(const char* key) {
     const rapidjson::Value* const value = find(key, &rapidjson::Value::IsArray);
     return value != nullptr ? std::span(value->Begin(), value->Size()) : std::span<const rapidjson::Value>();
@@ -70,7 +73,8 @@ ListedDatabase decode_database(const rapidjson::Value& object, bool& valid) {
                      .restored = fields.flag("restored"),
                      .foreign_keys = fields.flag("foreign_keys"),
                      .max_bytes = fields.number("max_bytes"),
-                     .replicas = static_cast<std::uint32_t>(fields.number("replicas"))};
+                     .replicas = static_cast<std::uint32_t>(fields.number("replicas")),
+                     .source = fields.optional_text("source")};
   const std::string id = fields.text("id");
   std::string_view digits = id;
   valid &= take_number(digits, out.id, 16) && hex_text(out.id) == id && is_database_name(out.name);
@@ -81,15 +85,30 @@ ListedDatabase decode_database(const rapidjson::Value& object, bool& valid) {
   return out;
 }
 
-template <class Files>
-std::vector<CatalogName> catalog_names(const Files& files) {
-  std::vector<CatalogName> names;
-  for (const auto& file : files)
-    if (const auto name = CatalogName::parse(std::string_view(file.name).substr(file.name.rfind('/') + 1)))
-      names.push_back(*name);
-  std::ranges::sort(names);
-  return names;
-}
+// Selects the catalog files of one feature. That takes their content, which never changes.
+class OwnNames {
+ public:
+  template <class Files, class IsOwn>
+  Result<std::vector<CatalogName>> among(const Files& files, const IsOwn& is_own) {
+    std::map<CatalogName, bool> listed;
+    for (const auto& file : files) {
+      const auto name = CatalogName::parse(std::string_view(file.name).substr(file.name.rfind('/') + 1));
+      if (!name) continue;
+      const auto known = known_.find(*name);
+      const Result<bool> own = known != known_.end() ? known->second : is_own(*name);
+      if (!own && own.error().code != Errc::NotFound) return fail(own.error());
+      if (own) listed.emplace(*name, *own);
+    }
+    known_ = std::move(listed);
+    std::vector<CatalogName> names;
+    for (const auto& [name, own] : known_)
+      if (own) names.push_back(name);
+    return names;
+  }
+
+ private:
+  std::map<CatalogName, bool> known_;
+};
 
 Result<> append_bounded(std::string& bytes, std::string_view chunk, const std::string& name) {
   if (bytes.size() + chunk.size() > kCatalogBytesMax) return fail(Errc::Corrupt, name + " is corrupt: it is too large");
@@ -115,15 +134,11 @@ class BackupCatalogs final : public CatalogFiles {
 
   Result<std::vector<CatalogName>> list() override {
     RQ_TRY(const std::vector<Stored> files, place_->list(directory_ + std::string(kCatalogPrefix), kCatalogTimeout));
-    return catalog_names(files);
+    return own_.among(files, [this](const CatalogName& name) { return is_own(name); });
   }
   Result<CatalogFile> read(const CatalogName& name) override {
-    const std::string path = directory_ + name.text();
-    std::string bytes;
-    RQ_CHECK(place_->get(
-        path, kCatalogTimeout, [](const Stored&) { return Result<>(); },
-        [&](std::string_view chunk) { return append_bounded(bytes, chunk, path); }));
-    return decode_catalog_file(bytes, target_.shown(path));
+    RQ_TRY(const Content content, download(name));
+    return decode_catalog_file(content.bytes, target_.shown(directory_ + name.text()));
   }
   Result<> write(const CatalogName& name, const CatalogFile& file) override {
     const std::string json = encode(file);
@@ -137,35 +152,75 @@ class BackupCatalogs final : public CatalogFiles {
   void cancel() override { place_->cancel(); }
 
  private:
+  struct Content {
+    std::string bytes;
+    bool labelled = false;
+  };
+  Result<Content> download(const CatalogName& name) {
+    const std::string path = directory_ + name.text();
+    Content content;
+    const auto found = [&content](const Stored& file) {
+      content.labelled = file.metadata.contains(kLabelSha256);
+      return Result<>();
+    };
+    RQ_CHECK(place_->get(path, kCatalogTimeout, found,
+                         [&](std::string_view chunk) { return append_bounded(content.bytes, chunk, path); }));
+    return content;
+  }
+  // A corrupt file counts, so that it is reported. So does one whose backup_name is empty because the backups' is.
+  Result<bool> is_own(const CatalogName& name) {
+    RQ_TRY(const Content content, download(name));
+    if (content.bytes.starts_with(kAgeSignature)) return false;
+    const Result<CatalogFile> file = decode_catalog_file(content.bytes, name.text());
+    return !file || !file->backup_name.empty() || content.labelled || file_name_of(target_).empty();
+  }
+
   const Target target_;
   const std::string directory_;
   const std::unique_ptr<Place> place_;
+  OwnNames own_;
 };
 
 class HistoryCatalogs final : public CatalogFiles {
  public:
-  explicit HistoryCatalogs(std::unique_ptr<Storage> storage) : storage_(std::move(storage)) {}
+  explicit HistoryCatalogs(HistoryConfig config) : storage_(open_database_storage(config, {})) {
+    if (!std::exchange(config.key_file, {}).empty()) unencrypted_ = open_database_storage(config, {});
+  }
 
   Result<std::vector<CatalogName>> list() override {
     RQ_TRY(const std::vector<StoredFile> files, storage_->list(std::string(kDatabasesDirectory)));
-    return catalog_names(files);
+    return own_.among(files, [this](const CatalogName& name) { return is_own(name); });
   }
-  Result<CatalogFile> read(const CatalogName& name) override {
-    const std::string path = path_of(name);
-    std::string bytes;
-    RQ_CHECK(storage_->read(path, [&](std::string_view chunk) { return append_bounded(bytes, chunk, path); }));
-    return decode_catalog_file(bytes, path);
-  }
+  Result<CatalogFile> read(const CatalogName& name) override { return read_from(*storage_, name); }
   Result<> write(const CatalogName& name, const CatalogFile& file) override {
     return storage_->create(path_of(name), encode(file));
   }
   Result<> remove(const CatalogName& name) override { return storage_->remove(path_of(name)); }
-  void cancel() override { storage_->cancel(); }
+  void cancel() override {
+    storage_->cancel();
+    if (unencrypted_) unencrypted_->cancel();
+  }
 
  private:
   static std::string path_of(const CatalogName& name) { return std::string(kDatabasesDirectory) + "/" + name.text(); }
+  static Result<CatalogFile> read_from(Storage& storage, const CatalogName& name) {
+    const std::string path = path_of(name);
+    std::string bytes;
+    RQ_CHECK(storage.read(path, [&](std::string_view chunk) { return append_bounded(bytes, chunk, path); }));
+    return decode_catalog_file(bytes, path);
+  }
+  // A file that is encrypted or corrupt counts: read() reports what is wrong with it.
+  Result<bool> is_own(const CatalogName& name) {
+    const Result<CatalogFile> file = read_from(unencrypted_ ? *unencrypted_ : *storage_, name);
+    if (file) return file->backup_name.empty();
+    const Errc code = file.error().code;
+    if (code == Errc::Unauthorized || code == Errc::Corrupt || code == Errc::Unsupported) return true;
+    return fail(file.error());
+  }
 
   const std::unique_ptr<Storage> storage_;
+  std::unique_ptr<Storage> unencrypted_;  // the same files without the key, as backups write them; null without a key
+  OwnNames own_;
 };
 
 }  // namespace
@@ -180,6 +235,7 @@ std::string encode(const CatalogFile& file) {
     tree["id"] = hex_text(database.id);
     tree["created_ms"] = std::max<std::int64_t>(database.created_ms, 0);
     tree["restored"] = database.restored;
+    if (!database.source.empty()) tree["source"] = database.source;
     tree["foreign_keys"] = database.foreign_keys;
     tree["max_bytes"] = database.max_bytes;
     tree["replicas"] = std::uint64_t{database.replicas};
@@ -228,7 +284,12 @@ std::unique_ptr<CatalogFiles> open_catalog_files(const Target& backups, io::Disk
 }
 
 std::unique_ptr<CatalogFiles> open_catalog_files(const HistoryConfig& history) {
-  return std::make_unique<HistoryCatalogs>(open_database_storage(history, {}));
+  return std::make_unique<HistoryCatalogs>(history);
+}
+
+std::int64_t catalog_time(std::int64_t seen_ms, std::int64_t previous_ms, bool of_backups) {
+  const std::int64_t time_ms = std::max(seen_ms, previous_ms + 1);
+  return (time_ms % 2 != 0) == of_backups ? time_ms : time_ms + 1;
 }
 
 std::vector<CatalogName> of_cluster(std::vector<CatalogName> names, std::uint64_t cluster) {

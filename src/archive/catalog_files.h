@@ -1,6 +1,7 @@
 // The archived catalog: which databases a cluster had besides `main`, and with which options
 // (docs/formats/history.md#catalog). Each change adds a file to "databases/". Its name contains the cluster, and a
-// cluster writes and removes only its own files, so no cluster can hide or drop the databases of another.
+// cluster writes and removes only its own files, so no cluster can hide or drop the databases of another. Backups and
+// a history archive may share the directory; each sees only its own files.
 //
 // Threads: one at a time, except cancel(); calls block. Errors: those of the Place or Storage; Errc::Corrupt;
 // Errc::Unsupported for a file of a later release.
@@ -32,6 +33,7 @@ struct ListedDatabase {
   std::uint64_t max_bytes = 0;
   std::uint32_t replicas = 0;
   std::set<std::string> nodes;  // if it is pinned to them
+  std::string source;           // if `restored`: catalog::Entry::restore_from; empty in the files of Release 3
   bool operator==(const ListedDatabase&) const = default;
 };
 
@@ -68,6 +70,10 @@ class CatalogFiles {
 // They send no request before the first call.
 std::unique_ptr<CatalogFiles> open_catalog_files(const Target& backups, io::Disk& disk, const Clock& clock, Use use);
 std::unique_ptr<CatalogFiles> open_catalog_files(const HistoryConfig& history);
+
+// The time for the name of a file: `seen_ms`, but later than that of the previous file. It is odd for backups and even
+// for history, so that their names never collide.
+std::int64_t catalog_time(std::int64_t seen_ms, std::int64_t previous_ms, bool of_backups);
 
 std::vector<CatalogName> of_cluster(std::vector<CatalogName> names, std::uint64_t cluster);
 

@@ -5,8 +5,6 @@
 namespace rq::archive {
 namespace {
 
-constexpr std::string_view kAgeSignature = "age-encryption.org/";
-
 class AgeStream {
  public:
   AgeStream(rq_age_stream* stream, std::string name) : stream_(stream, rq_age_stream_free), name_(std::move(name)) {}

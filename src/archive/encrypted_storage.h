@@ -5,11 +5,14 @@
 #pragma once
 
 #include <memory>
+#include <string_view>
 
 #include "archive/age_keys.h"
 #include "archive/storage.h"
 
 namespace rq::archive {
+
+inline constexpr std::string_view kAgeSignature = "age-encryption.org/";  // every encrypted file begins with it
 
 // The first key encrypts, all decrypt, and files that are not encrypted are refused. If `keys` is null, files are
 // stored as they are, and encrypted ones are refused.

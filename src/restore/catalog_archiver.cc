@@ -28,7 +28,8 @@ std::vector<archive::ListedDatabase> listed_in(const catalog::Catalog& catalog) 
                    .foreign_keys = entry.foreign_keys,
                    .max_bytes = entry.max_bytes,
                    .replicas = entry.replicas,
-                   .nodes = entry.pinned ? entry.voters : catalog::Nodes()});
+                   .nodes = entry.pinned ? entry.voters : catalog::Nodes(),
+                   .source = entry.restore_from});
   }
   return out;
 }
@@ -42,7 +43,7 @@ CatalogArchiver::CatalogArchiver(Options options, std::unique_ptr<archive::Catal
 
 void CatalogArchiver::stop() {
   if (!thread_.joinable()) return;
-  (void)sync(node_.clock().now() + kLastChangeTime);
+  (void)sync(node_.clock().now() + kLastChangeTime, Look::No);
   {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
@@ -52,11 +53,13 @@ void CatalogArchiver::stop() {
   thread_.join();
 }
 
-Result<> CatalogArchiver::sync(SteadyTime deadline) {
+Result<> CatalogArchiver::sync(SteadyTime deadline, Look look) {
   const std::uint64_t version = databases_.snapshot()->catalog->version;
   std::unique_lock lock(mutex_);
-  if (archived_ < version) changed_.notify_all();
-  while (archived_ < version) {
+  if (version == 0) return {};
+  const std::uint64_t check = look == Look::Again ? ++checks_wanted_ : 0;
+  changed_.notify_all();
+  while (archived_ < version || checks_done_ < check) {
     if (stopping_) return fail(Errc::Canceled);
     if (!store_.is_leader()) return fail(Errc::NotLeader);
     if (node_.clock().now() >= deadline)
@@ -78,7 +81,8 @@ void CatalogArchiver::status(JsonTree& tree) const {
 void CatalogArchiver::run() {
   name_this_thread("catalog-backup");
   const Clock& clock = node_.clock();
-  std::uint64_t seen = 0;
+  std::uint64_t seen = 0, check = 0;
+  bool requested = false;
   std::int64_t seen_ms = 0;
   SteadyTime due;
   for (;;) {
@@ -88,26 +92,30 @@ void CatalogArchiver::run() {
     if (changed) seen_ms = unix_ms(clock.wall());
     if (!active) {
       due = {};
-      note(0, {});
-    } else if (changed || clock.now() >= due) {
-      if (!changed) stored_.reset();
+      note(0, 0, {});
+    } else if (changed || requested || clock.now() >= due) {
+      if (!changed || requested) stored_.reset();
       const Result<> outcome = store_catalog(*catalog, seen_ms);
       due = clock.now() + (outcome ? kCatalogRecheck : kCatalogRetry);
-      note(catalog->version, outcome);
+      note(catalog->version, check, outcome);
     }
     if (!active) stored_.reset();
     std::unique_lock lock(mutex_);
-    if (!stopping_) changed_.wait_for(lock, active ? kCatalogPoll : kCatalogIdlePoll);
+    if (!stopping_ && check == checks_wanted_) changed_.wait_for(lock, active ? kCatalogPoll : kCatalogIdlePoll);
     if (stopping_) return;
+    requested = std::exchange(check, checks_wanted_) != checks_wanted_;
   }
 }
 
-void CatalogArchiver::note(std::uint64_t version, const Result<>& outcome) {
+void CatalogArchiver::note(std::uint64_t version, std::uint64_t check, const Result<>& outcome) {
   const std::lock_guard lock(mutex_);
   if (!outcome && error_.empty() && !stopping_)
     log::error(options_.module, "cannot archive the list of databases, retrying: " + outcome.error().text());
   error_ = outcome ? "" : outcome.error().text();
-  if (outcome && std::exchange(archived_, version) != version) changed_.notify_all();
+  if (!outcome) return;
+  archived_ = version;
+  checks_done_ = std::max(checks_done_, check);
+  changed_.notify_all();
 }
 
 Result<CatalogArchiver::Stored> CatalogArchiver::survey(std::uint64_t cluster) {
@@ -138,8 +146,9 @@ Result<> CatalogArchiver::store_catalog(const catalog::Catalog& catalog, std::in
     const bool stale = std::tie(name.recoveries, name.version) < std::tie(last.recoveries, last.version);
     needed = !stale && (!stored.newest || stored.newest->databases != file.databases ||
                         stored.newest->backup_name != file.backup_name);
-    name.time_ms = std::max(name.time_ms, last.time_ms + 1);
   }
+  name.time_ms = archive::catalog_time(seen_ms, stored.names.empty() ? 0 : stored.names.back().time_ms,
+                                       !options_.backup_name.empty());
   if (needed) {
     RQ_CHECK(files_->write(name, file));
     stored.names.push_back(name);

@@ -39,7 +39,8 @@ class CatalogArchiver {
   void stop();  // first archives the last change, if that takes only a moment
 
   // Waits until the present catalog is archived. Errc::Timeout, with the cause; NotLeader; Canceled.
-  Result<> sync(SteadyTime deadline);
+  enum class Look : std::uint8_t { No, Again };  // Again: also make sure that its file still exists
+  Result<> sync(SteadyTime deadline, Look look);
   void status(JsonTree& tree) const;  // adds "catalog", if the cluster has one
 
  private:
@@ -52,7 +53,7 @@ class CatalogArchiver {
   Result<> store_catalog(const catalog::Catalog& catalog, std::int64_t seen_ms);
   Result<Stored> survey(std::uint64_t cluster);
   void expire(Stored& stored, std::int64_t now_ms);
-  void note(std::uint64_t version, const Result<>& outcome);
+  void note(std::uint64_t version, std::uint64_t check, const Result<>& outcome);
 
   const Options options_;
   const std::unique_ptr<archive::CatalogFiles> files_;
@@ -64,6 +65,7 @@ class CatalogArchiver {
   mutable std::mutex mutex_;  // guards all below
   std::condition_variable changed_;
   std::uint64_t archived_ = 0;  // the catalog's version; 0 on a follower
+  std::uint64_t checks_wanted_ = 0, checks_done_ = 0;
   std::string error_;
   bool stopping_ = false;
   std::thread thread_;

@@ -104,7 +104,7 @@ void HistoryService::serve(const pb::HistoryRequest& request, const Respond& res
   const SteadyTime deadline = node_.clock().now() + std::chrono::milliseconds(request.timeout_ms());
   const bool posted = syncs_.post([this, deadline, respond] {
     Result<> synced = archiver_.sync(Archiver::Goal::Restorable, deadline);
-    if (synced && catalog_ != nullptr) synced = catalog_->sync(deadline);
+    if (synced && catalog_ != nullptr) synced = catalog_->sync(deadline, CatalogArchiver::Look::Again);
     respond(synced ? show() : history_refusal(503, synced.error().text()));
   });
   if (!posted) respond(history_refusal(503, kBusy));
