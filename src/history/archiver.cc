@@ -24,6 +24,7 @@ constexpr nanoseconds kRetryMin = milliseconds(100), kRetryMax = std::chrono::se
 // Each attempt at a base makes every node hash its database.
 constexpr nanoseconds kBaseRetryMin = std::chrono::seconds(1), kBaseRetryMax = std::chrono::minutes(10);
 constexpr nanoseconds kTidyEvery = std::chrono::hours(1);
+constexpr nanoseconds kOthersEvery = std::chrono::minutes(1), kFilesEvery = std::chrono::minutes(10);
 constexpr nanoseconds kTidyRetryMin = std::chrono::seconds(1), kTidyRetryMax = std::chrono::minutes(1);
 constexpr nanoseconds kPackedStay = std::chrono::hours(1);
 constexpr std::uint64_t kLogGrowthMax = 32U << 20;
@@ -114,6 +115,13 @@ Archiver::Status Archiver::status() const {
   if (!reached(Goal::Restorable, applied))
     status.unrestorable = milliseconds(std::max<std::int64_t>(now - restorable_until_ms_, 0));
   status.error = !log_error_.empty() ? log_error_ : !base_error_.empty() ? base_error_ : tidy_error_;
+  status.missing_files = missing_.missing;
+  if (!missing_.first_missing.empty()) status.damage = missing_.first_missing.front() + " is missing";
+  if (!timeline_) return status;
+  for (const Damage& damage : unreadable_)
+    if (std::ranges::find(timeline_->bases, damage.base) != timeline_->bases.end()) status.damage = damage.why;
+  if (const Damage* const damage = damage_of_last_base(*timeline_); damage != nullptr && status.error.empty())
+    status.error = damage->why + "; uploading a new base";
   return status;
 }
 
@@ -128,20 +136,78 @@ Result<> Archiver::sync(Goal goal, SteadyTime deadline) {
   if (!has_content()) return {};
   std::unique_lock lock(mutex_);
   step_wanted_ = true;
+  const std::uint64_t check = goal == Goal::Restorable ? ++checks_wanted_ : 0;
   changed_.notify_all();
-  while (!reached(goal, index)) {
+  while (!reached(goal, index) || checks_done_ < check) {
     if (stopping_) return fail(Errc::Canceled);
     if (!store_.is_leader()) return fail(Errc::NotLeader);
     if (clock_.now() >= deadline) {
-      const bool archived = reached(Goal::Archived, index);
-      const std::string& error = archived ? base_error_ : log_error_;
-      return fail(Errc::Timeout, std::string(archived ? "the writes are archived, but their base is not uploaded yet"
-                                                      : "the latest writes are not archived yet") +
-                                     (error.empty() ? "" : ": " + error));
+      const bool lacks_base = reached(Goal::Archived, index) && !reached(goal, index);
+      const std::string& error = lacks_base ? base_error_ : log_error_;
+      const std::string state = lacks_base             ? "the writes are archived, but their base is not uploaded yet"
+                                : reached(goal, index) ? "the files of the archive could not be checked yet"
+                                                       : "the latest writes are not archived yet";
+      return fail(Errc::Timeout, state + (error.empty() ? "" : ": " + error));
     }
     changed_.wait_for(lock, kLook);
   }
   return {};
+}
+
+bool Archiver::has_archived(Index index) {
+  if (!has_content()) return true;
+  const std::lock_guard lock(mutex_);
+  if (reached(Goal::Archived, index)) return true;
+  if (!std::exchange(step_wanted_, true)) changed_.notify_all();
+  return false;
+}
+
+void Archiver::note_damage(TimelineId id, Index index, const std::string& why) {
+  const std::lock_guard lock(mutex_);
+  if (!timeline_ || timeline_->id != id) return;
+  const std::vector<BaseName> bases = bases_for(*timeline_, index);
+  if (bases.empty()) return;
+  log::error("history", "index " + std::to_string(index.value) + " is not restorable: " + why);
+  std::erase_if(unreadable_, [this](const Damage& damage) {
+    return std::ranges::find(timeline_->bases, damage.base) == timeline_->bases.end();
+  });
+  // Any file from the nearest base on may be the cause.
+  for (const BaseName& base : bases)
+    unreadable_.push_back({base, base == bases.front() ? std::nullopt : std::optional(bases.front().mark), why});
+  attach_damage();
+  changed_.notify_all();
+}
+
+Result<AgreedScrub> Archiver::agree_on_hash() {
+  const std::unique_lock scrubbing(scrub_mutex_, std::try_to_lock);
+  if (!scrubbing || store_.integrity().scrubber().busy()) return fail(Errc::Busy, "another hash is being computed");
+  pb::ProofMark mark;
+  mark.set_scrub(true);
+  const SteadyTime began = clock_.now();
+  RQ_TRY(const Index index, await<Index>(stopping_, [&](auto done) { store_.propose_proof(mark, done); }));
+  RQ_TRY(const std::optional<AgreedScrub> agreed,
+         await_verdict(store_, clock_, {index, store_.database_bytes(), began}, options_.agreed_scrub,
+                       [this](nanoseconds time) { return pause(time); }));
+  if (!agreed) return fail(Errc::Busy, "the nodes have not agreed on a hash of the database");
+  return *agreed;
+}
+
+// With the mutex held.
+void Archiver::attach_damage() {
+  if (!timeline_) return;
+  timeline_->damage = missing_.damage;
+  timeline_->damage.insert(timeline_->damage.end(), unreadable_.begin(), unreadable_.end());
+}
+
+// With the mutex held.
+void Archiver::note_missing(Inventory found) {
+  if (found.missing > missing_.missing)
+    log::error("history", found.first_missing.back() + " is missing from " + options_.config.location() +
+                              ", so some states are no longer restorable; missing files: " +
+                              std::to_string(found.missing) + ". Do not delete files there, or let a rule expire them");
+  missing_ = std::move(found);
+  ++inventories_;
+  attach_damage();
 }
 
 // ---- the thread `history`
@@ -207,19 +273,22 @@ void Archiver::begin_leading() {
   timeline_.reset();
   restorable_until_ms_ = oldest;
   log_error_ = base_error_ = tidy_error_ = "";
+  files_at_ = {};
 }
 
 Result<bool> Archiver::write_segment(Writer& writer) {
   const std::int64_t now = unix_ms(clock_.wall());
   const Index applied = store_.applied();
+  std::uint64_t check = 0;
   {
     const std::lock_guard lock(mutex_);
     step_wanted_ = false;
+    if (checks_done_ < checks_wanted_) check = checks_wanted_;
     if (std::exchange(refresh_wanted_, false)) writer.refresh();
     if (reached(Goal::Restorable, applied)) restorable_until_ms_ = now;
   }
   const Index archived_before = writer.timeline() ? Index() : store_.keeper().archived();
-  Result<bool> more = writer.step();
+  Result<bool> more = step_and_check(writer, check != 0);
   if (const std::optional<Timeline>& found = writer.timeline();
       found && !found->predecessor && archived_before && found->begin > archived_before) {
     log::warn("history", "the previous leader was archiving, but its timeline is not in " + options_.config.location() +
@@ -227,6 +296,8 @@ Result<bool> Archiver::write_segment(Writer& writer) {
   }
   const std::lock_guard lock(mutex_);
   timeline_ = writer.timeline();
+  attach_damage();
+  if (more) checks_done_ = std::max(checks_done_, check);
   current_ = more && !refresh_wanted_;
   changed_.notify_all();
   if (!timeline_) return more;
@@ -236,6 +307,34 @@ Result<bool> Archiver::write_segment(Writer& writer) {
     restorable_until_ms_ = now;
   else if (!timeline_->bases.empty())
     restorable_until_ms_ = std::min(now, std::max(restorable_until_ms_, restorable_end(*timeline_).time_ms));
+  return more;
+}
+
+// Notices what others have done to the archive: when that is requested, and otherwise now and then.
+Result<bool> Archiver::step_and_check(Writer& writer, bool requested) {
+  RQ_TRY(bool more, writer.step());
+  const nanoseconds limit = options_.config.keep / 4;
+  if (requested || clock_.now() >= others_at_) {
+    RQ_TRY(const bool changed, writer.look_for_others());
+    if (changed) {
+      RQ_TRY(more, writer.step());
+    }
+    others_at_ = clock_.now() + std::min(kOthersEvery, limit);
+  }
+  const std::optional<Timeline>& timeline = writer.timeline();
+  if (!timeline || (!requested && clock_.now() < files_at_)) return more;
+  RQ_TRY(Inventory found, inventory(*log_storage_, *timeline, Scope::FromLastBase));
+  std::unique_lock lock(mutex_);
+  const bool was_damaged = !timeline->bases.empty() && std::ranges::count(missing_.damage, timeline->bases.back(), &Damage::base) > 0;
+  lock.unlock();
+  if (was_damaged || !found.damage.empty()) {  // earlier bases may then need the same file, or replace it
+    RQ_TRY(found, inventory(*log_storage_, *timeline));
+    if (found.outdated) writer.refresh();
+    more |= found.outdated;
+    lock.lock();
+    note_missing(std::move(found));
+  }
+  files_at_ = clock_.now() + std::min(kFilesEvery, limit);
   return more;
 }
 
@@ -296,7 +395,9 @@ Result<> Archiver::take_base_if_due(const Timeline& timeline, Upkeep& upkeep) {
                                               .now_ms = unix_ms(clock_.wall()),
                                               .apply_time = apply_time() - upkeep.applied_at_base,
                                               .upload_time = upkeep.upload_time});
-  if (why.empty() || store_.integrity().scrubber().busy()) return {};  // the nodes would ignore a second scrub
+  if (why.empty()) return {};
+  const std::unique_lock scrubbing(scrub_mutex_, std::try_to_lock);
+  if (!scrubbing || store_.integrity().scrubber().busy()) return {};  // the nodes would ignore a second scrub
   const SteadyTime began = clock_.now();
   const nanoseconds applied_before = apply_time();
   const auto progress = [this](std::uint64_t done, std::uint64_t total) {
@@ -324,6 +425,16 @@ Result<> Archiver::take_base_if_due(const Timeline& timeline, Upkeep& upkeep) {
   return {};
 }
 
+Result<> Archiver::check_all_files(const Timeline& timeline) {
+  std::unique_lock lock(mutex_);
+  const std::uint64_t before = inventories_;
+  lock.unlock();
+  RQ_TRY(Inventory found, inventory(*base_storage_, timeline));
+  lock.lock();
+  if (inventories_ == before) note_missing(std::move(found));  // otherwise the writer has newer findings
+  return {};
+}
+
 Result<> Archiver::tidy_if_due(const Timeline& timeline, Upkeep& upkeep) {
   const nanoseconds keep = options_.config.keep;
   const bool scheduled = clock_.now() >= upkeep.tidy_at;
@@ -339,6 +450,7 @@ Result<> Archiver::tidy_if_due(const Timeline& timeline, Upkeep& upkeep) {
   RQ_TRY(upkeep.pack_from, pack(*base_storage_, timeline, upkeep.pack_from,
                                 {.remove_before = upkeep.store_now - std::min(kPackedStay, keep)}));
   if (!scheduled) return {};
+  RQ_CHECK(check_all_files(timeline));
   RQ_TRY(const std::vector<TimelineId> ids, Reader(*base_storage_).timeline_ids());
   Result<> result;
   for (const TimelineId id : ids) {
@@ -348,7 +460,7 @@ Result<> Archiver::tidy_if_due(const Timeline& timeline, Upkeep& upkeep) {
     if (expired.error().code == kRemovalRefused) {
       if (!std::exchange(upkeep.told_of_refusal, true))
         log::warn("history", "old files stay in the archive, because the store refuses to remove them: " +
-                                 expired.error().text());
+                                 expired.error().detail);
     } else if (id == timeline.id || !is_unreadable(expired.error())) {
       result = fail(expired.error());
     }

@@ -13,9 +13,11 @@
 #include <optional>
 #include <string>
 #include <thread>
+#include <vector>
 
 #include "archive/storage.h"
 #include "history/base_taker.h"
+#include "history/inventory.h"
 #include "history/replay.h"
 #include "history/store_log.h"
 #include "history/writer.h"
@@ -44,13 +46,23 @@ class Archiver {
     std::chrono::milliseconds unrestorable{0};  // the age of the oldest write that is not restorable
     std::string error;
     std::optional<Progress> base_upload;
+    std::uint64_t missing_files = 0;
+    std::string damage;  // why some retained states are not restorable; empty: none is known
   };
   Status status() const;
 
   enum class Goal : std::uint8_t { Archived, Restorable };
-  // Waits until this holds for all writes that were acknowledged before the call. Errc::Timeout, whose detail says
-  // what is missing; Errc::NotLeader; Errc::Canceled.
+  // Waits until this holds for all writes that were acknowledged before the call. Restorable includes a check that the
+  // files for that exist. Errc::Timeout, whose detail says what is missing; Errc::NotLeader; Errc::Canceled.
   Result<> sync(Goal goal, SteadyTime deadline);
+  // Does not block. If it is false, the next segment is written without waiting for the interval.
+  bool has_archived(Index index);
+
+  // A replay to this state has failed because of a file. Its ranges are no longer reported, and a new base is taken.
+  void note_damage(TimelineId id, Index index, const std::string& why);
+  // Has the nodes hash their databases, and waits for the majority. Errc::Busy: another hash or a base is in progress,
+  // or there was no verdict; otherwise the errors of a write.
+  Result<AgreedScrub> agree_on_hash();
 
  private:
   Archiver(Options options, store::Store& store, const Clock& clock);
@@ -63,13 +75,17 @@ class Archiver {
   void write_segments();
   void begin_leading();
   Result<bool> write_segment(Writer& writer);
+  Result<bool> step_and_check(Writer& writer, bool requested);
   void await_next_segment(SteadyTime due);
+  void note_missing(Inventory found);
+  void attach_damage();
 
   struct Upkeep;
   void keep_up();
   std::optional<Timeline> await_timeline();
   Result<> take_base_if_due(const Timeline& timeline, Upkeep& upkeep);
   Result<> tidy_if_due(const Timeline& timeline, Upkeep& upkeep);
+  Result<> check_all_files(const Timeline& timeline);
   void refresh();
 
   const Options options_;
@@ -79,6 +95,8 @@ class Archiver {
   std::atomic<bool> stopping_{false};
   StoreLog log_;
   std::unique_ptr<archive::Storage> log_storage_, base_storage_;
+  SteadyTime others_at_, files_at_;  // of the thread `history`: when it looks for those next
+  std::mutex scrub_mutex_;           // held from a scrub to its verdict, which a later scrub would supersede
 
   mutable std::mutex mutex_;  // guards all below
   std::condition_variable changed_;
@@ -88,6 +106,10 @@ class Archiver {
   bool refresh_wanted_ = false, step_wanted_ = false;
   std::int64_t restorable_until_ms_ = 0;  // all writes before this time are
   std::string log_error_, base_error_, tidy_error_;
+  std::uint64_t checks_wanted_ = 0, checks_done_ = 0;  // of the files, for sync()
+  Inventory missing_;                                  // the last one of all files
+  std::uint64_t inventories_ = 0;                      // how often it was set
+  std::vector<Damage> unreadable_;                     // from note_damage()
   std::optional<Progress> base_upload_;
   std::thread writer_thread_, base_thread_;  // the first starts the second when this node first leads
 };

@@ -83,20 +83,28 @@ Result<Base> BaseTaker::describe(const Timeline& timeline, const raft::MachineSn
   return base;
 }
 
-// False: there is no verdict, for example because the nodes run different versions of SQLite.
+// False: there is no verdict.
 Result<bool> BaseTaker::await_majority(const Base& base, SteadyTime pinned_at) {
   if (base.position.chain == ledger::kUnknownChain) return false;
-  const SteadyTime deadline = pinned_at + kVerdictTime +
-                              std::chrono::seconds(4 * base.bytes / store::Integrity::kScrubBytesPerSecond);
+  RQ_TRY(const std::optional<AgreedScrub> agreed,
+         await_verdict(store_, clock_, {base.name.mark.index, base.bytes, pinned_at}, options_.agreed_scrub,
+                       options_.pause));
+  if (!agreed || agreed->engine != base.position.engine) return false;
+  if (agreed->digest == base.digest) return true;
+  return fail(Errc::Corrupt, "this node's database differs from that of the majority");
+}
+
+Result<std::optional<AgreedScrub>> await_verdict(const store::Store& store, const Clock& clock, const Scrub& scrub,
+                                                 const std::function<AgreedScrub()>& agreed_scrub,
+                                                 const std::function<bool(std::chrono::nanoseconds)>& pause) {
+  const SteadyTime deadline = scrub.began + kVerdictTime +
+                              std::chrono::seconds(4 * scrub.bytes / store::Integrity::kScrubBytesPerSecond);
   for (milliseconds poll = kPollMin;; poll = std::min(kPollMax, poll * 3 / 2)) {
-    const AgreedScrub scrub = options_.agreed_scrub();
-    if (scrub.index == base.name.mark.index && scrub.engine == base.position.engine) {
-      if (scrub.digest == base.digest) return true;
-      return fail(Errc::Corrupt, "this node's database differs from that of the majority");
-    }
-    if (!store_.is_leader()) return fail(Errc::NotLeader);
-    if (scrub.index >= base.name.mark.index || clock_.now() >= deadline) return false;
-    if (!options_.pause(poll)) return fail(Errc::Canceled);
+    const AgreedScrub agreed = agreed_scrub();
+    if (agreed.index == scrub.index) return agreed;
+    if (!store.is_leader()) return fail(Errc::NotLeader);
+    if (agreed.index > scrub.index || clock.now() >= deadline) return std::nullopt;
+    if (!pause(poll)) return fail(Errc::Canceled);
   }
 }
 

@@ -8,6 +8,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "archive/storage.h"
@@ -20,6 +21,17 @@ struct AgreedScrub {
   Index index;
   std::uint64_t engine = 0, digest = 0;
 };
+
+struct Scrub {
+  Index index;
+  std::uint64_t bytes = 0;  // of the database
+  SteadyTime began;
+};
+// Nothing: there is no verdict, for example because the nodes run different versions of SQLite. `pause` returns false
+// if the node is stopping. Errors: Errc::NotLeader, Canceled.
+Result<std::optional<AgreedScrub>> await_verdict(const store::Store& store, const Clock& clock, const Scrub& scrub,
+                                                 const std::function<AgreedScrub()>& agreed_scrub,
+                                                 const std::function<bool(std::chrono::nanoseconds)>& pause);
 
 class BaseTaker {
  public:

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <functional>
 #include <map>
-#include <set>
 
 #include "base/go_text.h"
 #include "base/log.h"
@@ -17,7 +16,6 @@ using archive::StoredFile;
 using std::chrono::milliseconds;
 
 constexpr auto kProbeAgeMax = std::chrono::hours(24);
-constexpr std::uint64_t kMissingNamed = 5;
 
 Result<> remove_expired(archive::Storage& storage, const std::string& name) {
   Result<> removed = storage.remove(name);
@@ -228,35 +226,6 @@ Result<> forget(archive::Storage& storage, TimelineId id, WallTime idle_since) {
   if (removed) return {};
   return fail(removed.error().code, removed.error().text() + "; timeline " + id_text(id) +
                                         " may no longer be listed, so repeat the command to remove its other files");
-}
-
-Result<Inventory> inventory(archive::Storage& storage, const Timeline& timeline) {
-  Inventory out;
-  const auto note_missing = [&out](const std::string& name) {
-    if (++out.missing <= kMissingNamed) out.first_missing.push_back(name);
-  };
-  const std::uint64_t end = timeline.tail.number + 1;
-  std::uint64_t next = timeline.bases.empty() ? end : timeline.bases.front().segment;
-  const auto skip_to = [&](std::uint64_t number) {
-    for (; next < std::min(number, end); ++next) note_missing(segment_file(timeline.id, next));
-  };
-  std::set<std::string> images;
-  RQ_CHECK(for_each_file(storage, timeline.id, [&](const StoredFile& file) -> Result<> {
-    out.bytes += file.bytes;
-    if (const std::optional<LogFile> log = parse_log_file(timeline.id, file.name)) {
-      skip_to(log->first);
-      next = std::max(next, log->last() + 1);
-    } else if (const std::optional<BaseName> base = parse_base_file(timeline.id, file.name)) {
-      if (file.name == base->manifest_file())
-        images.insert(base->image_file());
-      else
-        images.erase(file.name);
-    }
-    return {};
-  }));
-  skip_to(end);
-  for (const std::string& image : images) note_missing(image);
-  return out;
 }
 
 }  // namespace rq::history

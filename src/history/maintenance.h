@@ -7,8 +7,6 @@
 
 #include <chrono>
 #include <cstdint>
-#include <string>
-#include <vector>
 
 #include "archive/storage.h"
 #include "base/clock.h"
@@ -42,13 +40,5 @@ Result<std::size_t> expire(archive::Storage& storage, TimelineId id, const Expir
 // Removes a timeline, even if it is unreadable. Errc::Busy: it has a file that was written after `idle_since`, by the
 // store's clock; Errc::NotFound. After an interruption the timeline is not listed, but a second call finishes the job.
 Result<> forget(archive::Storage& storage, TimelineId id, WallTime idle_since);
-
-// What the listings of a timeline show. No file is read.
-struct Inventory {
-  std::uint64_t bytes = 0;
-  std::uint64_t missing = 0;               // images and segments that its bases and ranges need
-  std::vector<std::string> first_missing;  // the names of a few
-};
-Result<Inventory> inventory(archive::Storage& storage, const Timeline& timeline);
 
 }  // namespace rq::history

@@ -108,6 +108,9 @@ Result<Timeline> Reader::timeline(TimelineId id) {
   timeline.lineage = tail->content.lineage();
   timeline.sequence = tail->content.sequence();
   timeline.begin = Index{tail->content.begin_index()};
+  timeline.restored_index = Index{tail->content.restored_index()};
+  timeline.restored_chain = tail->content.restored_chain();
+  timeline.forked_after = Index{tail->content.forked_after()};
   timeline.tail = Tail::of(*tail);
   RQ_CHECK(read_events(timeline));
   return timeline;

@@ -15,13 +15,19 @@ constexpr auto kReplayTimeMax = std::chrono::minutes(5);
 constexpr int kUploadFactor = 10;  // bases that are not urgent take at most about a tenth of the time
 constexpr const char* kTimelineOptions = " (-timeline, -history-timeline, or the parameter timeline)";
 
-// The last state that a replay from this base reaches.
-Mark reach_of(const Timeline& timeline, const BaseName& base) {
+// The last state that a replay from this base reaches; none if the base itself is lost.
+std::optional<Mark> reach_of(const Timeline& timeline, const BaseName& base) {
   const auto barrier = std::ranges::find_if(timeline.events, [&](const pb::HistoryEvent& event) {
     return is_barrier(event) && Index{event.index()} > base.mark.index;
   });
-  if (barrier != timeline.events.end()) return {Index{barrier->index() - 1}, barrier->previous_ms()};
-  return timeline.tail.end.index > base.mark.index ? timeline.tail.end : base.mark;
+  Mark reach = barrier != timeline.events.end() ? Mark{Index{barrier->index() - 1}, barrier->previous_ms()}
+                                                : timeline.tail.end;
+  for (const Damage& damage : timeline.damage) {
+    if (damage.base != base) continue;
+    if (!damage.reach) return std::nullopt;
+    if (damage.reach->index < reach.index) reach = *damage.reach;
+  }
+  return reach.index > base.mark.index ? reach : base.mark;
 }
 
 bool is_after(const Mark& mark, const Point& point) {
@@ -66,16 +72,29 @@ tl::unexpected<Error> must_choose(const std::string& why, std::span<const Timeli
 
 std::vector<Range> ranges(const Timeline& timeline) {
   std::vector<Range> out;
-  for (const BaseName& base : timeline.bases)
-    if (out.empty() || !out.back().contains(base.mark.index)) out.push_back({base.mark, reach_of(timeline, base)});
+  for (const BaseName& base : timeline.bases) {
+    const std::optional<Mark> reach = reach_of(timeline, base);
+    if (!reach) continue;
+    if (out.empty() || !out.back().contains(base.mark.index))
+      out.push_back({base.mark, *reach});
+    else if (reach->index > out.back().to.index)
+      out.back().to = *reach;
+  }
   return out;
 }
 
 std::vector<BaseName> bases_for(const Timeline& timeline, Index index) {
   std::vector<BaseName> out;
   for (const BaseName& base : std::views::reverse(timeline.bases))
-    if (base.mark.index <= index && index <= reach_of(timeline, base).index) out.push_back(base);
+    if (const auto reach = reach_of(timeline, base); reach && Range{base.mark, *reach}.contains(index))
+      out.push_back(base);
   return out;
+}
+
+const Damage* damage_of_last_base(const Timeline& timeline) {
+  if (timeline.bases.empty()) return nullptr;
+  const auto found = std::ranges::find(timeline.damage, timeline.bases.back(), &Damage::base);
+  return found == timeline.damage.end() ? nullptr : &*found;
 }
 
 std::vector<Mark> nearest(const Timeline& timeline, const Point& point) {
@@ -136,6 +155,7 @@ Result<const Timeline*> choose_timeline(const Catalog& catalog, const Point& poi
 
 std::string base_due(const Timeline& timeline, const BaseFacts& facts) {
   if (timeline.bases.empty()) return "the timeline has none";
+  if (const Damage* const damage = damage_of_last_base(timeline)) return damage->why;
   if (!facts.newest) return "the last one is damaged";
   const Base& base = *facts.newest;
   RQ_ASSERT(base.name == timeline.bases.back());

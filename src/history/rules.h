@@ -20,10 +20,12 @@ struct Range {
   bool operator==(const Range&) const = default;
 };
 
-// The restorable states, in order. A range begins at a base and ends before a barrier, or with the timeline.
+// The restorable states, in order. A range begins at a base, and ends before a barrier or damage, or with the timeline.
 std::vector<Range> ranges(const Timeline& timeline);
 // The bases from which a replay reaches the index, nearest first. Empty: it is not restorable.
 std::vector<BaseName> bases_for(const Timeline& timeline, Index index);
+// Null if there is none. Otherwise later writes may not be restorable until there is a new base.
+const Damage* damage_of_last_base(const Timeline& timeline);
 // The restorable states immediately before and after a point that is not restorable, where there are any.
 std::vector<Mark> nearest(const Timeline& timeline, const Point& point);
 // Errc::NotFound, with a detail that gives the cause and the nearest points.

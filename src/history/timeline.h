@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -36,17 +37,34 @@ struct Tail {
   }
 };
 
+// A replay from this base ends early, because a file is missing or corrupt.
+struct Damage {
+  BaseName base;
+  std::optional<Mark> reach;  // the last state that it still gives; none: not even its own
+  std::string why;
+  bool operator==(const Damage&) const = default;
+};
+
 struct Timeline {
   TimelineId id, predecessor;
   std::uint64_t cluster = 0;   // the ID with which the cluster that writes it was bootstrapped
   std::uint64_t lineage = 0;   // the same for a timeline and all its successors
   std::uint64_t sequence = 0;  // higher than that of every timeline that was listed when it began
   Index begin;                 // its first entry, which retention may have removed
+  Index restored_index, forked_after;  // see history.proto
+  std::uint64_t restored_chain = 0;
   Tail tail;
   std::vector<BaseName> bases;           // those with a manifest, by index
   std::vector<pb::HistoryEvent> events;  // by index; may lack those before the first base
   std::string lost_tail;                 // why later segments, which do exist, cannot be read; empty: there are none
   std::string lost_events;               // why earlier events are unknown; empty: none are
+  std::vector<Damage> damage;            // from inventory() or a verification; a Reader does not look for it
+  std::int64_t active_until_ms = 0;      // its cluster wrote to other databases until then; 0: unknown
+  struct Dispute {
+    Index after;  // its later states may be those of a copy of the cluster
+    Error error;  // for whoever asks for one of them
+  };
+  std::optional<Dispute> dispute;  // from select_timeline()
 };
 
 struct Catalog {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "history/maintenance.h"
+#include "history/inventory.h"
 #include "history/rules.h"
 
 namespace rq::history {
@@ -87,6 +87,25 @@ Result<> verify(const ReplayContext& context, const Timeline& timeline, Index fr
   if (all.empty() || all.back().to.index < end.index)
     report({end, end, Verdict::NoBase, not_restorable(timeline, Point()).text()});
   return {};
+}
+
+Result<Verified> verify_state(const ReplayContext& context, const Timeline& timeline, Index index) {
+  const std::vector<BaseName> bases = bases_for(timeline, index);
+  if (bases.empty()) return fail(not_restorable(timeline, Point::at(index)));
+  Verified verified{.from = bases.front().mark, .to = {index, bases.front().mark.time_ms}, .detail = {}};
+  const Result<> done = [&]() -> Result<> {
+    RQ_TRY(const std::unique_ptr<Replay> replay, Replay::from(context, timeline, bases.front()));
+    RQ_CHECK(replay->run_to(index));
+    verified.to = replay->mark();
+    RQ_TRY(verified.digest, replay->digest());
+    RQ_CHECK(replay->prove());
+    return {};
+  }();
+  if (done) return verified;
+  if (done.error().code != kUnproven && done.error().code != Errc::Corrupt) return fail(done.error());
+  verified.verdict = done.error().code == kUnproven ? Verified::Verdict::Unproven : Verified::Verdict::Failed;
+  verified.detail = done.error().detail;
+  return verified;
 }
 
 }  // namespace rq::history

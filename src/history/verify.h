@@ -21,11 +21,15 @@ struct Verified {
   Mark from, to;
   Verdict verdict = Verdict::Ok;
   std::string detail;
+  std::uint64_t digest = 0;  // of verify_state(): executor::ImageDigest
 };
 
 // Begins at the last base at or before `from`. Damage is reported and is no error; a failure of the storage or the
 // disk is one.
 Result<> verify(const ReplayContext& context, const Timeline& timeline, Index from,
                 const std::function<void(const Verified&)>& report);
+
+// Restores one state from its nearest base, and hashes it. Errors as above, and Errc::NotFound.
+Result<Verified> verify_state(const ReplayContext& context, const Timeline& timeline, Index index);
 
 }  // namespace rq::history

@@ -11,6 +11,7 @@
 #include "history/maintenance.h"
 #include "history/proposals.h"
 #include "history/reader.h"
+#include "history/rules.h"
 #include "ledger/effect.h"
 #include "replica/group.h"
 #include "replica/hold_entry.h"
@@ -88,8 +89,11 @@ Result<> Writer::attach() {
   RQ_TRY(const Log::Position position, log_.position());
   for (term_ = term_at(log_, position.applied);;) {
     RQ_TRY(const Catalog catalog, Reader(storage_).catalog());
+    listed_.clear();
+    for (const Timeline& timeline : catalog.timelines) listed_.push_back(timeline.id);
+    for (const Catalog::Unreadable& one : catalog.unreadable) listed_.push_back(one.id);
     RQ_TRY(bool found, continue_furthest(catalog, Evidence::Seed));
-    if (found) return {};
+    if (found) return show_signs_of_life(catalog);
     // A node with the wrong key, or none, must not add files that the others cannot read.
     for (const Catalog::Unreadable& one : catalog.unreadable)
       if (one.why.code != Errc::Corrupt && catalog.timelines.empty()) return fail(one.why);
@@ -103,6 +107,33 @@ Result<> Writer::attach() {
     RQ_TRY(found, continue_furthest(catalog, Evidence::SeedOrChain));  // the marker gives later leaders a seed
     return found ? Result<>() : begin_timeline(catalog, marker);
   }
+}
+
+// An idle cluster looks like a lost one. So a copy that began a later timeline, as in a restore drill, would pass for
+// its successor. One entry after the copy's first base makes the two overlap, and readers then ask which is meant.
+Result<> Writer::show_signs_of_life(const Catalog& catalog) {
+  RQ_ASSERT(timeline_.has_value());
+  const TimelineId own = timeline_->id;
+  rival_lacks_base_ = std::ranges::any_of(catalog.timelines, [&](const Timeline& other) {
+    return other.id != own && other.sequence >= timeline_->sequence && other.bases.empty();
+  });
+  const Result<const Timeline*> latest = choose_timeline(catalog, Point());
+  if (!latest || (*latest)->id == own) return {};
+  RQ_CHECK(log_.append_marker());  // which fails on a deposed leader
+  log::warn("history", "another cluster has begun timeline " + id_text((*latest)->id) +
+                           " in this archive, so a restore will ask for a timeline; this cluster's is " + id_text(own) +
+                           ". If the other was a drill or a copy, remove its timelines with `rqlited history forget`");
+  return {};
+}
+
+Result<bool> Writer::look_for_others() {
+  RQ_ASSERT(timeline_.has_value());
+  RQ_TRY(const std::vector<TimelineId> ids, Reader(storage_).timeline_ids());
+  RQ_TRY(const std::optional<archive::StoredFile> next,
+         storage_.find(segment_file(timeline_->id, timeline_->tail.number + 1)));
+  const bool changed = !std::ranges::is_permutation(listed_, ids) || next || rival_lacks_base_;
+  if (changed) refresh();
+  return changed;
 }
 
 Result<bool> Writer::continue_furthest(const Catalog& catalog, Evidence evidence) {
@@ -159,27 +190,37 @@ Result<bool> Writer::continues_chain(const Timeline& timeline, Index applied) {
   return equal && chain == tail.chain;
 }
 
-Result<const Timeline*> Writer::find_predecessor(const Catalog& catalog, Index last) {
+Result<const Timeline*> Writer::find_predecessor(const Catalog& catalog, Index last, Timeline& successor) {
   const Timeline* found = nullptr;
   for (const Timeline& timeline : catalog.timelines)
     if (timeline.cluster == options_.cluster && (found == nullptr || found->bases.empty() || !timeline.bases.empty()))
       found = &timeline;
-  if (found != nullptr) return found;
+  if (found != nullptr) {
+    // This node has the entries after those that it archived, so the others in that timeline are not from its log.
+    if (timeline_ && timeline_->id == found->id && timeline_->tail.end.index < found->tail.end.index &&
+        timeline_->tail.seed_index >= log_.first())
+      successor.forked_after = timeline_->tail.end.index;
+    return found;
+  }
   // A cluster that was started with -history-restore begins with that load.
   RQ_TRY(const std::vector<raft::Entry> entries, log_.read(log_.first(), last, kReadBytes));
   for (const raft::Entry& entry : entries) {
     RQ_TRY(const replica::GroupView group, replica::read_group(payload_of(entry)));
     const std::optional<RestoreSource> source = parse_load_name(control_proposal(group).load_image().name());
-    for (const Timeline& timeline : catalog.timelines)
-      if (source && timeline.id == source->timeline) return &timeline;
+    for (const Timeline& timeline : catalog.timelines) {
+      if (!source || timeline.id != source->timeline) continue;
+      successor.restored_index = source->index;
+      successor.restored_chain = log_.chain(entry.index);
+      return &timeline;
+    }
   }
   return nullptr;
 }
 
 // Segment 0 has only the marker, so a failure before the timeline is listed leaves no user data behind.
 Result<> Writer::begin_timeline(const Catalog& catalog, Index first) {
-  RQ_TRY(const Timeline* const predecessor, find_predecessor(catalog, first));
   Timeline timeline;
+  RQ_TRY(const Timeline* const predecessor, find_predecessor(catalog, first, timeline));
   timeline.id = TimelineId{rng_.next() | 1};
   timeline.cluster = options_.cluster;
   timeline.lineage = predecessor != nullptr ? predecessor->lineage : options_.cluster;
@@ -198,6 +239,7 @@ Result<> Writer::begin_timeline(const Catalog& catalog, Index first) {
   } else {
     log::info("history", began);
   }
+  listed_.push_back(timeline.id);
   timeline_ = std::move(timeline);
   return {};
 }
@@ -232,6 +274,9 @@ Result<pb::HistorySegment> Writer::build(const Timeline& timeline, Index last) {
   segment.set_cluster(timeline.cluster);
   segment.set_sequence(timeline.sequence);
   segment.set_begin_index(timeline.begin.value);
+  segment.set_restored_index(timeline.restored_index.value);
+  segment.set_restored_chain(timeline.restored_chain);
+  segment.set_forked_after(timeline.forked_after.value);
   segment.set_engine(options_.engine);
   segment.set_release(options_.release);
   segment.set_first_index(tail.end.index.value + 1);

@@ -56,6 +56,9 @@ class Writer {
   Result<bool> step();
   // Makes the next step read the archive again: after a base was added or removed, or leadership was lost.
   void refresh() { attached_ = false; }
+  // After a step has succeeded: whether another writer may have added a timeline or continued this one. Then the next
+  // step reads the archive again. An idle writer would not notice otherwise.
+  Result<bool> look_for_others();
   // As of the last step that got so far. All its entries are in the archive and equal to those of the log.
   const std::optional<Timeline>& timeline() const { return timeline_; }
 
@@ -69,11 +72,12 @@ class Writer {
   enum class Evidence : std::uint8_t { Seed, SeedOrChain };  // that a timeline ends within this node's log
 
   Result<> attach();
+  Result<> show_signs_of_life(const Catalog& catalog);
   Result<bool> continue_furthest(const Catalog& catalog, Evidence evidence);
   Result<bool> continues_seed(const Tail& tail);
   Result<bool> continues_chain(const Timeline& timeline, Index applied);
   Result<> begin_timeline(const Catalog& catalog, Index first);
-  Result<const Timeline*> find_predecessor(const Catalog& catalog, Index last);
+  Result<const Timeline*> find_predecessor(const Catalog& catalog, Index last, Timeline& successor);
   Result<> scan_outcomes(Index after, Index last);
   Result<pb::HistorySegment> build(const Timeline& timeline, Index last);
   Result<> append(Timeline& timeline, Index last);
@@ -84,7 +88,9 @@ class Writer {
   Rng& rng_;
   const Options options_;
   bool probed_ = false, attached_ = false;
-  Term term_;  // in which the archive was read
+  Term term_;                       // in which the archive was read
+  std::vector<TimelineId> listed_;  // what it had then
+  bool rival_lacks_base_ = false;
   std::optional<Timeline> timeline_;
   std::map<Index, Outcome> outcomes_;  // from the entries after scanned_after_, up to scanned_to_
   Index scanned_after_, scanned_to_;

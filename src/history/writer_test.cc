@@ -7,6 +7,7 @@
 #include "archive/test_storage.h"
 #include "archive/test_storage_helpers.h"
 #include "history/base_file.h"
+#include "history/inventory.h"
 #include "history/maintenance.h"
 #include "history/reader.h"
 #include "history/rules.h"
@@ -246,6 +247,45 @@ TEST_F(HistoryWriter, TheInventoryNamesMissingFiles) {
   files_.erase(pack_file(id_, 0));
   EXPECT_EQ(inventory(storage_, whole).value().missing, 2 + kPackSegments - whole.bases.front().segment);
   EXPECT_LT(inventory(storage_, whole).value().first_missing.size(), 10U);
+}
+
+TEST_F(HistoryWriter, AMissingFileEndsARangeAndMakesABaseDue) {
+  write(2);
+  const Mark before = timeline().tail.end;
+  const std::string lost = segment_file(id_, timeline().tail.number + 1);
+  write(3);
+  files_.erase(lost);
+  const auto inspected = [this](Scope scope) {
+    Timeline read = read_timeline();
+    read.damage = inventory(storage_, read, scope).value().damage;
+    return read;
+  };
+  const Mark first = timeline().bases.front().mark;
+  EXPECT_EQ(ranges(inspected(Scope::FromLastBase)), (std::vector<Range>{{first, before}}));
+  EXPECT_EQ(base_due(inspected(Scope::FromLastBase), {}), lost + " is missing");
+
+  const Base healing = upload_base(timeline().tail.number + 1);
+  ASSERT_TRUE(publish(storage_, healing));
+  write(1);
+  EXPECT_TRUE(inspected(Scope::FromLastBase).damage.empty());
+  EXPECT_EQ(ranges(inspected(Scope::All)),
+            (std::vector<Range>{{first, before}, {healing.name.mark, timeline().tail.end}}));
+
+  files_.erase(healing.name.image_file());
+  EXPECT_EQ(ranges(inspected(Scope::All)), (std::vector<Range>{{first, before}}));
+  EXPECT_EQ(base_due(inspected(Scope::All), {}), healing.name.image_file() + " is missing");
+}
+
+TEST_F(HistoryWriter, ArchivesToAStoreThatRemovesNothing) {
+  MemoryStorage guarded(files_, clock_, [](Call call, const std::string& /*name*/) {
+    return call == Call::Remove ? MemoryStorage::Fault{Errc::Unauthorized} : MemoryStorage::Fault();
+  });
+  write(kPackSegments);
+  ASSERT_TRUE(publish(storage_, upload_base(timeline().tail.number + 1)));
+  EXPECT_TRUE(Writer(guarded, log_, rng_, {.cluster = 1}).step());
+  const WallTime later = clock_.wall() + 10h;
+  for (int pass = 0; pass < 2; ++pass) EXPECT_TRUE(pack(guarded, read_timeline(), 0, {.remove_before = later}));
+  EXPECT_EQ(error_code(expire(guarded, id_, {later, later})), kRemovalRefused);
 }
 
 TEST_F(HistoryWriter, RefusesAStoreThatOverwrites) {

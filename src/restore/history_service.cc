@@ -44,6 +44,12 @@ int status_of(const Error& error) {
 // For the steps that precede the load.
 pb::HistoryResponse failure(const Error& error) { return history_refusal(status_of(error), error.text()); }
 
+pb::HistoryResponse refuse_without_undo(const Error& error) {
+  const int status = error.code == Errc::Timeout ? 409 : status_of(error);
+  return history_refusal(status, "the restore could not be undone, because " + error.text() +
+                                     "; retry later, or use the option no_undo");
+}
+
 std::string restore_json(const pb::HistoryEvent& event) {
   const std::optional<history::RestoreSource> source = history::parse_load_name(event.name());
   if (!source) return {};
@@ -122,6 +128,7 @@ pb::HistoryResponse HistoryService::show() const {
   tree["unrestorable_seconds"] = std::int64_t{std::chrono::floor<std::chrono::seconds>(status.unrestorable).count()};
   tree["restores"].set_raw(json_array(timeline.events, restore_json));
   tree["error"] = status.error;
+  if (!status.damage.empty()) tree["damage"] = status.damage;
   if (status.base_upload) {
     tree["base_upload"]["done"] = status.base_upload->done;
     tree["base_upload"]["total"] = status.base_upload->total;
@@ -170,9 +177,7 @@ pb::HistoryResponse HistoryService::restore(const pb::HistoryRequest& request, c
   const Result<> synced = archiver_.sync(needs_undo ? Archiver::Goal::Restorable : Archiver::Goal::Archived,
                                          node_.clock().now() + kSyncTime);
   if (!synced && synced.error().code != Errc::Timeout) return failure(synced.error());
-  if (!synced && needs_undo)
-    return history_refusal(409, "the restore could not be undone, because " + synced.error().text() +
-                                    "; retry later, or use the option no_undo");
+  if (!synced && needs_undo) return refuse_without_undo(synced.error());
   const std::optional<history::Timeline> own = archiver_.status().timeline;
   if (!id && !own) return history_refusal(404, "this cluster has not archived anything yet; name a timeline");
   history::Reader reader(*storage_);
@@ -185,13 +190,30 @@ pb::HistoryResponse HistoryService::restore(const pb::HistoryRequest& request, c
   if (!mark && mark.error().code == Errc::NotFound) return not_restorable(mark.error(), *timeline, point);
   if (!mark) return failure(mark.error());
   const Target target{timeline->id, *mark};
-  if (!request.dry_run()) return replace_database(target, request.unproven());
+  if (needs_undo)
+    if (const Result<> verified = verify_undo(); !verified) return refuse_without_undo(verified.error());
+  if (!request.dry_run()) return replace_database(target, request.unproven(), needs_undo);
   JsonTree tree;
   target.put(tree);
   return response_of(200, tree);
 }
 
-pb::HistoryResponse HistoryService::replace_database(const Target& target, bool allow_unproven) {
+// Restores the present from the archive. If a file prevents that, a new base must come first.
+Result<> HistoryService::verify_undo() {
+  const std::optional<history::Timeline> own = archiver_.status().timeline;
+  const std::vector<history::Range> ranges = own ? history::ranges(*own) : std::vector<history::Range>();
+  if (!own || ranges.empty()) return {};  // nothing was written, or the check before the load decides
+  const Index present = ranges.back().to.index;
+  RQ_TRY(const history::Verified verified, restorer_.verify({own->id, present}, [this](history::Progress progress) {
+           if (progress.phase == "hash") progress.phase = "replay";
+           set_progress(progress);
+         }));
+  if (verified.verdict != history::Verified::Verdict::Failed) return {};
+  archiver_.note_damage(own->id, present, verified.detail);
+  return archiver_.sync(Archiver::Goal::Restorable, node_.clock().now() + kSyncTime);
+}
+
+pb::HistoryResponse HistoryService::replace_database(const Target& target, bool allow_unproven, bool needs_undo) {
   const std::string what = describe(target.mark) + " of timeline " + id_text(target.timeline);
   log::info(log::Event::Restore, "history", "restoring the database to " + what);
   const Result<Restorer::Restored> restored = restorer_.run({target.timeline, target.mark.index}, allow_unproven,
@@ -200,6 +222,10 @@ pb::HistoryResponse HistoryService::replace_database(const Target& target, bool 
     const Error error = restored ? Error{Errc::NotLeader, {}} : restored.error();
     log::warn("history", "the restore failed: " + error.text());
     return history_refusal(status_of(error), "the database was not changed: " + error.text());
+  }
+  if (needs_undo) {  // of the writes since verify_undo()
+    const Result<> synced = archiver_.sync(Archiver::Goal::Restorable, node_.clock().now() + kSyncTime);
+    if (!synced) return refuse_without_undo(synced.error());
   }
   const Result<Index> loaded = load_file(node_, store_, restored->path, restored->image, stopping_);
   if (!loaded) {

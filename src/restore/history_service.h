@@ -51,7 +51,8 @@ class HistoryService {
   pb::HistoryResponse show() const;
   void begin_restore(const pb::HistoryRequest& request, const Respond& respond);
   pb::HistoryResponse restore(const pb::HistoryRequest& request, const history::Point& point, history::TimelineId id);
-  pb::HistoryResponse replace_database(const Target& target, bool allow_unproven);
+  Result<> verify_undo();
+  pb::HistoryResponse replace_database(const Target& target, bool allow_unproven, bool needs_undo);
   void set_progress(const history::Progress& progress);
 
   database::Node& node_;

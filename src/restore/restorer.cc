@@ -3,6 +3,7 @@
 #include <rapidjson/document.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <filesystem>
 
 #include "base/log.h"
@@ -12,12 +13,12 @@
 #include "text/config_object.h"
 
 namespace rq::restore {
-namespace {
 
-// The lines of `history restore -json`.
-struct ChildOutput {
-  const std::function<void(const history::Progress&)>& progress;
-  Restorer::Restored restored = {};
+// The lines of `history restore -json` and `history verify -json -at`.
+struct Restorer::Output {
+  const Observer& progress;
+  Restored restored = {};
+  std::optional<history::Verified> verified = {};
   std::optional<Error> error = {};
 
   void read(std::string_view line) {
@@ -28,39 +29,58 @@ struct ChildOutput {
       return;
     }
     text::ConfigObject fields(document, "");
+    const auto text = [&fields](const char* key) { return fields.text(key).value_or(""); };
     if (const rapidjson::Value* const value = fields.find("progress")) {
       progress({(*value)["phase"].GetString(), (*value)["done"].GetUint64(), (*value)["total"].GetUint64()});
     } else if (fields.find("error") != nullptr) {
-      const auto* const known = std::ranges::find(kErrorNames, fields.text("code").value_or(""), &ErrorName::name);
-      error = {known != kErrorNames.end() ? known->code : Errc::Corrupt, fields.text("error").value_or("")};
+      const auto* const known = std::ranges::find(kErrorNames, text("code"), &ErrorName::name);
+      error = {known != kErrorNames.end() ? known->code : Errc::Corrupt, text("error")};
+    } else if (const std::string result = text("result"); !result.empty()) {
+      using enum history::Verified::Verdict;
+      const history::Verified::Verdict not_ok = result == "unproven" ? Unproven : Failed;
+      verified = {.verdict = result == "ok" ? Ok : not_ok,
+                  .detail = text("detail"),
+                  .digest = std::strtoull(text("hash").c_str(), nullptr, 16)};
     } else {
       restored.proven = fields.flag("proven").value_or(false);
-      restored.pragmas = parse_settings_label(fields.text("settings").value_or("")).pragmas;
+      restored.pragmas = parse_settings_label(text("settings")).pragmas;
     }
   }
 };
 
-}  // namespace
-
-Result<Restorer::Restored> Restorer::run(const history::RestoreSource& source, bool allow_unproven,
-                                         const std::function<void(const history::Progress&)>& progress) {
+Result<> Restorer::run_command(std::vector<std::string> arguments, const history::RestoreSource& source,
+                               Output& output) {
   clean();
-  RQ_CHECK(store_.disk().make_dirs(directory()));
-  const std::string path = ledger::paths_in(directory()).database;
-  const auto flag = [](const char* name, bool on) { return std::string(name) + (on ? "=true" : "=false"); };
-  progress({"base", 0, 0});
-  ChildOutput output{progress};
-  RQ_TRY(const int status,
-         run_worker({"history", "restore", "-json", "-config=" + config_file_, "-database=" + database_,
-                     "-timeline=" + id_text(source.timeline), "-at=" + std::to_string(source.index.value), "-o=" + path,
-                     flag("-unproven", allow_unproven), "-extensions-path=" + options_.extensions_path,
-                     flag("-extensions-trust", options_.extensions_trust)},
-                    stopping_, [&output](std::string_view line) { output.read(line); }));
+  RQ_CHECK(store_.disk().make_dirs(directory_));
+  output.progress({"base", 0, 0});
+  arguments.insert(arguments.end(),
+                   {"-json", "-config=" + archive_.config_file, "-database=" + archive_.database,
+                    "-timeline=" + id_text(source.timeline), "-at=" + std::to_string(source.index.value),
+                    "-extensions-path=" + options_.extensions_path,
+                    options_.extensions_trust ? "-extensions-trust=true" : "-extensions-trust=false"});
+  RQ_TRY(const int status, run_worker(arguments, stopping_, [&output](std::string_view line) { output.read(line); }));
   if (stopping_) return fail(Errc::Canceled);
   if (output.error) return fail(*output.error);
-  if (status != 0)
-    return fail(Errc::Corrupt, "the process that replays the archive ended with status " + std::to_string(status) +
-                                   "; see the node's log, or run `rqlited history restore` on another machine");
+  if (status == 0 || output.verified) return {};
+  return fail(Errc::Corrupt, "the process that replays the archive ended with status " + std::to_string(status) +
+                                 "; see the node's log, or run `rqlited history restore` on another machine");
+}
+
+Result<history::Verified> Restorer::verify(const history::RestoreSource& source, const Observer& progress) {
+  Output output{progress};
+  const Result<> ran = run_command({"history", "verify", "-tmp-dir=" + directory_}, source, output);
+  clean();
+  RQ_CHECK(ran);
+  if (!output.verified) return fail(Errc::Corrupt, "the process that verifies the archive has reported no result");
+  return *std::move(output.verified);
+}
+
+Result<Restorer::Restored> Restorer::run(const history::RestoreSource& source, bool allow_unproven,
+                                         const Observer& progress) {
+  const std::string path = ledger::paths_in(directory_).database;
+  Output output{progress};
+  RQ_CHECK(run_command({"history", "restore", "-o=" + path, allow_unproven ? "-unproven=true" : "-unproven=false"},
+                       source, output));
   Restored& restored = output.restored;
   restored.path = path;
   RQ_TRY(const std::unique_ptr<io::File> file, store_.disk().open(path, io::OpenMode::ReadOnly));
@@ -74,8 +94,8 @@ Result<Restorer::Restored> Restorer::run(const history::RestoreSource& source, b
 
 void Restorer::clean() {
   std::error_code failed;
-  std::filesystem::remove_all(directory(), failed);
-  if (failed) log::warn("history", "cannot remove " + directory() + ": " + failed.message());
+  std::filesystem::remove_all(directory_, failed);
+  if (failed) log::warn("history", "cannot remove " + directory_ + ": " + failed.message());
 }
 
 }  // namespace rq::restore

@@ -1,7 +1,7 @@
-// Restorer: builds a past state for a running node. `rqlited history restore` does the work in a child process, so
+// Restorer: builds or verifies a past state for a running node. `rqlited history` does the work in a child process, so
 // that archived SQL can neither exhaust nor crash the node.
 //
-// Threads: one at a time; run() blocks until it is done or `stopping` is set.
+// Threads: one at a time; the calls block until they are done or `stopping` is set.
 // Crash behavior: the child ends with the node, and the next start removes its files with clean().
 #pragma once
 
@@ -13,7 +13,7 @@
 
 #include "command/command.pb.h"
 #include "config/options.h"
-#include "history/replay.h"
+#include "history/verify.h"
 #include "store/store.h"
 
 namespace rq::restore {
@@ -29,11 +29,17 @@ inline constexpr std::array kErrorNames = {ErrorName{Errc::NotFound, "not_restor
 
 class Restorer {
  public:
-  Restorer(std::string config_file, std::string database, const config::Options& options, store::Store& store,
+  struct Archive {
+    std::string config_file;
+    std::string database;  // empty: `main`
+  };
+  // It works in the subdirectory `name` of the store's, which no other may use meanwhile.
+  Restorer(Archive archive, const std::string& name, const config::Options& options, store::Store& store,
            const std::atomic<bool>& stopping)
-      : config_file_(std::move(config_file)), database_(std::move(database)), options_(options), store_(store),
+      : archive_(std::move(archive)), directory_(store.data_dir() + "/" + name), options_(options), store_(store),
         stopping_(stopping) {}
 
+  using Observer = std::function<void(const history::Progress&)>;
   struct Restored {
     std::string path;
     pb::LoadImage image;
@@ -41,15 +47,17 @@ class Restorer {
     std::vector<std::string> pragmas;  // the settings that the cluster had
   };
   // Errors: those in kErrorNames; Errc::Canceled; Errc::Corrupt for all others.
-  Result<Restored> run(const history::RestoreSource& source, bool allow_unproven,
-                       const std::function<void(const history::Progress&)>& progress);
+  Result<Restored> run(const history::RestoreSource& source, bool allow_unproven, const Observer& progress);
+  // Restores the state only to find out whether that works, and leaves no file. It has no marks. The same errors.
+  Result<history::Verified> verify(const history::RestoreSource& source, const Observer& progress);
   void clean();  // removes the file of run(), and whatever else is left
 
  private:
-  std::string directory() const { return store_.data_dir() + "/history-restore"; }
+  struct Output;
+  Result<> run_command(std::vector<std::string> arguments, const history::RestoreSource& source, Output& output);
 
-  const std::string config_file_;
-  const std::string database_;  // whose archive is read; empty: that of `main`
+  const Archive archive_;
+  const std::string directory_;
   const config::Options& options_;
   store::Store& store_;
   const std::atomic<bool>& stopping_;

@@ -7,6 +7,7 @@
 #include "app/rqlited/history/command.h"
 #include "app/rqlited/history/database_list.h"
 #include "base/go_text.h"
+#include "history/inventory.h"
 #include "history/maintenance.h"
 #include "history/requests.h"
 #include "history/rules.h"
@@ -139,13 +140,14 @@ Result<std::vector<Timeline>> timelines_of_log(HistoryCommand& command) {
 }  // namespace
 
 Result<int> history_list(HistoryCommand& command) {
-  RQ_TRY(const history::Catalog catalog, command.catalog());
+  RQ_TRY(history::Catalog catalog, command.catalog());
   std::vector<std::string> items;
-  for (const Timeline& timeline : catalog.timelines) {
+  for (Timeline& timeline : catalog.timelines) {
     for (const std::string& warning : restore::warnings_about(timeline)) command.warn(warning);
     RQ_TRY(const history::Inventory files, history::inventory(command.reader.storage(), timeline));
+    timeline.damage = files.damage;
     for (const std::string& name : files.first_missing)
-      command.warn(name + " is missing, so some of the listed states may not be restorable; run `history verify`");
+      command.warn(name + " is missing; the states that need it are not listed");
     if (files.missing > files.first_missing.size())
       command.warn(std::to_string(files.missing - files.first_missing.size()) + " more files are missing");
     if (command.flags.json)

@@ -38,8 +38,8 @@ constexpr std::array kSubcommands = {
                " timeline json unproven extensions-path extensions-trust ", history_restore},
     Subcommand{"serve", " -at POINT", "Serve a past state as a temporary read-only node", " at ",
                " timeline http-addr auth unproven tmp-dir extensions-path extensions-trust ", history_serve},
-    Subcommand{"verify", " [-from POINT]", "Replay each base to the next one and compare the databases", " ",
-               " timeline json from tmp-dir extensions-path extensions-trust ", history_verify},
+    Subcommand{"verify", " [-from POINT | -at POINT]", "Replay each base to the next one and compare the databases", " ",
+               " timeline json from at tmp-dir extensions-path extensions-trust ", history_verify},
     Subcommand{"forget", " -timeline ID", "Delete a timeline that has not been written for an hour", " timeline ", " ",
                history_forget},
 };
@@ -177,8 +177,8 @@ Result<int> run(const Subcommand& subcommand, const HistoryFlags& flags) {
   return status;
 }
 
-void report(const Subcommand& subcommand, const Error& error, bool json) {
-  if (json && subcommand.run == history_restore) {
+void report(const Subcommand& subcommand, const Error& error, const HistoryFlags& flags) {
+  if (flags.json && flags.at) {
     const auto* const known = std::ranges::find(restore::kErrorNames, error.code, &restore::ErrorName::code);
     JsonTree tree;
     tree["error"] = error.text();
@@ -207,7 +207,7 @@ int history_command(int argc, char** argv) {
   }
   const auto& flags = std::get<HistoryFlags>(parsed);
   const Result<int> status = run(*subcommand, flags);
-  if (!status && status.error().code != Errc::Closed) report(*subcommand, status.error(), flags.json);
+  if (!status && status.error().code != Errc::Closed) report(*subcommand, status.error(), flags);
   (void)std::fflush(nullptr);
   ::_exit(status.value_or(1));  // not exit(): the signal thread is still running
 }

@@ -75,7 +75,7 @@ class History final : public Part {
     node_ = &around.node;
     if (info_->is_main() && config_.target.type == "file" && !read_only_)
       config_.target.volume = std::make_shared<archive::Volume>(
-          config_.location(), std::filesystem::absolute(info_->dir).string() + "/history-volume");
+          config_.location(), info_->dir + "/history-volume");
     if (read_only_) around.api.refuse_queued_writes(store::Store::kReadOnly);
     add_history_routes(around, [this] { return service_.get(); });
   }
@@ -116,6 +116,8 @@ class History final : public Part {
     out["restorable_index"] = ranges.empty() ? std::uint64_t{0} : ranges.back().to.index.value;
     out["unrestorable_seconds"] = std::int64_t{std::chrono::floor<std::chrono::seconds>(status.unrestorable).count()};
     out["error"] = status.error;
+    out["missing_files"] = status.missing_files;
+    out["damage"] = status.damage;
     out["segments"] = status.timeline ? timeline.tail.number + 1 : 0;
     out["bases"] = std::uint64_t{timeline.bases.size()};
     if (catalog_) catalog_->status(out);
@@ -138,7 +140,7 @@ class History final : public Part {
     std::vector<restore::PlannedDatabase> databases;
   };
 
-  restore::Restorer restorer(store::Store& store) const { return {file_, config_.database, *options_, store, stopping_}; }
+  restore::Restorer restorer(store::Store& store) const { return {{file_, config_.database}, "history-restore", *options_, store, stopping_}; }
 
   Result<> start_archiving(store::Store& store) {
     store.keeper().retain_for_archive(backlog_);

@@ -7,6 +7,7 @@
 #include <filesystem>
 
 #include "app/rqlited/history/command.h"
+#include "base/go_text.h"
 #include "history/search.h"
 #include "history/verify.h"
 #include "restore/history_json.h"
@@ -95,6 +96,7 @@ std::string verified_line(const Timeline& timeline, const history::Verified& ver
   restore::put_mark(tree["to"], verified.to);
   tree["result"] = verdict;
   tree["detail"] = verified.detail;
+  if (verified.digest != 0) tree["hash"] = hex_text(verified.digest);
   return restore::json_of(tree);
 }
 
@@ -107,6 +109,21 @@ std::optional<Index> verify_from(const Timeline& timeline, const Point& point) {
   for (const history::BaseName& base : timeline.bases)
     if (base.mark.time_ms <= point.time_ms) index = base.mark.index;
   return index;
+}
+
+// An index is not resolved first, because a missing segment must be a finding, not an error.
+Result<int> verify_point(HistoryCommand& command, const Point& point) {
+  if (command.flags.from) return fail(Errc::BadRequest, "-at cannot be combined with -from");
+  if (command.flags.json) command.report_progress_as_json();
+  RQ_TRY(const Timeline timeline, command.timeline_for(point));
+  Mark mark{point.index};
+  if (point.kind != Point::Kind::Index) {
+    RQ_TRY(mark, command.reader.resolve(timeline, point));
+  }
+  RQ_TRY(const history::ReplayContext context, command.replay_context());
+  RQ_TRY(const history::Verified verified, history::verify_state(context, timeline, mark.index));
+  RQ_CHECK(command.print(verified_line(timeline, verified, command.flags.json)));
+  return verified.verdict == history::Verified::Verdict::Failed ? 1 : 0;
 }
 
 }  // namespace
@@ -161,6 +178,7 @@ Result<int> history_find(HistoryCommand& command) {
 
 Result<int> history_verify(HistoryCommand& command) {
   const HistoryFlags& flags = command.flags;
+  if (flags.at) return verify_point(command, *flags.at);
   RQ_TRY(history::Catalog catalog, command.catalog());
   if (flags.from && !flags.timeline && flags.from->kind != Point::Kind::Time) {
     RQ_TRY(const Timeline* const chosen, history::choose_timeline(catalog, *flags.from));
