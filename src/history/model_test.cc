@@ -835,6 +835,13 @@ class Model {
       const bool next_is_later = entry.index() < truth.last().index() &&
                                  truth.at(entry.index().next()).time_ms > point.time_ms;
       require(entry.time_ms <= point.time_ms && (next_is_later || (at_end && entry.time_ms == point.time_ms)), what);
+      // No retained entry is on the wrong side of it. The clocks of successive leaders may differ by a second.
+      const auto listed = std::ranges::find_if(truth.bases, [](auto& base) { return base.published && !base.removed; });
+      if (listed == truth.bases.end() || known == before.end() || running_ != nullptr) return;
+      for (Index index = listed->name.mark.index; index <= known->last->index(); index = index.next()) {
+        const std::int64_t later_by = truth.at(index).time_ms - point.time_ms;
+        require(index <= entry.index() ? later_by <= 1000 : later_by > -1000, what + ", although a clock was set back");
+      }
     }
   }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <ranges>
+#include <set>
 #include <tuple>
 
 #include "history/rules.h"
@@ -10,6 +11,15 @@ namespace rq::history {
 namespace {
 
 constexpr std::uint64_t kLostSegmentsMax = 3 * kPackSegments;  // at the end of a timeline that is still readable
+constexpr std::int64_t kFutureToleranceMs = 60'000;
+constexpr std::size_t kCandidatesMax = 5;
+
+template <class Fits>
+const BaseName* last_base(const Timeline& timeline, const Fits& fits) {
+  for (const BaseName& base : std::views::reverse(timeline.bases))
+    if (fits(base.mark)) return &base;
+  return nullptr;
+}
 
 tl::unexpected<Error> missing(const std::string& name) { return fail(Errc::Corrupt, name + " is missing"); }
 
@@ -170,21 +180,53 @@ Result<Base> Reader::base(const BaseName& name) {
 
 Result<Mark> Reader::resolve(const Timeline& timeline, const Point& point,
                              std::optional<std::int64_t> complete_until_ms) {
-  const auto refuse = [&] { return fail(not_restorable(timeline, point)); };
-  if (point.kind == Point::Kind::Latest) {
-    if (!timeline.lost_tail.empty() || bases_for(timeline, timeline.tail.end.index).empty()) return refuse();
-    return timeline.tail.end;
+  Mark mark = timeline.tail.end;
+  if (point.kind == Point::Kind::Time) {
+    RQ_TRY(mark, resolve_time(timeline, point, complete_until_ms));
+  } else {
+    const bool latest = point.kind == Point::Kind::Latest;
+    const std::vector<BaseName> bases = bases_for(timeline, latest ? mark.index : point.index);
+    if (bases.empty() || (latest && !timeline.lost_tail.empty())) return fail(not_restorable(timeline, point));
+    if (!latest) {
+      RQ_TRY(mark, search(timeline, bases.front(), point, Index(), std::nullopt));
+    }
   }
+  if (timeline.dispute && mark.index > timeline.dispute->after) return fail(timeline.dispute->error);
+  return mark;
+}
+
+// When a clock is set back, nothing tells whether it was wrong before or after. So a time that it showed twice means no
+// state, and neither does one whose last entry has such a time: that entry may really have been later.
+Result<Mark> Reader::resolve_time(const Timeline& timeline, const Point& point,
+                                  std::optional<std::int64_t> complete_until_ms) {
+  const auto refuse_if_repeated = [&](const Mark& mark) -> Result<> {
+    for (const pb::HistoryEvent& event : timeline.events)
+      if (event.kind() == pb::HistoryEvent::CLOCK && Index{event.index()} <= mark.index &&
+          event.time_ms() <= mark.time_ms && mark.time_ms < event.previous_ms())
+        return fail(ambiguous(timeline, point,
+                              "the leader's clock was set back from " + time_text(event.previous_ms()) + " to " +
+                                  time_text(event.time_ms()) + " at index " + std::to_string(event.index())));
+    return {};
+  };
+  const Mark& end = timeline.tail.end;
+  RQ_CHECK(refuse_if_repeated({end.index, point.time_ms}));
+  if (clock_ != nullptr && end.time_ms > unix_ms(clock_->wall()) + kFutureToleranceMs)
+    return fail(ambiguous(timeline, point,
+                          "the last entry is " + describe(end) + ", so the leader's clock is ahead of this machine's"));
+  const BaseName* const base = last_base(timeline, [&](const Mark& mark) { return mark.time_ms <= point.time_ms; });
+  if (base == nullptr) return fail(not_restorable(timeline, point));
+  RQ_TRY(const Mark mark, search(timeline, *base, point, Index(), complete_until_ms));
+  RQ_CHECK(refuse_if_repeated(mark));
+  return mark;
+}
+
+// From `base` on. The times of entries up to `from` are not compared.
+Result<Mark> Reader::search(const Timeline& timeline, const BaseName& base, const Point& point, Index from,
+                            std::optional<std::int64_t> complete_until_ms) {
+  const auto refuse = [&] { return fail(not_restorable(timeline, point)); };
   const bool by_time = point.kind == Point::Kind::Time;
-  if (!by_time && bases_for(timeline, point.index).empty()) return refuse();
-  const auto bases = std::views::reverse(timeline.bases);
-  const auto base = std::ranges::find_if(bases, [&](const BaseName& name) {
-    return by_time ? name.mark.time_ms <= point.time_ms : name.mark.index <= point.index;
-  });
-  if (base == bases.end()) return refuse();
-  Mark reached = base->mark;
-  for (Cursor cursor(*this, timeline, base->segment, Cursor::Purpose::Search);
-       by_time || reached.index < point.index;) {
+  Mark reached = base.mark;
+  for (Cursor cursor(*this, timeline, base.segment, Cursor::Purpose::Search); by_time || reached.index < point.index;) {
     RQ_TRY(const Cursor::Entry* const entry, cursor.next());
     if (entry == nullptr) {
       const std::int64_t until = std::max(reached.time_ms, complete_until_ms.value_or(reached.time_ms));
@@ -192,11 +234,33 @@ Result<Mark> Reader::resolve(const Timeline& timeline, const Point& point,
       break;
     }
     if (entry->mark.index <= reached.index) continue;
-    if (by_time && entry->mark.time_ms > point.time_ms) break;
+    if (by_time && entry->mark.index > from && entry->mark.time_ms > point.time_ms) break;
     if (entry->barrier() != nullptr) return refuse();
     reached = entry->mark;
   }
   return reached;
+}
+
+// Names what the time means in each of the last periods in which the clock only advanced.
+Error Reader::ambiguous(const Timeline& timeline, const Point& point, const std::string& why) {
+  std::vector<Mark> starts{{Index(), INT64_MIN}};
+  for (const pb::HistoryEvent& event : timeline.events)
+    if (event.kind() == pb::HistoryEvent::CLOCK) starts.push_back({Index{event.index()}, event.time_ms()});
+  std::set<std::string> seen;
+  std::string candidates;
+  for (std::size_t i = starts.size() - std::min(starts.size(), kCandidatesMax); i < starts.size(); ++i) {
+    const Mark& start = starts[i];
+    const Index end = i + 1 < starts.size() ? starts[i + 1].index : Index{UINT64_MAX};
+    const BaseName* const base = last_base(timeline, [&](const Mark& mark) {
+      return mark.index < start.index || (mark.index < end && mark.time_ms <= point.time_ms);
+    });
+    if (base == nullptr || start.time_ms > point.time_ms) continue;
+    const Result<Mark> mark = search(timeline, *base, point, start.index, point.time_ms);
+    if (mark && seen.insert(describe(*mark)).second) candidates += "\n  " + describe(*mark);
+  }
+  return {Errc::BadRequest, describe(point) + " is ambiguous in timeline " + id_text(timeline.id) + ", because " + why +
+                                "; choose the point by its index, which `rqlited history log` shows" +
+                                (candidates.empty() ? "" : ". By the leader's clock it is:" + candidates)};
 }
 
 const pb::HistoryEvent* Cursor::Entry::barrier() const {

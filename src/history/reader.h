@@ -9,7 +9,6 @@
 #include <optional>
 #include <string>
 #include <utility>
-#include <utility>
 #include <vector>
 
 #include "archive/storage.h"
@@ -34,7 +33,8 @@ std::vector<ListedBase> bases_in(TimelineId id, const std::vector<archive::Store
 
 class Reader {
  public:
-  explicit Reader(archive::Storage& storage) : storage_(storage) {}
+  // With a clock, it notices entries from the future.
+  explicit Reader(archive::Storage& storage, const Clock* clock = nullptr) : storage_(storage), clock_(clock) {}
   archive::Storage& storage() { return storage_; }
   // Called before each segment that resolve() or a searching Cursor reads. It may stop before `total`.
   using Observer = std::function<void(std::uint64_t done, std::uint64_t total)>;
@@ -50,7 +50,8 @@ class Reader {
   std::string take_missing_segment() { return std::exchange(missing_segment_, {}); }
 
   // The state that a point means. A time after the last entry is accepted up to `complete_until_ms`, if the caller
-  // knows that nothing was written until then. Errc::NotFound: it is not restorable (rules.h).
+  // knows that nothing was written until then. Errc::NotFound: it is not restorable (rules.h). Errc::BadRequest: it is
+  // ambiguous, because of a wrong clock or a dispute; the detail names the candidates.
   Result<Mark> resolve(const Timeline& timeline, const Point& point,
                        std::optional<std::int64_t> complete_until_ms = {});
 
@@ -59,9 +60,14 @@ class Reader {
 
   Result<std::optional<std::uint64_t>> last_segment(const Timeline& timeline);
   Result<> read_events(Timeline& timeline);
+  Result<Mark> resolve_time(const Timeline& timeline, const Point& point, std::optional<std::int64_t> complete_until_ms);
+  Result<Mark> search(const Timeline& timeline, const BaseName& base, const Point& point, Index from,
+                      std::optional<std::int64_t> complete_until_ms);
+  Error ambiguous(const Timeline& timeline, const Point& point, const std::string& why);
   Result<bool> read_pack(const std::string& name);
 
   archive::Storage& storage_;
+  const Clock* const clock_;
   Observer observer_;
   std::string missing_segment_;
   std::string pack_name_;  // of the cached pack

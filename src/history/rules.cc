@@ -1,6 +1,7 @@
 #include "history/rules.h"
 
 #include <algorithm>
+#include <array>
 #include <ranges>
 
 #include "base/assert.h"
@@ -64,6 +65,9 @@ tl::unexpected<Error> must_choose(const std::string& why, std::span<const Timeli
   for (const Timeline* const timeline : timelines) {
     text += "\n  " + id_text(timeline->id) + "  " + describe(start_of(*timeline)) + " to " +
             describe(timeline->tail.end) + (timeline->bases.empty() ? ", no base" : "");
+    if (timeline->active_until_ms > timeline->tail.end.time_ms)
+      text += ", other databases to " + time_text(timeline->active_until_ms);
+    if (timeline->restored_index) text += ", restored from " + id_text(timeline->predecessor);
   }
   return fail(Errc::BadRequest, text);
 }
@@ -133,9 +137,12 @@ Result<const Timeline*> choose_timeline(const Catalog& catalog, const Point& poi
     if (!timeline->bases.empty() || std::none_of(std::next(timeline), catalog.timelines.end(), follows))
       line.push_back(&*timeline);
   }
+  std::int64_t active_until_ms = INT64_MIN;
   for (std::size_t i = 1; i < line.size(); ++i) {
+    const bool same_cluster = line[i]->cluster == line[i - 1]->cluster;
+    if (!same_cluster) active_until_ms = std::max(active_until_ms, line[i - 1]->active_until_ms);
     if (line[i]->lineage != line[0]->lineage) return must_choose("the archive contains unrelated databases", line);
-    if (start_of(*line[i]).time_ms < line[i - 1]->tail.end.time_ms)
+    if (start_of(*line[i]).time_ms < std::max(line[i - 1]->tail.end.time_ms, active_until_ms))
       return must_choose("the timelines of the archive overlap in time", line);
     if (line[i]->sequence < line[i - 1]->sequence)
       return must_choose("a timeline ends before one that began earlier", line);
@@ -151,6 +158,24 @@ Result<const Timeline*> choose_timeline(const Catalog& catalog, const Point& poi
   for (const Timeline* const timeline : std::views::reverse(line))
     if (!is_after(start_of(*timeline), point)) return timeline;
   return line.front();
+}
+
+Result<Timeline> select_timeline(const Catalog& catalog, const Point& point) {
+  RQ_TRY(const Timeline* const chosen, choose_timeline(catalog, point));
+  Timeline selected = *chosen;
+  for (const Timeline& later : catalog.timelines) {
+    if (later.predecessor != chosen->id || later.cluster != chosen->cluster) continue;
+    const Index shared = later.forked_after ? later.forked_after : Index{later.begin.value - 1};
+    if (shared >= (selected.dispute ? selected.dispute->after : chosen->tail.end.index)) continue;
+    const std::string why = "two copies of the cluster continued differently after index " + std::to_string(shared.value);
+    selected.dispute = {shared, must_choose(why, std::array{chosen, &later}).value()};
+  }
+  return selected;
+}
+
+bool is_unchanged_since_restore(const Timeline& timeline) {
+  return timeline.bases.empty() && timeline.lost_tail.empty() && timeline.restored_index &&
+         timeline.restored_chain != ledger::kUnknownChain && timeline.tail.chain == timeline.restored_chain;
 }
 
 std::string base_due(const Timeline& timeline, const BaseFacts& facts) {

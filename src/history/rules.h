@@ -34,6 +34,10 @@ Error not_restorable(const Timeline& timeline, const Point& point);
 // The timeline that a point means if the user names none. Errc::NotFound: the archive is empty; Errc::BadRequest: the
 // user must choose, and the detail lists the timelines; or the error of one that is unreadable.
 Result<const Timeline*> choose_timeline(const Catalog& catalog, const Point& point);
+// The same timeline, with the `dispute` that its successors show.
+Result<Timeline> select_timeline(const Catalog& catalog, const Point& point);
+// It has no base yet, but its last state is the entry `restored_index` of its predecessor.
+bool is_unchanged_since_restore(const Timeline& timeline);
 
 struct BaseFacts {
   std::optional<Base> newest;  // the manifest of the timeline's last base; none if that is damaged

@@ -64,6 +64,30 @@ TEST(HistoryRules, ChoosesATimelineOnlyIfThereIsNoDoubt) {
   EXPECT_FALSE(choose_timeline(damaged, Point()));
 }
 
+TEST(HistoryRules, ACopyDoesNotPassForAClusterThatWasStillActive) {
+  Timeline production = timeline_of(1, {10}, 20), drill = timeline_of(2, {30}, 40);
+  drill.cluster = 2;
+  production.active_until_ms = 30'000;
+  EXPECT_EQ(chosen({production, drill}), "2");
+  production.active_until_ms = 30'001;
+  EXPECT_EQ(chosen({production, drill}), "the timelines of the archive overlap in time");
+}
+
+TEST(HistoryRules, WhatACloneAddedToATimelineIsDisputed) {
+  const Timeline first = timeline_of(1, {10}, 20);
+  Timeline second = timeline_of(2, {30}, 40);
+  second.predecessor = first.id;
+  const auto disputed_after = [&] {
+    const Timeline selected = select_timeline({.timelines = {first, second}}, Point::at_time(15'000)).value();
+    return selected.dispute ? selected.dispute->after.value : 0;
+  };
+  EXPECT_EQ(disputed_after(), 0U);
+  second.begin = Index{18};
+  EXPECT_EQ(disputed_after(), 17U);
+  second.forked_after = Index{12};
+  EXPECT_EQ(disputed_after(), 12U);
+}
+
 class HistoryBaseDue : public ::testing::Test {
  protected:
   HistoryBaseDue() {

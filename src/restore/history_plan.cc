@@ -18,7 +18,7 @@ constexpr std::size_t kReasonBytesMax = 300;             // the catalog is repli
 class DatabasePlanner {
  public:
   DatabasePlanner(const archive::HistoryConfig& config, const archive::ListedDatabase& database)
-      : database_(database), storage_(archive::open_database_storage(config, database.name)), reader_(*storage_) {}
+      : database_(database), storage_(archive::open_database_storage(config, database.name)), reader_(*storage_, &clock_) {}
 
   // Empty: it had no restorable state yet.
   Result<std::string> source(const history::Point& point, std::vector<std::string>& warnings) {
@@ -27,22 +27,35 @@ class DatabasePlanner {
     std::erase_if(catalog.timelines, [this](const history::Timeline& one) { return one.cluster != database_.id; });
     if (!catalog.timelines.empty()) archived_until_ms_ = catalog.timelines.back().tail.end.time_ms;
     RQ_TRY(const bool had_none, had_no_base(catalog, point));
-    if (had_none && database_.restored)
-      return fail(
-          Errc::NotFound,
-          "it was still being restored from an earlier timeline; choose a later point, or the earlier timeline");
+    if (had_none && database_.restored) return earlier_source(catalog, warnings);
     if (had_none) return std::string();
-    RQ_TRY(const history::Timeline* const timeline, history::choose_timeline(catalog, point));
-    const bool last = timeline == &catalog.timelines.back();
+    RQ_TRY(const history::Timeline timeline, history::select_timeline(catalog, point));
+    const bool last = timeline.id == catalog.timelines.back().id;
     RQ_TRY(const history::Mark mark,
-           reader_.resolve(*timeline, point, last ? std::optional(point.time_ms) : std::nullopt));
-    for (const std::string& warning : warnings_about(*timeline))
+           reader_.resolve(timeline, point, last ? std::optional(point.time_ms) : std::nullopt));
+    for (const std::string& warning : warnings_about(timeline))
       warnings.push_back("database " + database_.name + ": " + warning);
-    return std::string(kHistorySource) + id_text(timeline->id) + ":" + std::to_string(mark.index.value);
+    return std::string(kHistorySource) + id_text(timeline.id) + ":" + std::to_string(mark.index.value);
   }
   [[nodiscard]] std::int64_t archived_until_ms() const { return archived_until_ms_; }
 
  private:
+  // The cluster was lost before the restore of this database was archived, so that restore is repeated.
+  Result<std::string> earlier_source(const history::Catalog& catalog, std::vector<std::string>& warnings) {
+    const std::string& source = database_.source;
+    const bool unchanged = std::ranges::all_of(catalog.timelines, history::is_unchanged_since_restore);
+    if (!unchanged || (!source.starts_with(kHistorySource) && !source.starts_with(kNoSource)))
+      return fail(
+          Errc::NotFound,
+          "it was still being restored from an earlier timeline; choose a later point, or the earlier timeline");
+    RQ_TRY(const history::RestoreSource earlier, parse_history_source(source));
+    RQ_TRY(const history::Timeline timeline, reader_.timeline(earlier.timeline));
+    RQ_TRY(const history::Mark mark, reader_.resolve(timeline, history::Point::at(earlier.index)));
+    warnings.push_back("database " + database_.name + " has no base since it was last restored, so it is restored to " +
+                       describe(mark) + " of timeline " + id_text(timeline.id) + " again");
+    return source;
+  }
+
   // False if retention has removed the bases that it had then.
   Result<bool> had_no_base(const history::Catalog& catalog, const history::Point& point) {
     if (!catalog.unreadable.empty()) return false;
@@ -59,6 +72,7 @@ class DatabasePlanner {
 
   const archive::ListedDatabase& database_;
   const std::unique_ptr<archive::Storage> storage_;
+  const SystemClock clock_;
   history::Reader reader_;
   std::int64_t archived_until_ms_ = 0;
 };
@@ -102,9 +116,11 @@ Result<HistoryPlan> plan_history_restore(const archive::HistoryConfig& config, h
   const std::unique_ptr<archive::CatalogFiles> files = archive::open_catalog_files(config);
   RQ_TRY(const std::vector<archive::CatalogName> all, files->list());
   const std::vector<archive::CatalogName> names = archive::of_cluster(all, timeline.cluster);
-  HistoryPlan plan;
+  HistoryPlan plan{.timeline = timeline.id};
   if (point.kind != Kind::Time || names.empty()) {
-    RQ_TRY(plan.main, reader.resolve(timeline, point));
+    RQ_TRY(const Located located, locate(reader, timeline, point));
+    plan.timeline = located.timeline.id;
+    plan.main = located.mark;
   }
   if (names.empty()) return plan;
   RQ_TRY(const bool last, is_last_of_cluster(reader, timeline));

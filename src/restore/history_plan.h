@@ -20,6 +20,7 @@ inline std::uint64_t timeline_cluster(const replica::MembershipRecord& record) {
 }
 
 struct HistoryPlan {
+  history::TimelineId timeline;  // that has `main`
   history::Mark main;
   std::vector<PlannedDatabase> databases;
   std::vector<std::string> warnings;

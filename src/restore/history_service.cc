@@ -180,7 +180,7 @@ pb::HistoryResponse HistoryService::restore(const pb::HistoryRequest& request, c
   if (!synced && needs_undo) return refuse_without_undo(synced.error());
   const std::optional<history::Timeline> own = archiver_.status().timeline;
   if (!id && !own) return history_refusal(404, "this cluster has not archived anything yet; name a timeline");
-  history::Reader reader(*storage_);
+  history::Reader reader(*storage_, &node_.clock());
   if (!request.dry_run())
     reader.observe_searches([this](std::uint64_t done, std::uint64_t total) { set_progress({"search", done, total}); });
   const Result<history::Timeline> timeline = reader.timeline(id ? id : own->id);

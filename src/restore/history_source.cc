@@ -9,6 +9,7 @@
 #include "history/requests.h"
 #include "history/rules.h"
 #include "io/posix_disk.h"
+#include "restore/activity.h"
 
 namespace rq::restore {
 
@@ -35,12 +36,22 @@ Result<history::TimelineId> parse_timeline(std::string_view text) {
                                     ": an ID has 16 hexadecimal digits; `rqlited history list` shows them");
 }
 
-Result<history::Timeline> select_timeline(history::Reader& reader, history::TimelineId id,
-                                          const history::Point& point) {
+Result<history::Timeline> select_timeline(const archive::HistoryConfig& config, history::Reader& reader,
+                                          history::TimelineId id, const history::Point& point) {
   if (id) return reader.timeline(id);
-  RQ_TRY(const history::Catalog catalog, reader.catalog());
-  RQ_TRY(const history::Timeline* const timeline, history::choose_timeline(catalog, point));
-  return *timeline;
+  RQ_TRY(history::Catalog catalog, reader.catalog());
+  RQ_CHECK(note_activity(config, catalog));
+  return history::select_timeline(catalog, point);
+}
+
+Result<Located> locate(history::Reader& reader, history::Timeline timeline, const history::Point& point) {
+  if (point.kind == history::Point::Kind::Latest && history::is_unchanged_since_restore(timeline)) {
+    RQ_TRY(history::Timeline source, reader.timeline(timeline.predecessor));
+    RQ_TRY(const history::Mark mark, reader.resolve(source, history::Point::at(timeline.restored_index)));
+    return Located{std::move(source), mark};
+  }
+  RQ_TRY(const history::Mark mark, reader.resolve(timeline, point));
+  return Located{std::move(timeline), mark};
 }
 
 std::vector<std::string> warnings_about(const history::Timeline& timeline) {

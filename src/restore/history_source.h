@@ -17,8 +17,16 @@ Result<std::string> parse_database(std::string_view text);  // as archive::Histo
 
 Result<history::TimelineId> parse_timeline(std::string_view text);  // 0 for an empty text
 
-// The timeline with this ID; with 0, the one that the point means.
-Result<history::Timeline> select_timeline(history::Reader& reader, history::TimelineId id, const history::Point& point);
+// The timeline with this ID; with 0, the one that the point means. `reader` reads the archive of `config.database`.
+Result<history::Timeline> select_timeline(const archive::HistoryConfig& config, history::Reader& reader,
+                                          history::TimelineId id, const history::Point& point);
+
+struct Located {
+  history::Timeline timeline;
+  history::Mark mark;
+};
+// Like Reader::resolve(). If a restored cluster was lost before its first write and base, `latest` is in its source.
+Result<Located> locate(history::Reader& reader, history::Timeline timeline, const history::Point& point);
 
 // What a reader of this timeline should know before trusting its times and ranges.
 std::vector<std::string> warnings_about(const history::Timeline& timeline);

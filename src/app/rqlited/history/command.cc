@@ -24,9 +24,14 @@ HistoryCommand::~HistoryCommand() {
 }
 
 Result<history::Timeline> HistoryCommand::timeline_for(const history::Point& point) {
-  RQ_TRY(history::Timeline timeline, restore::select_timeline(reader, flags.timeline, point));
+  RQ_TRY(history::Timeline timeline, restore::select_timeline(config_, reader, flags.timeline, point));
   for (const std::string& warning : restore::warnings_about(timeline)) warn(warning);
   return timeline;
+}
+
+Result<restore::Located> HistoryCommand::locate(const history::Point& point) {
+  RQ_TRY(history::Timeline timeline, timeline_for(point));
+  return restore::locate(reader, std::move(timeline), point);
 }
 
 Result<history::Catalog> HistoryCommand::catalog() {

@@ -10,6 +10,7 @@
 #include "archive/storage.h"
 #include "history/replay.h"
 #include "io/posix_disk.h"
+#include "restore/history_source.h"
 
 namespace rq::app {
 
@@ -24,9 +25,10 @@ struct HistoryFlags {
 // Threads: the main thread; `canceled` is set by a signal.
 class HistoryCommand {
  public:
-  HistoryCommand(HistoryFlags parsed, archive::Storage& storage, archive::CatalogFiles& catalogs,
-                 std::atomic<bool>& canceled)
-      : flags(std::move(parsed)), catalog_files(catalogs), reader(storage), canceled_(canceled) {
+  HistoryCommand(HistoryFlags parsed, archive::HistoryConfig config, archive::Storage& storage,
+                 archive::CatalogFiles& catalogs, std::atomic<bool>& canceled)
+      : flags(std::move(parsed)), catalog_files(catalogs), reader(storage, &clock), config_(std::move(config)),
+        canceled_(canceled) {
     reader.observe_searches([this](std::uint64_t done, std::uint64_t total) { show({"search", done, total}); });
   }
   HistoryCommand(const HistoryCommand&) = delete;
@@ -35,6 +37,7 @@ class HistoryCommand {
 
   // The timeline of -timeline, or else the one that the point means. Prints warnings about it.
   Result<history::Timeline> timeline_for(const history::Point& point);
+  Result<restore::Located> locate(const history::Point& point);  // in that timeline
   // That of -timeline, or else all.
   Result<history::Catalog> catalog();
 
@@ -51,14 +54,15 @@ class HistoryCommand {
 
   const HistoryFlags flags;
   archive::CatalogFiles& catalog_files;  // the lists of databases
+  const SystemClock clock;
   history::Reader reader;
   io::PosixDisk disk;
-  const SystemClock clock;
 
  private:
   void show(const history::Progress& progress);
   void clear_progress();
 
+  const archive::HistoryConfig config_;
   std::atomic<bool>& canceled_;
   std::string scratch_;
   bool json_progress_ = false, progress_shown_ = false;

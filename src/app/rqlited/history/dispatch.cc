@@ -165,7 +165,7 @@ Result<int> run(const Subcommand& subcommand, const HistoryFlags& flags) {
   RQ_TRY(const std::shared_ptr<archive::Storage> storage, archive::open_storage(config, archive::Use::Read));
   const auto canceled = std::make_shared<std::atomic<bool>>(false);
   cancel_on_signal(signals, storage, catalogs, canceled);
-  HistoryCommand command(flags, *storage, *catalogs, *canceled);
+  HistoryCommand command(flags, config, *storage, *catalogs, *canceled);
   if (!flags.database.empty() && !flags.timeline) {
     RQ_TRY(const std::vector<history::TimelineId> ids, command.reader.timeline_ids());
     if (ids.empty())

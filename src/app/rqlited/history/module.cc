@@ -1,6 +1,6 @@
 // -history: the leader archives the log (history/archiver.h). -history-restore: a new cluster begins with a state from
-// that archive. Every empty node checks the point, but only the first leader restores it.
-// Every other database has an instance of its own, with the configuration of `main`.
+// that archive, or from that of -history-restore-from. Every empty node checks the point, but only the first leader
+// restores it. Every other database has an instance of its own, with the configuration of `main`.
 #include <sqlite3.h>
 
 #include <filesystem>
@@ -33,6 +33,8 @@ class History final : public Part {
     flags.path("history", file_, "JSON file that enables continuous archiving for point-in-time recovery");
     flags.size("history-backlog", backlog_, "Raft log to retain while the history archive is unreachable");
     flags.text("history-restore", at_, "Start a new cluster at this point of the history archive, such as latest");
+    flags.path("history-restore-from", source_file_,
+               "JSON file of the archive for -history-restore, if it is not that of -history");
     flags.text("history-timeline", timeline_, "ID of the timeline for -history-restore");
     flags.boolean("history-unproven", unproven_, "Let -history-restore accept a state that cannot be proven");
     flags.boolean("history-read-only", read_only_, "With -history-restore: refuse all writes and archive nothing");
@@ -43,13 +45,16 @@ class History final : public Part {
     if (at_.empty() && (!timeline_.empty() || unproven_ || read_only_))
       return fail(Errc::BadRequest,
                   "-history-timeline, -history-unproven and -history-read-only require -history-restore");
+    if (at_.empty() && !source_file_.empty())
+      return fail(Errc::BadRequest, "-history-restore-from requires -history-restore");
     if (!source_database_.empty() && !read_only_)
       return fail(Errc::BadRequest, "-history-database requires -history-read-only");
-    if (file_.empty()) return at_.empty() ? Result<>() : fail(Errc::BadRequest, "-history-restore requires -history");
-    file_ = std::filesystem::absolute(file_).string();
-    RQ_TRY(config_, restore::read_history_config(file_));
-    RQ_TRY(config_.database, restore::parse_database(source_database_));
-    for (const std::string& remark : config_.remarks) log::warn("history", file_ + ": " + remark);
+    if (!at_.empty() && file_.empty() && source_file_.empty())
+      return fail(Errc::BadRequest, "-history-restore requires -history or -history-restore-from");
+    RQ_TRY(config_, read_config(file_));
+    RQ_TRY(source_config_, source_file_.empty() ? config_ : read_config(source_file_));
+    if (source_file_.empty()) source_file_ = file_;
+    RQ_TRY(source_config_.database, restore::parse_database(source_database_));
     RQ_TRY(timeline_id_, restore::parse_timeline(timeline_));
     if (at_.empty()) return {};
     RQ_TRY(point_, history::parse_point(at_, SystemClock().wall()));
@@ -59,6 +64,8 @@ class History final : public Part {
   std::unique_ptr<Part> for_database(const DatabaseInfo& database) const override {
     auto part = std::make_unique<History>();
     part->file_ = file_;
+    part->source_file_ = source_file_;
+    part->source_config_.database = database.name;
     part->backlog_ = backlog_;
     part->unproven_ = unproven_;
     part->read_only_ = read_only_;
@@ -82,10 +89,10 @@ class History final : public Part {
 
   Result<> before_cluster(store::Store& store) override {
     restorer(store).clean();
+    own_restorer(store, "history-rewind").clean();
     if (info_->is_main()) queue_->main_is_restored = [&store] { return !store.is_untouched(); };
     if (!info_->restore_from.empty() && !restore::is_backup_source(info_->restore_from) && store.is_untouched())
       begin_procedure(store, [this, &store] { return build_named(store); }, restore::Policy::of_named_database());
-    if (file_.empty()) return {};
     if (!at_.empty()) {
       if (const Result<> begun = begin_restore(store); !begun)
         return fail(Errc::BadRequest, "-history-restore failed: " + begun.error().text());
@@ -94,6 +101,7 @@ class History final : public Part {
       store.set_read_only();
       return {};
     }
+    if (file_.empty()) return {};
     if (const Result<> started = start_archiving(store); !started)
       return fail(Errc::BadRequest, "cannot start archiving to " + config_.location() + ": " + started.error().text());
     return {};
@@ -140,7 +148,22 @@ class History final : public Part {
     std::vector<restore::PlannedDatabase> databases;
   };
 
-  restore::Restorer restorer(store::Store& store) const { return {{file_, config_.database}, "history-restore", *options_, store, stopping_}; }
+  // Makes the path absolute. An empty one gives an empty configuration.
+  static Result<archive::HistoryConfig> read_config(std::string& path) {
+    if (path.empty()) return archive::HistoryConfig();
+    path = std::filesystem::absolute(path).string();
+    RQ_TRY(archive::HistoryConfig config, restore::read_history_config(path));
+    for (const std::string& remark : config.remarks) log::warn("history", path + ": " + remark);
+    return config;
+  }
+
+  // Of the first content.
+  restore::Restorer restorer(store::Store& store) const {
+    return {{source_file_, source_config_.database}, "history-restore", *options_, store, stopping_};
+  }
+  restore::Restorer own_restorer(store::Store& store, const std::string& directory) const {
+    return {{file_, config_.database}, directory, *options_, store, stopping_};
+  }
 
   Result<> start_archiving(store::Store& store) {
     store.keeper().retain_for_archive(backlog_);
@@ -163,7 +186,7 @@ class History final : public Part {
       catalog_ = std::make_unique<restore::CatalogArchiver>(
           restore::CatalogArchiver::Options{"history", restore::timeline_cluster, "", config_.keep}, archive::open_catalog_files(config_),
           *node_, store, *databases_);
-    service_ = std::make_unique<restore::HistoryService>(*node_, store, *archiver_, archive::open_database_storage(config_, config_.database), restorer(store),
+    service_ = std::make_unique<restore::HistoryService>(*node_, store, *archiver_, archive::open_database_storage(config_, config_.database), own_restorer(store, "history-rewind"),
                                                 stopping_, catalog_.get());
     return {};
   }
@@ -174,7 +197,7 @@ class History final : public Part {
       log::info("history", "ignoring -history-restore, because this node already has data");
       return {};
     }
-    RQ_TRY(source_storage_, archive::open_storage(config_, archive::Use::Read));
+    RQ_TRY(source_storage_, archive::open_storage(source_config_, archive::Use::Read));
     // Other nodes may have restored the point already, and begun a timeline in which it means nothing.
     if (const Result<Source> source = find_source(); !source) {
       if (options_->join.empty() && options_->disco_mode.empty()) return fail(source.error());
@@ -186,15 +209,16 @@ class History final : public Part {
   }
 
   Result<Source> find_source() {
-    history::Reader reader(*source_storage_);
-    RQ_TRY(const history::Timeline timeline, restore::select_timeline(reader, timeline_id_, point_));
+    history::Reader reader(*source_storage_, &node_->clock());
+    RQ_TRY(const history::Timeline timeline, restore::select_timeline(source_config_, reader, timeline_id_, point_));
     Source source{.timeline = timeline.id, .warnings = restore::warnings_about(timeline)};
     // A cluster that has dropped all its databases and never wrote to `main` only looks new.
     if (read_only_ || timeline.cluster == restore::timeline_cluster(node_->record())) {
       RQ_TRY(source.mark, reader.resolve(timeline, point_));
       return source;
     }
-    RQ_TRY(restore::HistoryPlan plan, restore::plan_history_restore(config_, reader, timeline, point_, stopping_));
+    RQ_TRY(restore::HistoryPlan plan, restore::plan_history_restore(source_config_, reader, timeline, point_, stopping_));
+    source.timeline = plan.timeline;
     source.mark = plan.main;
     source.warnings.insert(source.warnings.end(), plan.warnings.begin(), plan.warnings.end());
     source.databases = std::move(plan.databases);
@@ -223,7 +247,8 @@ class History final : public Part {
 
   Result<restore::Image> build_named(store::Store& store) {
     RQ_TRY(const history::RestoreSource source, restore::parse_history_source(info_->restore_from));
-    if (file_.empty()) return fail(Errc::Unsupported, "this node needs -history until the restore has finished");
+    if (source_file_.empty())
+      return fail(Errc::Unsupported, "this node needs -history or -history-restore-from until the restore has finished");
     return replay(store, source, "index " + std::to_string(source.index.value));
   }
 
@@ -253,10 +278,10 @@ class History final : public Part {
     };
   }
 
-  std::string file_, at_, timeline_, source_database_;
+  std::string file_, source_file_, at_, timeline_, source_database_;
   std::uint64_t backlog_ = 1U << 30;
   bool unproven_ = false, read_only_ = false;
-  archive::HistoryConfig config_;  // these three from prepare() on
+  archive::HistoryConfig config_, source_config_;  // these four from prepare() on
   history::Point point_;
   history::TimelineId timeline_id_;
   const config::Options* options_ = nullptr;  // these four from start() on

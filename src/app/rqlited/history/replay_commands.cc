@@ -135,9 +135,8 @@ Result<int> history_restore(HistoryCommand& command) {
   const std::filesystem::path path = std::filesystem::absolute(flags.output);
   RQ_CHECK(check_is_free(path.string()));
   RQ_TRY(const history::ReplayContext context, command.replay_context(path.parent_path().string()));
-  const Point point = flags.at.value_or(Point());
-  RQ_TRY(const Timeline timeline, command.timeline_for(point));
-  RQ_TRY(const Mark mark, command.reader.resolve(timeline, point));
+  RQ_TRY(const restore::Located located, command.locate(flags.at.value_or(Point())));
+  const auto& [timeline, mark] = located;
   RQ_TRY(const std::unique_ptr<history::Replay> replay, history::Replay::at(context, timeline, mark.index));
   const std::string settings = restore::settings_label(replay->settings()), file = context.dir + "/restored.sqlite";
   if (!replay->base().agreed)

@@ -30,9 +30,8 @@ Result<std::string> free_loopback_address() {
 
 Result<int> history_serve(HistoryCommand& command) {
   const HistoryFlags& flags = command.flags;
-  const history::Point point = flags.at.value_or(history::Point());
-  RQ_TRY(const history::Timeline timeline, command.timeline_for(point));
-  RQ_TRY(const history::Mark mark, command.reader.resolve(timeline, point));
+  RQ_TRY(const restore::Located located, command.locate(flags.at.value_or(history::Point())));
+  const auto& [timeline, mark] = located;
   RQ_TRY(const std::string dir, command.make_scratch());
   RQ_TRY(const std::string raft_addr, free_loopback_address());
   std::vector<std::string> arguments = {"-node-id=history",
