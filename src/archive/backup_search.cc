@@ -21,7 +21,7 @@ Result<FoundBackups> search_backups(Place& place, const std::string& name, const
       if (!found.later || made < made_ms(*found.later, name)) found.later = std::move(file);
       continue;
     }
-    if (!found.newest || made > made_ms(*found.newest, name)) found.newest = std::move(file);
+    if (!found.newest || !is_later(*found.newest, *file)) found.newest = std::move(file);
     if (candidate.name != name) break;  // the remaining ones are older
   }
   if (found.newest) found.later.reset();

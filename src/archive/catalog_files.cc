@@ -10,6 +10,7 @@
 #include "archive/checksum.h"
 #include "archive/database_places.h"
 #include "archive/encrypted_storage.h"
+#include "archive/text_source.h"
 #include "base/database_name.h"
 #include "base/go_text.h"
 #include "base/json_tree.h"
@@ -116,15 +117,16 @@ Result<> append_bounded(std::string& bytes, std::string_view chunk, const std::s
   return {};
 }
 
-class TextSource final : public backup::Source {
- public:
-  explicit TextSource(std::string text) : text_(std::move(text)) {}
-  Result<Piece> next() override { return Piece{std::exchange(text_, {}), true}; }
-  void cancel() override {}
-
- private:
-  std::string text_;
-};
+void add_created_until(std::int64_t time_ms, const CatalogFile& file, std::vector<ListedDatabase>& databases) {
+  for (const ListedDatabase& database : file.databases) {
+    if (database.created_ms > time_ms) continue;
+    const auto at = std::ranges::lower_bound(databases, database.name, {}, &ListedDatabase::name);
+    if (at == databases.end() || at->name != database.name)
+      databases.insert(at, database);
+    else if (at->id != database.id)
+      *at = database;
+  }
+}
 
 class BackupCatalogs final : public CatalogFiles {
  public:
@@ -306,18 +308,16 @@ Result<std::vector<ListedDatabase>> databases_at(CatalogFiles& files, std::span<
     RQ_TRY(then, files.read(names[next - 1]));
   }
   if (next == names.size()) return std::move(then.databases);
-  RQ_TRY(const CatalogFile later, files.read(names[next]));
+  RQ_TRY(CatalogFile later, files.read(names[next]));
   if (next == 0 && !later.first)
     return fail(Errc::NotFound, "the list of the databases at that time has expired; the oldest one is from " +
                                     rfc3339_text(WallTime(std::chrono::milliseconds(names[0].time_ms))));
-  // A creation is archived a moment after it happened, or much later if the store was unreachable.
-  for (const ListedDatabase& database : later.databases) {
-    if (database.created_ms > time_ms) continue;
-    const auto at = std::ranges::lower_bound(then.databases, database.name, {}, &ListedDatabase::name);
-    if (at == then.databases.end() || at->name != database.name)
-      then.databases.insert(at, database);
-    else if (at->id != database.id)
-      *at = database;
+  // A creation is archived a moment after it happened, or much later if the store was unreachable. After a clock was
+  // ahead, the times of the files only count up from there.
+  add_created_until(time_ms, later, then.databases);
+  while (++next < names.size() && names[next].time_ms - names[next - 1].time_ms <= 2) {
+    RQ_TRY(later, files.read(names[next]));
+    add_created_until(time_ms, later, then.databases);
   }
   return std::move(then.databases);
 }

@@ -80,6 +80,15 @@ TEST(CatalogFiles, ATimeSelectsTheDatabasesThatExistedThen) {
   EXPECT_EQ(files.at(105), "error");
 }
 
+TEST(CatalogFiles, AClockThatWasAheadHidesNoLaterDatabase) {
+  MemoryCatalogs files;
+  const std::int64_t ahead = 9000, next = catalog_time(200, ahead, false);
+  ASSERT_TRUE(files.write({1, 0, 1, ahead}, {.first = true, .databases = {{"a", 1, 100}}}));
+  ASSERT_TRUE(files.write({1, 0, 2, next}, {.databases = {{"a", 1, 100}, {"b", 2, 200}}}));
+  EXPECT_EQ(files.at(150), "a:1 ");
+  EXPECT_EQ(files.at(250), "a:1 b:2 ");
+}
+
 TEST(CatalogFiles, RetentionKeepsTheFileInForceAndTheNewestHundred) {
   std::vector<CatalogName> names;
   for (std::uint64_t i = 0; i < 110; ++i) names.push_back({1, 0, i, static_cast<std::int64_t>(i) * 10});

@@ -11,6 +11,7 @@
 #include "archive/checksum.h"
 #include "archive/directory_index.h"
 #include "archive/place.h"
+#include "archive/volume.h"
 #include "base/go_text.h"
 
 namespace rq::archive {
@@ -86,7 +87,9 @@ class Directory final : public Place {
     std::vector<Stored> out;
     for (const std::string& name : names) {
       if (!name.starts_with(prefix)) continue;
-      out.push_back({.name = name, .metadata = index.pending.contains(name) ? Metadata() : index.files[name]});
+      out.push_back({.name = name,
+                     .metadata = index.pending.contains(name) ? Metadata() : index.files[name],
+                     .modified = modification_time(path(name))});
     }
     return out;
   }
@@ -191,7 +194,7 @@ class Directory final : public Place {
       if (before != after) continue;
       RQ_TRY(const std::uint64_t bytes, (*file)->size());
       RQ_TRY(Metadata labels, labels_of(parse_index(after), name, **file));
-      return Opened{*std::move(file), {.name = name, .bytes = bytes, .metadata = std::move(labels)}};
+      return Opened{*std::move(file), {name, bytes, std::move(labels), modification_time(path(name))}};
     }
     return fail(Errc::Busy, path(kMetadata) + " keeps changing");
   }

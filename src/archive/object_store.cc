@@ -26,6 +26,7 @@ std::string label_prefix(const std::string& type) {
 
 Stored stored(const rq_object& object, const std::string& prefix) {
   Stored out{.name = std::string(view(object.name)), .bytes = object.size};
+  if (object.modified_ms > 0) out.modified = WallTime(std::chrono::milliseconds(object.modified_ms));
   for (std::size_t i = 0; i < object.metadata_size; ++i) {
     const std::string_view key = view(object.metadata[i].key);
     if (key.starts_with(prefix)) out.metadata.emplace(key.substr(prefix.size()), view(object.metadata[i].value));

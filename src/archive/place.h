@@ -37,7 +37,8 @@ inline constexpr const char* kLabelDatabase = "database";
 struct Stored {
   std::string name;
   std::uint64_t bytes = 0;
-  Metadata metadata;  // list() may leave it empty
+  Metadata metadata;                      // list() may leave it empty
+  std::optional<WallTime> modified = {};  // by the clock of the store
 };
 
 class Place {

@@ -35,6 +35,15 @@ WallTime stamp(const Stored& file, std::string_view name) {
   return time.value_or(WallTime());
 }
 
+// The lower of its ages by the clocks of the nodes and by that of the store, so that one wrong clock removes nothing.
+// A file without our labels was probably copied there, and only its name tells when it was made.
+nanoseconds age_of(const Stored& file, const RetentionInput& input, std::optional<WallTime> store_now) {
+  const std::optional<WallTime> labelled = time_of(file);
+  const WallTime made = labelled.value_or(stamp(file, input.name));
+  if (!store_now) return input.now - made;
+  return std::min(input.now - made, *store_now - (labelled ? file.modified.value_or(made) : made));
+}
+
 }  // namespace
 
 Metadata labels_of(const DatabaseState& state, const std::string& sha256, WallTime time) {
@@ -82,14 +91,29 @@ std::string next_name(std::string_view name, const std::optional<Stored>& newest
 }
 
 bool is_later(const Stored& plain, const Stored& newest_stamped) {
+  // Within one cluster the log decides, because a clock may have been wrong.
+  const std::optional<std::uint64_t> index = number_of(plain, kLabelId), other = number_of(newest_stamped, kLabelId);
+  const std::string cluster = label(plain, kLabelCluster);
+  if (!cluster.empty() && cluster == label(newest_stamped, kLabelCluster) && index && other && index != other)
+    return index > other;
   const std::optional<WallTime> made = time_of(plain);
   return made && *made >= time_of(newest_stamped).value_or(stamp(newest_stamped, plain.name));
+}
+
+std::string conflict_name(std::string_view name, const std::string& own_cluster, const std::string& other_cluster) {
+  return conflict_prefix(name, other_cluster) + own_cluster;
+}
+
+std::string conflict_prefix(std::string_view name, const std::string& other_cluster) {
+  return std::string(name) + ".conflict-" + other_cluster + "-";
 }
 
 RetentionPlan plan_retention(const RetentionInput& input) {
   const std::string own = "own";  // no cluster id has this form
   // By cluster: the files that stay and are not known to be damaged.
   std::map<std::string, std::vector<std::string>> kept;
+  const auto uploaded = std::ranges::find(input.files, input.uploaded, &Stored::name);
+  const std::optional<WallTime> store_now = uploaded == input.files.end() ? std::nullopt : uploaded->modified;
   RetentionPlan plan;
   std::size_t counted = 0;
   for (const Stored& file : input.files) {
@@ -98,8 +122,7 @@ RetentionPlan plan_retention(const RetentionInput& input) {
     const bool counts = owner == own || owner.empty();
     counted += counts ? 1 : 0;
     const bool too_many = counts && input.keep.files && counted > *input.keep.files;
-    const WallTime made = time_of(file).value_or(stamp(file, input.name));
-    const bool too_old = input.keep.age && input.now - made > *input.keep.age;
+    const bool too_old = input.keep.age && age_of(file, input, store_now) > *input.keep.age;
     std::vector<std::string>& newer = kept[owner];
     if ((too_many || too_old) && !newer.empty() && file.name != input.uploaded) {
       plan.remove.push_back(file);

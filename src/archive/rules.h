@@ -49,6 +49,11 @@ std::string next_name(std::string_view name, const std::optional<Stored>& newest
 // Whether "latest" means the file without a timestamp rather than the newest one with a timestamp.
 bool is_later(const Stored& plain, const Stored& newest_stamped);
 
+// A running cluster that finds the backup of another one after its own leaves a file of this name. The other may be a
+// restore drill, so its backups are not restored unless they are asked for by their timestamped names.
+std::string conflict_name(std::string_view name, const std::string& own_cluster, const std::string& other_cluster);
+std::string conflict_prefix(std::string_view name, const std::string& other_cluster);  // of any running cluster
+
 struct RetentionInput {
   std::string name;           // without a timestamp
   std::vector<Stored> files;  // all timestamped ones with their labels, the newest first

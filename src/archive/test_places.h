@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "archive/place.h"
+#include "archive/text_source.h"
 
 namespace rq::archive::testing {
 
@@ -22,17 +23,6 @@ class ManualClock final : public Clock {
 
  private:
   WallTime time_ = std::chrono::sys_days(std::chrono::year(2026) / 3 / 1);
-};
-
-class TextSource final : public backup::Source {
- public:
-  explicit TextSource(std::string text) : text_(std::move(text)) {}
-  Result<Piece> next() override { return Piece{text_, true}; }
-  Result<> rewind() override { return {}; }
-  void cancel() override {}
-
- private:
-  const std::string text_;
 };
 
 inline Result<> no_check() { return {}; }

@@ -4,6 +4,7 @@
 
 #include "archive/checksum.h"
 #include "archive/stamps.h"
+#include "archive/text_source.h"
 #include "backup/gzip.h"
 #include "base/contain.h"
 #include "base/go_text.h"
@@ -157,6 +158,7 @@ Result<std::chrono::nanoseconds> Uploader::back_up(Database& database, const Dat
   if (saved_ && holds(saved_->labels, state)) {
     RQ_TRY(const bool stored, is_still_stored(*saved_));
     if (stored) {
+      if (const Result<Survey> found = survey(state)) note_conflict(database, *found);
       counters_.skipped.add();
       succeeded(clock_.wall());
       return config_.interval;
@@ -167,6 +169,7 @@ Result<std::chrono::nanoseconds> Uploader::back_up(Database& database, const Dat
   if (!found) counters_.sum_failed.add();
   if (!found && !denied(found)) return fail(found.error());
   if (!database.leads()) return std::min(config_.interval, kPoll);  // what was found may be the new leader's
+  if (found && saved_) note_conflict(database, *found);
   // After a start, and when another node has led, the interval counts from the cluster's last backup.
   if (found && found->own && !saved_) {
     const Stored& own = *found->own;
@@ -228,6 +231,25 @@ Result<Uploader::Survey> Uploader::survey(const Database::State& state) {
     }
   }
   return found;
+}
+
+// An idle cluster looks like a lost one, so its copy would otherwise pass for its successor. The backups of the other
+// databases are found through that of `main`.
+void Uploader::note_conflict(Database& database, const Survey& found) {
+  const Database::State state = database.state();
+  const std::string other = found.newest ? label(*found.newest, kLabelCluster) : "";
+  if (state.database != 0 || other.empty() || other == conflict_with_ || is_own(*found.newest, state)) return;
+  if (!database.leads()) return;  // the file may be the new leader's
+  const std::string name = conflict_name(config_.target.name, hex_text(state.cluster), other);
+  const std::string text = "Cluster " + hex_text(state.cluster) + " was still running after cluster " + other +
+                           " had written a backup here. Remove this file to allow a restore of the latter.\n";
+  TextSource source(text);
+  const Result<> written = place_->put(name, {}, text.size(), source, [] { return Result<>(); });
+  if (written) conflict_with_ = other;
+  log::warn(kLog, "another cluster, or a copy of this one, has written " + config_.target.shown(found.newest->name) +
+                      "; use a different backup name for each cluster. " +
+                      (written ? "A restore of that file will be refused"
+                               : "A restore may return its data: " + written.error().text()));
 }
 
 Result<> Uploader::replace(Database& database, const Database::State& state, const Survey& found) {

@@ -85,6 +85,7 @@ class Uploader {
   Result<std::chrono::nanoseconds> back_up(Database& database, const Database::State& state);
   Result<bool> is_still_stored(const Saved& saved);
   Result<Survey> survey(const Database::State& state);
+  void note_conflict(Database& database, const Survey& found);
   Result<> replace(Database& database, const Database::State& state, const Survey& found);
   Result<> keep_copy(const Stored& file, WallTime now);
   Result<> divert(Database& database, const Database::State& state, const Error& obstacle);
@@ -109,6 +110,7 @@ class Uploader {
   Retention retention_;
   std::optional<Saved> saved_;     // this cluster's newest backup; nullopt: the place must be asked
   std::optional<Saved> diverted_;  // the last one that could not get the configured name
+  std::string conflict_with_;      // the last cluster that note_conflict() has recorded
   struct Copy {
     Stored original;
     WallTime stamp;

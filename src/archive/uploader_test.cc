@@ -27,7 +27,7 @@ struct TestDatabase final : Database {
   State state() const override { return {index, chain, cluster}; }
   Result<std::unique_ptr<backup::Source>> open(bool) override {
     if (!failure.empty()) return fail(Errc::Io, failure);
-    return std::unique_ptr<backup::Source>(std::make_unique<testing::TextSource>("state " + std::to_string(chain)));
+    return std::unique_ptr<backup::Source>(std::make_unique<TextSource>("state " + std::to_string(chain)));
   }
   bool leader = true;
   std::uint64_t index = 5, chain = 7, cluster = 1;
@@ -174,6 +174,22 @@ TEST(Stamps, TellWhatBelongsToAName) {
   for (const char* other : {"a/b/db.gz", "a/20261123065511_db.gz", "a/b/20261123065511_da.gz",
                             "a/b/20261323065511_db.gz", "a/b/2026112306551x_db.gz", "a/b/20261123065511-db.gz"})
     EXPECT_FALSE(stamp_of(other, "a/b/db.gz")) << other;
+}
+
+TEST(Retention, OneWrongClockRemovesNothing) {
+  const WallTime now = std::chrono::sys_days(std::chrono::year(2026) / 3 / 10);
+  const auto removes = [&](std::chrono::hours age_by_labels, std::chrono::hours age_by_store) {
+    const Stored newest{.name = stamped("d", now), .modified = now};
+    const Stored older{.name = stamped("d", now - 1h),
+                       .metadata = {{kLabelTime, std::to_string(unix_ms(now - age_by_labels))}},
+                       .modified = now - age_by_store};
+    const RetentionInput input{
+        .name = "d", .files = {newest, older}, .uploaded = newest.name, .keep = {.age = 24h}, .now = now};
+    return !plan_retention(input).remove.empty();
+  };
+  EXPECT_TRUE(removes(25h, 25h));
+  EXPECT_FALSE(removes(25h, 1h));
+  EXPECT_FALSE(removes(1h, 25h));
 }
 
 TEST(Retention, EveryClusterKeepsItsNewestWhateverItsAge) {

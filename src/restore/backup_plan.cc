@@ -58,7 +58,30 @@ Result<std::int64_t> time_to_restore(const archive::RestoreConfig& config, archi
       archive::search_backups(
           place, plain.name, {archive::kLabelCluster, archive::label(main, archive::kLabelCluster), archive::kLatest}));
   const std::int64_t made = archive::made_ms(main, plain.name);
-  return found.newest && archive::made_ms(*found.newest, plain.name) > made ? made : archive::kLatest;
+  const bool is_newest = !found.newest || archive::same_content(*found.newest, main);
+  return is_newest ? archive::kLatest : made;
+}
+
+// See archive::conflict_name().
+Result<> refuse_if_disputed(const archive::Target& target, archive::Place& place, const archive::Stored& main) {
+  const std::string cluster = archive::label(main, archive::kLabelCluster);
+  if (cluster.empty()) return {};
+  const std::string prefix = archive::conflict_prefix(target.name, cluster);
+  const Result<std::vector<archive::Stored>> conflicts = place.list(prefix, std::chrono::minutes(1));
+  if (!conflicts) return conflicts.error().code == Errc::Unauthorized ? Result<>() : fail(conflicts.error());
+  if (conflicts->empty()) return {};
+  const std::string& file = conflicts->front().name;
+  const std::string other = file.substr(std::min(file.size(), prefix.size()));
+  std::string text = "two running clusters have written backups under this name, and the newest may be from a drill or "
+                     "a copy. To restore " + target.shown(main.name) + " of cluster " + cluster + ", remove " +
+                     target.shown(file);
+  RQ_TRY(const archive::FoundBackups found,
+         archive::search_backups(place, target.name, {archive::kLabelCluster, other, archive::kLatest}));
+  const std::string key = target.type == "s3" ? "path" : "name";
+  if (found.newest && other != cluster)
+    text += ". To restore cluster " + other + ", which was still running after that one had begun, set \"" + key +
+            "\" to \"" + found.newest->name + "\"";
+  return fail(Errc::BadRequest, text);
 }
 
 // Empty: it had no backup yet.
@@ -71,6 +94,11 @@ Result<std::string> source_of(const archive::ListedDatabase& database, const arc
     return archive::search_backups(*place, target.name, {archive::kLabelDatabase, std::move(id), until_ms});
   };
   RQ_TRY(archive::FoundBackups found, search(hex_text(database.id)));
+  if (!found.newest && !found.later && is_backup_source(database.source)) {
+    log::warn(kDownloaderLog, "auto-restore: database " + database.name +
+                                  " has no backup since it was last restored, so that restore is repeated");
+    return database.source;
+  }
   std::string doubt;
   if (!found.newest && !found.later) {
     // A restored database was never empty. Otherwise only a file that has lost its metadata can be the right one.
@@ -106,6 +134,7 @@ bool is_backup_source(std::string_view source) { return source.starts_with(kBack
 
 Result<BackupPlan> plan_backup_restore(const archive::RestoreConfig& config, archive::Place& place,
                                        const archive::Stored& main, io::Disk& disk, const Clock& clock) {
+  RQ_CHECK(refuse_if_disputed(config.target, place, main));
   const std::unique_ptr<archive::CatalogFiles> files = archive::open_catalog_files(config.target, disk, clock,
                                                                                    archive::Use::Read);
   RQ_TRY(const std::vector<archive::CatalogName> names, catalogs_for(*files, main));
