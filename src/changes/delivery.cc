@@ -44,6 +44,13 @@ void Delivery::set_reader(std::unique_ptr<journal::Reader> reader) {
   if (reader_ && stopping_) reader_->cancel();
 }
 
+bool Delivery::has_recorded(Index index) {
+  const journal::Held held = leadership_.journal().held();
+  if (!held.on || held.delivered >= index) return true;
+  rules_.record_soon(index);
+  return false;
+}
+
 Delivery::Status Delivery::status() const {
   const journal::Held held = leadership_.journal().held();
   Status out{.leads = static_cast<bool>(leadership_.leads()),

@@ -62,6 +62,9 @@ class Delivery {
   // begun, also where this node leads again.
   bool goes_on() const { return !stopping_ && leadership_.leads() == term_.load(); }
 
+  // Any thread. Whether the position in the log has reached the index. If not, it is recorded as soon as it can be.
+  bool has_recorded(Index index);
+
   struct Status {
     bool leads = false;
     Index delivered;           // as far as this node knows

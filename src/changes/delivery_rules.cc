@@ -252,6 +252,10 @@ DeliveryRules::Step DeliveryRules::all_sent_anew(Index behind) {
 
 std::optional<DeliveryRules::Note> DeliveryRules::position_due(bool now) {
   const Index position = delivered();
+  if (const Index wanted{wanted_}; noted_ < wanted && wanted <= position && clock_.now() >= hurry_again_) {
+    hurry_again_ = clock_.now() + kLook;  // in case the note fails
+    return note_of(position);
+  }
   if (position <= noted_ || (!worth_noting_ && position.value - noted_.value < kNoteAnyway)) return std::nullopt;
   if (!now && clock_.now() < note_again_) return std::nullopt;
   note_again_ = clock_.now() + config_.position_interval;

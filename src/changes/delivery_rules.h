@@ -13,8 +13,8 @@
 //   4. An entry is sent in parts (batch.h) only after the log says so. Parts have higher `seq` than the whole element:
 //      a later leader that sent the rest of the entry as a whole would have it ignored as a duplicate.
 //
-// One thread at a time, but delivered() from any. Memory: a batch (4 MiB, or one piece of the journal if that is
-// larger).
+// One thread at a time, but delivered() and record_soon() from any. Memory: a batch (4 MiB, or one piece of the journal
+// if that is larger).
 #pragma once
 
 #include <atomic>
@@ -76,6 +76,8 @@ class DeliveryRules {
   Step paused() const;
   // The node stops while it leads.
   std::optional<Note> last_note() { return position_due(true); }
+  // Once this index is delivered, the position is noted immediately, even if no entry had changes.
+  void record_soon(Index index) { wanted_ = index.value; }
 
   const std::string& text() const { return request_.text; }
   Index delivered() const { return Index{delivered_}; }  // all up to it, as far as this node knows
@@ -107,10 +109,10 @@ class DeliveryRules {
   Counter& dropped_;
 
   Part part_ = Part::Changes;
-  std::atomic<std::uint64_t> delivered_{0};
+  std::atomic<std::uint64_t> delivered_{0}, wanted_{0};
   Index noted_;   // the position in the log, as far as known
   Index noting_;  // the entry under way says it
-  SteadyTime note_again_;
+  SteadyTime note_again_, hurry_again_;
   bool worth_noting_ = false;
   std::uint32_t history_ = 0;
 

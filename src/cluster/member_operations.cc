@@ -14,6 +14,8 @@ constexpr int kRemoveRetries = 100;  // 10 ms apart while there is no leader
 constexpr int kStepDownRetries = 1;
 constexpr std::chrono::seconds kLiveFor{5};           // after its last message; well within the default join attempts
 constexpr std::chrono::seconds kTransactionsWait{5};  // of a hand-over, for one that writes
+// An operator may be acting because the archive or the receiver is down.
+constexpr std::chrono::seconds kBacklogBeforeTransfer{2}, kBacklogBeforeRemoval{5};
 
 bool may_join(const auth::Caller& caller, const pb::JoinRequest& message) {
   if (!message.member().read_replica()) return caller.may("join");
@@ -37,10 +39,11 @@ http::TextReply reply_of(const Result<>& result, std::string served_by, const st
 MemberOperations::MemberOperations(const Membership& membership, replica::Replica& replica,
                                    transaction::Transactions& transactions, transport::Transport& transport,
                                    PeerDoor& door, const Clock& clock, Metrics& metrics, LeaderCall::TryLater try_later,
-                                   BeforeRemoval before_removal, std::function<sql::Extensions()> extensions)
+                                   BeforeRemoval before_removal, Backlog backlog,
+                                   std::function<sql::Extensions()> extensions)
     : membership_(membership), replica_(replica), transactions_(transactions), transport_(transport), clock_(clock),
       metrics_(metrics), try_later_(std::move(try_later)), before_removal_(std::move(before_removal)),
-      extensions_(std::move(extensions)) {
+      backlog_(std::move(backlog)), extensions_(std::move(extensions)) {
   for (const CallType type : {CallType::Join, CallType::Announce})
     door.add<pb::JoinRequest>({.type = type,
                                .counter = counted("num_join_req"),
@@ -184,9 +187,19 @@ void MemberOperations::joined(const replica::Member& member, bool known, bool re
 void MemberOperations::remove_here(const std::string& node_id, Done done) {
   const auto remove = [this, node_id, done = std::move(done)](const Result<>& prepared) {
     if (!prepared) return done(prepared);
-    replica_.remove(node_id, clock_.now() + kMembershipTimeout, done);
+    after_backlog(Handover::Membership, replica_.view().commit, clock_.now() + kBacklogBeforeRemoval,
+                  [this, node_id, done] { replica_.remove(node_id, clock_.now() + kMembershipTimeout, done); });
   };
   before_removal_ ? before_removal_(node_id, remove) : remove({});
+}
+
+void MemberOperations::after_backlog(Handover handover, Index index, SteadyTime deadline, std::function<void()> then) {
+  const std::string backlog = backlog_ && membership_.leads() ? backlog_(index, handover) : "";
+  if (!backlog.empty() && clock_.now() < deadline)
+    return try_later_([=, this] { after_backlog(handover, index, deadline, then); });
+  if (!backlog.empty())
+    log::warn("store", "continuing although " + backlog + "; a node that joined recently cannot make up for that");
+  then();
 }
 
 Result<RaftId> MemberOperations::successor(const std::string& node_id) const {
@@ -204,9 +217,11 @@ void MemberOperations::step_down_here(const std::string& node_id, bool wait, Don
   const Result<RaftId> to = successor(node_id);
   if (!to) return done(fail(to.error()));
   const auto hand_over = [this, to = *to](replica::ConfDone handed_over) {
-    transactions_.when_none_writes(kTransactionsWait, [this, to, handed_over = std::move(handed_over)] {
+    const auto transfer = [this, to, handed_over = std::move(handed_over)] {
       replica_.transfer(to, clock_.now() + kMembershipTimeout, handed_over);
-    });
+    };
+    after_backlog(Handover::Leadership, replica_.view().commit, clock_.now() + kBacklogBeforeTransfer,
+                  [this, transfer] { transactions_.when_none_writes(kTransactionsWait, transfer); });
   };
   if (!wait) {
     hand_over([](const Result<>& result) {

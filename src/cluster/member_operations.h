@@ -8,6 +8,7 @@
 #include <mutex>
 #include <string>
 
+#include "cluster/handover.h"
 #include "cluster/leader_call.h"
 #include "cluster/membership.h"
 #include "cluster/peer_door.h"
@@ -25,7 +26,7 @@ class MemberOperations {
 
   MemberOperations(const Membership& membership, replica::Replica& replica, transaction::Transactions& transactions,
                    transport::Transport& transport, PeerDoor& door, const Clock& clock, Metrics& metrics,
-                   LeaderCall::TryLater try_later, BeforeRemoval before_removal,
+                   LeaderCall::TryLater try_later, BeforeRemoval before_removal, Backlog backlog,
                    std::function<sql::Extensions()> extensions);
 
   // As http::Backend says.
@@ -41,6 +42,7 @@ class MemberOperations {
   void joined(const replica::Member& member, bool known, bool replaces);
   void remove_here(const std::string& node_id, Done done);
   void step_down_here(const std::string& node_id, bool wait, Done done);
+  void after_backlog(Handover handover, Index index, SteadyTime deadline, std::function<void()> then);
   Result<RaftId> successor(const std::string& node_id) const;
 
   const Membership& membership_;
@@ -51,6 +53,7 @@ class MemberOperations {
   Metrics& metrics_;
   const LeaderCall::TryLater try_later_;
   const BeforeRemoval before_removal_;  // may be null
+  const Backlog backlog_;               // may be null
   const std::function<sql::Extensions()> extensions_;  // those that the database uses
   std::mutex mutex_;               // guards last_replaced_
   replica::Member last_replaced_;  // the newest member that came back with another id or address

@@ -24,6 +24,7 @@
 #include "base/clock.h"
 #include "base/metrics.h"
 #include "cluster/founding_calls.h"
+#include "cluster/handover.h"
 #include "cluster/membership.h"
 #include "cluster/peer_door.h"
 #include "cluster/reaper.h"
@@ -67,6 +68,7 @@ struct NodeOptions {
   // These two may be null. cluster::MemberOperations::BeforeRemoval; and what else /readyz waits for, empty if nothing.
   std::function<void(const std::string&, std::function<void(Result<>)>)> before_removal;
   std::function<std::string()> unready;
+  cluster::Backlog backlog;  // may be null
 };
 
 class Node final : public http::Backend, public replica::Replica::Events {

@@ -172,6 +172,11 @@ class Cdc final : public Part {
     out["uncaptured_tables"].set_raw("[" + uncaptured + "]");
   }
 
+  std::string backlog(Index index, cluster::Handover handover) override {
+    const bool waits = delivery_ && handover == cluster::Handover::Membership && !delivery_->has_recorded(index);
+    return waits ? "CDC has not delivered recent changes" : "";
+  }
+
   void stop() override {
     {
       const std::lock_guard lock(mutex_);

@@ -133,6 +133,14 @@ bool Database::wants_changes() const {
   return std::ranges::any_of(parts_, [](const auto& part) { return part->wants_changes(); });
 }
 
+std::string Database::backlog(Index index, cluster::Handover handover) const {
+  if (!store_->ready()) return {};  // a leader that cannot work must be able to give up its role
+  std::string all;
+  for (const auto& part : parts_)
+    if (const std::string one = part->backlog(index, handover); !one.empty()) all += (all.empty() ? "" : " and ") + one;
+  return all;
+}
+
 void Database::parts_status(JsonTree& tree) const {
   for (const auto& part : parts_) part->status(tree);
 }
@@ -268,6 +276,7 @@ Result<> Database::start(database::NodeOptions options) {
   RQ_CHECK(store_->start());
   options.contact = options_.raft_heartbeat_timeout;
   options.wants_changes = wants_changes();
+  options.backlog = std::bind_front(&Database::backlog, this);
   options.images = {.zstd = options_.compress_snap_transport, .bytes_per_second_max = options_.snap_transport_rate};
   options.proof = {.scrub_interval = options_.scrub_int};
   node_->open(*store_, options);
@@ -283,6 +292,10 @@ void Database::step_down() {
   if (!store_ || !options_.raft_shutdown_stepdown || !store_->is_leader() || node_->view().conf().voters.size() < 2)
     return;
   log::info(log::Event::SteppingDown, "rqlited", "stepping down as Leader before shutdown");
+  (void)node_->view().wait_until(process_.clock.now() + std::chrono::milliseconds(700),
+                                 [this, index = store_->applied()] {
+                                   return backlog(index, cluster::Handover::Leadership).empty();
+                                 });
   auto done = std::make_shared<std::promise<Result<>>>();
   auto future = done->get_future();
   store_->transactions().when_none_writes(std::chrono::milliseconds(500), [this, done] {

@@ -63,10 +63,12 @@ class Database {
   void remove_member(std::string node_id, replica::ConfDone done);
   void attach(replica::Attachment attachment, replica::ConfDone done);
 
+  [[nodiscard]] std::string backlog(Index index, cluster::Handover handover) const;  // of the parts
+
   // Writes the queued writes that were acknowledged, for as long as there is a leader. False: some may be lost.
   bool flush_queue(std::chrono::milliseconds within);
   static constexpr std::chrono::milliseconds kBriefFlush{700}, kFlushBeforeExit = std::chrono::minutes(5);
-  void step_down();  // if this node is the leader; takes two seconds at most
+  void step_down();  // if this node is the leader; takes less than three seconds
   void interrupt();  // running requests fail soon
   void close();      // ends all threads
   [[nodiscard]] bool is_drained() const { return *drained_; }

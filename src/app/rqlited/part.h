@@ -3,7 +3,7 @@
 // (ARCHITECTURE.md#adding-a-part).
 //
 // The functions are called in the order in which they stand, the parts in the order of the list; stop() and finish()
-// the other way round. All but the two for /status are called at most once, and one after the other.
+// the other way round. All but backlog() and the two for /status are called at most once, and one after the other.
 #pragma once
 
 #include <functional>
@@ -85,6 +85,8 @@ class Part {
   virtual void status(JsonTree& tree) const { (void)tree; }
   // The same for facts that exist without a database, at any time after start(). It may use only what start() set up.
   virtual void process_status(JsonTree& tree) const { (void)tree; }
+  // As cluster::Backlog, on the leader, while the node is open.
+  virtual std::string backlog(Index index, cluster::Handover handover) { return (void)index, (void)handover, ""; }
   // Ends what runs, within a second. The core still works: requests are answered, the database is open.
   virtual void stop() {}
   // The core has stopped.

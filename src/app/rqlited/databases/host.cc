@@ -19,6 +19,7 @@ constexpr auto kAfterFailedStep = std::chrono::seconds(5);
 constexpr auto kEmptyTrashEvery = std::chrono::minutes(10);
 constexpr auto kAskSoon = std::chrono::milliseconds(10), kAskLater = std::chrono::milliseconds(500);
 constexpr auto kChangeAgain = std::chrono::milliseconds(300);
+constexpr std::chrono::seconds kFirstComplaint{5}, kComplainEvery{60};
 constexpr auto kApplicantWaits = std::chrono::seconds(3);  // for a leader that may be frozen
 
 }  // namespace
@@ -102,6 +103,7 @@ void Host::take_step(const catalog::NodeFacts& facts, DatabaseId id, Slot& slot)
         "the catalog does not list the database in " + context_.directory.path_of(id) +
             "; it stays closed. Load its db.sqlite into a new database if you need it, then remove the directory");
   slot.released &= step == CopyStep::Release;
+  if (!slot.facts.leads) slot.awaited = {};
   if (entry != nullptr && slot.facts.leads) lead(facts, *entry, slot);
   if (step == CopyStep::Join || (step == CopyStep::Release && !slot.released))
     return ask_leader(facts, *entry, slot, step == CopyStep::Join);
@@ -143,9 +145,13 @@ void Host::ask_leader(const catalog::NodeFacts& facts, const catalog::Entry& ent
 void Host::lead(const catalog::NodeFacts& facts, const catalog::Entry& entry, Slot& slot) {
   using Kind = catalog::LeaderStep::Kind;
   const catalog::LeaderStep step = catalog::next_leader_step(facts, entry, slot.facts);
+  // A member that does not respond has nothing to give.
+  const bool departs = step.kind == Kind::Transfer || (step.kind == Kind::Remove && !slot.facts.silent.contains(step.node));
+  if (!departs) slot.awaited = {};
   if (step.kind == Kind::None || slot.changing || now() < slot.change_at) return;
   Database& database = *slot.copy->database();
   const log::InScope entered(database.log_scope());
+  if (departs && awaits_backlog(database, slot)) return;
   slot.changing = true;
   const auto done = [this, id = entry.id](const auto& /*result*/) {
     loop_.post([this, id] {
@@ -157,6 +163,22 @@ void Host::lead(const catalog::NodeFacts& facts, const catalog::Entry& entry, Sl
   if (step.kind == Kind::SetQuota) return database.store()->propose_quota(entry.max_bytes, done);
   log::info("databases", "removing node " + step.node + ", which should no longer have a copy");
   database.remove_member(step.node, done);
+}
+
+// A move is not urgent, so it waits for as long as the archive or the receiver of changes needs.
+bool Host::awaits_backlog(Database& database, Slot& slot) {
+  if (!slot.awaited) {
+    slot.awaited = database.store()->applied();
+    slot.complain_at = now() + kFirstComplaint;
+  }
+  const std::string backlog = database.backlog(slot.awaited, cluster::Handover::Membership);
+  if (backlog.empty()) {
+    slot.awaited = {};
+  } else if (now() >= slot.complain_at) {
+    slot.complain_at = now() + kComplainEvery;
+    log::warn("databases", "the move of this database is waiting, because " + backlog);
+  }
+  return !backlog.empty();
 }
 
 Database* Host::led(DatabaseId id) const {

@@ -49,6 +49,8 @@ class Host {
     bool unlisted = false;  // the operator has been told
     SteadyTime work_at, call_at, change_at;  // not before
     std::size_t attempts = 0;
+    Index awaited;           // what the leader's backlog must reach before a member goes; 0: nothing is awaited
+    SteadyTime complain_at;  // about that
   };
 
   Slot& add(catalog::DatabaseId id);
@@ -57,6 +59,7 @@ class Host {
   void take_step(const catalog::NodeFacts& facts, catalog::DatabaseId id, Slot& slot);
   void ask_leader(const catalog::NodeFacts& facts, const catalog::Entry& entry, Slot& slot, bool join);
   void lead(const catalog::NodeFacts& facts, const catalog::Entry& entry, Slot& slot);
+  bool awaits_backlog(Database& database, Slot& slot);
   [[nodiscard]] Database* led(catalog::DatabaseId id) const;  // null unless this node leads it
   void for_all_at_once(const std::function<void(Database&)>& step);
   [[nodiscard]] SteadyTime now() const { return context_.process.clock.now(); }

@@ -131,6 +131,10 @@ class History final : public Part {
     if (catalog_) catalog_->status(out);
   }
 
+  std::string backlog(Index index, cluster::Handover /*handover*/) override {
+    return !archiver_ || archiver_->has_archived(index) ? "" : "recent writes are not in the history archive";
+  }
+
   void stop() override {
     stopping_ = true;
     if (source_storage_) source_storage_->cancel();
