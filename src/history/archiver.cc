@@ -188,7 +188,7 @@ Result<AgreedScrub> Archiver::agree_on_hash() {
   RQ_TRY(const std::optional<AgreedScrub> agreed,
          await_verdict(store_, clock_, {index, store_.database_bytes(), began}, options_.agreed_scrub,
                        [this](nanoseconds time) { return pause(time); }));
-  if (!agreed) return fail(Errc::Busy, "the nodes have not agreed on a hash of the database");
+  if (!agreed || agreed->engine != store_.apply_status().engine) return fail(Errc::Timeout, "the nodes have not agreed on a hash of the database");
   return *agreed;
 }
 
@@ -296,6 +296,7 @@ Result<bool> Archiver::write_segment(Writer& writer) {
   }
   const std::lock_guard lock(mutex_);
   timeline_ = writer.timeline();
+  if (timeline_ && !missing_.damage.empty() && missing_.damage.front().base.timeline != timeline_->id) missing_ = {};
   attach_damage();
   if (more) checks_done_ = std::max(checks_done_, check);
   current_ = more && !refresh_wanted_;

@@ -60,8 +60,8 @@ class Archiver {
 
   // A replay to this state has failed because of a file. Its ranges are no longer reported, and a new base is taken.
   void note_damage(TimelineId id, Index index, const std::string& why);
-  // Has the nodes hash their databases, and waits for the majority. Errc::Busy: another hash or a base is in progress,
-  // or there was no verdict; otherwise the errors of a write.
+  // Has the nodes hash their databases, and waits for the majority. Errc::Busy: another hash or a base is in progress;
+  // Errc::Timeout: there was no verdict; otherwise the errors of a write.
   Result<AgreedScrub> agree_on_hash();
 
  private:

@@ -50,6 +50,11 @@ void put_copy(JsonTree& tree, const CopySummary& copy) {
   tree["history"]["error"] = *copy.history_error;
   tree["history"]["catalog_error"] = copy.history_catalog_error;
   tree["history"]["unrestorable_seconds"] = copy.unrestorable_seconds;
+  tree["history"]["missing_files"] = copy.missing_files;
+  if (!copy.verify_error) return;
+  tree["history"]["verify"]["error"] = *copy.verify_error;
+  tree["history"]["verify"]["last_success_unix"] = copy.verify_success_time;
+  tree["history"]["verify"]["last_duration_ms"] = copy.verify_duration_ms;
 }
 
 }  // namespace
@@ -89,6 +94,12 @@ const std::vector<DatabaseFamily>& database_families() {
       {"history_failing", false, "1 while archiving fails on this node.", copy_fails<&CopySummary::history_error>},
       {"history_unrestorable_seconds", false, "Leader: age of the oldest write that is not restorable yet.",
        value_if_enabled<&CopySummary::history_error, &CopySummary::unrestorable_seconds>},
+      {"history_missing_files", false, "Leader: files that the retained states need and the archive lacks.",
+       value_if_enabled<&CopySummary::history_error, &CopySummary::missing_files>},
+      {"history_verify_failing", false, "Leader: 1 if the last test restore failed or was skipped.",
+       copy_fails<&CopySummary::verify_error>},
+      {"history_verify_last_success_time", false, "Unix time at which a test restore last succeeded on this node.",
+       value_if_enabled<&CopySummary::verify_error, &CopySummary::verify_success_time>},
       {"cdc_failing", false, "1 while this node fails to deliver changes.", copy_fails<&CopySummary::cdc_error>}};
   return kFamilies;
 }

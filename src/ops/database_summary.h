@@ -27,10 +27,11 @@ struct CopySummary {
   std::int64_t client_errors = 0, server_errors = 0;  // of SQL requests over HTTP
   Histogram::Snapshot request_times;                  // the same requests
   // Each is present if the feature is enabled, and empty while it works.
-  std::optional<std::string> backup_error, history_error, cdc_error;
+  std::optional<std::string> backup_error, history_error, verify_error, cdc_error;
   // Of `main`: why that feature cannot save the list of databases, if nothing else is wrong with it.
   std::string backup_catalog_error, history_catalog_error;
-  std::int64_t backup_success_time = 0, unrestorable_seconds = 0;
+  std::int64_t backup_success_time = 0, unrestorable_seconds = 0, missing_files = 0;
+  std::int64_t verify_success_time = 0, verify_duration_ms = 0;
 };
 
 struct DatabaseSummary {

@@ -7,9 +7,11 @@
 #include <cstdint>
 #include <map>
 #include <set>
+#include <span>
 
 #include "base/database_name.h"
 #include "base/go_text.h"
+#include "ops/history_check.h"
 
 namespace rq::ops {
 namespace {
@@ -70,7 +72,8 @@ class DatabasesCheck {
     for (const std::string& name : names) {
       const std::size_t before = findings_.size();
       check(name, block["by_name"][name]);
-      healthy += findings_.size() == before ? 1U : 0U;
+      const auto is_ok = [](const Finding& finding) { return finding.level == Level::Ok; };
+      healthy += std::ranges::all_of(std::span(findings_).subspan(before), is_ok) ? 1U : 0U;
     }
     for (const auto& [node, led] : unchecked_)
       findings_.push_back({.level = Level::Warning,
@@ -188,6 +191,12 @@ class DatabasesCheck {
       add(Level::Warning,
           "the oldest write that is not restorable is " + go_duration_text(std::chrono::seconds(lag)) + " old",
           "GET /d/" + name + "/db/history shows whether a base backup is being uploaded");
+    const auto add_finding = [&](const Finding& found) { add(found.level, found.text, found.advice); };
+    if (const std::int64_t missing = copy["history"]["missing_files"].number(); missing > 0)
+      add_finding(damage_finding("missing files: " + std::to_string(missing)));
+    if (const Field verify = copy["history"]["verify"])
+      add_finding(check_test_restores(
+          {verify["error"].text(), verify["last_success_unix"].number(), verify["last_duration_ms"].number()}));
   }
 
   static std::string catalog_error(const Field& job) {

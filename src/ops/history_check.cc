@@ -24,8 +24,21 @@ struct Archiving {
   std::string keep;
   std::chrono::nanoseconds interval{};
   std::chrono::seconds lag{};
-  std::string error;
+  std::string error, damage;
+  std::optional<TestRestores> verify;
 };
+
+std::optional<TestRestores> parse_verify(const rapidjson::Value& block) {
+  const auto found = block.FindMember("verify");
+  if (found == block.MemberEnd() || !found->value.IsObject()) return std::nullopt;
+  const rapidjson::Value& verify = found->value;
+  const auto number = [&verify](const char* name) {
+    return verify.HasMember(name) && verify[name].IsInt64() ? verify[name].GetInt64() : 0;
+  };
+  const bool has_error = verify.HasMember("error") && verify["error"].IsString();
+  return TestRestores{has_error ? verify["error"].GetString() : "", number("last_success_unix"),
+                      number("last_duration_ms")};
+}
 
 // Accepts the status block and the body of GET /db/history, which share the fields for the lag and the error.
 std::optional<Archiving> parse(const std::string& json) {
@@ -43,7 +56,9 @@ std::optional<Archiving> parse(const std::string& json) {
                    .keep = text("keep"),
                    .interval = parse_go_duration(text("interval")).value_or(std::chrono::nanoseconds()),
                    .lag = std::chrono::seconds(static_cast<std::int64_t>(std::clamp(lag->value.GetDouble(), 0.0, 1e9))),
-                   .error = text("error")};
+                   .error = text("error"),
+                   .damage = text("damage"),
+                   .verify = parse_verify(document)};
 }
 
 std::optional<Archiving> state_of(const HistoryStatus& node, const std::optional<web::Response>& from_leader) {
@@ -88,6 +103,25 @@ Finding check_leader(const std::string& node, const Archiving& state, std::chron
 
 }  // namespace
 
+Finding check_test_restores(const TestRestores& state) {
+  const std::string last = state.last_success_unix == 0
+                               ? "no test restore has succeeded on the leader yet"
+                               : "a test restore last succeeded at " +
+                                     rfc3339_text(WallTime(std::chrono::seconds(state.last_success_unix))) + ", in " +
+                                     go_duration_text(std::chrono::milliseconds(state.last_duration_ms));
+  if (!state.error.empty())
+    return finding(Level::Bad, "the last test restore failed: " + state.error + "; " + last,
+                   "the leader retries, after a new base if a file was the cause; `rqlited history verify` checks all");
+  if (state.last_success_unix == 0) return finding(Level::Warning, last, "run doctor again when the first has ended");
+  return finding(Level::Ok, last);
+}
+
+Finding damage_finding(const std::string& what) {
+  return finding(Level::Warning, "some past states are not restorable: " + what,
+                 "make sure that no lifecycle rule or person deletes files of the archive; `rqlited history list` shows "
+                 "the remaining ranges");
+}
+
 std::vector<Finding> check_history(const std::vector<HistoryStatus>& nodes,
                                    const std::optional<web::Response>& from_leader) {
   std::vector<std::optional<Archiving>> states;
@@ -119,6 +153,8 @@ std::vector<Finding> check_history(const std::vector<HistoryStatus>& nodes,
   if (leader == nodes.end()) return findings;  // the membership check reports it
   if (const std::optional<Archiving>& state = states[static_cast<std::size_t>(leader - nodes.begin())]) {
     findings.push_back(check_leader(leader->node, *state, std::max(state->interval, own->interval)));
+    if (!state->damage.empty()) findings.push_back(damage_finding(state->damage));
+    if (state->verify) findings.push_back(check_test_restores(*state->verify));
   } else {
     findings.push_back(finding(Level::Warning, "the check of the archive is skipped: only the leader knows its state",
                                "run doctor on the leader " + leader->node +

@@ -1,6 +1,7 @@
 // doctor's findings about point-in-time recovery, from responses that doctor has collected. Pure.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
@@ -21,5 +22,13 @@ struct HistoryStatus {
 // leader's status is unknown. Returns nothing if no node is known to archive.
 std::vector<Finding> check_history(const std::vector<HistoryStatus>& nodes,
                                    const std::optional<web::Response>& from_leader);
+
+// The `verify` block of a database's leader.
+struct TestRestores {
+  std::string error;
+  std::int64_t last_success_unix = 0, last_duration_ms = 0;
+};
+Finding check_test_restores(const TestRestores& state);
+Finding damage_finding(const std::string& what);
 
 }  // namespace rq::ops

@@ -28,6 +28,15 @@ void put_history_metrics(Exposition& out, const JsonTree& status) {
             integer("restorable_index"));
   out.gauge("rqlite_history_segments", "Leader: log segments written since the timeline began.", integer("segments"));
   out.gauge("rqlite_history_bases", "Leader: base backups that the timeline retains.", integer("bases"));
+  out.gauge("rqlite_history_missing_files", "Leader: files that the retained states need and the archive lacks.",
+            integer("missing_files"));
+  if (history->find("verify") == nullptr) return;
+  out.gauge("rqlite_history_verify_failing", "Leader: 1 if the last test restore failed or was skipped.",
+            std::uint64_t{json("verify.error").size() > std::string_view(R"("")").size()});
+  out.gauge("rqlite_history_verify_last_success_time", "Unix time at which a test restore last succeeded on this node.",
+            integer("verify.last_success_unix"));
+  out.gauge("rqlite_history_verify_duration_seconds", "How long that test restore took.",
+            static_cast<double>(integer("verify.last_duration_ms")) / 1000);
 }
 
 }  // namespace rq::ops

@@ -129,6 +129,7 @@ pb::HistoryResponse HistoryService::show() const {
   tree["restores"].set_raw(json_array(timeline.events, restore_json));
   tree["error"] = status.error;
   if (!status.damage.empty()) tree["damage"] = status.damage;
+  if (verifier_ != nullptr) verifier_->status(tree);
   if (status.base_upload) {
     tree["base_upload"]["done"] = status.base_upload->done;
     tree["base_upload"]["total"] = status.base_upload->total;

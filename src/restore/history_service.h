@@ -16,6 +16,7 @@
 #include "history/archiver.h"
 #include "restore/catalog_archiver.h"
 #include "restore/restorer.h"
+#include "restore/verifier.h"
 
 namespace rq::restore {
 
@@ -30,12 +31,13 @@ class HistoryService {
  public:
   using Respond = std::function<void(pb::HistoryResponse)>;
 
-  // `storage` is this object's own. `stopping` must be set before stop(). `catalog` is null except in `main`.
+  // `storage` is this object's own. `stopping` must be set before stop(). `catalog` is null except in `main`, and
+  // `verifier` without -history-verify-int.
   HistoryService(database::Node& node, store::Store& store, history::Archiver& archiver,
                  std::unique_ptr<archive::Storage> storage, Restorer restorer, const std::atomic<bool>& stopping,
-                 CatalogArchiver* catalog)
+                 CatalogArchiver* catalog, const Verifier* verifier)
       : node_(node), store_(store), archiver_(archiver), storage_(std::move(storage)), restorer_(std::move(restorer)),
-        stopping_(stopping), catalog_(catalog) {}
+        stopping_(stopping), catalog_(catalog), verifier_(verifier) {}
 
   // Does not block. `respond` is called once, on any thread.
   void serve(const pb::HistoryRequest& request, const Respond& respond);
@@ -62,6 +64,7 @@ class HistoryService {
   Restorer restorer_;
   const std::atomic<bool>& stopping_;
   CatalogArchiver* const catalog_;
+  const Verifier* const verifier_;
 
   mutable std::mutex mutex_;  // guards running_
   std::optional<Running> running_;

@@ -29,6 +29,7 @@ namespace rq::restore {
 struct RestoreQueue {
   std::function<bool()> main_is_restored;
   std::counting_semaphore<> slots{2};  // downloads or replays at a time
+  std::binary_semaphore verification{1};
 };
 
 struct Image {

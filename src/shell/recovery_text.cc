@@ -103,6 +103,14 @@ std::string history_text(const Json& history) {
   text += "archived up to: " + point_text(history["archived"]) + "\n";
   text += "lag: " + lag_text(history["unrestorable_seconds"]) + "\n";
   if (!history["error"].text().empty()) text += "archiving error: " + history["error"].text() + "\n";
+  if (history.has("damage")) text += "gaps: " + history["damage"].text() + "\n";
+  if (const Json& verify = history["verify"]; history.has("verify")) {
+    text += "test restore: " + (verify.has("last_success_time")
+                                    ? "last succeeded at " + verify["last_success_time"].text() + ", in " +
+                                          verify["last_duration_ms"].text() + " ms\n"
+                                    : "none has succeeded yet\n");
+    if (!verify["error"].text().empty()) text += "test restore error: " + verify["error"].text() + "\n";
+  }
   if (history.has("base_upload")) text += "base backup: uploading" + percentage(history["base_upload"]) + "\n";
   if (history.has("restore"))
     text += "rewind in progress: to " + history["restore"]["at"].text() + ", " +

@@ -140,6 +140,12 @@ def test_series_are_labelled_and_those_of_main_stay_as_they_are():
         assert points["rqlite.database.client_errors", "shop"] == 1 and points["rqlite.database.state", "blog"] == 1
 
         wait_for(lambda: metrics(node).get("rqlite_database_backup_last_success_time", database="shop"), "a backup")
+        for name in ("shop", "blog"):
+            wait_for(
+                lambda name=name: metrics(node).get("rqlite_database_history_verify_last_success_time", database=name),
+                "a test restore",
+                PATIENCE,
+            )
         assert "[ ok ] databases: 2 of 2 databases" in doctor(node)[1]
         (backups / "databases").rename(base / "saved")
         (backups / "databases").write_text("not a directory")

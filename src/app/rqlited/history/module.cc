@@ -25,6 +25,7 @@ namespace rq::app {
 namespace {
 
 constexpr auto kLogEvery = std::chrono::seconds(5);
+constexpr const char *kRewindDirectory = "history-rewind", *kVerifyDirectory = "history-verify";
 
 class History final : public Part {
  public:
@@ -32,6 +33,8 @@ class History final : public Part {
     flags.topic("Backup and restore");
     flags.path("history", file_, "JSON file that enables continuous archiving for point-in-time recovery");
     flags.size("history-backlog", backlog_, "Raft log to retain while the history archive is unreachable");
+    flags.duration("history-verify-int", verify_interval_,
+                   "Interval between test restores of each database from the history archive. 0 disables them");
     flags.text("history-restore", at_, "Start a new cluster at this point of the history archive, such as latest");
     flags.path("history-restore-from", source_file_,
                "JSON file of the archive for -history-restore, if it is not that of -history");
@@ -51,6 +54,9 @@ class History final : public Part {
       return fail(Errc::BadRequest, "-history-database requires -history-read-only");
     if (!at_.empty() && file_.empty() && source_file_.empty())
       return fail(Errc::BadRequest, "-history-restore requires -history or -history-restore-from");
+    if (verify_interval_.count() < 0) return fail(Errc::BadRequest, "-history-verify-int must not be negative");
+    if (verify_interval_.count() > 0 && file_.empty())
+      return fail(Errc::BadRequest, "-history-verify-int requires -history");
     RQ_TRY(config_, read_config(file_));
     RQ_TRY(source_config_, source_file_.empty() ? config_ : read_config(source_file_));
     if (source_file_.empty()) source_file_ = file_;
@@ -67,6 +73,7 @@ class History final : public Part {
     part->source_file_ = source_file_;
     part->source_config_.database = database.name;
     part->backlog_ = backlog_;
+    part->verify_interval_ = verify_interval_;
     part->unproven_ = unproven_;
     part->read_only_ = read_only_;
     part->config_ = config_;
@@ -89,7 +96,7 @@ class History final : public Part {
 
   Result<> before_cluster(store::Store& store) override {
     restorer(store).clean();
-    own_restorer(store, "history-rewind").clean();
+    for (const char* const directory : {kRewindDirectory, kVerifyDirectory}) own_restorer(store, directory).clean();
     if (info_->is_main()) queue_->main_is_restored = [&store] { return !store.is_untouched(); };
     if (!info_->restore_from.empty() && !restore::is_backup_source(info_->restore_from) && store.is_untouched())
       begin_procedure(store, [this, &store] { return build_named(store); }, restore::Policy::of_named_database());
@@ -129,6 +136,7 @@ class History final : public Part {
     out["segments"] = status.timeline ? timeline.tail.number + 1 : 0;
     out["bases"] = std::uint64_t{timeline.bases.size()};
     if (catalog_) catalog_->status(out);
+    if (verifier_) verifier_->status(out);
   }
 
   std::string backlog(Index index, cluster::Handover /*handover*/) override {
@@ -141,6 +149,7 @@ class History final : public Part {
     if (archiver_) archiver_->stop();
     if (catalog_) catalog_->stop();
     if (service_) service_->stop();
+    if (verifier_) verifier_->join();
     if (restore_) restore_->join();
   }
 
@@ -190,8 +199,12 @@ class History final : public Part {
       catalog_ = std::make_unique<restore::CatalogArchiver>(
           restore::CatalogArchiver::Options{"history", restore::timeline_cluster, "", config_.keep}, archive::open_catalog_files(config_),
           *node_, store, *databases_);
-    service_ = std::make_unique<restore::HistoryService>(*node_, store, *archiver_, archive::open_database_storage(config_, config_.database), own_restorer(store, "history-rewind"),
-                                                stopping_, catalog_.get());
+    if (verify_interval_.count() > 0)
+      verifier_ = std::make_unique<restore::Verifier>(
+          restore::Verifier::Context{*node_, store, *archiver_, queue_->verification, stopping_},
+          own_restorer(store, kVerifyDirectory), verify_interval_);
+    service_ = std::make_unique<restore::HistoryService>(*node_, store, *archiver_, archive::open_database_storage(config_, config_.database), own_restorer(store, kRewindDirectory),
+                                                stopping_, catalog_.get(), verifier_.get());
     return {};
   }
 
@@ -284,6 +297,7 @@ class History final : public Part {
 
   std::string file_, source_file_, at_, timeline_, source_database_;
   std::uint64_t backlog_ = 1U << 30;
+  config::Duration verify_interval_{0};
   bool unproven_ = false, read_only_ = false;
   archive::HistoryConfig config_, source_config_;  // these four from prepare() on
   history::Point point_;
@@ -295,8 +309,9 @@ class History final : public Part {
   std::atomic<bool> stopping_{false};
   std::unique_ptr<history::Archiver> archiver_;
   std::unique_ptr<restore::CatalogArchiver> catalog_;  // only in `main`
-  std::unique_ptr<restore::HistoryService> service_;
   std::shared_ptr<restore::RestoreQueue> queue_ = std::make_shared<restore::RestoreQueue>();
+  std::unique_ptr<restore::Verifier> verifier_;
+  std::unique_ptr<restore::HistoryService> service_;
   std::unique_ptr<archive::Storage> source_storage_;  // for -history-restore
   std::optional<restore::Procedure> restore_;
 };

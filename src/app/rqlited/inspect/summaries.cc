@@ -59,8 +59,15 @@ void add_jobs(ops::CopySummary& copy, const Surroundings& around) {
   copy.backup_error = error_of("auto_backups", copy.backup_catalog_error);
   copy.history_error = error_of("history", copy.history_catalog_error);
   copy.cdc_error = text("cdc.error");
-  if (const rapidjson::Document lag = value_at(status, "history.unrestorable_seconds"); lag.IsInt64())
-    copy.unrestorable_seconds = lag.GetInt64();
+  copy.verify_error = text("history.verify.error");
+  const auto number = [&status](std::string_view key) {
+    const rapidjson::Document value = value_at(status, key);
+    return value.IsInt64() ? value.GetInt64() : 0;
+  };
+  copy.unrestorable_seconds = number("history.unrestorable_seconds");
+  copy.missing_files = number("history.missing_files");
+  copy.verify_success_time = number("history.verify.last_success_unix");
+  copy.verify_duration_ms = number("history.verify.last_duration_ms");
   copy.backup_success_time = around.metrics.counter("uploader", "last_success_time").value();
 }
 

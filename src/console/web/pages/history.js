@@ -16,6 +16,8 @@ import { rewindForm } from "./history/rewind.js";
  * @property {number} unrestorable_seconds
  * @property {Restore[]} restores  oldest first
  * @property {string} error
+ * @property {string} [damage]
+ * @property {{error: string, last_success_time?: string, last_duration_ms?: number}} [verify]
  * @property {{done: number, total: number}} [base_upload]
  * @property {{at: string, phase: string, done: number, total: number}} [restore]
  */
@@ -124,8 +126,18 @@ function notPermitted() {
   return el("p", { class: "muted", text });
 }
 
+/** @param {History["verify"]} verify @returns {Child[]} */
+function testRestores(verify) {
+  if (!verify) return ["Disabled. Enable it with -history-verify-int"];
+  const { error, last_success_time: time, last_duration_ms: ms = 0 } = verify;
+  return [
+    el("div", { text: time ? `Last succeeded at ${time}, in ${duration(ms)}` : "None has succeeded yet" }),
+    ...(error ? [el("div", { class: "error", text: `The last one failed: ${error}` })] : []),
+  ];
+}
+
 /** @param {History} history */
-function archive({ timeline, ranges, archived, unrestorable_seconds: lag, error, base_upload: upload }) {
+function archive({ timeline, ranges, archived, unrestorable_seconds: lag, error, damage, verify, base_upload: upload }) {
   const spans = ranges.map(({ from, to }) => el("div", { text: `${pointText(from)} to ${pointText(to)}` }));
   /** @type {[string, Child | Child[]][]} */
   const pairs = [
@@ -136,7 +148,9 @@ function archive({ timeline, ranges, archived, unrestorable_seconds: lag, error,
       lag > 0 ? `The oldest write that is not restorable yet is ${duration(lag * 1000)} old` : "Less than a second",
     ],
     ["Timeline", timeline ? el("code", { text: timeline }) : "Begins with the first write"],
+    ["Test restore", testRestores(verify)],
   ];
+  if (damage) pairs.push(["Gaps", `Some past states are not restorable: ${damage}`]);
   if (upload) pairs.push(["Base backup", `Uploading: ${bytes(upload.done)} of ${bytes(upload.total)}`]);
   if (error) pairs.unshift(["Archiving error", el("span", { class: "error", text: error })]);
   return el(
