@@ -219,6 +219,11 @@ class Session {
   // cluster_commands.cc
   void run_cluster(const std::string& argument);
   void run_sysdump(const std::string& argument);
+  // all_databases_commands.cc. `list`: the response to GET /databases. `action` reports its own errors.
+  void for_all_databases(const Json& list, std::string_view done,
+                         const std::function<bool(const std::string& name)>& action);
+  void back_up_all(const std::string& directory);
+  void run_sync(const std::string& argument);
   // transfer_commands.cc
   void run_backup(const std::string& argument);
   void run_boot(const std::string& argument);

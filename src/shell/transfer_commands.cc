@@ -119,7 +119,11 @@ std::optional<web::Response> Session::upload_database(web::Request request, bool
 
 void Session::run_backup(const std::string& argument) {
   if (argument.empty()) return error("please specify an output file for the backup");
-  if (refused_in_transaction(".backup") || refused_as_database_and_file(".backup", argument)) return;
+  if (refused_in_transaction(".backup")) return;
+  constexpr std::string_view kAll = "--all";
+  if (argument.substr(0, argument.find(' ')) == kAll)
+    return back_up_all(std::string(without_blanks(std::string_view(argument).substr(kAll.size()))));
+  if (refused_as_database_and_file(".backup", argument)) return;
   if (download("db/backup", argument, "backup")) print("backup file written successfully\n");
 }
 
