@@ -79,6 +79,7 @@ def test_series_are_labelled_and_those_of_main_stay_as_they_are():
         archive = Archive(Directory(base / "history"), cluster.base)
         node.args = ["-otlp-endpoint", f"127.0.0.1:{port}", "-otlp-insecure", "-otlp-interval", "200ms", *archive.flags]
         node.args += ["-auto-backup", str(base / "backup.json"), "-cdc-config", f"file:{base}/changes.json"]
+        node.args += ["-history-verify-int", "1h"]
         cluster.start()
         node.execute(TABLE)
         before = metrics(node)

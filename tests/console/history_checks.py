@@ -55,6 +55,11 @@ def test_history_explains_how_to_enable_it(console):
     assert "-history FILE" in console.browser.wait("main", "Point-in-time recovery is disabled")
 
 
+def test_history_shows_the_last_test_restore(console):
+    with history_page(console.browser, ["-history-verify-int", "1h"]):
+        console.browser.wait(ARCHIVE, "Last succeeded at")
+
+
 def test_history_rewinds_to_what_it_showed_and_undoes(console):
     browser = console.browser
     with history_page(browser) as (cluster, _, _):

@@ -17,7 +17,9 @@ from fake_server import FakeServer
 from real_server import SHELL, each, harness, shell, write
 
 # isort: split
+from databases_harness import Scoped, create
 from history_harness import archiving_cluster, sync
+from history_model import file_contents, node_contents
 from object_stores import Refused
 
 UNKNOWN = "The outcome of the rewind is unknown"
@@ -33,6 +35,25 @@ def add(node, value):
 
 def values(node):
     return [value for (value,) in node.rows("SELECT v FROM t ORDER BY id")]
+
+
+def test_sync_and_backup_cover_all_databases():
+    with archiving_cluster(1, interval="1h") as (cluster, archive, _):
+        node, directory = cluster.leader(), os.path.join(cluster.base, "my backups")
+        create(node, "shop", "CREATE TABLE t(v)", max_bytes=1 << 20).execute("INSERT INTO t VALUES('shop')")
+        assert shell(node, "-e", ".sync --all 1m")[:2] == (0, "restorable: main, shop\n")
+        assert archive.restore("latest", "-database", "shop")[1]["t"][1] == [(1, "shop")]
+        assert shell(node, "-e", ".sync")[0] == 0 and shell(node, "-e", ".sync --al")[0] == 1
+
+        assert shell(node, "-e", f".backup --all {directory}")[:2] == (0, "backed up: main, shop\n")
+        for name in ("main", "shop"):
+            assert file_contents(f"{directory}/{name}.sqlite") == node_contents(Scoped(node, name)), name
+        with open(f"{directory}/databases.json", encoding="utf-8") as file:
+            assert json.load(file)["databases"][1]["max_bytes"] == 1 << 20
+        os.remove(f"{directory}/main.sqlite")
+        os.mkdir(f"{directory}/main.sqlite")
+        code, out, err = shell(node, "-e", f".backup --all {directory}")
+        assert code != 0 and "backed up: shop" in out and "not backed up: main" in out + err, (out, err)
 
 
 class Terminal:

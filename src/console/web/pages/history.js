@@ -137,7 +137,8 @@ function testRestores(verify) {
 }
 
 /** @param {History} history */
-function archive({ timeline, ranges, archived, unrestorable_seconds: lag, error, damage, verify, base_upload: upload }) {
+function archive({ unrestorable_seconds: lag, base_upload: upload, ...history }) {
+  const { timeline, ranges, archived, error, damage, verify } = history;
   const spans = ranges.map(({ from, to }) => el("div", { text: `${pointText(from)} to ${pointText(to)}` }));
   /** @type {[string, Child | Child[]][]} */
   const pairs = [

@@ -1,0 +1,124 @@
+#!/usr/bin/env python3
+"""Backups and history in places that are broken or protected against deletion, and across planned changes."""
+
+import json
+import shutil
+import signal
+from pathlib import Path
+
+import databases_harness as databases
+from archive_faults_test import megabytes
+from archive_test import TABLE, backup, saved
+from databases_harness import PATIENCE, Scoped
+from harness import Cluster, run_tests, wait_for
+from history_harness import Archive, archiving_cluster, insert, new_key, sync, transfer_leadership
+from history_stores import Directory
+from object_stores import Refused
+
+
+def test_a_node_with_data_serves_while_its_archives_cannot_be_opened():
+    with Cluster(1) as cluster:
+        node, volume, away = cluster.nodes[0], Path(cluster.base, "volume"), Path(cluster.base, "away")
+        volume.mkdir()
+        archive = Archive(Directory(volume / "history"), cluster.base, key_file=new_key(volume))
+        config = Path(cluster.base, "backup.json")
+        config.write_text(json.dumps({"type": "file", "interval": "100ms", "sub": {"dir": str(volume), "name": "db"}}))
+        node.args = [*archive.flags, "-auto-backup", str(config)]
+        node.start().wait_ready().execute(TABLE)
+        node.stop()
+        volume.rename(away)
+        volume.write_text("not a directory")
+        node.start().wait_ready().execute(insert("without an archive"))
+        for job in ("history", "auto_backups"):
+            wait_for(lambda job=job: node.status(job)["error"], f"an error of {job}", pause=0.05)
+        assert "rqlite_history_failing 1" in node.request("GET", "/metrics")[1]
+
+        # On a new node the same is taken for a mistake in the configuration.
+        with Cluster(1, node.args) as new:
+            assert new.nodes[0].start().process.wait(30) == 1
+
+        node.freeze()
+        volume.unlink()
+        away.rename(volume)
+        node.process.send_signal(signal.SIGCONT)
+        sync(node)
+        assert len(archive.restore("latest")[1]["t"][1]) == 1
+        wait_for(lambda: node.status("auto_backups")["error"] == "", "a backup", pause=0.05)
+
+
+def protect(request):
+    """Like a bucket with Object Lock and a default retention, for a key that may not delete."""
+    if request.command == "PUT" and not request.headers.get("x-amz-checksum-sha256"):
+        raise Refused(400, "InvalidRequest", "Content-MD5 OR x-amz-checksum- HTTP header is required")
+    if request.command == "DELETE" and "uploadId" not in request.path:
+        raise Refused(403, "AccessDenied", "Access Denied")
+
+
+def test_a_bucket_with_object_lock_and_no_permission_to_delete():
+    with archiving_cluster(1, kind="s3", start=False, keep="1s") as (cluster, archive, model):
+        server, node = archive.store.server, cluster.nodes[0]
+        server.fault = protect
+        model.write(node.start(extra=backup(cluster.base, server)).wait_ready(), TABLE)
+        wait_for(
+            lambda: model.write(node, insert(1)) and "refuses to remove" in node.log(), "retention", PATIENCE, pause=0.1
+        )
+        assert sync(node)["error"] == ""
+        archive.check_latest(model)
+        node.execute(megabytes(9))  # in two parts
+        wait_for(lambda: saved(server, sql="SELECT max(length(v)) FROM t") == [(1000000,)], "a backup", PATIENCE, 0.1)
+        assert node.json("GET", "/debug/vars")["uploader"]["num_uploads_fail"] == 0, node.log()
+
+
+def test_other_buckets_get_no_checksums():
+    def reject(request):
+        if any(name.lower().startswith("x-amz-checksum") for name in request.headers):
+            raise Refused(501, "NotImplemented", "A header you provided is not implemented")
+
+    with archiving_cluster(1, kind="s3", start=False) as (cluster, archive, model):
+        archive.store.server.fault = reject
+        model.write(cluster.start().leader(), TABLE)
+        sync(cluster.leader())
+
+
+def test_a_transfer_to_a_new_node_leaves_no_gap():
+    with archiving_cluster(1, interval="1h") as (cluster, archive, model):
+        old = cluster.leader()
+        index = model.write(old, insert("only in the log of the first node"))
+        new = databases.add_node(cluster).wait_ready()
+        cluster.wait_voters(2)
+        transfer_leadership(cluster, new)
+        sync(new)
+        assert len(archive.timeline()["ranges"]) == 1
+        archive.check(model, index)
+
+
+def test_a_move_waits_until_the_changes_are_delivered():
+    with Cluster(2) as cluster:
+        first, output = cluster.nodes[0], Path(cluster.base, "out", "changes")
+        output.parent.mkdir()
+        config = Path(cluster.base, "cdc.json")
+        config.write_text(json.dumps({"endpoint": f"file:{output}", "databases": ["shop"]}))
+        for node in cluster.nodes:
+            node.args += ["-cdc-config", str(config)]
+        shop = databases.create(cluster.start().leader(), "shop", TABLE, nodes=["n1"])
+        shutil.rmtree(output.parent)  # the receiver is down
+        for count, target in enumerate(("n2", "n1"), 1):
+            shop.execute(insert(count))
+            databases.manage(first, "PATCH", "shop", {"nodes": [target]})
+            if count == 1:
+                wait_for(lambda: "waiting, because CDC has not delivered" in first.log(), "the move to wait", PATIENCE)
+                assert "n1" in databases.entry(first, "shop")["voters"]
+                output.parent.mkdir()
+            databases.wait_settled(cluster, lambda now, target=target: now["shop"]["voters"] == [target])
+        databases.eventually(lambda: Scoped(first, "shop").execute(insert(3)), "a write")
+
+        def delivered():
+            elements = [one for line in output.read_text().split("\n")[:-1] for one in json.loads(line)["payload"]]
+            assert not any("reset" in one for one in elements), elements
+            return {event["after"]["v"] for one in elements for event in one["events"]} == {1, 2, 3}
+
+        wait_for(delivered, "all rows", PATIENCE, 0.05)
+
+
+if __name__ == "__main__":
+    run_tests("archive_guards", globals())
