@@ -1591,6 +1591,18 @@ components:
         unrestorable_seconds: {type: integer, description: The age of the oldest write that is not restorable yet.}
         restores: {type: array, description: Oldest first., items: {$ref: "#/components/schemas/PastRestore"}}
         error: {type: string, description: Why archiving fails; empty while it works.}
+        damage: {type: string, description: Present if a missing or corrupt file makes some past states unrestorable.}
+        verify:
+          type: object
+          description: Present with `-history-verify-int`.
+          required: [interval, error, last_success_unix]
+          properties:
+            interval: {type: string}
+            error: {type: string, description: Why the last test restore failed; empty if it did not.}
+            last_success_unix: {type: integer, format: int64, description: 0 until one has succeeded on the leader.}
+            last_success_time: {type: string, format: date-time}
+            last_duration_ms: {type: integer, format: int64}
+            last_index: {$ref: "#/components/schemas/Index"}
         base_upload:
           type: object
           description: Present while a base backup is being uploaded. In bytes.

@@ -61,6 +61,27 @@ groups:
         expr: max by (job) (rqlite_history_failing) == 1
         for: 10m
         annotations: {summary: "archiving for point-in-time recovery is failing: see /db/history"}
+      # The gap stays until retention passes it, so this fires only for an hour after more files have gone.
+      - alert: RqliteHistoryFilesMissing
+        expr: >
+          max by (job) (rqlite_history_missing_files)
+            > max by (job) (max_over_time(rqlite_history_missing_files[1h] offset 1h))
+          or max by (job, database) (rqlite_database_history_missing_files{database!="main"})
+            > max by (job, database) (max_over_time(rqlite_database_history_missing_files[1h] offset 1h))
+        annotations: {summary: "files have disappeared from the history archive: see /db/history"}
+      # Only nodes with -history-verify-int have these metrics. The time is 0 until the first success.
+      - alert: RqliteTestRestoreFailing
+        expr: >
+          max by (job) (rqlite_history_verify_failing) == 1
+          or max by (job, database) (rqlite_database_history_verify_failing{database!="main"}) == 1
+        for: 30m
+        annotations: {summary: "a test restore from the history archive is failing: run rqlited doctor"}
+      - alert: RqliteTestRestoreOld     # set the threshold to twice -history-verify-int
+        expr: >
+          time() - max by (job) (rqlite_history_verify_last_success_time > 0) > 172800
+          or time() - max by (job, database)
+            (rqlite_database_history_verify_last_success_time{database!="main"} > 0) > 172800
+        annotations: {summary: "the last successful test restore is {{ $value | humanizeDuration }} old"}
       - alert: RqliteHistoryDisabledOnNode
         expr: >
           (rqlite_raft_is_voter == 1 unless on (job, instance) rqlite_history_unrestorable_seconds)

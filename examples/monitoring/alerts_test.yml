@@ -86,6 +86,33 @@ tests:
             exp_annotations: {summary: "archiving for point-in-time recovery is failing: see /db/history"}
       - {eval_time: 22m, alertname: RqliteHistoryLags}
       - {eval_time: 22m, alertname: RqliteHistoryFailing}
+  - name: a file of the archive disappears, and test restores fail from then on
+    interval: 1m
+    input_series:
+      - {series: 'rqlite_history_missing_files{job="rqlite", instance="a"}', values: 0x120 1x2900}
+      - {series: 'rqlite_history_verify_failing{job="rqlite", instance="a"}', values: 0x120 1x2900}
+      - {series: 'rqlite_history_verify_last_success_time{job="rqlite", instance="a"}', values: 3600x3020}
+      - {series: 'rqlite_history_verify_last_success_time{job="rqlite", instance="b"}', values: 0x3020}
+    alert_rule_test:
+      - {eval_time: 2h, alertname: RqliteHistoryFilesMissing}
+      - eval_time: 130m
+        alertname: RqliteHistoryFilesMissing
+        exp_alerts:
+          - exp_labels: {job: rqlite}
+            exp_annotations: {summary: "files have disappeared from the history archive: see /db/history"}
+      - {eval_time: 4h, alertname: RqliteHistoryFilesMissing}
+      - {eval_time: 140m, alertname: RqliteTestRestoreFailing}
+      - eval_time: 3h
+        alertname: RqliteTestRestoreFailing
+        exp_alerts:
+          - exp_labels: {job: rqlite}
+            exp_annotations: {summary: "a test restore from the history archive is failing: run rqlited doctor"}
+      - {eval_time: 48h, alertname: RqliteTestRestoreOld}
+      - eval_time: 50h
+        alertname: RqliteTestRestoreOld
+        exp_alerts:
+          - exp_labels: {job: rqlite}
+            exp_annotations: {summary: "the last successful test restore is 2d 1h 0m 0s old"}
   - name: a voter and a read replica lack -history, and so does all of another cluster
     interval: 1m
     input_series:
