@@ -5,16 +5,16 @@
 
 namespace rq::archive {
 
-std::int64_t made_ms(const Stored& file, const std::string& name) {
+std::int64_t made_ms(const StoredFile& file, const std::string& name) {
   return unix_ms(time_of(file).value_or(stamp_of(file.name, name).value_or(WallTime())));
 }
 
-Result<FoundBackups> search_backups(Place& place, const std::string& name, const BackupSearch& search) {
-  RQ_TRY(std::vector<Stored> candidates, stamped_files(place, name));
-  candidates.insert(candidates.begin(), Stored{.name = name});
+Result<FoundBackups> search_backups(Storage& place, const std::string& name, const BackupSearch& search) {
+  RQ_TRY(std::vector<StoredFile> candidates, stamped_files(place, name));
+  candidates.insert(candidates.begin(), StoredFile{.name = name});
   FoundBackups found;
-  for (const Stored& candidate : candidates) {
-    RQ_TRY(std::optional<Stored> file, find_file(place, candidate.name));
+  for (const StoredFile& candidate : candidates) {
+    RQ_TRY(std::optional<StoredFile> file, place.find(candidate.name));
     if (!file || (search.value && label(*file, search.label) != *search.value)) continue;
     const std::int64_t made = made_ms(*file, name);
     if (made > search.until_ms) {

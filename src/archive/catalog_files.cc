@@ -8,7 +8,8 @@
 #include <utility>
 
 #include "archive/checksum.h"
-#include "archive/database_places.h"
+#include "archive/labels.h"
+#include "archive/locations.h"
 #include "archive/encrypted_storage.h"
 #include "archive/text_source.h"
 #include "base/database_name.h"
@@ -130,12 +131,13 @@ void add_created_until(std::int64_t time_ms, const CatalogFile& file, std::vecto
 
 class BackupCatalogs final : public CatalogFiles {
  public:
-  BackupCatalogs(Target target, std::unique_ptr<Place> place)
+  BackupCatalogs(Target target, std::unique_ptr<Storage> place)
       : target_(std::move(target)), directory_(target_.name.substr(0, target_.name.rfind('/') + 1)),
         place_(std::move(place)) {}
 
   Result<std::vector<CatalogName>> list() override {
-    RQ_TRY(const std::vector<Stored> files, place_->list(directory_ + std::string(kCatalogPrefix), kCatalogTimeout));
+    RQ_TRY(const std::vector<StoredFile> files,
+           place_->list_prefix(directory_ + std::string(kCatalogPrefix), kCatalogTimeout));
     return own_.among(files, [this](const CatalogName& name) { return is_own(name); });
   }
   Result<CatalogFile> read(const CatalogName& name) override {
@@ -161,7 +163,7 @@ class BackupCatalogs final : public CatalogFiles {
   Result<Content> download(const CatalogName& name) {
     const std::string path = directory_ + name.text();
     Content content;
-    const auto found = [&content](const Stored& file) {
+    const auto found = [&content](const StoredFile& file) {
       content.labelled = file.metadata.contains(kLabelSha256);
       return Result<>();
     };
@@ -179,7 +181,7 @@ class BackupCatalogs final : public CatalogFiles {
 
   const Target target_;
   const std::string directory_;
-  const std::unique_ptr<Place> place_;
+  const std::unique_ptr<Storage> place_;
   OwnNames own_;
 };
 
@@ -280,9 +282,8 @@ std::optional<CatalogName> CatalogName::parse(std::string_view text) {
   return parsed && name.text() == text ? std::optional(name) : std::nullopt;
 }
 
-std::unique_ptr<CatalogFiles> open_catalog_files(const Target& backups, io::Disk& disk, const Clock& clock, Use use) {
-  return std::make_unique<BackupCatalogs>(database_target(backups, {}),
-                                          open_database_place(backups, {}, disk, clock, use));
+std::unique_ptr<CatalogFiles> open_catalog_files(const Target& backups, Use use) {
+  return std::make_unique<BackupCatalogs>(database_target(backups, {}), open_database_backups(backups, {}, use));
 }
 
 std::unique_ptr<CatalogFiles> open_catalog_files(const HistoryConfig& history) {

@@ -3,7 +3,7 @@
 // cluster writes and removes only its own files, so no cluster can hide or drop the databases of another. Backups and
 // a history archive may share the directory; each sees only its own files.
 //
-// Threads: one at a time, except cancel(); calls block. Errors: those of the Place or Storage; Errc::Corrupt;
+// Threads: one at a time, except cancel(); calls block. Errors: those of the Storage; Errc::Corrupt;
 // Errc::Unsupported for a file of a later release.
 #pragma once
 
@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "archive/config.h"
+#include "archive/storage.h"
 
 namespace rq::archive {
 
@@ -68,7 +69,7 @@ class CatalogFiles {
   virtual void cancel() = 0;
 };
 // They send no request before the first call.
-std::unique_ptr<CatalogFiles> open_catalog_files(const Target& backups, io::Disk& disk, const Clock& clock, Use use);
+std::unique_ptr<CatalogFiles> open_catalog_files(const Target& backups, Use use);
 std::unique_ptr<CatalogFiles> open_catalog_files(const HistoryConfig& history);
 
 // The time for the name of a file: `seen_ms`, but later than that of the previous file. It is odd for backups and even

@@ -4,9 +4,8 @@
 
 #include <map>
 
-#include "archive/database_places.h"
+#include "archive/locations.h"
 #include "archive/test_storage_helpers.h"
-#include "io/posix_disk.h"
 
 namespace rq::archive {
 namespace {
@@ -46,7 +45,8 @@ class MemoryCatalogs final : public CatalogFiles {
 };
 
 TEST(CatalogFiles, AFileKeepsAllOptionsAndAnyTruncationIsDetected) {
-  const CatalogFile file{true, "db \"1\".gz", {{"shop", ~0ULL, 5, true, true, 1U << 20, 2, {"n\"1", "n2"}, "history:1:2"}, {"x", 1}}};
+  const CatalogFile file{
+      true, "db \"1\".gz", {{"shop", ~0ULL, 5, true, true, 1U << 20, 2, {"n\"1", "n2"}, "history:1:2"}, {"x", 1}}};
   const std::string json = encode(file);
   EXPECT_EQ(*decode_catalog_file(json, "f"), file);
   for (std::size_t size = 0; size + 1 < json.size(); ++size)
@@ -99,14 +99,12 @@ TEST(CatalogFiles, RetentionKeepsTheFileInForceAndTheNewestHundred) {
 
 TEST(CatalogFiles, BackupsAndHistoryInOneDirectorySeeOnlyTheirOwn) {
   const testing::ScratchDirectory scratch;
-  io::PosixDisk disk;
-  const SystemClock clock;
   const Target directory{"file", {{"dir", scratch / "."}}, ""};
   const Target backups{"file", directory.options, "db.gz"};
   const CatalogName of_backups{1, 0, 3, catalog_time(100, 0, true)}, of_history{1, 0, 3, catalog_time(100, 0, false)};
-  ASSERT_TRUE(open_catalog_files(backups, disk, clock, Use::Write)->write(of_backups, {.backup_name = "db.gz"}));
+  ASSERT_TRUE(open_catalog_files(backups, Use::Write)->write(of_backups, {.backup_name = "db.gz"}));
   ASSERT_TRUE(open_catalog_files({.target = directory})->write(of_history, {}));
-  EXPECT_EQ(open_catalog_files(backups, disk, clock, Use::Read)->list().value(), std::vector{of_backups});
+  EXPECT_EQ(open_catalog_files(backups, Use::Read)->list().value(), std::vector{of_backups});
   EXPECT_EQ(open_catalog_files({.target = directory})->list().value(), std::vector{of_history});
 }
 

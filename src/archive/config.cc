@@ -4,7 +4,7 @@
 #include <charconv>
 #include <initializer_list>
 
-#include "archive/database_places.h"
+#include "archive/locations.h"
 #include "base/expand.h"
 #include "base/letters.h"
 #include "text/config_object.h"
@@ -364,11 +364,6 @@ Result<HistoryConfig> parse_history_config(std::string_view file, const Environm
   if (keys.find("key_file") != nullptr) RQ_CHECK(check_absolute("key_file", out.key_file));
   if (out.key_file.empty()) remark_on_endpoint(out.target, out.remarks);
   return out;
-}
-
-Result<std::unique_ptr<Place>> open(const Target& target, io::Disk& disk, const Clock& clock, Use use) {
-  if (target.type == "file") return open_directory(disk, clock, target.options.at("dir"), use);
-  return open_object_store(target.options);
 }
 
 }  // namespace rq::archive

@@ -13,18 +13,16 @@
 #include <string_view>
 #include <vector>
 
-#include "archive/place.h"
 #include "archive/volume.h"
 #include "base/clock.h"
 #include "base/result.h"
-#include "io/disk.h"
 
 namespace rq::archive {
 
 // Where one file is, or a row of them with times in front of their names.
 struct Target {
   std::string type;                            // "s3", "gcs", "azure" or "file"
-  std::map<std::string, std::string> options;  // of open_object_store(); of "file": "dir"
+  std::map<std::string, std::string> options;  // see objects/src/options.rs; of "file": "dir"
   std::string name;                            // "backups/db.sqlite3.gz"; of "file" without the directory
   std::shared_ptr<Volume> volume = nullptr;    // of "file", shared by all that a node opens there; may be null
 
@@ -76,7 +74,5 @@ using Environment = std::function<const char*(const char* name)>;  // std::geten
 Result<BackupConfig> parse_backup_config(std::string_view file, const Environment& environment);
 Result<RestoreConfig> parse_restore_config(std::string_view file, const Environment& environment);
 Result<HistoryConfig> parse_history_config(std::string_view file, const Environment& environment);
-
-Result<std::unique_ptr<Place>> open(const Target& target, io::Disk& disk, const Clock& clock, Use use);
 
 }  // namespace rq::archive

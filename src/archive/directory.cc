@@ -1,8 +1,8 @@
-// Places that are directories. Several processes may share one.
-//
 // A file and its labels cannot be replaced in one step. So, under the directory's lock, the new labels are recorded as
 // pending, the file is renamed, and the labels are recorded as final. After a crash in between, the file's checksum
 // tells which labels are its own. A temporary file is locked while it is written: one that is not was abandoned.
+#include "archive/directory.h"
+
 #include <algorithm>
 #include <atomic>
 #include <condition_variable>
@@ -10,8 +10,8 @@
 
 #include "archive/checksum.h"
 #include "archive/directory_index.h"
-#include "archive/place.h"
-#include "archive/volume.h"
+#include "archive/labels.h"
+#include "archive/text_source.h"
 #include "base/go_text.h"
 
 namespace rq::archive {
@@ -19,6 +19,7 @@ namespace {
 
 constexpr const char *kMetadata = "METADATA.json", *kLock = "METADATA.json.lock", *kUnfinished = ".upload-";
 constexpr std::size_t kMetadataBytesMax = 64u << 20, kPieceBytes = 1u << 20;
+constexpr std::uint64_t kSyncBytes = 32u << 20;  // keeps the final sync of a large file short
 constexpr auto kLockTime = std::chrono::minutes(1);
 constexpr auto kLockRetry = std::chrono::milliseconds(20);
 constexpr int kOpenTries = 5;
@@ -39,15 +40,23 @@ class FileSource final : public backup::Source {
   std::uint64_t at_ = 0;
 };
 
-class Directory final : public Place {
+class Directory final : public Storage {
  public:
-  Directory(io::Disk& disk, const Clock& clock, std::string dir, Use use, TryLock try_lock)
-      : disk_(disk), clock_(clock), dir_(std::move(dir)), use_(use), try_lock_(std::move(try_lock)) {}
+  Directory(io::Disk& disk, const Clock& clock, std::string dir, Use use, DirectoryOptions options)
+      : disk_(disk), clock_(clock), dir_(std::move(dir)), use_(use), options_(std::move(options)) {}
 
   Result<> try_to_write() {
     RQ_CHECK(disk_.make_dirs(dir_));
     RQ_CHECK(disk_.open(path(".touch"), io::OpenMode::CreateOrOpen));
     return remove(".touch");
+  }
+
+  Result<> create(const std::string& name, std::string_view bytes) override {
+    TextSource source{std::string(bytes)};
+    return put(name, {}, bytes.size(), source, [&]() -> Result<> {
+      RQ_TRY(const bool exists, disk_.exists(path(name)));
+      return exists ? fail(Errc::AlreadyExists, path(name) + " already exists") : Result<>();
+    });
   }
 
   Result<> put(const std::string& name, const Metadata& metadata, std::uint64_t, backup::Source& source,
@@ -60,11 +69,11 @@ class Directory final : public Place {
       RQ_CHECK(before_commit());
       return publish(scratch, name, metadata);
     }();
-    if (!stored) (void)remove(scratch);
+    if (!stored) (void)unlink(scratch);
     return stored;
   }
 
-  Result<Stored> head(const std::string& name, std::chrono::nanoseconds) override {
+  Result<StoredFile> head(const std::string& name, std::chrono::nanoseconds) override {
     RQ_TRY(Opened opened, open_file(name));
     return std::move(opened.stored);
   }
@@ -80,11 +89,12 @@ class Directory final : public Place {
     });
   }
 
-  Result<std::vector<Stored>> list(const std::string& prefix, std::chrono::nanoseconds) override {
+  Result<std::vector<StoredFile>> list_prefix(const std::string& prefix, std::chrono::nanoseconds) override {
+    RQ_CHECK(may_continue());
     RQ_TRY(const std::vector<std::string> names, all_names());
     RQ_TRY(const std::string text, read_index());
     DirectoryIndex index = parse_index(text);
-    std::vector<Stored> out;
+    std::vector<StoredFile> out;
     for (const std::string& name : names) {
       if (!name.starts_with(prefix)) continue;
       out.push_back({.name = name,
@@ -102,7 +112,7 @@ class Directory final : public Place {
     const std::string scratch = scratch_name();
     if (disk_.link(path(from), path(scratch))) {
       const Result<> published = publish(scratch, to, opened.stored.metadata);
-      if (!published) (void)remove(scratch);
+      if (!published) (void)unlink(scratch);
       return published;
     }
     lock.reset();
@@ -111,9 +121,8 @@ class Directory final : public Place {
   }
 
   Result<> remove(const std::string& name) override {
-    const Result<> removed = disk_.remove(path(name));
-    if (removed || removed.error().code == Errc::NotFound) return {};
-    return removed;
+    RQ_CHECK(may_continue());
+    return unlink(name);
   }
 
   void cancel() override {
@@ -125,24 +134,36 @@ class Directory final : public Place {
  private:
   struct Opened {
     std::unique_ptr<io::File> file;
-    Stored stored;
+    StoredFile stored;
   };
 
   std::string path(const std::string& name) const { return dir_ + "/" + name; }
-  Result<> check_canceled() const { return canceled_ ? fail(Errc::Canceled) : Result<>(); }
+  Result<> may_continue() const {
+    options_.on_progress();
+    if (canceled_) return fail(Errc::Canceled);
+    return options_.volume ? options_.volume->check() : Result<>();
+  }
   static std::string scratch_name() { return kUnfinished + hex_text(SystemRng().next()); }
+
+  Result<> unlink(const std::string& name) {
+    const Result<> removed = disk_.remove(path(name));
+    if (removed || removed.error().code == Errc::NotFound) return {};
+    return removed;
+  }
 
   // A missing directory may be a volume that is not mounted, so it does not count as empty.
   Result<std::vector<std::string>> all_names() {
     Result<std::vector<std::string>> names = disk_.list(dir_);
-    if (!names && names.error().code == Errc::NotFound) return fail(Errc::Io, names.error().text());
-    return names;
+    if (names || names.error().code != Errc::NotFound) return names;
+    if (use_ == Use::Write || !options_.volume) return fail(Errc::Io, names.error().text());
+    RQ_CHECK(options_.volume->check());
+    return std::vector<std::string>();
   }
 
   Result<FileLock> lock_directory() {
     for (const SteadyTime end = clock_.now() + kLockTime;;) {
-      RQ_CHECK(check_canceled());
-      Result<FileLock> taken = try_lock_(path(kLock));
+      RQ_CHECK(may_continue());
+      Result<FileLock> taken = options_.try_lock(path(kLock));
       if (taken || taken.error().code != Errc::Busy || clock_.now() > end) return taken;
       std::unique_lock lock(mutex_);
       cancellation_.wait_for(lock, kLockRetry, [this] { return canceled_.load(); });
@@ -154,17 +175,18 @@ class Directory final : public Place {
     RQ_TRY(const FileLock lock, lock_directory());
     RQ_TRY(const std::vector<std::string> names, all_names());
     for (const std::string& name : names)
-      if (name.starts_with(kUnfinished) && try_lock_(path(name))) RQ_CHECK(remove(name));
-    return try_lock_(path(scratch));  // creates it with mode 0600: a database is its owner's
+      if (name.starts_with(kUnfinished) && options_.try_lock(path(name))) RQ_CHECK(remove(name));
+    return options_.try_lock(path(scratch));  // creates it with mode 0600: a database is its owner's
   }
 
   Result<> write(const std::string& scratch, backup::Source& source) {
     RQ_TRY(const auto file, disk_.open(path(scratch), io::OpenMode::CreateOrOpen));
     std::uint64_t at = 0;
     for (bool last = false; !last;) {
-      RQ_CHECK(check_canceled());
+      RQ_CHECK(may_continue());
       RQ_TRY(const Piece piece, source.next());
       RQ_CHECK(file->write_at(at, piece.bytes));
+      if (at / kSyncBytes != (at + piece.bytes.size()) / kSyncBytes) RQ_CHECK(file->sync());
       at += piece.bytes.size();
       last = piece.last;
     }
@@ -174,7 +196,7 @@ class Directory final : public Place {
   Result<> read(const io::File& file, const Sink& sink) const {
     FileSource source(file);
     for (bool last = false; !last;) {
-      RQ_CHECK(check_canceled());
+      RQ_CHECK(may_continue());
       RQ_TRY(const Piece piece, source.next());
       RQ_CHECK(sink(piece.bytes));
       last = piece.last;
@@ -184,7 +206,7 @@ class Directory final : public Place {
 
   // Readers take no lock. The labels belong to the opened file if the index was the same before and after the open.
   Result<Opened> open_file(const std::string& name) {
-    RQ_CHECK(check_canceled());
+    RQ_CHECK(may_continue());
     for (int tries = 0; tries < kOpenTries; ++tries) {
       RQ_TRY(const std::string before, read_index());
       Result<std::unique_ptr<io::File>> file = disk_.open(path(name), io::OpenMode::ReadOnly);
@@ -250,7 +272,7 @@ class Directory final : public Place {
   const Clock& clock_;
   const std::string dir_;
   const Use use_;
-  const TryLock try_lock_;
+  const DirectoryOptions options_;
   std::mutex mutex_;  // for cancellation_
   std::condition_variable cancellation_;
   std::atomic<bool> canceled_{false};
@@ -258,11 +280,11 @@ class Directory final : public Place {
 
 }  // namespace
 
-Result<std::unique_ptr<Place>> open_directory(io::Disk& disk, const Clock& clock, const std::string& dir, Use use,
-                                              TryLock try_lock) {
-  auto directory = std::make_unique<Directory>(disk, clock, dir, use, std::move(try_lock));
+Result<std::unique_ptr<Storage>> open_directory(io::Disk& disk, const Clock& clock, const std::string& dir, Use use,
+                                                DirectoryOptions options) {
+  auto directory = std::make_unique<Directory>(disk, clock, dir, use, std::move(options));
   if (use == Use::Write) RQ_CHECK(directory->try_to_write());
-  return std::unique_ptr<Place>(std::move(directory));
+  return std::unique_ptr<Storage>(std::move(directory));
 }
 
 }  // namespace rq::archive

@@ -2,6 +2,7 @@
 
 #include <rapidjson/document.h>
 
+#include "archive/labels.h"
 #include "base/go_text.h"
 
 namespace rq::archive {

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "archive/place.h"
+#include "archive/storage.h"
 
 namespace rq::archive {
 

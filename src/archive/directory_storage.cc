@@ -44,9 +44,7 @@ WallTime time_in(const FileStatus& status) {
 }
 
 StoredFile stored_file(std::string name, const FileStatus& status) {
-  return {.name = std::move(name),
-          .bytes = static_cast<std::uint64_t>(status.st_size),
-          .modified = time_in(status)};
+  return {.name = std::move(name), .bytes = static_cast<std::uint64_t>(status.st_size), .modified = time_in(status)};
 }
 
 class Descriptor {
@@ -164,7 +162,9 @@ class DirectoryStorage final : public Storage {
     return publish(temporary, name, link_);
   }
 
-  Result<> upload(const std::string& name, std::uint64_t /*bytes_max*/, backup::Source& source) override {
+  Result<> put(const std::string& name, const Metadata& metadata, std::uint64_t /*bytes_max*/, backup::Source& source,
+               const Check& before_commit) override {
+    if (!metadata.empty()) return fail(Errc::Unsupported, root_ + " cannot store metadata");
     TemporaryFile temporary(path(kTemporaryDirectory));
     RQ_CHECK(begin_file(name, temporary));
     for (bool last = false; !last;) {
@@ -173,12 +173,17 @@ class DirectoryStorage final : public Storage {
       RQ_CHECK(temporary.append(piece.bytes));
       last = piece.last;
     }
+    RQ_CHECK(before_commit());
     return publish(temporary, name, ::rename);
   }
 
-  Result<> read(const std::string& name, const Sink& sink) override {
+  Result<> copy(const std::string& /*from*/, const std::string& /*to*/, const Check& /*before_commit*/) override {
+    return fail(Errc::Unsupported, root_ + " cannot copy files");
+  }
+
+  Result<> get(const std::string& name, Timeout /*timeout*/, const Found& found, const Sink& sink) override {
     RQ_TRY(const OpenedFile opened, open_file(name));
-    if (!opened.file) return fail(Errc::NotFound, path(name) + " does not exist");
+    RQ_CHECK(found(opened.stored));
     std::string buffer(std::min<std::uint64_t>(opened.stored.bytes + 1, kReadBytes), '\0');
     for (;;) {
       RQ_CHECK(check_canceled());
@@ -189,20 +194,21 @@ class DirectoryStorage final : public Storage {
     }
   }
 
-  Result<std::optional<StoredFile>> find(const std::string& name) override {
+  Result<StoredFile> head(const std::string& name, Timeout /*timeout*/) override {
     RQ_TRY(OpenedFile opened, open_file(name));
-    return opened.file ? std::optional(std::move(opened.stored)) : std::nullopt;
+    return std::move(opened.stored);
   }
 
-  Result<std::vector<StoredFile>> list(const std::string& directory) override {
-    RQ_CHECK(begin_call(directory));
+  Result<std::vector<StoredFile>> list_prefix(const std::string& prefix, Timeout /*timeout*/) override {
+    RQ_CHECK(begin_call(prefix + "any"));
+    const std::string directory = prefix.substr(0, prefix.rfind('/') + 1);
     RQ_TRY(std::optional<std::vector<StoredFile>> files, regular_files(path(directory)));
     if (!files) {
       RQ_CHECK(volume_->check());
       return std::vector<StoredFile>();
     }
-    for (StoredFile& file : *files) file.name.insert(0, directory + "/");
-    std::ranges::sort(*files, {}, &StoredFile::name);
+    for (StoredFile& file : *files) file.name.insert(0, directory);
+    std::erase_if(*files, [&prefix](const StoredFile& file) { return !file.name.starts_with(prefix); });
     return *std::move(files);
   }
 
@@ -223,7 +229,7 @@ class DirectoryStorage final : public Storage {
 
  private:
   struct OpenedFile {
-    Descriptor file;  // not open: there is no such file
+    Descriptor file;
     StoredFile stored;
   };
 
@@ -246,7 +252,7 @@ class DirectoryStorage final : public Storage {
     if (!file || ::fstat(file.get(), &status) != 0) {
       if (!is_missing(errno)) return system_failure("open", full);
       RQ_CHECK(volume_->check());
-      return OpenedFile();
+      return fail(Errc::NotFound, full + " does not exist");
     }
     if (!S_ISREG(status.st_mode)) return fail(Errc::Io, full + " is not a regular file");
     return OpenedFile{std::move(file), stored_file(name, status)};

@@ -44,7 +44,8 @@ TEST_F(DirectoryStorageTest, FilesArePrivateAndLeaveNothingBehind) {
 }
 
 TEST_F(DirectoryStorageTest, AMissingRootIsNeitherEmptyNorCreatedAgain) {
-  EXPECT_THAT(error_text(open_directory_storage(std::make_shared<Volume>(root_), Use::Read)), HasSubstr(root_ + " does not exist"));
+  EXPECT_THAT(error_text(open_directory_storage(std::make_shared<Volume>(root_), Use::Read)),
+              HasSubstr(root_ + " does not exist"));
   const auto storage = open();
   fs::remove_all(root_);
   ChunkedSource source("b");

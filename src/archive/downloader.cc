@@ -72,7 +72,7 @@ Result<std::optional<Download>> Downloader::choose_and_fetch(const std::string& 
     return fail(code, why + alternative_to(file));
   if (found_ || config_.latest || code != Errc::NotFound) return fail(download.error());
   // The listing also proves that the bucket or directory exists.
-  const Result<std::vector<Stored>> files = stamped_files(place_, file, time_left());
+  const Result<std::vector<StoredFile>> files = stamped_files(place_, file, time_left());
   if (!files) return fail(files.error().code, why + "; the listing of other backups failed: " + files.error().text());
   if (files->empty()) return missing(why);
   return fail(code, why + ", but there is " + target.shown(files->front().name) +
@@ -81,13 +81,13 @@ Result<std::optional<Download>> Downloader::choose_and_fetch(const std::string& 
 
 Result<std::optional<std::string>> Downloader::latest_file() {
   const std::string& name = config_.target.name;
-  RQ_TRY(const std::vector<Stored> files, stamped_files(place_, name, time_left()));
-  const Result<std::optional<Stored>> plain = find_file(place_, name, time_left());
+  RQ_TRY(const std::vector<StoredFile> files, stamped_files(place_, name, time_left()));
+  const Result<std::optional<StoredFile>> plain = place_.find(name, time_left());
   // A key may be restricted to the timestamped names.
   if (!plain && (files.empty() || plain.error().code != Errc::Unauthorized)) return fail(plain.error());
   if (files.empty()) return *plain ? std::optional(name) : std::nullopt;
   if (!plain || !*plain) return std::optional(files.front().name);
-  RQ_TRY(const std::optional<Stored> newest, find_file(place_, files.front().name, time_left()));
+  RQ_TRY(const std::optional<StoredFile> newest, place_.find(files.front().name, time_left()));
   return std::optional(newest && is_later(**plain, *newest) ? name : files.front().name);
 }
 
@@ -101,9 +101,9 @@ Result<std::optional<Download>> Downloader::missing(const std::string& why) {
 std::string Downloader::alternative_to(const std::string& damaged) {
   const Target& target = config_.target;
   const std::string unusable = "; " + target.shown(damaged) + " cannot be restored";
-  const Result<std::vector<Stored>> files = stamped_files(place_, target.name, time_left());
+  const Result<std::vector<StoredFile>> files = stamped_files(place_, target.name, time_left());
   if (!files) return unusable + ", and the listing of other backups failed: " + files.error().text();
-  const auto previous = std::ranges::find_if(*files, [&damaged](const Stored& file) { return file.name != damaged; });
+  const auto previous = std::ranges::find_if(*files, [&](const StoredFile& file) { return file.name != damaged; });
   if (previous == files->end()) return unusable;
   return unusable + ". To restore the previous backup instead, set \"" + (target.type == "s3" ? "path" : "name") +
          "\" to \"" + previous->name + "\"";
@@ -115,14 +115,14 @@ Result<Download> Downloader::fetch(const std::string& file, const std::string& d
   text::Unpacker unpacker;
   Sha256 sum;
   Progress progress(clock_);
-  Stored stored;
+  StoredFile stored;
   const text::Sink take = [&](std::string_view bytes) {
     sum.add(bytes);
     return upload.write(bytes);
   };
   const Result<> downloaded = place_.get(
       file, time_left(),
-      [&](const Stored& found) {
+      [&](const StoredFile& found) {
         found_ = true;
         stored = found;
         progress.begin(stored.bytes);

@@ -4,7 +4,7 @@
 //
 // run() blocks until the file is there, complete and synced, or the error is known; `timeout` bounds the download, not
 // the check. It tells in the log how far it is. cancel() from any thread ends it within a second. Nothing is left
-// behind by an error. Errors: those of Place and of backup::Upload; Errc::Corrupt: not what was saved.
+// behind by an error. Errors: those of Storage and of backup::Upload; Errc::Corrupt: not what was saved.
 #pragma once
 
 #include <atomic>
@@ -13,7 +13,7 @@
 #include <string>
 
 #include "archive/config.h"
-#include "archive/place.h"
+#include "archive/storage.h"
 #include "backup/upload.h"
 #include "base/clock.h"
 #include "base/metrics.h"
@@ -25,12 +25,12 @@ namespace rq::archive {
 struct Download {
   backup::Received image;
   std::string settings;  // its label kLabelSettings
-  Stored file = {};
+  StoredFile file = {};
 };
 
 class Downloader {
  public:
-  Downloader(const RestoreConfig& config, Place& place, io::Disk& disk, Clock& clock, Metrics& metrics)
+  Downloader(const RestoreConfig& config, Storage& place, io::Disk& disk, Clock& clock, Metrics& metrics)
       : config_(config), place_(place), disk_(disk), clock_(clock), metrics_(metrics) {}
   // The image becomes the file `name` in `dir`, which exists. nullopt only with `continue_if_missing`: the place was
   // read and has no backup under the configured name, with or without a timestamp.
@@ -46,7 +46,7 @@ class Downloader {
   std::chrono::nanoseconds time_left() const;
 
   const RestoreConfig& config_;
-  Place& place_;
+  Storage& place_;
   io::Disk& disk_;
   Clock& clock_;
   Metrics& metrics_;

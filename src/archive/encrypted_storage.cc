@@ -96,19 +96,25 @@ class EncryptedStorage final : public Storage {
     RQ_TRY(const std::string_view encrypted, stream.update(bytes, true));
     return inner_->create(name, encrypted);
   }
-  Result<> upload(const std::string& name, std::uint64_t bytes_max, backup::Source& source) override {
-    if (!keys_) return inner_->upload(name, bytes_max, source);
+  Result<> put(const std::string& name, const Metadata& metadata, std::uint64_t bytes_max, backup::Source& source,
+               const Check& before_commit) override {
+    if (!keys_) return inner_->put(name, metadata, bytes_max, source, before_commit);
     EncryptingSource encrypting(source, keys_, name);
     // A header, and a tag of 16 bytes for each 64 KiB.
-    return inner_->upload(name, bytes_max + 1024 + bytes_max / 4096, encrypting);
+    return inner_->put(name, metadata, bytes_max + 1024 + bytes_max / 4096, encrypting, before_commit);
   }
-  Result<> read(const std::string& name, const Sink& sink) override {
+  Result<> copy(const std::string& from, const std::string& to, const Check& before_commit) override {
+    return inner_->copy(from, to, before_commit);
+  }
+  Result<> get(const std::string& name, Timeout timeout, const Found& found, const Sink& sink) override {
     FileReader reader(keys_, name, sink);
-    RQ_CHECK(inner_->read(name, [&reader](std::string_view chunk) { return reader.add(chunk, false); }));
+    RQ_CHECK(inner_->get(name, timeout, found, [&reader](std::string_view chunk) { return reader.add(chunk, false); }));
     return reader.add({}, true);
   }
-  Result<std::optional<StoredFile>> find(const std::string& name) override { return inner_->find(name); }
-  Result<std::vector<StoredFile>> list(const std::string& directory) override { return inner_->list(directory); }
+  Result<StoredFile> head(const std::string& name, Timeout timeout) override { return inner_->head(name, timeout); }
+  Result<std::vector<StoredFile>> list_prefix(const std::string& prefix, Timeout timeout) override {
+    return inner_->list_prefix(prefix, timeout);
+  }
   Result<> remove(const std::string& name) override { return inner_->remove(name); }
   void cancel() override { inner_->cancel(); }
 

@@ -3,6 +3,7 @@
 
 #include <gmock/gmock.h>
 
+#include "archive/locations.h"
 #include "archive/test_programs.h"
 #include "archive/test_storage.h"
 
@@ -20,14 +21,17 @@ constexpr std::size_t kAgeTag = 16;
 class ChunkedStorage final : public Storage {
  public:
   ChunkedStorage(std::string stored, std::size_t chunk) : stored_(std::move(stored)), chunk_(chunk) {}
-  Result<> read(const std::string& /*name*/, const Sink& sink) override {
+  Result<> get(const std::string&, Timeout, const Found&, const Sink& sink) override {
     for (std::size_t at = 0; at < stored_.size(); at += chunk_) RQ_CHECK(sink(stored_.substr(at, chunk_)));
     return {};
   }
   Result<> create(const std::string&, std::string_view) override { return fail(Errc::Unsupported); }
-  Result<> upload(const std::string&, std::uint64_t, backup::Source&) override { return fail(Errc::Unsupported); }
-  Result<std::optional<StoredFile>> find(const std::string&) override { return fail(Errc::Unsupported); }
-  Result<std::vector<StoredFile>> list(const std::string&) override { return fail(Errc::Unsupported); }
+  Result<> put(const std::string&, const Metadata&, std::uint64_t, backup::Source&, const Check&) override {
+    return fail(Errc::Unsupported);
+  }
+  Result<> copy(const std::string&, const std::string&, const Check&) override { return fail(Errc::Unsupported); }
+  Result<StoredFile> head(const std::string&, Timeout) override { return fail(Errc::Unsupported); }
+  Result<std::vector<StoredFile>> list_prefix(const std::string&, Timeout) override { return fail(Errc::Unsupported); }
   Result<> remove(const std::string&) override { return fail(Errc::Unsupported); }
   void cancel() override {}
 

@@ -1,6 +1,6 @@
 // Two clusters back up to one name in one store, with the real Uploader and Downloader. Any call to the store may
 // fail, time out after taking effect, or be the last before a crash, and the other cluster may run between any two
-// calls, except between a write and its Place::Check. The store is a bucket in memory, or a directory on a disk that
+// calls, except between a write and its Storage::Check. The store is a bucket in memory, or a directory on a disk that
 // fills up and loses power. Clusters restart, change leaders and clocks, and are lost and replaced.
 //
 // Invariants:
@@ -140,9 +140,9 @@ class Model {
     note("VIOLATION: " + what);
   }
 
-  std::unique_ptr<Place> open_store(Use use) {
+  std::unique_ptr<Storage> open_store(Use use) {
     if (!in_directory_) return std::make_unique<MemoryPlace>(bucket_);
-    return open_directory(disk_, clock_, "/backups", use, locks_).value_or(nullptr);
+    return open_directory(disk_, clock_, "/backups", use, {.try_lock = locks_}).value_or(nullptr);
   }
 
   void step(Cluster& cluster) {
@@ -222,7 +222,7 @@ class Model {
   }
 
   bool start(Cluster& cluster) {
-    std::unique_ptr<Place> store = open_store(Use::Write);
+    std::unique_ptr<Storage> store = open_store(Use::Write);
     if (!store) return false;
     const auto decision = [this, &cluster](Call call, bool checking) { return decide(cluster, call, checking); };
     cluster.metrics = std::make_unique<Metrics>();
@@ -256,7 +256,7 @@ class Model {
   // Those that a restore accepts, sorted by name. Independent of the Downloader.
   std::vector<GoodFile> good_files() {
     std::vector<GoodFile> files;
-    for (const Stored& file : observer_->list("", {}).value_or(std::vector<Stored>())) {
+    for (const StoredFile& file : observer_->list_prefix("", {}).value_or(std::vector<StoredFile>())) {
       if (!file.name.ends_with(kName) || file.name.starts_with('.')) continue;
       Object object = read_object(*observer_, file.name).value_or(Object());
       std::string image;
@@ -289,7 +289,7 @@ class Model {
     std::optional<Version> version;
     std::string settings;
   };
-  Result<std::optional<Restored>> restore(Place& place, bool latest) {
+  Result<std::optional<Restored>> restore(Storage& place, bool latest) {
     const RestoreConfig config{.target = config_.target, .continue_if_missing = true, .latest = latest};
     Metrics metrics;
     RQ_TRY(const auto download, Downloader(config, place, local_, clock_, metrics).run(staging_, "image"));
@@ -338,7 +338,7 @@ class Model {
   MemoryDisk disk_;
   TryLock locks_ = memory_locks();
   io::PosixDisk local_;
-  std::unique_ptr<Place> observer_;
+  std::unique_ptr<Storage> observer_;
   std::array<Cluster, 2> clusters_;
   std::uint64_t last_cluster_ = kUnlabelled;
   std::vector<std::uint64_t> lost_{kUnlabelled};

@@ -3,6 +3,7 @@
 
 #include <gmock/gmock.h>
 
+#include "archive/locations.h"
 #include "archive/test_programs.h"
 
 namespace rq::archive::testing {
@@ -14,7 +15,7 @@ using ::testing::HasSubstr;
 class ObjectStorageTest : public ::testing::TestWithParam<std::string> {
  protected:
   std::unique_ptr<Storage> open(std::chrono::milliseconds stall_timeout) const {
-    return open_object_storage(store_.config().target, stall_timeout).value();
+    return open_object_storage(store_.config().target, store_.config().target.name, stall_timeout).value();
   }
 
   const FakeObjectStore store_{GetParam()};
@@ -72,7 +73,7 @@ INSTANTIATE_TEST_SUITE_P(All, ObjectStorageTest, ::testing::Values("s3", "gcs", 
 // Each transfer takes longer than the timeout. The socket buffers, which hide progress, hold a small part of it.
 TEST(ObjectStorage, ASlowTransferIsNotAStall) {
   const FakeObjectStore store("azure");
-  const auto storage = open_object_storage(store.config().target, 2s).value();
+  const auto storage = open_object_storage(store.config().target, store.config().target.name, 2s).value();
   std::string bytes;
   bytes.resize(50'000'000, 'x');
   store.set(R"({"bytes_per_second":20000000})");

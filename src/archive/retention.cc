@@ -34,9 +34,9 @@ Result<> Retention::run(const DatabaseState& state, const std::string& uploaded,
     }
   } while (input.damaged != damaged_);
 
-  for (const Stored& file : plan.remove) {
+  for (const StoredFile& file : plan.remove) {
     // The plan may rest on remembered labels.
-    RQ_TRY(const std::optional<Stored> present, find_file(place_, file.name));
+    RQ_TRY(const std::optional<StoredFile> present, place_.find(file.name));
     known_.erase(file.name);
     if (!present || label(*present, kLabelCluster) != label(file, kLabelCluster)) continue;
     RQ_CHECK(place_.remove(file.name));
@@ -45,30 +45,30 @@ Result<> Retention::run(const DatabaseState& state, const std::string& uploaded,
   return {};
 }
 
-Result<std::vector<Stored>> Retention::labelled_files() {
-  RQ_TRY(std::vector<Stored> listed, stamped_files(place_, config_.target.name));
-  std::vector<Stored> files;
-  for (Stored& file : listed) {
+Result<std::vector<StoredFile>> Retention::labelled_files() {
+  RQ_TRY(std::vector<StoredFile> listed, stamped_files(place_, config_.target.name));
+  std::vector<StoredFile> files;
+  for (StoredFile& file : listed) {
     if (!file.metadata.empty()) {
       files.push_back(std::move(file));
       continue;
     }
     if (!known_.contains(file.name)) {
-      RQ_TRY(const std::optional<Stored> found, find_file(place_, file.name));
+      RQ_TRY(const std::optional<StoredFile> found, place_.find(file.name));
       if (!found) continue;
       known_.emplace(file.name, *found);
     }
     files.push_back(known_.at(file.name));
   }
   known_.clear();
-  for (const Stored& file : files) known_.emplace(file.name, file);
+  for (const StoredFile& file : files) known_.emplace(file.name, file);
   return files;
 }
 
 Result<bool> Retention::is_intact(const std::string& name) {
   std::string wanted;
   UnpackedSum sum;
-  const Place::Found found = [&wanted](const Stored& file) {
+  const Storage::Found found = [&wanted](const StoredFile& file) {
     wanted = label(file, kLabelSha256);
     return Result<>();
   };

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "archive/config.h"
-#include "archive/place.h"
+#include "archive/storage.h"
 #include "archive/rules.h"
 #include "base/clock.h"
 #include "base/result.h"
@@ -20,17 +20,17 @@ namespace rq::archive {
 class Retention {
  public:
   // `config` and `place` outlive this object.
-  Retention(const BackupConfig& config, Place& place) : config_(config), place_(place) {}
+  Retention(const BackupConfig& config, Storage& place) : config_(config), place_(place) {}
   // After `uploaded` was stored successfully.
   Result<> run(const DatabaseState& state, const std::string& uploaded, WallTime now);
 
  private:
-  Result<std::vector<Stored>> labelled_files();
+  Result<std::vector<StoredFile>> labelled_files();
   Result<bool> is_intact(const std::string& name);
 
   const BackupConfig& config_;
-  Place& place_;
-  std::map<std::string, Stored> known_;  // an object store needs one request per file for its labels
+  Storage& place_;
+  std::map<std::string, StoredFile> known_;  // an object store needs one request per file for its labels
   std::set<std::string> damaged_;
 };
 

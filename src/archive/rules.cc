@@ -21,7 +21,7 @@ std::string value_of(const Metadata& labels, const char* key) {
   return found == labels.end() ? std::string() : found->second;
 }
 
-std::optional<std::uint64_t> number_of(const Stored& file, const char* key) {
+std::optional<std::uint64_t> number_of(const StoredFile& file, const char* key) {
   const std::string text = label(file, key);
   std::uint64_t number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
@@ -29,19 +29,23 @@ std::optional<std::uint64_t> number_of(const Stored& file, const char* key) {
   return number;
 }
 
-WallTime stamp(const Stored& file, std::string_view name) {
+WallTime stamp(const StoredFile& file, std::string_view name) {
   const std::optional<WallTime> time = stamp_of(file.name, name);
   RQ_ASSERT(time.has_value());
   return time.value_or(WallTime());
 }
 
+std::optional<WallTime> store_time(const StoredFile& file) {
+  return file.modified == WallTime() ? std::nullopt : std::optional(file.modified);
+}
+
 // The lower of its ages by the clocks of the nodes and by that of the store, so that one wrong clock removes nothing.
 // A file without our labels was probably copied there, and only its name tells when it was made.
-nanoseconds age_of(const Stored& file, const RetentionInput& input, std::optional<WallTime> store_now) {
+nanoseconds age_of(const StoredFile& file, const RetentionInput& input, std::optional<WallTime> store_now) {
   const std::optional<WallTime> labelled = time_of(file);
   const WallTime made = labelled.value_or(stamp(file, input.name));
   if (!store_now) return input.now - made;
-  return std::min(input.now - made, *store_now - (labelled ? file.modified.value_or(made) : made));
+  return std::min(input.now - made, *store_now - (labelled ? store_time(file).value_or(made) : made));
 }
 
 }  // namespace
@@ -57,17 +61,17 @@ Metadata labels_of(const DatabaseState& state, const std::string& sha256, WallTi
   return labels;
 }
 
-std::string label(const Stored& file, const char* key) { return value_of(file.metadata, key); }
+std::string label(const StoredFile& file, const char* key) { return value_of(file.metadata, key); }
 
-std::optional<WallTime> time_of(const Stored& file) {
+std::optional<WallTime> time_of(const StoredFile& file) {
   const std::optional<std::uint64_t> ms = number_of(file, kLabelTime);
   if (!ms || *ms > static_cast<std::uint64_t>(unix_ms(WallTime::max()))) return std::nullopt;
   return WallTime(milliseconds(*ms));
 }
 
-bool same_content(const Stored& a, const Stored& b) { return a.bytes == b.bytes && a.metadata == b.metadata; }
+bool same_content(const StoredFile& a, const StoredFile& b) { return a.bytes == b.bytes && a.metadata == b.metadata; }
 
-bool is_own(const Stored& file, const DatabaseState& state) {
+bool is_own(const StoredFile& file, const DatabaseState& state) {
   return label(file, kLabelCluster) == hex_text(state.cluster) && number_of(file, kLabelId).value_or(0) <= state.index;
 }
 
@@ -76,13 +80,13 @@ bool holds(const Metadata& labels, const DatabaseState& state) {
          value_of(labels, kLabelChain) == hex_text(state.chain) && value_of(labels, kLabelSettings) == state.settings;
 }
 
-nanoseconds rest_of_interval(const Stored& file, nanoseconds interval, WallTime now) {
+nanoseconds rest_of_interval(const StoredFile& file, nanoseconds interval, WallTime now) {
   const std::optional<WallTime> made = time_of(file);
   if (!made || *made > now) return nanoseconds(0);
   return std::max(interval - (now - *made), nanoseconds(0));
 }
 
-std::string next_name(std::string_view name, const std::optional<Stored>& newest, const DatabaseState& state,
+std::string next_name(std::string_view name, const std::optional<StoredFile>& newest, const DatabaseState& state,
                       WallTime now) {
   if (!newest) return stamped(name, now);
   const std::optional<WallTime> made = time_of(*newest);
@@ -90,7 +94,7 @@ std::string next_name(std::string_view name, const std::optional<Stored>& newest
   return stamped(name, std::max(now, stamp(*newest, name) + seconds(1)));
 }
 
-bool is_later(const Stored& plain, const Stored& newest_stamped) {
+bool is_later(const StoredFile& plain, const StoredFile& newest_stamped) {
   // Within one cluster the log decides, because a clock may have been wrong.
   const std::optional<std::uint64_t> index = number_of(plain, kLabelId), other = number_of(newest_stamped, kLabelId);
   const std::string cluster = label(plain, kLabelCluster);
@@ -112,11 +116,11 @@ RetentionPlan plan_retention(const RetentionInput& input) {
   const std::string own = "own";  // no cluster id has this form
   // By cluster: the files that stay and are not known to be damaged.
   std::map<std::string, std::vector<std::string>> kept;
-  const auto uploaded = std::ranges::find(input.files, input.uploaded, &Stored::name);
-  const std::optional<WallTime> store_now = uploaded == input.files.end() ? std::nullopt : uploaded->modified;
+  const auto uploaded = std::ranges::find(input.files, input.uploaded, &StoredFile::name);
+  const std::optional<WallTime> store_now = uploaded == input.files.end() ? std::nullopt : store_time(*uploaded);
   RetentionPlan plan;
   std::size_t counted = 0;
-  for (const Stored& file : input.files) {
+  for (const StoredFile& file : input.files) {
     const std::string owner = is_own(file, input.state) ? own : label(file, kLabelCluster);
     // A cluster that restarted empty would otherwise push out the backups of its predecessor within a few intervals.
     const bool counts = owner == own || owner.empty();

@@ -52,13 +52,13 @@ std::optional<WallTime> stamp_of(std::string_view file, std::string_view name) {
   return parse(file.substr(base, kDigits));
 }
 
-Result<std::vector<Stored>> stamped_files(Place& place, std::string_view name, nanoseconds timeout) {
+Result<std::vector<StoredFile>> stamped_files(Storage& place, std::string_view name, nanoseconds timeout) {
   // Years begin with a 2: that leaves out most of what else is there.
-  RQ_TRY(std::vector<Stored> files, place.list(std::string(name.substr(0, base_of(name))) + "2", timeout));
-  std::erase_if(files, [name](const Stored& file) { return !stamp_of(file.name, name); });
-  std::ranges::sort(files, std::greater(), &Stored::name);
+  RQ_TRY(std::vector<StoredFile> files, place.list_prefix(std::string(name.substr(0, base_of(name))) + "2", timeout));
+  std::erase_if(files, [name](const StoredFile& file) { return !stamp_of(file.name, name); });
+  std::ranges::sort(files, std::greater(), &StoredFile::name);
   // A file that is listed twice must not pass for its own successor.
-  files.erase(std::ranges::unique(files, {}, &Stored::name).begin(), files.end());
+  files.erase(std::ranges::unique(files, {}, &StoredFile::name).begin(), files.end());
   return files;
 }
 

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "archive/place.h"
+#include "archive/storage.h"
 #include "base/clock.h"
 
 namespace rq::archive {
@@ -17,7 +17,7 @@ std::string stamped(std::string_view name, WallTime time);
 std::optional<WallTime> stamp_of(std::string_view file, std::string_view name);
 
 // Of a place's files those that belong to `name`, the newest first.
-Result<std::vector<Stored>> stamped_files(Place& place, std::string_view name,
+Result<std::vector<StoredFile>> stamped_files(Storage& place, std::string_view name,
                                           std::chrono::nanoseconds timeout = std::chrono::minutes(5));
 
 }  // namespace rq::archive

@@ -1,35 +1,36 @@
 #include "archive/storage.h"
 
+#include <algorithm>
 #include <utility>
 
-#include "archive/database_places.h"
-#include "archive/directory_storage.h"
-#include "archive/encrypted_storage.h"
-#include "archive/object_storage.h"
-#include "archive/watched_storage.h"
-
 namespace rq::archive {
-namespace {
 
-constexpr auto kStallTimeout = std::chrono::seconds(60);
-
-Result<std::unique_ptr<Storage>> open_unencrypted(const HistoryConfig& config, Use use) {
-  if (config.target.type != "file") return open_object_storage(config.target, kStallTimeout);
-  const std::string root = config.location();
-  const std::shared_ptr<Volume> volume = config.target.volume ? config.target.volume : std::make_shared<Volume>(root);
-  return open_watched_storage([volume, use] { return open_directory_storage(volume, use); }, root, kStallTimeout);
+Result<> Storage::upload(const std::string& name, std::uint64_t bytes_max, backup::Source& source) {
+  return put(name, {}, bytes_max, source, [] { return Result<>(); });
 }
 
-}  // namespace
+Result<> Storage::read(const std::string& name, const Sink& sink) {
+  const Found ignore = [](const StoredFile&) { return Result<>(); };
+  return get(name, {}, ignore, sink);
+}
 
-Result<std::unique_ptr<Storage>> open_storage(const HistoryConfig& config, Use use) {
-  if (!config.database.empty()) return open_database_storage(config, config.database);
-  AgeKeys keys;
-  if (!config.key_file.empty()) {
-    RQ_TRY(keys, read_age_keys(config.key_file));
-  }
-  RQ_TRY(std::unique_ptr<Storage> storage, open_unencrypted(config, use));
-  return with_encryption(std::move(storage), std::move(keys));
+Result<std::optional<StoredFile>> Storage::find(const std::string& name, Timeout timeout) {
+  Result<StoredFile> file = head(name, timeout);
+  if (!file && file.error().code == Errc::NotFound) return std::optional<StoredFile>();
+  if (!file) return fail(file.error());
+  file->name = name;  // an object store may spell it differently
+  return std::optional(*std::move(file));
+}
+
+Result<std::vector<StoredFile>> Storage::list(const std::string& directory) {
+  const std::string prefix = directory + "/";
+  RQ_TRY(std::vector<StoredFile> files, list_prefix(prefix, {}));
+  // Consoles and copy tools add an empty object that is named like the directory.
+  std::erase_if(files, [&prefix](const StoredFile& file) {
+    return !file.name.starts_with(prefix) || file.name[prefix.size()] == '.';
+  });
+  std::ranges::sort(files, {}, &StoredFile::name);
+  return files;
 }
 
 }  // namespace rq::archive

@@ -9,6 +9,7 @@
 #include <tuple>
 
 #include "archive/encrypted_storage.h"
+#include "archive/locations.h"
 #include "archive/test_programs.h"
 #include "archive/test_storage.h"
 #include "base/go_text.h"

@@ -152,7 +152,7 @@ class RealDirectory : public ::testing::Test {
   void TearDown() override { std::filesystem::remove_all(dir_); }
   const std::string& dir() const { return dir_; }
   io::Disk& disk() { return disk_; }
-  std::unique_ptr<Place> place(Use use = Use::Write) { return open_directory(disk_, clock_, dir_, use).value(); }
+  std::unique_ptr<Storage> place(Use use = Use::Write) { return open_directory(disk_, clock_, dir_, use).value(); }
 
  private:
   std::string dir_ = "/tmp/rq-directory-XXXXXX";
@@ -188,14 +188,14 @@ TEST_F(RealDirectory, UnreadableLabelsAndAMissingDirectoryAreErrors) {
   EXPECT_EQ(place()->head("db", {}).error().code, Errc::Io);
   std::filesystem::remove_all(dir());
   EXPECT_EQ(place(Use::Read)->head("db", {}).error().code, Errc::Io);
-  EXPECT_EQ(place(Use::Read)->list("", {}).error().code, Errc::Io);
+  EXPECT_EQ(place(Use::Read)->list_prefix("", {}).error().code, Errc::Io);
 }
 
 // The first call that changes the disk in a copy is the link.
 TEST(Directory, CopiesTheBytesWithoutHardLinks) {
   test::MemoryDisk disk;
   const ManualClock clock;
-  const auto place = open_directory(disk, clock, "/backups", Use::Write, memory_locks()).value();
+  const auto place = open_directory(disk, clock, "/backups", Use::Write, {.try_lock = memory_locks()}).value();
   ASSERT_TRUE(put_text(*place, "a", "content", {{kLabelId, "1"}}));
   disk.fail_call(1, Errc::Unsupported);
   ASSERT_TRUE(place->copy("a", "b", no_check));

@@ -1,4 +1,5 @@
-// Places for tests: an object store in memory, and a wrapper that lets a test decide the outcome of every call.
+// Storage for tests of backups: an object store in memory, and a wrapper that lets a test decide the outcome of every
+// call.
 #pragma once
 
 #include <functional>
@@ -10,7 +11,9 @@
 #include <utility>
 #include <vector>
 
-#include "archive/place.h"
+#include "archive/directory.h"
+#include "archive/labels.h"
+#include "archive/storage.h"
 #include "archive/text_source.h"
 
 namespace rq::archive::testing {
@@ -27,7 +30,8 @@ class ManualClock final : public Clock {
 
 inline Result<> no_check() { return {}; }
 
-inline Result<> put_text(Place& place, const std::string& name, const std::string& text, const Metadata& labels = {}) {
+inline Result<> put_text(Storage& place, const std::string& name, const std::string& text,
+                         const Metadata& labels = {}) {
   TextSource source(text);
   return place.put(name, labels, text.size(), source, no_check);
 }
@@ -37,9 +41,9 @@ struct Object {
   Metadata labels;
 };
 
-inline Result<Object> read_object(Place& place, const std::string& name) {
+inline Result<Object> read_object(Storage& place, const std::string& name) {
   Object object;
-  const Place::Found found = [&object](const Stored& file) { return object.labels = file.metadata, Result<>(); };
+  const Storage::Found found = [&object](const StoredFile& file) { return object.labels = file.metadata, Result<>(); };
   RQ_CHECK(
       place.get(name, {}, found, [&object](std::string_view bytes) { return object.content += bytes, Result<>(); }));
   return object;
@@ -55,9 +59,10 @@ inline TryLock memory_locks() {
 
 using Bucket = std::map<std::string, Object>;
 
-class MemoryPlace final : public Place {
+class MemoryPlace final : public Storage {
  public:
   explicit MemoryPlace(Bucket& bucket) : bucket_(bucket) {}
+  Result<> create(const std::string&, std::string_view) override { return fail(Errc::Unsupported); }
   Result<> put(const std::string& name, const Metadata& labels, std::uint64_t, backup::Source& source,
                const Check& before_commit) override {
     Object object{.content = {}, .labels = labels};
@@ -70,18 +75,18 @@ class MemoryPlace final : public Place {
     bucket_[name] = std::move(object);
     return {};
   }
-  Result<Stored> head(const std::string& name, std::chrono::nanoseconds) override {
+  Result<StoredFile> head(const std::string& name, std::chrono::nanoseconds) override {
     const auto found = bucket_.find(name);
     if (found == bucket_.end()) return fail(Errc::NotFound, "there is no " + name);
-    return Stored{.name = name, .bytes = found->second.content.size(), .metadata = found->second.labels};
+    return StoredFile{.name = name, .bytes = found->second.content.size(), .metadata = found->second.labels};
   }
   Result<> get(const std::string& name, std::chrono::nanoseconds, const Found& found, const Sink& sink) override {
-    RQ_TRY(const Stored file, head(name, {}));
+    RQ_TRY(const StoredFile file, head(name, {}));
     RQ_CHECK(found(file));
     return sink(bucket_.at(name).content);
   }
-  Result<std::vector<Stored>> list(const std::string& prefix, std::chrono::nanoseconds) override {
-    std::vector<Stored> files;
+  Result<std::vector<StoredFile>> list_prefix(const std::string& prefix, std::chrono::nanoseconds) override {
+    std::vector<StoredFile> files;
     for (const auto& [name, object] : bucket_)
       if (name.starts_with(prefix)) files.push_back({.name = name, .bytes = object.content.size(), .metadata = {}});
     return files;
@@ -107,26 +112,29 @@ struct Fault {
   bool takes_effect = false;  // the call is carried out, but its response is lost
 };
 
-class FaultyPlace final : public Place {
+class FaultyPlace final : public Storage {
  public:
   // Asked before every call. `checking`: the call is part of a Check, so the write follows immediately.
   using Decide = std::function<Fault(Call call, bool checking)>;
-  FaultyPlace(std::unique_ptr<Place> place, Decide decide) : place_(std::move(place)), decide_(std::move(decide)) {}
+  FaultyPlace(std::unique_ptr<Storage> place, Decide decide) : place_(std::move(place)), decide_(std::move(decide)) {}
 
+  Result<> create(const std::string& name, std::string_view bytes) override {
+    return call<void>(Call::Put, [&] { return place_->create(name, bytes); });
+  }
   Result<> put(const std::string& name, const Metadata& labels, std::uint64_t bytes, backup::Source& source,
                const Check& before_commit) override {
     Chunks chunks(*this, source);
     return call<void>(Call::Put, [&] { return place_->put(name, labels, bytes, chunks, marked(before_commit)); });
   }
-  Result<Stored> head(const std::string& name, std::chrono::nanoseconds timeout) override {
-    return call<Stored>(Call::Head, [&] { return place_->head(name, timeout); });
+  Result<StoredFile> head(const std::string& name, std::chrono::nanoseconds timeout) override {
+    return call<StoredFile>(Call::Head, [&] { return place_->head(name, timeout); });
   }
   Result<> get(const std::string& name, std::chrono::nanoseconds timeout, const Found& found,
                const Sink& sink) override {
     return call<void>(Call::Get, [&] { return place_->get(name, timeout, found, sink); });
   }
-  Result<std::vector<Stored>> list(const std::string& prefix, std::chrono::nanoseconds timeout) override {
-    return call<std::vector<Stored>>(Call::List, [&] { return place_->list(prefix, timeout); });
+  Result<std::vector<StoredFile>> list_prefix(const std::string& prefix, std::chrono::nanoseconds timeout) override {
+    return call<std::vector<StoredFile>>(Call::List, [&] { return place_->list_prefix(prefix, timeout); });
   }
   Result<> copy(const std::string& from, const std::string& to, const Check& before_commit) override {
     return call<void>(Call::Copy, [&] { return place_->copy(from, to, marked(before_commit)); });
@@ -166,7 +174,7 @@ class FaultyPlace final : public Place {
     };
   }
 
-  const std::unique_ptr<Place> place_;
+  const std::unique_ptr<Storage> place_;
   const Decide decide_;
   bool checking_ = false;
 };

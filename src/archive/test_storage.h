@@ -1,4 +1,4 @@
-// A Storage in memory for tests, with a hook that decides the outcome of every call.
+// A Storage in memory for tests, like a directory of history, with a hook that decides the outcome of every call.
 #pragma once
 
 #include <functional>
@@ -38,7 +38,8 @@ class MemoryStorage final : public Storage {
       return {};
     });
   }
-  Result<> upload(const std::string& name, std::uint64_t /*bytes_max*/, backup::Source& source) override {
+  Result<> put(const std::string& name, const Metadata& /*metadata*/, std::uint64_t /*bytes_max*/,
+               backup::Source& source, const Check& before_commit) override {
     return call<void>(Call::Upload, name, [&]() -> Result<> {
       std::string bytes;
       for (bool last = false; !last;) {
@@ -46,27 +47,32 @@ class MemoryStorage final : public Storage {
         bytes += piece.bytes;
         last = piece.last;
       }
+      RQ_CHECK(before_commit());
       files_[name] = {std::move(bytes), clock_.wall()};
       return {};
     });
   }
-  Result<> read(const std::string& name, const Sink& sink) override {
+  Result<> copy(const std::string& /*from*/, const std::string& /*to*/, const Check& /*before_commit*/) override {
+    return fail(Errc::Unsupported);
+  }
+  Result<> get(const std::string& name, Timeout /*timeout*/, const Found& found, const Sink& sink) override {
     return call<void>(Call::Read, name, [&]() -> Result<> {
-      const auto found = files_.find(name);
-      if (found == files_.end()) return fail(Errc::NotFound, name + " does not exist");
-      return sink(std::string(found->second.bytes));
+      const auto file = files_.find(name);
+      if (file == files_.end()) return fail(Errc::NotFound, name + " does not exist");
+      const std::string bytes = file->second.bytes;
+      RQ_CHECK(found(stored(*file)));
+      return sink(bytes);
     });
   }
-  Result<std::optional<StoredFile>> find(const std::string& name) override {
-    return call<std::optional<StoredFile>>(Call::Find, name, [&]() -> Result<std::optional<StoredFile>> {
-      const auto found = files_.find(name);
-      if (found == files_.end()) return std::optional<StoredFile>();
-      return std::optional(stored(*found));
+  Result<StoredFile> head(const std::string& name, Timeout /*timeout*/) override {
+    return call<StoredFile>(Call::Find, name, [&]() -> Result<StoredFile> {
+      const auto file = files_.find(name);
+      if (file == files_.end()) return fail(Errc::NotFound, name + " does not exist");
+      return stored(*file);
     });
   }
-  Result<std::vector<StoredFile>> list(const std::string& directory) override {
-    return call<std::vector<StoredFile>>(Call::List, directory, [&]() -> Result<std::vector<StoredFile>> {
-      const std::string prefix = directory + "/";
+  Result<std::vector<StoredFile>> list_prefix(const std::string& prefix, Timeout /*timeout*/) override {
+    return call<std::vector<StoredFile>>(Call::List, prefix, [&]() -> Result<std::vector<StoredFile>> {
       std::vector<StoredFile> listed;
       for (auto file = files_.lower_bound(prefix); file != files_.end() && file->first.starts_with(prefix); ++file)
         if (file->first.find('/', prefix.size()) == std::string::npos) listed.push_back(stored(*file));

@@ -85,7 +85,7 @@ class Uploader::Reading {
   Uploader& uploader_;
 };
 
-Uploader::Uploader(BackupConfig config, std::unique_ptr<Place> place, Clock& clock, Metrics& metrics)
+Uploader::Uploader(BackupConfig config, std::unique_ptr<Storage> place, Clock& clock, Metrics& metrics)
     : config_(std::move(config)), place_(std::move(place)), clock_(clock),
       counters_{
           metrics.counter("uploader", "num_uploads_ok"),         metrics.counter("uploader", "num_uploads_fail"),
@@ -172,7 +172,7 @@ Result<std::chrono::nanoseconds> Uploader::back_up(Database& database, const Dat
   if (found && saved_) note_conflict(database, *found);
   // After a start, and when another node has led, the interval counts from the cluster's last backup.
   if (found && found->own && !saved_) {
-    const Stored& own = *found->own;
+    const StoredFile& own = *found->own;
     const bool current = holds(own.metadata, state);
     const std::chrono::nanoseconds rest = rest_of_interval(own, config_.interval, clock_.wall());
     if (current || rest.count() > 0) {
@@ -206,7 +206,7 @@ Result<bool> Uploader::is_still_stored(const Saved& saved) {
   if (const auto made = time_of(saved.file); made && saved.file.name == config_.target.name)
     names.push_back(stamped(saved.file.name, *made));
   for (const std::string& name : names) {
-    const Result<std::optional<Stored>> file = find_file(*place_, name);
+    const Result<std::optional<StoredFile>> file = place_->find(name);
     if (denied(file) && saved.seen == Saved::Seen::Denied) return true;
     if (denied(file)) return false;  // without s3:ListBucket this is the response for a missing object
     if (!file) return fail(file.error());
@@ -216,14 +216,14 @@ Result<bool> Uploader::is_still_stored(const Saved& saved) {
 }
 
 Result<Uploader::Survey> Uploader::survey(const Database::State& state) {
-  std::vector<Stored> candidates{{.name = config_.target.name}};
+  std::vector<StoredFile> candidates{{.name = config_.target.name}};
   if (config_.timestamp) {
     RQ_TRY(candidates, stamped_files(*place_, config_.target.name));
     candidates.resize(std::min(candidates.size(), saved_ ? 1 : kSurveyedMax));
   }
   Survey found;
-  for (const Stored& candidate : candidates) {
-    RQ_TRY(const std::optional<Stored> file, find_file(*place_, candidate.name));
+  for (const StoredFile& candidate : candidates) {
+    RQ_TRY(const std::optional<StoredFile> file, place_->find(candidate.name));
     if (!found.newest) found.newest = file;
     if (file && (is_own(*file, state) || (saved_ && same_content(*file, saved_->file)))) {
       found.own = file;
@@ -267,12 +267,12 @@ Result<> Uploader::replace(Database& database, const Database::State& state, con
 }
 
 // Under the time when the file was made, or an earlier one if that name is taken.
-Result<> Uploader::keep_copy(const Stored& file, WallTime now) {
+Result<> Uploader::keep_copy(const StoredFile& file, WallTime now) {
   const bool again = copy_ && same_content(copy_->original, file);
   WallTime stamp = again ? copy_->stamp : time_of(file).value_or(now);
   for (int tries = 0; tries < kCopyNamesMax; ++tries, stamp -= std::chrono::seconds(1)) {
     const std::string name = stamped(file.name, stamp);
-    RQ_TRY(const std::optional<Stored> there, find_file(*place_, name));
+    RQ_TRY(const std::optional<StoredFile> there, place_->find(name));
     const bool identified = again || !label(file, kLabelSha256).empty();
     if (there && identified && same_content(*there, file)) return {};
     if (there) continue;
@@ -282,7 +282,7 @@ Result<> Uploader::keep_copy(const Stored& file, WallTime now) {
       return check_unchanged(name, std::nullopt);
     }));
     // S3 can report a failed copy in a response with status 200.
-    RQ_TRY(const std::optional<Stored> copied, find_file(*place_, name));
+    RQ_TRY(const std::optional<StoredFile> copied, place_->find(name));
     if (!copied || copied->bytes != file.bytes)
       return fail(Errc::Io, "the copy " + config_.target.shown(name) + " is missing or incomplete");
     log::info(kLog, "kept the backup of another cluster as " + config_.target.shown(name));
@@ -307,11 +307,12 @@ Result<> Uploader::divert(Database& database, const Database::State& state, cons
                   R"( instead. Allow the key to read and list, move the file away, or set "timestamp": true)");
 }
 
-Result<> Uploader::add_stamped(Database& database, const Database::State& state, const std::optional<Stored>& newest) {
+Result<> Uploader::add_stamped(Database& database, const Database::State& state,
+                               const std::optional<StoredFile>& newest) {
   const WallTime now = clock_.wall();
   const std::string name = next_name(config_.target.name, newest, state, now);
   return upload(database, state, name, now, [&]() -> Result<> {
-    const Result<std::optional<Stored>> there = find_file(*place_, name);
+    const Result<std::optional<StoredFile>> there = place_->find(name);
     if (!there && !denied(there)) return fail(there.error());
     if (!there || !*there || is_own(**there, state)) return {};
     return check_unchanged(name, std::nullopt);
@@ -319,8 +320,8 @@ Result<> Uploader::add_stamped(Database& database, const Database::State& state,
 }
 
 // Errc::Busy if the name has another file than `expected`.
-Result<> Uploader::check_unchanged(const std::string& name, const std::optional<Stored>& expected) {
-  RQ_TRY(const std::optional<Stored> there, find_file(*place_, name));
+Result<> Uploader::check_unchanged(const std::string& name, const std::optional<StoredFile>& expected) {
+  RQ_TRY(const std::optional<StoredFile> there, place_->find(name));
   if (!there || (expected && same_content(*there, *expected))) return {};
   return fail(Errc::Busy, "another node or cluster has written " + config_.target.shown(name) +
                               " in the meantime, so it was not replaced; use a different backup name for each cluster");
@@ -344,7 +345,7 @@ std::chrono::nanoseconds Uploader::failed(const std::string& why, const std::str
 }
 
 Result<> Uploader::upload(Database& database, const Database::State& state, const std::string& name, WallTime now,
-                          const Place::Check& before_commit) {
+                          const Storage::Check& before_commit) {
   const SteadyTime begun = clock_.now();
   Result<std::unique_ptr<backup::Source>> image = database.open(config_.vacuum);
   (image ? counters_.provides : counters_.provides_failed).add();
@@ -383,8 +384,8 @@ Result<> Uploader::upload(Database& database, const Database::State& state, cons
   return {};
 }
 
-Result<Uploader::Saved> Uploader::confirm(const Stored& sent) {
-  const Result<std::optional<Stored>> file = find_file(*place_, sent.name);
+Result<Uploader::Saved> Uploader::confirm(const StoredFile& sent) {
+  const Result<std::optional<StoredFile>> file = place_->find(sent.name);
   if (denied(file)) return Saved{.file = sent, .labels = sent.metadata, .seen = Saved::Seen::Denied};
   if (!file) return fail(file.error());
   const std::string sha256 = *file ? label(**file, kLabelSha256) : "";

@@ -23,7 +23,7 @@
 #include <thread>
 
 #include "archive/config.h"
-#include "archive/place.h"
+#include "archive/storage.h"
 #include "archive/retention.h"
 #include "archive/rules.h"
 #include "backup/source.h"
@@ -46,7 +46,7 @@ class Database {
 
 class Uploader {
  public:
-  Uploader(BackupConfig config, std::unique_ptr<Place> place, Clock& clock, Metrics& metrics);
+  Uploader(BackupConfig config, std::unique_ptr<Storage> place, Clock& clock, Metrics& metrics);
   ~Uploader() { stop(); }
   void start(Database& database);  // which outlives stop()
   void stop();
@@ -74,11 +74,11 @@ class Uploader {
   class Reading;
   void run(Database& database);
   struct Survey {
-    std::optional<Stored> newest;  // under the configured name, or with `timestamp` the newest of any cluster
-    std::optional<Stored> own;     // this cluster's newest
+    std::optional<StoredFile> newest;  // under the configured name, or with `timestamp` the newest of any cluster
+    std::optional<StoredFile> own;     // this cluster's newest
   };
   struct Saved {
-    Stored file;                                                           // as the place returned it
+    StoredFile file;                                                           // as the place returned it
     Metadata labels;                                                       // as they were sent; a store may drop them
     enum class Seen : unsigned char { Yes, No, Denied } seen = Seen::Yes;  // when it was read back
   };
@@ -87,18 +87,18 @@ class Uploader {
   Result<Survey> survey(const Database::State& state);
   void note_conflict(Database& database, const Survey& found);
   Result<> replace(Database& database, const Database::State& state, const Survey& found);
-  Result<> keep_copy(const Stored& file, WallTime now);
+  Result<> keep_copy(const StoredFile& file, WallTime now);
   Result<> divert(Database& database, const Database::State& state, const Error& obstacle);
-  Result<> add_stamped(Database& database, const Database::State& state, const std::optional<Stored>& newest);
-  Result<> check_unchanged(const std::string& name, const std::optional<Stored>& expected);
+  Result<> add_stamped(Database& database, const Database::State& state, const std::optional<StoredFile>& newest);
+  Result<> check_unchanged(const std::string& name, const std::optional<StoredFile>& expected);
   Result<> upload(Database& database, const Database::State& state, const std::string& name, WallTime now,
-                  const Place::Check& before_commit);
-  Result<Saved> confirm(const Stored& sent);
+                  const Storage::Check& before_commit);
+  Result<Saved> confirm(const StoredFile& sent);
   void succeeded(WallTime time);
   std::chrono::nanoseconds failed(const std::string& why, const std::string& log_line);
 
   const BackupConfig config_;
-  const std::unique_ptr<Place> place_;
+  const std::unique_ptr<Storage> place_;
   Clock& clock_;
   struct Counters {
     Counter &ok, &failed, &skipped, &skipped_id, &sum_failed, &total_bytes, &last_bytes, &last_success;
@@ -112,7 +112,7 @@ class Uploader {
   std::optional<Saved> diverted_;  // the last one that could not get the configured name
   std::string conflict_with_;      // the last cluster that note_conflict() has recorded
   struct Copy {
-    Stored original;
+    StoredFile original;
     WallTime stamp;
   };
   std::optional<Copy> copy_;  // the last one of keep_copy(), so that a retry does not make another

@@ -5,6 +5,7 @@
 
 #include <filesystem>
 
+#include "archive/directory.h"
 #include "archive/stamps.h"
 #include "archive/test_places.h"
 #include "base/go_text.h"
@@ -45,7 +46,8 @@ class UploaderTest : public ::testing::Test {
   void TearDown() override { std::filesystem::remove_all(dir_); }
   void begin() {  // a process
     metrics_ = std::make_unique<Metrics>();
-    uploader_.emplace(config_, *open(config_.target, disk_, clock_, Use::Write), clock_, *metrics_);
+    uploader_.emplace(config_, *open_directory(disk_, clock_, config_.target.options.at("dir"), Use::Write), clock_,
+                      *metrics_);
   }
   std::string content(const std::string& name) {
     return io::read_file(disk_, dir_ + "/" + name, 1000).value_or("none");
@@ -179,8 +181,8 @@ TEST(Stamps, TellWhatBelongsToAName) {
 TEST(Retention, OneWrongClockRemovesNothing) {
   const WallTime now = std::chrono::sys_days(std::chrono::year(2026) / 3 / 10);
   const auto removes = [&](std::chrono::hours age_by_labels, std::chrono::hours age_by_store) {
-    const Stored newest{.name = stamped("d", now), .modified = now};
-    const Stored older{.name = stamped("d", now - 1h),
+    const StoredFile newest{.name = stamped("d", now), .modified = now};
+    const StoredFile older{.name = stamped("d", now - 1h),
                        .metadata = {{kLabelTime, std::to_string(unix_ms(now - age_by_labels))}},
                        .modified = now - age_by_store};
     const RetentionInput input{
@@ -194,7 +196,7 @@ TEST(Retention, OneWrongClockRemovesNothing) {
 
 TEST(Retention, EveryClusterKeepsItsNewestWhateverItsAge) {
   const auto file = [](const std::string& day, std::uint64_t cluster) {
-    Stored stored{.name = "2026" + day + "000000_d"};
+    StoredFile stored{.name = "2026" + day + "000000_d"};
     if (cluster != 0) stored.metadata[kLabelCluster] = hex_text(cluster);
     return stored;
   };
@@ -206,7 +208,7 @@ TEST(Retention, EveryClusterKeepsItsNewestWhateverItsAge) {
   const auto gone = [&](const Keep& keep) {
     input.keep = keep;
     std::string days;
-    for (const Stored& removed : plan_retention(input).remove) days += removed.name.substr(4, 4) + " ";
+    for (const StoredFile& removed : plan_retention(input).remove) days += removed.name.substr(4, 4) + " ";
     return days;
   };
   EXPECT_EQ(gone({.age = 24h}), "0102 0204 0205 ");

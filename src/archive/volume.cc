@@ -101,9 +101,9 @@ void Volume::remember(const std::string& mount_point) {
     log::warn("archive", "cannot record the volume of " + root_ + ": " + written.error().text());
 }
 
-std::optional<WallTime> modification_time(const std::string& path) {
+WallTime modification_time(const std::string& path) {
   struct stat status {};
-  if (::stat(path.c_str(), &status) != 0) return std::nullopt;
+  if (::stat(path.c_str(), &status) != 0) return {};
   return WallTime(std::chrono::seconds(status.st_mtim.tv_sec) + std::chrono::nanoseconds(status.st_mtim.tv_nsec));
 }
 

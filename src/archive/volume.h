@@ -36,7 +36,7 @@ class Volume {
   std::optional<std::string> mount_point_;  // nullopt: the record is not read yet; empty: the root file system
 };
 
-// By the clock of the file system; nullopt if that cannot be determined.
-std::optional<WallTime> modification_time(const std::string& path);
+// By the clock of the file system; zero if that cannot be determined.
+WallTime modification_time(const std::string& path);
 
 }  // namespace rq::archive

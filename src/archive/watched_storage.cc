@@ -22,16 +22,31 @@ struct Channel {
   bool running = false;   // the I/O thread is in a call
   bool attended = false;  // the caller still waits for that call
   bool canceled = false;
+  std::uint64_t progress = 0;  // counts signs of it
   const Step* step = nullptr;  // for the caller to run
   Result<> step_result;
+  std::function<void()> nested;  // a call that the step has made, until the I/O thread has completed it
 
   // Called by the I/O thread, which waits for as long as `work` can be in use.
   Result<> run_on_caller(const Step& work) {
     std::unique_lock lock(mutex);
     step = &work;
     changed.notify_all();
-    changed.wait(lock, [this] { return step == nullptr || !attended; });
-    return std::exchange(step, nullptr) == nullptr ? step_result : fail(Errc::Canceled);
+    for (;;) {
+      changed.wait(lock, [this] { return step == nullptr || !attended || nested; });
+      if (!nested) return std::exchange(step, nullptr) == nullptr ? step_result : fail(Errc::Canceled);
+      lock.unlock();
+      contained("archive-io", nested);
+      lock.lock();
+      nested = nullptr;
+      changed.notify_all();
+    }
+  }
+
+  // The result may be called after `function` is gone, and then fails.
+  template <class... Arguments>
+  std::function<Result<>(Arguments...)> on_caller(const std::function<Result<>(Arguments...)>& function) {
+    return [this, &function](Arguments... arguments) { return run_on_caller([&] { return function(arguments...); }); };
   }
 };
 
@@ -96,7 +111,11 @@ class WatchedStorage final : public Storage {
   Result<> open(OpenStorage open_inner) {
     return call<void>("", [open_inner = std::move(open_inner)](Channel& channel) -> Result<> {
       block_process_signals();
-      RQ_TRY(channel.inner, open_inner());
+      RQ_TRY(channel.inner, open_inner([&channel] {
+               const std::lock_guard lock(channel.mutex);
+               ++channel.progress;
+               channel.changed.notify_all();
+             }));
       return {};
     });
   }
@@ -105,24 +124,29 @@ class WatchedStorage final : public Storage {
     return call<void>(
         name, [name, copy = std::string(bytes)](Channel& channel) { return channel.inner->create(name, copy); });
   }
-  Result<> upload(const std::string& name, std::uint64_t bytes_max, backup::Source& source) override {
-    return call<void>(name, [name, bytes_max, &source](Channel& channel) {
+  Result<> put(const std::string& name, const Metadata& metadata, std::uint64_t bytes_max, backup::Source& source,
+               const Check& before_commit) override {
+    return call<void>(name, [name, metadata, bytes_max, &source, &before_commit](Channel& channel) {
       CallersSource callers(channel, source);
-      return channel.inner->upload(name, bytes_max, callers);
+      return channel.inner->put(name, metadata, bytes_max, callers, channel.on_caller(before_commit));
     });
   }
-  Result<> read(const std::string& name, const Sink& sink) override {
-    return call<void>(name, [name, &sink](Channel& channel) {
-      return channel.inner->read(
-          name, [&](std::string_view chunk) { return channel.run_on_caller([&] { return sink(chunk); }); });
+  Result<> copy(const std::string& from, const std::string& to, const Check& before_commit) override {
+    return call<void>(to, [from, to, &before_commit](Channel& channel) {
+      return channel.inner->copy(from, to, channel.on_caller(before_commit));
     });
   }
-  Result<std::optional<StoredFile>> find(const std::string& name) override {
-    return call<std::optional<StoredFile>>(name, [name](Channel& channel) { return channel.inner->find(name); });
+  Result<> get(const std::string& name, Timeout timeout, const Found& found, const Sink& sink) override {
+    return call<void>(name, [name, timeout, &found, &sink](Channel& channel) {
+      return channel.inner->get(name, timeout, channel.on_caller(found), channel.on_caller(sink));
+    });
   }
-  Result<std::vector<StoredFile>> list(const std::string& directory) override {
-    return call<std::vector<StoredFile>>(directory,
-                                         [directory](Channel& channel) { return channel.inner->list(directory); });
+  Result<StoredFile> head(const std::string& name, Timeout timeout) override {
+    return call<StoredFile>(name, [name, timeout](Channel& channel) { return channel.inner->head(name, timeout); });
+  }
+  Result<std::vector<StoredFile>> list_prefix(const std::string& prefix, Timeout timeout) override {
+    return call<std::vector<StoredFile>>(
+        prefix, [prefix, timeout](Channel& channel) { return channel.inner->list_prefix(prefix, timeout); });
   }
   Result<> remove(const std::string& name) override {
     return call<void>(name, [name](Channel& channel) { return channel.inner->remove(name); });
@@ -146,10 +170,17 @@ class WatchedStorage final : public Storage {
   Result<> run(const std::string& name, std::function<void(Channel&)> work) {
     Channel& channel = *channel_;
     std::unique_lock lock(channel.mutex);
+    if (channel.attended) {  // so this call comes from a step, for which the I/O thread is waiting
+      const auto completed = [&channel] { return !channel.nested; };
+      RQ_CHECK(wait(lock, name, completed));
+      channel.nested = [&channel, work = std::move(work)] { work(channel); };
+      channel.changed.notify_all();
+      return wait(lock, name, completed);
+    }
     RQ_CHECK(wait(lock, name, [&channel] { return !channel.running; }));
     const Attendance attendance(channel, lock);
     channel.running = thread_->post([shared = channel_, work = std::move(work)] {
-      contained("history-io", [&] { work(*shared); });
+      contained("archive-io", [&] { work(*shared); });
       const std::lock_guard finished(shared->mutex);
       shared->running = false;
       shared->changed.notify_all();
@@ -168,17 +199,21 @@ class WatchedStorage final : public Storage {
   }
 
   Result<> wait(std::unique_lock<std::mutex>& lock, const std::string& name, const std::function<bool()>& ready) {
-    const bool woken = channel_->changed.wait_for(lock, stall_timeout_, [&] { return channel_->canceled || ready(); });
-    if (channel_->canceled) return fail(Errc::Canceled);
-    if (!woken)
-      return fail(Errc::Timeout, "cannot access " + location_ + "/" + name + ": " + stall_text(stall_timeout_));
-    return {};
+    const Channel& channel = *channel_;
+    while (!channel.canceled && !ready()) {
+      const auto woken = [&, before = channel.progress] {
+        return channel.canceled || ready() || channel.progress != before;
+      };
+      if (!channel_->changed.wait_for(lock, stall_timeout_, woken))
+        return fail(Errc::Timeout, "cannot access " + location_ + "/" + name + ": " + stall_text(stall_timeout_));
+    }
+    return channel.canceled ? fail(Errc::Canceled) : Result<>();
   }
 
   const std::string location_;
   const std::chrono::milliseconds stall_timeout_;
   const std::shared_ptr<Channel> channel_ = std::make_shared<Channel>();
-  std::unique_ptr<Workers> thread_ = std::make_unique<Workers>("history-io", 1);
+  std::unique_ptr<Workers> thread_ = std::make_unique<Workers>("archive-io", 1);
 };
 
 }  // namespace

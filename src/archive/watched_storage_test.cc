@@ -10,6 +10,7 @@
 
 #include "archive/test_storage.h"
 #include "archive/test_storage_helpers.h"
+#include "archive/text_source.h"
 
 namespace rq::archive::testing {
 namespace {
@@ -32,7 +33,7 @@ std::unique_ptr<Storage> open_blocking(const std::shared_ptr<BlockingFiles>& sta
     }
     return MemoryStorage::Fault();
   };
-  const OpenStorage open = [state, hook]() -> Result<std::unique_ptr<Storage>> {
+  const OpenStorage open = [state, hook](const std::function<void()>&) -> Result<std::unique_ptr<Storage>> {
     return std::unique_ptr<Storage>(std::make_unique<MemoryStorage>(state->files, state->clock, hook));
   };
   // Opening is subject to the timeout too, which a busy machine can exceed.
@@ -65,6 +66,31 @@ TEST(WatchedStorage, CancelAndDestructionDoNotWaitForABlockedCall) {
   EXPECT_EQ(error_code(creating.get()), Errc::Canceled);
   storage.reset();
   state->released.release();
+}
+
+TEST(WatchedStorage, ACheckMayLookAtOtherFiles) {
+  const auto state = std::make_shared<BlockingFiles>();
+  const auto storage = open_blocking(state, 1h);
+  const Storage::Check only_once = [&storage]() -> Result<> {
+    RQ_TRY(const std::optional<StoredFile> file, storage->find("d/a"));
+    return file ? fail(Errc::AlreadyExists) : Result<>();
+  };
+  TextSource first("first");
+  TextSource second("second");
+  EXPECT_TRUE(storage->put("d/a", {}, 9, first, only_once));
+  EXPECT_EQ(error_code(storage->put("d/a", {}, 9, second, only_once)), Errc::AlreadyExists);
+  EXPECT_EQ(read_all(*storage, "d/a"), "first");
+}
+
+TEST(WatchedStorage, ACheckThatBlocksAbortsTheWrite) {
+  const auto state = std::make_shared<BlockingFiles>();
+  const auto storage = open_blocking(state, 20ms);
+  TextSource source("a");
+  const Storage::Check blocked = [&storage] { return storage->head("d/blocked", {}).map([](const StoredFile&) {}); };
+  EXPECT_EQ(error_code(storage->put("d/a", {}, 1, source, blocked)), Errc::Timeout);
+  state->released.release();
+  while (error_code(storage->list("d")) == Errc::Timeout) continue;
+  EXPECT_FALSE(state->files.contains("d/a"));
 }
 
 TEST(WatchedStorage, ASinkRunsOnTheCallersThreadAndMayThrow) {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "archive/database_places.h"
+#include "archive/locations.h"
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
@@ -188,7 +188,8 @@ Result<AgreedScrub> Archiver::agree_on_hash() {
   RQ_TRY(const std::optional<AgreedScrub> agreed,
          await_verdict(store_, clock_, {index, store_.database_bytes(), began}, options_.agreed_scrub,
                        [this](nanoseconds time) { return pause(time); }));
-  if (!agreed || agreed->engine != store_.apply_status().engine) return fail(Errc::Timeout, "the nodes have not agreed on a hash of the database");
+  if (!agreed || agreed->engine != store_.apply_status().engine)
+    return fail(Errc::Timeout, "the nodes have not agreed on a hash of the database");
   return *agreed;
 }
 
@@ -326,7 +327,8 @@ Result<bool> Archiver::step_and_check(Writer& writer, bool requested) {
   if (!timeline || (!requested && clock_.now() < files_at_)) return more;
   RQ_TRY(Inventory found, inventory(*log_storage_, *timeline, Scope::FromLastBase));
   std::unique_lock lock(mutex_);
-  const bool was_damaged = !timeline->bases.empty() && std::ranges::count(missing_.damage, timeline->bases.back(), &Damage::base) > 0;
+  const bool was_damaged = !timeline->bases.empty() &&
+                           std::ranges::count(missing_.damage, timeline->bases.back(), &Damage::base) > 0;
   lock.unlock();
   if (was_damaged || !found.damage.empty()) {  // earlier bases may then need the same file, or replace it
     RQ_TRY(found, inventory(*log_storage_, *timeline));
@@ -460,8 +462,8 @@ Result<> Archiver::tidy_if_due(const Timeline& timeline, Upkeep& upkeep) {
     if (expired) continue;
     if (expired.error().code == kRemovalRefused) {
       if (!std::exchange(upkeep.told_of_refusal, true))
-        log::warn("history", "old files stay in the archive, because the store refuses to remove them: " +
-                                 expired.error().detail);
+        log::warn("history",
+                  "old files stay in the archive, because the store refuses to remove them: " + expired.error().detail);
     } else if (id == timeline.id || !is_unreadable(expired.error())) {
       result = fail(expired.error());
     }

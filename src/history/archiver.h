@@ -15,6 +15,7 @@
 #include <thread>
 #include <vector>
 
+#include "archive/config.h"
 #include "archive/storage.h"
 #include "history/base_taker.h"
 #include "history/inventory.h"

@@ -96,13 +96,21 @@ class Model {
     Result<> create(const std::string& name, std::string_view bytes) override {
       return judged(name, memory_.create(name, bytes));
     }
-    Result<> upload(const std::string& name, std::uint64_t bytes_max, backup::Source& source) override {
-      return judged(name, memory_.upload(name, bytes_max, source));
+    Result<> put(const std::string& name, const archive::Metadata& metadata, std::uint64_t bytes_max,
+                 backup::Source& source, const Check& before_commit) override {
+      return judged(name, memory_.put(name, metadata, bytes_max, source, before_commit));
+    }
+    Result<> copy(const std::string& from, const std::string& to, const Check& before_commit) override {
+      return judged(to, memory_.copy(from, to, before_commit));
     }
     Result<> remove(const std::string& name) override { return judged(name, memory_.remove(name)); }
-    Result<> read(const std::string& name, const Sink& sink) override { return memory_.read(name, sink); }
-    Result<std::optional<StoredFile>> find(const std::string& name) override { return memory_.find(name); }
-    Result<std::vector<StoredFile>> list(const std::string& directory) override { return memory_.list(directory); }
+    Result<> get(const std::string& name, Timeout timeout, const Found& found, const Sink& sink) override {
+      return memory_.get(name, timeout, found, sink);
+    }
+    Result<StoredFile> head(const std::string& name, Timeout timeout) override { return memory_.head(name, timeout); }
+    Result<std::vector<StoredFile>> list_prefix(const std::string& prefix, Timeout timeout) override {
+      return memory_.list_prefix(prefix, timeout);
+    }
     void cancel() override {}
 
    private:

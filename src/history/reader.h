@@ -60,7 +60,8 @@ class Reader {
 
   Result<std::optional<std::uint64_t>> last_segment(const Timeline& timeline);
   Result<> read_events(Timeline& timeline);
-  Result<Mark> resolve_time(const Timeline& timeline, const Point& point, std::optional<std::int64_t> complete_until_ms);
+  Result<Mark> resolve_time(const Timeline& timeline, const Point& point,
+                            std::optional<std::int64_t> complete_until_ms);
   Result<Mark> search(const Timeline& timeline, const BaseName& base, const Point& point, Index from,
                       std::optional<std::int64_t> complete_until_ms);
   Error ambiguous(const Timeline& timeline, const Point& point, const std::string& why);

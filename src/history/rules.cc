@@ -167,7 +167,8 @@ Result<Timeline> select_timeline(const Catalog& catalog, const Point& point) {
     if (later.predecessor != chosen->id || later.cluster != chosen->cluster) continue;
     const Index shared = later.forked_after ? later.forked_after : Index{later.begin.value - 1};
     if (shared >= (selected.dispute ? selected.dispute->after : chosen->tail.end.index)) continue;
-    const std::string why = "two copies of the cluster continued differently after index " + std::to_string(shared.value);
+    const std::string why = "two copies of the cluster continued differently after index " +
+                            std::to_string(shared.value);
     selected.dispute = {shared, must_choose(why, std::array{chosen, &later}).value()};
   }
   return selected;

@@ -47,10 +47,10 @@ struct Damage {
 
 struct Timeline {
   TimelineId id, predecessor;
-  std::uint64_t cluster = 0;   // the ID with which the cluster that writes it was bootstrapped
-  std::uint64_t lineage = 0;   // the same for a timeline and all its successors
-  std::uint64_t sequence = 0;  // higher than that of every timeline that was listed when it began
-  Index begin;                 // its first entry, which retention may have removed
+  std::uint64_t cluster = 0;           // the ID with which the cluster that writes it was bootstrapped
+  std::uint64_t lineage = 0;           // the same for a timeline and all its successors
+  std::uint64_t sequence = 0;          // higher than that of every timeline that was listed when it began
+  Index begin;                         // its first entry, which retention may have removed
   Index restored_index, forked_after;  // see history.proto
   std::uint64_t restored_chain = 0;
   Tail tail;

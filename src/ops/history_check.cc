@@ -117,9 +117,10 @@ Finding check_test_restores(const TestRestores& state) {
 }
 
 Finding damage_finding(const std::string& what) {
-  return finding(Level::Warning, "some past states are not restorable: " + what,
-                 "make sure that no lifecycle rule or person deletes files of the archive; `rqlited history list` shows "
-                 "the remaining ranges");
+  return finding(
+      Level::Warning, "some past states are not restorable: " + what,
+      "make sure that no lifecycle rule or person deletes files of the archive; `rqlited history list` shows "
+      "the remaining ranges");
 }
 
 std::vector<Finding> check_history(const std::vector<HistoryStatus>& nodes,

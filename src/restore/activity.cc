@@ -6,7 +6,7 @@
 #include <string>
 
 #include "archive/catalog_files.h"
-#include "archive/database_places.h"
+#include "archive/locations.h"
 #include "history/reader.h"
 
 namespace rq::restore {

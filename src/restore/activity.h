@@ -1,5 +1,5 @@
-// When each cluster last wrote to a history archive, in any of its databases. One database alone can be idle for so long
-// that the timeline of a restore drill looks like its successor.
+// When each cluster last wrote to a history archive, in any of its databases. One database alone can be idle for so
+// long that the timeline of a restore drill looks like its successor.
 //
 // The call blocks. Errors: those of history::Reader and archive::CatalogFiles.
 #pragma once

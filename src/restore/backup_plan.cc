@@ -6,7 +6,7 @@
 
 #include "archive/backup_search.h"
 #include "archive/checksum.h"
-#include "archive/database_places.h"
+#include "archive/locations.h"
 #include "archive/rules.h"
 #include "base/go_text.h"
 #include "base/log.h"
@@ -23,7 +23,7 @@ archive::Target renamed(archive::Target target, const std::string& file_name) {
 }
 
 // The catalog files of the cluster that made the backup.
-Result<std::vector<archive::CatalogName>> catalogs_for(archive::CatalogFiles& files, const archive::Stored& main) {
+Result<std::vector<archive::CatalogName>> catalogs_for(archive::CatalogFiles& files, const archive::StoredFile& main) {
   Result<std::vector<archive::CatalogName>> all = files.list();
   // A key that may read only the backup of `main` is enough for a cluster without other databases.
   if (!all && all.error().code == Errc::Unauthorized) {
@@ -50,8 +50,8 @@ Result<std::vector<archive::CatalogName>> catalogs_for(archive::CatalogFiles& fi
   return all;
 }
 
-Result<std::int64_t> time_to_restore(const archive::RestoreConfig& config, archive::Place& place,
-                                     const archive::Target& plain, const archive::Stored& main) {
+Result<std::int64_t> time_to_restore(const archive::RestoreConfig& config, archive::Storage& place,
+                                     const archive::Target& plain, const archive::StoredFile& main) {
   if (config.latest || main.name == plain.name) return archive::kLatest;
   RQ_TRY(
       const archive::FoundBackups found,
@@ -63,18 +63,19 @@ Result<std::int64_t> time_to_restore(const archive::RestoreConfig& config, archi
 }
 
 // See archive::conflict_name().
-Result<> refuse_if_disputed(const archive::Target& target, archive::Place& place, const archive::Stored& main) {
+Result<> refuse_if_disputed(const archive::Target& target, archive::Storage& place, const archive::StoredFile& main) {
   const std::string cluster = archive::label(main, archive::kLabelCluster);
   if (cluster.empty()) return {};
   const std::string prefix = archive::conflict_prefix(target.name, cluster);
-  const Result<std::vector<archive::Stored>> conflicts = place.list(prefix, std::chrono::minutes(1));
+  const Result<std::vector<archive::StoredFile>> conflicts = place.list_prefix(prefix, std::chrono::minutes(1));
   if (!conflicts) return conflicts.error().code == Errc::Unauthorized ? Result<>() : fail(conflicts.error());
   if (conflicts->empty()) return {};
   const std::string& file = conflicts->front().name;
   const std::string other = file.substr(std::min(file.size(), prefix.size()));
-  std::string text = "two running clusters have written backups under this name, and the newest may be from a drill or "
-                     "a copy. To restore " + target.shown(main.name) + " of cluster " + cluster + ", remove " +
-                     target.shown(file);
+  std::string text =
+      "two running clusters have written backups under this name, and the newest may be from a drill or "
+      "a copy. To restore " +
+      target.shown(main.name) + " of cluster " + cluster + ", remove " + target.shown(file);
   RQ_TRY(const archive::FoundBackups found,
          archive::search_backups(place, target.name, {archive::kLabelCluster, other, archive::kLatest}));
   const std::string key = target.type == "s3" ? "path" : "name";
@@ -86,9 +87,9 @@ Result<> refuse_if_disputed(const archive::Target& target, archive::Place& place
 
 // Empty: it had no backup yet.
 Result<std::string> source_of(const archive::ListedDatabase& database, const archive::Target& plain,
-                              std::int64_t until_ms, io::Disk& disk, const Clock& clock) {
-  const std::unique_ptr<archive::Place> place = archive::open_database_place(plain, database.name, disk, clock,
-                                                                             archive::Use::Read);
+                              std::int64_t until_ms) {
+  const std::unique_ptr<archive::Storage> place = archive::open_database_backups(plain, database.name,
+                                                                                 archive::Use::Read);
   const archive::Target target = archive::database_target(plain, database.name);
   const auto search = [&](std::optional<std::string> id) {
     return archive::search_backups(*place, target.name, {archive::kLabelDatabase, std::move(id), until_ms});
@@ -108,7 +109,7 @@ Result<std::string> source_of(const archive::ListedDatabase& database, const arc
   }
   if (!found.newest && !found.later && !database.restored) return std::string();
   std::string id = hex_text(database.id);  // without a file the database then reports that its backup is missing
-  if (const std::optional<archive::Stored>& file = found.newest ? found.newest : found.later) {
+  if (const std::optional<archive::StoredFile>& file = found.newest ? found.newest : found.later) {
     if (!found.newest) doubt = "it has no backup from before that of main";
     if (!doubt.empty())
       log::warn(kDownloaderLog, "auto-restore: database " + database.name + " is restored from " +
@@ -132,11 +133,10 @@ std::uint64_t cluster_label(const replica::MembershipRecord& record) {
 
 bool is_backup_source(std::string_view source) { return source.starts_with(kBackupSource); }
 
-Result<BackupPlan> plan_backup_restore(const archive::RestoreConfig& config, archive::Place& place,
-                                       const archive::Stored& main, io::Disk& disk, const Clock& clock) {
+Result<BackupPlan> plan_backup_restore(const archive::RestoreConfig& config, archive::Storage& place,
+                                       const archive::StoredFile& main) {
   RQ_CHECK(refuse_if_disputed(config.target, place, main));
-  const std::unique_ptr<archive::CatalogFiles> files = archive::open_catalog_files(config.target, disk, clock,
-                                                                                   archive::Use::Read);
+  const std::unique_ptr<archive::CatalogFiles> files = archive::open_catalog_files(config.target, archive::Use::Read);
   RQ_TRY(const std::vector<archive::CatalogName> names, catalogs_for(*files, main));
   if (names.empty()) return BackupPlan();
   RQ_TRY(const archive::CatalogFile newest, files->read(names.back()));
@@ -147,7 +147,7 @@ Result<BackupPlan> plan_backup_restore(const archive::RestoreConfig& config, arc
   RQ_TRY(const std::vector<archive::ListedDatabase> databases, archive::databases_at(*files, names, until_ms));
   BackupPlan plan{.cluster = names.back().cluster};
   for (const archive::ListedDatabase& database : databases) {
-    RQ_TRY(std::string source, source_of(database, plain, until_ms, disk, clock));
+    RQ_TRY(std::string source, source_of(database, plain, until_ms));
     plan.databases.push_back({database, std::move(source)});
   }
   log::info(kDownloaderLog, "auto-restore: found " + std::to_string(databases.size()) +
@@ -158,7 +158,7 @@ Result<BackupPlan> plan_backup_restore(const archive::RestoreConfig& config, arc
   return plan;
 }
 
-Result<archive::Download> download_database(DatabaseDownload wanted, archive::Place& place, io::Disk& disk,
+Result<archive::Download> download_database(DatabaseDownload wanted, archive::Storage& place, io::Disk& disk,
                                             Clock& clock, Metrics& metrics) {
   std::string id, file_name;
   std::int64_t until_ms = 0;

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "archive/downloader.h"
+#include "io/disk.h"
 #include "replica/membership.h"
 #include "restore/database_creation.h"
 
@@ -26,8 +27,8 @@ struct BackupPlan {
 };
 // `main`: the backup of `main` that is restored, from `place`. If it is the newest of its cluster, so are the others.
 // Otherwise they are those of its time.
-Result<BackupPlan> plan_backup_restore(const archive::RestoreConfig& config, archive::Place& place,
-                                       const archive::Stored& main, io::Disk& disk, const Clock& clock);
+Result<BackupPlan> plan_backup_restore(const archive::RestoreConfig& config, archive::Storage& place,
+                                       const archive::StoredFile& main);
 
 // `place`: that of `database`. The image becomes the file `name` in `dir`, which exists.
 struct DatabaseDownload {
@@ -35,7 +36,7 @@ struct DatabaseDownload {
   std::string database, source;
   std::string dir, name;
 };
-Result<archive::Download> download_database(DatabaseDownload wanted, archive::Place& place, io::Disk& disk,
+Result<archive::Download> download_database(DatabaseDownload wanted, archive::Storage& place, io::Disk& disk,
                                             Clock& clock, Metrics& metrics);
 
 }  // namespace rq::restore

@@ -87,8 +87,9 @@ class Creation {
     for (const catalog::Request& request : requests) {
       const auto promise = std::make_shared<std::promise<Result<catalog::Service::Outcome>>>();
       outcomes.push_back(promise->get_future());
-      databases_.request(request, kCreationTime,
-                         [promise](Result<catalog::Service::Outcome> outcome) { promise->set_value(std::move(outcome)); });
+      databases_.request(request, kCreationTime, [promise](Result<catalog::Service::Outcome> outcome) {
+        promise->set_value(std::move(outcome));
+      });
     }
     bool progress = false;
     Result<> result;

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "archive/database_places.h"
+#include "archive/locations.h"
 #include "history/rules.h"
 #include "restore/history_source.h"
 
@@ -18,7 +18,8 @@ constexpr std::size_t kReasonBytesMax = 300;             // the catalog is repli
 class DatabasePlanner {
  public:
   DatabasePlanner(const archive::HistoryConfig& config, const archive::ListedDatabase& database)
-      : database_(database), storage_(archive::open_database_storage(config, database.name)), reader_(*storage_, &clock_) {}
+      : database_(database), storage_(archive::open_database_storage(config, database.name)),
+        reader_(*storage_, &clock_) {}
 
   // Empty: it had no restorable state yet.
   Result<std::string> source(const history::Point& point, std::vector<std::string>& warnings) {

@@ -46,8 +46,8 @@ pb::HistoryResponse failure(const Error& error) { return history_refusal(status_
 
 pb::HistoryResponse refuse_without_undo(const Error& error) {
   const int status = error.code == Errc::Timeout ? 409 : status_of(error);
-  return history_refusal(status, "the restore could not be undone, because " + error.text() +
-                                     "; retry later, or use the option no_undo");
+  return history_refusal(
+      status, "the restore could not be undone, because " + error.text() + "; retry later, or use the option no_undo");
 }
 
 std::string restore_json(const pb::HistoryEvent& event) {
@@ -206,9 +206,9 @@ Result<> HistoryService::verify_undo() {
   if (!own || ranges.empty()) return {};  // nothing was written, or the check before the load decides
   const Index present = ranges.back().to.index;
   RQ_TRY(const history::Verified verified, restorer_.verify({own->id, present}, [this](history::Progress progress) {
-           if (progress.phase == "hash") progress.phase = "replay";
-           set_progress(progress);
-         }));
+    if (progress.phase == "hash") progress.phase = "replay";
+    set_progress(progress);
+  }));
   if (verified.verdict != history::Verified::Verdict::Failed) return {};
   archiver_.note_damage(own->id, present, verified.detail);
   return archiver_.sync(Archiver::Goal::Restorable, node_.clock().now() + kSyncTime);

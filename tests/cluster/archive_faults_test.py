@@ -170,7 +170,7 @@ def test_continue_if_missing_covers_only_a_store_without_backups():
             keys["continue_if_missing"] = True
             assert "NoSuchBucket" in failure(dict(s3.sub(path="db.gz"), bucket="typo"), **keys)
             assert "SignatureDoesNotMatch" in failure(dict(s3.sub(path="db.gz"), secret_access_key="typo"), **keys)
-            assert "No such file or directory" in failure({"dir": c.base + "/unmounted", "name": "db"}, "file", **keys)
+            assert "its volume is mounted" in failure({"dir": c.base + "/unmounted", "name": "db"}, "file", **keys)
         assert '"restore": "latest"' in failure(s3.sub(path="other.gz"), continue_if_missing=True)
         node.start(extra=restore(c.base, "s3", s3.sub(path="db.gz"), continue_if_missing=True)).wait_ready()
         assert "there is no backup at" in node.log()

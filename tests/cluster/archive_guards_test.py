@@ -2,6 +2,7 @@
 """Backups and history in places that are broken or protected against deletion, and across planned changes."""
 
 import json
+import os
 import shutil
 import signal
 from pathlib import Path
@@ -54,6 +55,18 @@ def protect(request):
         raise Refused(403, "AccessDenied", "Access Denied")
 
 
+def test_a_blocked_directory_of_backups_does_not_delay_a_shutdown():
+    with Cluster(1) as cluster:
+        node, config = cluster.nodes[0], Path(cluster.base, "backup.json")
+        os.mkfifo(Path(cluster.base, "METADATA.json"))  # open() blocks, as on an NFS mount without its server
+        sub = {"dir": cluster.base, "name": "db"}
+        config.write_text(json.dumps({"type": "file", "interval": "100ms", "sub": sub}))
+        node.args = ["-auto-backup", str(config)]
+        node.start().wait_ready().execute(TABLE)
+        wait_for(lambda: node.json("GET", "/debug/vars")["store"]["num_provider_checks"], "a backup", pause=0.05)
+        assert node.stop() == 0
+
+
 def test_a_bucket_with_object_lock_and_no_permission_to_delete():
     with archiving_cluster(1, kind="s3", start=False, keep="1s") as (cluster, archive, model):
         server, node = archive.store.server, cluster.nodes[0]
@@ -94,26 +107,28 @@ def test_a_transfer_to_a_new_node_leaves_no_gap():
 
 def test_a_move_waits_until_the_changes_are_delivered():
     with Cluster(2) as cluster:
-        first, output = cluster.nodes[0], Path(cluster.base, "out", "changes")
-        output.parent.mkdir()
-        config = Path(cluster.base, "cdc.json")
-        config.write_text(json.dumps({"endpoint": f"file:{output}", "databases": ["shop"]}))
-        for node in cluster.nodes:
+        first = cluster.nodes[0]
+        outputs = [Path(cluster.base, f"receiver-{node.id}", "changes") for node in cluster.nodes]
+        for node, output in zip(cluster.nodes, outputs, strict=True):
+            output.parent.mkdir()
+            config = Path(cluster.base, f"cdc-{node.id}.json")
+            config.write_text(json.dumps({"endpoint": f"file:{output}", "databases": ["shop"]}))
             node.args += ["-cdc-config", str(config)]
         shop = databases.create(cluster.start().leader(), "shop", TABLE, nodes=["n1"])
-        shutil.rmtree(output.parent)  # the receiver is down
+        shutil.rmtree(outputs[0].parent)  # the receiver is down
         for count, target in enumerate(("n2", "n1"), 1):
             shop.execute(insert(count))
             databases.manage(first, "PATCH", "shop", {"nodes": [target]})
             if count == 1:
                 wait_for(lambda: "waiting, because CDC has not delivered" in first.log(), "the move to wait", PATIENCE)
                 assert "n1" in databases.entry(first, "shop")["voters"]
-                output.parent.mkdir()
+                outputs[0].parent.mkdir()
             databases.wait_settled(cluster, lambda now, target=target: now["shop"]["voters"] == [target])
         databases.eventually(lambda: Scoped(first, "shop").execute(insert(3)), "a write")
 
         def delivered():
-            elements = [one for line in output.read_text().split("\n")[:-1] for one in json.loads(line)["payload"]]
+            lines = [line for output in outputs for line in output.read_text().split("\n")[:-1]]
+            elements = [one for line in lines for one in json.loads(line)["payload"]]
             assert not any("reset" in one for one in elements), elements
             return {event["after"]["v"] for one in elements for event in one["events"]} == {1, 2, 3}
 

@@ -4,11 +4,10 @@
 
 #include "app/rqlited/databases.h"
 #include "app/rqlited/part.h"
-#include "archive/database_places.h"
+#include "archive/locations.h"
 #include "archive/uploader.h"
 #include "base/go_text.h"
 #include "base/log.h"
-#include "io/posix_disk.h"
 #include "restore/backup_plan.h"
 #include "restore/catalog_archiver.h"
 #include "restore/first_load.h"
@@ -89,7 +88,7 @@ class AutoBackup final : public Part {
       archive::BackupConfig config = *main_config_;
       config.target = archive::database_target(config.target, info_->name);
       begin(std::move(config),
-            archive::open_database_place(main_config_->target, info_->name, store.disk(), *clock_, archive::Use::Write),
+            archive::open_database_backups(main_config_->target, info_->name, archive::Use::Write),
             store);
       return {};
     }
@@ -105,16 +104,15 @@ class AutoBackup final : public Part {
     archive::Target& target = config->target;
     if (target.type == "file")
       target.volume = std::make_shared<archive::Volume>(target.options.at("dir"), store.data_dir() + "/backup-volume");
-    const Result<> opened = restore::check_destination(store, target.shown(target.name), [target] {
-      io::PosixDisk disk;
-      return archive::try_main_place(target, disk, SystemClock());
+    const Result<> opened = restore::check_destination(store, target.shown(target.name), [target]() -> Result<> {
+      RQ_CHECK(archive::open_backups(target, archive::Use::Write));
+      return {};
     });
     if (!opened) return failed(opened.error().text());
-    catalog_.emplace(restore::CatalogArchiver::Options{"uploader", restore::cluster_label, archive::file_name_of(config->target),
-                                              retention_of(*config)},
-                     archive::open_catalog_files(config->target, store.disk(), *clock_, archive::Use::Write), *node_,
-                     store, *databases_);
-    begin(*config, archive::open_main_place(target, store.disk(), *clock_), store);
+    catalog_.emplace(restore::CatalogArchiver::Options{"uploader", restore::cluster_label,
+                                                       archive::file_name_of(target), retention_of(*config)},
+                     archive::open_catalog_files(target, archive::Use::Write), *node_, store, *databases_);
+    begin(*config, archive::open_main_backups(target), store);
     return {};
   }
 
@@ -146,7 +144,7 @@ class AutoBackup final : public Part {
   }
 
  private:
-  void begin(archive::BackupConfig config, std::unique_ptr<archive::Place> place, store::Store& store) {
+  void begin(archive::BackupConfig config, std::unique_ptr<archive::Storage> place, store::Store& store) {
     uploader_ = std::make_unique<archive::Uploader>(std::move(config), std::move(place), *clock_, *metrics_);
     uploader_->start(database_.emplace(*node_, store, *clock_, *databases_, info_->id));
   }

@@ -7,7 +7,7 @@
 
 #include "app/rqlited/databases.h"
 #include "app/rqlited/part.h"
-#include "archive/database_places.h"
+#include "archive/locations.h"
 #include "archive/downloader.h"
 #include "base/go_text.h"
 #include "base/log.h"
@@ -103,7 +103,7 @@ class AutoRestore final : public Part {
   void begin_named(store::Store& store) {
     const Result<archive::RestoreConfig> config = read_config(store);
     if (config)
-      place_ = archive::open_database_place(config->target, info_->name, store.disk(), *clock_, archive::Use::Read);
+      place_ = archive::open_database_backups(config->target, info_->name, archive::Use::Read);
     const auto build = [this, config, &store]() -> Result<restore::Image> {
       if (!config) return fail(config.error());
       RQ_CHECK(store.disk().make_dirs(folder(store)));
@@ -166,13 +166,12 @@ class AutoRestore final : public Part {
   }
 
   Result<std::optional<archive::Download>> fetch(const archive::RestoreConfig& config, store::Store& store) {
-    RQ_TRY(const std::unique_ptr<archive::Place> place,
-           archive::open(config.target, store.disk(), *clock_, archive::Use::Read));
+    RQ_TRY(const std::unique_ptr<archive::Storage> place, archive::open_backups(config.target, archive::Use::Read));
     RQ_CHECK(store.disk().make_dirs(folder(store)));
     RQ_TRY(std::optional<archive::Download> download,
            archive::Downloader(config, *place, store.disk(), *clock_, *metrics_).run(folder(store), kImage));
     if (!download) return download;
-    RQ_TRY(plan_, restore::plan_backup_restore(config, *place, download->file, store.disk(), *clock_));
+    RQ_TRY(plan_, restore::plan_backup_restore(config, *place, download->file));
     return download;
   }
 
@@ -205,7 +204,7 @@ class AutoRestore final : public Part {
   Databases* databases_ = nullptr;
   std::shared_ptr<restore::RestoreQueue> queue_ = std::make_shared<restore::RestoreQueue>();
   restore::BackupPlan plan_;               // only in `main`
-  std::unique_ptr<archive::Place> place_;  // only in the others
+  std::unique_ptr<archive::Storage> place_;  // only in the others
   std::atomic<bool> stopping_{false};
   std::optional<restore::Procedure> procedure_;
 };

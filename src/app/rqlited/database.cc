@@ -292,10 +292,9 @@ void Database::step_down() {
   if (!store_ || !options_.raft_shutdown_stepdown || !store_->is_leader() || node_->view().conf().voters.size() < 2)
     return;
   log::info(log::Event::SteppingDown, "rqlited", "stepping down as Leader before shutdown");
-  (void)node_->view().wait_until(process_.clock.now() + std::chrono::milliseconds(700),
-                                 [this, index = store_->applied()] {
-                                   return backlog(index, cluster::Handover::Leadership).empty();
-                                 });
+  (void)node_->view().wait_until(
+      process_.clock.now() + std::chrono::milliseconds(700),
+      [this, index = store_->applied()] { return backlog(index, cluster::Handover::Leadership).empty(); });
   auto done = std::make_shared<std::promise<Result<>>>();
   auto future = done->get_future();
   store_->transactions().when_none_writes(std::chrono::milliseconds(500), [this, done] {

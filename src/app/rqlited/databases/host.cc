@@ -146,7 +146,8 @@ void Host::lead(const catalog::NodeFacts& facts, const catalog::Entry& entry, Sl
   using Kind = catalog::LeaderStep::Kind;
   const catalog::LeaderStep step = catalog::next_leader_step(facts, entry, slot.facts);
   // A member that does not respond has nothing to give.
-  const bool departs = step.kind == Kind::Transfer || (step.kind == Kind::Remove && !slot.facts.silent.contains(step.node));
+  const bool departs = step.kind == Kind::Transfer ||
+                       (step.kind == Kind::Remove && !slot.facts.silent.contains(step.node));
   if (!departs) slot.awaited = {};
   if (step.kind == Kind::None || slot.changing || now() < slot.change_at) return;
   Database& database = *slot.copy->database();

@@ -35,7 +35,8 @@ std::string timeline_json(const Timeline& timeline, std::uint64_t bytes) {
   tree["bytes"] = bytes;
   tree["ranges"].set_raw(restore::json_array(history::ranges(timeline), restore::range_json));
   restore::put_mark(tree["archived"], timeline.tail.end);
-  tree["bases"].set_raw(restore::json_array(timeline.bases, [](const history::BaseName& base) { return to_json(base.mark); }));
+  tree["bases"].set_raw(
+      restore::json_array(timeline.bases, [](const history::BaseName& base) { return to_json(base.mark); }));
   tree["events"].set_raw(restore::json_array(timeline.events, event_json));
   return restore::json_of(tree);
 }
@@ -163,7 +164,8 @@ Result<int> history_list(HistoryCommand& command) {
   if (command.flags.json) {
     const std::string more = databases.empty()
                                  ? ""
-                                 : ",\"databases\":" + restore::json_array(databases, std::mem_fn(&ArchivedDatabase::json));
+                                 : ",\"databases\":" +
+                                       restore::json_array(databases, std::mem_fn(&ArchivedDatabase::json));
     RQ_CHECK(command.print("{\"timelines\":" + restore::json_array(items, std::identity()) + more + "}"));
   } else {
     for (const ArchivedDatabase& database : databases) RQ_CHECK(command.print(database.text()));

@@ -12,6 +12,7 @@
 
 #include "app/rqlited/commands.h"
 #include "app/rqlited/history/command.h"
+#include "archive/locations.h"
 #include "base/log.h"
 #include "config/go_flags.h"
 #include "restore/history_json.h"
@@ -38,8 +39,8 @@ constexpr std::array kSubcommands = {
                " timeline json unproven extensions-path extensions-trust ", history_restore},
     Subcommand{"serve", " -at POINT", "Serve a past state as a temporary read-only node", " at ",
                " timeline http-addr auth unproven tmp-dir extensions-path extensions-trust ", history_serve},
-    Subcommand{"verify", " [-from POINT | -at POINT]", "Replay each base to the next one and compare the databases", " ",
-               " timeline json from at tmp-dir extensions-path extensions-trust ", history_verify},
+    Subcommand{"verify", " [-from POINT | -at POINT]", "Replay each base to the next one and compare the databases",
+               " ", " timeline json from at tmp-dir extensions-path extensions-trust ", history_verify},
     Subcommand{"forget", " -timeline ID", "Delete a timeline that has not been written for an hour", " timeline ", " ",
                history_forget},
 };

@@ -9,7 +9,7 @@
 #include "app/rqlited/history/routes.h"
 #include "app/rqlited/server.h"
 #include "app/rqlited/version.h"
-#include "archive/database_places.h"
+#include "archive/locations.h"
 #include "base/go_text.h"
 #include "base/log.h"
 #include "base/log_event.h"
@@ -88,8 +88,7 @@ class History final : public Part {
     options_ = &around.options;
     node_ = &around.node;
     if (info_->is_main() && config_.target.type == "file" && !read_only_)
-      config_.target.volume = std::make_shared<archive::Volume>(
-          config_.location(), info_->dir + "/history-volume");
+      config_.target.volume = std::make_shared<archive::Volume>(config_.location(), info_->dir + "/history-volume");
     if (read_only_) around.api.refuse_queued_writes(store::Store::kReadOnly);
     add_history_routes(around, [this] { return service_.get(); });
   }
@@ -99,7 +98,8 @@ class History final : public Part {
     for (const char* const directory : {kRewindDirectory, kVerifyDirectory}) own_restorer(store, directory).clean();
     if (info_->is_main()) queue_->main_is_restored = [&store] { return !store.is_untouched(); };
     if (!info_->restore_from.empty() && !restore::is_backup_source(info_->restore_from) && store.is_untouched())
-      begin_procedure(store, [this, &store] { return build_named(store); }, restore::Policy::of_named_database());
+      begin_procedure(
+          store, [this, &store] { return build_named(store); }, restore::Policy::of_named_database());
     if (!at_.empty()) {
       if (const Result<> begun = begin_restore(store); !begun)
         return fail(Errc::BadRequest, "-history-restore failed: " + begun.error().text());
@@ -197,14 +197,15 @@ class History final : public Part {
     archiver_ = history::Archiver::start({config_, release, agreed_scrub, has_databases}, store, node_->clock());
     if (info_->is_main())
       catalog_ = std::make_unique<restore::CatalogArchiver>(
-          restore::CatalogArchiver::Options{"history", restore::timeline_cluster, "", config_.keep}, archive::open_catalog_files(config_),
-          *node_, store, *databases_);
+          restore::CatalogArchiver::Options{"history", restore::timeline_cluster, "", config_.keep},
+          archive::open_catalog_files(config_), *node_, store, *databases_);
     if (verify_interval_.count() > 0)
       verifier_ = std::make_unique<restore::Verifier>(
           restore::Verifier::Context{*node_, store, *archiver_, queue_->verification, stopping_},
           own_restorer(store, kVerifyDirectory), verify_interval_);
-    service_ = std::make_unique<restore::HistoryService>(*node_, store, *archiver_, archive::open_database_storage(config_, config_.database), own_restorer(store, kRewindDirectory),
-                                                stopping_, catalog_.get(), verifier_.get());
+    service_ = std::make_unique<restore::HistoryService>(
+        *node_, store, *archiver_, archive::open_database_storage(config_, config_.database),
+        own_restorer(store, kRewindDirectory), stopping_, catalog_.get(), verifier_.get());
     return {};
   }
 
@@ -221,7 +222,8 @@ class History final : public Part {
       log::warn("history",
                 "-history-restore will fail unless another node restores the cluster: " + source.error().text());
     }
-    begin_procedure(store, [this, &store] { return build_main(store); }, policy_of_main());
+    begin_procedure(
+        store, [this, &store] { return build_main(store); }, policy_of_main());
     return {};
   }
 
@@ -234,7 +236,8 @@ class History final : public Part {
       RQ_TRY(source.mark, reader.resolve(timeline, point_));
       return source;
     }
-    RQ_TRY(restore::HistoryPlan plan, restore::plan_history_restore(source_config_, reader, timeline, point_, stopping_));
+    RQ_TRY(restore::HistoryPlan plan,
+           restore::plan_history_restore(source_config_, reader, timeline, point_, stopping_));
     source.timeline = plan.timeline;
     source.mark = plan.main;
     source.warnings.insert(source.warnings.end(), plan.warnings.begin(), plan.warnings.end());
@@ -265,7 +268,8 @@ class History final : public Part {
   Result<restore::Image> build_named(store::Store& store) {
     RQ_TRY(const history::RestoreSource source, restore::parse_history_source(info_->restore_from));
     if (source_file_.empty())
-      return fail(Errc::Unsupported, "this node needs -history or -history-restore-from until the restore has finished");
+      return fail(Errc::Unsupported,
+                  "this node needs -history or -history-restore-from until the restore has finished");
     return replay(store, source, "index " + std::to_string(source.index.value));
   }
 
@@ -280,11 +284,11 @@ class History final : public Part {
 
   Result<restore::Image> replay(store::Store& store, const history::RestoreSource& source, const std::string& point) {
     RQ_TRY(restore::Restorer::Restored restored, restorer(store).run(source, unproven_, progress_log()));
-    return restore::Image{
-        .path = std::move(restored.path),
-        .image = std::move(restored.image),
-        .pragmas = std::move(restored.pragmas),
-        .description = point + " of timeline " + id_text(source.timeline) + (restored.proven ? ": proven" : ": not proven")};
+    return restore::Image{.path = std::move(restored.path),
+                          .image = std::move(restored.image),
+                          .pragmas = std::move(restored.pragmas),
+                          .description = point + " of timeline " + id_text(source.timeline) +
+                                         (restored.proven ? ": proven" : ": not proven")};
   }
 
   std::function<void(const history::Progress&)> progress_log() const {

@@ -53,7 +53,8 @@ pb::HistoryResponse forwarded(const Result<std::string>& reply, const pb::Histor
   const Error error = reply ? Error{Errc::Corrupt, "malformed RPC response"} : reply.error();
   const bool writes = request.kind() == pb::HistoryRequest::RESTORE && !request.dry_run();
   if (writes && error.effect != WriteEffect::None) return restore::unconfirmed_restore(error);
-  if (error.code == Errc::Unsupported) return restore::history_refusal(404, kDisabled);  // the leader runs an earlier release
+  if (error.code == Errc::Unsupported)
+    return restore::history_refusal(404, kDisabled);  // the leader runs an earlier release
   if (error.code == Errc::Unauthorized) return restore::history_refusal(401, error.text());
   return restore::history_refusal(503, "no response from the leader: " + error.text());
 }

@@ -236,6 +236,8 @@ impl Handle {
                 Ok(result) => found(&with_metadata(&result)),
                 // The same with a body says why.
                 Err(fail) if is_bare(&fail) => Err(self.store.get(&path).await.err().map_or(fail, Fail::from)),
+                // Only a body tells a missing object from a missing bucket.
+                Err(Fail::NotFound(_)) => found(&with_metadata(&self.store.get(&path).await?)),
                 Err(fail) => Err(fail),
             }
         }))
