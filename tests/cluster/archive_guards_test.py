@@ -1,16 +1,18 @@
 #!/usr/bin/env python3
 """Backups and history in places that are broken or protected against deletion, and across planned changes."""
 
+import contextlib
+import http.server
 import json
 import os
-import shutil
 import signal
+import threading
 from pathlib import Path
 
 import databases_harness as databases
 from archive_faults_test import megabytes
 from archive_test import TABLE, backup, saved
-from databases_harness import PATIENCE, Scoped
+from databases_harness import PATIENCE
 from harness import Cluster, run_tests, wait_for
 from history_harness import Archive, archiving_cluster, insert, new_key, sync, transfer_leadership
 from history_stores import Directory
@@ -105,30 +107,48 @@ def test_a_transfer_to_a_new_node_leaves_no_gap():
         archive.check(model, index)
 
 
+@contextlib.contextmanager
+def receiver(elements, is_up):
+    """Yields the URL of a webhook."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            payload, up = json.loads(self.rfile.read(int(self.headers["Content-Length"])))["payload"], is_up.is_set()
+            elements.extend(payload if up else [])
+            self.send_response(200 if up else 503)
+            self.end_headers()
+
+        def log_message(self, *_):
+            pass
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}/"
+        finally:
+            server.shutdown()
+
+
 def test_a_move_waits_until_the_changes_are_delivered():
-    with Cluster(2) as cluster:
-        first = cluster.nodes[0]
-        outputs = [Path(cluster.base, f"receiver-{node.id}", "changes") for node in cluster.nodes]
-        for node, output in zip(cluster.nodes, outputs, strict=True):
-            output.parent.mkdir()
-            config = Path(cluster.base, f"cdc-{node.id}.json")
-            config.write_text(json.dumps({"endpoint": f"file:{output}", "databases": ["shop"]}))
+    elements, is_up = [], threading.Event()
+    with receiver(elements, is_up) as url, Cluster(2) as cluster:
+        first, config = cluster.nodes[0], Path(cluster.base, "cdc.json")
+        config.write_text(json.dumps({"endpoint": url, "databases": ["shop"]}))
+        for node in cluster.nodes:
             node.args += ["-cdc-config", str(config)]
         shop = databases.create(cluster.start().leader(), "shop", TABLE, nodes=["n1"])
-        shutil.rmtree(outputs[0].parent)  # the receiver is down
+        wait_for(lambda: "database=shop delivering changes" in first.log(), "CDC to start", PATIENCE)
         for count, target in enumerate(("n2", "n1"), 1):
-            shop.execute(insert(count))
+            databases.eventually(lambda count=count: shop.execute(insert(count)), "a write")
             databases.manage(first, "PATCH", "shop", {"nodes": [target]})
             if count == 1:
                 wait_for(lambda: "waiting, because CDC has not delivered" in first.log(), "the move to wait", PATIENCE)
-                assert "n1" in databases.entry(first, "shop")["voters"]
-                outputs[0].parent.mkdir()
+                assert shop.state() == "Leader"
+                is_up.set()
             databases.wait_settled(cluster, lambda now, target=target: now["shop"]["voters"] == [target])
-        databases.eventually(lambda: Scoped(first, "shop").execute(insert(3)), "a write")
+        databases.eventually(lambda: shop.execute(insert(3)), "a write")
 
         def delivered():
-            lines = [line for output in outputs for line in output.read_text().split("\n")[:-1]]
-            elements = [one for line in lines for one in json.loads(line)["payload"]]
             assert not any("reset" in one for one in elements), elements
             return {event["after"]["v"] for one in elements for event in one["events"]} == {1, 2, 3}
 

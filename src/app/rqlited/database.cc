@@ -134,7 +134,6 @@ bool Database::wants_changes() const {
 }
 
 std::string Database::backlog(Index index, cluster::Handover handover) const {
-  if (!store_->ready()) return {};  // a leader that cannot work must be able to give up its role
   std::string all;
   for (const auto& part : parts_)
     if (const std::string one = part->backlog(index, handover); !one.empty()) all += (all.empty() ? "" : " and ") + one;
