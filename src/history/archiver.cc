@@ -147,7 +147,7 @@ Result<> Archiver::sync(Goal goal, SteadyTime deadline) {
       const std::string state = lacks_base             ? "the writes are archived, but their base is not uploaded yet"
                                 : reached(goal, index) ? "the files of the archive could not be checked yet"
                                                        : "the latest writes are not archived yet";
-      return fail(Errc::Timeout, state + (error.empty() ? "" : ": " + error));
+      return fail(Errc::Timeout, error.empty() ? state : std::string(state).append(": ").append(error));
     }
     changed_.wait_for(lock, kLook);
   }

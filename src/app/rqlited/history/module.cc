@@ -166,7 +166,8 @@ class History final : public Part {
     if (path.empty()) return archive::HistoryConfig();
     path = std::filesystem::absolute(path).string();
     RQ_TRY(archive::HistoryConfig config, restore::read_history_config(path));
-    for (const std::string& remark : config.remarks) log::warn("history", path + ": " + remark);
+    const std::string where = path + ": ";
+    for (const std::string& remark : config.remarks) log::warn("history", where + remark);
     return config;
   }
 
