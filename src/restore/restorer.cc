@@ -70,6 +70,9 @@ Result<history::Verified> Restorer::verify(const history::RestoreSource& source,
   Output output{progress};
   const Result<> ran = run_command({"history", "verify", "-tmp-dir=" + directory_}, source, output);
   clean();
+  // If the last files are corrupt, the archive seems to end before the point.
+  if (output.error && output.error->code == Errc::NotFound)
+    return history::Verified{.verdict = history::Verified::Verdict::Failed, .detail = output.error->text()};
   RQ_CHECK(ran);
   if (!output.verified) return fail(Errc::Corrupt, "the process that verifies the archive has reported no result");
   return *std::move(output.verified);

@@ -8,7 +8,17 @@ from databases_harness import PATIENCE, Scoped, create, rows
 from disk_test import Mounts
 from doctor_test import doctor
 from harness import OLD_BINARY, Cluster, Node, mixed, run_tests, wait_for
-from history_harness import TABLE, Archive, archiving_cluster, bootstrap, insert, sync, wipe, write_segments
+from history_harness import (
+    TABLE,
+    Archive,
+    archiving_cluster,
+    bootstrap,
+    insert,
+    request_rewind,
+    sync,
+    wipe,
+    write_segments,
+)
 from history_model import assert_same, node_contents
 from history_stores import Directory
 from ops_test import metrics
@@ -59,6 +69,19 @@ def test_a_corrupt_file_is_found_and_healed_and_a_restart_keeps_the_result():
         node.stop()
         node.start(extra=["-history-verify-int", "24h"]).wait_ready()
         assert node.status("history")["verify"]["last_index"] > last
+
+
+def test_a_rewind_heals_a_corrupt_last_file():
+    with archiving_cluster(1) as (cluster, archive, model):
+        node = cluster.leader()
+        first, *_ = write_segments(model, node, 3)
+        present, segment = node_contents(node), archive.segments()[-1]
+        timeline = sync(node)["timeline"]  # the leader may begin another one
+        archive.store.write(segment, archive.store.read(segment)[:-1])
+        status, response = request_rewind(node, first, f"&timeline={timeline}")
+        assert status == 200, response
+        assert request_rewind(node, response["undo"])[0] == 200
+        assert_same(node_contents(node), present, "after the undo")
 
 
 def test_it_is_skipped_without_disk_space():
