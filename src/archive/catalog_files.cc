@@ -118,6 +118,18 @@ Result<> append_bounded(std::string& bytes, std::string_view chunk, const std::s
   return {};
 }
 
+Result<std::vector<std::string>> database_directories(Storage& storage, const std::string& prefix) {
+  RQ_TRY(const std::vector<StoredFile> entries, storage.list_prefix(prefix, kCatalogTimeout));
+  std::vector<std::string> names;
+  for (const StoredFile& entry : entries) {
+    const std::string path = entry.name.ends_with('/') ? entry.name.substr(0, entry.name.size() - 1) : entry.name;
+    if (std::string name = path.substr(path.rfind('/') + 1); name != kDatabasesDirectory && is_database_name(name))
+      names.push_back(std::move(name));
+  }
+  std::ranges::sort(names);
+  return names;
+}
+
 void add_created_until(std::int64_t time_ms, const CatalogFile& file, std::vector<ListedDatabase>& databases) {
   for (const ListedDatabase& database : file.databases) {
     if (database.created_ms > time_ms) continue;
@@ -140,6 +152,7 @@ class BackupCatalogs final : public CatalogFiles {
            place_->list_prefix(directory_ + std::string(kCatalogPrefix), kCatalogTimeout));
     return own_.among(files, [this](const CatalogName& name) { return is_own(name); });
   }
+  Result<std::vector<std::string>> directories() override { return database_directories(*place_, directory_); }
   Result<CatalogFile> read(const CatalogName& name) override {
     RQ_TRY(const Content content, download(name));
     return decode_catalog_file(content.bytes, target_.shown(directory_ + name.text()));
@@ -194,6 +207,9 @@ class HistoryCatalogs final : public CatalogFiles {
   Result<std::vector<CatalogName>> list() override {
     RQ_TRY(const std::vector<StoredFile> files, storage_->list(std::string(kDatabasesDirectory)));
     return own_.among(files, [this](const CatalogName& name) { return is_own(name); });
+  }
+  Result<std::vector<std::string>> directories() override {
+    return database_directories(*storage_, std::string(kDatabasesDirectory) + "/");
   }
   Result<CatalogFile> read(const CatalogName& name) override { return read_from(*storage_, name); }
   Result<> write(const CatalogName& name, const CatalogFile& file) override {
@@ -288,6 +304,16 @@ std::unique_ptr<CatalogFiles> open_catalog_files(const Target& backups, Use use)
 
 std::unique_ptr<CatalogFiles> open_catalog_files(const HistoryConfig& history) {
   return std::make_unique<HistoryCatalogs>(history);
+}
+
+std::string unlisted_databases_warning(CatalogFiles& files) {
+  std::string names;
+  for (const std::string& name : files.directories().value_or(std::vector<std::string>()))
+    names.append(names.empty() ? "" : ", ").append(name);
+  if (names.empty()) return {};
+  return "only the database main is restored, because databases/ has no catalog file of this cluster; either they were "
+         "deleted, or these databases there belong to other clusters: " +
+         names;
 }
 
 std::int64_t catalog_time(std::int64_t seen_ms, std::int64_t previous_ms, bool of_backups) {

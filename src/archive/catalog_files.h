@@ -63,6 +63,8 @@ class CatalogFiles {
  public:
   virtual ~CatalogFiles() = default;
   virtual Result<std::vector<CatalogName>> list() = 0;  // of all clusters, in order
+  // The names of the databases that have a directory here, whichever cluster they belong to. Sorted.
+  virtual Result<std::vector<std::string>> directories() = 0;
   virtual Result<CatalogFile> read(const CatalogName& name) = 0;
   virtual Result<> write(const CatalogName& name, const CatalogFile& file) = 0;
   virtual Result<> remove(const CatalogName& name) = 0;
@@ -71,6 +73,9 @@ class CatalogFiles {
 // They send no request before the first call.
 std::unique_ptr<CatalogFiles> open_catalog_files(const Target& backups, Use use);
 std::unique_ptr<CatalogFiles> open_catalog_files(const HistoryConfig& history);
+
+// For the restore of a cluster that has no catalog file. Empty if no databases can be seen.
+std::string unlisted_databases_warning(CatalogFiles& files);
 
 // The time for the name of a file: `seen_ms`, but later than that of the previous file. It is odd for backups and even
 // for history, so that their names never collide.

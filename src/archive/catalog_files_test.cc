@@ -29,6 +29,7 @@ class MemoryCatalogs final : public CatalogFiles {
     texts_.erase(name);
     return {};
   }
+  Result<std::vector<std::string>> directories() override { return std::vector<std::string>(); }
   void cancel() override {}
 
   // "NAME:ID ..." of cluster 1, or "error".

@@ -82,8 +82,9 @@ Result<> sync_directory(const std::string& path) {
   return system_failure("sync", path);
 }
 
-// The regular files in a directory, without hidden ones such as the ".nfs" files of NFS. nullopt: no such directory.
-Result<std::optional<std::vector<StoredFile>>> regular_files(const std::string& path) {
+// The regular files and subdirectories, without hidden ones such as the ".nfs" files of NFS. nullopt: no such
+// directory.
+Result<std::optional<std::vector<StoredFile>>> directory_entries(const std::string& path) {
   const std::unique_ptr<DIR, int (*)(DIR*)> directory(::opendir(path.c_str()), &::closedir);
   if (!directory && is_missing(errno)) return std::optional<std::vector<StoredFile>>();
   if (!directory) return system_failure("list", path);
@@ -99,6 +100,8 @@ Result<std::optional<std::vector<StoredFile>>> regular_files(const std::string& 
       if (!is_missing(errno)) return system_failure("examine a file in", path);
     } else if (S_ISREG(status.st_mode)) {
       files.push_back(stored_file(entry->d_name, status));
+    } else if (S_ISDIR(status.st_mode)) {
+      files.push_back(stored_file(std::string(entry->d_name) + "/", status));
     }
   }
 }
@@ -202,7 +205,7 @@ class DirectoryStorage final : public Storage {
   Result<std::vector<StoredFile>> list_prefix(const std::string& prefix, Timeout /*timeout*/) override {
     RQ_CHECK(begin_call(prefix + "any"));
     const std::string directory = prefix.substr(0, prefix.rfind('/') + 1);
-    RQ_TRY(std::optional<std::vector<StoredFile>> files, regular_files(path(directory)));
+    RQ_TRY(std::optional<std::vector<StoredFile>> files, directory_entries(path(directory)));
     if (!files) {
       RQ_CHECK(volume_->check());
       return std::vector<StoredFile>();
@@ -272,7 +275,7 @@ class DirectoryStorage final : public Storage {
     if (std::chrono::abs(now - last_cleanup_) < kCleanupInterval) return;
     last_cleanup_ = now;
     const std::string directory = path(kTemporaryDirectory) + "/";
-    const auto files = regular_files(directory).value_or(std::nullopt);
+    const auto files = directory_entries(directory).value_or(std::nullopt);
     if (!files) return;
     for (const StoredFile& file : *files)
       if (now - file.modified > kAbandonedAfter) ::unlink((directory + file.name).c_str());

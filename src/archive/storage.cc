@@ -27,7 +27,7 @@ Result<std::vector<StoredFile>> Storage::list(const std::string& directory) {
   RQ_TRY(std::vector<StoredFile> files, list_prefix(prefix, {}));
   // Consoles and copy tools add an empty object that is named like the directory.
   std::erase_if(files, [&prefix](const StoredFile& file) {
-    return !file.name.starts_with(prefix) || file.name[prefix.size()] == '.';
+    return !file.name.starts_with(prefix) || file.name[prefix.size()] == '.' || file.name.ends_with('/');
   });
   std::ranges::sort(files, {}, &StoredFile::name);
   return files;

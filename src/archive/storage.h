@@ -62,7 +62,8 @@ class Storage {
   // Calls `found`, then `sink` for each chunk. Their errors end the call and are returned. Memory: O(1).
   virtual Result<> get(const std::string& name, Timeout timeout, const Found& found, const Sink& sink) = 0;
   virtual Result<StoredFile> head(const std::string& name, Timeout timeout) = 0;
-  // The files that begin with `prefix` and have no "/" after it, in any order.
+  // The files that begin with `prefix` and have no "/" after it, in any order. Also such subdirectories, whose names
+  // end with "/" except in a directory of backups.
   virtual Result<std::vector<StoredFile>> list_prefix(const std::string& prefix, Timeout timeout) = 0;
   virtual Result<> remove(const std::string& name) = 0;  // succeeds if there is no such file
   // Any thread. A running call ends within a second, and later ones fail immediately.

@@ -5,6 +5,7 @@
 #include <gmock/gmock.h>
 
 #include <barrier>
+#include <set>
 #include <thread>
 #include <tuple>
 
@@ -124,8 +125,17 @@ TEST_P(StorageContract, AnErrorOfTheSinkEndsARead) {
   EXPECT_TRUE(read_all(*storage_, "d/a"));
 }
 
-// MemoryStorage is for one thread and ignores cancel().
+// MemoryStorage is for one thread, has no subdirectories and ignores cancel().
 class SharedStorageContract : public StorageContract {};
+
+TEST_P(SharedStorageContract, OnlyAListingByPrefixShowsSubdirectories) {
+  for (const char* const name : {"d/ab", "d/ac/file", "d/b"}) ASSERT_TRUE(storage_->create(name, "x"));
+  const std::vector<StoredFile> entries = storage_->list_prefix("d/a", {}).value();
+  std::set<std::string> names;
+  for (const StoredFile& entry : entries) names.insert(entry.name);
+  EXPECT_EQ(names, (std::set<std::string>{"d/ab", "d/ac/"}));
+  EXPECT_EQ(storage_->list("d").value().size(), 2U);
+}
 
 TEST_P(SharedStorageContract, ExactlyOneOfConcurrentCreatorsWins) {
   constexpr std::size_t kWriters = 4;

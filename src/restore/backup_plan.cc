@@ -32,21 +32,20 @@ Result<std::vector<archive::CatalogName>> catalogs_for(archive::CatalogFiles& fi
                   all.error().text());
     return std::vector<archive::CatalogName>();
   }
-  if (!all || all->empty()) return all;
+  if (!all) return all;
   const std::string cluster = archive::label(main, archive::kLabelCluster);
-  if (cluster.empty() && all->front().cluster == all->back().cluster) {
+  if (cluster.empty() && !all->empty() && all->front().cluster == all->back().cluster) {
     log::warn(kDownloaderLog,
               "auto-restore: the backup has no metadata; assuming that the files in databases/ belong to it");
     return all;
   }
-  if (cluster.empty())
+  if (cluster.empty() && !all->empty())
     return fail(Errc::BadRequest,
                 "the backup has no metadata, and databases/ has the catalog files of several clusters; "
                 "move away those that do not belong to it");
   std::erase_if(*all, [&cluster](const archive::CatalogName& name) { return hex_text(name.cluster) != cluster; });
-  if (all->empty())
-    log::warn(kDownloaderLog,
-              "auto-restore: only the database main is restored; the files in databases/ belong to other clusters");
+  if (const std::string warning = all->empty() ? archive::unlisted_databases_warning(files) : ""; !warning.empty())
+    log::warn(kDownloaderLog, "auto-restore: " + warning);
   return all;
 }
 

@@ -136,8 +136,8 @@ Result<> create_databases(const std::vector<PlannedDatabase>& plan, database::No
   for (const PlannedDatabase& planned : plan)
     if (planned.source.empty())
       log::warn(kRestoreLog, "database " + planned.listed.name +
-                                 " is restored empty, because it had no backup yet: either it was never written, or "
-                                 "its first writes are lost");
+                                 " is restored empty, because it has no backup: it was never written, its first "
+                                 "writes were not saved yet, or its files were deleted");
   return {};
 }
 

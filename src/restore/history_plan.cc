@@ -123,7 +123,11 @@ Result<HistoryPlan> plan_history_restore(const archive::HistoryConfig& config, h
     plan.timeline = located.timeline.id;
     plan.main = located.mark;
   }
-  if (names.empty()) return plan;
+  if (names.empty()) {
+    if (std::string warning = archive::unlisted_databases_warning(*files); !warning.empty())
+      plan.warnings.push_back(std::move(warning));
+    return plan;
+  }
   RQ_TRY(const bool last, is_last_of_cluster(reader, timeline));
   history::Point others = point;
   if (point.kind == Kind::Index || (point.kind == Kind::Latest && !last)) {

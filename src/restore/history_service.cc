@@ -107,6 +107,8 @@ void HistoryService::stop() {
 void HistoryService::serve(const pb::HistoryRequest& request, const Respond& respond) {
   if (request.kind() == pb::HistoryRequest::RESTORE) return begin_restore(request, respond);
   if (request.kind() != pb::HistoryRequest::SYNC) return respond(show());
+  if (store_.held() && store_.is_untouched())
+    return respond(history_refusal(503, "the database is not restored yet; /status?key=restore has the cause"));
   const SteadyTime deadline = node_.clock().now() + std::chrono::milliseconds(request.timeout_ms());
   const bool posted = syncs_.post([this, deadline, respond] {
     Result<> synced = archiver_.sync(Archiver::Goal::Restorable, deadline);

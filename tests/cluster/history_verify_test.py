@@ -132,6 +132,26 @@ def test_a_drill_reads_one_archive_and_writes_another_or_none():
         assert archive.files() == files
 
 
+def test_a_rebuild_says_which_databases_it_has_not_restored():
+    with archiving_cluster(1) as (cluster, archive, _):
+        node = cluster.leader()
+        sync(create(node, "shop", TABLE))
+        sync(node)
+        flags = ["-history-restore", "latest"]
+        wipe(cluster)
+        for base in (name for name in archive.files() if re.match(r"databases/shop/.*\.zst", name)):
+            archive.store.write(base, b"corrupt")
+        node.start(extra=flags)
+        wait_for(lambda: "cannot restore this database" in node.log(), "the failure", PATIENCE, 0.05)
+        assert Scoped(node, "shop").request("POST", "/db/history/sync")[0] == 503
+
+        wipe(cluster)
+        for catalog in (name for name in archive.files() if name.startswith("databases/catalog.")):
+            archive.store.remove(catalog)
+        node.start(extra=flags).wait_ready(PATIENCE)
+        assert re.search("only the database main is restored.*: shop$", node.log(), re.MULTILINE), node.log()
+
+
 @mixed(since=3)
 def test_the_archive_of_a_release_restores_and_verifies():
     with archiving_cluster(2, start=False) as (cluster, archive, model):

@@ -243,6 +243,11 @@ class Store:
             names = [name for name in names if delimiter not in name[len(prefix) :]]
         return names
 
+    def common_prefixes(self, bucket, arguments):
+        prefix, delimiter = arguments.get("prefix", ""), arguments.get("delimiter")
+        rests = [name[len(prefix) :] for name in self.names(bucket) if delimiter and name.startswith(prefix)]
+        return sorted({prefix + rest.split(delimiter)[0] + delimiter for rest in rests if delimiter in rest})
+
     def page(self, bucket, arguments, token):
         """Names, and the token of the next page or None. Tokens are names, so removals do not shift the pages."""
         names = [name for name in self.listed_names(bucket, arguments) if name.encode().hex() >= token]
@@ -265,6 +270,8 @@ class Store:
                 modified,
                 found.etag,
             )
+        for name in [] if token else self.common_prefixes(bucket, arguments):
+            out += "<CommonPrefixes><Prefix>%s</Prefix></CommonPrefixes>" % name
         return (out + "</ListBucketResult>").encode()
 
     def check(self, request, path, arguments, body):
@@ -446,6 +453,8 @@ class Azure(Store):
             out += "<Blob><Name>%s</Name><Properties><Last-Modified>%s</Last-Modified>" % (name, date_of(found.time))
             out += "<Content-Length>%d</Content-Length>" % len(found.content)
             out += "<Content-Type>application/octet-stream</Content-Type></Properties></Blob>"
+        for name in [] if token else self.common_prefixes(bucket, arguments):
+            out += "<BlobPrefix><Name>%s</Name></BlobPrefix>" % name
         return (out + "</Blobs><NextMarker>%s</NextMarker></EnumerationResults>" % (token or "")).encode()
 
     def sub(self, **more):

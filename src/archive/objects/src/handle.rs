@@ -261,6 +261,9 @@ impl Handle {
                 for object in &page.result.objects {
                     found(&plain(object))?;
                 }
+                for directory in &page.result.common_prefixes {
+                    found(&Found { name: format!("{directory}/"), size: 0, modified_ms: 0, metadata: Vec::new() })?;
+                }
                 self.note_progress();
                 // Some stores send an empty token on the last page.
                 let Some(token) = page.page_token.filter(|token| !token.is_empty()) else { return Ok(()) };
