@@ -1592,9 +1592,10 @@ components:
         restores: {type: array, description: Oldest first., items: {$ref: "#/components/schemas/PastRestore"}}
         error: {type: string, description: Why archiving fails; empty while it works.}
         damage: {type: string, description: Present if a missing or corrupt file makes some past states unrestorable.}
+        needs_timeline_id: {type: boolean, description: Present if a restore of a lost cluster must name `timeline`.}
         verify:
           type: object
-          description: Present with `-history-verify-int`.
+          description: Present with `-history-verify-int`, once the database has been written.
           required: [interval, error, last_success_unix]
           properties:
             interval: {type: string}

@@ -118,6 +118,7 @@ Archiver::Status Archiver::status() const {
   status.missing_files = missing_.missing;
   if (!missing_.first_missing.empty()) status.damage = missing_.first_missing.front() + " is missing";
   if (!timeline_) return status;
+  status.needs_timeline_id = contested_;
   for (const Damage& damage : unreadable_)
     if (std::ranges::find(timeline_->bases, damage.base) != timeline_->bases.end()) status.damage = damage.why;
   if (const Damage* const damage = damage_of_last_base(*timeline_); damage != nullptr && status.error.empty())
@@ -297,6 +298,7 @@ Result<bool> Archiver::write_segment(Writer& writer) {
   }
   const std::lock_guard lock(mutex_);
   timeline_ = writer.timeline();
+  contested_ = writer.contested();
   if (timeline_ && !missing_.damage.empty() && missing_.damage.front().base.timeline != timeline_->id) missing_ = {};
   attach_damage();
   if (more) checks_done_ = std::max(checks_done_, check);

@@ -48,9 +48,12 @@ class Archiver {
     std::string error;
     std::optional<Progress> base_upload;
     std::uint64_t missing_files = 0;
-    std::string damage;  // why some retained states are not restorable; empty: none is known
+    std::string damage;              // why some retained states are not restorable; empty: none is known
+    bool needs_timeline_id = false;  // a restore of `latest` fails without it
   };
   Status status() const;
+  // Until then nothing is archived.
+  bool has_content() const { return !store_.is_untouched() || (options_.even_if_empty && options_.even_if_empty()); }
 
   enum class Goal : std::uint8_t { Archived, Restorable };
   // Waits until this holds for all writes that were acknowledged before the call. Restorable includes a check that the
@@ -67,7 +70,6 @@ class Archiver {
 
  private:
   Archiver(Options options, store::Store& store, const Clock& clock);
-  bool has_content() const { return !store_.is_untouched() || (options_.even_if_empty && options_.even_if_empty()); }
   bool has_work() const { return log_.leads() && has_content(); }
   bool pause(std::chrono::nanoseconds time);
   void report(std::string& slot, const std::string& what, const Result<>& result);
@@ -102,6 +104,7 @@ class Archiver {
   mutable std::mutex mutex_;  // guards all below
   std::condition_variable changed_;
   bool leading_ = false;
+  bool contested_ = false;  // see Writer
   std::optional<Timeline> timeline_;
   bool current_ = false;  // the last step succeeded, and saw all changes of `history-base`
   bool refresh_wanted_ = false, step_wanted_ = false;

@@ -125,9 +125,10 @@ Error not_restorable(const Timeline& timeline, const Point& point) {
 Result<const Timeline*> choose_timeline(const Catalog& catalog, const Point& point) {
   if (!catalog.unreadable.empty()) {
     const Catalog::Unreadable& first = catalog.unreadable.front();
-    std::string text = "cannot read timeline " + id_text(first.id) + ": " + first.why.text();
-    if (!catalog.timelines.empty()) text += std::string("; to use another one, choose it by its ID") + kTimelineOptions;
-    return fail(first.why.code, text);
+    const std::string why = "cannot read timeline " + id_text(first.id) + ": " + first.why.text();
+    std::vector<const Timeline*> readable(catalog.timelines.size());
+    std::ranges::transform(catalog.timelines, readable.begin(), [](const Timeline& timeline) { return &timeline; });
+    return fail(first.why.code, readable.empty() ? why : must_choose(why, readable).value().detail);
   }
   if (catalog.timelines.empty()) return fail(Errc::NotFound, "the archive is empty");
   // A timeline without a base matters only if it may be the last one: then the states before it are not the latest.

@@ -118,11 +118,12 @@ Result<> Writer::show_signs_of_life(const Catalog& catalog) {
     return other.id != own && other.sequence >= timeline_->sequence && other.bases.empty();
   });
   const Result<const Timeline*> latest = choose_timeline(catalog, Point());
-  if (!latest || (*latest)->id == own) return {};
+  contested_ = !latest || (*latest)->id != own;
+  if (!latest || !contested_) return {};
   RQ_CHECK(log_.append_marker());  // which fails on a deposed leader
   log::warn("history", "another cluster has begun timeline " + id_text((*latest)->id) +
                            " in this archive, so a restore will ask for a timeline; this cluster's is " + id_text(own) +
-                           ". If the other was a drill or a copy, remove its timelines with `rqlited history forget`");
+                           ". If the other was a drill or a copy, see `rqlited history forget -h`");
   return {};
 }
 

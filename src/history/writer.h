@@ -61,6 +61,8 @@ class Writer {
   Result<bool> look_for_others();
   // As of the last step that got so far. All its entries are in the archive and equal to those of the log.
   const std::optional<Timeline>& timeline() const { return timeline_; }
+  // Whether `latest` without a timeline ID did not mean that timeline when the archive was last read.
+  bool contested() const { return contested_; }
 
  private:
   // What later entries say about how an entry was applied.
@@ -90,7 +92,7 @@ class Writer {
   bool probed_ = false, attached_ = false;
   Term term_;                       // in which the archive was read
   std::vector<TimelineId> listed_;  // what it had then
-  bool rival_lacks_base_ = false;
+  bool rival_lacks_base_ = false, contested_ = false;
   std::optional<Timeline> timeline_;
   std::map<Index, Outcome> outcomes_;  // from the entries after scanned_after_, up to scanned_to_
   Index scanned_after_, scanned_to_;

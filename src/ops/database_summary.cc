@@ -51,6 +51,7 @@ void put_copy(JsonTree& tree, const CopySummary& copy) {
   tree["history"]["catalog_error"] = copy.history_catalog_error;
   tree["history"]["unrestorable_seconds"] = copy.unrestorable_seconds;
   tree["history"]["missing_files"] = copy.missing_files;
+  tree["history"]["damage"] = copy.history_damage;
   if (!copy.verify_error) return;
   tree["history"]["verify"]["error"] = *copy.verify_error;
   tree["history"]["verify"]["last_success_unix"] = copy.verify_success_time;

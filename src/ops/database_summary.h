@@ -31,6 +31,7 @@ struct CopySummary {
   // Of `main`: why that feature cannot save the list of databases, if nothing else is wrong with it.
   std::string backup_catalog_error, history_catalog_error;
   std::int64_t backup_success_time = 0, unrestorable_seconds = 0, missing_files = 0;
+  std::string history_damage;  // why some past states are not restorable
   std::int64_t verify_success_time = 0, verify_duration_ms = 0;
 };
 

@@ -192,8 +192,8 @@ class DatabasesCheck {
           "the oldest write that is not restorable is " + go_duration_text(std::chrono::seconds(lag)) + " old",
           "GET /d/" + name + "/db/history shows whether a base backup is being uploaded");
     const auto add_finding = [&](const Finding& found) { add(found.level, found.text, found.advice); };
-    if (const std::int64_t missing = copy["history"]["missing_files"].number(); missing > 0)
-      add_finding(damage_finding("missing files: " + std::to_string(missing)));
+    if (const std::string damage = copy["history"]["damage"].text(); !damage.empty())
+      add_finding(damage_finding(damage));
     if (const Field verify = copy["history"]["verify"])
       add_finding(check_test_restores(
           {verify["error"].text(), verify["last_success_unix"].number(), verify["last_duration_ms"].number()}));

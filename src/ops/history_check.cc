@@ -25,6 +25,7 @@ struct Archiving {
   std::chrono::nanoseconds interval{};
   std::chrono::seconds lag{};
   std::string error, damage;
+  std::string contested_timeline;  // the cluster's, if a restore must name it
   std::optional<TestRestores> verify;
 };
 
@@ -50,6 +51,7 @@ std::optional<Archiving> parse(const std::string& json) {
   };
   const auto lag = document.FindMember("unrestorable_seconds");
   if (lag == document.MemberEnd() || !lag->value.IsNumber()) return Archiving{};
+  const bool contested = document.HasMember("needs_timeline_id") && document["needs_timeline_id"].IsTrue();
   return Archiving{.enabled = true,
                    .destination = text("destination"),
                    .encrypted = document.HasMember("encrypted") && document["encrypted"].IsTrue(),
@@ -58,6 +60,7 @@ std::optional<Archiving> parse(const std::string& json) {
                    .lag = std::chrono::seconds(static_cast<std::int64_t>(std::clamp(lag->value.GetDouble(), 0.0, 1e9))),
                    .error = text("error"),
                    .damage = text("damage"),
+                   .contested_timeline = contested ? text("timeline") : "",
                    .verify = parse_verify(document)};
 }
 
@@ -155,6 +158,11 @@ std::vector<Finding> check_history(const std::vector<HistoryStatus>& nodes,
   if (const std::optional<Archiving>& state = states[static_cast<std::size_t>(leader - nodes.begin())]) {
     findings.push_back(check_leader(leader->node, *state, std::max(state->interval, own->interval)));
     if (!state->damage.empty()) findings.push_back(damage_finding(state->damage));
+    if (!state->contested_timeline.empty())
+      findings.push_back(finding(Level::Warning,
+                                 "a restore must name this cluster's timeline, " + state->contested_timeline +
+                                     ", because the archive has one that is unreadable or from another cluster",
+                                 "record that ID for -history-timeline; `rqlited history list` shows the others"));
     if (state->verify) findings.push_back(check_test_restores(*state->verify));
   } else {
     findings.push_back(finding(Level::Warning, "the check of the archive is skipped: only the leader knows its state",

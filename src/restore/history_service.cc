@@ -131,6 +131,7 @@ pb::HistoryResponse HistoryService::show() const {
   tree["restores"].set_raw(json_array(timeline.events, restore_json));
   tree["error"] = status.error;
   if (!status.damage.empty()) tree["damage"] = status.damage;
+  if (status.needs_timeline_id) tree["needs_timeline_id"] = true;
   if (verifier_ != nullptr) verifier_->status(tree);
   if (status.base_upload) {
     tree["base_upload"]["done"] = status.base_upload->done;

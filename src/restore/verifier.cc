@@ -42,6 +42,7 @@ void Verifier::join() {
 }
 
 void Verifier::status(JsonTree& tree) const {
+  if (!context_.archiver.has_content()) return;
   const std::lock_guard lock(mutex_);
   JsonTree& out = tree["verify"];
   out["interval"] = go_duration_text(interval_);

@@ -96,7 +96,9 @@ std::string restore_progress_text(const Json& restore) {
 
 std::string history_text(const Json& history) {
   const std::string& timeline = history["timeline"].text();
-  std::string text = "timeline: " + (timeline.empty() ? "none; nothing has been archived yet" : timeline) + "\n";
+  const char* const without = history["error"].text().empty() ? "none; nothing has been archived yet" : "unknown";
+  std::string text = "timeline: " + (timeline.empty() ? without : timeline);
+  text += history.has("needs_timeline_id") ? "; a restore must name it, because the archive has others\n" : "\n";
   text += history["ranges"].elements().empty() ? "restorable: nothing\n" : "restorable:\n";
   for (const Json& range : history["ranges"].elements())
     text += "  " + point_text(range["from"]) + " to " + point_text(range["to"]) + "\n";

@@ -152,6 +152,19 @@ def test_a_rebuild_says_which_databases_it_has_not_restored():
         assert re.search("only the database main is restored.*: shop$", node.log(), re.MULTILINE), node.log()
 
 
+def test_a_restore_that_needs_a_timeline_is_reported():
+    with archiving_cluster(1) as (cluster, archive, model):
+        node = cluster.leader()
+        assert "needs_timeline_id" not in sync(node)
+        node.stop()
+        for name in archive.segments():
+            archive.store.write(name, b"corrupt")
+        model.write(node.start().wait_ready(), insert(1))
+        history = sync(node)
+        assert history["needs_timeline_id"] and f"\n  {history['timeline']}  " in archive.restore_error("latest")
+        assert f"a restore must name this cluster's timeline, {history['timeline']}" in doctor(node)[1]
+
+
 @mixed(since=3)
 def test_the_archive_of_a_release_restores_and_verifies():
     with archiving_cluster(2, start=False) as (cluster, archive, model):

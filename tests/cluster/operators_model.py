@@ -227,6 +227,9 @@ class Production:
             (listed,) = json.loads(self.archive.run("list", "-json", *flags).stdout)["timelines"]
             for index in {span[end]["index"] for span in history["ranges"] + listed["ranges"] for end in span}:
                 self.archive.check(model, index, *flags)
+        main = self.sync("main")
+        if not self.copied and not self.clock_was_wrong:
+            assert "needs_timeline_id" not in main, main
         for name, moment, index in self.moments:
             report, found = self.archive.try_restore(moment, "-database", name)
             if report is not None:

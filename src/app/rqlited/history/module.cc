@@ -133,6 +133,7 @@ class History final : public Part {
     out["error"] = status.error;
     out["missing_files"] = status.missing_files;
     out["damage"] = status.damage;
+    out["needs_timeline_id"] = status.needs_timeline_id;
     out["segments"] = status.timeline ? timeline.tail.number + 1 : 0;
     out["bases"] = std::uint64_t{timeline.bases.size()};
     if (catalog_) catalog_->status(out);

@@ -59,6 +59,7 @@ void add_jobs(ops::CopySummary& copy, const Surroundings& around) {
   copy.backup_error = error_of("auto_backups", copy.backup_catalog_error);
   copy.history_error = error_of("history", copy.history_catalog_error);
   copy.cdc_error = text("cdc.error");
+  copy.history_damage = text("history.damage").value_or("");
   copy.verify_error = text("history.verify.error");
   const auto number = [&status](std::string_view key) {
     const rapidjson::Document value = value_at(status, key);
