@@ -14,8 +14,10 @@ void Session::for_all_databases(const Json& list, std::string_view done,
                                 const std::function<bool(const std::string& name)>& action) {
   const std::string current = client_.database();
   std::string succeeded, failed;
+  bool has_main = false;
   for (const Json& entry : list["databases"].elements()) {
     const std::string& name = entry["name"].text();
+    has_main |= name == kMainDatabase;
     if (entry["state"].text() == "creating" || entry["state"].text() == "dropping") continue;
     client_.use(name);
     std::string& names = (name == kMainDatabase || is_database_name(name)) && action(name) ? succeeded : failed;
@@ -24,6 +26,7 @@ void Session::for_all_databases(const Json& list, std::string_view done,
   client_.use(current);
   if (!succeeded.empty()) print(std::string(done) + ": " + succeeded + "\n");
   if (!failed.empty()) error("not " + std::string(done) + ": " + failed);
+  if (!has_main) error("not " + std::string(done) + ": main, and any other database that this user may not list");
 }
 
 void Session::back_up_all(const std::string& directory) {

@@ -121,8 +121,13 @@ void Session::run_backup(const std::string& argument) {
   if (argument.empty()) return error("please specify an output file for the backup");
   if (refused_in_transaction(".backup")) return;
   constexpr std::string_view kAll = "--all";
-  if (argument.substr(0, argument.find(' ')) == kAll)
-    return back_up_all(std::string(without_blanks(std::string_view(argument).substr(kAll.size()))));
+  if (argument.substr(0, argument.find(' ')) == kAll) {
+    const std::string_view rest = without_blanks(std::string_view(argument).substr(kAll.size()));
+    const std::vector<std::string> words = argument_words(rest);
+    return back_up_all(words.size() == 1 ? words.front() : std::string(rest));
+  }
+  if (argument.starts_with('-') || argument.ends_with(kAll))
+    note("\"" + argument + "\" is taken as a file name; for all databases use .backup --all DIRECTORY");
   if (refused_as_database_and_file(".backup", argument)) return;
   if (download("db/backup", argument, "backup")) print("backup file written successfully\n");
 }

@@ -45,7 +45,8 @@ def test_sync_and_backup_cover_all_databases():
         assert archive.restore("latest", "-database", "shop")[1]["t"][1] == [(1, "shop")]
         assert shell(node, "-e", ".sync")[0] == 0 and shell(node, "-e", ".sync --al")[0] == 1
 
-        assert shell(node, "-e", f".backup --all {directory}")[:2] == (0, "backed up: main, shop\n")
+        assert "taken as a file name" in shell(node, "-e", f".backup {directory} --all")[2]
+        assert shell(node, "-e", f".backup --all '{directory}'")[:2] == (0, "backed up: main, shop\n")
         for name in ("main", "shop"):
             assert file_contents(f"{directory}/{name}.sqlite") == node_contents(Scoped(node, name)), name
         with open(f"{directory}/databases.json", encoding="utf-8") as file:
