@@ -95,16 +95,36 @@ def test_other_buckets_get_no_checksums():
         sync(cluster.leader())
 
 
-def test_a_transfer_to_a_new_node_leaves_no_gap():
-    with archiving_cluster(1, interval="1h") as (cluster, archive, model):
+def check_handover(hand_over, *flags):
+    with archiving_cluster(1, flags, interval="1h") as (cluster, archive, model):
         old = cluster.leader()
-        index = model.write(old, insert("only in the log of the first node"))
-        new = databases.add_node(cluster).wait_ready()
-        cluster.wait_voters(2)
-        transfer_leadership(cluster, new)
-        sync(new)
+        sync(old)
+        for row in range(60):  # so many that the others get a snapshot instead of the log
+            index = model.write(old, insert(row))
+        for _ in range(2):
+            assert "receiving a snapshot" in databases.add_node(cluster).wait_ready().log()
+        cluster.wait_voters(3)
+        hand_over(cluster, old)
+        wait_for(lambda: any(node.state() == "Leader" for node in cluster.nodes[1:]), "a new leader", PATIENCE)
+        databases.eventually(lambda: sync(cluster.nodes[1]), "the next leader")
         assert len(archive.timeline()["ranges"]) == 1
         archive.check(model, index)
+
+
+def test_a_transfer_to_a_new_node_leaves_no_gap():
+    check_handover(lambda cluster, _: transfer_leadership(cluster, cluster.nodes[1]))
+
+
+def test_neither_does_a_shutdown():
+    check_handover(lambda _, old: old.stop())
+
+
+def test_nor_a_node_that_removes_itself():
+    check_handover(lambda _, old: old.stop(), "-raft-cluster-remove-shutdown")
+
+
+def test_nor_the_removal_of_the_leader():
+    check_handover(lambda cluster, old: cluster.nodes[1].request("DELETE", "/remove", {"id": old.id}))
 
 
 @contextlib.contextmanager

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <future>
 #include <ranges>
+#include <thread>
 
 #include "app/rqlited/security.h"
 #include "app/rqlited/signals.h"
@@ -287,13 +288,21 @@ bool Database::flush_queue(std::chrono::milliseconds within) {
   return api_->stop_queue(within);
 }
 
+// Not wait_until(), which the stop signal has ended.
+void Database::await_backlog() const {
+  if (!store_) return;
+  const SteadyTime deadline = process_.clock.now() + std::chrono::milliseconds(700);
+  const Index index = store_->applied();
+  while (store_->is_leader() && !backlog(index, cluster::Handover::Leadership).empty() &&
+         process_.clock.now() < deadline)
+    std::this_thread::sleep_for(std::chrono::milliseconds(10));
+}
+
 void Database::step_down() {
   if (!store_ || !options_.raft_shutdown_stepdown || !store_->is_leader() || node_->view().conf().voters.size() < 2)
     return;
   log::info(log::Event::SteppingDown, "rqlited", "stepping down as Leader before shutdown");
-  (void)node_->view().wait_until(
-      process_.clock.now() + std::chrono::milliseconds(700),
-      [this, index = store_->applied()] { return backlog(index, cluster::Handover::Leadership).empty(); });
+  await_backlog();
   auto done = std::make_shared<std::promise<Result<>>>();
   auto future = done->get_future();
   store_->transactions().when_none_writes(std::chrono::milliseconds(500), [this, done] {

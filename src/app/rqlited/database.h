@@ -68,9 +68,10 @@ class Database {
   // Writes the queued writes that were acknowledged, for as long as there is a leader. False: some may be lost.
   bool flush_queue(std::chrono::milliseconds within);
   static constexpr std::chrono::milliseconds kBriefFlush{700}, kFlushBeforeExit = std::chrono::minutes(5);
-  void step_down();  // if this node is the leader; takes less than three seconds
-  void interrupt();  // running requests fail soon
-  void close();      // ends all threads
+  void await_backlog() const;  // of a leader that stops; takes less than a second
+  void step_down();            // if this node is the leader; takes less than three seconds
+  void interrupt();            // running requests fail soon
+  void close();                // ends all threads
   [[nodiscard]] bool is_drained() const { return *drained_; }
   // At the end of the process: what may hold a client's connection must go before the HTTP server, the rest after it.
   void release_requests();

@@ -274,6 +274,7 @@ int Server::stop(Stop how) {
   });
   if (!main_.flush_queue(flush_time)) code = 1;
   if (leaves) {
+    main_.await_backlog();
     if (const Result<> removed = main_.node().leave(join_credentials()); !removed) {
       log::error("rqlited", "failed to remove this node from cluster before shutdown: " + removed.error().text());
       code = 1;
