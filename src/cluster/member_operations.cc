@@ -197,8 +197,7 @@ void MemberOperations::after_backlog(Handover handover, Index index, SteadyTime 
   const std::string backlog = backlog_ && membership_.leads() ? backlog_(index, handover) : "";
   if (!backlog.empty() && clock_.now() < deadline)
     return try_later_([=, this] { after_backlog(handover, index, deadline, then); });
-  if (!backlog.empty())
-    log::warn("store", "continuing although " + backlog + "; a node that joined recently cannot make up for that");
+  if (!backlog.empty()) log::warn("store", gave_up_on(backlog));
   then();
 }
 

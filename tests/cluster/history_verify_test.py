@@ -144,6 +144,7 @@ def test_a_rebuild_says_which_databases_it_has_not_restored():
         node.start(extra=flags)
         wait_for(lambda: "cannot restore this database" in node.log(), "the failure", PATIENCE, 0.05)
         assert Scoped(node, "shop").request("POST", "/db/history/sync")[0] == 503
+        sync(node)
 
         wipe(cluster)
         for catalog in (name for name in archive.files() if name.startswith("databases/catalog.")):

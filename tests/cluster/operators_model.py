@@ -246,7 +246,7 @@ class Production:
     def check_rebuilt(self, node: Node, what: str) -> bool:
         """False: the node has refused to start."""
         node.start()
-        wait_for(lambda: not node.alive() or node.ready(), f"{what} to end", 20, 0.05)
+        wait_for(lambda: not node.alive() or node.ready(), f"{what} to end", PATIENCE, 0.05)
         if node.alive():
             for name, model in self.models.items():
                 databases.rows(node, name, "SELECT 1")

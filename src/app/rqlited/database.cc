@@ -293,9 +293,12 @@ void Database::await_backlog() const {
   if (!store_) return;
   const SteadyTime deadline = process_.clock.now() + std::chrono::milliseconds(700);
   const Index index = store_->applied();
-  while (store_->is_leader() && !backlog(index, cluster::Handover::Leadership).empty() &&
-         process_.clock.now() < deadline)
+  while (store_->is_leader()) {
+    const std::string waiting = backlog(index, cluster::Handover::Leadership);
+    if (waiting.empty()) return;
+    if (process_.clock.now() >= deadline) return log::warn("store", cluster::gave_up_on(waiting));
     std::this_thread::sleep_for(std::chrono::milliseconds(10));
+  }
 }
 
 void Database::step_down() {

@@ -234,6 +234,8 @@ void Host::balance(DatabaseId id, const catalog::NodeId& to) {
   if (member == nullptr || database->transport().heard_at(member->raft_id).empty()) return;
   const auto peer = std::ranges::find(view.peers, member->raft_id, &raft::PeerStatus::id);
   if (peer == view.peers.end() || !replica::has_caught_up(*peer, {.last_index = view.last_index})) return;
+  // Only this node may be able to archive the entries from before the last member joined.
+  if (!database->backlog(view.conf_index, cluster::Handover::Leadership).empty()) return;
   const log::InScope entered(database->log_scope());
   log::info("databases", "transferring the leadership to node " + to + ", which leads fewer databases");
   database->node().step_down(to, /*wait=*/false, {}, [](http::TextReply&&) {});
