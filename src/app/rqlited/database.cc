@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <future>
 #include <ranges>
-#include <thread>
 
 #include "app/rqlited/security.h"
 #include "app/rqlited/signals.h"
@@ -288,7 +287,6 @@ bool Database::flush_queue(std::chrono::milliseconds within) {
   return api_->stop_queue(within);
 }
 
-// Not wait_until(), which the stop signal has ended.
 void Database::await_backlog() const {
   if (!store_) return;
   const SteadyTime deadline = process_.clock.now() + std::chrono::milliseconds(700);
@@ -297,7 +295,7 @@ void Database::await_backlog() const {
     const std::string waiting = backlog(index, cluster::Handover::Leadership);
     if (waiting.empty()) return;
     if (process_.clock.now() >= deadline) return log::warn("store", cluster::gave_up_on(waiting));
-    std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    node_->pause(std::chrono::milliseconds(10));
   }
 }
 
