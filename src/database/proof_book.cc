@@ -54,7 +54,7 @@ void ProofBook::set_leading(bool leads) {
   questions_.clear();
   last_.clear();
   scrub_question_ = {};
-  requested_scrub_ = {};
+  if (!leads) requested_scrub_ = {};  // a request can precede the first round of a new leader
   scrubbed_copies_.clear();
   gap_ = GapRules(timing_.propose_pause);
   planning_since_.reset();

@@ -215,6 +215,14 @@ TEST_F(ProofBookTest, ARequestedScrubThatAMemberSkippedIsRepeatedOnce) {
   EXPECT_FALSE(book.mark_due(1s, now));
 }
 
+TEST_F(ProofBookTest, AScrubCanBeRequestedBeforeTheFirstRound) {
+  book.set_leading(false);
+  book.scrub_requested(Index{11});
+  book.set_leading(true);
+  round(scrub(11, 5), scrub(11, 5), {.now = at(11, 1), .scrub = at(10, 5)});
+  EXPECT_TRUE(book.mark_due(1s, now));
+}
+
 TEST_F(ProofBookTest, ARequestedScrubEndsWithTheLeadership) {
   book.scrub_requested(Index{11});
   book.set_leading(false);

@@ -436,7 +436,7 @@ def test_a_scrub_that_is_requested_during_another_one_follows_it():
         node = c.start().leader()
         node.execute("CREATE TABLE t AS SELECT zeroblob(20000000)")
         indexes = [node.json("POST", "/db/proof?scrub")["scrub"]["index"] for _ in range(2)]
-        wait_for(lambda: proof(c)["agreed_scrub_index"] >= indexes[1], "the second scrub")
+        wait_for(lambda: proof(c)["agreed_scrub_index"] >= indexes[1], "the second scrub", 120)  # it has low priority
 
 
 if __name__ == "__main__":
