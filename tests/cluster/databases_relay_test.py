@@ -417,16 +417,17 @@ def test_the_holder_dies():
     wait_for(lambda: holder.status()["store"]["transactions"]["writes_held_back"] == 2, "both writes to wait")
     holder.node.kill()
 
+    for write in writes:
+        response = write.getresponse()
+        assert (response.status, response.getheader("Retry-After")) == (500, None)
+        assert b"outcome of the request is unknown" in response.read()
     with ThreadPoolExecutor() as pool:
+        # Until the relay has noticed the crash, it may send a write to the dead connection.
         late = pool.submit(ask, relay, "POST", "/db/execute", ["DELETE FROM t"])
         assert is_cut(changes) and is_cut(backup)
         assert end_of(client).code == 1001
         response = upload.getresponse()
         assert (response.status, response.getheader("Retry-After")) == (503, "1")
-        for write in writes:
-            response = write.getresponse()
-            assert (response.status, response.getheader("Retry-After")) == (500, None)
-            assert b"outcome of the request is unknown" in response.read()
         status, headers, body = late.result()
         assert (status, dict(headers)["Retry-After"]) == (503, "1") and b"nothing was executed" in body, body
     holder.node.start()
