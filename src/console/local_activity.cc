@@ -150,7 +150,7 @@ void LocalActivity::put_running(store::Store& store, const sql::Redactor& redact
     applied->set_since_ms(milliseconds(entry->elapsed));
     if (entry->waiting) applied->set_waits_for("leader");
     applied->set_can_cancel(!entry->cannot_cancel);
-    if (entry->cannot_cancel) applied->set_cannot_cancel(entry->cannot_cancel->text());
+    if (entry->cannot_cancel) applied->set_cannot_cancel(entry->cannot_cancel->detail);
   }
   out.set_omitted(listing.omitted);
   for (const Statements::Seen& seen : listing.seen) {
@@ -191,7 +191,7 @@ void LocalActivity::cancel(store::Store& store, std::string_view id, pb::LookRes
   const Result<> canceled = cancel_named(store, id.substr(prefix_.size()));
   out.set_owns_id(true);
   out.set_canceled(canceled.has_value());
-  if (!canceled && canceled.error().code != Errc::NotFound) out.set_cannot_cancel(canceled.error().text());
+  if (!canceled && canceled.error().code != Errc::NotFound) out.set_cannot_cancel(canceled.error().detail);
   out.set_cancel_undecided(!canceled && canceled.error().code == Errc::Timeout);
 }
 

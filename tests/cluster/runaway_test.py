@@ -189,6 +189,8 @@ def test_cancel_after_a_leader_change():
         new, follower = c.leader(), c.followers()[0]
         later = background.submit(errors, follower, [insert(3)])
         first = running(new)["id"]
+        status, body = cancel(follower)
+        assert (status, "only the leader can stop a write" in body) == (409, True), body
         assert cancel(new, follower)[0] == 200
         wait_for(lambda: running(new)["id"] != first and cancel(new)[0] == 200, "the second cancel")
         assert later.result() == [None]
