@@ -189,8 +189,6 @@ def test_cancel_after_a_leader_change():
         new, follower = c.leader(), c.followers()[0]
         later = background.submit(errors, follower, [insert(3)])
         first = running(new)["id"]
-        status, body = cancel(follower)
-        assert (status, "only the leader can stop a write" in body) == (409, True), body
         assert cancel(new, follower)[0] == 200
         wait_for(lambda: running(new)["id"] != first and cancel(new)[0] == 200, "the second cancel")
         assert later.result() == [None]
@@ -198,6 +196,19 @@ def test_cancel_after_a_leader_change():
         assert values(new) == [1, 2, 3]
         assert_equal_databases(c)
         assert not any("quarantine" in node.log() for node in c.nodes)
+
+
+def test_a_former_leader_says_why_it_cannot_cancel():
+    with cluster(3) as c:
+        old = c.leader()
+        index = old.applied() + 1
+        background.submit(errors, old, [ENDLESS])
+        wait_held(c.nodes, index)
+        write = {"id": running(old)["id"]}
+        old.request("POST", "/leader?wait")
+        wait_for(lambda: old.state() == "Follower", "the transfer")
+        status, body = old.request("POST", "/activity/cancel", write)
+        assert status == 409 and "only the leader can stop a write" in body, (status, body)
 
 
 def test_restarts_of_a_single_node_during_a_hold():
@@ -250,9 +261,12 @@ def skip_a_write_without_a_hold(size):
             wait_for(lambda n=node: "raft" in n.status()["store"], "an open database")
 
         def cancel_on_the_leader():
-            """A node that starts later with a higher term can depose the first leader."""
-            response = cancel(c.leader())
-            return "only the leader" not in response[1] and response
+            """A node that starts later with a higher term can depose the first leader at any moment."""
+            for write in c.leader().json("GET", "/activity")["statements"]:
+                response = c.any().request("POST", "/activity/cancel", {"id": write["id"]})
+                if "only the leader" not in response[1]:
+                    return response
+            return None
 
         status, body = wait_for(cancel_on_the_leader, "a response of the leader")
         assert status == 409 and "recover -skip" in body, (status, body)
