@@ -98,7 +98,7 @@ std::shared_ptr<Volume> volume_of(const Target& target, const std::string& root)
 // `own` is `main` or lies below it.
 Result<std::unique_ptr<Storage>> open_backups_at(const Target& main, const Target& own, Use use,
                                                  Volume::IfMissing if_missing) {
-  if (own.type != "file") return open_object_storage(own, {}, {});
+  if (own.type != "file") return open_object_storage(own, Content::Backups, {});
   const std::string& dir = own.options.at("dir");
   const OpenStorage open = [volume = volume_of(main, main.options.at("dir")), dir, use,
                             if_missing](std::function<void()> on_progress) -> Result<std::unique_ptr<Storage>> {
@@ -112,7 +112,7 @@ Result<std::unique_ptr<Storage>> open_backups_at(const Target& main, const Targe
 }
 
 Result<std::unique_ptr<Storage>> open_unencrypted_history(const HistoryConfig& config, Use use) {
-  if (config.target.type != "file") return open_object_storage(config.target, config.target.name, kStallTimeout);
+  if (config.target.type != "file") return open_object_storage(config.target, Content::History, kStallTimeout);
   const std::string root = config.location();
   const OpenStorage open = [volume = volume_of(config.target, root), use](const std::function<void()>&) {
     return open_directory_storage(volume, use);

@@ -97,8 +97,8 @@ struct Callbacks {
 
 class ObjectStorage final : public Storage {
  public:
-  ObjectStorage(Target target, std::string root, std::chrono::milliseconds stall_timeout)
-      : target_(std::move(target)), root_(root.empty() ? "" : std::move(root) + "/"),
+  ObjectStorage(Target target, Content content, std::chrono::milliseconds stall_timeout)
+      : target_(std::move(target)), content_(content), root_(content == Content::History ? target_.name + "/" : ""),
         metadata_prefix_(metadata_prefix(target_)), stall_timeout_(stall_timeout) {}
 
   Result<> open() {
@@ -170,7 +170,7 @@ class ObjectStorage final : public Storage {
 
  private:
   Result<std::string> key_of(const std::string& name) const {
-    if (!root_.empty()) RQ_CHECK(check_storage_name(name));
+    if (content_ == Content::History) RQ_CHECK(check_storage_name(name));
     return root_ + name;
   }
 
@@ -192,7 +192,8 @@ class ObjectStorage final : public Storage {
                                              sink != nullptr ? Callbacks::chunk : nullptr, &callbacks);
     if (code == RQ_OBJECTS_NOT_FOUND) return fail(Errc::NotFound, target_.shown(key) + " does not exist");
     Result<> result = outcome(code, "read", key, callbacks.failure);
-    if (code == RQ_OBJECTS_DENIED && !root_.empty() && target_.type == "s3" && last_error().starts_with("AccessDenied"))
+    if (code == RQ_OBJECTS_DENIED && content_ == Content::History && target_.type == "s3" &&
+        last_error().starts_with("AccessDenied"))
       result.error().detail += "; allow s3:GetObject, and s3:ListBucket, without which S3 also denies missing files";
     return result;
   }
@@ -207,11 +208,12 @@ class ObjectStorage final : public Storage {
     if (code == RQ_OBJECTS_TIMEOUT && stall_timeout_.count() != 0) cause = stall_text(stall_timeout_);
     if (code == RQ_OBJECTS_UNSUPPORTED) cause = "the store does not support conditional writes (" + cause + ")";
     if (code == RQ_OBJECTS_FAILED || code == RQ_OBJECTS_DENIED) cause += credentials_hint(target_);
-    if (root_.empty()) return fail(errc_of(code), cause);  // the messages of backups name the file as rqlite's do
+    if (content_ == Content::Backups) return fail(errc_of(code), cause);  // their callers name the file as rqlite does
     return fail(errc_of(code), std::string("cannot ") + action + " " + target_.shown(key) + ": " + cause);
   }
 
   const Target target_;
+  const Content content_;
   const std::string root_;  // empty, or ends with "/"
   const std::string metadata_prefix_;
   const std::chrono::milliseconds stall_timeout_;
@@ -220,9 +222,9 @@ class ObjectStorage final : public Storage {
 
 }  // namespace
 
-Result<std::unique_ptr<Storage>> open_object_storage(const Target& target, std::string root,
+Result<std::unique_ptr<Storage>> open_object_storage(const Target& target, Content content,
                                                      std::chrono::milliseconds stall_timeout) {
-  auto storage = std::make_unique<ObjectStorage>(target, std::move(root), stall_timeout);
+  auto storage = std::make_unique<ObjectStorage>(target, content, stall_timeout);
   RQ_CHECK(storage->open());
   return std::unique_ptr<Storage>(std::move(storage));
 }

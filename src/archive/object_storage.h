@@ -6,18 +6,22 @@
 #pragma once
 
 #include <chrono>
+#include <cstdint>
 #include <memory>
-#include <string>
 
 #include "archive/config.h"
 #include "archive/storage.h"
 
 namespace rq::archive {
 
-// Names are relative to `root` in the bucket of `target`; if that is empty, they are any keys. Unless `stall_timeout`
-// is zero, a call fails with Errc::Timeout once nothing has been sent or received for so long; time spent in a source
-// or a sink does not count. Sends no request. Errc::BadRequest: the options cannot work.
-Result<std::unique_ptr<Storage>> open_object_storage(const Target& target, std::string root,
+enum class Content : std::uint8_t {
+  Backups,  // a name is any key of the bucket
+  History,  // names are relative to the target's name
+};
+
+// Unless `stall_timeout` is zero, a call fails with Errc::Timeout once nothing has been sent or received for so long;
+// time spent in a source or a sink does not count. Sends no request. Errc::BadRequest: the options cannot work.
+Result<std::unique_ptr<Storage>> open_object_storage(const Target& target, Content content,
                                                      std::chrono::milliseconds stall_timeout);
 
 }  // namespace rq::archive

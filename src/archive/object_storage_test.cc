@@ -15,7 +15,7 @@ using ::testing::HasSubstr;
 class ObjectStorageTest : public ::testing::TestWithParam<std::string> {
  protected:
   std::unique_ptr<Storage> open(std::chrono::milliseconds stall_timeout) const {
-    return open_object_storage(store_.config().target, store_.config().target.name, stall_timeout).value();
+    return open_object_storage(store_.config().target, Content::History, stall_timeout).value();
   }
 
   const FakeObjectStore store_{GetParam()};
@@ -54,6 +54,13 @@ TEST_P(ObjectStorageTest, AMissingBucketOrPermissionIsNotAMissingFile) {
   EXPECT_EQ(error_code(storage_->remove("d/a")), Errc::Io);
 }
 
+// The second request, which tells a missing file from a missing bucket, would fail here.
+TEST_P(ObjectStorageTest, AMissingFileTakesOneRequestOnceTheBucketIsKnown) {
+  ASSERT_FALSE(storage_->find("d/a").value());
+  store_.set(R"({"buckets":[]})");
+  EXPECT_FALSE(storage_->find("d/a").value());
+}
+
 TEST_P(ObjectStorageTest, EveryCallGivesUpOnAStoreThatHangs) {
   const auto storage = open(50ms);
   store_.set(R"({"hang":true})");
@@ -73,7 +80,7 @@ INSTANTIATE_TEST_SUITE_P(All, ObjectStorageTest, ::testing::Values("s3", "gcs", 
 // Each transfer takes longer than the timeout. The socket buffers, which hide progress, hold a small part of it.
 TEST(ObjectStorage, ASlowTransferIsNotAStall) {
   const FakeObjectStore store("azure");
-  const auto storage = open_object_storage(store.config().target, store.config().target.name, 2s).value();
+  const auto storage = open_object_storage(store.config().target, Content::History, 2s).value();
   std::string bytes;
   bytes.resize(50'000'000, 'x');
   store.set(R"({"bytes_per_second":20000000})");

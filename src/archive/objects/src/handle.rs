@@ -15,6 +15,7 @@ use object_store::{
 };
 use std::collections::HashSet;
 use std::future::Future;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::runtime::Runtime;
@@ -30,6 +31,7 @@ pub struct Handle {
     options: Options,
     store: Arc<dyn Store>,
     with_checksums: OnceLock<Arc<dyn Store>>, // for uploads, once the bucket has asked for them
+    bucket_exists: AtomicBool,                // known from a response that named a missing object
     runtime: &'static Runtime,
     canceled: watch::Sender<bool>,
     progress: Option<Arc<Progress>>,
@@ -53,7 +55,7 @@ impl Handle {
             other => other,
         })?;
         let canceled = watch::Sender::new(false);
-        Ok(Handle { options, store, with_checksums: OnceLock::new(), runtime, canceled, progress })
+        Ok(Handle { options, store, with_checksums: OnceLock::new(), bucket_exists: AtomicBool::new(false), runtime, canceled, progress })
     }
 
     pub fn cancel(&self) {
@@ -236,8 +238,13 @@ impl Handle {
                 Ok(result) => found(&with_metadata(&result)),
                 // The same with a body says why.
                 Err(fail) if is_bare(&fail) => Err(self.store.get(&path).await.err().map_or(fail, Fail::from)),
-                // Only a body tells a missing object from a missing bucket.
-                Err(Fail::NotFound(_)) => found(&with_metadata(&self.store.get(&path).await?)),
+                // Only a body tells a missing object from a missing bucket. Once is enough: a bucket that is removed
+                // later has lost its objects too.
+                Err(Fail::NotFound(_)) if !self.bucket_exists.load(Ordering::Relaxed) => {
+                    let result = self.store.get(&path).await.map_err(Fail::from);
+                    self.bucket_exists.store(matches!(result, Err(Fail::NotFound(_))), Ordering::Relaxed);
+                    found(&with_metadata(&result?))
+                }
                 Err(fail) => Err(fail),
             }
         }))
