@@ -19,9 +19,4 @@ enum class Handover : std::uint8_t {
 // Any thread; it does not block.
 using Backlog = std::function<std::string(Index, Handover)>;
 
-// For the log, if the change goes ahead regardless.
-inline std::string gave_up_on(const std::string& backlog) {
-  return "continuing although " + backlog + "; a node that joined recently cannot make up for that";
-}
-
 }  // namespace rq::cluster

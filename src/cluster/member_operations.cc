@@ -187,17 +187,22 @@ void MemberOperations::joined(const replica::Member& member, bool known, bool re
 void MemberOperations::remove_here(const std::string& node_id, Done done) {
   const auto remove = [this, node_id, done = std::move(done)](const Result<>& prepared) {
     if (!prepared) return done(prepared);
-    after_backlog(Handover::Membership, replica_.view().commit, clock_.now() + kBacklogBeforeRemoval,
+    after_backlog(Handover::Membership, clock_.now() + kBacklogBeforeRemoval,
                   [this, node_id, done] { replica_.remove(node_id, clock_.now() + kMembershipTimeout, done); });
   };
   before_removal_ ? before_removal_(node_id, remove) : remove({});
 }
 
-void MemberOperations::after_backlog(Handover handover, Index index, SteadyTime deadline, std::function<void()> then) {
+void MemberOperations::after_backlog(Handover handover, SteadyTime deadline, std::function<void()> then) {
+  poll_backlog(handover, replica_.view().commit, deadline, std::move(then));
+}
+
+void MemberOperations::poll_backlog(Handover handover, Index index, SteadyTime deadline, std::function<void()> then) {
   const std::string backlog = backlog_ && membership_.leads() ? backlog_(index, handover) : "";
   if (!backlog.empty() && clock_.now() < deadline)
-    return try_later_([=, this] { after_backlog(handover, index, deadline, then); });
-  if (!backlog.empty()) log::warn("store", gave_up_on(backlog));
+    return try_later_([=, this] { poll_backlog(handover, index, deadline, then); });
+  if (!backlog.empty())
+    log::warn("store", "continuing although " + backlog + "; a node that joined recently cannot make up for that");
   then();
 }
 
@@ -219,7 +224,7 @@ void MemberOperations::step_down_here(const std::string& node_id, bool wait, Don
     const auto transfer = [this, to, handed_over = std::move(handed_over)] {
       replica_.transfer(to, clock_.now() + kMembershipTimeout, handed_over);
     };
-    after_backlog(Handover::Leadership, replica_.view().commit, clock_.now() + kBacklogBeforeTransfer,
+    after_backlog(Handover::Leadership, clock_.now() + kBacklogBeforeTransfer,
                   [this, transfer] { transactions_.when_none_writes(kTransactionsWait, transfer); });
   };
   if (!wait) {

@@ -32,6 +32,8 @@ class MemberOperations {
   // As http::Backend says.
   void remove(const std::string& node_id, const session::Routing& routing, http::ReplyFn reply);
   void step_down(const std::string& node_id, bool wait, const session::Routing& routing, http::ReplyFn reply);
+  // Calls `then` when the backlog has reached what is committed now, this node does not lead, or the deadline passes.
+  void after_backlog(Handover handover, SteadyTime deadline, std::function<void()> then);
 
  private:
   using Done = std::function<void(Result<>)>;
@@ -42,7 +44,7 @@ class MemberOperations {
   void joined(const replica::Member& member, bool known, bool replaces);
   void remove_here(const std::string& node_id, Done done);
   void step_down_here(const std::string& node_id, bool wait, Done done);
-  void after_backlog(Handover handover, Index index, SteadyTime deadline, std::function<void()> then);
+  void poll_backlog(Handover handover, Index index, SteadyTime deadline, std::function<void()> then);
   Result<RaftId> successor(const std::string& node_id) const;
 
   const Membership& membership_;

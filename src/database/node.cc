@@ -1,6 +1,7 @@
 #include "database/node.h"
 
 #include <algorithm>
+#include <future>
 
 #include "base/contain.h"
 #include "base/log.h"
@@ -516,6 +517,15 @@ void Node::step_down(std::string node_id, bool wait, const session::Routing& rou
   Parts* const parts = parts_if_open();
   if (parts == nullptr) return reply(cluster::text_reply(503, "stepdown: store not open"));
   parts->operations.step_down(node_id, wait, routing, std::move(reply));
+}
+
+void Node::await_backlog(SteadyTime deadline) {
+  Parts* const parts = parts_if_open();
+  if (parts == nullptr) return;
+  auto done = std::make_shared<std::promise<void>>();
+  const std::future<void> ended = done->get_future();
+  parts->operations.after_backlog(cluster::Handover::Leadership, deadline, [done = std::move(done)] { done->set_value(); });
+  ended.wait();  // also ends if the callback is dropped
 }
 
 void Node::remove_node(std::string node_id, const session::Routing& routing, http::ReplyFn reply) {

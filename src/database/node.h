@@ -86,7 +86,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   // The store is started; from now on requests are served. Once.
   void open(store::Store& store, const NodeOptions& options);
   void cancel_waits() { membership_.stop_waits(); }  // a stop signal: View::wait_until() ends
-  void pause(std::chrono::nanoseconds time) { membership_.pause(time); }  // also after that
+  void await_backlog(SteadyTime deadline);  // of a leader that is about to stop; before stop_parking()
   void stop_parking();  // a stop has begun: who waits for a leader is told that there is none
   // Has this node removed from the cluster, within 2.2 s; before close().
   Result<> leave(const session::Credentials& credentials);

@@ -128,6 +128,22 @@ def test_nor_the_removal_of_the_leader():
     check_handover(lambda cluster, old: cluster.nodes[1].request("DELETE", "/remove", {"id": old.id}))
 
 
+def test_nor_the_spreading_of_leaders():
+    with archiving_cluster(1, interval="1h") as (cluster, archive, _):
+        old = cluster.leader()
+        for name in ("a", "b"):
+            own = databases.create(old, name, TABLE)
+            sync(own)
+            for row in range(60):
+                own.execute(insert(row))
+        new = databases.add_node(cluster).wait_ready()
+        copies = [databases.Scoped(new, name) for name in ("a", "b")]
+        moved = wait_for(lambda: [one for one in copies if one.state() == "Leader"], "a transfer", PATIENCE, 0.1)[0]
+        databases.eventually(lambda: sync(moved), "the next leader")
+        (timeline,) = json.loads(archive.run("list", "-json", "-database", moved.name).stdout)["timelines"]
+        assert len(timeline["ranges"]) == 1, timeline
+
+
 @contextlib.contextmanager
 def receiver(elements, is_up):
     """Yields the URL of a webhook."""

@@ -287,17 +287,7 @@ bool Database::flush_queue(std::chrono::milliseconds within) {
   return api_->stop_queue(within);
 }
 
-void Database::await_backlog() const {
-  if (!store_) return;
-  const SteadyTime deadline = process_.clock.now() + std::chrono::milliseconds(700);
-  const Index index = store_->applied();
-  while (store_->is_leader()) {
-    const std::string waiting = backlog(index, cluster::Handover::Leadership);
-    if (waiting.empty()) return;
-    if (process_.clock.now() >= deadline) return log::warn("store", cluster::gave_up_on(waiting));
-    node_->pause(std::chrono::milliseconds(10));
-  }
-}
+void Database::await_backlog() const { node_->await_backlog(process_.clock.now() + std::chrono::milliseconds(700)); }
 
 void Database::step_down() {
   if (!store_ || !options_.raft_shutdown_stepdown || !store_->is_leader() || node_->view().conf().voters.size() < 2)
