@@ -39,12 +39,10 @@ tl::unexpected<Error> system_failure(const char* action, const std::string& path
 
 std::string parent_path(const std::string& path) { return path.substr(0, std::max<std::size_t>(path.rfind('/'), 1)); }
 
-WallTime time_in(const FileStatus& status) {
-  return WallTime(std::chrono::seconds(status.st_mtim.tv_sec) + std::chrono::nanoseconds(status.st_mtim.tv_nsec));
-}
-
 StoredFile stored_file(std::string name, const FileStatus& status) {
-  return {.name = std::move(name), .bytes = static_cast<std::uint64_t>(status.st_size), .modified = time_in(status)};
+  return {.name = std::move(name),
+          .bytes = static_cast<std::uint64_t>(status.st_size),
+          .modified = modification_time(status)};
 }
 
 class Descriptor {
@@ -266,7 +264,7 @@ class DirectoryStorage final : public Storage {
     RQ_CHECK(temporary.create());
     // The new file tells the time of the file server, whose clock has also dated the files of other writers.
     FileStatus status{};
-    if (::fstat(temporary.file().get(), &status) == 0) remove_abandoned_files(time_in(status));
+    if (::fstat(temporary.file().get(), &status) == 0) remove_abandoned_files(modification_time(status));
     return {};
   }
 

@@ -174,6 +174,12 @@ TEST_F(RealDirectory, RemovesAbandonedFilesButNotThoseOfAnotherWriter) {
   EXPECT_EQ(first.head("b", {}).value().metadata.at(kLabelId), "2");
 }
 
+TEST_F(RealDirectory, CreateDoesNotReplaceAFile) {
+  ASSERT_TRUE(place()->create("a", "first"));
+  EXPECT_EQ(place()->create("a", "second").error().code, Errc::AlreadyExists);
+  EXPECT_EQ(io::read_file(disk(), dir() + "/a", 100).value(), "first");
+}
+
 TEST_F(RealDirectory, ALockExcludesOthersUntilItIsReleased) {
   FileLock lock = try_lock_file(dir() + "/lock").value();
   EXPECT_EQ(try_lock_file(dir() + "/lock").error().code, Errc::Busy);

@@ -244,7 +244,7 @@ void Uploader::note_conflict(Database& database, const Survey& found) {
   const std::string text = "Cluster " + hex_text(state.cluster) + " was still running after cluster " + other +
                            " had written a backup here. Remove this file to allow a restore of the latter.\n";
   TextSource source(text);
-  const Result<> written = place_->put(name, {}, text.size(), source, [] { return Result<>(); });
+  const Result<> written = place_->upload(name, text.size(), source);
   if (written) conflict_with_ = other;
   log::warn(kLog, "another cluster, or a copy of this one, has written " + config_.target.shown(found.newest->name) +
                       "; use a different backup name for each cluster. " +

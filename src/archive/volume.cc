@@ -101,10 +101,13 @@ void Volume::remember(const std::string& mount_point) {
     log::warn("archive", "cannot record the volume of " + root_ + ": " + written.error().text());
 }
 
+WallTime modification_time(const struct stat& status) {
+  return WallTime(std::chrono::seconds(status.st_mtim.tv_sec) + std::chrono::nanoseconds(status.st_mtim.tv_nsec));
+}
+
 WallTime modification_time(const std::string& path) {
   struct stat status {};
-  if (::stat(path.c_str(), &status) != 0) return {};
-  return WallTime(std::chrono::seconds(status.st_mtim.tv_sec) + std::chrono::nanoseconds(status.st_mtim.tv_nsec));
+  return ::stat(path.c_str(), &status) == 0 ? modification_time(status) : WallTime();
 }
 
 }  // namespace rq::archive

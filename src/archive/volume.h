@@ -5,6 +5,8 @@
 // Threads: any. Calls block for as long as the file system does. Errors: Errc::Io, NoSpace.
 #pragma once
 
+#include <sys/stat.h>
+
 #include <cstdint>
 #include <mutex>
 #include <optional>
@@ -38,5 +40,6 @@ class Volume {
 
 // By the clock of the file system; zero if that cannot be determined.
 WallTime modification_time(const std::string& path);
+WallTime modification_time(const struct stat& status);
 
 }  // namespace rq::archive

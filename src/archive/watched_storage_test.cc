@@ -57,6 +57,18 @@ TEST(WatchedStorage, GivesUpOnABlockedCallAndWorksAgainAfterIt) {
   EXPECT_FALSE(state->files.contains("d/a"));
 }
 
+TEST(WatchedStorage, ProgressRestartsTheTimeout) {
+  const auto state = std::make_shared<BlockingFiles>();
+  const OpenStorage open = [state](const std::function<void()>& on_progress) -> Result<std::unique_ptr<Storage>> {
+    for (int step = 0; step < 150; ++step) {
+      (void)state->released.try_acquire_for(10ms);
+      on_progress();
+    }
+    return std::unique_ptr<Storage>(std::make_unique<MemoryStorage>(state->files, state->clock));
+  };
+  EXPECT_EQ(error_text(open_watched_storage(open, "/nfs", 1s)), "no error");
+}
+
 TEST(WatchedStorage, CancelAndDestructionDoNotWaitForABlockedCall) {
   const auto state = std::make_shared<BlockingFiles>();
   auto storage = open_blocking(state, 1h);

@@ -30,17 +30,17 @@ constexpr nanoseconds kPackedStay = std::chrono::hours(1);
 constexpr std::uint64_t kLogGrowthMax = 32U << 20;
 constexpr auto kLastWrites = milliseconds(500);
 
-bool is_interruption(const Error& error) {
-  return error.code == Errc::NotLeader || error.code == Errc::LeaderNotFound || error.code == Errc::LeadershipLost ||
-         error.code == Errc::TransferInProgress || error.code == Errc::Canceled || error.code == Errc::NotOpen;
-}
-
 Mark restorable_end(const Timeline& timeline) {
   const std::vector<Range> all = ranges(timeline);
   return all.empty() ? Mark() : all.back().to;
 }
 
 }  // namespace
+
+bool is_interruption(const Error& error) {
+  return error.code == Errc::NotLeader || error.code == Errc::LeaderNotFound || error.code == Errc::LeadershipLost ||
+         error.code == Errc::TransferInProgress || error.code == Errc::Canceled || error.code == Errc::NotOpen;
+}
 
 // What the thread `history-base` remembers.
 struct Archiver::Upkeep {

@@ -25,6 +25,9 @@
 
 namespace rq::history {
 
+// Whether work ended because this node stopped or lost leadership, which is no fault of the archive.
+bool is_interruption(const Error& error);
+
 class Archiver {
  public:
   struct Options {

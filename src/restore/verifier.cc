@@ -20,11 +20,6 @@ constexpr nanoseconds kFirstVerifyRetry = std::chrono::seconds(10), kLongestVeri
 constexpr auto kArchiveTime = std::chrono::minutes(1);
 constexpr std::uint64_t kSpareBytes = 128U << 20;  // for the WAL of the replay
 
-bool ends_with_leadership(Errc code) {
-  return code == Errc::NotLeader || code == Errc::LeaderNotFound || code == Errc::LeadershipLost ||
-         code == Errc::TransferInProgress || code == Errc::Canceled;
-}
-
 }  // namespace
 
 Verifier::Verifier(const Context& context, Restorer restorer, nanoseconds interval)
@@ -80,7 +75,7 @@ void Verifier::run() {
     Result<Success> outcome = fail(Errc::Internal, "an exception ended the verification");
     contained("history-verify", [&] { outcome = verify(); });
     context_.turn.release();
-    if (!outcome && (outcome.error().code == Errc::Busy || ends_with_leadership(outcome.error().code))) continue;
+    if (!outcome && (outcome.error().code == Errc::Busy || history::is_interruption(outcome.error()))) continue;
     note(outcome);
     if (!outcome) pause = std::min(interval_, retry);
     retry = outcome ? kFirstVerifyRetry : std::min(2 * retry, kLongestVerifyRetry);

@@ -104,10 +104,7 @@ class AutoBackup final : public Part {
     archive::Target& target = config->target;
     if (target.type == "file")
       target.volume = std::make_shared<archive::Volume>(target.options.at("dir"), store.data_dir() + "/backup-volume");
-    const Result<> opened = restore::check_destination(store, target.shown(target.name), [target]() -> Result<> {
-      RQ_CHECK(archive::open_backups(target, archive::Use::Write));
-      return {};
-    });
+    const Result<> opened = restore::check_destination(store, target.shown(target.name), [target] { return archive::open_backups(target, archive::Use::Write); });
     if (!opened) return failed(opened.error().text());
     catalog_.emplace(restore::CatalogArchiver::Options{"uploader", restore::cluster_label,
                                                        archive::file_name_of(target), retention_of(*config)},

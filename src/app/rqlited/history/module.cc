@@ -189,9 +189,8 @@ class History final : public Part {
     const std::string release = "rqlited " + std::string(build_info().commit.substr(0, 12)) + " with SQLite " +
                                 sqlite3_libversion();
     if (info_->is_main())
-      RQ_CHECK(restore::check_destination(store, config_.location(), [config = config_]() -> Result<> {
-        RQ_CHECK(archive::open_storage(config, archive::Use::Write));
-        return {};
+      RQ_CHECK(restore::check_destination(store, config_.location(), [config = config_] {
+        return archive::open_storage(config, archive::Use::Write);
       }));
     const auto has_databases = [this] {
       return info_->is_main() && restore::has_own_databases(*databases_->snapshot()->catalog);
