@@ -12,9 +12,11 @@
 #include <vector>
 
 #include "base/letters.h"
+#include "base/memory_budget.h"
 #include "base/result.h"
 #include "sql/connection.h"
 #include "sql/functions.h"
+#include "sql/pattern_cache.h"
 
 namespace rq::sql {
 namespace {
@@ -34,23 +36,27 @@ std::string why_invalid(const RE2& pattern) {
   return "invalid regular expression" + shown + ": use RE2 syntax, which has no backreferences and no lookaround";
 }
 
+// RE2 limits each pattern to 8 MiB.
+PatternCache& patterns() {
+  static PatternCache cache(std::max<std::size_t>(2, process_budget().scaled(std::size_t{512} << 20, 16) >> 23));
+  return cache;
+}
+
 // Calls `use` with the compiled pattern, which SQLite keeps for as long as the argument is a constant.
 template <class Use>
 void with_pattern(const FunctionCall& call, std::size_t argument, std::string_view subject, Use use) {
   if (call.is_null(argument)) return call.return_error("missing regexp pattern");
-  const auto* pattern = static_cast<const RE2*>(sqlite3_get_auxdata(call.context, static_cast<int>(argument)));
-  std::unique_ptr<RE2> compiled;
-  if (pattern == nullptr) {
-    compiled = std::make_unique<RE2>(call.text(argument), RE2::Quiet);
-    if (!compiled->ok()) return call.return_error(why_invalid(*compiled));
-    pattern = compiled.get();
-  }
-  if (static_cast<std::uint64_t>(pattern->ProgramSize()) * subject.size() > kSearchWorkMax)
+  using Pattern = std::shared_ptr<const RE2>;
+  const auto* const kept = static_cast<const Pattern*>(sqlite3_get_auxdata(call.context, static_cast<int>(argument)));
+  Pattern compiled = kept != nullptr ? nullptr : patterns().compile(call.text(argument));
+  const RE2& pattern = kept != nullptr ? **kept : *compiled;
+  if (!pattern.ok()) return call.return_error(why_invalid(pattern));
+  if (static_cast<std::uint64_t>(pattern.ProgramSize()) * subject.size() > kSearchWorkMax)
     return call.return_error(kTooComplex);
-  use(*pattern);
+  use(pattern);
   if (compiled) {
-    sqlite3_set_auxdata(call.context, static_cast<int>(argument), compiled.release(),
-                        [](void* kept) { delete static_cast<RE2*>(kept); });
+    sqlite3_set_auxdata(call.context, static_cast<int>(argument), new Pattern(std::move(compiled)),
+                        [](void* old) { delete static_cast<Pattern*>(old); });
   }
 }
 
