@@ -8,6 +8,7 @@ import argparse
 import http.client
 import json
 import os
+import re
 import shutil
 import sys
 import tempfile
@@ -23,7 +24,7 @@ from servers import BIN, Cluster, Node
 
 TOLERATED = 1.5  # times the work: what is measured moves by that much
 Prepare = Callable[[Node, int], None]
-Requests = Callable[[int], tuple[str, list[Any]]]
+Requests = Callable[[int], tuple[str, Any]]
 
 
 @dataclass(frozen=True)
@@ -34,7 +35,7 @@ class Growth:
     works: bool = False  # a request of ten times the size has ten times the work
 
 
-def one_after_the_other(node: Node, path: str, statements: list[Any]) -> float:
+def one_after_the_other(node: Node, path: str, statements: Any) -> float:
     """Microseconds of the node's processor time for that request, over a second or three requests."""
     body = json.dumps(statements)
     connection = http.client.HTTPConnection("127.0.0.1", node.http, timeout=600)
@@ -43,7 +44,7 @@ def one_after_the_other(node: Node, path: str, statements: list[Any]) -> float:
         connection.request("POST", path, body, {"Content-Type": "application/json"})
         answer = connection.getresponse()
         text = answer.read()
-        if answer.status != 200 or b'"error"' in text[:10000]:
+        if answer.status != 200 or re.search(rb'"error"(?!:null)', text[:10000]):
             raise RuntimeError("%s: %d %s" % (body[:100], answer.status, text[:300].decode()))
 
     send()
@@ -128,6 +129,53 @@ def names(count: int) -> list[Any]:
     return ["SELECT 1 IN (%s)" % ",".join(":n%d" % i for i in range(count)), {"n%d" % i: i for i in range(count)}]
 
 
+def values(count: int) -> list[Any]:
+    return ["INSERT INTO t(v) VALUES" + ",".join(["(?)"] * count), *range(count)]
+
+
+def hrana(statement: list[Any]) -> dict[str, Any]:
+    """A statement of the HTTP API as one of libSQL."""
+    sql, *given = statement
+    if given and isinstance(given[0], dict):
+        named = [{"name": name, "value": {"type": "integer", "value": str(v)}} for name, v in given[0].items()]
+        return {"sql": sql, "named_args": named}
+    return {"sql": sql, "args": [{"type": "text", "value": str(value)} for value in given]}
+
+
+def pipeline(statements: list[list[Any]]) -> tuple[str, Any]:
+    requests = [{"type": "execute", "stmt": hrana(statement)} for statement in statements]
+    return "/v2/pipeline", {"requests": [*requests, {"type": "close"}]}
+
+
+def steps(statements: list[list[Any]]) -> dict[str, Any]:
+    return {"steps": [{"stmt": hrana(statement)} for statement in statements]}
+
+
+FRONT_ENDS: dict[str, Callable[[list[list[Any]]], tuple[str, Any]]] = {
+    "/db/request": lambda statements: ("/db/request", statements),
+    "/db/session": lambda statements: ("/db/session", statements),
+    "libSQL pipeline": pipeline,
+    "libSQL batch": lambda statements: ("/v1/batch", {"batch": steps(statements)}),
+    "libSQL cursor": lambda statements: ("/v3/cursor", {"baton": None, "batch": steps(statements)}),
+}
+
+
+def through(front_end: str) -> list[Growth]:
+    def growth(what: str, size: int, make: Callable[[int], list[list[Any]]], prepare: Prepare) -> Growth:
+        return Growth(front_end + ": " + what, size, request(lambda n: FRONT_ENDS[front_end](make(n)), prepare), True)
+
+    def nothing(node: Node, size: int) -> None:
+        pass
+
+    return [
+        growth("parameters", 3000, lambda n: [values(n)], nothing),
+        growth("named parameters", 1000, lambda n: [names(n)], nothing),
+        growth("statements", 100, lambda n: [[READ, 1]] * n, nothing),
+        growth("characters of a value", MILLION, lambda n: [["SELECT length(?)", "x" * n]], nothing),
+        growth("rows of an answer", 10000, lambda n: [["SELECT * FROM r"]], rows),
+    ]
+
+
 def restarted(prepare: Prepare) -> Callable[[Cluster, int], float]:
     """Microseconds from start to ready."""
 
@@ -193,6 +241,7 @@ GROWTHS = [
         request(lambda n: (EXECUTE, ["UPDATE r SET v = v || 'x'"]), rows),
         True,
     ),
+    *(growth for front_end in FRONT_ENDS for growth in through(front_end)),
 ]
 
 

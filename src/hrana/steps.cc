@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <unordered_map>
 
 #include "base/go_text.h"
 #include "session/resend.h"
@@ -93,9 +94,12 @@ Result<google::protobuf::RepeatedPtrField<pb::Parameter>> arguments_of(const Tex
   const auto& given = statement.parameters;
   const auto places = std::ranges::find_if(given, [](const pb::Parameter& one) { return !one.name().empty(); }) -
                       given.begin();
-  const auto named = [&given](std::string_view name) -> const pb::Parameter* {
-    const auto at = std::ranges::find_if(given, [name](const pb::Parameter& one) { return one.name() == name; });
-    return name.empty() || at == given.end() ? nullptr : &*at;
+  std::unordered_map<std::string_view, const pb::Parameter*> by_name;
+  for (const pb::Parameter& one : given)
+    if (!one.name().empty()) by_name.emplace(one.name(), &one);
+  const auto named = [&by_name](std::string_view name) {
+    const auto at = by_name.find(name);
+    return at == by_name.end() ? nullptr : at->second;
   };
   google::protobuf::RepeatedPtrField<pb::Parameter> out;
   for (const std::string& variable : sql::variables_of(text.statement.facts.text)) {

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <unordered_set>
 
 #include "base/letters.h"
 #include "sql/tokens.h"
@@ -239,6 +240,7 @@ std::optional<std::string_view> pragma_argument(std::string_view sql) {
 std::vector<std::string> variables_of(std::string_view sql) {
   constexpr std::size_t kPlacesMax = 32766;  // SQLITE_MAX_VARIABLE_NUMBER
   std::vector<std::string> out;
+  std::unordered_set<std::string_view> names;
   std::size_t at = 0;
   for (Token token = next_token(sql, at); token.kind != Token::Kind::End; token = next_token(sql, at)) {
     if (token.kind != Token::Kind::Symbol) continue;
@@ -254,7 +256,7 @@ std::vector<std::string> variables_of(std::string_view sql) {
         if (out[place - 1].empty()) out[place - 1] = "?" + std::to_string(place);
       }
     } else if (token.text.size() > 1 && std::string_view(":@$#").find(token.text[0]) != std::string_view::npos &&
-               std::ranges::find(out, token.text) == out.end()) {
+               names.insert(token.text).second) {
       out.emplace_back(token.text);
     }
   }
