@@ -1,6 +1,6 @@
 // Invariants, in shares
-//   1. large_ <= 9, or <= 12 if it is a single reservation; small_ + large_ <= max(9, large_) + 1; buffers_ <= 1,
-//      except for force_resize().
+//   1. large_ <= 9, or <= 12 if it is a single reservation; small_ + large_ <= max(9, large_) + 1. The other
+//      uses stay within their maximum(), except for force_resize().
 //   2. The first waiter of each queue does not fit: whoever frees memory or removes a waiter calls admit().
 //   3. While a large reservation waits, small ones do not grow beyond their own share.
 //   4. Callbacks are called and destroyed without the lock.
@@ -51,7 +51,7 @@ bool MemoryBudget::Reservation::try_resize(std::size_t bytes) {
 }
 
 void MemoryBudget::Reservation::force_resize(std::size_t bytes) {
-  RQ_ASSERT(use_ == Use::Buffer);
+  RQ_ASSERT(use_ != Use::Work);
   if (bytes != bytes_) budget_->resize(use_, std::exchange(bytes_, bytes), bytes, true);
 }
 
@@ -75,6 +75,22 @@ std::size_t MemoryBudget::largest() const { return kSingleShares * share_; }
 
 std::size_t MemoryBudget::scaled(std::size_t usual, std::size_t fraction) const {
   return std::min(usual, limit_ / fraction);
+}
+
+std::size_t MemoryBudget::maximum(Use use) const {
+  switch (use) {
+    case Use::Buffer:
+      return share_;
+    case Use::SmallRequest:
+    case Use::Allowance:
+      return limit_ / 8;
+    case Use::ReadAhead:
+      return limit_ / 32;
+    case Use::Work:
+    case Use::Writer:
+      break;
+  }
+  return largest();
 }
 
 bool MemoryBudget::is_small(std::size_t bytes) const { return bytes <= share_ / kSmallPerShare; }
@@ -105,15 +121,15 @@ void MemoryBudget::account(std::size_t from, std::size_t to) {
   (is_small(to) ? small_ : large_) += to;
   RQ_ASSERT(large_ <= largest());
   RQ_ASSERT(small_ + large_ <= largest() + share_);
-  peak_ = std::max(peak_, small_ + large_ + buffers_);
+  peak_ = std::max(peak_, small_ + large_ + used(Use::Buffer));
 }
 
 bool MemoryBudget::resize(Use use, std::size_t from, std::size_t to, bool force) {
   std::unique_lock lock(mutex_);
-  if (use == Use::Buffer) {
-    if (to > from && !force && (to > share_ || buffers_ - from + to > share_)) return false;
-    buffers_ = buffers_ - from + to;
-    peak_ = std::max(peak_, small_ + large_ + buffers_);
+  if (use != Use::Work) {
+    if (to > from && !force && (to > maximum(use) || used(use) - from + to > maximum(use))) return false;
+    used(use) = used(use) - from + to;
+    peak_ = std::max(peak_, small_ + large_ + used(Use::Buffer));
     return true;
   }
   if (to > from && !(fits(from, to) && may_overtake(from, to))) return false;
@@ -204,7 +220,7 @@ MemoryBudget::Stats MemoryBudget::stats() const {
   return {.limit = limit_,
           .capacity = kBudgetShares * share_,
           .work = small_ + large_,
-          .buffers = buffers_,
+          .buffers = used_[static_cast<std::size_t>(Use::Buffer)],
           .peak = peak_,
           .waiting = small_queue_.size() + large_queue_.size(),
           .waits = waits_,

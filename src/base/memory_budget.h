@@ -1,7 +1,7 @@
 // MemoryBudget: accounts for the memory that requests, their statements and their results take in this process.
 //
-// It allocates nothing. Whoever is about to use much memory reserves it first, and the Reservation returns it. Anything
-// up to kUnreservedBytes is not worth reserving, so small requests never come here and never wait.
+// It allocates nothing. Whoever is about to use much memory reserves it first, and the Reservation returns it. Requests
+// of up to kUnreservedBytes need no Use::Work, so they never wait.
 //
 // Shares of the process's memory limit (smaller below 448 MiB); the rest is for caches, the log and the writer:
 //   - 1/16 for Use::Buffer: data that can go to disk instead (a result, a body that is still arriving). It never waits;
@@ -12,9 +12,13 @@
 // Waiters of each size class are served in order. A limited number of try_resize() calls may overtake a large one.
 // To rule out deadlock, never wait while holding Use::Work.
 //
+// The other uses bound what is harmless once, but not for each of many connections or databases. Each has a maximum of
+// its own, takes nothing from the shares above, and never waits.
+//
 // Threads: any. A Reservation or Waiter is used by one thread at a time, and must not outlive its budget.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -35,7 +39,14 @@ std::size_t request_cost(std::size_t body_bytes, std::size_t items = 0);
 
 class MemoryBudget {
  public:
-  enum class Use : std::uint8_t { Work, Buffer };
+  enum class Use : std::uint8_t {
+    Work,
+    Buffer,
+    SmallRequest,  // 1/8: the heads and bodies of requests that need no Work
+    ReadAhead,     // 1/32: large buffers for reading from connections
+    Allowance,     // 1/8: the first MiBs of read statements
+    Writer,        // largest(): SQLite's memory on the writers of all databases
+  };
 
   class Reservation {
    public:
@@ -47,10 +58,11 @@ class MemoryBudget {
     ~Reservation() { release(); }
 
     std::size_t bytes() const { return bytes_; }
+    Use use() const { return use_; }
     // False: the memory is not available now, and nothing has changed. Shrinking always succeeds.
     [[nodiscard]] bool try_resize(std::size_t bytes);
     [[nodiscard]] bool try_grow(std::size_t more) { return try_resize(bytes_ + more); }
-    // Only of Use::Buffer, for bytes that exist already. It may exceed the share, and makes others spill earlier.
+    // Not of Use::Work. For bytes that exist in any case: it may exceed the maximum, and makes others fail earlier.
     void force_resize(std::size_t bytes);
     void release() {
       if (bytes_ != 0) (void)try_resize(0);
@@ -113,6 +125,8 @@ class MemoryBudget {
   using Queue = std::list<Queued>;
   bool resize(Use use, std::size_t from, std::size_t to, bool force);
   void cancel(std::uint64_t id);
+  std::size_t maximum(Use use) const;
+  std::size_t& used(Use use) { return used_[static_cast<std::size_t>(use)]; }
   bool is_small(std::size_t bytes) const;
   bool fits(std::size_t from, std::size_t to) const;
   bool may_overtake(std::size_t from, std::size_t to);
@@ -122,7 +136,8 @@ class MemoryBudget {
 
   std::size_t limit_ = 0, share_ = 0;
   mutable std::mutex mutex_;  // guards all below
-  std::size_t small_ = 0, large_ = 0, buffers_ = 0, peak_ = 0;
+  std::size_t small_ = 0, large_ = 0, peak_ = 0;
+  std::array<std::size_t, static_cast<std::size_t>(Use::Writer) + 1> used_{};  // by use, except Work
   Queue small_queue_, large_queue_;
   unsigned overtaken_ = 0;  // times, the first of large_queue_
   std::uint64_t last_id_ = 0, waits_ = 0, refusals_ = 0;

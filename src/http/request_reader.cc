@@ -19,8 +19,12 @@ void RequestReader::read() {
   if (reading_ || connection_.closed() || finished_ || half_closed_ || sink_busy_) return;
   if (end_ - begin_ >= kHeldBack && must_wait()) return;
   // The buffer grows with what the client sends, not with what it announces.
-  const std::size_t chunk = parser_->is_header_done() ? std::clamp(16 * last_size_, kReadSmall, kReadLarge)
-                                                      : kReadSmall;
+  std::size_t chunk = parser_->is_header_done() ? std::clamp(16 * last_size_, kReadSmall, kReadLarge) : kReadSmall;
+  if (const std::size_t size = end_ - begin_ + chunk;
+      size > std::max(kKeptBuffer, buffer_memory_.bytes()) && !buffer_memory_.try_resize(size)) {
+    if (has_bytes() && must_wait()) return;
+    chunk = kReadSmall;
+  }
   if (begin_ > 0) {
     buffer_.erase(0, begin_);
     end_ -= begin_;
@@ -41,14 +45,19 @@ void RequestReader::arrived(std::size_t size) {
 
 void RequestReader::forget() {
   discharge();
-  if (!reading_) std::string().swap(buffer_);
+  if (!reading_) free_buffer();
   begin_ = end_ = 0;
+}
+
+void RequestReader::free_buffer() {
+  std::string().swap(buffer_);
+  buffer_memory_.release();
 }
 
 void RequestReader::drain() {
   if (reading_) return;
   reading_ = true;
-  stream_.async_read(buffer_, 0, kReadLarge,
+  stream_.async_read(buffer_, 0, buffer_memory_.try_resize(kReadLarge) ? kReadLarge : kReadSmall,
                      [connection = connection_.shared_from_this()](const error_code& error, std::size_t size) {
                        connection->on_read(error, size);
                      });
@@ -67,7 +76,7 @@ void RequestReader::parse() {
   }
   if (begin_ == end_ && !reading_) {  // else more is being read to where it ends
     begin_ = end_ = 0;
-    if (buffer_.size() > kKeptBuffer) std::string().swap(buffer_);
+    if (buffer_.size() > kKeptBuffer || buffer_memory_.bytes() != 0) free_buffer();
   }
   if (half_closed_ && !sink_busy_ && !(begin_ < end_ && must_wait())) {
     finished_ = true;
@@ -88,7 +97,8 @@ bool RequestReader::step() {
   error_code error;
   const std::size_t used = parser_->take(bytes(), error);
   begin_ += used;
-  if (!incoming_ && !charge_head(used)) {
+  if (!charge(used)) {
+    (void)limits_.budget->refuse(0);  // counts it
     refuse(503, "503 Service Unavailable: too many large requests");
     return false;
   }
@@ -194,7 +204,10 @@ void RequestReader::finish_request() {
   const std::shared_ptr<HttpExchange> exchange = std::exchange(incoming_, nullptr);
   const std::shared_ptr<BodySink> sink = std::exchange(sink_, nullptr);
   const bool apart = apart_;
-  if (!apart) exchange->request.body = std::move(parser_->body());
+  if (!apart) {
+    exchange->request.body = std::move(parser_->body());
+    exchange->memory = std::move(small_memory_);
+  }
   if (!exchange->keep_alive) finished_ = true;
   next_request();
   if (!apart) {
@@ -234,6 +247,7 @@ void RequestReader::refuse(int status, std::string_view text) {
   refused_ = true;
   const std::shared_ptr<HttpExchange> unfinished = std::exchange(incoming_, nullptr);
   sink_.reset();
+  std::string().swap(parser_->body());
   if (unfinished && unfinished->responded) return;  // while its body came: there is no second answer
   if (unfinished) {
     unfinished->gone.store(true, std::memory_order_relaxed);
@@ -247,17 +261,21 @@ void RequestReader::refuse(int status, std::string_view text) {
   exchanges_.push_back(std::move(exchange));
 }
 
-// Reserves memory for a large head while it arrives. False: there is none.
-bool RequestReader::charge_head(std::size_t used) {
-  head_bytes_ += used;
-  if (parser_->is_header_done()) return true;
-  const std::size_t held = head_bytes_ + (end_ - begin_);
-  return held <= kUnreservedBytes || head_memory_.try_resize(held);
+// Reserves memory for the head, and for a body that is collected here. False: there is none.
+bool RequestReader::charge(std::size_t used) {
+  if (!incoming_) head_bytes_ += used;
+  const bool in_head = !parser_->is_header_done();
+  const std::size_t head = head_bytes_ + (in_head ? end_ - begin_ : 0);
+  if (in_head && head > kUnreservedBytes) return head_memory_.try_resize(head);
+  if (apart_) return true;
+  const std::size_t held = head + std::min(parser_->body().size(), kUnreservedBytes);
+  return held <= kReadSmall || small_memory_.try_resize(held);
 }
 
 void RequestReader::discharge() {
   head_bytes_ = 0;
   head_memory_.release();
+  small_memory_.release();
 }
 
 void RequestReader::drop() {

@@ -80,7 +80,8 @@ class RequestReader {
   void finish_request();
   void refuse(const boost::system::error_code& error);
   void refuse(int status, std::string_view text);
-  bool charge_head(std::size_t used);
+  bool charge(std::size_t used);
+  void free_buffer();
   void collect_large(const std::shared_ptr<HttpExchange>& exchange, std::size_t announced);
 
   Http1Connection& connection_;
@@ -97,6 +98,8 @@ class RequestReader {
   std::size_t head_bytes_ = 0, collected_ = 0;  // of the request that is coming in: its head, and its large body
   std::size_t last_size_ = 0;                   // of a read
   MemoryBudget::Reservation head_memory_{*limits_.budget, MemoryBudget::Use::Work};
+  MemoryBudget::Reservation small_memory_{*limits_.budget, MemoryBudget::Use::SmallRequest};  // goes to the exchange
+  MemoryBudget::Reservation buffer_memory_{*limits_.budget, MemoryBudget::Use::ReadAhead};
   bool large_ = false;                      // sink_ collects the body (large_body.h)
   bool apart_ = false;                      // the body of incoming_ is not collected: it goes to the sink, or nowhere
   bool sink_busy_ = false, continue_due_ = false, in_request_ = false;

@@ -3,13 +3,15 @@
 #include <sqlite3.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "base/assert.h"
 
 namespace rq::sql {
 namespace {
 
-constexpr std::size_t kFreeBytes = std::size_t{4} << 20;  // a page cache that fills up, and a small sort
+constexpr std::size_t kFreeBytes = std::size_t{512} << 10;     // up to here a meter takes no lock
+constexpr std::size_t kAllowanceBytes = std::size_t{4} << 20;  // a page cache that fills up, and a small sort
 constexpr std::size_t kStepBytes = std::size_t{1} << 20;
 constexpr std::size_t kPrepaidCopies =
     3;  // of the 5 in request_cost(); a statement that is not in the log needs no entry
@@ -64,7 +66,8 @@ HeapMeter::HeapMeter(const google::protobuf::MessageLite& request, MemoryBudget&
   if (current == nullptr) current = this;
 }
 
-HeapMeter::HeapMeter(Arbiter& arbiter, MemoryBudget& budget) : arbiter_(&arbiter), budget_(budget) {
+HeapMeter::HeapMeter(Arbiter& arbiter, MemoryBudget& budget)
+    : arbiter_(&arbiter), budget_(budget), reservation_(budget, MemoryBudget::Use::Writer) {
   if (current == nullptr) current = this;
 }
 
@@ -75,18 +78,23 @@ HeapMeter::~HeapMeter() {
 }
 
 std::size_t HeapMeter::to_reserve(std::size_t used) {
-  if (used <= kFreeBytes || arbiter_ != nullptr) return 0;
+  if (used <= kFreeBytes) return 0;
+  // A small write is not stopped for the sake of a large one in another database.
+  if (arbiter_ != nullptr) return used <= kAllowanceBytes ? 0 : used / kStepBytes * kStepBytes;
+  if (!std::exchange(asked_for_allowance_, true)) (void)allowance_.try_resize(kAllowanceBytes);
+  const std::size_t free = std::max(kFreeBytes, allowance_.bytes());
+  if (used <= free) return 0;
   if (!prepaid_) prepaid_ = kPrepaidCopies * request_->ByteSizeLong();
-  const std::size_t charged = used - std::min(used, kFreeBytes + *prepaid_);
+  const std::size_t charged = used - std::min(used, free + *prepaid_);
   return (charged + kStepBytes - 1) / kStepBytes * kStepBytes;
 }
 
 bool HeapMeter::add(std::size_t bytes) {
-  if (arbiter_ != nullptr && used_ + bytes > budget_.largest() && !arbiter_->may_exceed_memory()) return false;
   const std::size_t needed = to_reserve(used_ + bytes);
   if (needed > reservation_.bytes() && !reservation_.try_resize(needed)) {
-    refused_ = needed;
-    return false;
+    if (arbiter_ == nullptr) refused_ = needed;
+    if (arbiter_ == nullptr || !arbiter_->may_exceed_memory()) return false;
+    reservation_.force_resize(needed);
   }
   used_ += bytes;
   return true;

@@ -1,9 +1,9 @@
 // HeapMeter: while one exists, what SQLite allocates on its thread counts against the memory budget.
 //
-// An allocation that the budget refuses fails, so the statement ends with SQLITE_NOMEM. The first few MiB are free and
-// take no lock. Use a meter only around statements whose failure concerns one client: reads and private views. The
-// writer must use the second constructor only, because its results must not depend on the node's memory. Code that
-// classifies a write must have no meter.
+// An allocation that the budget refuses fails, so the statement ends with SQLITE_NOMEM. The first few MiB do not
+// compete with large requests, unless too many statements run at once. Use a meter only around statements whose failure
+// concerns one client: reads and private views. The writer must use the second constructor only, because its results
+// must not depend on the node's memory. Code that classifies a write must have no meter.
 //
 // Threads: created and destroyed on the same thread. A meter within another one has no effect.
 #pragma once
@@ -33,7 +33,7 @@ class HeapMeter {
    protected:
     ~Arbiter() = default;
   };
-  // Reserves nothing, and asks `arbiter` about each allocation that takes the total above budget.largest().
+  // Asks `arbiter` about each allocation that takes the total of all writers above budget.largest().
   explicit HeapMeter(Arbiter& arbiter, MemoryBudget& budget = process_budget());
   ~HeapMeter();
   HeapMeter(const HeapMeter&) = delete;
@@ -54,6 +54,8 @@ class HeapMeter {
   std::optional<std::size_t> prepaid_;  // computed when it is first needed
   MemoryBudget& budget_;
   MemoryBudget::Reservation reservation_;
+  MemoryBudget::Reservation allowance_{budget_, MemoryBudget::Use::Allowance};
+  bool asked_for_allowance_ = false;
   std::size_t used_ = 0;     // allocated minus freed, but not below 0
   std::size_t refused_ = 0;  // the size that the reservation could not grow to
 };

@@ -64,5 +64,25 @@ TEST_F(HeapMeters, LeaveOtherThreadsAloneWhenTheBudgetIsExhausted) {
   EXPECT_EQ(std::async(std::launch::async, [this] { return concatenate(60); }).get().value_or(0), 60);
 }
 
+TEST_F(HeapMeters, ChargeTheFirstMebibytesTooWhenManyStatementsRun) {
+  MemoryBudget::Reservation others(budget_, MemoryBudget::Use::Allowance);
+  ASSERT_TRUE(others.try_resize(112 * kMiB / 8));
+  const HeapMeter meter(request_, budget_);
+  EXPECT_EQ(concatenate(1).value_or(0), 1);
+  EXPECT_GE(budget_.stats().peak, kMiB);
+}
+
+TEST_F(HeapMeters, AskTheArbiterWhenAllWritersTogetherNeedTooMuch) {
+  struct Refuser final : HeapMeter::Arbiter {
+    bool may_exceed_memory() override { return false; }
+  } refuser;
+  const HeapMeter meter(refuser, budget_);
+  EXPECT_EQ(concatenate(10).value_or(0), 10);
+  MemoryBudget::Reservation others(budget_, MemoryBudget::Use::Writer);
+  others.force_resize(budget_.largest());
+  EXPECT_FALSE(concatenate(10));
+  EXPECT_EQ(concatenate(1).value_or(0), 1);
+}
+
 }  // namespace
 }  // namespace rq::sql

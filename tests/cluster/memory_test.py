@@ -3,12 +3,16 @@
 the limit and the requests are four times as large."""
 
 import concurrent.futures
+import contextlib
 import gzip
 import http.client
 import json
 import os
 import re
+import resource
+import socket
 
+import databases_harness as databases
 import harness
 from harness import Cluster, Skip, wait_for
 
@@ -188,6 +192,41 @@ def test_reads_that_need_too_much_memory_fail_alone():
         # The writer needs more than a reader may use without asking the budget.
         at_once(read, lambda: node.execute("INSERT INTO w VALUES(length(hex(zeroblob(3000000))))"))
         assert node.rows("SELECT DISTINCT a FROM w") == [[6_000_000]]
+        assert_within_limit(cluster)
+
+
+def test_many_connections_with_unfinished_requests():
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    start = b"POST /db/execute HTTP/1.1\r\nHost: localhost\r\n"
+    for unfinished in (
+        start + b"Content-Length: 60001\r\n\r\n" + b" " * 60000,
+        start + b"Content-Length: 1000000\r\n\r\n" + b" " * 60000,
+        start + b"A: " + b"a" * 30000 + b"\r\nB: " + b"b" * 30000,
+    ):
+        with limited(1) as cluster, contextlib.ExitStack() as connections:
+            node = cluster.start().leader()
+            for _ in range(2000 * SCALE):
+                connection = connections.enter_context(socket.create_connection((node.host, node.http)))
+                connection.sendall(unfinished)
+            node.execute("CREATE TABLE t(v)")
+            connections.close()
+            post_until_accepted(node, "/db/execute", lambda: json.dumps([["INSERT INTO t VALUES(?)", "x" * 60000]]))
+            assert_within_limit(cluster)
+
+
+def test_the_writes_of_several_databases_share_the_limit():
+    numbers = f"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {LIMIT // 4000}) "
+    insert = [numbers + "INSERT INTO t SELECT octet_length(group_concat(hex(zeroblob(500)))) FROM n"]
+    with limited(1) as cluster:
+        node = cluster.start().leader()
+        named = [databases.create(node, f"d{number}", databases.TABLE) for number in range(8)]
+        with concurrent.futures.ThreadPoolExecutor(len(named)) as pool:
+            responses = list(pool.map(lambda database: database.json("POST", "/db/execute", insert), named))
+        for database, response in zip(named, responses, strict=True):
+            error = response["results"][0].get("error", "")
+            assert not error or "needs more memory" in error, error
+            assert database.rows("SELECT count(*) FROM t") == [[0 if error else 1]]
+        named[0].execute(*insert)
         assert_within_limit(cluster)
 
 

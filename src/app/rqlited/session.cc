@@ -170,7 +170,9 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
 
   // Clients retry after Retry-After by themselves. That must not prolong a wait for a lock, or a doomed transaction.
   [[nodiscard]] bool may_lack_memory(const Error& failure) const {
-    return failure.code == Errc::Busy && exchange_->memory.bytes() != 0 && first_ticket_.empty();
+    const MemoryBudget::Reservation& memory = exchange_->memory;
+    const bool is_large = memory.use() == MemoryBudget::Use::Work && memory.bytes() != 0;
+    return failure.code == Errc::Busy && is_large && first_ticket_.empty();
   }
 
   void respond() {
