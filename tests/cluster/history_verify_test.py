@@ -4,7 +4,7 @@
 import re
 from pathlib import Path
 
-from databases_harness import PATIENCE, Scoped, create, rows
+from databases_harness import PATIENCE, Scoped, create, eventually, rows
 from disk_test import Mounts
 from doctor_test import doctor
 from harness import OLD_BINARY, Cluster, Node, mixed, run_tests, wait_for
@@ -184,10 +184,14 @@ def test_the_archive_of_a_release_restores_and_verifies():
             assert_same(node_contents(node.wait_ready(PATIENCE)), model.latest(), node.id)
             assert rows(node, "shop", "SELECT v FROM t") == [["old"]]
         verified_after(cluster.leader(), 0)
-        sync(Scoped(cluster.leader(), "shop"))
+        shop = Scoped(cluster.leader(), "shop")
+        wait_for(lambda: shop.json("GET", "/db/proof")["apply_rules"] > 8, "the current feature version", PATIENCE)
+        eventually(lambda: shop.execute(insert("new")), "a write")
+        sync(shop)
         sync(cluster.leader())
-        # The release still reads what was added.
-        archive.changed(binary=OLD_BINARY).run("verify", "-database", "shop")
+        # The release still reads what was added, and says why it cannot replay it.
+        done = archive.changed(binary=OLD_BINARY).run("verify", "-database", "shop", code=1)
+        assert ": ok\n" in done.stdout and "upgrade rqlited" in done.stdout, done.stdout
         assert '"name":"shop"' in archive.changed(binary=OLD_BINARY).run("list", "-json").stdout
 
 
