@@ -41,7 +41,7 @@ foreach(folder
     src/sqlite src/base src/text src/tls src/net src/web src/discovery src/io src/command src/sql src/raft src/wal
     src/replica src/journal src/ledger src/executor src/transaction src/session
     src/transport src/auth src/config src/backup src/archive src/extensions src/store src/history src/http
-    src/hrana src/changes src/cluster src/catalog src/database src/relay src/restore src/ops src/console src/import
+    src/hrana src/changes src/cluster src/catalog src/health src/database src/relay src/restore src/ops src/console src/import
     src/upgrade tests/support src/app/rqlited examples/kv tests tests/sim tests/scripts bench)
   if(EXISTS ${CMAKE_SOURCE_DIR}/${folder}/CMakeLists.txt AND (RQ_TESTS OR NOT folder MATCHES "^tests"))
     add_subdirectory(${folder})

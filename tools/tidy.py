@@ -38,6 +38,7 @@ BANNED = {
     ),
     r"sleep_for": (
         "src/base/contain.cc",
+        "src/io/posix_disk.cc",
         "src/replica/replica.cc",
         "src/http/server.cc",
         "src/executor/",

@@ -10,7 +10,8 @@ umask 077
 mkdir -p "$folder"
 cd "$folder"
 new_key() { openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes "$@" 2> /dev/null; }
-[ -f ca.key ] || new_key -x509 -days 3650 -subj "/CN=rqlite CA" -keyout ca.key -out ca.pem
+[ -f ca.key ] || new_key -x509 -days 3650 -subj "/CN=rqlite CA" \
+  -addext "keyUsage=critical,keyCertSign,cRLSign" -keyout ca.key -out ca.pem
 for names in "$@"; do
   host=${names%%,*}
   alternatives=

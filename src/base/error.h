@@ -61,6 +61,7 @@ enum class Cause : std::uint8_t {
   IndexNotReached,    // Busy: the node has not applied the index that a read waits for
   ConnectionRefused,  // Unreachable: nothing listens at the address
   NotApplied,         // Timeout: leadership was confirmed, but the node has not applied the entries before the read
+  NoDescriptors,      // NoSpace: the process or the system has too many open files
 };
 
 struct Error {

@@ -1,10 +1,16 @@
 #include "base/this_process.h"
 
+#include <dirent.h>
 #include <pthread.h>
+#include <sched.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
+#include <sys/sysinfo.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
+#include <climits>
 #include <fstream>
 #include <iterator>
 #include <sstream>
@@ -48,6 +54,17 @@ std::vector<std::string> folders_of(const std::string& controller, const std::st
   return folders;
 }
 
+// Version 2 has "QUOTA PERIOD", or "max PERIOD" for no limit. Version 1 has two files, and -1 for no limit.
+unsigned cores_of_folder(const std::string& folder) {
+  std::int64_t quota = 0, period = 0;
+  if (!(std::ifstream(folder + "/cpu.max") >> quota >> period)) {
+    std::ifstream(folder + "/cpu.cfs_quota_us") >> quota;
+    std::ifstream(folder + "/cpu.cfs_period_us") >> period;
+  }
+  if (quota <= 0 || period <= 0) return UINT_MAX;
+  return static_cast<unsigned>(std::min<std::int64_t>((quota - 1) / period + 1, UINT_MAX));
+}
+
 std::string own_groups() {
   std::ifstream file("/proc/self/cgroup");
   return {std::istreambuf_iterator<char>(file), {}};
@@ -69,6 +86,44 @@ std::uint64_t memory_quota(const std::string& groups, const std::string& mounted
   for (const std::string& folder : folders_of("memory", groups, mounted))
     least = std::min(least, memory_of_folder(folder));
   return least;
+}
+
+unsigned cpu_quota(const std::string& groups, const std::string& mounted) {
+  unsigned least = UINT_MAX;
+  for (const std::string& folder : folders_of("cpu", groups, mounted)) least = std::min(least, cores_of_folder(folder));
+  return least;
+}
+
+unsigned usable_cores() {
+  static const unsigned kCores = [] {
+    cpu_set_t allowed;
+    const bool known = ::sched_getaffinity(0, sizeof allowed, &allowed) == 0;
+    const auto cores = static_cast<unsigned>(known ? CPU_COUNT(&allowed) : ::get_nprocs());
+    return std::max(1U, std::min(cores, cpu_quota(own_groups(), "/sys/fs/cgroup")));
+  }();
+  return kCores;
+}
+
+ThreadCounts thread_counts(unsigned cores, std::uint64_t memory_bytes) {
+  constexpr std::uint64_t kPerNetThread = 128U << 20, kPerReadThread = 32U << 20;
+  const auto within = [memory_bytes](unsigned wanted, std::uint64_t each, unsigned least) {
+    return std::max(least, static_cast<unsigned>(std::min<std::uint64_t>(wanted, memory_bytes / each)));
+  };
+  return {.net = within(cores / 2, kPerNetThread, 1), .read = within(2 * cores, kPerReadThread, 4)};
+}
+
+Descriptors descriptors() {
+  rlimit limit{};
+  ::getrlimit(RLIMIT_NOFILE, &limit);
+  // Linux 6.2 and later have the count as the size of the directory.
+  if (struct stat status{}; ::stat("/proc/self/fd", &status) == 0 && status.st_size > 0)
+    return {static_cast<std::uint64_t>(status.st_size), limit.rlim_cur};
+  DIR* const dir = ::opendir("/proc/self/fd");
+  if (dir == nullptr) return {errno == EMFILE ? limit.rlim_cur : 0, limit.rlim_cur};
+  std::uint64_t entries = 0;
+  while (::readdir(dir) != nullptr) ++entries;
+  ::closedir(dir);
+  return {entries - std::min<std::uint64_t>(entries, 3), limit.rlim_cur};  // without ".", ".." and `dir`
 }
 
 MemoryLimit memory_limit(unsigned threads) {

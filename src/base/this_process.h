@@ -11,6 +11,23 @@ namespace rq {
 // limit.
 std::uint64_t memory_quota(const std::string& groups, const std::string& mounted);
 
+// The same for CPU time, in cores, rounded up; UINT_MAX: none.
+unsigned cpu_quota(const std::string& groups, const std::string& mounted);
+// The cores that this process can keep busy, by its affinity and cpu_quota(); at least 1. Determined once.
+unsigned usable_cores();
+
+struct ThreadCounts {
+  unsigned net = 1;
+  unsigned read = 4;  // of one database
+};
+// A thread can use some memory outside the budget, so a small memory limit allows few of them.
+ThreadCounts thread_counts(unsigned cores, std::uint64_t memory_bytes);
+
+struct Descriptors {
+  std::uint64_t open = 0, limit = 0;
+};
+Descriptors descriptors();
+
 struct MemoryLimit {
   std::uint64_t bytes = 0;
   std::string source;  // for the log

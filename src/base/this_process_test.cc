@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <climits>
 #include <filesystem>
 #include <fstream>
 
@@ -49,6 +50,28 @@ TEST_F(ThisProcessTest, AContainerOfVersion1FindsTheMemoryLimitOfAHiddenParent) 
   EXPECT_EQ(memory_quota(groups, top_), 1073741824U);
   write("memory/memory.stat", "cache 0\nhierarchical_memory_limit 536870912\nhierarchical_memsw_limit 4096\n");
   EXPECT_EQ(memory_quota(groups, top_), 536870912U);
+}
+
+TEST_F(ThisProcessTest, TheLowestCpuQuotaCountsAndIsRoundedUp) {
+  write("a/b/cpu.max", "max 100000\n");
+  EXPECT_EQ(cpu_quota("0::/a/b\n", top_), UINT_MAX);
+  write("a/cpu.max", "250000 100000\n");
+  EXPECT_EQ(cpu_quota("0::/a/b\n", top_), 3U);
+  write("cpu/cpu.cfs_period_us", "100000\n");
+  write("cpu/cpu.cfs_quota_us", "-1\n");
+  EXPECT_EQ(cpu_quota("4:cpu,cpuacct:/\n", top_), UINT_MAX);
+  write("cpu/cpu.cfs_quota_us", "50000\n");
+  EXPECT_EQ(cpu_quota("4:cpu,cpuacct:/\n", top_), 1U);
+}
+
+TEST(ThreadCounts, FollowTheCoresUnlessMemoryIsShort) {
+  const auto counts = [](unsigned cores, std::uint64_t mebibytes) {
+    const ThreadCounts threads = thread_counts(cores, mebibytes << 20U);
+    return std::pair(threads.net, threads.read);
+  };
+  EXPECT_EQ(counts(1, 16), std::pair(1U, 4U));
+  EXPECT_EQ(counts(64, 65536), std::pair(32U, 128U));
+  EXPECT_EQ(counts(64, 256), std::pair(2U, 8U));
 }
 
 TEST(Memory, ShowsWhatIsTaken) {

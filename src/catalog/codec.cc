@@ -87,6 +87,7 @@ void fill(pb::catalog::Report& out, const Report& report) {
   out.set_version(report.version);
   out.set_hosts(report.hosts);
   out.set_capacity(report.capacity);
+  out.set_degraded(report.degraded);
   for (const auto& [id, copy] : report.copies) {
     pb::catalog::Copy& one = *out.add_copies();
     one.set_id(id.value);
@@ -102,11 +103,16 @@ void fill(pb::catalog::Report& out, const Report& report) {
     one.set_leads(copy.leads.value);
     one.set_bytes(copy.bytes);
     one.set_max_bytes(copy.max_bytes);
+    one.set_relocated(copy.relocated.value);
   }
 }
 
 Report from(const pb::catalog::Report& in) {
-  Report report{.node = in.node(), .version = in.version(), .hosts = in.hosts(), .capacity = in.capacity()};
+  Report report{.node = in.node(),
+                .version = in.version(),
+                .hosts = in.hosts(),
+                .capacity = in.capacity(),
+                .degraded = in.degraded()};
   for (const pb::catalog::Copy& one : in.copies())
     report.copies[DatabaseId{one.id()}] = {.recovery = one.recovery(),
                                            .learner = one.learner(),
@@ -119,7 +125,8 @@ Report from(const pb::catalog::Report& in) {
                                            .last_index = Index{one.last_index()},
                                            .leads = Term{one.leads()},
                                            .bytes = one.bytes(),
-                                           .max_bytes = one.max_bytes()};
+                                           .max_bytes = one.max_bytes(),
+                                           .relocated = RaftId{one.relocated()}};
   return report;
 }
 
@@ -127,6 +134,12 @@ void fill(pb::catalog::Status& out, const Status& status) {
   put(out.mutable_members(), status.members);
   put(out.mutable_live(), status.live);
   out.set_settled(status.settled);
+  for (const DatabaseId id : status.stranded) out.add_stranded(id.value);
+  for (const auto& [raft_id, node] : status.relocated) {
+    pb::catalog::Status::Relocated& one = *out.add_relocated();
+    one.set_raft_id(raft_id.value);
+    one.set_node(node);
+  }
   for (const auto& [id, group] : status.groups) {
     pb::catalog::Group& one = *out.add_groups();
     one.set_id(id.value);
@@ -143,6 +156,8 @@ Status from(const pb::catalog::Status& in) {
   for (const pb::catalog::Group& one : in.groups())
     status.groups[DatabaseId{one.id()}] = {one.leader(), nodes_of(one.voters()), nodes_of(one.learners()), one.bytes(),
                                            one.max_bytes()};
+  for (const std::uint64_t id : in.stranded()) status.stranded.insert(DatabaseId{id});
+  for (const auto& one : in.relocated()) status.relocated[RaftId{one.raft_id()}] = one.node();
   return status;
 }
 
@@ -156,10 +171,13 @@ void fill(pb::catalog::Request& out, const Request& request) {
   out.set_restore(request.restore);
   out.set_restore_from(request.restore_from);
   out.set_force(request.force);
+  if (!request.user) return;
+  out.mutable_user()->set_username(request.user->name);
+  out.mutable_user()->set_password(request.user->password);
 }
 
 Result<Request> from(const pb::catalog::Request& in) {
-  if (in.kind() > static_cast<std::uint32_t>(Request::Kind::RemoveNode))
+  if (in.kind() > static_cast<std::uint32_t>(Request::Kind::KeepNode))
     return fail(Errc::Unsupported, "the leader runs an older version that does not know this request");
   Request request{.kind = static_cast<Request::Kind>(in.kind()),
                   .name = in.name(),

@@ -132,6 +132,12 @@ bool may_move(const Entry& entry) {
   return entry.state == State::Ready ? !entry.check_quorum : entry.state != State::Dropping && !entry.founder.empty();
 }
 
+// Its voters may have new IDs. Until they have found each other nothing can move, and it is not known which they are.
+bool is_regrouping(const Status& status, const Entry& entry) {
+  return entry.state == State::Ready && entry.replicas != 0 && status.group(entry.id) == nullptr &&
+         (status.live != status.members || !status.relocated.empty());
+}
+
 // Silence is no evidence: the only copy of a database may be on a node that is unreachable for a moment.
 bool depends_on(const Facts& facts, const NodeId& node) {
   const Entry& entry = facts.entry;
@@ -203,11 +209,21 @@ Catalog next_catalog(const Catalog& catalog, const Observed& observed, std::uint
     Entry& entry = next.databases.at(name);
     if (!advance({observed, status, before, status.group(before.id)}, random, entry))
       forget(next, before.id);
-    else if (may_move(entry))
+    else if (may_move(entry) && !is_regrouping(status, entry))
       place(next, observed, entry);
   }
   if (next == catalog) rebalance(next, observed, status);
   return numbered(catalog, std::move(next));
+}
+
+bool is_awaited(const Catalog& catalog, const Observed& observed, const NodeId& node) {
+  const Status status = status_of(catalog, observed);
+  return std::ranges::any_of(catalog.databases, [&](const auto& one) {
+    Entry entry = one.second;
+    if (entry.wants(node) || !may_move(entry) || is_regrouping(status, entry)) return false;
+    place(catalog, observed, entry);
+    return entry.wants(node);
+  });
 }
 
 bool has_left(const Catalog& catalog, const Observed& observed, const NodeId& node) {

@@ -18,6 +18,9 @@ inline constexpr std::chrono::seconds kPatience{5};
 // databases.
 Catalog next_catalog(const Catalog& catalog, const Observed& observed, std::uint64_t random);
 
+// Whether a database lacks a copy that is about to be placed on the node.
+bool is_awaited(const Catalog& catalog, const Observed& observed, const NodeId& node);
+
 // Whether no database depends on the node any more.
 bool has_left(const Catalog& catalog, const Observed& observed, const NodeId& node);
 

@@ -54,6 +54,8 @@ CopyStep next_copy_step(const NodeFacts& facts, DatabaseId id, const Copy* copy,
   const Group* const group = group_of(facts, id);
   const bool wanted = entry->wants(facts.self, copy->learner);
   if (!wanted && group != nullptr && !group->has(facts.self)) return CopyStep::Release;
+  // A leader elsewhere has a quorum without this copy, and so every committed entry.
+  if (copy->damaged && group != nullptr && group->leader != facts.self) return CopyStep::Trash;
   if (!copy->open) return CopyStep::Open;
   // Asking again is harmless, and the group may list an earlier copy of this node that will never catch up.
   const bool member = copy->admitted &&
@@ -63,12 +65,17 @@ CopyStep next_copy_step(const NodeFacts& facts, DatabaseId id, const Copy* copy,
 
 bool is_fetching(const NodeFacts& facts, DatabaseId id, const Copy& copy) {
   const Entry* const entry = facts.catalog.find(id);
-  return entry != nullptr && copy.recovery == entry->recovery && is_missing(facts, *entry, &copy);
+  return entry != nullptr && copy.recovery == entry->recovery && group_of(facts, id) != nullptr && !copy.damaged &&
+         is_missing(facts, *entry, &copy);
 }
 
 bool is_missing(const NodeFacts& facts, const Entry& entry, const Copy* copy) {
-  if (!may_run(entry) || !entry.wants(facts.self) || group_of(facts, entry.id) == nullptr) return false;
-  return copy == nullptr || (!copy->complete && copy->error.empty());
+  if (!may_run(entry) || !entry.wants(facts.self) || facts.status == nullptr) return false;
+  // Without a leader, the next step of a rollout could erase the last copy. The node that has it does become ready.
+  if (group_of(facts, entry.id) == nullptr &&
+      (entry.learners.contains(facts.self) || !facts.status->stranded.contains(entry.id)))
+    return false;
+  return copy == nullptr || (!copy->complete && (copy->error.empty() || copy->damaged));
 }
 
 bool serves(const NodeFacts& facts, const Entry& entry, const Copy& copy, bool last_resort) {

@@ -2,8 +2,8 @@
 //
 // Invariants
 //   1. No step founds a group. A node without a copy creates an empty one with a new Raft ID and joins.
-//   2. Files go only for a drop, for a recovery that has a leader, or after the group has committed that the copy is no
-//      member. A missing entry only closes the copy.
+//   2. Files go only for a drop, for a recovery that has a leader, if they are corrupt and another node leads, or after
+//      the group has committed that the copy is no member. A missing entry only closes the copy.
 //   3. A voter is removed only after its replacement has become one.
 #pragma once
 
@@ -36,7 +36,7 @@ enum class CopyStep : std::uint8_t {
 CopyStep next_copy_step(const NodeFacts& facts, DatabaseId id, const Copy* copy, std::size_t fetching);
 bool is_fetching(const NodeFacts& facts, DatabaseId id, const Copy& copy);
 
-// Whether the node should have the database and does not yet, although it could.
+// Whether the node should have the database and does not yet, although another node has it.
 bool is_missing(const NodeFacts& facts, const Entry& entry, const Copy* copy);
 
 // Whether the node's own copy should serve requests. `last_resort`: no other node can be asked.

@@ -14,6 +14,14 @@ bool can_take(const Catalog& catalog, const Observed& observed, const Entry& ent
          may_vote(observed, node) && has_room(catalog, observed, node);
 }
 
+// Such a node has changed its ID, or was about to give the copy up.
+bool has_copy(const Observed& observed, const Entry& entry, const NodeId& node) {
+  const std::map<DatabaseId, Copy>& copies = observed.reports.at(node).copies;
+  const auto copy = copies.find(entry.id);
+  return copy != copies.end() && copy->second.recovery == entry.recovery && copy->second.complete &&
+         !copy->second.learner;
+}
+
 void place_everywhere(const Catalog& catalog, const Observed& observed, Entry& entry) {
   Nodes voters, learners;
   for (const auto& [node, member] : observed.members)
@@ -37,7 +45,8 @@ void place_replicas(const Catalog& catalog, const Observed& observed, Entry& ent
     if (candidates.empty()) break;
     // The ID breaks ties, so that not all databases share the same few sets of nodes.
     const auto rank = [&](const NodeId& node) {
-      return std::pair(catalog.count_on(node), (std::hash<NodeId>()(node) ^ entry.id.value) * 0x9e3779b97f4a7c15U);
+      return std::tuple(!has_copy(observed, entry, node), catalog.count_on(node),
+                        (std::hash<NodeId>()(node) ^ entry.id.value) * 0x9e3779b97f4a7c15U);
     };
     entry.voters.insert(*std::ranges::min_element(candidates, {}, rank));
   }
@@ -54,7 +63,7 @@ std::map<NodeId, int> leader_counts(const Catalog& catalog, const Status& status
 
 bool can_lead(const Observed& observed, const Entry& entry, const NodeId& node) {
   const auto report = observed.reports.find(node);
-  if (report == observed.reports.end() || !entry.voters.contains(node)) return false;
+  if (report == observed.reports.end() || report->second.degraded || !entry.voters.contains(node)) return false;
   const auto copy = report->second.copies.find(entry.id);
   return copy != report->second.copies.end() && copy->second.complete && copy->second.error.empty();
 }

@@ -27,6 +27,8 @@ struct Copy {
   Term leads;                   // the term in which it is the leader; 0: it is not
   std::uint64_t bytes = 0;      // of the database
   std::uint64_t max_bytes = 0;  // the quota in force
+  bool damaged = false;         // it cannot be opened because its files are corrupt; not reported
+  RaftId relocated;             // its own, while its group lists it under another node ID or address; otherwise 0
   bool operator==(const Copy&) const = default;
 };
 
@@ -37,6 +39,7 @@ struct Report {
   bool hosts = false;  // -database-host
   std::uint32_t capacity = kDefaultCapacity;
   std::map<DatabaseId, Copy> copies;
+  bool degraded = false;  // its disk is full or slow, so it should lead nothing
   bool operator==(const Report&) const = default;
 };
 
@@ -51,10 +54,12 @@ struct Group {
 
 // The coordinator's response to a report. It belongs to one version of the catalog.
 struct Status {
-  Nodes members;                       // of `main`
-  Nodes live;                          // the members that have reported lately
-  std::map<DatabaseId, Group> groups;  // of the databases that have a leader
-  bool settled = false;                // Observed::settled; until then the above may be incomplete
+  Nodes members;                            // of `main`
+  Nodes live;                               // the members that have reported lately
+  std::map<DatabaseId, Group> groups;       // of the databases that have a leader
+  bool settled = false;                     // Observed::settled; until then the above may be incomplete
+  std::set<DatabaseId> stranded = {};       // they have no leader, but a live node has a copy with data
+  std::map<RaftId, NodeId> relocated = {};  // where each Copy::relocated is
 
   [[nodiscard]] const Group* group(DatabaseId id) const {
     const auto found = groups.find(id);

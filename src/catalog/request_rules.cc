@@ -188,6 +188,7 @@ Result<> remove_node(Catalog& catalog, const Observed& observed, const NodeId& n
 
 Result<> carry_out(Catalog& catalog, const Observed& observed, const Request& request, const Fresh& fresh) {
   if (request.kind == Request::Kind::RemoveNode) return remove_node(catalog, observed, request.name);
+  if (request.kind == Request::Kind::KeepNode) return catalog.leaving.erase(request.name), Result<>();
   RQ_CHECK(check_name(request.name));
   if (request.kind == Request::Kind::Create) return create(catalog, observed, request, fresh);
   const auto found = catalog.databases.find(request.name);
@@ -224,6 +225,7 @@ Result<Catalog> decide(const Catalog& catalog, const Observed& observed, const R
 
 Result<bool> is_done(const Catalog& catalog, const Observed& observed, const Request& request, DatabaseId id) {
   if (request.kind == Request::Kind::RemoveNode) return has_left(catalog, observed, request.name);
+  if (request.kind == Request::Kind::KeepNode) return true;
   const Entry* const entry = catalog.find(id);
   if (request.kind == Request::Kind::Drop) return entry == nullptr;
   if (entry == nullptr && request.kind == Request::Kind::Create)

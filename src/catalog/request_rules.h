@@ -10,7 +10,8 @@
 namespace rq::catalog {
 
 struct Request {
-  enum class Kind : std::uint8_t { Create, Alter, Drop, Recover, RemoveNode };  // numbers as in catalog.proto
+  // Numbers as in catalog.proto. KeepNode withdraws a RemoveNode that has not taken effect.
+  enum class Kind : std::uint8_t { Create, Alter, Drop, Recover, RemoveNode, KeepNode };
   Kind kind = Kind::Create;
   std::string name;  // of the database, or the ID of the node
   std::optional<bool> foreign_keys;
@@ -20,6 +21,10 @@ struct Request {
   bool restore = false;                   // Entry::restore
   std::string restore_from;
   bool force = false;  // drop a database that has no leader
+  struct User {
+    std::string name, password;
+  };
+  std::optional<User> user = {};  // who has sent it, for the coordinator to authorize; none: a node
 };
 
 // What a new entry needs that no rule can supply.

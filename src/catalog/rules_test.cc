@@ -194,6 +194,40 @@ TEST_F(CatalogRules, ANodeDownloadsFewCopiesAtATime) {
   EXPECT_FALSE(is_fetching(facts, shop().id, {.error = "disk"}));
 }
 
+TEST_F(CatalogRules, ADamagedCopyIsReplacedOnlyWhileAnotherNodeLeads) {
+  const NodeId self = "n2";
+  const Copy copy{.error = "corrupt", .damaged = true};
+  Status status = status_of(catalog, observed);
+  EXPECT_EQ(next_copy_step({catalog, &status, self}, shop().id, &copy, 0), CopyStep::Trash);
+  status.groups.clear();
+  EXPECT_EQ(next_copy_step({catalog, &status, self}, shop().id, &copy, 0), CopyStep::Open);
+}
+
+TEST_F(CatalogRules, ACopyIsMissingWithoutALeaderOnlyIfAnotherNodeHasData) {
+  const NodeId self = "n2";
+  for (const bool has_data : {false, true}) {
+    observed.reports["n1"].copies[shop().id] = {.open = true, .complete = has_data};
+    const Status status = status_of(catalog, observed);
+    EXPECT_EQ(is_missing({catalog, &status, self}, shop(), nullptr), has_data);
+  }
+}
+
+TEST_F(CatalogRules, ANodeIsAwaitedOnlyByADatabaseThatLacksACopy) {
+  observed.members["n5"] = {RaftId{5}, true};
+  observed.reports["n5"] = {.node = "n5"};
+  EXPECT_FALSE(is_awaited(catalog, observed, "n5"));
+  shop().replicas = 0;
+  EXPECT_TRUE(is_awaited(catalog, observed, "n5"));
+  EXPECT_FALSE(is_awaited(catalog, observed, "n1"));
+}
+
+TEST_F(CatalogRules, ARemovalCanBeWithdrawn) {
+  observed.reports["n4"].hosts = true;
+  catalog = granted({.kind = RemoveNode, .name = "n3"});
+  EXPECT_TRUE(catalog.leaving.contains("n3"));
+  EXPECT_TRUE(granted({.kind = KeepNode, .name = "n3"}).leaving.empty());
+}
+
 TEST_F(CatalogRules, ACopyThatHasNotJoinedNeverServes) {
   const NodeId self = "n2";
   const NodeFacts facts{catalog, nullptr, self};

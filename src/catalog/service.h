@@ -32,8 +32,9 @@ class Service {
     bool changed = false;  // false: it was as requested already
     bool pending = false;  // granted, but not in effect when the time was over; it continues
   };
-  // Has the coordinator carry out a request; the caller has checked the permission. snapshot() then shows the result.
-  // Errors: those of decide(); Errc::LeaderNotFound; LeadershipLost or Timeout, if the outcome is unknown.
+  // Has the coordinator carry out a request, if it permits that to Request::user. snapshot() then shows the result.
+  // Errors: those of decide(); Errc::Unauthorized, LeaderNotFound; LeadershipLost or Timeout, if the outcome is
+  // unknown.
   virtual void request(const Request& request, std::chrono::nanoseconds timeout,
                        std::function<void(Result<Outcome>)> done) = 0;
 };

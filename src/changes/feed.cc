@@ -25,6 +25,7 @@
 #include "base/letters.h"
 #include "base/log.h"
 #include "base/log_scope.h"
+#include "base/this_process.h"
 #include "base/thread_name.h"
 
 namespace rq::changes {
@@ -156,7 +157,7 @@ class Feed::Room {
   SteadyTime woken_;                  // since when it works
   SteadyTime::duration worked_{0};    // before that, since the last rest
   std::chrono::nanoseconds used_{0};  // of the processors, by this thread
-  const double share_ = std::clamp(std::thread::hardware_concurrency() * kShare, kShare, 1.0);  // of one processor
+  const double share_ = std::clamp(usable_cores() * kShare, kShare, 1.0);  // of one processor
 };
 
 // ---- the door

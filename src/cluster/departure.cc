@@ -1,5 +1,6 @@
 #include "cluster/departure.h"
 
+#include <algorithm>
 #include <future>
 
 #include "base/log.h"
@@ -12,6 +13,8 @@ namespace {
 constexpr auto kRemovalSettles = std::chrono::seconds(2);
 constexpr auto kLeaderSilent = std::chrono::seconds(2);
 constexpr auto kLeaveMax = std::chrono::milliseconds(2200);  // a graceful stop has five seconds in all
+constexpr auto kRemovalMax = std::chrono::seconds(40);  // a leader responds earlier, also if databases still move
+constexpr auto kElectionMax = std::chrono::seconds(10);
 constexpr auto kPause = std::chrono::milliseconds(250);
 
 }  // namespace
@@ -27,9 +30,10 @@ void Departure::look() {
   replica_.shut_down({Errc::NotOpen, "removed from the cluster"});
 }
 
-Result<> Departure::leave(const session::Credentials& credentials) {
+Result<> Departure::leave(const session::Credentials& credentials, std::chrono::nanoseconds moves_max) {
   log::info("cluster-remove", "initiating removal of this node from cluster before shutdown");
-  const SteadyTime deadline = clock_.now() + kLeaveMax;
+  SteadyTime deadline = clock_.now() + kLeaveMax;
+  const SteadyTime latest = deadline + moves_max;
   pb::RemoveNodeRequest message;
   message.set_node_id(membership_.self().node_id);
   fill(*message.mutable_credentials(), credentials);
@@ -42,13 +46,18 @@ Result<> Departure::leave(const session::Credentials& credentials) {
       if (conf.voters.size() < 2) return fail(Errc::BadRequest, "cannot remove the only voter");
       if (const Result<> moved = hand_over(deadline); !moved) last = moved.error();
     } else if (leader) {
-      const Result<std::string> removed =
-          ask(transport_, leader->member.raft_addr, transport::CallType::RemoveNode, message, deadline).get();
+      const SteadyTime asked = clock_.now();
+      const Result<std::string> removed = ask(transport_, leader->member.raft_addr, transport::CallType::RemoveNode,
+                                              message, std::min(latest, asked + kRemovalMax)).get();
       if (removed) {
         log::info("cluster-remove", "removed this node successfully from cluster before shutdown");
         return {};
       }
       last = removed.error();
+      if (clock_.now() - asked > kLeaveMax && clock_.now() < latest) {
+        log::info("cluster-remove", "still waiting to be removed: " + last.text());
+        deadline = std::min(latest, clock_.now() + kElectionMax);
+      }
     }
     membership_.pause(kPause);  // not wait_until(): the stop signal has ended those
   }

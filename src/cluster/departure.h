@@ -18,9 +18,10 @@ class Departure {
 
   // On the cluster thread, now and then.
   void look();
-  // Has this node removed, within 2.2 s, by the leader; a leader hands over first. Blocks its caller. Errors: those of
-  // the last try, LeaderNotFound, BadRequest (the only voter).
-  Result<> leave(const session::Credentials& credentials);
+  // Has this node removed by the leader; a leader hands over first. Blocks its caller for 2.2 s, and for up to
+  // `moves_max` more while the leader waits for this node's databases to move. Errors: those of the last try,
+  // LeaderNotFound, BadRequest (the only voter).
+  Result<> leave(const session::Credentials& credentials, std::chrono::nanoseconds moves_max);
 
  private:
   Result<> hand_over(SteadyTime deadline);

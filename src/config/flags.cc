@@ -238,6 +238,44 @@ Result<> take_data_directory(FlagSet& flags, const Invocation& invocation, const
   return {};
 }
 
+// Not a path, and nothing has that name yet.
+bool is_new_word(const std::string& argument) {
+  std::error_code ignored;
+  return argument.find('/') == std::string::npos &&
+         std::filesystem::status(argument, ignored).type() == std::filesystem::file_type::not_found;
+}
+
+// Equal, or but for one letter that is wrong, missing, added, or swapped with the next.
+bool resembles(std::string_view word, std::string_view name) {
+  const auto [in_word, in_name] = std::ranges::mismatch(word, name);
+  const std::string_view a(in_word, word.end()), b(in_name, name.end());
+  const auto from = [](std::string_view text, std::size_t at) { return text.substr(std::min(at, text.size())); };
+  return from(a, 1) == from(b, 1) || from(a, 1) == b || a == from(b, 1) ||
+         (a.size() > 1 && b.size() > 1 && a[0] == b[1] && a[1] == b[0] && from(a, 2) == from(b, 2));
+}
+
+// An empty node with the settings of a member would take its place in the cluster, or at its address.
+Result<> refuse_command_as_directory(const Invocation& invocation, const std::string& word, const Options& options) {
+  if (invocation.command != Invocation::Command::Server || !is_new_word(word)) return {};
+  const std::string unexpected = "unexpected argument " + go_quoted(word);
+  const std::string otherwise = "; to start a new node in a directory of that name, write ./" + word;
+  for (const char* const command : {"doctor", "help", "history", "import", "recover", "version"})
+    if ((!options.join.empty() || !options.disco_mode.empty()) && resembles(lower_case(word), command))
+      return fail(Errc::BadRequest,
+                  unexpected + ": a command comes first, as in `rqlited " + command + " [flags]`" + otherwise);
+  Invocation without = invocation;
+  without.command = Invocation::Command::Recover;
+  without.arguments.pop_back();
+  const std::variant<Settings, Exit> configured = parse(without);
+  const Settings* const settings = std::get_if<Settings>(&configured);
+  std::error_code ignored;
+  if (settings == nullptr || settings->options.data_dir.empty() ||
+      !std::filesystem::exists(settings->options.data_dir + "/node.json", ignored))
+    return {};
+  return fail(Errc::BadRequest, unexpected + ": the configured data directory " + settings->options.data_dir +
+                                    " holds a node, and a command such as doctor must come first" + otherwise);
+}
+
 Result<> apply_sources(FlagSet& flags, const Environment& environment, const SourceFlags& sources, Settings& settings) {
   const auto note = [&settings](const std::string& source, const Names& names) {
     settings.origins.push_back("settings from " + source + ": " + (names.empty() ? "none" : joined(names, ", ")));
@@ -288,7 +326,10 @@ std::variant<Settings, Exit> parse(const Invocation& invocation) {
   declare_observability(flags, options);
   if (invocation.more) invocation.more(flags);
 
-  if (auto exit = flags.parse(invocation.arguments))
+  std::vector<std::string> arguments = invocation.arguments;
+  if (arguments.size() == 1 && (arguments[0] == "help" || arguments[0] == "version") && is_new_word(arguments[0]))
+    arguments[0].insert(0, "-");
+  if (auto exit = flags.parse(arguments))
     return is_doctor && exit->code == 0 ? Exit{0, kDoctorUsage} : *exit;
   if (options.version) return Exit{0, invocation.version_line + "\n"};
   if (const Result<> taken = take_data_directory(flags, invocation, sources); !taken)
@@ -302,6 +343,9 @@ std::variant<Settings, Exit> parse(const Invocation& invocation) {
         1, "[rqlited] " + log_time() + " failed to parse command-line flags: missing required argument: DataPath\n"};
   }
   if (auto exit = check(flags, options)) return *exit;
+  if (flags.rest().size() == 1)
+    if (const Result<> meant = refuse_command_as_directory(invocation, flags.rest()[0], options); !meant)
+      return Exit{2, meant.error().detail + "\n"};
   return settings;
 }
 

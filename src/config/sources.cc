@@ -260,7 +260,10 @@ std::vector<std::string> unknown_variables(const FlagSet& flags, const Environme
     if (has_other_purpose(rest)) continue;
     std::string meant = flags.nearest(rest);
     if (is_command_line_only(meant)) meant.clear();
-    if (!meant.empty() && variable_name(meant) == variable) continue;
+    const bool known = !meant.empty() && variable_name(meant) == variable;
+    if (known && value.find(" #") != std::string::npos)  // systemd and Docker allow comments only on lines of their own
+      warnings.push_back("the value of " + variable + " contains \" #\", which does not start a comment there");
+    if (known) continue;
     warnings.push_back("ignoring the unknown environment variable " + variable +
                        (meant.empty() ? "" : "; did you mean " + variable_name(meant) + "?"));
   }

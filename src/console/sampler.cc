@@ -77,28 +77,27 @@ Histogram::Snapshot Sampler::since_last(std::string name, const Histogram::Snaps
 }
 
 void Sampler::put_requests(pb::Sample& out) {
-  Histogram::Snapshot reads, writes;
-  std::map<std::string, std::uint64_t> by_level;
   std::uint64_t errors = 0;
-  for (const auto& stats : api_.stats()) {
+  for (const auto& stats : api_.stats())
     for (std::size_t i = 0; i < http::EndpointStats::kCodes.size(); ++i)
       if (http::EndpointStats::kCodes[i] >= 500) errors += stats->codes[i].load(std::memory_order_relaxed);
-    const bool asks = stats->endpoint == "/db/query";
-    if (!asks && stats->endpoint != "/db/execute") continue;
-    const Histogram::Snapshot times = stats->seconds.snapshot();
-    add(asks ? reads : writes, times);
-    if (asks) by_level[stats->level] += times.count;
-  }
   for (const char* counter : {"execution_errors", "query_errors"})
     errors += static_cast<std::uint64_t>(node_.metrics().counter("db", counter).value());
   out.set_errors(rate("errors", errors));
-  out.set_reads_none(rate("none", by_level["none"]));
-  out.set_reads_weak(rate("weak", by_level["weak"]));
-  out.set_reads_linearizable(rate("linearizable", by_level["linearizable"]));
-  out.set_reads_strong(rate("strong", by_level["strong"]));
-  out.set_reads_auto(rate("auto", by_level["auto"]));
+  const session::RequestTimes& times = node_.request_times();
+  Histogram::Snapshot reads;
+  const auto reads_at = [&](pb::Request::Level level) {
+    const Histogram::Snapshot own = times.reads[level].snapshot();
+    add(reads, own);
+    return rate("level " + std::to_string(level), own.count);
+  };
+  out.set_reads_none(reads_at(pb::Request::NONE));
+  out.set_reads_weak(reads_at(pb::Request::WEAK));
+  out.set_reads_linearizable(reads_at(pb::Request::LINEARIZABLE));
+  out.set_reads_strong(reads_at(pb::Request::STRONG));
+  out.set_reads_auto(reads_at(pb::Request::AUTO));
   put(*out.mutable_read_us(), since_last("read", reads));
-  put(*out.mutable_write_us(), since_last("write", writes));
+  put(*out.mutable_write_us(), since_last("write", times.writes.snapshot()));
   out.set_connections(static_cast<std::uint32_t>(server_.connections()));
   out.set_queue(static_cast<std::uint32_t>(api_.queue().waiting()));
 }

@@ -80,7 +80,7 @@ std::string_view refused_text(const pb::Request& request) {
 void fail_call(session::SqlCall& call, Error error) {
   if (!leaves_doubt(error, call.request)) error.effect = WriteEffect::None;
   if (call.open) error = {Errc::LeadershipLost, {}};
-  call.done({.failure = std::move(error)});
+  call.finish({.failure = std::move(error)});
 }
 
 }  // namespace
@@ -107,7 +107,7 @@ class Node::LocalJob final : public store::SqlJob {
       command::report_lost_results(*result);
       session::SqlReply reply{.outcome = *std::move(result)};
       if (reply.outcome.error.empty()) reply.served_by = node_.identity_.api_addr;
-      return call_->done(std::move(reply));
+      return call_->finish(std::move(reply));
     }
     NextStep next = after_local_failure(result.error(), call_->request,
                                         parked_until_ != SteadyTime::max() || node_.leader_just_left());
@@ -236,14 +236,16 @@ bool Node::wants_new_start() const {
   return parts != nullptr && parts->recovery_numbers.wants_new_start();
 }
 
-Result<> Node::leave(const session::Credentials& credentials) {
+Result<> Node::leave(const session::Credentials& credentials, std::chrono::nanoseconds moves_max) {
   Parts* const parts = parts_if_open();
-  return parts == nullptr ? fail(Errc::NotOpen) : parts->departure.leave(credentials);
+  return parts == nullptr ? fail(Errc::NotOpen) : parts->departure.leave(credentials, moves_max);
 }
 
 // ---- SQL
 
 void Node::sql(std::shared_ptr<session::SqlCall> call) {
+  call->times = &request_times_;
+  call->begun = clock_.now();
   if (call->transaction.ticket.empty()) return dispatch(call, SteadyTime::max());
   Parts* const parts = parts_if_open();
   if (parts == nullptr) return TransactionRequests::refuse(*call, {Errc::NotOpen, {}});
@@ -300,7 +302,7 @@ void Node::forward(const std::shared_ptr<session::SqlCall>& call, SteadyTime par
   if (leader->self)  // just became it: once more, here
     return park(call, parked_until, without_effect(Errc::NotLeader));
   if (call->routing.redirect)
-    return call->done({.failure = without_effect(Errc::NotLeader), .redirect_to = leader->member.api_url()});
+    return call->finish({.failure = without_effect(Errc::NotLeader), .redirect_to = leader->member.api_url()});
   SteadyTime deadline = clock_.now() + call->routing.timeout;
   pb::SqlRequest message;
   message.mutable_request()->Swap(&call->request);
@@ -330,14 +332,14 @@ void Node::forwarded(const std::shared_ptr<session::SqlCall>& call, const std::s
     if (!take_outcome(*response, message, reply))
       return fail_call(*call, {Errc::Internal, "malformed response from the leader"});
     if (!message.top_level_error()) reply.served_by = leader_addr;
-    if (!message.outcome().has_held()) return call->done(std::move(reply));
+    if (!message.outcome().has_held()) return call->finish(std::move(reply));
     return relay_.fetch(
         leader_addr, message.outcome().held(), [call] { return call->canceled(); },
         [this, call, parked_until, reply = std::move(reply)](Result<Rope> results) mutable {
           if (!results && !call->canceled() && repeats_after_lost_result(results.error(), call->request))
             return park(call, parked_until, results.error());
           put_fetched(std::move(results), reply.outcome);
-          call->done(std::move(reply));
+          call->finish(std::move(reply));
         });
   }
   NextStep next = after_forwarding_failed(response.error(), call->request);
@@ -524,7 +526,8 @@ void Node::await_backlog(SteadyTime deadline) {
   if (parts == nullptr) return;
   auto done = std::make_shared<std::promise<void>>();
   const std::future<void> ended = done->get_future();
-  parts->operations.after_backlog(cluster::Handover::Leadership, deadline, [done = std::move(done)] { done->set_value(); });
+  parts->operations.after_backlog(cluster::Handover::Leadership, deadline,
+                                  [done = std::move(done)] { done->set_value(); });
   ended.wait();  // also ends if the callback is dropped
 }
 
@@ -560,22 +563,39 @@ void Node::set_recovery_obstacle(std::string why) {
   recovery_obstacle_ = std::move(why);
 }
 
-void Node::ready(const http::ReadyQuery& query, http::ReplyFn reply) {
-  const std::string node_ok = "[+]node ok";
-  if (query.no_leader) return reply(cluster::text_reply(200, node_ok));
-  const auto [disk_failure, obstacle] = [this] {
+// The lines of /readyz after the first, for what fails before the leader is asked.
+std::string Node::obstacle() const {
+  const auto [disk_failure, recovery] = [this] {
     const std::lock_guard lock(mutex_);
     return std::pair(disk_failure_, recovery_obstacle_);
   }();
-  if (!obstacle.empty())
-    return reply(
-        cluster::text_reply(503, node_ok + "\n[+]leader does not exist\n[+]recovery not complete: " + obstacle));
-  if (!disk_failure.empty()) return reply(cluster::text_reply(503, node_ok + "\n[+]disk not ok: " + disk_failure));
+  if (!recovery.empty()) return "\n[+]leader does not exist\n[+]recovery not complete: " + recovery;
+  if (!disk_failure.empty()) return "\n[+]disk not ok: " + disk_failure;
+  if (parts_if_open() == nullptr || !membership_.leader()) return "\n[+]leader does not exist";
+  const std::string why = unready_ ? unready_() : std::string();
+  return why.empty() ? why : "\n[+]leader ok\n[+]" + why;
+}
+
+std::string Node::unready() const {
+  std::string lines = obstacle();
+  if (const Parts* const parts = parts_if_open(); lines.empty() && parts != nullptr)
+    lines = parts->readiness.obstacle();
+  return lines.empty() ? lines : lines.substr(lines.rfind("\n[+]") + 4);
+}
+
+bool Node::is_current() const {
+  const Parts* const parts = parts_if_open();
+  return parts != nullptr && membership_.leader() && parts->readiness.obstacle().empty();
+}
+
+void Node::ready(const http::ReadyQuery& query, http::ReplyFn reply) {
+  const std::string node_ok = "[+]node ok";
+  if (query.stop && stop_check_) return stop_check_(std::move(reply));
+  if (query.no_leader) return reply(cluster::text_reply(200, node_ok));
+  if (const std::string lines = obstacle(); !lines.empty()) return reply(cluster::text_reply(503, node_ok + lines));
   Parts* const parts = parts_if_open();
   const std::optional<cluster::View::Leader> leader = membership_.leader();
   if (parts == nullptr || !leader) return reply(cluster::text_reply(503, node_ok + "\n[+]leader does not exist"));
-  if (const std::string why = unready_ ? unready_() : std::string(); !why.empty())
-    return reply(cluster::text_reply(503, node_ok + "\n[+]leader ok\n[+]" + why));
   parts->readiness.answer(query, *leader, std::move(reply));
 }
 

@@ -82,14 +82,16 @@ class Node final : public http::Backend, public replica::Replica::Events {
   void set_net_poster(NetPoster poster) { net_poster_ = std::move(poster); }  // before the HTTP server takes requests
   // Called on the raft thread when the membership record or the leader has changed. Before the store starts.
   void set_observer(std::function<void()> observer) { observer_ = std::move(observer); }
+  // Responds to /readyz?stop. Before the HTTP server takes requests.
+  void set_stop_check(std::function<void(http::ReplyFn)> check) { stop_check_ = std::move(check); }
   transport::Transport::Handlers handlers();                                  // for the transport; call once
   // The store is started; from now on requests are served. Once.
   void open(store::Store& store, const NodeOptions& options);
   void cancel_waits() { membership_.stop_waits(); }  // a stop signal: View::wait_until() ends
   void await_backlog(SteadyTime deadline);  // of a leader that is about to stop; before stop_parking()
   void stop_parking();  // a stop has begun: who waits for a leader is told that there is none
-  // Has this node removed from the cluster, within 2.2 s; before close().
-  Result<> leave(const session::Credentials& credentials);
+  // As cluster::Departure::leave(); before close().
+  Result<> leave(const session::Credentials& credentials, std::chrono::nanoseconds moves_max);
   void close();  // before the store stops; parked requests fail. Twice is fine
 
   cluster::View& view() { return membership_; }
@@ -104,6 +106,10 @@ class Node final : public http::Backend, public replica::Replica::Events {
   ProofValue poll_agreed_scrub();            // proof.h; index 0 while the store is not open
   // Changes, from wherever there are any (journal_exchange.h). Null: the store isn't open.
   journal::Journal* journal() const;
+  // The last line of /readyz if that fails without asking the leader; empty: it does not.
+  std::string unready() const;
+  bool is_current() const;  // as unready().empty(), but only about this database's copy
+  const session::RequestTimes& request_times() const { return request_times_; }
   // What was agreed on takes a new start of the process: the caller's matter.
   bool wants_new_start() const;
   // Why this node serves little or nothing until its process is replaced; /readyz says it.
@@ -158,6 +164,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   };
 
   Parts* parts_if_open() const { return open_.load(std::memory_order_acquire); }
+  std::string obstacle() const;
   void dispatch(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until);
   void forward(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until);
   void forwarded(const std::shared_ptr<session::SqlCall>& call, const std::string& leader_addr, SteadyTime parked_until,
@@ -179,6 +186,8 @@ class Node final : public http::Backend, public replica::Replica::Events {
   std::atomic<SteadyTime::rep> bridge_until_{0};
   std::function<void()> observer_;        // may be null
   std::function<std::string()> unready_;  // from open() on
+  std::function<void(http::ReplyFn)> stop_check_;
+  session::RequestTimes request_times_{clock_};
   MessageCounts sent_;
   replica::LogPoint election_floor_;
   cluster::Membership membership_;
@@ -188,7 +197,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   std::unique_ptr<Parts> parts_;       // until the end: late answers may refer to them
   std::atomic<Parts*> open_{nullptr};  // parts_ while the store is open
 
-  std::mutex mutex_;  // guards all below
+  mutable std::mutex mutex_;  // guards all below
   std::condition_variable changed_;
   std::vector<Parked> parked_;
   std::vector<std::function<void()>> waiting_for_leader_;  // tried again with the parked requests

@@ -23,23 +23,27 @@ void Readiness::answer(const http::ReadyQuery& query, const cluster::View::Leade
 
 // As what it is to be: a node that is to vote is a learner until it has what the others have. A read replica stays one:
 // it takes part when it has all that the leader had at first.
-bool Readiness::takes_part(std::uint64_t leader_commit) {
+bool Readiness::takes_part() const {
   const RaftId self = view_.self().raft_id;
   const std::vector<replica::Member> members = view_.members();
   const auto known = std::ranges::find(members, self, &replica::Member::raft_id);
   if (known == members.end()) return false;
   if (!known->read_replica) return view_.conf().is_voter(self);
-  std::uint64_t unasked = 0;
-  followed_from_.compare_exchange_strong(unasked, leader_commit);
   return store_.applied().value >= followed_from_;
+}
+
+std::string Readiness::obstacle() const {
+  if (!takes_part() || !store_.ready() || !foreign_keys_.settled() || !extension_change_.settled())
+    return "\n[+]store not ready";
+  if (const auto error = store_.apply_error()) return "\n[+]store ok\n[+]db not ok: (" + error->text() + ", [])";
+  return store_.log_is_full() ? "\n[+]disk not ok: the Raft log cannot grow" : "";
 }
 
 void Readiness::check_here(bool sync, SteadyTime deadline, std::uint64_t leader_commit, http::ReplyFn reply) {
   const std::string so_far = "[+]node ok\n[+]leader ok";
-  if (!takes_part(leader_commit) || !store_.ready() || !foreign_keys_.settled() || !extension_change_.settled())
-    return reply(cluster::text_reply(503, so_far + "\n[+]store not ready"));
-  if (const auto error = store_.apply_error())
-    return reply(cluster::text_reply(503, so_far + "\n[+]store ok\n[+]db not ok: (" + error->text() + ", [])"));
+  if (std::uint64_t unasked = 0; view_.conf().contains(view_.self().raft_id))
+    followed_from_.compare_exchange_strong(unasked, leader_commit);
+  if (const std::string lines = obstacle(); !lines.empty()) return reply(cluster::text_reply(503, so_far + lines));
   if (!sync) return reply(cluster::text_reply(200, so_far + "\n[+]store ok\n[+]db ok"));
   store_.wait_applied(
       Index{std::max<std::uint64_t>(leader_commit, 1)}, deadline,

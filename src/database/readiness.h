@@ -23,10 +23,11 @@ class Readiness {
       : view_(view), store_(store), foreign_keys_(foreign_keys), extension_change_(extension_change),
         transport_(transport), clock_(clock) {}
   void answer(const http::ReadyQuery& query, const cluster::View::Leader& leader, http::ReplyFn reply);
+  std::string obstacle() const;  // the lines of a response that fails because of this copy; empty: none
 
  private:
   void check_here(bool sync, SteadyTime deadline, std::uint64_t leader_commit, http::ReplyFn reply);
-  bool takes_part(std::uint64_t leader_commit);
+  bool takes_part() const;
 
   const cluster::View& view_;
   store::Store& store_;

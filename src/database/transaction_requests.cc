@@ -50,7 +50,7 @@ bool may_have_ended_before(const session::SqlCall& call) {
 
 void TransactionRequests::refuse(session::SqlCall& call, Error why) {
   why.effect = may_have_ended_before(call) ? WriteEffect::Unknown : WriteEffect::None;
-  call.done({.failure = std::move(why)});
+  call.finish({.failure = std::move(why)});
 }
 
 // ---- at the leader, for another node
@@ -302,7 +302,7 @@ void TransactionRequests::run(std::shared_ptr<session::SqlCall> call, const NetP
     return refuse(*call, {Errc::BadRequest, std::string(kOnlyReads)});
   std::optional<command::Ticket> ticket = opens ? command::Ticket::make(rng_, store_.applied())
                                                 : command::Ticket::parse(text);
-  if (!ticket) return call->done({.failure = without_effect(Errc::BadRequest, std::string(kNoTicket))});
+  if (!ticket) return call->finish({.failure = without_effect(Errc::BadRequest, std::string(kNoTicket))});
   std::make_shared<Attempt>(*this, std::move(call), *std::move(ticket), opens.value_or(Opens::None), net_poster)->run();
 }
 

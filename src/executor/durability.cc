@@ -54,9 +54,13 @@ Result<> SqlExecutor::settle() {
 
 Result<> SqlExecutor::shrink() {
   const SteadyTime now = options_.clock->now();
-  if (!can_shrink_ || !writer_ || checkpointer_->busy() || now < next_pass_) return {};
+  if (!can_shrink() || !writer_ || checkpointer_->busy() || now < next_pass_) return {};
   can_shrink_ = false;  // an error is not retried: the next ordinary checkpoint has nearly the same effect
-  RQ_CHECK(checkpoint());
+  claim_for_checkpoint();
+  if (Result<> moved = checkpoint(); !moved) {
+    next_pass_ = now + kStuckGapMax;
+    return moved;
+  }
   RQ_TRY(const bool emptied, checkpointer_->empty_wal());
   can_shrink_ = !emptied;
   return {};

@@ -29,6 +29,7 @@ Result<> SqlExecutor::run_entry(const raft::Group& group, Work todo, SupervisedR
   shim_->set_time(group.wall_ms);
   writer_->random().set_seed(group.seed);
   if (todo == Work::Load) return run_load(next, group.wall_ms);
+  RQ_CHECK(measure_records());
   const Writer::Draws draws(*writer_);
   const Capture::Entry captured(writer_->capture());
   return todo == Work::Vacuum ? run_vacuum(group, next) : run_transaction(group, next, supervised);
@@ -54,6 +55,7 @@ Result<> SqlExecutor::run_transaction(const raft::Group& group, Position& next, 
     journal_.open_record(group.index, group.wall_ms);
     if (auto begun = begin_once(group); !begun) return give_up(position_, begun.error());
     if (auto begun = writer_->begin(); !begun) return give_up(position_, begun.error());
+    begin_space_checks();
     auto whole = run_requests(group, run);
     if (whole && *whole) whole = write_once();
     if (whole && *whole) {
@@ -105,15 +107,20 @@ bool SqlExecutor::done_once(const pb::Proposal& proposal) const {
   return proposal.has_request() && proposal.request().has_once() && apply_rules(position_.registers) >= kDoneOnce;
 }
 
+// If the table is unusable, once_ stays null.
+Result<> SqlExecutor::open_once() {
+  if (once_) return {};
+  Result<std::unique_ptr<OnceTable>> opened = OnceTable::open(*writer_, options_.once);
+  if (!opened && Writer::of_device(opened.error())) return fail(opened.error());
+  if (opened)
+    once_ = *std::move(opened);
+  else
+    once_refused_ = opened.error().text();
+  return {};
+}
+
 Result<> SqlExecutor::begin_once(const raft::Group& group) {
-  if (!once_ && std::ranges::any_of(proposals_, [this](const auto* p) { return done_once(*p); })) {
-    Result<std::unique_ptr<OnceTable>> opened = OnceTable::open(*writer_, options_.once);
-    if (!opened && Writer::of_device(opened.error())) return fail(opened.error());
-    if (opened)
-      once_ = *std::move(opened);
-    else
-      once_refused_ = opened.error().text();
-  }
+  if (std::ranges::any_of(proposals_, [this](const auto* p) { return done_once(*p); })) RQ_CHECK(open_once());
   if (!once_) return {};
   once_->begin(group.index, group.wall_ms);
   for (const pb::Proposal* const proposal : proposals_)
@@ -136,7 +143,7 @@ Result<bool> SqlExecutor::run_requests(const raft::Group& group, EntryRun& run) 
   for (std::size_t i = 0; i < proposals_.size(); ++i) {
     command::Outcome& outcome = outcomes_[i];
     outcome = {.raft_index = group.index.value, .error_effect = WriteEffect::None};  // a refusal undoes the request
-    if (!runs(*proposals_[i])) continue;
+    if (!runs(*proposals_[i]) || run.supervised->is_postponed(static_cast<std::uint32_t>(i))) continue;
     const bool once = done_once(*proposals_[i]);
     if (once && once_) {
       RQ_TRY(std::optional<command::Outcome> known, once_->find(proposals_[i]->request().once()));
@@ -149,8 +156,11 @@ Result<bool> SqlExecutor::run_requests(const raft::Group& group, EntryRun& run) 
       outcome.error = once_refused_;
       continue;
     }
+    space_.in_request = space_.room.has_value();
     RQ_TRY(const bool whole, run_request(group, run, i));
+    space_.in_request = false;
     if (!whole) return false;
+    RQ_CHECK(check_space(*run.supervised));
     if (once) once_->add(proposals_[i]->request().once(), outcome);
   }
   return true;
@@ -221,7 +231,7 @@ Result<RequestRun::End> SqlExecutor::run_unit(const raft::Group& group, EntryRun
   const auto number = static_cast<std::uint32_t>(place);
   if (const raft::Stop* stop = run.supervised->stop_in(number)) {
     outcome.error = stopped_text(stop->reason);
-    outcome.error_code = SQLITE_INTERRUPT;
+    outcome.error_code = stopped_code(stop->reason);
     return RequestRun::End::Done;
   }
   const ledger::Registers before = writer_->registers();

@@ -74,6 +74,7 @@ Result<> SqlExecutor::try_attach() {
                                *shim_, position_.registers));
   database_bytes_ = writer_->database_bytes();
   can_shrink_ = writer_->file_is_oversized();
+  (void)measure_records();  // for private views; the next entry meets the error again
   // The name of the WAL is durable before its first frame: a missing one was removed by somebody.
   RQ_CHECK(options_.disk->sync_dir(options_.dir));
   checkpointer_ = std::make_unique<Checkpointer>(paths_.database, *shim_, options_.clock);
@@ -270,7 +271,9 @@ Result<> SqlExecutor::apply(const raft::Group& group) {
     listener_.maintained(static_cast<Maintenance>(proposals_[0]->request().maintenance()),
                          WallTime(std::chrono::milliseconds(group.wall_ms)));
   }
-  answer(group);
+  (void)measure_records();  // as in attach()
+  answer(group, supervised);
+  if (wal_crowds_out_writes()) (void)shrink();  // the keeper would come only after a backlog of entries
   // The WAL was restarted: the result of an earlier pass, which may not have been taken yet, says nothing about it.
   if (shim_->wal_bytes() < wal_bytes_at_pass_) wal_bytes_at_pass_ = 0;
   if (shim_->wal_bytes() > options_.wal_bytes_soft) checkpoint_if_due();
@@ -289,6 +292,11 @@ Result<> SqlExecutor::run_attempt(const raft::Group& group, Work todo, Supervise
   begun_ = group.index.value;
   RQ_CHECK(attempt_->begin(group.index));
   if (auto done = run_entry(group, todo, supervised); !done) {
+    // The disk filled up in the middle of a request, whose changes have been rolled back.
+    if (std::exchange(space_.in_request, false) && done.error().code == Errc::NoSpace &&
+        done.error().cause != Cause::NoDescriptors && !supervised.may_exceed_disk())
+      log::warn("executor", "a write ran out of space: " + done.error().text());
+    if (done.error().code == Errc::NoSpace) (void)shrink();  // for the retry; the keeper cannot while this fails
     if (auto withdrawn = attempt_->withdraw(group.index); !withdrawn)
       log::warn("executor", "apply.attempt: " + withdrawn.error().text());
     // SQLite and its modules report an interrupt in many ways.
@@ -359,7 +367,7 @@ void SqlExecutor::advance_to(const Position& next, bool committed) {
   applied_.store(next.index.value, std::memory_order_release);
 }
 
-void SqlExecutor::answer(const raft::Group& group) {
+void SqlExecutor::answer(const raft::Group& group, const SupervisedRun& supervised) {
   if (group.waiters.empty()) return;
   acknowledged_.store(group.index.value, std::memory_order_release);
   strong_reads_.clear();
@@ -367,7 +375,9 @@ void SqlExecutor::answer(const raft::Group& group) {
     if (!group.waiters[i]) continue;
     auto waiter = std::static_pointer_cast<SqlWaiter>(group.waiters[i]);
     const bool read = proposals_[i]->has_request() && proposals_[i]->request().read_only();
-    if (!read) {
+    if (supervised.is_postponed(static_cast<std::uint32_t>(i))) {
+      waiter->failed(without_effect(Errc::NoSpace, std::string(stopped_text(raft::Stop::Reason::Disk))));
+    } else if (!read) {
       if (outcomes_[i].raft_index == 0) outcomes_[i].raft_index = group.index.value;
       waiter->applied(std::move(outcomes_[i]));
       outcomes_[i] = {};
@@ -451,6 +461,7 @@ Status SqlExecutor::status() const {
   status.knows_apply_rules = kNewestApplyRules;
   status.begun = Index{begun_};
   status.database_bytes = database_bytes_.load(std::memory_order_relaxed);
+  status.record_bytes = record_bytes_.load(std::memory_order_relaxed);
   const std::lock_guard lock(attached_mutex_);
   if (!ledger_) return status;
   const Position position = ledger_->position();

@@ -39,6 +39,7 @@
 #include "base/result.h"
 #include "base/types.h"
 #include "executor/listener.h"
+#include "executor/space.h"
 #include "io/disk.h"
 #include "journal/journal.h"
 #include "raft/state_machine.h"
@@ -83,6 +84,7 @@ struct Options {
   std::uint64_t steps_max = 10'000'000'000;  // VM steps of one statement
   OnceLimits once;                           // others than these: for tests
   Readers* readers = nullptr;                // who else reads the database; null: nobody
+  Space* space = nullptr;                    // null: writes are not checked against the free space
   Listener* listener = nullptr;              // who hears what entries did; null: nobody
   sql::EncoderChoice encoders = nullptr;     // for responses only: stored ones are always JSON
 };
@@ -97,6 +99,7 @@ struct Status {
   std::uint64_t chain = 0;  // effect chain at `applied` (ledger/effect.h); 0: not known
   std::uint64_t wal_bytes = 0, ledger_bytes = 0;
   std::uint64_t database_bytes = 0;  // pages times page size, including free pages
+  std::uint64_t record_bytes = 0;    // of those, what does not count toward the quota; 0 without a quota
   std::uint64_t checkpoints = 0;
   std::uint64_t commits = 0;  // of this process that changed the database
   // Of this process: transactions over several requests that met another state at apply than in their view. That is a

@@ -109,14 +109,28 @@ Result<> OnceTable::load() {
     wall_ms_ = sqlite3_column_int64(all.get(), 1);
     age_ms_ = sqlite3_column_int64(all.get(), 2);
     std::string_view requests = bytes_of(all.get(), 3);
+    const std::size_t bytes = requests.size();
     while (!requests.empty()) {
       const std::optional<OnceRecord> record = take_record(requests);
       if (!record) return other();
       know(last_row_, *record);
     }
-    rows_.push_back(
-        {last_row_, age_ms_, total_, Index{static_cast<std::uint64_t>(sqlite3_column_int64(all.get(), 4))}});
+    remember_row(Index{static_cast<std::uint64_t>(sqlite3_column_int64(all.get(), 4))}, bytes);
   }
+}
+
+// Quotas depend on this estimate, so it is part of the feature version. A row counts as its share of a page that is
+// filled with rows of its size.
+void OnceTable::remember_row(Index entry, std::size_t bytes) {
+  const std::uint64_t page = rq_page_bytes(writer_.connection().handle()), cell = bytes + 32;
+  const std::uint64_t taken = cell <= page ? page / (page / cell) : (cell + page - 1) / page * page;
+  rows_.push_back({last_row_, age_ms_, total_, entry, taken});
+  file_bytes_ += taken;
+}
+
+std::uint64_t OnceTable::file_bytes() const {
+  const std::uint64_t page = rq_page_bytes(writer_.connection().handle());
+  return exists_ ? file_bytes_ + file_bytes_ / 64 + 2 * page : 0;  // with the interior pages and the last leaf
 }
 
 void OnceTable::know(std::int64_t row, const OnceRecord& record) {
@@ -227,6 +241,13 @@ void OnceTable::add(const pb::Once& once, const command::Outcome& outcome) {
 
 Result<> OnceTable::write() {
   if (row_.empty()) return {};
+  if (quota(writer_.settings()) == 0 || apply_rules(writer_.settings()) < kRecordsBeyondQuota) return insert();
+  RQ_CHECK(writer_.lift_quota());
+  RQ_CHECK(insert());
+  return writer_.limit_size();
+}
+
+Result<> OnceTable::insert() {
   const ledger::Registers registers = writer_.registers();
   if (!exists_) {
     const Owner owner(writer_, Owner::Makes::TheTable);
@@ -292,12 +313,15 @@ void OnceTable::committed() {
       batches_.erase(batch);
     rows_of_.remove(key.first, static_cast<std::uint64_t>(row));
   }
-  rows_.erase(rows_.begin(), rows_.begin() + static_cast<std::ptrdiff_t>(rows_dropped_));
+  for (; rows_dropped_ > 0; --rows_dropped_) {
+    file_bytes_ -= rows_.front().file_bytes;
+    rows_.pop_front();
+  }
   ++last_row_;
   wall_ms_ = new_wall_ms_;
   age_ms_ = new_age_ms_;
   for (std::string_view requests = row_; !requests.empty();) know(last_row_, *take_record(requests));
-  rows_.push_back({last_row_, age_ms_, total_, entry_});
+  remember_row(entry_, row_.size());
   begin({}, wall_ms_);
 }
 

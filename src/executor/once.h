@@ -53,12 +53,14 @@ class OnceTable {
   // Writes the entry's row, within its transaction. The registers stay as they are.
   Result<> write();
   void committed();
+  std::uint64_t file_bytes() const;  // about what the committed table takes in the database file
 
  private:
   struct Row {
     std::int64_t number = 0, age_ms = 0;
     std::uint64_t total = 0;  // of requests, with those of the rows before it
     Index entry;
+    std::uint64_t file_bytes = 0;
   };
   struct Batch {
     std::int64_t row = 0;
@@ -75,7 +77,9 @@ class OnceTable {
   Result<> prepare_all();
   Result<Handle> prepare(const char* sql);
   Result<bool> step(sqlite3_stmt* statement);
+  Result<> insert();
   Result<> drop_old();
+  void remember_row(Index entry, std::size_t bytes);
   void know(std::int64_t row, const OnceRecord& record);
   std::optional<command::Outcome> find_new(const OnceHash& key, const pb::Once& once) const;
   bool is_new(const OnceHash& key) const;
@@ -93,7 +97,7 @@ class OnceTable {
   std::unordered_map<OnceHash, Batch, OnceHash::Hash> batches_;
   std::deque<Row> rows_;
   std::int64_t last_row_ = 0, wall_ms_ = 0, age_ms_ = 0;  // of the newest row
-  std::uint64_t total_ = 0;
+  std::uint64_t total_ = 0, file_bytes_ = 0;
 
   // The entry under way.
   Index entry_;

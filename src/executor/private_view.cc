@@ -187,6 +187,7 @@ Result<> SqlPrivateView::begin(sql::Reader& reader, const Setting& setting) {
     writer_->guard().set_private_view();
     made_for_ = now;
   }
+  if (options_.record_bytes && quota(registers) != 0) writer_->extend_quota(options_.record_bytes());
   RQ_CHECK(writer_->begin());
   schema_stamp_ = rq_schema_stamp(writer_->connection().handle());
   return {};

@@ -18,6 +18,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -43,6 +44,7 @@ class PrivateView {
     std::uint64_t changed_bytes_max = std::uint64_t{1} << 30;  // beyond it statements fail
     std::uint64_t steps_max = 10'000'000'000;                  // as of the executor
     sql::EncoderChoice encoders = nullptr;
+    std::function<std::uint64_t()> record_bytes = nullptr;  // Status::record_bytes
   };
   // What surrounds the transaction; `settings` are those that the database has at the snapshot (its counters are not
   // looked at).

@@ -198,7 +198,7 @@ bool RequestRun::answer_if_stopped(const std::string& text) {
   // If it would have begun a transaction, the statements after it must not commit one by one instead.
   if ((sql::examine(text) & sql::kTransactionControl) != 0) rest_stopped_ = error;
   stop_transaction(error);
-  failure_ = {.code = SQLITE_INTERRUPT};
+  failure_ = {.code = stop != nullptr ? stopped_code(stop->reason) : SQLITE_INTERRUPT};
   answer_error({Errc::Sql, std::string(error)}, false);
   return true;
 }

@@ -64,7 +64,8 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //   8: pb::Proposal.quota; the cluster may have named databases.
 //   9: a VACUUM among other statements is deferred; pb::Request.keep_rowids; pb::Statement.packed_parameters.
 //  10: a stopped statement ends the user's transaction; a table rebuild must not change child rows (rebuild.h).
-inline constexpr std::uint32_t kNewestApplyRules = 10;
+//  11: a write that does not fit on the disks is stopped; idempotency records do not count toward the quota.
+inline constexpr std::uint32_t kNewestApplyRules = 11;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
 
@@ -89,6 +90,8 @@ inline constexpr std::uint32_t kDeferredVacuum = 9;      // the first where VACU
 inline constexpr std::uint32_t kPackedParameters = 9;    // the first that knows pb::Statement.packed_parameters
 inline constexpr std::uint32_t kStopEndsTransaction = 10;  // the first where no statement runs after such a stop
 inline constexpr std::uint32_t kGuardedRebuilds = 10;      // the first with rebuild.h
+inline constexpr std::uint32_t kDiskStops = 11;            // the first that knows raft::Stop::Reason::Disk
+inline constexpr std::uint32_t kRecordsBeyondQuota = 11;   // the first where sqlite_rq_once extends the quota
 
 // The size in bytes beyond which the database does not grow; 0: no limit. Only pb::Proposal.quota changes it. It is
 // independent of PRAGMA max_page_count, and the lower of the two limits applies.

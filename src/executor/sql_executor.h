@@ -92,7 +92,7 @@ class SqlExecutor final : public Executor {
   Result<> make_durable() override;
   void begin_checkpoint() override;
   Result<> checkpoint() override;
-  bool can_shrink() const override { return can_shrink_; }
+  bool can_shrink() const override { return can_shrink_ || wal_takes_needed_space(); }
   Result<> shrink() override;
 
  private:
@@ -117,6 +117,13 @@ class SqlExecutor final : public Executor {
   Result<bool> run_requests(const raft::Group& group, EntryRun& run);
   Result<bool> run_request(const raft::Group& group, EntryRun& run, std::size_t place);
   bool done_once(const pb::Proposal& proposal) const;
+  void begin_space_checks();
+  Result<> check_space(SupervisedRun& supervised);
+  bool wal_takes_needed_space() const;
+  bool wal_crowds_out_writes() const;
+  void claim_for_checkpoint();
+  Result<> measure_records();
+  Result<> open_once();
   Result<> begin_once(const raft::Group& group);
   Result<bool> write_once();
   Result<> run_transaction(const raft::Group& group, Position& next, SupervisedRun& supervised);
@@ -148,7 +155,7 @@ class SqlExecutor final : public Executor {
   Result<> give_up(const Position& before, Error error);
   bool listens(const raft::Group& group, std::size_t proposal) const;
   void advance_to(const Position& next, bool committed);
-  void answer(const raft::Group& group);
+  void answer(const raft::Group& group, const SupervisedRun& supervised);
   void checkpoint_if_due();
   void note_pass(const Checkpointer::Progress& progress, SteadyTime now);
   EntryRun entry_run(SupervisedRun& supervised);
@@ -166,6 +173,12 @@ class SqlExecutor final : public Executor {
   std::unique_ptr<Writer> writer_;
   std::unique_ptr<OnceTable> once_;  // made when an entry needs it
   std::string once_refused_;         // why requests of the entry under way that would be done once are not done
+  struct {                           // of the transaction under way
+    std::optional<Room> room;        // when it began; none: it is not checked
+    std::uint64_t database_bytes = 0;  // these two after the last request
+    std::int64_t pages = 0;
+    bool in_request = false;  // and it can be stopped
+  } space_;
   std::unique_ptr<Checkpointer> checkpointer_;
   Index finished_late_;  // apply thread: entries up to there came with an exchange that an attach finished
   std::optional<AttemptNote> attempt_;
@@ -176,7 +189,7 @@ class SqlExecutor final : public Executor {
   std::atomic<bool> can_shrink_{false};
   std::atomic<std::uint64_t> applied_{0}, acknowledged_{0};
   std::atomic<std::uint64_t> begun_{0};
-  std::atomic<std::uint64_t> database_bytes_{0};
+  std::atomic<std::uint64_t> database_bytes_{0}, record_bytes_{0};
   std::atomic<std::uint64_t> poison_index_{0};
   std::atomic<std::uint32_t> poison_attempts_{0};
   std::atomic<std::uint64_t> checkpoints_{0}, commits_{0}, units_refused_{0};

@@ -19,10 +19,16 @@ std::string_view stopped_text(raft::Stop::Reason reason) {
       return "statement stopped because its request exceeded -write-timeout; it had no effect";
     case raft::Stop::Reason::Memory:
       return "statement stopped because it needs more memory than the leader has; it had no effect";
+    case raft::Stop::Reason::Disk:
+      return "database or disk is full: the request does not fit on the cluster's disks; it had no effect";
     case raft::Stop::Reason::Skip:
       return "request discarded by an operator with recover -skip; it had no effect";
   }
   return {};
+}
+
+int stopped_code(raft::Stop::Reason reason) {
+  return reason == raft::Stop::Reason::Disk ? SQLITE_FULL : SQLITE_INTERRUPT;
 }
 
 SupervisedRun::~SupervisedRun() {
@@ -52,6 +58,20 @@ bool SupervisedRun::may_exceed_memory() {
     memory_ = may ? Memory::Exceeded : Memory::Refused;
   }
   return memory_ == Memory::Exceeded;
+}
+
+bool SupervisedRun::may_exceed_disk() {
+  if (!stoppable_) return true;
+  const Progress now = progress();
+  const auto covers = [&now](const raft::Stop& stop) { return stop.rest && stop.covers(now.statement); };
+  return std::ranges::any_of(stops_, covers) || supervisor_->may_exceed_disk();
+}
+
+bool SupervisedRun::is_postponed(std::uint32_t proposal) const {
+  return std::ranges::any_of(stops_, [&](const raft::Stop& stop) {
+    return stop.statement.proposal == proposal && stop.reason == raft::Stop::Reason::Disk &&
+           request(proposal).once().batch() != 0;
+  });
 }
 
 const raft::Stop* SupervisedRun::enter(raft::StatementId statement) {

@@ -18,6 +18,7 @@ namespace rq::executor {
 
 // The error of a statement that was stopped. It is stored with idempotency keys, so the wording must not change.
 std::string_view stopped_text(raft::Stop::Reason reason);
+int stopped_code(raft::Stop::Reason reason);  // of SQLite
 
 class SupervisedRun final : public raft::Run, public sql::Cancellation, public sql::HeapMeter::Arbiter {
  public:
@@ -57,6 +58,9 @@ class SupervisedRun final : public raft::Run, public sql::Cancellation, public s
   };
 
   bool may_exceed_memory() override;
+  bool may_exceed_disk();  // false: the current request is being stopped, and the run must end
+  // A batch of queued writes that was stopped for lack of space. It leaves no record, so that its queue can resend it.
+  bool is_postponed(std::uint32_t proposal) const;
   bool out_of_memory() const { return memory_ == Memory::Refused; }
   bool canceled() const override {
     return out_of_memory() || shutdown_.canceled() || (begun_ && supervisor_->abandoned());

@@ -142,10 +142,13 @@ std::int64_t Writer::pages_max(std::uint64_t quota) const {
 Result<> Writer::limit_size() {
   const std::uint64_t bytes = quota(settings_);
   if (settings_.max_page_count == 0 && bytes == 0 && !had_quota_) return {};
-  RQ_CHECK(run_trusted(("PRAGMA max_page_count=" + std::to_string(pages_max(bytes))).c_str()));
+  const std::int64_t pages = pages_max(bytes == 0 ? 0 : bytes + beyond_quota_);
+  RQ_CHECK(run_trusted(("PRAGMA max_page_count=" + std::to_string(pages)).c_str()));
   had_quota_ = bytes != 0;
   return {};
 }
+
+Result<> Writer::lift_quota() { return run_trusted(("PRAGMA max_page_count=" + std::to_string(pages_max(0))).c_str()); }
 
 void Writer::rollback() {
   if (!in_transaction()) return;
@@ -312,12 +315,17 @@ std::uint64_t Writer::database_bytes() const {
   return std::uint64_t{rq_pages(connection_->handle())} * rq_page_bytes(connection_->handle());
 }
 
-bool Writer::file_is_oversized() const {
+// An error counts as the size of the database.
+std::uint64_t Writer::file_bytes() const {
   sqlite3_file* file = nullptr;
   sqlite3_file_control(connection_->handle(), "main", SQLITE_FCNTL_FILE_POINTER, static_cast<void*>(&file));
   sqlite3_int64 bytes = 0;
-  return file->pMethods->xFileSize(file, &bytes) == SQLITE_OK && static_cast<std::uint64_t>(bytes) > database_bytes();
+  return file->pMethods->xFileSize(file, &bytes) == SQLITE_OK ? static_cast<std::uint64_t>(bytes) : database_bytes();
 }
+
+std::uint64_t Writer::bytes_beyond_file() const { return database_bytes() - std::min(database_bytes(), file_bytes()); }
+
+bool Writer::file_is_oversized() const { return file_bytes() > database_bytes(); }
 
 Result<> Writer::note_schema_version() {
   const Guard::Trusted trusted(guard_);

@@ -58,6 +58,8 @@ class Writer {
   // Errors of these are the device's or our bugs, except commit(): see Errc::Sql there.
   Result<> begin();
   Result<> limit_size();  // by the quota and max_page_count; begin() does it, and VACUUM needs it
+  Result<> lift_quota();  // until the next limit_size()
+  void extend_quota(std::uint64_t bytes) { beyond_quota_ = bytes; }  // from the next limit_size() on
   // Errc::Sql: something that SQLite does at commit failed by the statements' own fault; still in the transaction.
   Result<> commit() { return control(commit_.get()); }
   void rollback();  // never fails to leave the transaction
@@ -95,6 +97,7 @@ class Writer {
   void reload_schema();
   bool schema_changed() const;  // by the transaction under way
   std::uint64_t database_bytes() const;  // pages times page size, as of the last access
+  std::uint64_t bytes_beyond_file() const;  // what a checkpoint will add to the database file
   bool file_is_oversized() const;  // a commit that is still in the WAL has made the database smaller than its file
 
   // An error that isn't the statements' own but the device's or the process's: the entry must be given up.
@@ -124,6 +127,7 @@ class Writer {
   Result<> control(sqlite3_stmt* statement);
   void apply_settings(const ledger::Registers& to);
   std::int64_t pages_max(std::uint64_t quota) const;
+  std::uint64_t file_bytes() const;
   static void sql_random(sqlite3_context* context, int count, sqlite3_value** values);
   static void sql_randomblob(sqlite3_context* context, int count, sqlite3_value** values);
   static void draw_rowid(void* self, int bytes, void* out);
@@ -139,6 +143,7 @@ class Writer {
   ledger::Registers settings_;  // its counters are unused
   bool foreign_keys_ = false;
   bool had_quota_ = false;           // at the last limit_size()
+  std::uint64_t beyond_quota_ = 0;
   std::uint64_t schema_stamp_ = 0;   // of the statements in the cache
   std::int64_t schema_version_ = 0;  // of the newest commit
 };

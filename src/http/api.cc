@@ -58,6 +58,20 @@ Credentials credentials_of(const Api& api, const Request& request, std::optional
   return session ? Credentials{session->username, session->token} : Credentials();
 }
 
+ReadyQuery ready_query(const Parameters& given) {
+  return {.no_leader = given.no_leader, .sync = given.sync, .stop = given.stop, .timeout = given.timeout};
+}
+
+// One line in ten seconds for the whole process. An unknown name is not shown, because it may be a password.
+void log_refusal(const auth::Authority& authority, const Call& call, const Route& route) {
+  static std::atomic<std::int64_t> last_period{-1};
+  const std::int64_t period = std::chrono::steady_clock::now().time_since_epoch() / std::chrono::seconds(10);
+  const std::string& name = call.credentials.username;
+  if (name.empty() || last_period.exchange(period) == period) return;
+  const std::string who = authority.anybody().users().find(name) != nullptr ? "user " + name : "an unknown user";
+  log::warn("http", "refused " + who + " at " + route.path + ": wrong password or missing permission");
+}
+
 }  // namespace
 
 Credentials credentials_of_token(std::string_view token) { return credentials_in(decode_any_base64(token)); }
@@ -412,6 +426,7 @@ bool Api::enter(const Call& call, const Route& route, bool may) {
       respond_empty(exchange, status, route.traits.typed);
     return false;
   };
+  if (!may && options_.authority != nullptr) log_refusal(*options_.authority, call, route);
   if (!may) return refuse(401, "unauthorized");
   if (route.methods.empty()) return true;
   if (std::ranges::find(route.methods, request.method) == route.methods.end()) return refuse(405, "method not allowed");
@@ -622,14 +637,11 @@ void Api::remove(Call& call) {
 
 void Api::ready(Call& call) {
   metrics_.counter("http", "num_readyz").add();
-  const Parameters& parameters = call.target.parameters;
-  backend_.ready({.no_leader = parameters.no_leader, .sync = parameters.sync, .timeout = parameters.timeout},
-                 replier(call));
+  backend_.ready(ready_query(call.target.parameters), replier(call));
 }
 
 void Api::health(Call& call) {
-  const Parameters& parameters = call.target.parameters;
-  backend_.ready({.no_leader = parameters.no_leader, .sync = parameters.sync, .timeout = parameters.timeout},
+  backend_.ready(ready_query(call.target.parameters),
                  [this, exchange = call.exchange](TextReply&& reply) {
                    respond(*exchange, reply.status, kPlainText, reply.status == 200 ? "" : std::move(reply.body));
                  });

@@ -44,6 +44,7 @@ struct NodesQuery {
 };
 struct ReadyQuery {
   bool no_leader = false, sync = false;
+  bool stop = false;  // instead: whether this node may be stopped
   std::chrono::nanoseconds timeout = std::chrono::seconds(30);
 };
 

@@ -57,7 +57,8 @@ class LargeBodies : public ::testing::Test, public Service {
   void handle(std::shared_ptr<Exchange> exchange) override {
     const std::string& body = exchange->request.body;
     ++handled_;
-    EXPECT_EQ(exchange->memory.bytes(), body.size() > kUnreservedBytes ? request_cost(body.size()) : 0);
+    const std::size_t work = exchange->memory.use() == MemoryBudget::Use::Work ? exchange->memory.bytes() : 0;
+    EXPECT_EQ(work, body.size() > kUnreservedBytes ? request_cost(body.size()) : 0);
     exchange->respond({.body = body == pattern(body.size()) ? "intact " + std::to_string(body.size()) + "." : "bad."});
   }
   void expect_served(Client& client, std::size_t size) {

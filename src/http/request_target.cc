@@ -122,6 +122,8 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
   out.queue = flag("queue");
   out.wait = flag("wait");
   out.no_leader = flag("noleader");
+  out.stop = flag("stop");
+  out.all = flag("all");
   out.sync = flag("sync");
   out.non_voters = flag("nonvoters");
   out.scrub = flag("scrub");

@@ -21,6 +21,7 @@ struct Parameters {
   bool pretty = false, timings = false, associative = false, blob_array = false, qualify_columns = false,
        raft_index = false, exact = false;
   bool transaction = false, redirect = false, queue = false, wait = false, no_leader = false, sync = false,
+       stop = false, all = false,
        non_voters = false;
   bool freshness_strict = false;
   bool scrub = false;

@@ -1,5 +1,8 @@
 #include "http/server.h"
 
+#include <fcntl.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <thread>
 
@@ -110,10 +113,27 @@ void ServerImpl::watch(Door& door) {
   door.watched = true;
 }
 
+// The system gives out the lowest free number. If that is among the highest quarter, idle connections must make room.
+// A few are always accepted, because the databases alone may have taken the other numbers.
+bool ServerImpl::has_descriptor(Door& door) {
+  const int next = ::fcntl(door.acceptor.native_handle(), F_DUPFD_CLOEXEC, 0);
+  if (next >= 0) ::close(next);
+  const std::size_t quarter = limits_.descriptors / 4;
+  if (next >= 0 && (static_cast<std::size_t>(next) < limits_.descriptors - quarter || connection_count < quarter / 4))
+    return true;
+  const std::size_t each = connection_count.load() / 16 / threads_.size() + 1;
+  for (const auto& thread : threads_)
+    net::post(thread->context, [raw = thread.get(), each] {
+      for (std::size_t i = 0; i < each; ++i) raw->close_longest_idle();
+    });
+  return false;
+}
+
 // All who wait, up to a limit: between two rounds the busy clients have their turn. False: the system gives no more
 // connections.
 bool ServerImpl::accept(Door& door) {
   for (std::size_t i = 0; i < kAcceptedAtOnce; ++i) {
+    if (!has_descriptor(door)) return false;
     NetThread& target = *threads_[next_thread_ % threads_.size()];
     error_code error;
     Socket socket = door.acceptor.accept(target.context, error);

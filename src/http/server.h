@@ -36,6 +36,7 @@ struct Limits {
   std::size_t body_bytes = 512u << 20;     // of bodies without a sink, also of those that are thrown away
   std::size_t collected_bytes = 1u << 30;  // of large requests that are coming in, over all connections
   std::size_t connections = 10'000;
+  std::size_t descriptors = SIZE_MAX;  // of the process; connections leave the highest quarter of the numbers free
   std::size_t pipelined = 64;  // requests of one connection under way
   std::chrono::seconds header_time{30}, body_stall{30}, idle_time{300}, write_stall{60};
   std::chrono::seconds ping_time{30};  // of silence on a WebSocket, which is closed after idle_time without a pong
@@ -138,7 +139,7 @@ class Exchange {
     endpoint.in_flight.fetch_add(1, std::memory_order_relaxed);
   }
   Request request;
-  MemoryBudget::Reservation memory;  // request_cost() of a large body; whoever keeps its data for longer takes it
+  MemoryBudget::Reservation memory;  // for the request; whoever keeps its data for longer takes it
   unsigned net_thread = 0;
   bool bound = false;
   // What a response with an error status says in X-Rqlite-Effect. The service clears it when a handler takes over.

@@ -222,6 +222,7 @@ class ServerImpl final : public Server {
     bool watched = false;
   };
   void watch(Door& door);
+  bool has_descriptor(Door& door);
   bool accept(Door& door);
   void admit(NetThread& target, Socket&& socket);
   std::atomic<bool> stopping_{false};

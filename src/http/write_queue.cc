@@ -14,6 +14,7 @@ namespace {
 
 constexpr auto kLook = std::chrono::milliseconds(50);
 constexpr auto kRetryEvery = std::chrono::seconds(1);
+constexpr auto kSpaceRetryMax = std::chrono::minutes(5);
 constexpr auto kStopWithoutLeader = std::chrono::seconds(2);  // an election takes less
 constexpr auto kLogStopEvery = std::chrono::seconds(2);
 constexpr std::size_t kBatchBytes = 1u << 20;
@@ -177,12 +178,16 @@ void WriteQueue::run() {
     for (int quick = 0;;) {
       lock.unlock();
       const bool in_time = keep_waiting();
+      const SteadyTime began = clock_.now();
       if (in_time) sent = send(batch);
+      // An attempt that does not fit has blocked all other writes while it ran.
+      const auto pause = std::clamp<std::chrono::nanoseconds>((waits_for_space_ ? 9 : 0) * (clock_.now() - began),
+                                                              kRetryEvery, kSpaceRetryMax);
       lock.lock();
       if (!in_time || sent != Sent::Later) break;
       const bool stopping = stopping_;
       const bool soon = stopping && ++quick <= kQuickRetries;
-      changed_.wait_for(lock, soon ? kLook : kRetryEvery, [&] { return stopping_ != stopping; });
+      changed_.wait_for(lock, soon ? kLook : pause, [&] { return stopping_ != stopping; });
     }
     if (sent == Sent::Unknown) {
       if (set_aside(who, batch)) continue;
@@ -276,6 +281,7 @@ WriteQueue::Sent WriteQueue::send_once(std::vector<Item>& batch) {
     return Sent::Later;  // the process ends
   }
   const SqlReply reply = future.get();
+  waits_for_space_ = reply.failure && reply.failure->code == Errc::NoSpace;
   metrics_.counter("http", "queued_executions_num_stmts_tx").add(statements);
   if (!reply.failure) {
     metrics_.counter("http", "queued_executions_ok").add();

@@ -16,6 +16,7 @@
 // sends what is there, and waits for it for as long as the cluster has a leader, within its time.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
@@ -70,6 +71,7 @@ class WriteQueue {
   std::int64_t written_sequence() const;        // of the last request whose batch was applied
   const QueueOptions& options() const { return options_; }
   std::size_t waiting() const;  // requests
+  bool waits_for_space() const { return waits_for_space_; }  // its first batch does not fit on the disks
 
  private:
   class BatchCall;
@@ -128,6 +130,7 @@ class WriteQueue {
   bool gave_up_ = false;                                                // thread `queue`: keep_waiting() is false
   const std::string id_;                                                // of this queue since its start
   std::map<std::pair<std::string, std::string>, std::string> callers_;  // thread `queue`: their keys
+  std::atomic<bool> waits_for_space_{false};
   std::thread thread_;
 };
 

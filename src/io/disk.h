@@ -7,7 +7,8 @@
 // (creation, rename, removal) only after sync_dir() of its directory. After a failed sync() nothing is known of the
 // unsynced bytes: callers never retry it (they stop). Paths are absolute. Offsets and sizes in bytes.
 // Threads: a Disk may be called from any thread; one File by one thread at a time, but read_at() and sync() from any.
-// Errors: Errc::Io (detail: call, path, reason), Errc::NoSpace (ENOSPC, EDQUOT, EFBIG), Errc::NotFound.
+// Errors: Errc::Io (detail: call, path, reason), Errc::NoSpace (ENOSPC, EDQUOT, EFBIG; with Cause::NoDescriptors,
+// EMFILE and ENFILE), Errc::NotFound.
 #pragma once
 
 #include <cstdint>

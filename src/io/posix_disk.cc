@@ -11,7 +11,9 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <chrono>
 #include <cstring>
+#include <thread>
 
 namespace rq::io {
 namespace {
@@ -21,12 +23,17 @@ constexpr std::size_t kZeroChunk = 32u << 10;
 constexpr int kPiecesMax = 64;  // of one pwritev
 constexpr std::uint64_t kWriteOutBytes = 8u << 20;
 
+bool is_out_of_descriptors(int number) { return number == EMFILE || number == ENFILE; }
+
 tl::unexpected<Error> failed(std::string_view call, const std::string& path, int number = errno) {
+  const std::string text = std::string(call) + " " + path + ": " + std::strerror(number);
+  if (is_out_of_descriptors(number))
+    return fail(Error{Errc::NoSpace, text, WriteEffect::Unknown, Cause::NoDescriptors});
   const Errc code = number == ENOENT                                          ? Errc::NotFound
                     : number == ENOSPC || number == EDQUOT || number == EFBIG ? Errc::NoSpace
                     : number == EEXIST                                        ? Errc::AlreadyExists
                                                                               : Errc::Io;
-  return fail(code, std::string(call) + " " + path + ": " + std::strerror(number));
+  return fail(code, text);
 }
 
 class PosixFile final : public File {
@@ -220,7 +227,10 @@ Result<> PosixDisk::make_dirs(const std::string& dir) {
 }
 
 Result<> PosixDisk::sync_dir(const std::string& dir) {
-  const int fd = ::open(dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  // Callers cannot undo the rename before this call, and take any error for a failed disk.
+  int fd = -1;
+  while ((fd = ::open(dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0 && is_out_of_descriptors(errno))
+    std::this_thread::sleep_for(std::chrono::milliseconds(10));
   if (fd < 0) return failed("open directory", dir);
   const int result = ::fsync(fd);
   const int number = errno;

@@ -5,7 +5,9 @@
 #include <openssl/x509.h>
 #include <openssl/x509v3.h>
 
+#include <algorithm>
 #include <ctime>
+#include <functional>
 #include <memory>
 
 #include "tls/files.h"
@@ -65,6 +67,27 @@ Result<CertificateFacts> read_certificate(const std::string& path) {
   for (const CertificatePtr& one : chain)
     facts.not_after = std::min(facts.not_after, time_of(X509_get0_notAfter(one.get())));
   return facts;
+}
+
+Result<Expiry> first_expiry(const std::string& cert_path, const std::string& ca_path) {
+  RQ_TRY(const std::vector<CertificatePtr> chain, tls::read_certificates(cert_path));
+  const auto end_of = [](const CertificatePtr& one) { return time_of(X509_get0_notAfter(one.get())); };
+  const CertificatePtr& earliest = *std::ranges::min_element(chain, {}, end_of);
+  Expiry first{cert_path, common_name(earliest.get()), end_of(earliest)};
+  if (ca_path.empty()) return first;
+  RQ_TRY(std::vector<CertificatePtr> authorities, tls::read_certificates(ca_path));
+  std::ranges::sort(authorities, std::greater(), end_of);  // during a rotation, the new one of a name counts
+  const auto issuer_of = [&authorities](const CertificatePtr& issued) {
+    return std::ranges::find_if(authorities, [&issued](const CertificatePtr& one) {
+      return X509_check_issued(one.get(), issued.get()) == X509_V_OK;
+    });
+  };
+  auto issuer = issuer_of(chain.back());
+  if (issuer == authorities.end()) issuer = authorities.begin();
+  constexpr int kDepthMax = 8;  // a root is its own issuer
+  for (int depth = 0; depth < kDepthMax && issuer != authorities.end(); ++depth, issuer = issuer_of(*issuer))
+    if (end_of(*issuer) < first.not_after) first = {ca_path, common_name(issuer->get()), end_of(*issuer)};
+  return first;
 }
 
 Result<> key_fits(const std::string& cert_path, const std::string& key_path) {

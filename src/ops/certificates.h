@@ -19,6 +19,13 @@ struct CertificateFacts {
 };
 // Errc::Io: cannot be read; BadRequest: not PEM, or no certificate in it.
 Result<CertificateFacts> read_certificate(const std::string& path);
+struct Expiry {
+  std::string path, subject;
+  WallTime not_after;
+};
+// The certificate that expires first among those in `cert_path` and their issuers in `ca_path`, which may be empty. If
+// that file has no issuer, it verifies only the other side, and its longest-lived certificate counts.
+Result<Expiry> first_expiry(const std::string& cert_path, const std::string& ca_path);
 // Whether the key is that of the certificate. Errc::BadRequest with the reason.
 Result<> key_fits(const std::string& cert_path, const std::string& key_path);
 // Whether the certificates in `ca_path` vouch for the one in `cert_path` now. Errc::BadRequest with OpenSSL's reason.

@@ -7,7 +7,6 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <ctime>
 #include <optional>
 #include <set>
 
@@ -17,9 +16,8 @@
 #include "base/go_text.h"
 #include "io/posix_disk.h"
 #include "ops/certificates.h"
-#include "ops/databases_check.h"
-#include "ops/history_check.h"
 #include "ops/node_client.h"
+#include "ops/node_files.h"
 #include "ops/probe.h"
 #include "store/node_file.h"
 #include "web/client.h"
@@ -51,6 +49,10 @@ class Doctor {
     look_at_directory();
     look_at_disk();
     look_at_ports();
+    for (const Finding& finding : health::diagnose_files(describe_files(options_, disk_), clock_.wall())) {
+      of_files_.insert(finding.text);
+      told_(finding);
+    }
     look_at_certificates("http", options_.http_cert, options_.http_key, options_.http_ca_cert,
                          host_of(options_.http_adv_addr), options_.http_verify_client, Level::Warning);
     look_at_certificates(
@@ -85,11 +87,7 @@ class Doctor {
   void look_at_running_node();
   std::optional<web::Response> usable(const NodeClient& client, const std::string& check,
                                       const Result<web::Response>& response, int other_status = 200);
-  void look_at_apply(const std::string& apply_json);
-  void look_at_members(const NodeClient& client, const std::string& nodes_json);
-  void look_at_history(const NodeClient& client, const std::string& nodes_json);
-  void look_at_databases(const NodeClient& client, const std::string& nodes_json);
-  void compare_clocks(const NodeClient& client, const std::string& peer, const std::string& api_url);
+  void show_findings(const std::string& json);
 
   const config::Options& options_;
   const Access& access_;
@@ -97,6 +95,7 @@ class Doctor {
   const Clock& clock_;
   const std::function<void(const Finding&)>& told_;
   std::string area_;
+  std::set<std::string> of_files_;  // the running node reports them too
   bool running_ = false;  // a node holds the directory
 };
 
@@ -121,6 +120,7 @@ void Doctor::look_at_names() {
     hosts.insert(host_of(*addr));
   for (const std::string& addr : options_.join) hosts.insert(host_of(addr));
   hosts.erase("");
+  std::set<std::string> local_names;
   for (const std::string& host : hosts) {
     const SteadyTime begun = clock_.now();
     const Result<std::vector<std::string>> found = resolve(host, kNameTime);
@@ -130,6 +130,7 @@ void Doctor::look_at_names() {
            "check the host name, /etc/hosts, and the DNS server in /etc/resolv.conf");
       continue;
     }
+    if (std::ranges::all_of(*found, is_loopback_host)) local_names.insert(host);
     std::string list;
     for (const std::string& address : *found) list += (list.empty() ? "" : ", ") + address;
     if (took > 500ms)
@@ -140,8 +141,13 @@ void Doctor::look_at_names() {
       tell(Level::Ok, "'" + host + "' resolves to " + list);
   }
   const std::string raft_host = host_of(options_.raft_adv_addr);
-  const bool loopback = raft_host == "localhost" || raft_host.starts_with("127.") || raft_host == "::1";
-  if (loopback)
+  // Debian lists the machine's own name at 127.0.1.1.
+  if (const std::string bound = host_of(options_.raft_addr); local_names.contains(bound) && !is_loopback_host(bound))
+    tell(Level::Warning,
+         "'" + bound + "' resolves to a loopback address here, so the node listens where others cannot reach it",
+         "correct /etc/hosts, or set -raft-addr and -http-addr to 0.0.0.0:PORT and advertise the name with "
+         "-raft-adv-addr and -http-adv-addr");
+  if (is_loopback_host(raft_host))
     tell(Level::Warning, "other machines cannot reach the advertised Raft address " + options_.raft_adv_addr,
          "for a cluster on several machines, set -raft-addr and -http-addr (or -raft-adv-addr and -http-adv-addr) to "
          "addresses that the other machines can reach");
@@ -270,16 +276,8 @@ void Doctor::look_at_certificates(const char* side, const std::string& cert, con
   area_ = "certificates";
   const std::string flag = std::string("-") + side + "-";
   const Result<CertificateFacts> facts = read_certificate(cert);
-  if (!facts) return tell(Level::Bad, facts.error().text(), "set " + flag + "cert to a certificate file in PEM format");
-  const auto left = std::chrono::duration_cast<std::chrono::hours>(facts->not_after - clock_.wall());
+  if (!facts) return;  // diagnose_files() has reported it
   const std::string who = cert + " (CN " + facts->subject + ")";
-  static constexpr const char* kRenew = "renew the certificate; a running node reloads the files without a restart";
-  if (left.count() < 0)
-    tell(Level::Bad, who + " expired at " + rfc3339_text(facts->not_after), kRenew);
-  else if (left < 24h * 21)
-    tell(Level::Warning, who + " expires in " + std::to_string(left.count() / 24) + " days", kRenew);
-  else
-    tell(Level::Ok, who + " is valid for " + std::to_string(left.count() / 24) + " days");
   if (facts->not_before > clock_.wall())
     tell(Level::Bad, who + " is not valid before " + rfc3339_text(facts->not_before),
          "check the system clock, or wait until then");
@@ -301,24 +299,6 @@ void Doctor::look_at_certificates(const char* side, const std::string& cert, con
   }
 }
 
-// HTTP dates have whole seconds, and the answer took a while.
-void Doctor::compare_clocks(const NodeClient& client, const std::string& peer, const std::string& api_url) {
-  const Result<web::Response> response = client.get_from_peer(api_url + "/readyz?noleader", kProbeTime);
-  if (!response)
-    return skip("the clock comparison with " + peer + " is skipped: " + response.error().detail,
-                std::string("allow this machine to reach the HTTP ports of the other nodes") +
-                    (api_url.starts_with("https:") ? ", and set SSL_CERT_FILE to the CA of their certificates" : ""));
-  const std::string date(response->header("Date"));  // a response with status 401 has it too
-  std::tm parts{};
-  if (::strptime(date.c_str(), "%a, %d %b %Y %H:%M:%S GMT", &parts) == nullptr) return;
-  const auto theirs = WallTime(std::chrono::seconds(::timegm(&parts)));
-  const auto apart = std::chrono::abs(std::chrono::duration_cast<std::chrono::seconds>(clock_.wall() - theirs));
-  if (apart > 3s)
-    tell(Level::Warning,
-         "the clock of " + peer + " differs by " + std::to_string(apart.count()) + " s from this machine's clock",
-         "run chrony or ntpd on all nodes");
-}
-
 // Returns the response if its status is 200 or `other_status`. Otherwise reports that `check` was skipped, and why.
 std::optional<web::Response> Doctor::usable(const NodeClient& client, const std::string& check,
                                             const Result<web::Response>& response, int other_status) {
@@ -332,111 +312,26 @@ std::optional<web::Response> Doctor::usable(const NodeClient& client, const std:
   return std::nullopt;
 }
 
-void Doctor::look_at_apply(const std::string& apply_json) {
-  rapidjson::Document apply;
-  apply.Parse<rapidjson::kParseIterativeFlag>(apply_json.data(), apply_json.size());
-  if (apply.HasParseError() || !apply.IsObject() || !apply.HasMember("stalled") || !apply["stalled"].IsTrue()) return;
-  const auto text = [&apply](const char* name) -> std::string {
-    if (!apply.HasMember(name)) return "";
-    if (apply[name].IsUint64()) return std::to_string(apply[name].GetUint64());
-    return apply[name].IsString() ? apply[name].GetString() : "";
-  };
-  tell(Level::Bad,
-       "a write has blocked all others for " + text("elapsed") + ", index " + text("index") + ": " + text("statement"),
-       "to stop it, find its ID with .activity in the shell and run .cancel ID; otherwise wait for it to finish");
-}
-
-void Doctor::look_at_members(const NodeClient& client, const std::string& nodes_json) {
+void Doctor::show_findings(const std::string& json) {
   rapidjson::Document document;
-  document.Parse<rapidjson::kParseIterativeFlag>(nodes_json.data(), nodes_json.size());
-  if (document.HasParseError() || !document.IsObject())
-    return tell(Level::Warning, "the node's response to /nodes is not a JSON object");
-  if (document.ObjectEmpty())
-    return tell(Level::Bad, "the node is not a member of a cluster yet",
-                "start the other nodes; if they are running, read their logs and run doctor on each of them");
-  std::size_t voters = 0, reached = 0;
-  std::string leader;
-  for (const auto& [id, node] : document.GetObject()) {
-    const auto is = [&node = node](const char* name) {
-      return node.IsObject() && node.HasMember(name) && node[name].IsBool() && node[name].GetBool();
+  document.Parse<rapidjson::kParseIterativeFlag>(json.data(), json.size());
+  if (document.HasParseError() || !document.IsObject() || !document.HasMember("findings") ||
+      !document["findings"].IsArray())
+    return skip("the check of the cluster is skipped: the node's response to /findings is unreadable",
+                "check that this address belongs to the node");
+  for (const rapidjson::Value& one : document["findings"].GetArray()) {
+    const auto text = [&one](const char* name) -> std::string {
+      return one.IsObject() && one.HasMember(name) && one[name].IsString() ? one[name].GetString() : "";
     };
-    const auto text = [&node = node](const char* name) {
-      return node.IsObject() && node.HasMember(name) && node[name].IsString() ? std::string(node[name].GetString())
-                                                                              : std::string();
-    };
-    voters += is("voter") ? 1 : 0;
-    reached += is("voter") && is("reachable") ? 1 : 0;
-    if (is("leader")) leader = id.GetString();
-    if (!is("reachable"))
-      tell(Level::Warning,
-           std::string("node ") + id.GetString() + " at " + text("addr") + " cannot be reached: " + text("error"),
-           "start it, or open its Raft port in the firewall; if it is permanently lost, remove it with .remove ID in "
-           "the shell");
-    else if (id.GetString() != options_.node_id)
-      compare_clocks(client, id.GetString(), text("api_addr"));
+    Finding finding{.level = Level::Warning, .area = text("area"), .text = text("cause"), .advice = text("remedy")};
+    for (const Level level : {Level::Ok, Level::Bad})
+      if (text("severity") == health::severity_of(level)) finding.level = level;
+    const bool is_own_readiness = text("code") == "not_ready" && text("node") == options_.node_id;
+    if (!of_files_.contains(finding.text) && !is_own_readiness) told_(finding);
   }
-  const std::size_t quorum = voters / 2 + 1;
-  const std::string seen = std::to_string(reached) + " of " + std::to_string(voters) + " voters reachable, " +
-                           std::to_string(quorum) + " needed";
-  if (reached < quorum)
-    tell(Level::Bad, "no quorum: " + seen,
-         "start the missing nodes; if they are permanently lost, see \"Recover from quorum loss\" in docs/recovery.md");
-  else if (leader.empty())
-    tell(Level::Warning, seen + ", but no leader",
-         "an election may be in progress: retry in a few seconds, then check the logs of the nodes");
-  else if (voters > 1 && reached == quorum)
-    tell(Level::Warning, seen + ", leader " + leader + ": one more failure causes quorum loss",
-         "start or replace the missing nodes");
-  else
-    tell(Level::Ok, seen + ", leader " + leader);
-  if (voters == 2 || voters == 4)
-    tell(Level::Warning,
-         std::to_string(voters) + " voters tolerate no more failures than " + std::to_string(voters - 1),
-         "use an odd number of voters");
-}
-
-void Doctor::look_at_history(const NodeClient& client, const std::string& nodes_json) {
-  rapidjson::Document document;
-  document.Parse<rapidjson::kParseIterativeFlag>(nodes_json.data(), nodes_json.size());
-  if (document.HasParseError() || !document.IsObject()) return;
-  const auto body_of = [](const Result<web::Response>& response) {
-    return response && response->status == 200 ? std::optional(response->body) : std::nullopt;
-  };
-  const std::string target = "/status?key=history";
-  std::vector<HistoryStatus> nodes{{options_.node_id, false, body_of(client.get(target, "status", 2 * kProbeTime))}};
-  std::optional<web::Response> from_leader;
-  for (const auto& [id, node] : document.GetObject()) {
-    if (!node.IsObject()) continue;
-    const bool leader = node.HasMember("leader") && node["leader"].IsTrue();
-    if (id.GetString() == options_.node_id) {
-      nodes.front().leader = leader;
-      continue;
-    }
-    HistoryStatus& peer = nodes.emplace_back(HistoryStatus{id.GetString(), leader, {}});
-    if (node.HasMember("api_addr") && node["api_addr"].IsString())
-      peer.json = body_of(client.get_from_peer(node["api_addr"].GetString() + target, kProbeTime));
-    // Other nodes get no credentials, but this node forwards the request to the leader.
-    if (leader && !peer.json)
-      if (const auto response = client.get("/db/history", "backup", 2 * kProbeTime)) from_leader = *response;
-  }
-  for (const Finding& finding : check_history(nodes, from_leader)) told_(finding);
-}
-
-void Doctor::look_at_databases(const NodeClient& client, const std::string& nodes_json) {
-  area_ = "databases";
-  const std::string target = "/status?key=databases";
-  const auto own = usable(client, "the check of the databases", client.get(target, "status", 2 * kProbeTime));
-  if (!own) return;
-  rapidjson::Document nodes;
-  nodes.Parse<rapidjson::kParseIterativeFlag>(nodes_json.data(), nodes_json.size());
-  const auto status_of = [&](const std::string& id) -> std::optional<std::string> {
-    if (!nodes.IsObject() || !nodes.HasMember(id.c_str())) return std::nullopt;
-    const rapidjson::Value& node = nodes[id.c_str()];
-    if (!node.IsObject() || !node.HasMember("api_addr") || !node["api_addr"].IsString()) return std::nullopt;
-    const Result<web::Response> response = client.get_from_peer(node["api_addr"].GetString() + target, kProbeTime);
-    return response && response->status == 200 ? std::optional(response->body) : std::nullopt;
-  };
-  for (const Finding& finding : check_databases(own->body, status_of)) told_(finding);
+  if (document.HasMember("complete") && document["complete"].IsFalse())
+    skip("the check of the nodes and of some databases is skipped: the user's status permission is limited",
+         "set RQLITE_USER and RQLITE_PASSWORD to a user with the status permission, without @");
 }
 
 void Doctor::look_at_cluster() {
@@ -476,15 +371,13 @@ void Doctor::look_at_running_node() {
       tell(Level::Bad, "the node is not ready: " + ready->body.substr(ready->body.rfind('\n') + 1),
            "see the findings below and the node's log");
   }
-  if (const auto apply = usable(client, "the check for a blocking write",
-                                client.get("/status?key=store.apply", "status", 2 * kProbeTime)))
-    look_at_apply(apply->body);
-  if (const auto nodes = usable(client, "the membership check",
-                                client.get("/nodes?nonvoters&timeout=2s", "status", 2 * kProbeTime))) {
-    look_at_members(client, nodes->body);
-    look_at_history(client, nodes->body);
-    look_at_databases(client, nodes->body);
-  }
+  const auto findings =
+      usable(client, "the check of the cluster", client.get("/findings?all", "status", 3 * kProbeTime), 404);
+  if (findings && findings->status == 404)
+    skip("the check of the cluster is skipped: the node runs an earlier release",
+         "restart it with this release, or run doctor of its own");
+  else if (findings)
+    show_findings(findings->body);
 }
 
 }  // namespace

@@ -8,17 +8,12 @@
 
 #include "base/clock.h"
 #include "config/options.h"
+#include "health/findings.h"
 #include "io/disk.h"
 
 namespace rq::ops {
 
-struct Finding {
-  enum class Level { Ok, Warning, Bad } level = Level::Ok;
-  std::string area;    // "clock", "names", "disk", "ports", "certificates", "directory", "cluster", "discovery"
-  std::string text;    // what was seen
-  std::string advice;  // what to do; empty when all is well
-  bool skipped = false;  // a check could not run; `advice` says how to enable it
-};
+using health::Finding;
 
 // What the operator provides for requests to the running node, where the node's own files do not suffice.
 struct Access {

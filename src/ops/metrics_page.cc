@@ -1,6 +1,5 @@
 #include "ops/metrics_page.h"
 
-#include <dirent.h>
 #include <sqlite3.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -13,10 +12,10 @@
 #include "base/memory_budget.h"
 #include "base/spill.h"
 #include "base/this_process.h"
-#include "ops/certificates.h"
 #include "ops/counters.h"
+#include "ops/database_summary.h"
 #include "ops/exposition.h"
-#include "ops/history_metrics.h"
+#include "ops/findings_page.h"
 #include "ops/status.h"
 #include "transaction/transactions.h"
 
@@ -46,16 +45,9 @@ void put_process(Exposition& out, const MetricsSources& sources) {
   const Memory memory = memory_in_use();
   out.gauge("process_resident_memory_bytes", "Resident memory size.", memory.resident);
   out.gauge("process_virtual_memory_bytes", "Virtual memory size.", memory.address_space);
-  std::uint64_t files = 0;
-  if (DIR* dir = ::opendir("/proc/self/fd")) {
-    while (::readdir(dir) != nullptr) ++files;
-    ::closedir(dir);
-  }
-  // without ".", ".." and this one
-  out.gauge("process_open_fds", "Open file descriptors.", files > 3 ? files - 3 : 0);
-  rlimit limit{};
-  ::getrlimit(RLIMIT_NOFILE, &limit);
-  out.gauge("process_max_fds", "Maximum number of open file descriptors.", static_cast<std::uint64_t>(limit.rlim_cur));
+  const Descriptors files = descriptors();
+  out.gauge("process_open_fds", "Open file descriptors.", files.open);
+  out.gauge("process_max_fds", "Maximum number of open file descriptors.", files.limit);
 }
 
 void put_memory(Exposition& out) {
@@ -104,14 +96,16 @@ void put_http(Exposition& out, const MetricsSources& sources) {
     out.sample(stats->in_flight.load(std::memory_order_relaxed), labels_of(*stats));
 }
 
-void put_ports(Exposition& out, const MetricsSources& sources) {
+void put_node(Exposition& out, const MetricsSources& sources, const health::Node& node) {
   out.gauge("rqlite_http_connections", "Open client connections.", std::uint64_t{sources.server.connections()});
-  out.gauge("rqlite_tls_cert_expiry_seconds", "Time until a port's TLS certificate expires; negative after expiry.");
-  for (const auto& [port, path] : {std::pair("http", sources.http_cert), std::pair("node", sources.node_cert)}) {
-    if (path.empty()) continue;
-    if (const Result<CertificateFacts> facts = read_certificate(path))
-      out.sample(seconds(facts->not_after - sources.node.clock().wall()), {{"port", port}});
-  }
+  out.gauge("rqlite_tls_cert_expiry_seconds",
+            "Time until the first certificate in a port's chain expires; negative after expiry.");
+  for (const pb::health::Certificate& certificate : node.certificates())
+    if (certificate.error().empty())
+      out.sample(certificate.not_after_unix() - node.wall_ms() / 1000, {{"port", certificate.port()}});
+  if (node.disk().capacity() != 0)
+    out.gauge("rqlite_disk_room_bytes", "What databases can grow by; negative while the reserve is in use.",
+              node.disk().room());
 }
 
 void put_queue(Exposition& out, const http::WriteQueue& queue) {
@@ -157,7 +151,7 @@ void put_raft(Exposition& out, const MetricsSources& sources, const store::Store
     out.gauge("rqlite_raft_last_contact_seconds", "Follower: time since the last contact with the leader.",
               seconds(now - *contact));
   out.gauge("rqlite_raft_healthy", "0 if Raft or the apply thread has stopped on this node, otherwise 1.",
-            std::uint64_t{!view.broken && !status.apply_error});
+            std::uint64_t{!view.broken && !status.apply_error && !store.log_is_full()});
 
   out.gauge("rqlite_raft_peer_lag_entries", "Leader: log entries not yet replicated to a peer.");
   const auto each_peer = [&](const auto& tell) {
@@ -296,11 +290,6 @@ void put_journal(Exposition& out, const database::Node& node) {
               held.dropped);
 }
 
-void put_summaries(Exposition& out, ClusterSummary cluster, const Viewer& viewer) {
-  std::erase_if(cluster.databases, [&viewer](const DatabaseSummary& database) { return !viewer.sees(database.name); });
-  put_database_metrics(out, cluster, viewer.sees_cluster());
-}
-
 void put_counters(Exposition& out, const Metrics& counters, bool with_process) {
   for (const auto& [map, members] : counters.maps())
     for (const auto& [key, counter] : members) {
@@ -361,23 +350,27 @@ std::string metrics_text(const MetricsSources& sources, const std::optional<repl
     put_memory(out);
   }
   put_http(out, sources);
-  if (is_main) put_ports(out, sources);
+  const health::Cluster cluster = sources.cluster
+                                      ? sources.cluster()
+                                      : health::Cluster{.members = {{.status = std::make_shared<health::Node>()}}};
+  if (is_main) put_node(out, sources, *cluster.self().status);
   put_queue(out, sources.api.queue());
   const store::Store* store = sources.node.store_if_open();
   out.gauge("rqlite_store_open", "Whether the store is open.", std::uint64_t{store != nullptr});
   if (store != nullptr && view) {
-    out.gauge("rqlite_ready", "Whether this node has applied its log and knows the leader.",
-              std::uint64_t{store->ready() && view->leader});
+    out.gauge("rqlite_ready", "0 if /readyz fails for a reason on this node, or for lack of a leader.",
+              std::uint64_t{sources.node.unready().empty()});
     put_raft(out, sources, *store, *view);
     put_stages(out, *store);
     put_transactions(out, *store);
     put_database(out, *store);
     put_journal(out, sources.node);
-    JsonTree status;
-    if (sources.module_status) sources.module_status(status);
-    put_history_metrics(out, status);
+    if (const health::Copy* const copy = cluster.self().copy(sources.api.database())) put_history_metrics(out, *copy);
   }
-  if (sources.summary) put_summaries(out, sources.summary(), viewer);
+  if (is_main) {
+    put_database_metrics(out, *cluster.self().status, viewer);
+    put_finding_metrics(out, findings_for(diagnose(cluster), viewer, kMainDatabase));
+  }
   put_counters(out, sources.counters, is_main);
   return out.take();
 }

@@ -11,13 +11,12 @@
 #include <string>
 
 #include "base/clock.h"
-#include "base/json_tree.h"
 #include "base/metrics.h"
 #include "base/workers.h"
 #include "database/node.h"
+#include "health/cluster.h"
 #include "http/api.h"
 #include "http/server.h"
-#include "ops/database_summary.h"
 #include "ops/viewer.h"
 #include "replica/replica.h"
 
@@ -31,9 +30,7 @@ struct MetricsSources {
   Metrics& counters;
   std::string commit;
   WallTime started;
-  std::string http_cert, node_cert;  // files; empty: no TLS on that port
-  std::function<void(JsonTree&)> module_status;  // writes the blocks of /status that the server's modules own
-  std::function<ClusterSummary()> summary;       // of all databases; null: no such series
+  std::function<health::Cluster()> cluster;  // with this node's present status; null: no series come from it
 };
 
 // What `sources` names must outlive the API's server.

@@ -93,19 +93,6 @@ Result<web::Response> NodeClient::get(const std::string& target, std::string_vie
   return response;
 }
 
-Result<web::Response> NodeClient::get_from_peer(const std::string& url, std::chrono::milliseconds timeout) const {
-  RQ_TRY(const web::Url peer, web::parse_url(url));
-  web::Client::Settings settings;
-  Result<web::Response> response = exchange(peer, settings, timeout);
-  if (response || !peer.to.tls || !reach(peer.to.name(), timeout)) return response;
-  for (const std::string& ca_file : {options_.http_ca_cert, options_.node_ca_cert, options_.http_cert}) {
-    if (ca_file.empty()) continue;
-    settings.tls.ca_file = ca_file;
-    if (Result<web::Response> verified = exchange(peer, settings, timeout)) return verified;
-  }
-  return response;
-}
-
 std::string NodeClient::credentials_advice() const {
   if (options_.auth.empty() || !may_send_credentials_)
     return "run doctor on the node's machine, with the same configuration as the node";

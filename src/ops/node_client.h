@@ -28,8 +28,6 @@ class NodeClient {
   // Errors: Errc::Unauthorized if the node accepts connections but TLS fails; otherwise those of web::Client.
   Result<web::Response> get(const std::string& target, std::string_view permission,
                             std::chrono::milliseconds timeout) const;
-  // Requests the URL of another node, without credentials. Trusts the CAs of the node's options and of the system.
-  Result<web::Response> get_from_peer(const std::string& url, std::chrono::milliseconds timeout) const;
 
   // What the operator can do about status 401, and about Errc::Unauthorized.
   std::string credentials_advice() const;

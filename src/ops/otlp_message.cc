@@ -7,6 +7,7 @@
 #include <optional>
 #include <thread>
 
+#include "base/this_process.h"
 #include "ops/metrics_page.h"
 #include "ops/otlp.pb.h"
 
@@ -78,23 +79,24 @@ void set_attribute(otlp::NumberDataPoint& point, const char* key, const std::str
   attribute.mutable_value()->set_string_value(value);
 }
 
-void put_databases(Scope scope, const ClusterSummary& cluster) {
+void put_databases(Scope scope, const health::Node& node) {
+  if (node.databases_size() < 2) return;
   const auto put_family = [&](const DatabaseFamily& family) {
     const std::string name = "rqlite.database." + std::string(family.name);
     const std::string_view unit = name.ends_with("bytes") ? "By" : name.ends_with("seconds") ? "s" : "";
     bool first = true;
-    for (const DatabaseSummary& database : cluster.databases) {
+    for (const health::Database& database : node.databases()) {
       const std::optional<std::int64_t> value = family.value(database);
       if (!value) continue;
       otlp::NumberDataPoint& point = std::exchange(first, false)
                                          ? scope.add(name, unit, !family.counter, family.counter)
                                          : scope.add_point();
       point.set_as_int(*value);
-      set_attribute(point, "database", database.name);
-      if (family.name == "state") set_attribute(point, "state", database.state);
+      set_attribute(point, "database", database.name());
+      if (family.name == "state") set_attribute(point, "state", database.state());
     }
   };
-  put_family({.name = "state", .value = [](const DatabaseSummary&) { return std::optional<std::int64_t>(1); }});
+  put_family({.name = "state", .value = [](const health::Database&) { return std::optional<std::int64_t>(1); }});
   for (const DatabaseFamily& family : database_families()) put_family(family);
 }
 
@@ -109,7 +111,7 @@ void put_process(Scope scope) {
        one.increment(error))
     ++threads;
   scope.add("go.goroutine.count", "{goroutine}", false, false).set_as_int(threads);
-  scope.add("go.processor.limit", "{thread}", false, false).set_as_int(std::thread::hardware_concurrency());
+  scope.add("go.processor.limit", "{thread}", false, false).set_as_int(usable_cores());
 }
 
 std::optional<std::string> percent_decoded(std::string_view text) {
@@ -159,7 +161,7 @@ Attributes resource_attributes(Attributes own, std::string_view from_environment
   return out;
 }
 
-std::string otlp_message(const Metrics& metrics, const ClusterSummary& cluster, const Attributes& resource,
+std::string otlp_message(const Metrics& metrics, const health::Node& node, const Attributes& resource,
                          const std::string& version, WallTime started, WallTime now) {
   otlp::ExportRequest request;
   otlp::ResourceMetrics& of_resource = *request.add_resource_metrics();
@@ -172,7 +174,7 @@ std::string otlp_message(const Metrics& metrics, const ClusterSummary& cluster, 
   scope.mutable_scope()->set_name(kScope);
   scope.mutable_scope()->set_version(version);
   put_counters(Scope(scope, started, now), metrics);
-  put_databases(Scope(scope, started, now), cluster);
+  put_databases(Scope(scope, started, now), node);
   put_process(Scope(scope, started, now));
   return request.SerializeAsString();
 }

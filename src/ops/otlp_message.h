@@ -19,8 +19,8 @@ Attributes resource_attributes(Attributes own, std::string_view from_environment
 // `key=value` pairs between commas, percent-encoded: also how OTEL_EXPORTER_OTLP_HEADERS is written.
 std::map<std::string, std::string> parse_pairs(std::string_view text);
 
-// Serialised. `started`: since when the counters count. The series of `cluster` have the attribute `database`.
-std::string otlp_message(const Metrics& metrics, const ClusterSummary& cluster, const Attributes& resource,
+// Serialised. `started`: since when the counters count. The series of `node` have the attribute `database`.
+std::string otlp_message(const Metrics& metrics, const health::Node& node, const Attributes& resource,
                          const std::string& version, WallTime started, WallTime now);
 
 // Why the collector took some of it not; empty: it took all. `response` as it came.

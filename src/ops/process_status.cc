@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/go_text.h"
+#include "base/this_process.h"
 #include "ops/status.h"
 
 namespace rq::ops {
@@ -47,7 +48,7 @@ std::int64_t thread_count() {
 }
 
 void put_runtime(JsonTree& tree, const ProcessFacts& facts) {
-  const auto cores = static_cast<std::int64_t>(std::thread::hardware_concurrency());
+  const auto cores = static_cast<std::int64_t>(usable_cores());
 #if defined(__x86_64__)
   tree["GOARCH"] = "amd64";
 #elif defined(__aarch64__)

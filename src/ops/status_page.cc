@@ -22,6 +22,7 @@ void conceal(JsonTree& tree, bool is_main) {
     return present;
   };
   if (clear("databases")) tree["databases"]["hidden"] = true;
+  if (tree.find("findings") != nullptr) tree["findings"].set_raw("null");
   if (is_main) return;
   for (const char* name : {"memory", "network", "os", "runtime"}) clear(name);
   if (const JsonTree* const enabled = tree.find("http.tls.enabled")) {

@@ -25,7 +25,7 @@ struct StatementId {
 
 // A statement that fails without running.
 struct Stop {
-  enum class Reason : std::uint8_t { Cancel, Timeout, Skip, Memory };  // Skip: the whole entry has no effect
+  enum class Reason : std::uint8_t { Cancel, Timeout, Skip, Memory, Disk };  // Skip: the whole entry has no effect
   StatementId statement;
   Reason reason = Reason::Cancel;
   bool rest = false;  // so do the later statements of its request
@@ -72,6 +72,7 @@ class Supervisor {
   // A stoppable run is about to use more memory than this node has. Blocks until the leader has had a chance to stop
   // it. False: the run must not commit.
   virtual bool may_exceed_memory() { return true; }
+  virtual bool may_exceed_disk() { return true; }  // the same, if its current request does not fit on the disks
   virtual void end() = 0;
 
  protected:

@@ -88,6 +88,7 @@ Result<> Driver::start(DriverStart start) {
       .entries = std::move(start.entries),
   };
   RQ_CHECK(holds_->start(start.holds, start.handed_over));
+  holds_->tick(now_);  // an entry may be running before the first tick
   RQ_CHECK(engine_->start(std::move(state)));
   started_ = true;
   outputs_.membership(record_, conf_, conf_index_);
@@ -397,6 +398,7 @@ std::uint64_t Driver::covered() const {
 
 void Driver::note_persisted(std::uint64_t ready_number) {
   if (ready_number > persisted_ready_) unpersisted_since_ = now_;
+  if (unpersisted_ready_ > persisted_ready_ && ready_number > persisted_ready_) slow_disk_.synced();
   persisted_ready_ = std::max(persisted_ready_, ready_number);
   const std::uint64_t on_disk = covered();
   check(engine_->persisted(on_disk));
@@ -826,18 +828,30 @@ void Driver::advance_transfer(SteadyTime now) {
   if (const Result<> started = engine_->transfer_leader(best); !started) finish(started);
 }
 
+bool Driver::is_outrun() const {
+  if (!leads() || unpersisted_ready_ <= persisted_ready_) return false;
+  const raft::Status status = engine_->status();
+  const auto ahead = std::ranges::count_if(status.peers, [&](const raft::PeerStatus& peer) {
+    return peer.id != self_ && conf_.is_voter(peer.id) && peer.match >= status.last_index;
+  });
+  return static_cast<std::size_t>(ahead) > conf_.voters.size() / 2;
+}
+
 // At once when it begins. When leadership comes back meanwhile, the others are no better off (an entry that nobody
 // survives, say): then after longer and longer pauses, so that a leader is there for long enough to take what the
 // operator says.
 void Driver::hand_over_when_stalled(SteadyTime now) {
   // A disk that neither finishes nor fails (a network volume that is gone): the others can still write.
   const bool disk_hangs = unpersisted_ready_ > persisted_ready_ && now - unpersisted_since_ > kSyncHangs;
-  if (!apply_stalled_ && !disk_full_ && !disk_hangs && !machine_failed_) {
+  slow_disk_.tick(now, is_outrun());
+  if (!leads()) slow_disk_ = {};
+  if (!apply_stalled_ && !disk_full_ && !disk_hangs && !machine_failed_ && !slow_disk_.is_slow()) {
     hand_over_pause_ = kHandOverPauseFirst;
     hand_over_again_ = {};
     return;
   }
   if (!leads() || conf_.voters.size() == 1 || transfer_ || now < hand_over_again_) return;
+  if (slow_disk_.is_slow()) log::warn("store", "transferring the leadership, because the other disks sync much faster");
   transfer_ = Transfer{.deadline = now + std::chrono::seconds(1), .done = [](const Result<>&) {}};
   hand_over_again_ = now + hand_over_pause_;
   hand_over_pause_ = std::min(hand_over_pause_ * 2, kHandOverPauseMax);

@@ -30,6 +30,7 @@
 #include "replica/outputs.h"
 #include "replica/pace.h"
 #include "replica/read_rounds.h"
+#include "replica/slow_disk.h"
 #include "replica/stats.h"
 #include "wal/log.h"
 
@@ -187,6 +188,7 @@ class Driver {
   };
 
   Feeding::Facts facts() const;
+  bool is_outrun() const;
   void hand_over_when_stalled(SteadyTime now);
   RaftId best_successor() const;
   void call_successor();
@@ -294,6 +296,7 @@ class Driver {
   SteadyTime quiet_since_;
   bool apply_stalled_ = false;
   bool disk_full_ = false;
+  SlowDisk slow_disk_;
   std::optional<Error> machine_failed_;
   SteadyTime hand_over_again_;
   static constexpr std::chrono::nanoseconds kHandOverPauseFirst = std::chrono::milliseconds(500);

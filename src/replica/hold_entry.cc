@@ -9,6 +9,7 @@ static_assert(static_cast<int>(Reason::Cancel) == pb::Hold::Stop::CANCEL);
 static_assert(static_cast<int>(Reason::Timeout) == pb::Hold::Stop::TIMEOUT);
 static_assert(static_cast<int>(Reason::Skip) == pb::Hold::Stop::SKIP);
 static_assert(static_cast<int>(Reason::Memory) == pb::Hold::Stop::MEMORY);
+static_assert(static_cast<int>(Reason::Disk) == pb::Hold::Stop::DISK);
 
 void fill(pb::Hold::Stop& out, const raft::Stop& stop) {
   out.set_proposal(stop.statement.proposal);
@@ -18,7 +19,7 @@ void fill(pb::Hold::Stop& out, const raft::Stop& stop) {
 }
 
 Result<raft::Stop> decode_stop(const pb::Hold::Stop& stop) {
-  if (static_cast<unsigned>(stop.reason()) > static_cast<unsigned>(Reason::Memory))
+  if (static_cast<unsigned>(stop.reason()) > static_cast<unsigned>(Reason::Disk))
     return fail(Errc::Unsupported, "a hold entry requires a newer version; upgrade rqlited");
   return raft::Stop{.statement = {stop.proposal(), stop.statement()},
                     .reason = static_cast<Reason>(stop.reason()),

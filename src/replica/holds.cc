@@ -242,7 +242,7 @@ Verdict Holds::finish() {
   return Verdict::Commit;
 }
 
-Holds::Shortage Holds::short_of_memory() {
+Holds::Shortage Holds::short_of(Reason resource) {
   const std::lock_guard lock(mutex_);
   RQ_ASSERT(current_ && current_->run != nullptr);
   const Record* record = record_of(current_->index);
@@ -250,7 +250,7 @@ Holds::Shortage Holds::short_of_memory() {
   if (!leader_term()) return record != nullptr ? Shortage::AwaitDecision : Shortage::AwaitHold;
   if (cannot_cancel()) return Shortage::Continue;
   sample();
-  if (!current_->wanted) current_->wanted = stop_for(Reason::Memory);
+  if (!current_->wanted) current_->wanted = stop_for(resource);
   reconcile();
   return Shortage::AwaitDecision;
 }
@@ -360,6 +360,7 @@ void Holds::stop_if_wanted(const raft::ConfState& conf) {
   const std::string what = stop.rest ? "a request" : "a statement";
   const std::string why = stop.reason == Reason::Timeout  ? " that exceeded -write-timeout"
                           : stop.reason == Reason::Memory ? " that needs too much memory"
+                          : stop.reason == Reason::Disk   ? " that does not fit on the disk"
                                                           : " that was canceled";
   const std::string text = current.run != nullptr ? current.run->describe(stop.statement) : "";
   log::warn("apply", "stopping " + what + why + ", index=" + number(current.index) + " statement=" + text);
@@ -420,7 +421,9 @@ raft::Stop Holds::stop_for(Reason reason) const {
       current.stops, [&](const raft::Stop& stop) { return stop.statement.proposal == statement.proposal; });
   const std::chrono::nanoseconds earlier = current.statement_since - current.request_since;
   const std::chrono::nanoseconds own = now_ - current.statement_since;
-  if (current.sample->batch || (first && earlier <= std::min(kGrace, own))) return {statement, reason};
+  const bool accounts = first && earlier <= std::min(kGrace, own);
+  // Space is measured after each request.
+  if ((current.sample->batch || accounts) && reason != Reason::Disk) return {statement, reason};
   return {.statement = {.proposal = statement.proposal}, .reason = reason, .rest = true};
 }
 

@@ -77,13 +77,13 @@ class Holds {
   std::optional<raft::Stops> begin(raft::Run& run, raft::Run::Kind kind, Index index, Term term);
   bool abandoned() const { return abandoned_.load(std::memory_order_relaxed); }
   raft::Supervisor::Verdict finish();
-  // The run is about to use more memory than this node has. The leader stops the statement if it can.
+  // The run needs more memory or disk space than there is. The leader stops the statement if it can.
   enum class Shortage : std::uint8_t {
     Continue,   // nothing will stop it, or it has been abandoned
     AwaitHold,  // the leader may not have reached the entry yet
     AwaitDecision,
   };
-  Shortage short_of_memory();
+  Shortage short_of(raft::Stop::Reason resource);
   void end();
   // False: a later leader may still stop an entry of this term, so its clients must be told that the outcome is
   // unknown. Valid after admit() and after finish().

@@ -181,13 +181,13 @@ TEST_F(HoldsTest, EachStatementOfABatchAndEachRequestHasItsOwnTime) {
 
 TEST_F(HoldsTest, ARunThatIsShortOfMemoryWaitsOnlyWhileItCanBeStopped) {
   begin();
-  EXPECT_EQ(holds.short_of_memory(), Holds::Shortage::AwaitHold);
+  EXPECT_EQ(holds.short_of(raft::Stop::Reason::Memory), Holds::Shortage::AwaitHold);
   lead(Term{3});
-  EXPECT_EQ(holds.short_of_memory(), Holds::Shortage::Continue);
+  EXPECT_EQ(holds.short_of(raft::Stop::Reason::Memory), Holds::Shortage::Continue);
   receive(hold);
-  EXPECT_EQ(holds.short_of_memory(), Holds::Shortage::AwaitDecision);
+  EXPECT_EQ(holds.short_of(raft::Stop::Reason::Memory), Holds::Shortage::AwaitDecision);
   pass(200ms);
-  EXPECT_EQ(holds.short_of_memory(), Holds::Shortage::Continue);
+  EXPECT_EQ(holds.short_of(raft::Stop::Reason::Memory), Holds::Shortage::Continue);
   EXPECT_EQ(run_again(), (raft::Stops{{.reason = Reason::Memory}}));
 }
 

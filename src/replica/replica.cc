@@ -571,6 +571,7 @@ bool Replica::write_out(std::vector<WalInput>& inputs) {
     while (!result && result.error().code == Errc::NoSpace && !inputs[i].done && !stopping_.load()) {
       if (!std::exchange(full, true)) {
         log::error("store", "disk full, writes are refused until space is freed: " + result.error().detail);
+        log_is_full_ = true;
         raft_inbox_.post(RaftInput(DiskFull{true}));
       }
       result = write_urgent(inputs, i + 1);
@@ -583,6 +584,7 @@ bool Replica::write_out(std::vector<WalInput>& inputs) {
   }
   if (full && result) {
     log::info("store", "disk space is available again, accepting writes");
+    log_is_full_ = false;
     raft_inbox_.post(RaftInput(DiskFull{false}));
   }
   const SteadyTime written = clock_.now();

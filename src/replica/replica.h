@@ -163,6 +163,8 @@ class Replica {
   Result<> withhold_log_before(Index first);
   bool spare_wanted() const { return log_->spare_wanted(); }
   Result<> prepare_spare() { return log_->prepare_spare(); }  // by the thread that calls cut_log()
+  void limit_segments(std::uint64_t bytes) { log_->limit_segments(bytes); }  // the same
+  bool log_is_full() const { return log_is_full_.load(std::memory_order_relaxed); }  // an append waits for space
 
   bool is_leader() const { return leader_.load(std::memory_order_acquire); }
   // Leader, its own term's first entry applied here, in contact with a majority: may serve weak reads.
@@ -318,6 +320,7 @@ class Replica {
   std::atomic<SteadyTime::rep> raft_passed_{0};  // when the raft thread was seen last
   std::atomic<std::uint64_t> leader_id_{0}, applied_{0}, applied_term_{0}, commit_{0}, start_target_{0};
   std::atomic<SteadyTime::rep> leader_contact_{0};  // 0: never
+  std::atomic<bool> log_is_full_{false};
   std::atomic<std::uint64_t> handed_over_{0};       // newest entry on its way to the apply thread
   std::atomic<std::uint64_t> restore_index_{0};     // newest received snapshot
   std::atomic<std::uint64_t> log_needed_{UINT64_MAX};

@@ -18,6 +18,7 @@ class Replica::Supervision final : public raft::Supervisor {
   // One attempt at the entry. nullopt: nothing went wrong, but it must be made again.
   std::optional<Result<>> apply(const raft::Entry& entry, std::span<std::shared_ptr<raft::Waiter>> waiters) {
     const Holds::Admission admission = holds_.admit(entry.index);
+    index_ = entry.index;
     term_ = entry.term;
     waiters_ = waiters;
     fail_doubtful(term_, waiters_);
@@ -68,15 +69,15 @@ class Replica::Supervision final : public raft::Supervisor {
       if (auto* item = std::get_if<ApplyItem>(&input)) fail_doubtful(item->entry.term, item->waiters);
   }
 
-  bool may_exceed_memory() override {
-    const SteadyTime give_up = replica_.clock_.now() + kHoldWait;
-    for (;; await_input()) {
-      again_ = replica_.stopping_.load();
-      const Holds::Shortage shortage = holds_.short_of_memory();
-      if (again_ || holds_.abandoned()) return false;
-      if (shortage == Holds::Shortage::Continue) return true;
-      if (shortage == Holds::Shortage::AwaitHold && replica_.clock_.now() >= give_up) return true;
-    }
+  bool may_exceed_memory() override { return may_exceed(raft::Stop::Reason::Memory, kHoldWait); }
+
+  // A follower can be short of space for many entries that the leader accepts. It waits once for all that it has.
+  bool may_exceed_disk() override {
+    const Index known{replica_.handed_over_.load(std::memory_order_acquire)};
+    const bool waits = index_ > waited_through_;
+    const bool may = may_exceed(raft::Stop::Reason::Disk, waits ? kDiskHoldWait : std::chrono::seconds(0));
+    if (may && waits) waited_through_ = known;
+    return may;
   }
 
   void end() override {
@@ -88,12 +89,26 @@ class Replica::Supervision final : public raft::Supervisor {
  private:
   static constexpr unsigned kPollsPerLook = 64;
   static constexpr auto kPause = std::chrono::milliseconds(20), kLookEvery = std::chrono::milliseconds(200);
-  static constexpr auto kHoldWait = std::chrono::seconds(5);
+  static constexpr auto kHoldWait = std::chrono::seconds(5), kDiskHoldWait = std::chrono::seconds(2);
+
+  bool may_exceed(raft::Stop::Reason resource, std::chrono::seconds hold_wait) {
+    const SteadyTime give_up = replica_.clock_.now() + hold_wait;
+    // An entry may need a stop for each of its requests, and the leader usually decides within the first pause.
+    for (std::chrono::milliseconds pause(1);; pause = std::min(2 * pause, kPause)) {
+      again_ = replica_.stopping_.load();
+      const Holds::Shortage shortage = holds_.short_of(resource);
+      if (again_ || holds_.abandoned()) return false;
+      if (shortage == Holds::Shortage::Continue) return true;
+      if (shortage == Holds::Shortage::AwaitHold && replica_.clock_.now() >= give_up) return true;
+      if (pause.count() == 1) replica_.raft_inbox_.post(Work([](Driver&) {}));
+      await_input(pause);
+    }
+  }
 
   // A committed release arrives in the inbox, like any entry.
-  void await_input() {
+  void await_input(std::chrono::milliseconds pause = kPause) {
     std::vector<ApplyInput> taken;
-    replica_.apply_inbox_.take(taken, replica_.clock_.now() + kPause);
+    replica_.apply_inbox_.take(taken, replica_.clock_.now() + pause);
     std::ranges::move(taken, std::back_inserter(replica_.behind_));
   }
 
@@ -116,6 +131,7 @@ class Replica::Supervision final : public raft::Supervisor {
 
   Replica& replica_;
   Holds& holds_;
+  Index index_, waited_through_;
   Term term_;  // of the entry, with its waiters
   std::span<std::shared_ptr<raft::Waiter>> waiters_;
   bool again_ = false, must_wait_ = false, announced_ = false;

@@ -69,6 +69,11 @@ Result<> CatalogArchiver::sync(SteadyTime deadline, Look look) {
   return {};
 }
 
+void CatalogArchiver::describe(pb::health::Job& job) const {
+  const std::lock_guard lock(mutex_);
+  job.set_catalog_error(error_);
+}
+
 void CatalogArchiver::status(JsonTree& tree) const {
   const std::uint64_t version = databases_.snapshot()->catalog->version;
   if (version == 0) return;

@@ -20,6 +20,7 @@
 #include "base/json_tree.h"
 #include "catalog/service.h"
 #include "database/node.h"
+#include "health/health.pb.h"
 
 namespace rq::restore {
 
@@ -42,6 +43,7 @@ class CatalogArchiver {
   enum class Look : std::uint8_t { No, Again };  // Again: also make sure that its file still exists
   Result<> sync(SteadyTime deadline, Look look);
   void status(JsonTree& tree) const;  // adds "catalog", if the cluster has one
+  void describe(pb::health::Job& job) const;
 
  private:
   struct Stored {

@@ -49,6 +49,12 @@ void Procedure::join() {
   if (thread_.joinable()) thread_.join();
 }
 
+void Procedure::describe(pb::health::Copy& copy) const {
+  if (!context_.store.is_untouched()) return;
+  const std::lock_guard lock(mutex_);
+  if (running_) copy.mutable_restore()->set_error(error_);
+}
+
 void Procedure::status(JsonTree& tree) const {
   if (!context_.store.is_untouched()) return;
   const std::lock_guard lock(mutex_);

@@ -21,6 +21,7 @@
 
 #include "base/json_tree.h"
 #include "database/node.h"
+#include "health/health.pb.h"
 #include "restore/database_creation.h"
 
 namespace rq::restore {
@@ -75,6 +76,7 @@ class Procedure {
   void join();
 
   void status(JsonTree& tree) const;  // adds "restore" while it runs
+  void describe(pb::health::Copy& copy) const;
 
  private:
   bool run();

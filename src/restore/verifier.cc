@@ -36,6 +36,15 @@ void Verifier::join() {
   if (thread_.joinable()) thread_.join();
 }
 
+void Verifier::describe(pb::health::Copy& copy) const {
+  if (!context_.archiver.has_content()) return;
+  const std::lock_guard lock(mutex_);
+  pb::health::Job& job = *copy.mutable_test_restore();
+  job.set_error(error_);
+  job.set_last_success_unix(last_.time_ms / 1000);
+  job.set_last_duration_ms(last_.duration_ms);
+}
+
 void Verifier::status(JsonTree& tree) const {
   if (!context_.archiver.has_content()) return;
   const std::lock_guard lock(mutex_);

@@ -15,6 +15,7 @@
 
 #include "base/json_tree.h"
 #include "database/node.h"
+#include "health/health.pb.h"
 #include "history/archiver.h"
 #include "restore/restorer.h"
 
@@ -37,6 +38,7 @@ class Verifier {
   void join();
 
   void status(JsonTree& tree) const;  // adds "verify"
+  void describe(pb::health::Copy& copy) const;
 
  private:
   struct Success {

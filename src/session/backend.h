@@ -15,6 +15,7 @@
 #include "command/command.pb.h"
 #include "command/outcome.h"
 #include "command/transaction.h"
+#include "session/request_times.h"
 
 namespace rq::session {
 
@@ -85,7 +86,20 @@ class SqlCall {
   virtual void done(SqlReply&& reply) = 0;
   // The client is gone: running reads are interrupted and the answer is dropped. Set by the net thread.
   virtual bool canceled() const = 0;
+  // What a backend calls instead of done(). A statement of an interactive transaction counts as a read, and its COMMIT
+  // as a write.
+  void finish(SqlReply&& reply) {
+    if (times != nullptr && pb::Request::Level_IsValid(request.level())) {
+      const bool wrote = request.kind() == pb::Request::EXECUTE ||
+                         (request.kind() == pb::Request::REQUEST && reply.outcome.raft_index != 0 &&
+                          !request.read_only());
+      (wrote ? times->writes : times->reads[request.level()]).record(times->clock.now() - begun);
+    }
+    done(std::move(reply));
+  }
 
+  RequestTimes* times = nullptr;  // these two are set by the backend
+  SteadyTime begun;
   pb::Request request;
   Routing routing;
   Freshness freshness;

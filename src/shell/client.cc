@@ -205,10 +205,10 @@ Result<web::Response> Client::ask(const web::Endpoint& host, const std::string& 
   return exchange(host, request, limits_for(Patience::Whole));
 }
 
-Result<web::Response> Client::look_at_cluster(const std::string& target) {
+Result<web::Response> Client::look_at_cluster(const std::string& target, std::chrono::seconds patience) {
   web::Request request;
   request.target = settings_.prefix + target;
-  return exchange(current(), request, {.whole = std::chrono::seconds(2), .body_bytes = web::kAnySize});
+  return exchange(current(), request, {.whole = patience, .body_bytes = web::kAnySize});
 }
 
 }  // namespace rq::shell

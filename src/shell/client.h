@@ -53,7 +53,8 @@ class Client {
 
   // A GET at the current host for what is only a help: short patience, no failover, nothing logged.
   Result<web::Response> look(const std::string& target) { return look_at_cluster(database_path() + target); }
-  Result<web::Response> look_at_cluster(const std::string& target);
+  Result<web::Response> look_at_cluster(const std::string& target,
+                                        std::chrono::seconds patience = std::chrono::seconds(2));
 
   // Waits. False: Ctrl-C ended it.
   bool pause(std::chrono::nanoseconds time) const;

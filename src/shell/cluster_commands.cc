@@ -97,6 +97,10 @@ void Session::run_cluster(const std::string&) {
       ask_node(client_, members, state);
     states.push_back(std::move(state));
   }
+  const std::vector<Json> findings = request_findings(client_.database_path() + "findings");
+  for (NodeState& state : states)
+    for (const Json& finding : findings)
+      if (state.problem.empty() && finding["node"].text() == state.id) state.problem = finding["code"].text();
   std::uint64_t newest = 0;
   for (const NodeState& state : states)
     if (state.applied) newest = std::max(newest, *state.applied);
@@ -110,6 +114,26 @@ void Session::run_cluster(const std::string&) {
                            text(state.problem.empty() ? "ok" : state.problem)});
   }
   show_rows(rows);
+  note_findings(findings);
+}
+
+// An earlier release has none, and a user may lack the permission.
+std::vector<Json> Session::request_findings(const std::string& target) {
+  const auto response = client_.look_at_cluster(target, std::chrono::seconds(5));  // the node waits for the others
+  Result<Json> body = Json::parse(response && response->status == 200 ? response->body : "{}");
+  return body ? body->take("findings") : std::vector<Json>();
+}
+
+// They go to stderr unless a person is reading, because scripts parse the rows.
+void Session::note_findings(const std::vector<Json>& findings) {
+  for (const Json& finding : findings) {
+    const std::string text = finding["severity"].text() + ": " + finding["area"].text() + ": " +
+                             finding["cause"].text() + "\n  -> " + finding["remedy"].text() + "\n";
+    if (settings_.style == Style::Interactive)
+      print(text);
+    else
+      std::fputs(text.c_str(), stderr);
+  }
 }
 
 void Session::run_sysdump(const std::string& argument) {

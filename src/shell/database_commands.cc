@@ -150,12 +150,21 @@ void Session::run_databases(const std::string& argument) {
   Result<Json> list = Json::parse(response->body);
   if (!list) return error(list.error());
   Rows rows{.columns = {"name", "state", "leader", "nodes", "bytes", "max_bytes"}};
+  std::vector<Json> findings = request_findings("d/main/findings");
+  std::erase_if(findings, [](const Json& finding) { return !finding.has("database"); });
   for (const Json& entry : list->take("databases")) {
-    const bool moving = entry["state"].text() == "ready" && entry["moving"].truth();
-    rows.values.push_back({entry["name"], moving ? Json::string("moving") : entry["state"], entry["leader"],
-                           joined_ids(entry["nodes"]), entry["bytes"], entry["max_bytes"]});
+    std::string state = entry["state"].text();
+    for (const Json& finding : findings) {
+      const std::string& code = finding["code"].text();
+      const bool stops_writes = code == "blocked" || code == "no_quorum" || code == "restore_failing";
+      if (state == "ready" && stops_writes && finding["database"].text() == entry["name"].text()) state = code;
+    }
+    if (state == "ready" && entry["moving"].truth()) state = "moving";
+    rows.values.push_back({entry["name"], Json::string(state), entry["leader"], joined_ids(entry["nodes"]),
+                           entry["bytes"], entry["max_bytes"]});
   }
   show_rows(rows);
+  note_findings(findings);
 }
 
 void Session::run_use(const std::string& argument) {

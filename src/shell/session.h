@@ -126,6 +126,8 @@ class Session {
   bool may_lag() const;
   std::string own_writes() const;
   void show_result(const Json& result, bool typed = true);
+  std::vector<Json> request_findings(const std::string& target);
+  void note_findings(const std::vector<Json>& findings);
   void show_rows(const Rows& rows);
   void note_effect(WriteEffect effect);  // after the error of a write
   void result_error(const std::string& text);

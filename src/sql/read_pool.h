@@ -1,6 +1,6 @@
 // ReadPool: read connections with threads of their own (read-N), made when they are needed.
 //
-// Busy threads: at most max(4, 2 x cores); connections: at most `connections_max`. Jobs wait in a bounded queue
+// Busy threads: at most `threads_max`; connections: at most `connections_max`. Jobs wait in a bounded queue
 // (Errc::Busy beyond). A thread takes a job only when there is a connection for it: one that holds its own (pin())
 // always finds a thread. Threads: all functions from any thread. stop() interrupts what runs and fails what waits; may
 // be called twice.

@@ -147,6 +147,9 @@ unsigned rq_page_bytes(sqlite3* db);
 int rq_read_page(sqlite3* db, unsigned page, void* out, int from, int bytes);
 /* The same: a hash of what ANALYZE has found out. SQLite plans by it, and reads it with the schema alone. */
 sqlite3_uint64 rq_statistics_stamp(sqlite3* db);
+/* Within a write transaction: the pages that it has changed, in memory or already in the WAL. One that is in both
+** counts twice. The time grows with those in memory. */
+sqlite3_uint64 rq_changed_pages(sqlite3* db);
 
 /* How a virtual table was declared: its module, two names, then what stood in the brackets, `count` texts in all. Null:
 ** the schema in use has no virtual table of this name. */

@@ -3,6 +3,14 @@
 unsigned rq_pages(sqlite3* db) { return sqlite3BtreeLastPage(db->aDb[0].pBt); }
 unsigned rq_page_bytes(sqlite3* db) { return (unsigned)sqlite3BtreeGetPageSize(db->aDb[0].pBt); }
 
+sqlite3_uint64 rq_changed_pages(sqlite3* db) {
+  const Pager* const pager = sqlite3BtreePager(db->aDb[0].pBt);
+  sqlite3_uint64 pages = 0;
+  for (const PgHdr* page = pager->pPCache->pDirty; page != 0; page = page->pDirtyNext) ++pages;
+  if (pager->pWal != 0 && pager->pWal->writeLock) pages += pager->pWal->hdr.mxFrame - walIndexHdr(pager->pWal)->mxFrame;
+  return pages;
+}
+
 int rq_read_page(sqlite3* db, unsigned number, void* out, int from, int bytes) {
   DbPage* page;
   const int rc = sqlite3PagerGet(sqlite3BtreePager(db->aDb[0].pBt), number, &page, PAGER_GET_READONLY);

@@ -92,6 +92,7 @@ void Keeper::run() {
 }
 
 void Keeper::work(std::vector<Request> requests) {
+  follow_disk_budget();
   for (Request& request : requests) {
     Result<bool> taken = take(request.trailing == 0 ? options_.trailing() : request.trailing);
     if (taken && request.trailing != 0) {
@@ -112,7 +113,7 @@ void Keeper::work(std::vector<Request> requests) {
   if (executor_.can_shrink()) {
     const auto shrink = [&executor = executor_] {
       if (const Result<> done = executor.shrink(); !done)
-        log::warn("store", "cannot shrink the database files after VACUUM: " + done.error().text());
+        log::warn("store", "cannot shrink the database files: " + done.error().text());
     };
     replica_.on_apply_thread(shrink, [](const Error& /*apply_stopped*/) {});
   }
@@ -133,15 +134,34 @@ Index Keeper::cut_limit() const {
   const std::uint64_t bytes = replica_.log_bytes();
   if (bytes >= backlog_bytes_) return Index{UINT64_MAX};
   const Result<std::uint64_t> free = disk_.free_bytes(options_.dir);
-  if (!free || bytes > (*free + bytes) / 4) return Index{UINT64_MAX};
+  const std::uint64_t all = options_.disk_share != nullptr ? options_.disk_share->budget().log_bytes() : bytes;
+  if (!free || all > (*free + all) / 4) return Index{UINT64_MAX};
   return Index{needed ? needed.value - 1 : 0};
+}
+
+void Keeper::follow_disk_budget() {
+  if (options_.disk_share == nullptr) return;
+  io::DiskBudget& budget = options_.disk_share->budget();
+  const io::DiskBudget::State disk = options_.is_main ? budget.maintain() : budget.last();
+  const io::DiskBudget::Log log{.bytes = replica_.log_bytes(), .is_main = options_.is_main, .quota = options_.quota()};
+  const std::uint64_t limit = std::min(options_.log_bytes_max, budget.log_limit(options_.disk_share, log));
+  if (limit < log_limit_ / 2) cut_for_limit_ = {};
+  log_limit_ = limit;
+  replica_.limit_segments(limit / 4);
+  // Without a log that can grow, not even a DELETE can be committed.
+  if (replica_.log_is_full()) budget.claim(disk.free + io::DiskBudget::kMargin);
+  if (const std::optional<Error> error = replica_.apply_error(); error && error->code == Errc::NoSpace)
+    budget.claim(io::DiskBudget::kMargin);
 }
 
 bool Keeper::due() {
   const Index applied = executor_.applied_index();
+  if (replica_.log_bytes() > log_limit_) {
+    const Index cuttable = std::min(applied, cut_limit());
+    if (std::exchange(cut_for_limit_, cuttable) < cuttable) return true;
+  }
   if (applied <= applied_taken_) return false;
-  if (replica_.log_bytes() > options_.log_bytes_max / 2 &&
-      std::min(applied, cut_limit()).value > cut_applied_.load() + 64)
+  if (replica_.log_bytes() > log_limit_ / 2 && std::min(applied, cut_limit()).value > cut_applied_.load() + 64)
     return true;
   const SteadyTime now = clock_.now();
   if (now < check_at_) return false;
@@ -160,11 +180,11 @@ Result<bool> Keeper::take(std::uint64_t trailing) {
     metrics_.counter("store", "num_snapshots_failed").add();
     return fail(error);
   };
+  if (options_.disk_share != nullptr) options_.disk_share->claim(64 << 10);  // for the ledger
   if (const Result<> synced = executor_.make_durable(); !synced) return failed(synced.error());
   const SteadyTime synced_at = clock_.now();
   const Index limit = cut_limit();
-  const Result<Index> first = replica_.cut_log(std::min(executor_.durable_index(), limit), trailing,
-                                               options_.log_bytes_max);
+  const Result<Index> first = replica_.cut_log(std::min(executor_.durable_index(), limit), trailing, log_limit_);
   if (!first) return failed(first.error());
   applied_taken_ = status.applied;
   cut_applied_ = std::min(status.applied, limit).value;

@@ -28,6 +28,7 @@
 #include "executor/executor.h"
 #include "io/disk.h"
 #include "replica/replica.h"
+#include "store/disk_share.h"
 
 namespace rq::store {
 
@@ -37,6 +38,9 @@ struct KeeperOptions {
   std::uint64_t wal_bytes = 4u << 20;                            // -raft-snap-wal-size; 0: off
   std::chrono::nanoseconds interval = std::chrono::seconds(10);  // -raft-snap-int
   std::uint64_t log_bytes_max = 256u << 20;                      // trailing entries go beyond it
+  DiskShare* disk_share = nullptr;                               // lowers log_bytes_max; may be null
+  bool is_main = true;                                           // these two determine its share
+  std::function<std::uint64_t()> quota;
   std::chrono::nanoseconds vacuum_every{0}, optimize_every{0};   // 0: off
   std::function<Result<>()> room_for_vacuum = [] { return Result<>(); };
   std::function<void(const pb::Proposal&, std::shared_ptr<executor::SqlWaiter>)> propose;  // an entry of its own
@@ -79,6 +83,7 @@ class Keeper {
   };
   void run();
   void work(std::vector<Request> requests);
+  void follow_disk_budget();
   bool due();
   Index cut_limit() const;
   Result<bool> take(std::uint64_t trailing);
@@ -98,6 +103,8 @@ class Keeper {
   replica::Replica& replica_;
 
   SteadyTime check_at_, release_at_;  // snapshot thread
+  std::uint64_t log_limit_ = options_.log_bytes_max;
+  Index cut_for_limit_;  // how far the log could be cut when it last exceeded its limit
   std::uint64_t commits_taken_ = 0;
   Index applied_taken_;
   Index log_first_;  // earlier entries are not sent to members

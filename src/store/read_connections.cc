@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "base/memory_budget.h"
+#include "base/this_process.h"
 
 namespace rq::store {
 namespace {
@@ -31,9 +32,9 @@ Result<> ReadConnections::connect() {
   static const auto kStatementMemory = std::make_shared<sql::StatementMemory>(
       process_budget().scaled(reader.statement_memory->bytes_max, 32));
   reader.statement_memory = kStatementMemory;
-  const unsigned cores = std::max(1u, std::thread::hardware_concurrency());
+  const unsigned threads = thread_counts(usable_cores(), process_budget().stats().limit).read;
   pool_ = std::make_unique<sql::ReadPool>(sql::ReadPool::Options{
-      .reader = reader, .connections_max = options_.pool_max, .threads_max = std::max(4u, 2 * cores)});
+      .reader = reader, .connections_max = options_.pool_max, .threads_max = threads});
   inline_options_ = reader;
   inline_options_.busy_timeout_ms = 0;  // a net thread waits for nobody: the pool does
   for (unsigned i = 0; i < options_.net_threads; ++i) inline_.push_back(std::make_unique<InlineReader>());

@@ -212,6 +212,7 @@ executor::Options Store::executor_options() {
   options.wal_bytes_soft = std::max(wal_bytes, std::min<std::uint64_t>(4 * wal_bytes, 16U << 20));
   options.wal_bytes_hard = std::max(options.wal_bytes_hard, 4 * options.wal_bytes_soft);
   options.readers = connections_.get();
+  options.space = disk_share_.get();
   options.listener = listener_.get();
   options.encoders = options_.encoders;
   return options;
@@ -221,6 +222,7 @@ Result<std::unique_ptr<Store>> Store::open(const Options& options, io::Disk& dis
                                            Metrics& metrics, replica::Replica::Events& events) {
   std::unique_ptr<Store> store(new Store(options, disk, clock, metrics));
   RQ_CHECK(disk.make_dirs(store->staging_dir()));
+  if (options.disk_budget != nullptr) store->disk_share_ = std::make_unique<DiskShare>(*options.disk_budget);
   RQ_CHECK(store->open_executor());
   store->integrity_ = std::make_unique<Integrity>(
       options.data_dir, disk, clock, metrics, *store->executor_,
@@ -237,6 +239,9 @@ Result<std::unique_ptr<Store>> Store::open(const Options& options, io::Disk& dis
   RQ_TRY(store->replica_, replica::Replica::open(replica_options, disk, clock, rng, *store->machine_, events));
   KeeperOptions keeper = options.keeper;
   keeper.dir = options.data_dir;
+  keeper.disk_share = store->disk_share_.get();
+  keeper.is_main = options.main == nullptr;
+  keeper.quota = [raw = store.get()] { return raw->quota(); };
   keeper.room_for_vacuum = [raw = store.get()] { return raw->room_for_vacuum(); };
   keeper.propose = [raw = store.get()](const pb::Proposal& proposal, std::shared_ptr<executor::SqlWaiter> waiter) {
     raw->propose_anything(proposal, std::move(waiter));
@@ -756,8 +761,9 @@ void Store::wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse
 // The time that it was held back at the gate doesn't count as time in the queue.
 void Store::hand_over(const std::shared_ptr<SqlJob>& job, std::chrono::nanoseconds held_back) {
   const bool alone = job->alone && !job->request.read_only();
-  replica_->propose(
-      {.bytes = proposal_bytes(job->request), .alone = alone, .waiter = job, .begun = job->begun + held_back});
+  std::string bytes = proposal_bytes(job->request);
+  if (const Result<> admitted = admit(bytes.size()); !admitted) return job->failed(admitted.error());
+  replica_->propose({.bytes = std::move(bytes), .alone = alone, .waiter = job, .begun = job->begun + held_back});
 }
 
 // Whether the request fits its time is decided once, here, on the writer between two entries, before the log.

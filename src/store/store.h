@@ -28,6 +28,7 @@
 #include "ledger/recovery.h"
 #include "replica/replica.h"
 #include "sql/statements.h"
+#include "store/disk_share.h"
 #include "store/integrity.h"
 #include "store/keeper.h"
 #include "store/load_trial.h"
@@ -123,6 +124,7 @@ struct Options {
   bool capture = false;            // the same: changed rows go into the journal
   Index blameless;                 // executor.h
   const Store* main = nullptr;     // of a named database: the store of `main`, which outlives it
+  io::DiskBudget* disk_budget = nullptr;  // of the node, which outlives the store; null: space is not managed
   int read_connections_max = 256;  // <= 0: no limit
   unsigned net_threads = 1;
   std::chrono::nanoseconds slow_query_log{0};
@@ -253,6 +255,8 @@ class Store {
   DatabaseFacts database_facts() const;
   // Errc::NoSpace: an entry that finds no space keeps all others waiting behind it, so it isn't proposed.
   Result<> room_for_vacuum() const;
+  DiskShare* disk_share() const { return disk_share_.get(); }  // null without Options::disk_budget
+  bool log_is_full() const { return replica_->log_is_full(); }
   // Snapshot: keeper.h. `trailing` 0: the default. The value: whether there was anything new.
   void snapshot(std::uint64_t trailing, std::function<void(Result<bool>)> done) {
     keeper_->snapshot(trailing, std::move(done));
@@ -334,6 +338,7 @@ class Store {
   bool another_leads() const { return !replica_->is_leader() && replica_->leader(); }
   std::optional<Error> serves_nothing();
   std::optional<Error> writes_refused() const;
+  Result<> admit(std::size_t bytes) const;
   bool give_up_database(const std::string& why);
   bool database_failed();
 
@@ -345,6 +350,7 @@ class Store {
   io::Disk& disk_;
   Clock& clock_;
   const std::unique_ptr<Listener> listener_;
+  std::unique_ptr<DiskShare> disk_share_;
   std::unique_ptr<executor::Executor> executor_;
   std::unique_ptr<Integrity> integrity_;
   std::unique_ptr<ObservedExecutor> machine_;

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "executor/settings.h"
+#include "executor/supervised_run.h"
 #include "store/store.h"
 
 namespace rq::store {
@@ -68,6 +69,14 @@ Result<> Store::room_for_vacuum() const {
                                  std::to_string(free) + " available");
 }
 
+// An entry that does not fit into the logs would block all later ones.
+Result<> Store::admit(std::size_t bytes) const {
+  constexpr std::size_t kFitsInASegment = 64U << 10;
+  if (!disk_share_ || bytes <= kFitsInASegment) return {};
+  if (disk_share_->last_room().quorum_has(static_cast<std::int64_t>(bytes), /*grows=*/false)) return {};
+  return fail(without_effect(Errc::NoSpace, std::string(executor::stopped_text(raft::Stop::Reason::Disk))));
+}
+
 // Called on the apply thread, which must not wait for a read connection.
 void Store::run_deferred_vacuum(std::shared_ptr<SqlJob> job, command::Outcome&& outcome) {
   const auto waiter = std::make_shared<DeferredVacuum>(std::move(job), std::move(outcome));
@@ -89,7 +98,7 @@ std::uint64_t Store::quota() const { return executor::quota(settings()); }
 // A backup may exceed a quota that was lowered, and must still be restorable.
 Result<> Store::check_quota(std::uint64_t file_bytes) const {
   const std::uint64_t limit = quota();
-  if (limit == 0 || file_bytes <= limit || held_) return {};
+  if (limit == 0 || file_bytes <= limit + executor_->status().record_bytes || held_) return {};
   return fail(Errc::TooLarge, "cannot load " + std::to_string(file_bytes) + " bytes: the database has a quota of " +
                                   std::to_string(limit) + " bytes");
 }

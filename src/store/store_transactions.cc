@@ -49,6 +49,7 @@ void Store::open_transactions() {
                                               .refuses = [this] { return serves_nothing(); },
                                               .refuses_writes = [this] { return writes_refused(); },
                                               .wal_bytes = [this] { return executor_->status().wal_bytes; },
+                                              .record_bytes = [this] { return executor_->status().record_bytes; },
                                               .checkpoint = checkpoint,
                                               .propose = propose,
                                               .propose_batch = propose_batch,

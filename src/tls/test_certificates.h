@@ -29,7 +29,9 @@ class TestCertificates {
            ("rq-tls-" + std::to_string(::getpid()) + "-" + std::to_string(number));
     std::filesystem::create_directories(dir_);
     ca_key_.reset(EVP_EC_gen("P-256"));
-    ca_ = make({.common_name = "test CA " + std::to_string(number), .names = ""}, ca_key_.get(), true, true);
+    const long year = 365L * 24 * 3600;
+    ca_ = make({.common_name = "test CA " + std::to_string(number), .names = "", .to_seconds = year}, ca_key_.get(),
+               true, true);
     write(path("ca.pem"), ca_.get());
   }
   ~TestCertificates() { std::filesystem::remove_all(dir_); }

@@ -71,7 +71,8 @@ Transactions::Transactions(const TransactionOptions& options, Surroundings aroun
       views_({.clock = &around_.clock,
               .cache_kib = static_cast<std::int64_t>(process_budget().scaled(4U << 20, 1024) >> 10),
               .changed_bytes_max = options.changed_bytes,
-              .encoders = around_.encoders}),
+              .encoders = around_.encoders,
+              .record_bytes = around_.record_bytes}),
       wal_limit_(options.wal_bytes, options.wal_patience,
                  [this](const std::function<void()>& done) {
                    around_.replica.on_apply_thread([checkpoint = around_.checkpoint, done] {

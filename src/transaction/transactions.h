@@ -41,6 +41,7 @@ class Transactions {
     std::function<std::optional<Error>()> refuses;  // why nothing is served here
     std::function<std::optional<Error>()> refuses_writes;
     std::function<std::uint64_t()> wal_bytes;
+    std::function<std::uint64_t()> record_bytes = {};  // as in executor::Status
     std::function<Result<>()> checkpoint = {};  // called on the apply thread
     std::function<void(pb::Request request, SteadyTime begun, std::shared_ptr<executor::SqlWaiter> waiter)> propose;
     std::function<void(std::vector<Committer::Unit> units)> propose_batch;

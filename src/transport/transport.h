@@ -72,6 +72,7 @@ enum class CallType : std::uint8_t {
   History = 40,
   Databases = 41,
   Relay = 42,
+  Health = 43,
 };
 
 struct Options {

@@ -184,9 +184,11 @@ class DiskLog final : public Log {
   }
   bool spare_wanted() const override {
     const std::lock_guard lock(mutex_);
-    return spare_ == Spare::None && !segments_.empty() && segments_.back().end * 2 > segments_.back().capacity;
+    if (spare_ != Spare::None || segments_.empty()) return false;
+    return segments_.back().end * 2 > segments_.back().capacity || is_oversized(segments_.back().capacity);
   }
   Result<> prepare_spare() override;
+  void limit_segments(std::uint64_t bytes) override;
 
  private:
   Result<> secure(const Segment& segment);
@@ -199,6 +201,7 @@ class DiskLog final : public Log {
   Result<> make_file(std::uint64_t capacity);
   Result<> sync_newest();
   std::uint64_t next_capacity() const;
+  bool is_oversized(std::uint64_t capacity) const { return capacity / 4 > segment_limit_; }
   std::string compose(const Batch& batch, Segment& segment);
   std::string path_of(std::string_view name) const { return dir_ + "/" + std::string(name); }
   tl::unexpected<Error> stop(const Error& why);
@@ -223,6 +226,7 @@ class DiskLog final : public Log {
   // The file that becomes the next segment. Who makes it holds mutex_ or has said Making: there is one file of that
   // name. Failed: not tried again before the next segment
   enum class Spare { None, Making, Ready, Failed } spare_ = Spare::None;
+  std::uint64_t segment_limit_ = UINT64_MAX;
   std::uint64_t spare_capacity_ = 0;
   std::condition_variable spare_made_;  // not Making any more
   std::optional<Error> stopped_;        // changed by the wal thread alone, under mutex_
@@ -416,7 +420,15 @@ std::uint64_t DiskLog::next_capacity() const {
                                                  : std::min(segments_.back().capacity * 2, options_.segment_bytes_max);
   const Result<std::uint64_t> free = disk_.free_bytes(dir_);
   const std::uint64_t least = std::min<std::uint64_t>(options_.segment_bytes_first, 1u << 20);
-  return free ? std::max(std::min(wanted, *free / 8), least) : wanted;
+  return std::min(free ? std::max(std::min(wanted, *free / 8), least) : wanted, segment_limit_);
+}
+
+void DiskLog::limit_segments(std::uint64_t bytes) {
+  const std::lock_guard lock(mutex_);
+  segment_limit_ = std::max<std::uint64_t>(bytes, 256U << 10);
+  if (spare_ != Spare::Ready || !is_oversized(spare_capacity_) || !disk_.remove(path_of(kSpareName))) return;
+  spare_ = Spare::None;
+  spare_capacity_ = 0;
 }
 
 Result<> DiskLog::make_file(std::uint64_t capacity) {
@@ -549,7 +561,9 @@ Result<> DiskLog::append(const Batch& batch) {
   std::unique_lock lock(mutex_);
   if (stopped_) return fail(*stopped_);
   const std::uint64_t reserve = batch.entries.empty() ? 0 : kVoteReserve;
-  if (segments_.empty() || segments_.back().end + needed + reserve > segments_.back().capacity)
+  const bool spare_fits = spare_ == Spare::Ready && spare_capacity_ >= needed + kSegmentHeaderBytes + kVoteReserve;
+  if (segments_.empty() || segments_.back().end + needed + reserve > segments_.back().capacity ||
+      (spare_fits && reserve != 0 && is_oversized(segments_.back().capacity)))
     RQ_CHECK(begin_segment(lock, needed, batch.entries.empty()));
   Segment& segment = segments_.back();
   std::string bytes = compose(batch, segment);

@@ -92,6 +92,9 @@ class Log {
   // (one at a time; beside append() and sync()). Without it append() makes the segment itself when it needs one.
   virtual bool spare_wanted() const = 0;
   virtual Result<> prepare_spare() = 0;
+  // Lowers or restores the size of new segments. A segment that is far larger ends at the next append(), so that
+  // compact() can remove it. By the thread that calls prepare_spare().
+  virtual void limit_segments(std::uint64_t bytes) = 0;
 };
 struct Log::Opened {
   std::unique_ptr<Log> log;

@@ -228,6 +228,25 @@ def test_the_state_shows_who_leads_who_lags_and_who_is_gone():
         assert len(packed["rows"]) >= len(states) and "at" in packed["shapes"][packed["rows"][0][-1]], packed["shapes"]
 
 
+def test_the_graphs_count_every_front_end():
+    for path, body in (
+        ("/db/request", lambda sql: [sql]),
+        ("/db/session", lambda sql: [sql]),
+        ("/v2/pipeline", lambda sql: {"requests": [{"type": "execute", "stmt": {"sql": sql}}, {"type": "close"}]}),
+    ):
+        with Cluster(1) as c:
+            node = c.start().leader()
+            stream = Stream(node)
+
+            def is_counted(state, nodes):
+                for sql in ("PRAGMA user_version=1", "SELECT 1"):
+                    node.json("POST", path, body(sql))
+                own = nodes[node.id]
+                return sum(own.get("reads", {}).values()) and own["read_us"]["p99"] and own["write_us"]["p99"]
+
+            stream.until(is_counted, "the requests to " + path)
+
+
 def test_statements_of_all_nodes_and_how_one_is_stopped():
     with Cluster(3) as c:
         c.start()

@@ -228,16 +228,8 @@ def test_a_damaged_copy_affects_no_other_database():
         node.start().wait_ready(PATIENCE)
         node.execute(TABLE)
         wait_for(Scoped(node, "well").ready, "the undamaged database", PATIENCE)
-        for name in ("description", "identity"):
-            assert wait_for(lambda name=name: entry(node, name).get("error"), "the error")
-            assert not Scoped(node, name).ready()
-        assert_marked([first], names)
-        assert_marked([node], ["pages", "well"])
-
-        assert node.stop() == 0
-        for name in names[:3]:
-            shutil.rmtree(directories[name])
-        node.start().wait_ready(PATIENCE)
+        assert_marked([first, node], names)
+        wait_for(lambda: len(trash(node)) == 2, "the two copies that cannot open to be replaced", PATIENCE)
         wait_settled(cluster)
         for name in names:
             assert_equal_copies(cluster, name)

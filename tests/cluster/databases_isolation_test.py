@@ -277,7 +277,8 @@ def test_the_other_databases_refuse_every_request():
     the, problems = fixture(), []
     for name in FOREIGN:
         for route, method, what, response in the.sweep(name, the.routes[name] - {"/databases", "/databases/"}):
-            if response.status != 401 and method != "OPTIONS" and route not in PUBLIC:
+            refusal = 400 if f"/d/{name}/readyz?stop " in what else 401  # that is no route of any database
+            if response.status != refusal and method != "OPTIONS" and route not in PUBLIC:
                 problems.append(f"{what}: status {response.status}")
             problems += [f"{what}: {response.text[-200:]}" for one in FOREIGN if marker(one) in response.text]
     for node in the.nodes:

@@ -111,9 +111,8 @@ def test_series_are_labelled_and_those_of_main_stay_as_they_are():
 
         # A sum over a series that existed before must not begin to include other databases.
         labelled = {name for name, labels in page.samples if "database" in dict(labels)}
-        assert all(name.startswith("rqlite_database_") for name in labelled) and set(before.samples) <= set(
-            page.samples
-        )
+        assert all(name.startswith(("rqlite_database_", "rqlite_finding")) for name in labelled)
+        assert set(before.samples) <= set(page.samples)
         assert page.get("rqlite_vars_http_executions_total") == before.get("rqlite_vars_http_executions_total")
 
         wait_for(lambda: metrics(node).get("rqlite_database_live_voters", database="shop") == 1, "the live voters")
@@ -192,7 +191,7 @@ def test_doctor_on_a_running_cluster():
         wait_sample(one, "has_leader", "solo", 0)
         wait_sample(two, "has_leader", "pair", 0)
         assert (
-            wait_finding(one, r"database pair: no quorum: 1 of 2 voters.*\n.*start n3; .*/databases/pair/recover") == 1
+            wait_finding(one, r"database pair: no quorum: 1 of 2 voters.*\n.*repair n3; .*/databases/pair/recover") == 1
         )
         wait_finding(one, r"database mover: its move from n1 to n3 may be stuck, because these nodes are down: n3")
 

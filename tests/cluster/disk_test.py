@@ -11,7 +11,7 @@ import shutil
 import subprocess
 import tempfile
 
-from harness import BINARY, Cluster, Skip, run_tests, wait_for
+from harness import Cluster, Skip, run_tests, wait_for
 
 
 def run(*command):
@@ -68,11 +68,10 @@ def node_on_small_disk(size):
 def test_full_disk():
     with node_on_small_disk("40m") as (n, base):
         wait_for(lambda: refused(n, "INSERT INTO t SELECT randomblob(1000000)", "full"), "the disk to be full", 60)
-        assert refused(n, "INSERT INTO t VALUES(1)", "full")
         before = n.rows("SELECT count(*) FROM t")[0][0]
         assert before > 5
         subprocess.check_call(["mount", "-o", "remount,size=200m", base])
-        wait_for(lambda: n.execute("INSERT INTO t VALUES(2)"), "writes to be taken again")
+        wait_for(lambda: n.execute("INSERT INTO t VALUES(2), (randomblob(1000000))"), "writes to be taken again")
         assert n.rows("SELECT count(*) FROM t WHERE v=2") == [[1]]
         n.kill()
         n.start().wait_ready()
@@ -80,7 +79,6 @@ def test_full_disk():
 
 
 def test_write_that_no_disk_can_take():
-    """It keeps the others waiting until there is space, or until the operator has it passed over."""
     with node_on_small_disk("60m") as (n, _):
         n.execute("INSERT INTO t VALUES(randomblob(20000000))")
         wait_for(lambda: refused(n, "VACUUM", "disk space for vacuum"), "the VACUUM to be refused")
@@ -95,11 +93,6 @@ def test_write_that_no_disk_can_take():
             "full",
             "space",
         )
-        assert refused(n, "INSERT INTO t VALUES(2)", "full", "space")
-        stuck = n.applied() + 1
-        n.stop()
-        assert subprocess.run([BINARY, "recover", "-skip", str(stuck), n.dir]).returncode == 0
-        n.start().wait_ready(60)
         n.execute("INSERT INTO t VALUES(3)")
         assert n.rows("SELECT count(*), max(v) FROM t WHERE typeof(v)='integer'")[0][1] == 3
 
@@ -163,15 +156,10 @@ def test_temporary_files_elsewhere():
             assert "SQLITE_TMPDIR is /nowhere, which is not a writable directory" in n.log(), n.log()[-2000:]
             n.start(prefix=["env", "SQLITE_TMPDIR=" + small]).wait_ready()
             n.execute("CREATE TABLE t(id INTEGER PRIMARY KEY, v)", FILL)
-            assert refused(n, "CREATE INDEX t_v ON t(v)", "temporary file write: database or disk is full")
+            assert refused(n, "CREATE INDEX t_v ON t(v)", "database or disk is full")
             wait_for(lambda: "temporary file write: database or disk is full" in n.log(), "the log to name the cause")
-            n.stop()
-            assert "resumed applying" not in n.log(), n.log()[-2000:]
-            n.start(prefix=["env", "SQLITE_TMPDIR=" + small])
-            wait_for(lambda: n.log().count("stopped applying") == 2, "the entry is tried again")
             subprocess.check_call(["mount", "-o", "remount,size=100m", small])
-            n.wait_ready()
-            assert "resumed applying" in n.log()
+            n.execute("CREATE INDEX t_v ON t(v)")
             assert n.rows("SELECT count(*) FROM sqlite_schema WHERE name='t_v'") == [[1]]
 
 

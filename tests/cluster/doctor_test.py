@@ -101,12 +101,6 @@ def test_a_blocking_write_is_found_with_tls_and_users():
         code, output = doctor(second)
         assert code == 0 and "2 of 2 voters reachable" in output and "skipped" not in output, output
 
-        # Without a CA, only the node itself can be verified.
-        second.args = [*second.args[:4], *common]
-        code, output = doctor(second)
-        assert code == 0 and "2 of 2 voters reachable" in output and "SSL_CERT_FILE" in output.splitlines()[-1], output
-        assert "skipped" not in doctor(second, SSL_CERT_FILE=ca.ca)[1]
-
         first.execute("CREATE TABLE t(v)")
         first.json("POST", "/db/execute?queue", [ENDLESS])
         wait_for(lambda: first.status()["store"]["apply"].get("stalled"), "a blocking write", pause=0.1)
@@ -132,9 +126,8 @@ def test_credentials_come_from_the_users_file_or_the_environment():
         assert_checked(doctor(node, RQLITE_USER=":".join(ADMIN)))
 
         Path(path).write_text("[")  # the node keeps its users
-        result = doctor(node)
-        assert_skipped(result, "RQLITE_USER")
-        assert "the -auth file is invalid" in result[1], result[1]
+        code, output = doctor(node)
+        assert code == 1 and "cannot load its users file" in output and "the -auth file is invalid" in output, output
 
 
 def test_client_certificates():

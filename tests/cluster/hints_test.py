@@ -3,6 +3,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 
@@ -160,7 +161,8 @@ def test_the_shell_shows_a_node_that_was_recovered_without_this_one():
         old.start()
 
         def states():
-            return [line.split(",")[-1] for line in shell(old, "-e", ".cluster").splitlines()[1:]]
+            rows = re.findall(r"(?m)^n\d,.*", shell(old, "-e", ".cluster"))  # the findings follow on stderr
+            return [row.split(",")[-1] for row in rows]
 
         wait_for(lambda: states() == ["different membership: n1", "no leader"], "the states", 10, 0.1)
 

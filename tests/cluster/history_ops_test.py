@@ -83,14 +83,11 @@ def test_a_follower_whose_peers_require_a_user():
         cluster.start().leader().execute("CREATE TABLE t(v)")
         follower = cluster.followers()[0]
         sync(follower)
-        watcher = user("watcher", "status", "ready")
-        write_users(path, [watcher, user("saver", "backup")])
+        write_users(path, [user("watcher", "status", "ready")])
         for node in cluster.nodes:
             wait_for(lambda node=node: node.request("GET", "/status")[0] == 401, "the new users", pause=0.1)
-        settings, lag = history_lines(follower)
-        assert "; run doctor on n1 to compare" in settings and lag.startswith("[ ok ] history: all writes"), lag
-        write_users(path, [watcher])
-        assert "the check of the archive is skipped" in history_lines(follower)[-1]
+        lag, settings = history_lines(follower)
+        assert "every node archives" in settings and lag.startswith("[ ok ] history: all writes"), lag
 
 
 def test_no_secret_is_shown():

@@ -184,7 +184,7 @@ def spill_files(node):
     found = []
     for path in glob.glob(f"/proc/{node.process.pid}/fd/*"):
         with contextlib.suppress(FileNotFoundError):
-            if re.search(r"/(#\d+|etilqs_result_\w+) \(deleted\)$", os.readlink(path)):
+            if re.search(r"/sqlite-temp/(#\d+|etilqs_result_\w+) \(deleted\)$", os.readlink(path)):
                 found.append(path)
     return found
 

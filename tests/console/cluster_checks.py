@@ -110,6 +110,7 @@ def test_nodes_that_fail_are_seen(console):
         took = time.monotonic() - begun
         print("     the killed leader is red after %.1f s" % took)
         browser.wait(".quorum", "2 of 3 voters up, tolerates no further failure.")
+        browser.wait(".findings", "start, repair or replace " + killed.id)
         wait_for(lambda: leads(console), "the next one leads", 60, pause=0.1)
         if took < 3:
             break

@@ -104,7 +104,8 @@ class AutoBackup final : public Part {
     archive::Target& target = config->target;
     if (target.type == "file")
       target.volume = std::make_shared<archive::Volume>(target.options.at("dir"), store.data_dir() + "/backup-volume");
-    const Result<> opened = restore::check_destination(store, target.shown(target.name), [target] { return archive::open_backups(target, archive::Use::Write); });
+    const Result<> opened = restore::check_destination(
+        store, target.shown(target.name), [target] { return archive::open_backups(target, archive::Use::Write); });
     if (!opened) return failed(opened.error().text());
     catalog_.emplace(restore::CatalogArchiver::Options{"uploader", restore::cluster_label,
                                                        archive::file_name_of(target), retention_of(*config)},
@@ -133,6 +134,15 @@ class AutoBackup final : public Part {
       out["under_way"]["bytes"] = status.under_way->bytes;
       out["under_way"]["of"] = status.under_way->of;
     }
+  }
+
+  void put_health(pb::health::Copy& copy) const override {
+    if (!uploader_) return;
+    const archive::Uploader::Status status = uploader_->status();
+    pb::health::Job& job = *copy.mutable_backup();
+    job.set_error(status.error);
+    job.set_last_success_unix(metrics_->counter("uploader", "last_success_time").value());
+    if (catalog_) catalog_->describe(job);
   }
 
   void stop() override {

@@ -83,6 +83,10 @@ class AutoRestore final : public Part {
     if (procedure_) procedure_->status(tree);
   }
 
+  void put_health(pb::health::Copy& copy) const override {
+    if (procedure_) procedure_->describe(copy);
+  }
+
   void stop() override {
     stopping_ = true;
     if (place_) place_->cancel();

@@ -172,6 +172,10 @@ class Cdc final : public Part {
     out["uncaptured_tables"].set_raw("[" + uncaptured + "]");
   }
 
+  void put_health(pb::health::Copy& copy) const override {
+    if (delivery_) copy.mutable_cdc()->set_error(delivery_->status().error);
+  }
+
   std::string backlog(Index index, cluster::Handover handover) override {
     const bool waits = delivery_ && handover == cluster::Handover::Membership && !delivery_->has_recorded(index);
     return waits ? "CDC has not delivered recent changes" : "";

@@ -140,8 +140,9 @@ std::string Database::backlog(Index index, cluster::Handover handover) const {
   return all;
 }
 
-void Database::parts_status(JsonTree& tree) const {
-  for (const auto& part : parts_) part->status(tree);
+void Database::if_open(const std::function<void()>& use) const {
+  const std::shared_lock lock(open_mutex_);
+  if (!closed_ && node_->store_if_open() != nullptr) use();
 }
 
 void Database::connect(std::unique_ptr<transport::Transport> transport, RaftId self, auth::Authority* users) {
@@ -181,7 +182,8 @@ void Database::serve(http::Server& server, Databases& databases, std::function<v
     api_->status(tree);
     put_http_tls(tree["http"]["tls"], options_);
     for (const auto& part : parts_) part->process_status(tree);
-    if (node_->store_if_open() != nullptr) parts_status(tree);  // it closes only after the workers have stopped
+    if (node_->store_if_open() != nullptr)  // it closes only after the workers have stopped
+      for (const auto& part : parts_) part->status(tree);
     if (more_status) more_status(tree);
   });
   const Surroundings around{.options = options_,
@@ -193,7 +195,7 @@ void Database::serve(http::Server& server, Databases& databases, std::function<v
                             .api = *api_,
                             .server = *server_,
                             .workers = workers_,
-                            .module_status = [this](JsonTree& tree) { parts_status(tree); },
+                            .monitor = process_.monitor,
                             .database = info_,
                             .databases = databases};
   for (const auto& part : parts_) part->start(around);
@@ -218,6 +220,7 @@ Result<> Database::open_store(Index blameless, const store::Store* main) {
       .capture = wants_changes(),
       .blameless = blameless,
       .main = main,
+      .disk_budget = &process_.disk_budget,
       .read_connections_max = static_cast<int>(options_.db_max_ro_conns),
       .net_threads = server_->net_threads(),
       .slow_query_log = options_.slow_query_log,
@@ -313,6 +316,10 @@ void Database::interrupt() {
 void Database::close() {
   if (front_) front_->closing = true;
   workers_.stop();
+  {
+    const std::lock_guard lock(open_mutex_);
+    closed_ = true;
+  }
   node_->close();
   transport_->stop();
   if (store_) store_->stop();

@@ -14,6 +14,7 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <shared_mutex>
 #include <string>
 #include <vector>
 
@@ -33,6 +34,8 @@ struct Process {
   Clock& clock;
   Rng& rng;
   io::Disk& disk;
+  io::DiskBudget& disk_budget;
+  Monitor& monitor;
 };
 
 class Database {
@@ -89,7 +92,8 @@ class Database {
   [[nodiscard]] database::Node& node() const { return *node_; }
   [[nodiscard]] http::Api& api() const { return *api_; }
   [[nodiscard]] store::Store* store() const { return store_.get(); }  // null until open_store() has succeeded
-  void parts_status(JsonTree& tree) const;                            // Part::status()
+  // Calls `use` unless the store is not open, and keeps it open meanwhile. After serve().
+  void if_open(const std::function<void()>& use) const;
 
  private:
   class Front;
@@ -114,6 +118,8 @@ class Database {
   std::unique_ptr<database::Node> node_;
   std::unique_ptr<http::Api> api_;
   std::unique_ptr<store::Store> store_;
+  mutable std::shared_mutex open_mutex_;  // for if_open(); guards closed_
+  bool closed_ = false;
   Workers workers_{"ops", 1, 1000};  // for pages that need the disk
   std::vector<std::unique_ptr<Part>> parts_;
 };

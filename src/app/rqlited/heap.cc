@@ -52,8 +52,8 @@ void use_two_arenas() {
 }
 
 void set_memory_limit(std::uint64_t configured) {
-  const unsigned cores = std::thread::hardware_concurrency();
-  const MemoryLimit system = memory_limit(kFixedThreads + std::max(4U, 2 * cores) + cores / 2);
+  const ThreadCounts threads = thread_counts(usable_cores(), UINT64_MAX);
+  const MemoryLimit system = memory_limit(kFixedThreads + threads.read + threads.net);
   const MemoryLimit limit = configured == 0 ? system : MemoryLimit{configured, "-memory-limit"};
   MemoryBudget& budget = process_budget();
   budget.set_limit(limit.bytes);

@@ -1,12 +1,14 @@
-// What operators look at (ops): /metrics, /debug, and the blocks of /status about the process and the databases.
+// What operators look at: /metrics, /findings, /debug, and the blocks of /status about the process and the databases.
 #include <unistd.h>
 
 #include <optional>
 
-#include "app/rqlited/inspect/summaries.h"
+#include "app/rqlited/health/monitor.h"
 #include "app/rqlited/part.h"
 #include "app/rqlited/version.h"
 #include "ops/counters.h"
+#include "ops/database_summary.h"
+#include "ops/findings_page.h"
 #include "ops/metrics_page.h"
 #include "ops/profiles.h"
 #include "ops/status.h"
@@ -20,14 +22,13 @@ std::string executable() {
   return size > 0 ? std::string(path, static_cast<std::size_t>(size)) : "rqlited";
 }
 
-class OpsPages final : public Part, public CopyProbe {
+class OpsPages final : public Part {
  public:
   [[nodiscard]] std::unique_ptr<Part> for_database(const DatabaseInfo& /*database*/) const override {
     return std::make_unique<OpsPages>();
   }
   void start(const Surroundings& around) override {
     around_.emplace(around);
-    attach(around);
     const BuildInfo& build = build_info();
     facts_ = {.version = kVersion,
               .commit = std::string(build.commit),
@@ -35,27 +36,34 @@ class OpsPages final : public Part, public CopyProbe {
               .compiler = std::string(build.toolchain),
               .executable = executable(),
               .started = around.started};
-    std::function<ops::ClusterSummary()> summary;
-    if (around.database.is_main()) summary = [this] { return summarize_cluster(*around_, *this); };
     ops::add_metrics_page({around.node, around.api, around.server, around.workers, around.metrics, facts_.commit,
-                           around.started, around.options.http_cert, around.options.node_cert, around.module_status,
-                           summary});
+                           around.started, [this] { return cluster(); }});
+    ops::add_findings_page(around.api, std::bind_front(&Monitor::survey, &around.monitor));
     ops::add_debug_vars(around.api, around.metrics, around.node, around.command_line);
     // Profiles show the threads of all databases.
     if (around.database.is_main()) profiles_.emplace(around.command_line).add_to(around.api);
   }
   void process_status(JsonTree& tree) const override {
     ops::put_process(tree, facts_, around_->clock.wall());
-    if (!around_->database.is_main()) return ops::put_summary(tree["database"], summarize_database(*around_, *this));
-    const ops::ClusterSummary cluster = summarize_cluster(*around_, *this);
-    if (!cluster.databases.empty() || !cluster.unlisted.empty()) ops::put_summary(tree["databases"], cluster);
+    const health::Cluster now = cluster();
+    const health::Node& node = *now.self().status;
+    if (!around_->database.is_main()) {
+      if (const health::Database* const own = now.self().database(around_->database.name))
+        ops::put_summary(tree["database"], *own);
+      return;
+    }
+    if (node.databases_size() > 1 || !node.unlisted().empty()) ops::put_summary(tree["databases"], node);
+    tree["findings"].set_raw(health::findings_json(ops::findings_for(diagnose(now), {}, kMainDatabase)));
   }
   void stop() override {
-    detach();
     if (profiles_) profiles_->stop();
   }
 
  private:
+  [[nodiscard]] health::Cluster cluster() const {
+    return around_->monitor.recent(around_->database.is_main() ? "" : around_->database.name);
+  }
+
   std::optional<Surroundings> around_;  // from start() on
   ops::ProcessFacts facts_;
   std::optional<ops::Profiles> profiles_;

@@ -3,7 +3,8 @@
 // (ARCHITECTURE.md#adding-a-part).
 //
 // The functions are called in the order in which they stand, the parts in the order of the list; stop() and finish()
-// the other way round. All but backlog() and the two for /status are called at most once, and one after the other.
+// the other way round. All but backlog(), put_health() and the two for /status are called at most once, and one after
+// the other.
 #pragma once
 
 #include <functional>
@@ -20,6 +21,7 @@
 #include "config/go_flags.h"
 #include "config/options.h"
 #include "database/node.h"
+#include "health/health.pb.h"
 #include "http/api.h"
 #include "http/server.h"
 #include "io/disk.h"
@@ -27,6 +29,7 @@
 namespace rq::app {
 
 class Databases;
+class Monitor;
 
 // Which database a part serves.
 struct DatabaseInfo {
@@ -51,7 +54,7 @@ struct Surroundings {
   http::Api& api;
   http::Server& server;
   Workers& workers;  // for what may wait for the disk, which a net thread must not
-  std::function<void(JsonTree&)> module_status;  // calls status() of all modules; on a worker, while the node is open
+  Monitor& monitor;  // health/monitor.h
   const DatabaseInfo& database;
   Databases& databases;  // databases.h
 };
@@ -85,6 +88,8 @@ class Part {
   virtual void status(JsonTree& tree) const { (void)tree; }
   // The same for facts that exist without a database, at any time after start(). It may use only what start() set up.
   virtual void process_status(JsonTree& tree) const { (void)tree; }
+  // Adds the state of its jobs, from which findings are derived. Called like status(), every second; must not block.
+  virtual void put_health(pb::health::Copy& copy) const { (void)copy; }
   // As cluster::Backlog, on the leader, while the node is open.
   virtual std::string backlog(Index index, cluster::Handover handover) { return (void)index, (void)handover, ""; }
   // Ends what runs, within a second. The core still works: requests are answered, the database is open.

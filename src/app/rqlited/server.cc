@@ -5,6 +5,7 @@
 
 #include <cstdio>
 #include <cstdlib>
+#include <filesystem>
 #include <future>
 #include <set>
 
@@ -14,6 +15,7 @@
 #include "base/address.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/this_process.h"
 #include "extensions/folder.h"
 #include "import/placement.h"
 #include "store/recover.h"
@@ -21,6 +23,8 @@
 
 namespace rq::app {
 namespace {
+
+constexpr std::chrono::minutes kMovesMax{5};  // that a node which removes itself waits for its databases to move
 
 constexpr std::string_view kBanner =
     "            _ _ _\n"
@@ -84,6 +88,7 @@ Server::Server(const config::Options& options, std::vector<std::string> argument
 
 Server::~Server() {
   signals_.let_go();
+  monitor_.stop();
   if (databases_) databases_->release_requests();
   main_.release_requests();
 }
@@ -114,7 +119,12 @@ void Server::prepare_parts() {
 Result<> Server::prepare_directory() {
   const std::string node_file = options_.data_dir + "/node.json";
   preexisting_ = disk_.exists(node_file).value_or(true);  // asked first: only a member waits for a failing disk
+  const bool is_new = !disk_.exists(options_.data_dir).value_or(true);
   RQ_CHECK(disk_.make_dirs(options_.data_dir));
+  std::error_code unsupported;  // the directory holds all data and the cluster secret
+  if (is_new)
+    std::filesystem::permissions(options_.data_dir, std::filesystem::perms::others_all,
+                                 std::filesystem::perm_options::remove, unsupported);
   RQ_TRY(io::DirectoryLock lock, io::DirectoryLock::take(options_.data_dir));
   lock_.emplace(std::move(lock));
   RQ_TRY(to_import_, settle_imports(disk_, options_.data_dir, main_.metrics()));
@@ -170,19 +180,20 @@ void Server::listen_to_nodes(bool talks_to_peers) {
 }
 
 void Server::listen_to_clients() {
-  const unsigned net_threads = std::max(1u, std::thread::hardware_concurrency() / 2);
+  const unsigned net_threads = thread_counts(usable_cores(), process_budget().stats().limit).net;
   Result<PortTls> for_clients = http_tls(options_);
   if (!for_clients) die(for_clients.error().text());
   http_tls_ = *std::move(for_clients);
-  auto http = http::Server::listen(options_.http_addr, net_threads, {.drain = std::chrono::milliseconds(1200)},
-                                   http_tls_.server);
+  const http::Limits limits{.descriptors = descriptors().limit, .drain = std::chrono::milliseconds(1200)};
+  auto http = http::Server::listen(options_.http_addr, net_threads, limits, http_tls_.server);
   if (!http) die("failed to start HTTP server: " + http.error().text());
   http_ = *std::move(http);
   databases_ = std::make_unique<Manager>(process_, main_, *http_, authority_.get());
   main_.serve(*http_, *databases_, [this](JsonTree& tree) {
     if (discovery_) discovery_->status(tree["disco"]);
   });
-  router_ = std::make_unique<Router>(main_, *databases_, *http_, rng_);
+  router_ = std::make_unique<Router>(main_, *databases_, monitor_.default_databases(), *http_, rng_);
+  monitor_.start(process_, main_, *databases_, authority_.get());
   http_->start(*router_);
   log::info("http", "execute queue processing started with capacity " + std::to_string(options_.write_queue_capacity) +
                         ", batch size " + std::to_string(options_.write_queue_batch_size) + ", timeout " +
@@ -258,8 +269,20 @@ Result<> Server::open_store() {
   return {};
 }
 
+bool Server::leave() {
+  const bool has_databases = !databases_->snapshot()->copies.empty();
+  const StopPause pause;
+  const Result<> removed = main_.node().leave(join_credentials(), has_databases ? kMovesMax : std::chrono::minutes(0));
+  if (removed) return true;
+  log::error("rqlited", "failed to remove this node from cluster before shutdown: " + removed.error().text() +
+                            (has_databases ? "; it remains a member, with the databases that have not moved" : ""));
+  databases_->withdraw_removal();
+  return false;
+}
+
 int Server::stop(Stop how) {
   if (phase_ < Phase::Edges) return 0;
+  monitor_.announce_stop();
   int code = 0;
   const bool member = main_.store() && main_.node().view().conf().contains(identity_.raft_id);
   log::info("http", "closing HTTP service on " + options_.http_addr);
@@ -275,16 +298,14 @@ int Server::stop(Stop how) {
   if (!main_.flush_queue(flush_time)) code = 1;
   if (leaves) {
     main_.await_backlog();
-    if (const Result<> removed = main_.node().leave(join_credentials()); !removed) {
-      log::error("rqlited", "failed to remove this node from cluster before shutdown: " + removed.error().text());
-      code = 1;
-    }
+    if (!leave()) code = 1;
   } else {
     main_.step_down();
   }
   if (!others.get()) code = 1;
   main_.interrupt();  // an endless statement must not hold up the end of HTTP
   if (authority_) authority_->stop();
+  monitor_.stop();
   http_->stop();
   router_->stop();
   if (!starter_.joinable()) reporter_.reset();  // else the thread `start` still uses it

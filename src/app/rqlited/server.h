@@ -18,6 +18,7 @@
 #include "app/rqlited/database.h"
 #include "app/rqlited/databases/router.h"
 #include "app/rqlited/discovery.h"
+#include "app/rqlited/health/monitor.h"
 #include "app/rqlited/replace.h"
 #include "app/rqlited/security.h"
 #include "app/rqlited/signals.h"
@@ -69,6 +70,7 @@ class Server {
   Result<> form_cluster();
   void open_node();
   std::shared_ptr<discovery::Names> other_nodes() const;
+  bool serves_without_leader() const;
   Result<> found_alone(std::uint64_t cluster_id);
   Result<cluster::Formation::End> find_cluster(discovery::Names* names);
   Result<> follow_key(bool has_data, bool bound);
@@ -85,6 +87,7 @@ class Server {
   [[noreturn]] void begin_anew(const char* why);
   Legacy next_legacy();
   enum class Stop : std::uint8_t { ForGood, ForAMoment };
+  bool leave();
   int stop(Stop how = Stop::ForGood);
   bool wait_for_stop(std::chrono::milliseconds time) {
     std::unique_lock lock(mutex_);
@@ -105,6 +108,7 @@ class Server {
   const SteadyTime begun_ = clock_.now();
   SystemRng rng_;
   io::PosixDisk disk_;
+  io::DiskBudget disk_budget_{options_.data_dir, clock_};
   std::optional<io::DirectoryLock> lock_;
   store::NodeFile identity_;
   bool preexisting_ = false;
@@ -113,7 +117,8 @@ class Server {
   bool upgraded_ = false;   // the data directory is ready for a new process, as a member of its cluster
   bool old_files_ = false;  // of rqlite are still there, and nobody has been told yet that they may go
   std::unique_ptr<auth::Authority> authority_;
-  const Process process_{options_, shown_arguments_, started_, clock_, rng_, disk_};
+  Monitor monitor_;
+  const Process process_{options_, shown_arguments_, started_, clock_, rng_, disk_, disk_budget_, monitor_};
   Database main_;  // its statistics outlive the exchanges that the HTTP server still holds at the end
   std::unique_ptr<Manager> databases_;
   std::unique_ptr<Router> router_;

@@ -14,6 +14,7 @@ namespace rq::app {
 namespace {
 
 constexpr auto kTellAgain = std::chrono::seconds(10);
+constexpr config::Duration kAlmostForever = std::chrono::hours(24 * 365 * 10);
 constexpr auto kJoinByKey = std::chrono::seconds(5);  // until the node that the key names answers
 
 // A node with data stays in its cluster, whatever -bootstrap-expect says. A cluster with several voters is not checked:
@@ -108,7 +109,8 @@ Result<> Server::form_cluster() {
   if (!single) {
     Result<> joined = cluster::Joiner(main_.node().view(), main_.transport(), clock_, join_credentials())
                           .join({.addresses = options_.join,
-                                 .attempts = static_cast<int>(options_.join_attempts),
+                                 .attempts = serves_without_leader() ? std::numeric_limits<int>::max()
+                                                                     : static_cast<int>(options_.join_attempts),
                                  .interval = options_.join_interval});
     if (joined || !recovered || joined.error().code == Errc::Canceled) return joined;
   }
@@ -116,6 +118,9 @@ Result<> Server::form_cluster() {
   log::info("rqlited", "ignoring -join: this node is a voter of a recovered cluster");
   return {};
 }
+
+// A read replica with data. It keeps trying to join, because it may have been removed meanwhile.
+bool Server::serves_without_leader() const { return options_.raft_non_voter && main_.store()->applied() > Index{1}; }
 
 Result<> Server::found_alone(std::uint64_t cluster_id) {
   log::info("rqlited", "bootstrapping single new node");
@@ -130,7 +135,7 @@ Result<cluster::Formation::End> Server::find_cluster(discovery::Names* names) {
   cluster::Formation formation(main_.node().view(), main_.transport(), main_.node().founding_calls(), disk_, clock_,
                                rng_,
                                {.expect = static_cast<std::size_t>(options_.bootstrap_expect),
-                                .timeout = options_.bootstrap_expect_timeout,
+                                .timeout = serves_without_leader() ? kAlmostForever : options_.bootstrap_expect_timeout,
                                 .credentials = join_credentials(),
                                 .data_dir = options_.data_dir,
                                 .cluster_id = identity_.cluster_id},

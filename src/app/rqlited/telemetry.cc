@@ -8,7 +8,7 @@
 #include <optional>
 #include <thread>
 
-#include "app/rqlited/inspect/summaries.h"
+#include "app/rqlited/health/monitor.h"
 #include "app/rqlited/part.h"
 #include "app/rqlited/version.h"
 #include "base/address.h"
@@ -93,7 +93,6 @@ class Telemetry final : public Part {
   void start(const Surroundings& around) override {
     if (around.options.otlp_endpoint.empty()) return;
     around_.emplace(around);
-    probe_.attach(around);
     std::string protocol = variable("PROTOCOL");
     if (!protocol.empty() && protocol != "grpc" && protocol != "http/protobuf") {
       log::warn(kModule, "OTEL_EXPORTER_OTLP_PROTOCOL: " + protocol + " is not supported; using grpc");
@@ -119,7 +118,6 @@ class Telemetry final : public Part {
   }
 
   void stop() override {
-    probe_.detach();
     const std::lock_guard lock(mutex_);
     stopping_ = true;
     changed_.notify_all();
@@ -150,9 +148,9 @@ class Telemetry final : public Part {
   }
 
   // The databases close before the last message is sent.
-  ops::ClusterSummary summary() {
+  health::Node summary() {
     const std::lock_guard lock(mutex_);
-    return stopping_ ? ops::ClusterSummary() : summarize_cluster(*around_, probe_);
+    return stopping_ ? health::Node() : *around_->monitor.recent({}).self().status;
   }
 
   std::string message() {
@@ -182,7 +180,6 @@ class Telemetry final : public Part {
   }
 
   std::optional<Surroundings> around_;  // none: off
-  CopyProbe probe_;
   std::optional<Exporter> exporter_;
   std::string trouble_;  // thread `telemetry`, and the next
   SteadyTime told_;

@@ -112,6 +112,7 @@ void Coordinator::serve(const Catalog& catalog, const Calls::Call& call, const c
   }
   observe(catalog);
   Calls::Response out = response(catalog, call.version());
+  out.set_awaited(call.starting() && is_awaited(catalog, observed_, sender));
   for (const pb::catalog::Copy& copy : call.report().copies()) {
     const auto transfer = copy.leads() != 0 ? transfers_.find(catalog::DatabaseId{copy.id()}) : transfers_.end();
     if (transfer == transfers_.end()) continue;

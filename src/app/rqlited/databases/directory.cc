@@ -7,6 +7,7 @@
 
 #include "base/go_text.h"
 #include "base/json_tree.h"
+#include "base/log.h"
 #include "store/node_file.h"
 
 namespace rq::app {
@@ -128,7 +129,7 @@ Result<> DatabaseDirectory::remove(catalog::DatabaseId id) {
   return remove_tree(unfinished);
 }
 
-Result<> DatabaseDirectory::empty_trash(WallTime now) {
+Result<> DatabaseDirectory::empty_trash(WallTime now, bool disk_is_short) {
   const std::string trash = data_dir_ + "/trash/";
   RQ_TRY(const std::vector<std::string> names, list_if_there(disk_, trash));
   for (const std::string& name : names) {
@@ -138,7 +139,11 @@ Result<> DatabaseDirectory::empty_trash(WallTime now) {
         !whole_number(name.substr(dash - 16, 16), 16))
       continue;
     const std::optional<std::uint64_t> since = whole_number(name.substr(dash + 1), 10);
-    if (since && *since <= unix_time(now - kTrashTime)) RQ_CHECK(remove_tree(trash + name));
+    const bool expired = since && *since <= unix_time(now - kTrashTime);
+    if (!since || (!expired && !disk_is_short)) continue;
+    const std::string path = trash + name;
+    if (!expired) log::warn("databases", "deleting " + path + " early, because the disk is almost full");
+    RQ_CHECK(remove_tree(path));
   }
   return {};
 }

@@ -1,7 +1,7 @@
 // The files of the databases besides `main`, in the node's data directory (docs/formats/catalog.md):
 //
 //   databases/ID/         an ordinary data directory, and database.json
-//   trash/NAME-ID-TIME/   the same after a drop or a recovery, for 24 hours
+//   trash/NAME-ID-TIME/   the same after a drop or a recovery, for 24 hours or until space is short
 //
 // Threads: any, but one at a time for each database; all calls wait for the disk.
 // Crash behavior: a directory appears and disappears by one rename. remove_unfinished() removes what is left beside it.
@@ -37,7 +37,7 @@ class DatabaseDirectory {
   Result<> create(catalog::DatabaseId id, const CopyFile& file, RaftId raft_id, const std::string& node_id);
   Result<std::string> trash(catalog::DatabaseId id, const std::string& name, WallTime now);  // returns the new path
   Result<> remove(catalog::DatabaseId id);
-  Result<> empty_trash(WallTime now);  // of what has expired
+  Result<> empty_trash(WallTime now, bool disk_is_short);  // of what has expired, or of all
 
  private:
   Result<std::vector<catalog::DatabaseId>> list_ending_in(std::string_view suffix);

@@ -16,7 +16,7 @@ using catalog::CopyStep;
 using catalog::DatabaseId;
 
 constexpr auto kAfterFailedStep = std::chrono::seconds(5);
-constexpr auto kEmptyTrashEvery = std::chrono::minutes(10);
+constexpr std::chrono::seconds kEmptyTrashEvery{600}, kEmptyTrashSoon{1};
 constexpr auto kAskSoon = std::chrono::milliseconds(10), kAskLater = std::chrono::milliseconds(500);
 constexpr auto kChangeAgain = std::chrono::milliseconds(300);
 constexpr std::chrono::seconds kFirstComplaint{5}, kComplainEvery{60};
@@ -68,7 +68,7 @@ void Host::pass(const catalog::NodeFacts& facts) {
   std::size_t fetching = 0;
   for (auto& [id, slot] : slots_) {
     if (!slot.working) {
-      slot.copy->follow_addresses();
+      slot.copy->follow_addresses(facts.status);
       slot.facts = slot.copy->facts();
     }
     // The store rounds the quota, and the rules compare it with the one that was requested.
@@ -85,10 +85,13 @@ void Host::pass(const catalog::NodeFacts& facts) {
     work(entry.id, name, [entry = entry](LocalCopy& copy) { return copy.create(entry, /*found=*/false); });
     ++fetching;
   }
-  if (now() < empty_trash_at_) return;
-  empty_trash_at_ = now() + kEmptyTrashEvery;
-  workers_.post([this] {
-    if (const Result<> emptied = context_.directory.empty_trash(context_.process.clock.wall()); !emptied)
+  const bool disk_is_short = context_.process.disk_budget.last().is_short();
+  if (now() < trash_emptied_at_ + (disk_is_short ? kEmptyTrashSoon : kEmptyTrashEvery) &&
+      trash_emptied_at_ != SteadyTime())
+    return;
+  trash_emptied_at_ = now();
+  workers_.post([this, disk_is_short] {
+    if (const Result<> emptied = context_.directory.empty_trash(context_.process.clock.wall(), disk_is_short); !emptied)
       log::warn("databases", "cannot empty the trash: " + emptied.error().text());
   });
 }

@@ -68,7 +68,7 @@ class Host {
   Calls& calls_;
   Loop& loop_;
   std::map<catalog::DatabaseId, Slot> slots_;
-  SteadyTime empty_trash_at_;
+  SteadyTime trash_emptied_at_;
   Workers workers_{"open", 8};
 };
 

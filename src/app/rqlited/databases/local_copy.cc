@@ -121,7 +121,8 @@ Result<> LocalCopy::trash() {
   RQ_CHECK(shut_down());
   const std::string name = is_database_name(file_.name) ? file_.name : "unknown";
   RQ_TRY(const std::string path, context_.directory.trash(id_, name, context_.process.clock.wall()));
-  log::info("databases", "moved the files to " + path + ", where they are kept for 24 hours");
+  log::info("databases", std::string(damaged_ ? "replacing the damaged copy; " : "") + "moved the files to " + path +
+                             ", where they are kept for 24 hours");
   return {};
 }
 
@@ -136,13 +137,15 @@ Result<> LocalCopy::remove() {
 }
 
 // A group records new addresses through its leader. If most of its members have moved, it cannot elect one by itself.
-void LocalCopy::follow_addresses() {
+void LocalCopy::follow_addresses(const catalog::Status* status) {
   if (!open_) return;
   const replica::MemberTable current = context_.main.node().record().members;
   std::vector<std::pair<RaftId, std::string>> peers;
   for (const replica::Member& other : database_->node().view().members()) {
     if (other.raft_id == raft_id_) continue;
-    const replica::Member* const node = current.find_node(other.node_id);
+    const bool relocated = status != nullptr && status->relocated.contains(other.raft_id);
+    const replica::Member* const node = current.find_node(relocated ? status->relocated.at(other.raft_id)
+                                                                    : other.node_id);
     peers.emplace_back(other.raft_id, node != nullptr ? node->raft_addr : other.raft_addr);
     redirected_ |= peers.back().second != other.raft_addr;
   }
@@ -155,6 +158,7 @@ void LocalCopy::note(const Result<>& outcome) {
   if (!error.empty() && error != error_)
     log::error("databases", "this node's copy in " + dir() + " is unavailable: " + error);
   error_ = error;
+  if (!outcome || open_) damaged_ = !outcome && outcome.error().code == Errc::Corrupt;
   exists_ = database_ || context_.process.disk.exists(dir()).value_or(true);
 }
 
@@ -168,6 +172,7 @@ replica::Member LocalCopy::member() const {
 catalog::Copy LocalCopy::facts() {
   catalog::Copy copy{.recovery = file_.recovery, .learner = file_.learner, .open = open_, .error = error_};
   if (!open_) {
+    copy.damaged = damaged_;
     copy.last_term = last_term_;
     copy.last_index = last_index_;
     return copy;
@@ -178,6 +183,7 @@ catalog::Copy LocalCopy::facts() {
     (view.conf.is_voter(other.raft_id) ? copy.voters : copy.learners).insert(other.node_id);
     if (other.read_replica) copy.read_replicas.insert(other.node_id);
     copy.admitted |= other == member();
+    if (other.raft_id == raft_id_ && other != member()) copy.relocated = raft_id_;
     if (view.role == raft::Role::Leader && other.raft_id != raft_id_ &&
         database_->transport().heard_at(other.raft_id).empty())
       copy.silent.insert(other.node_id);

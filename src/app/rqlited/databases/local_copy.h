@@ -45,7 +45,8 @@ class LocalCopy {
   [[nodiscard]] Database* database() const { return open_ ? database_.get() : nullptr; }
   [[nodiscard]] replica::Member member() const;  // as its group should list it
   catalog::Copy facts();
-  void follow_addresses();  // has it dial its members where `main` lists their nodes
+  // Has it dial its members where `main` lists their nodes. `status` may be null.
+  void follow_addresses(const catalog::Status* status);
 
   // At the end of the process.
   void release_requests();
@@ -58,7 +59,7 @@ class LocalCopy {
 
   const Context& context_;
   const catalog::DatabaseId id_;
-  bool exists_ = true, open_ = false, caught_up_ = false, redirected_ = false;
+  bool exists_ = true, open_ = false, caught_up_ = false, redirected_ = false, damaged_ = false;
   CopyFile file_;
   RaftId raft_id_;
   Term last_term_;  // these two while it is closed

@@ -50,8 +50,10 @@ class LoginHandler final : public http::WebSocketHandler, public std::enable_sha
 
   void receive(std::string&& message, MemoryBudget::Reservation memory) override {
     const std::optional<std::string> token = hello_token(message);
-    if (!database_) return choose(token ? context_.routing.database_of(*token) : "", std::move(message));
-    if (token && context_.routing.database_of(*token) != *database_)
+    const Result<std::string> name = token ? context_.routing.database_of(*token) : std::string();
+    if (!name) return refuse(http::CloseCode::TryAgainLater, "SQLITE_BUSY", name.error().text());
+    if (!database_) return choose(*name, std::move(message));
+    if (token && *name != *database_)
       return refuse(http::CloseCode::PolicyViolation, "UNAUTHORIZED",
                     "unauthorized: the token is not for the database of this connection; open a new connection");
     if (handler_) handler_->receive(std::move(message), std::move(memory));

@@ -14,8 +14,8 @@
 namespace rq::app {
 
 struct LoginRouting {
-  // The default database of the user whom a token names. Empty: `main`.
-  std::function<std::string(const std::string& token)> database_of;
+  // The default database of the user whom a token names. Empty: `main`. An error: the client should retry.
+  std::function<Result<std::string>(const std::string& token)> database_of;
   // Passes a handshake to a database, which checks the token itself.
   std::function<void(const std::string& database, std::shared_ptr<http::Exchange> handshake)> handle;
 };

@@ -9,7 +9,7 @@ void Loop::post(std::function<void()> work) {
   const std::lock_guard lock(mutex_);
   if (stopping_) return;
   posted_.push_back(std::move(work));
-  if (!thread_.joinable()) thread_ = std::thread([this] { run_or_crash("databases", [this] { run(); }); });
+  if (!thread_.joinable()) thread_ = std::thread([this] { run_or_crash(name_, [this] { run(); }); });
   changed_.notify_one();
 }
 
@@ -25,7 +25,7 @@ void Loop::stop() {
 }
 
 void Loop::run() {
-  name_this_thread("databases");
+  name_this_thread(name_);
   for (SteadyTime next;; next = pass_()) {
     std::vector<std::function<void()>> taken;
     {

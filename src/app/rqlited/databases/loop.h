@@ -1,5 +1,5 @@
-// Loop: the thread `databases`. It runs what is posted, then one pass of its owner, which says when the next is due.
-// The thread starts with the first post(), so a cluster with one database never has it.
+// Loop: a thread that runs what is posted, then one pass of its owner, which says when the next is due. It starts with
+// the first post().
 //
 // Threads: any; stop() not on the loop's own.
 #pragma once
@@ -16,7 +16,7 @@ namespace rq::app {
 
 class Loop {
  public:
-  explicit Loop(std::function<SteadyTime()> pass) : pass_(std::move(pass)) {}
+  Loop(const char* name, std::function<SteadyTime()> pass) : name_(name), pass_(std::move(pass)) {}
   ~Loop() { stop(); }
 
   void post(std::function<void()> work);  // dropped after stop()
@@ -26,6 +26,7 @@ class Loop {
  private:
   void run();
 
+  const char* const name_;
   const std::function<SteadyTime()> pass_;
   std::mutex mutex_;  // guards the members below
   std::condition_variable changed_;

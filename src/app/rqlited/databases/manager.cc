@@ -1,5 +1,8 @@
 #include "app/rqlited/databases/manager.h"
 
+#include <future>
+
+#include "app/rqlited/health/monitor.h"
 #include "base/log.h"
 #include "catalog/coordinator_rules.h"
 #include "cluster/peer_call.h"
@@ -26,7 +29,8 @@ std::shared_ptr<Database> Manager::Published::find(catalog::DatabaseId id) const
 }
 
 Manager::Manager(const Process& process, Database& main, http::Server& server, auth::Authority* users)
-    : process_(process), main_(main), directory_(process.disk, main.info().dir), loop_([this] { return pass(); }),
+    : process_(process), main_(main), users_(users), directory_(process.disk, main.info().dir),
+      loop_("databases", [this] { return pass(); }),
       calls_(main.node(), loop_,
              [this](const auto& call, const auto& sender, const auto& reply) { serve(call, sender, reply); }),
       host_({process, main, server, users, *this, directory_, [this] { loop_.wake(); }}, calls_, loop_),
@@ -79,7 +83,18 @@ void Manager::serve(const Calls::Call& call, const catalog::NodeId& sender, cons
   if (unreadable_) return reply(fail(*unreadable_));
   if (call.has_found()) return host_.found(facts(), catalog::DatabaseId{call.found()}, reply);
   if (call.has_join() || call.has_release()) return host_.serve_applicant(facts(), call, sender, reply);
+  if (call.request().has_user() && users_ != nullptr) return authorize(call, sender, reply);
   coordinator_.serve(*catalog_, call, sender, reply);
+}
+
+// The sender's users file may be out of date.
+void Manager::authorize(const Calls::Call& call, const catalog::NodeId& sender, const Calls::Reply& reply) {
+  const pb::Credentials& user = call.request().user();
+  users_->identify(user.username(), user.password(), [=, this](const Result<auth::Caller>& caller) {
+    if (!caller) return reply(fail(caller.error()));
+    if (!caller->may("databases", call.request().name())) return reply(fail_without_effect(Errc::Unauthorized));
+    loop_.post([=, this] { coordinator_.serve(*catalog_, call, sender, reply); });
+  });
 }
 
 void Manager::follow_main() {
@@ -116,6 +131,9 @@ void Manager::adopt(const Calls::Response& response) {
   auto status = std::make_shared<const catalog::Status>(catalog::from(response.status()));
   if (status_ && !status->settled) return;  // a new coordinator knows less than the last one did
   if (settled_at_ == SteadyTime() && status->settled) settled_at_ = now();
+  // The previous process was killed while it waited to be removed.
+  if (!status_ && process_.options.raft_cluster_remove_shutdown && catalog_->leaving.contains(calls_.self()))
+    request({.kind = catalog::Request::Kind::KeepNode, .name = calls_.self()}, kRemovalTime, [](const auto&) {});
   status_ = std::move(status);
   status_at_ = now();
   for (const auto& transfer : response.transfers())
@@ -129,8 +147,10 @@ void Manager::report() {
                          .version = catalog_->version,
                          .hosts = process_.options.database_host,
                          .capacity = static_cast<std::uint32_t>(process_.options.databases_open_max),
-                         .copies = host_.copies()};
+                         .copies = host_.copies(),
+                         .degraded = process_.monitor.is_degraded()};
   Calls::Call call;
+  call.set_starting(!ready_);
   call.set_version(catalog_->version);
   catalog::fill(*call.mutable_report(), report);
   for (auto& [id, copy] : report.copies) copy.bytes = 0;
@@ -144,14 +164,16 @@ void Manager::report() {
   reporting_ = true;
   calls_.send(*coordinator, std::move(call), kReportTime, [this](const Result<Calls::Response>& response) {
     reporting_ = false;
-    if (response) adopt(*response);
+    if (!response) return;
+    adopt(*response);
+    placed_ = response->version() == catalog_->version && !response->awaited();
   });
 }
 
 // What the first readiness of this process still waits for.
 std::string Manager::missing(const Published& state) const {
   if (unreadable_) return unreadable_->text();
-  if (!status_ || (!status_->settled && !catalog_->databases.empty())) return "waiting for the catalog";
+  if (!status_ || (!(status_->settled && placed_) && !catalog_->databases.empty())) return "waiting for the catalog";
   catalog::Nodes names;
   for (const auto& [name, entry] : catalog_->databases) {
     const auto copy = state.copies.find(entry.id);
@@ -266,6 +288,15 @@ void Manager::before_removal(const std::string& node_id, std::function<void(Resu
                                          " are still moving. Keep it running: it is removed when they have moved, and "
                                          "GET /databases shows the progress"));
           });
+}
+
+void Manager::withdraw_removal() {
+  if (snapshot()->catalog->version == 0) return;
+  auto done = std::make_shared<std::promise<void>>();
+  const std::future<void> ended = done->get_future();
+  request({.kind = catalog::Request::Kind::KeepNode, .name = calls_.self()}, std::chrono::seconds(1),
+          [done](const Result<Outcome>& /*outcome*/) { done->set_value(); });
+  ended.wait_for(std::chrono::seconds(2));
 }
 
 std::string Manager::unready() const {

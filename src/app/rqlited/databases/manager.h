@@ -38,6 +38,7 @@ class Manager final : public Databases {
   // For database::NodeOptions of `main`.
   void before_removal(const std::string& node_id, std::function<void(Result<>)> done);
   [[nodiscard]] std::string unready() const;
+  void withdraw_removal();  // of this node, if it has begun; blocks for up to two seconds
 
   // Databases
   [[nodiscard]] std::shared_ptr<const Snapshot> snapshot() const override { return published(); }
@@ -56,6 +57,7 @@ class Manager final : public Databases {
 
   SteadyTime pass();
   void serve(const Calls::Call& call, const catalog::NodeId& sender, const Calls::Reply& reply);
+  void authorize(const Calls::Call& call, const catalog::NodeId& sender, const Calls::Reply& reply);
   void follow_main();
   void adopt(std::string_view bytes);
   void adopt(const Calls::Response& response);
@@ -69,6 +71,7 @@ class Manager final : public Databases {
 
   const Process& process_;
   Database& main_;
+  auth::Authority* const users_;  // may be null
   DatabaseDirectory directory_;
   Loop loop_;
   Calls calls_;
@@ -84,6 +87,7 @@ class Manager final : public Databases {
   catalog::Report reported_;         // without sizes
   catalog::NodeId reported_to_;
   bool reporting_ = false, refreshing_ = false;
+  bool placed_ = false;  // the coordinator has seen this node, and has nothing more to place on it
   SteadyTime report_at_, hurry_until_, settled_at_, status_at_;
   std::list<Errand> retries_;
   std::vector<Once<void>> refreshes_;

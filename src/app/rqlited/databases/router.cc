@@ -25,6 +25,12 @@ bool asks_readiness(const http::Request& request) {
   return path.starts_with("/readyz") || path == "/health";
 }
 
+bool asks_to_stop(const http::Request& request) {
+  if (request.target.find('?') == std::string::npos || !asks_readiness(request)) return false;
+  const Result<http::Target> target = http::parse_target(request.target);
+  return target && target->parameters.stop;
+}
+
 // The console's files and its login belong to no database: users must be able to log out when theirs is gone.
 bool is_console_shell(std::string_view path, const http::Request& request) {
   if (!path.starts_with("/console")) return path == "/" && !request.websocket;
@@ -43,8 +49,9 @@ Result<std::string> checked(std::string_view name) {
 
 }  // namespace
 
-Router::Router(Database& main, Manager& manager, http::Server& server, Rng& rng)
-    : main_(main), api_(main.api()), manager_(manager),
+Router::Router(Database& main, Manager& manager, const health::DefaultDatabases& elsewhere, http::Server& server,
+               Rng& rng)
+    : main_(main), api_(main.api()), manager_(manager), elsewhere_(elsewhere),
       relay_(std::make_unique<relay::Relay>(
           relay::Relay::Peers{main.node().door(), main.node().view(), main.transport()}, server, rng,
           [this](std::uint64_t id, bool last_resort) {
@@ -71,26 +78,48 @@ Result<std::optional<std::string>> Router::named_by(const http::Request& request
   if (header == "default") header = kMainDatabase;
   if (prefix && !header.empty() && *prefix != header)
     return fail(Errc::BadRequest, "the path and the x-namespace header name different databases");
-  if (!prefix && path.starts_with("/databases")) return std::optional(std::string());
+  if (prefix && asks_to_stop(request))
+    return fail(Errc::BadRequest, "stopping a node concerns all of its databases: use /readyz?stop without /d/NAME");
+  if (!prefix && (path.starts_with("/databases") || asks_to_stop(request))) return std::optional(std::string());
   if (!prefix && header.empty()) return is_console_shell(path, request) ? std::optional(std::string()) : std::nullopt;
   RQ_TRY(std::string name, checked(prefix.value_or(header)));
   return std::optional(std::move(name));
 }
 
 bool Router::has_default_databases() const {
-  return api_.authority() != nullptr && api_.authority()->anybody().users().has_default_databases();
+  return !elsewhere_.only_main() ||
+         (api_.authority() != nullptr && api_.authority()->anybody().users().has_default_databases());
 }
 
 std::string Router::default_database_of(const std::string& username) const {
+  if (api_.authority() == nullptr) return {};
   const auth::Caller anybody = api_.authority()->anybody();
   const auth::User* const user = anybody.users().find(username);
   return user != nullptr && user->database != kMainDatabase ? user->database : std::string();
 }
 
+Result<std::string> Router::agreed_database_of(const std::string& username) const {
+  std::string name = default_database_of(username);
+  // A user who is not known here gets status 401.
+  const auth::Authority* const users = api_.authority();
+  if (users != nullptr && users->anybody().users().find(username) == nullptr &&
+      users->anybody().users().everybody() == nullptr)
+    return name;
+  if (const std::string node = elsewhere_.dissenter(username, name); !node.empty())
+    return fail(Errc::Busy,
+                "node " + node +
+                    " has another default database for this user; retry when all nodes have the same -auth file, or "
+                    "name the database with /d/NAME/");
+  return name;
+}
+
 Result<std::string> Router::name_of(const http::Request& request) const {
   RQ_TRY(std::optional<std::string> name, named_by(request));
   if (name) return *std::move(name);
-  return has_default_databases() ? default_database_of(api_.claimed_credentials(request).username) : std::string();
+  if (!has_default_databases()) return std::string();
+  const std::string user = api_.claimed_credentials(request).username;
+  const bool monitors = request.method == "GET" && !request.target.starts_with("/db/");
+  return monitors ? default_database_of(user) : agreed_database_of(user);
 }
 
 // ---- which node
@@ -184,11 +213,15 @@ void Router::handle(std::shared_ptr<http::Exchange> exchange) {
           thread, std::move(exchange),
           {.database_of =
                [this](const std::string& token) {
-                 return default_database_of(http::credentials_of_token(token).username);
+                 return agreed_database_of(http::credentials_of_token(token).username);
                },
            .handle = [this](const std::string& name, auto handshake) { handle_in(name, std::move(handshake)); }});
     }
   const Result<std::string> name = name_of(request);
+  if (!name && name.error().code == Errc::Busy) {
+    exchange->effect = relay::effect_of_refusal(request);
+    return api_.respond_busy(*exchange, name.error().text());
+  }
   if (!name) return api_.respond_error(*exchange, name.error().code == Errc::NotFound ? 404 : 400, name.error().text());
   handle_in(*name, std::move(exchange));
 }

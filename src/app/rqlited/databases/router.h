@@ -12,6 +12,7 @@
 #include <string>
 
 #include "app/rqlited/databases/manager.h"
+#include "health/default_databases.h"
 
 namespace rq::relay {
 class Relay;
@@ -22,7 +23,7 @@ namespace rq::app {
 
 class Router final : public http::Service {
  public:
-  Router(Database& main, Manager& manager, http::Server& server, Rng& rng);
+  Router(Database& main, Manager& manager, const health::DefaultDatabases& elsewhere, http::Server& server, Rng& rng);
   ~Router() override;
   Router(const Router&) = delete;
   Router& operator=(const Router&) = delete;
@@ -46,6 +47,8 @@ class Router final : public http::Service {
   [[nodiscard]] Result<std::string> name_of(const http::Request& request) const;
   [[nodiscard]] bool has_default_databases() const;
   [[nodiscard]] std::string default_database_of(const std::string& username) const;
+  // The same, or Errc::Busy if another node disagrees.
+  [[nodiscard]] Result<std::string> agreed_database_of(const std::string& username) const;
   [[nodiscard]] Found find(const std::string& name, const http::Request& request) const;
   [[nodiscard]] std::shared_ptr<http::Service> copy_here(const Manager::Published& state, catalog::DatabaseId id,
                                                          bool last_resort) const;
@@ -60,6 +63,7 @@ class Router final : public http::Service {
   Database& main_;
   http::Api& api_;  // of `main`
   Manager& manager_;
+  const health::DefaultDatabases& elsewhere_;
   const std::unique_ptr<relay::Relay> relay_;
 };
 

@@ -137,7 +137,10 @@ class DatabaseRoutes final : public Part {
                       : method == "PUT"   ? Kind::Create
                       : method == "PATCH" ? Kind::Alter
                                           : Kind::Drop;
-    change(call, {.kind = kind, .name = name, .force = query->force});
+    change(call, {.kind = kind,
+                  .name = name,
+                  .force = query->force,
+                  .user = catalog::Request::User{call.credentials.username, call.credentials.password}});
   }
 
   void show(const http::Call& call, const Who& who, const std::string& name, const Query& query) {
@@ -200,6 +203,7 @@ class DatabaseRoutes final : public Part {
     }
     around_->databases.request(
         request, call.target.parameters.timeout, [this, call, request](const Result<Databases::Outcome>& outcome) {
+          if (!outcome && outcome.error().code == Errc::Unauthorized) return unauthorized(call);
           if (!outcome) return refuse(call, outcome.error());
           if (outcome->pending)
             return refuse(call, {Errc::Timeout, "the change of database " + request.name +

@@ -118,26 +118,35 @@ class History final : public Part {
     if (restore_) restore_->status(tree);
     if (!archiver_) return;
     const history::Archiver::Status status = archiver_->status();
-    const history::Timeline timeline = status.timeline.value_or(history::Timeline());
-    const std::vector<history::Range> ranges = history::ranges(timeline);
+    const pb::health::Archive archive = archive_in(status);
     JsonTree& out = tree["history"];
     out["destination"] = config_.location();
     out["interval"] = go_duration_text(config_.interval);
     out["keep"] = go_duration_text(config_.keep);
     out["encrypted"] = !config_.key_file.empty();
     out["leader"] = status.leader;
-    out["timeline"] = status.timeline ? id_text(timeline.id) : "";
-    out["archived_index"] = timeline.tail.end.index.value;
-    out["restorable_index"] = ranges.empty() ? std::uint64_t{0} : ranges.back().to.index.value;
-    out["unrestorable_seconds"] = std::int64_t{std::chrono::floor<std::chrono::seconds>(status.unrestorable).count()};
+    out["timeline"] = status.timeline ? id_text(status.timeline->id) : "";
+    out["archived_index"] = archive.archived_index();
+    out["restorable_index"] = archive.restorable_index();
+    out["unrestorable_seconds"] = archive.unrestorable_seconds();
     out["error"] = status.error;
-    out["missing_files"] = status.missing_files;
-    out["damage"] = status.damage;
+    out["missing_files"] = archive.missing_files();
+    out["damage"] = archive.damage();
     out["needs_timeline_id"] = status.needs_timeline_id;
-    out["segments"] = status.timeline ? timeline.tail.number + 1 : 0;
-    out["bases"] = std::uint64_t{timeline.bases.size()};
+    out["segments"] = archive.segments();
+    out["bases"] = archive.bases();
     if (catalog_) catalog_->status(out);
     if (verifier_) verifier_->status(out);
+  }
+
+  void put_health(pb::health::Copy& copy) const override {
+    if (restore_) restore_->describe(copy);
+    if (!archiver_) return;
+    const history::Archiver::Status status = archiver_->status();
+    copy.mutable_history()->set_error(status.error);
+    *copy.mutable_archive() = archive_in(status);
+    if (catalog_) catalog_->describe(*copy.mutable_history());
+    if (verifier_) verifier_->describe(copy);
   }
 
   std::string backlog(Index index, cluster::Handover /*handover*/) override {
@@ -170,6 +179,25 @@ class History final : public Part {
     const std::string where = path + ": ";
     for (const std::string& remark : config.remarks) log::warn("history", where + remark);
     return config;
+  }
+
+  pb::health::Archive archive_in(const history::Archiver::Status& status) const {
+    pb::health::Archive out;
+    out.set_settings(config_.location() + " (" + (config_.key_file.empty() ? "not encrypted" : "encrypted") +
+                     ", keep " + go_duration_text(config_.keep) + ")");
+    out.set_interval_seconds(std::chrono::ceil<std::chrono::seconds>(config_.interval).count());
+    out.set_unrestorable_seconds(std::chrono::floor<std::chrono::seconds>(status.unrestorable).count());
+    out.set_missing_files(static_cast<std::int64_t>(status.missing_files));
+    out.set_damage(status.damage);
+    if (!status.timeline) return out;
+    const history::Timeline& timeline = *status.timeline;
+    const std::vector<history::Range> ranges = history::ranges(timeline);
+    if (status.needs_timeline_id) out.set_contested_timeline(id_text(timeline.id));
+    out.set_archived_index(static_cast<std::int64_t>(timeline.tail.end.index.value));
+    out.set_restorable_index(ranges.empty() ? 0 : static_cast<std::int64_t>(ranges.back().to.index.value));
+    out.set_segments(static_cast<std::int64_t>(timeline.tail.number + 1));
+    out.set_bases(std::ssize(timeline.bases));
+    return out;
   }
 
   // Of the first content.

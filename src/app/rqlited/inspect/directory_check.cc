@@ -7,7 +7,6 @@
 #include "base/database_name.h"
 #include "base/go_text.h"
 #include "database/attached_catalog.h"
-#include "ops/databases_check.h"
 
 namespace rq::app {
 namespace {
@@ -61,7 +60,7 @@ void check_stopped(Findings& findings, io::Disk& disk, const std::string& dir) {
       findings.push_back({Level::Ok, "database " + database.name,
                           "it was dropped; the next start moves " + database.dir + " to the trash"});
     else if (catalog && !database.listed)
-      findings.push_back(ops::unlisted_directory(database.dir + " (" + database.name + ")"));
+      findings.push_back(health::unlisted_directory("", database.dir + " (" + database.name + ")"));
     else
       intact += check_state(findings, dir, database.name, database.dir, database.state) ? 1U : 0U;
   }

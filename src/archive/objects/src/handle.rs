@@ -55,7 +55,8 @@ impl Handle {
             other => other,
         })?;
         let canceled = watch::Sender::new(false);
-        Ok(Handle { options, store, with_checksums: OnceLock::new(), bucket_exists: AtomicBool::new(false), runtime, canceled, progress })
+        let bucket_exists = AtomicBool::new(false);
+        Ok(Handle { options, store, with_checksums: OnceLock::new(), bucket_exists, runtime, canceled, progress })
     }
 
     pub fn cancel(&self) {

@@ -4,6 +4,7 @@ import { el, setText } from "../lib/el.js";
 import { clock, count, duration } from "../lib/format.js";
 import { listen } from "../lib/live.js";
 import { Facts } from "./cluster/facts.js";
+import { Findings } from "./cluster/findings.js";
 import { Past } from "../lib/past.js";
 import { Picture, heightFor, kKinds } from "./cluster/picture.js";
 import { TimeLine } from "./cluster/timeline.js";
@@ -21,6 +22,7 @@ export function show(view) {
   const past = new Past();
   const picture = new Picture();
   const facts = new Facts();
+  const findings = new Findings();
   /** The time that is looked at; null: now. @type {number | null} */
   let looking = null;
 
@@ -81,6 +83,7 @@ export function show(view) {
         events,
       ),
     ),
+    findings.root,
     facts.root,
   );
 
@@ -88,7 +91,7 @@ export function show(view) {
     const state = looking === null ? past.states.at(-1) : past.near(looking);
     if (!state) return;
     const nodes = [...state.nodes].sort((a, b) => a.id.localeCompare(b.id, "en", { numeric: true }));
-    const health = quorum(state);
+    const health = quorum(state, looking === null ? findings.severity : "ok");
     badge.className = `badge big ${health.kind}`;
     setText(badge, health.word);
     setText(quorumLine, health.text);
@@ -159,6 +162,8 @@ export function show(view) {
     },
     view.signal,
   );
+
+  findings.follow(view.signal, draw);
 
   const resized = new ResizeObserver(() => draw());
   resized.observe(stage);

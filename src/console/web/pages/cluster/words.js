@@ -78,9 +78,10 @@ export function story(state, since) {
 /**
  * Whether the cluster takes writes, and stands the loss of more nodes.
  * @param {ClusterState} state
+ * @param {"ok" | "warning" | "critical"} [severity]  of the worst finding
  * @returns {{kind: "good" | "warn" | "bad", word: string, text: string, stalled?: boolean}}
  */
-export function quorum(state) {
+export function quorum(state, severity = "ok") {
   const { voters, up, tolerates } = state.quorum;
   const majority = Math.floor(voters / 2) + 1;
   const who = up === voters ? plural(voters, "voter") : `${up} of ${plural(voters, "voter")} up`;
@@ -108,10 +109,12 @@ export function quorum(state) {
     const text = `${who}. One write has been running on ${list(stalled.map((node) => node.id))} for over 5 s.`;
     return { kind: "warn", word: "Apply stalled", text, stalled: true };
   }
+  if (severity === "critical") return { kind: "bad", word: "Needs attention", text: `${who}. See the findings below.` };
   if (up < voters) {
     const more = tolerates > 0 ? `tolerates ${plural(tolerates, "more failure")}` : "tolerates no further failure";
     return { kind: "warn", word: "Degraded", text: `${who}, ${more}.` };
   }
   if (tolerates === 0) return { kind: "warn", word: "No redundancy", text: `${who}, tolerates no failure.` };
+  if (severity !== "ok") return { kind: "warn", word: "Needs attention", text: `${who}. See the findings below.` };
   return { kind: "good", word: "Healthy", text: `${who}, tolerates ${plural(tolerates, "failure")}.` };
 }

@@ -1,0 +1,218 @@
+// The findings about nodes. database_findings.cc has those about databases.
+#include "health/findings.h"
+
+#include <algorithm>
+#include <chrono>
+#include <cstdlib>
+#include <map>
+
+#include "base/go_text.h"
+#include "base/json_tree.h"
+#include "health/database_findings.h"
+
+namespace rq::health {
+namespace {
+
+using Level = Finding::Level;
+
+constexpr std::int64_t kLowDiskBytes = 1 << 30;
+constexpr std::int64_t kClockOffsetMaxMs = 3000;
+constexpr std::int64_t kRenewalDays = 21;
+
+std::string size_text(std::int64_t bytes) {
+  return friendly_size(static_cast<std::uint64_t>(std::max<std::int64_t>(bytes, 0)));
+}
+
+class NodeCheck {
+ public:
+  NodeCheck(Findings& out, const Node& node, bool is_self)
+      : out_(out), node_(node), is_self_(is_self), name_(is_self ? "this node" : "node " + node.id()) {}
+
+  void files(WallTime now) {
+    for (const pb::health::Certificate& certificate : node_.certificates()) check_certificate(certificate, now);
+    const pb::health::Access& access = node_.access();
+    if (!access.error().empty())
+      add(Level::Bad, "users_file", "access", name_ + " cannot load its users file: " + access.error(),
+          "correct the file: a running node keeps the users that it has, but cannot be restarted");
+    if (!access.open_at().empty())
+      add(Level::Warning, "open_access", "access",
+          name_ + " lets anyone who can reach " + access.open_at() + " change all data without authentication",
+          "define users with -auth, or require client certificates; see docs/security.md");
+  }
+
+  void running() {
+    // A missing leader is a finding of its database.
+    if (!node_.unready().empty() && node_.unready() != "leader does not exist")
+      add(Level::Warning, "not_ready", "cluster", name_ + " is not ready: " + node_.unready(),
+          "wait if it has just started; otherwise see the other findings and its log");
+    check_disk(node_.disk());
+    check_descriptors();
+    if (node_.short_of_memory())
+      add(Level::Warning, "memory", "memory", name_ + " refuses requests for lack of memory",
+          "send fewer large requests at a time, or give it more memory and raise -memory-limit");
+    for (const std::string& id : node_.unlisted()) out_.push_back(unlisted_directory(node_.id(), "databases/" + id));
+    if (is_near(node_.open(), node_.open_max()))
+      add(Level::Warning, "databases_limit", "databases",
+          name_ + " has " + std::to_string(node_.open()) + " of at most " + std::to_string(node_.open_max()) +
+              " databases",
+          "raise -databases-open-max, drop unused databases, or add nodes and set replicas with PATCH /databases/NAME");
+  }
+
+ private:
+  void add(Level level, const char* code, const char* area, std::string text, std::string advice = {}) {
+    out_.push_back({.level = level,
+                    .area = area,
+                    .text = std::move(text),
+                    .advice = std::move(advice),
+                    .code = code,
+                    .node = node_.id()});
+  }
+
+  void check_certificate(const pb::health::Certificate& certificate, WallTime now) {
+    const std::string where = is_self_ ? "" : name_ + ": ";
+    if (!certificate.error().empty())
+      return add(Level::Bad, "certificate", "certificates", where + certificate.error(),
+                 "set -" + certificate.port() + "-cert and -" + certificate.port() + "-ca-cert to files in PEM format");
+    const std::int64_t seconds = certificate.not_after_unix() - unix_ms(now) / 1000, days = seconds / 86400;
+    const std::string who = where + certificate.path() + " (CN " + certificate.subject() + ")";
+    constexpr const char* kRenew = "renew the certificate; a running node reloads the files without a restart";
+    if (seconds < 0)
+      add(Level::Bad, "certificate", "certificates",
+          who + " expired at " + rfc3339_text(WallTime(std::chrono::seconds(certificate.not_after_unix()))), kRenew);
+    else if (days < kRenewalDays)
+      add(Level::Warning, "certificate", "certificates", who + " expires in " + std::to_string(days) + " days", kRenew);
+    else
+      add(Level::Ok, "certificate", "certificates", who + " is valid for " + std::to_string(days) + " days");
+  }
+
+  void check_disk(const pb::health::Disk& disk) {
+    const std::string left = "databases can grow by " + size_text(disk.room());
+    constexpr const char* kFree =
+        "enlarge the disk, remove other files, or drop a database; a database reuses the space of rows that you delete "
+        "from it, and VACUUM returns that to the disk if twice the size of the remaining rows is free";
+    if (disk.capacity() != 0 && disk.room() < disk.reserve() / 2)
+      add(Level::Bad, "disk_full", "disk", "the disk of " + name_ + " is full: " + left, kFree);
+    else if (disk.capacity() != 0 && disk.room() < std::min(disk.capacity() / 10, kLowDiskBytes))
+      add(Level::Warning, "disk_low", "disk", "the disk of " + name_ + " is almost full: " + left, kFree);
+    if (disk.slow_sync_ms() != 0)
+      add(Level::Warning, "disk_slow", "disk",
+          "the disk of " + name_ + " takes " + go_duration_text(std::chrono::milliseconds(disk.slow_sync_ms())) +
+              " for each sync",
+          "check for throttling, other processes that use the disk, and errors in the kernel log");
+  }
+
+  // At three quarters the HTTP server closes some idle connections, and accepts no others until it can.
+  void check_descriptors() {
+    const std::int64_t open = node_.descriptors(), limit = node_.descriptors_max();
+    if (limit > 0 && open >= limit / 8 * 5)
+      add(open >= limit - limit / 20 ? Level::Bad : Level::Warning, "descriptors", "descriptors",
+          name_ + " has " + std::to_string(open) + " of at most " + std::to_string(limit) +
+              " open files, so it may close idle connections and delay new ones",
+          "raise the limit (LimitNOFILE, or ulimit -n), make the clients' connection pools smaller, or drop databases");
+  }
+
+  Findings& out_;
+  const Node& node_;
+  const bool is_self_;
+  const std::string name_;
+};
+
+void check_peer(Findings& out, const Member& member) {
+  if (!member.is_reachable())
+    out.push_back({.level = Level::Warning,
+                   .area = "cluster",
+                   .text = "node " + member.id + " at " + member.raft_addr + " cannot be reached: " + member.error,
+                   .advice = "start it, or open its Raft port in the firewall; if it is permanently lost, remove it "
+                             "with `.remove " +
+                             member.id + "` in the shell",
+                   .code = "unreachable",
+                   .node = member.id});
+  else if (std::abs(member.clock_offset_ms) > kClockOffsetMaxMs)
+    out.push_back({.level = Level::Warning,
+                   .area = "cluster",
+                   .text = "the clock of " + member.id + " differs by " +
+                           std::to_string(std::abs(member.clock_offset_ms) / 1000) + " s from this machine's clock",
+                   .advice = "run chrony or ntpd on all nodes",
+                   .code = "clock",
+                   .node = member.id});
+}
+
+void compare_users(Findings& out, const Cluster& cluster) {
+  Names without;
+  std::map<std::string, Names> by_digest;
+  for (const Member& member : cluster.members)
+    if (member.status)
+      (member.status->access().has_users() ? by_digest[member.status->access().digest()] : without).insert(member.id);
+  if (!without.empty() && !by_digest.empty())
+    out.push_back({.level = Level::Bad,
+                   .area = "access",
+                   .text = "these nodes run without -auth, unlike the others, so anyone can read the data there: " +
+                           listed(without),
+                   .advice = "restart them with -auth and the users file of the other nodes",
+                   .code = "auth_differs"});
+  if (by_digest.size() < 2) return;
+  Names groups;
+  for (const auto& [digest, nodes] : by_digest) groups.insert("[" + listed(nodes) + "]");
+  out.push_back({.level = Level::Warning,
+                 .area = "access",
+                 .text = "the users files differ between the nodes " + listed(groups) +
+                         ", so a user that was revoked may still be served",
+                 .advice = "copy the same file to all nodes; each reloads it within a second",
+                 .code = "users_differ"});
+}
+
+}  // namespace
+
+Findings diagnose_files(const Node& node, WallTime now) {
+  Findings out;
+  NodeCheck(out, node, true).files(now);
+  return out;
+}
+
+Findings diagnose(const Cluster& cluster) {
+  Findings out;
+  for (const Member& member : cluster.members) {
+    check_peer(out, member);
+    if (!member.status) continue;
+    NodeCheck check(out, *member.status, &member == &cluster.self());
+    check.files(cluster.now);
+    check.running();
+  }
+  compare_users(out, cluster);
+  check_databases(out, cluster);
+  return out;
+}
+
+Finding unlisted_directory(const std::string& node, const std::string& path) {
+  return {.level = Level::Warning,
+          .area = "databases",
+          .text = "the catalog does not list the database in " + path + (node.empty() ? "" : " on node " + node) +
+                  ", so it is neither served nor deleted",
+          .advice =
+              "if this remains when the node has caught up with the cluster, save its db.sqlite and db.sqlite-wal "
+              "if you need them, then stop the node and delete the directory",
+          .code = "unlisted",
+          .node = node};
+}
+
+std::string_view severity_of(Level level) {
+  return level == Level::Bad ? "critical" : level == Level::Warning ? "warning" : "ok";
+}
+
+std::string findings_json(const Findings& findings) {
+  std::string out = "[";
+  for (const Finding& finding : findings) {
+    JsonTree tree;
+    tree["severity"] = severity_of(finding.level);
+    tree["code"] = finding.code;
+    tree["area"] = finding.area;
+    if (!finding.node.empty()) tree["node"] = finding.node;
+    if (!finding.database.empty()) tree["database"] = finding.database;
+    tree["cause"] = finding.text;
+    tree["remedy"] = finding.advice;
+    tree.write(out.append(out.size() > 1 ? "," : ""));
+  }
+  return out + "]";
+}
+
+}  // namespace rq::health
