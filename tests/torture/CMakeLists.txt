@@ -4,5 +4,7 @@ set_tests_properties(torture_checkers PROPERTIES LABELS unit ENVIRONMENT PYTHOND
 rq_test(NAME torture_short COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/torture.py --short)
 rq_test(NAME torture_mistakes COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/mistakes.py
          --minutes 0 --scale 0.2 --write-timeout 3s --seed 1)
-set_tests_properties(torture_short torture_mistakes PROPERTIES LABELS torture TIMEOUT 600
+rq_test(NAME torture_operations COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/operations.py
+         --seed 1 --faults damaged_copy,too_much_data,many_connections)
+set_tests_properties(torture_short torture_mistakes torture_operations PROPERTIES LABELS torture TIMEOUT 600
   ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONDONTWRITEBYTECODE=1")
