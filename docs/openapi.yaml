@@ -836,8 +836,51 @@ paths:
         - $ref: "#/components/parameters/ready_noleader"
         - $ref: "#/components/parameters/sync"
         - $ref: "#/components/parameters/timeout"
+        - name: stop
+          in: query
+          description: Check instead whether every database keeps a current quorum without this node.
+          schema: {$ref: "#/components/schemas/Switch"}
       responses:
         "200": {$ref: "#/components/responses/Text"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /findings:
+    get:
+      operationId: listFindings
+      summary: List what is wrong with the cluster, with causes and remedies
+      tags: [monitoring]
+      x-permissions: [[status]]
+      parameters:
+        - $ref: "#/components/parameters/pretty"
+        - name: all
+          in: query
+          description: Also list what was checked and is in order.
+          schema: {$ref: "#/components/schemas/Switch"}
+      responses:
+        "200":
+          description: docs/reference/findings.md explains the codes.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [severity, complete, findings]
+                properties:
+                  severity: {type: string, enum: [ok, warning, critical]}
+                  complete: {type: boolean}
+                  findings:
+                    type: array
+                    items:
+                      type: object
+                      required: [severity, code, area, cause, remedy]
+                      properties:
+                        severity: {type: string, enum: [ok, warning, critical]}
+                        code: {type: string}
+                        area: {type: string}
+                        node: {type: string}
+                        database: {type: string}
+                        cause: {type: string}
+                        remedy: {type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "503": {$ref: "#/components/responses/Unavailable"}
