@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <future>
 #include <thread>
 
 #include "base/address.h"
@@ -163,12 +164,16 @@ void ServerImpl::stop() {
   if (service_ == nullptr) return;
   stopping_.store(true);
   limits_.budget->expire(SteadyTime::max());
-  net::post(threads_[0]->context, [this] {
+  std::promise<void> closed;
+  const std::future<void> all_counted = closed.get_future();  // a connection may be just being accepted
+  net::post(threads_[0]->context, [this, closed = std::move(closed)]() mutable {
     for (auto& door : doors_) {
       error_code ignored;
       door->acceptor.close(ignored);
     }
+    closed.set_value();
   });
+  all_counted.wait();
   const auto close_idle = [this](NetThread& thread) {
     std::vector<std::shared_ptr<Http1Connection>> list;
     for (Http1Connection* connection : thread.connections) list.push_back(connection->shared_from_this());
