@@ -82,8 +82,9 @@ std::size_t MemoryBudget::maximum(Use use) const {
     case Use::Buffer:
       return share_;
     case Use::SmallRequest:
-    case Use::Allowance:
       return limit_ / 8;
+    case Use::Allowance:  // on a small node, enough for the reads and the transactions of one database
+      return std::max(limit_ / 8, std::size_t{48} << 20);
     case Use::ReadAhead:
       return limit_ / 32;
     case Use::Work:

@@ -66,7 +66,7 @@ TEST_F(HeapMeters, LeaveOtherThreadsAloneWhenTheBudgetIsExhausted) {
 
 TEST_F(HeapMeters, ChargeTheFirstMebibytesTooWhenManyStatementsRun) {
   MemoryBudget::Reservation others(budget_, MemoryBudget::Use::Allowance);
-  ASSERT_TRUE(others.try_resize(112 * kMiB / 8));
+  ASSERT_TRUE(others.try_resize(48 * kMiB));
   const HeapMeter meter(request_, budget_);
   EXPECT_EQ(concatenate(1).value_or(0), 1);
   EXPECT_GE(budget_.stats().peak, kMiB);
