@@ -16,7 +16,7 @@
 namespace rq::hrana {
 
 struct BatonKeys {
-  std::uint64_t current = 0;
+  std::uint64_t current = 0;   // 0: this node does not know its cluster yet
   std::uint64_t previous = 0;  // signed the batons that were issued until `changed`
   WallTime changed;
 };

@@ -16,6 +16,7 @@ namespace {
 using Ends = Streams::Ends;
 
 constexpr std::string_view kBadRequest = "HRANA_PROTO_ERROR", kExpired = "STREAM_EXPIRED", kUnknown = "OUTCOME_UNKNOWN";
+constexpr std::string_view kNoKeys = "this node has not joined its cluster yet; resend the request, or use another node";
 constexpr std::string_view kNoAnswer =
     "the node that holds this stream became unreachable before it responded; roll back the transaction and retry it";
 
@@ -125,6 +126,8 @@ void Service::answer(Question question, Done done, Way way) {
   std::optional<pb::Baton> baton;
   if (!body->baton.empty()) {
     const BatonKeys keys = around_.keys();
+    // It may be the resend of a COMMIT.
+    if (keys.current == 0) return done(refusal(503, kNoKeys, kUnknown, WriteEffect::Unknown));
     baton = open_baton(body->baton, keys.current);
     // Streams that were open when the cluster got its secret continue.
     if (!baton && around_.clock.wall() < keys.changed + Streams::Limits().idle)

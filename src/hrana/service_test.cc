@@ -397,6 +397,12 @@ TEST_F(HranaService, BatonsOfOthersAreRefused) {
   EXPECT_NE(ask("", 400).find("not issued by this cluster"), std::string::npos);
 }
 
+TEST_F(HranaService, ANodeWithoutKeysDoesNotDenyAnEarlierCommit) {
+  ask(execute("a"));
+  keys_ = {};
+  EXPECT_NE(ask(execute("COMMIT"), 503).find("OUTCOME_UNKNOWN"), std::string::npos);
+}
+
 TEST_F(HranaService, BatonsOfThePreviousKeyAreAcceptedUntilTheirStreamsExpire) {
   ask(execute("a"));
   keys_ = {.current = 6, .previous = 5, .changed = clock_.wall() - std::chrono::hours(7)};

@@ -270,6 +270,8 @@ void Hrana::pass_on(RaftId node, const hrana::Question& question, std::function<
 }
 
 void Hrana::serve(pb::HranaRequest& message, const cluster::PeerDoor::Responder& responder) {
+  // The streams of the last process are gone, so the sender can continue this one itself.
+  if (around_->node.store_if_open() == nullptr) return responder->reply(fail_without_effect(Errc::NotOpen));
   const unsigned thread = next_thread_++ % around_->server.net_threads();
   const auto on_net_thread = [this, thread](std::function<void()> work) {
     around_->server.on_net_thread(thread, std::move(work));
