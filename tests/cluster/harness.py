@@ -103,6 +103,10 @@ class Node:
         self.process.send_signal(signal.SIGSTOP)
         os.waitid(os.P_PID, self.process.pid, os.WSTOPPED)
 
+    def is_frozen(self):
+        with open("/proc/%d/stat" % self.process.pid) as f:
+            return f.read().rpartition(") ")[2].startswith("T")
+
     def log(self):
         with open(self.log_path, "rb") as f:
             return f.read().decode("utf-8", "replace")
@@ -224,10 +228,24 @@ class Cluster:
         return next(n for n in self.nodes if n.id == node_id)
 
     def leader(self, seconds=30):
+        """A former leader may still claim the office, and a follower may not know the new one yet. So this waits until
+        all running nodes agree. If one is cut off, it returns the leader of the highest term after half a second."""
+        found_at = None
+
         def find():
+            nonlocal found_at
+            views = {}
             for node in self.live():
-                if node.state() == "Leader":
-                    return node
+                with contextlib.suppress(OSError, http.client.HTTPException, ValueError):
+                    if not node.is_frozen() and "raft" in (store := node.json("GET", "/status", timeout=5)["store"]):
+                        views[node] = store
+            leaders = [node for node, store in views.items() if store["raft"]["state"] == "Leader"]
+            if not leaders:
+                return None
+            found_at = found_at or time.monotonic()
+            newest = max(leaders, key=lambda node: views[node]["raft"]["term"])
+            agreed = all(store["leader"]["node_id"] == newest.id for store in views.values())
+            return newest if agreed or time.monotonic() > found_at + 0.5 else None
 
         return wait_for(find, "a leader", seconds)
 

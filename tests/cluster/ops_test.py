@@ -528,7 +528,7 @@ def test_leader_transfer_from_anywhere():
         )
         status, body = replica.request("POST", "/leader?wait", {"id": leader.id})
         assert status == 200, body
-        wait_for(lambda: leader.state() == "Leader" and replica.leader() == leader.id, "the named node to lead again")
+        wait_for(lambda: all(n.leader() == leader.id for n in c.nodes), "the named node to lead again")
         for path in ("/leader", "/leader?wait"):
             status, body = other.request("POST", path, {"id": replica.id})
             assert status == 500 and body.startswith("stepdown: "), (status, body)
@@ -541,7 +541,7 @@ def test_leader_transfer_from_anywhere():
         assert other.request("POST", "/leader?wait", b"{")[0] == 400
         status, body = other.request("POST", "/leader?wait")  # to whom it may concern
         assert status == 200, body
-        wait_for(lambda: c.leader() is not leader, "another leader")
+        wait_for(lambda: other.leader() not in ("", leader.id), "another leader")
         for method, path in (("GET", "/leader"), ("GET", "/leader?pretty")):
             node = other.json(method, path)
             assert (
