@@ -32,3 +32,6 @@ foreach(version 1 2)
   set_target_properties(test_extension_${version} PROPERTIES PREFIX "" OUTPUT_NAME sample
     LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/ext${version})
 endforeach()
+
+add_library(jitter MODULE jitter/jitter.cc)
+set_target_properties(jitter PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
