@@ -7,6 +7,7 @@
 #include "base/memory_budget.h"
 
 #include <algorithm>
+#include <numeric>
 #include <string>
 
 #include "base/assert.h"
@@ -88,10 +89,15 @@ std::size_t MemoryBudget::maximum(Use use) const {
     case Use::ReadAhead:
       return limit_ / 32;
     case Use::Work:
+    case Use::Transaction:
     case Use::Writer:
       break;
   }
   return largest();
+}
+
+std::size_t MemoryBudget::other() const {
+  return std::accumulate(used_.begin() + static_cast<std::size_t>(Use::SmallRequest), used_.end(), std::size_t{0});
 }
 
 bool MemoryBudget::is_small(std::size_t bytes) const { return bytes <= share_ / kSmallPerShare; }
@@ -103,6 +109,7 @@ bool MemoryBudget::fits(std::size_t from, std::size_t to) const {
   const std::size_t large = large_ - (is_small(from) ? 0 : from);
   if (is_small(to))
     return small + to <= share_ || (large_queue_.empty() && small + to + large <= (kLargeShares + 1) * share_);
+  if (large + to + other() > largest() + share_) return false;
   if (large == 0 && small <= share_) return true;
   return large + to + std::max(small, share_) <= (kLargeShares + 1) * share_;
 }
@@ -127,14 +134,14 @@ void MemoryBudget::account(std::size_t from, std::size_t to) {
 
 bool MemoryBudget::resize(Use use, std::size_t from, std::size_t to, bool force) {
   std::unique_lock lock(mutex_);
-  if (use != Use::Work) {
+  if (use == Use::Work) {
+    if (to > from && !(fits(from, to) && may_overtake(from, to))) return false;
+    account(from, to);
+  } else {
     if (to > from && !force && (to > maximum(use) || used(use) - from + to > maximum(use))) return false;
     used(use) = used(use) - from + to;
     peak_ = std::max(peak_, small_ + large_ + used(Use::Buffer));
-    return true;
   }
-  if (to > from && !(fits(from, to) && may_overtake(from, to))) return false;
-  account(from, to);
   Queue admitted = admit();
   lock.unlock();
   grant(std::move(admitted));
@@ -222,6 +229,7 @@ MemoryBudget::Stats MemoryBudget::stats() const {
           .capacity = kBudgetShares * share_,
           .work = small_ + large_,
           .buffers = used_[static_cast<std::size_t>(Use::Buffer)],
+          .other = other(),
           .peak = peak_,
           .waiting = small_queue_.size() + large_queue_.size(),
           .waits = waits_,

@@ -13,7 +13,7 @@
 // To rule out deadlock, never wait while holding Use::Work.
 //
 // The other uses bound what is harmless once, but not for each of many connections or databases. Each has a maximum of
-// its own, takes nothing from the shares above, and never waits.
+// its own, and never waits. What they take together beyond one share is not available to large reservations of Work.
 //
 // Threads: any. A Reservation or Waiter is used by one thread at a time, and must not outlive its budget.
 #pragma once
@@ -44,7 +44,8 @@ class MemoryBudget {
     Buffer,
     SmallRequest,  // 1/8: the heads and bodies of requests that need no Work
     ReadAhead,     // 1/32: large buffers for reading from connections
-    Allowance,     // 1/8: the first MiBs of read statements
+    Allowance,     // 1/8, but at least 48 MiB: the first MiBs of read statements
+    Transaction,   // largest(): the statements of open transactions, at the cost of their commit
     Writer,        // largest(): SQLite's memory on the writers of all databases
   };
 
@@ -92,7 +93,7 @@ class MemoryBudget {
   using Granted = std::function<void(Result<Reservation>)>;
 
   struct Stats {
-    std::size_t limit = 0, capacity = 0, work = 0, buffers = 0, peak = 0;  // bytes
+    std::size_t limit = 0, capacity = 0, work = 0, buffers = 0, other = 0, peak = 0;  // bytes
     std::size_t waiting = 0;
     std::uint64_t waits = 0, refusals = 0;
   };
@@ -127,6 +128,7 @@ class MemoryBudget {
   void cancel(std::uint64_t id);
   std::size_t maximum(Use use) const;
   std::size_t& used(Use use) { return used_[static_cast<std::size_t>(use)]; }
+  std::size_t other() const;
   bool is_small(std::size_t bytes) const;
   bool fits(std::size_t from, std::size_t to) const;
   bool may_overtake(std::size_t from, std::size_t to);

@@ -113,6 +113,20 @@ TEST(MemoryBudget, BuffersNeitherTakeNorNeedTheMemoryForWork) {
   EXPECT_FALSE(result.try_grow(1));
 }
 
+TEST(MemoryBudget, LargeRequestsWaitForWhatTheOtherUsesTakeBeyondOneShare) {
+  for (const Use use : {Use::SmallRequest, Use::Allowance, Use::Transaction, Use::Writer}) {
+    MemoryBudget budget(kLimit);
+    Reservation other(budget, use);
+    ASSERT_TRUE(other.try_resize(3 * kShare));
+    EXPECT_TRUE(Request(budget, kLargest - 2 * kShare).granted());
+    const Request largest(budget, kLargest);
+    EXPECT_TRUE(Request(budget, kSmall).granted());
+    EXPECT_EQ(largest.calls, 0);
+    ASSERT_TRUE(other.try_resize(kShare));
+    EXPECT_TRUE(largest.granted());
+  }
+}
+
 // Clients that wait, try, grow, shrink, cancel and time out at random, and whose memory is summed up independently.
 class Crowd {
  public:

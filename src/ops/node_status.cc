@@ -257,6 +257,7 @@ void put_memory(JsonTree& tree) {
   tree["capacity"] = std::uint64_t{stats.capacity};
   tree["work"] = std::uint64_t{stats.work};
   tree["buffers"] = std::uint64_t{stats.buffers};
+  tree["other"] = std::uint64_t{stats.other};
   tree["peak"] = std::uint64_t{stats.peak};
   tree["waiting"] = std::uint64_t{stats.waiting};
   tree["waits"] = stats.waits;

@@ -37,6 +37,10 @@ constexpr std::string_view kTooManySteps = "the transaction was rolled back: a w
 constexpr std::string_view kTooMuch = "the transaction has too many statements: commit it, or roll it back";
 constexpr std::string_view kTooLarge =
     "the statements of the transaction would exceed -tx-max-size: commit it, or roll it back";
+constexpr std::string_view kTooLargeForMemory =
+    "the statements of the transaction would exceed the memory that one request may use: commit it, or roll it back";
+constexpr std::string_view kNoMemory =
+    "not enough memory: other large transactions are open; this statement was not executed, retry later";
 
 constexpr std::string_view kPragmaTooLate =
     "PRAGMA concurrent must come before the first read or write of the transaction";
@@ -459,8 +463,12 @@ bool OpenTransaction::find_uses() {
   settings_only_ = sets_;
   const bool ends = (facts & sql::kTransactionControl) != 0;
   if (!ends && view_->texts() >= ground_.limits.statements) return fail_statement(kTooMuch, SQLITE_FULL);
-  if (!ends && view_->text_bytes() + text.ByteSizeLong() > ground_.limits.bytes)
-    return fail_statement(kTooLarge, SQLITE_FULL);
+  const std::size_t bytes = ends ? 0 : view_->text_bytes() + text.ByteSizeLong();
+  if (bytes > ground_.limits.bytes) return fail_statement(kTooLarge, SQLITE_FULL);
+  if (bytes > kUnreservedBytes && !memory_.try_resize(request_cost(bytes))) {
+    const bool is_alone_too_large = process_budget().refuse(request_cost(bytes)).code == Errc::TooLarge;
+    return is_alone_too_large ? fail_statement(kTooLargeForMemory, SQLITE_FULL) : fail_statement(kNoMemory, SQLITE_BUSY);
+  }
   if (ends && (facts & sql::kMany) != 0 && goes_on_behind_end(text.sql()))
     return fail_statement(kBehindEnd, SQLITE_ERROR);
   if (setting) return then(&OpenTransaction::execute);

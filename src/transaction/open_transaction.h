@@ -23,6 +23,7 @@
 
 #include "base/clock.h"
 #include "base/meeting.h"
+#include "base/memory_budget.h"
 #include "base/result.h"
 #include "command/command.pb.h"
 #include "command/outcome.h"
@@ -263,6 +264,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   bool view_is_old_ = false;                  // it was begun by an earlier request
   bool has_read_ = false;                     // something was read without a view
   command::Counters counters_;
+  MemoryBudget::Reservation memory_{process_budget(), MemoryBudget::Use::Transaction};  // also during its COMMIT
 
   // The request under way.
   command::Outcome outcome_;

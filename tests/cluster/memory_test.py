@@ -6,6 +6,7 @@ import concurrent.futures
 import contextlib
 import gzip
 import http.client
+import itertools
 import json
 import os
 import re
@@ -15,6 +16,7 @@ import socket
 import databases_harness as databases
 import harness
 from harness import Cluster, Skip, wait_for
+from transactions_test import Transaction
 
 MIB = 1 << 20
 SCALE = int(os.environ.get("RQ_MEMORY_SCALE", "1"))
@@ -71,9 +73,14 @@ def at_once(work, meanwhile):
         return [future.result() for future in futures]
 
 
+def reserved(node):
+    memory = node.status()["memory"]
+    return memory["work"] + memory["other"] // MIB  # open connections keep some KiB
+
+
 def assert_within_limit(cluster):
     for node in cluster.nodes:
-        wait_for(lambda node=node: node.status()["memory"]["work"] == 0, "all memory is returned")
+        wait_for(lambda node=node: reserved(node) == 0, "all memory is returned")
         memory = node.status()["memory"]
         print(f"     {node.id}: peak {peak(node) // MIB} of {LIMIT // MIB} MiB resident, {memory}")
         assert peak(node) < LIMIT
@@ -227,6 +234,36 @@ def test_the_writes_of_several_databases_share_the_limit():
             assert not error or "needs more memory" in error, error
             assert database.rows("SELECT count(*) FROM t") == [[0 if error else 1]]
         named[0].execute(*insert)
+        assert_within_limit(cluster)
+
+
+def test_open_transactions_share_the_limit():
+    insert = json.dumps([["INSERT INTO t VALUES(?)", "x" * 50_000]])
+
+    def fill(_):
+        """Inserts rows until the node refuses one. Returns the transaction, their number and the error."""
+        transaction = Transaction(node, "begin", "PRAGMA concurrent").ticket
+        for rows in itertools.count():
+            result = node.json("POST", f"/db/request?tx={transaction}", insert)["results"][0]
+            if "error" in result:
+                return transaction, rows, result["error"]
+
+    def commit(filled):
+        for transaction, _, _ in filled:
+            assert "error" not in node.request("POST", f"/db/request?tx={transaction}", ["COMMIT"])[1]
+        return sum(rows for _, rows, _ in filled)
+
+    with limited(1) as cluster:
+        node = cluster.start().leader()
+        node.execute("CREATE TABLE t(v)")
+        alone = fill(0)
+        assert "exceed the memory that one request may use" in alone[2], alone
+        total = commit([alone])
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            together = list(pool.map(fill, range(4)))
+        assert any("not enough memory" in error for _, _, error in together), together
+        total += commit(together)
+        assert node.rows("SELECT count(*) FROM t") == [[total]]
         assert_within_limit(cluster)
 
 
