@@ -273,7 +273,9 @@ Result<> SqlExecutor::apply(const raft::Group& group) {
   }
   (void)measure_records();  // as in attach()
   answer(group, supervised);
-  if (wal_crowds_out_writes()) (void)shrink();  // the keeper would come only after a backlog of entries
+  // The keeper would come only after a backlog of entries. A small WAL is not worth a checkpoint for each of them.
+  if (space_.room && std::cmp_greater(shim_->wal_bytes(), space_.room->reserve / 8) && wal_takes_needed_space())
+    (void)shrink();
   // The WAL was restarted: the result of an earlier pass, which may not have been taken yet, says nothing about it.
   if (shim_->wal_bytes() < wal_bytes_at_pass_) wal_bytes_at_pass_ = 0;
   if (shim_->wal_bytes() > options_.wal_bytes_soft) checkpoint_if_due();
@@ -296,9 +298,9 @@ Result<> SqlExecutor::run_attempt(const raft::Group& group, Work todo, Supervise
     if (std::exchange(space_.in_request, false) && done.error().code == Errc::NoSpace &&
         done.error().cause != Cause::NoDescriptors && !supervised.may_exceed_disk())
       log::warn("executor", "a write ran out of space: " + done.error().text());
-    if (done.error().code == Errc::NoSpace) (void)shrink();  // for the retry; the keeper cannot while this fails
     if (auto withdrawn = attempt_->withdraw(group.index); !withdrawn)
       log::warn("executor", "apply.attempt: " + withdrawn.error().text());
+    if (done.error().code == Errc::NoSpace) (void)shrink();  // for the retry; the keeper cannot while this fails
     // SQLite and its modules report an interrupt in many ways.
     return supervised.canceled() ? fail(Errc::Canceled) : done;
   }

@@ -48,17 +48,12 @@ Result<> SqlExecutor::check_space(SupervisedRun& supervised) {
   return {};
 }
 
+// Its pages count twice until a checkpoint, so a member that catches up would need more space than its leader did.
 bool SqlExecutor::wal_takes_needed_space() const {
   if (options_.space == nullptr) return false;
   const auto wal_bytes = static_cast<std::int64_t>(status().wal_bytes);
   const Room room = options_.space->room();
   return wal_bytes > 0 && room.here < room.reserve + 4 * wal_bytes;
-}
-
-// Its pages count twice until a checkpoint, so a member that catches up would need more space than its leader did.
-bool SqlExecutor::wal_crowds_out_writes() const {
-  const auto wal_bytes = static_cast<std::int64_t>(shim_->wal_bytes());
-  return space_.room && wal_bytes > std::max(space_.room->reserve / 8, space_.room->here / 8);
 }
 
 void SqlExecutor::claim_for_checkpoint() {

@@ -120,7 +120,6 @@ class SqlExecutor final : public Executor {
   void begin_space_checks();
   Result<> check_space(SupervisedRun& supervised);
   bool wal_takes_needed_space() const;
-  bool wal_crowds_out_writes() const;
   void claim_for_checkpoint();
   Result<> measure_records();
   Result<> open_once();
