@@ -117,6 +117,7 @@ void ServerImpl::watch(Door& door) {
 // The system gives out the lowest free number. If that is among the highest quarter, idle connections must make room.
 // A few are always accepted, because the databases alone may have taken the other numbers.
 bool ServerImpl::has_descriptor(Door& door) {
+  if (last_descriptor_ < limits_.descriptors / 2) return true;
   const int next = ::fcntl(door.acceptor.native_handle(), F_DUPFD_CLOEXEC, 0);
   if (next >= 0) ::close(next);
   const std::size_t quarter = limits_.descriptors / 4;
@@ -143,6 +144,7 @@ bool ServerImpl::accept(Door& door) {
     if (error == net::error::connection_aborted || error == net::error::interrupted) continue;
     if (error) return false;
     ++next_thread_;
+    last_descriptor_ = static_cast<std::size_t>(socket.native_handle());
     admit(target, std::move(socket));
   }
   return true;

@@ -231,6 +231,7 @@ class ServerImpl final : public Server {
   std::vector<std::unique_ptr<NetThread>> threads_;
   std::vector<std::unique_ptr<Door>> doors_;
   std::size_t next_thread_ = 0;
+  std::size_t last_descriptor_ = SIZE_MAX;  // of the connection that was accepted last
   Service* service_ = nullptr;
   bool stopped_ = false;
 };
