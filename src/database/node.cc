@@ -563,39 +563,37 @@ void Node::set_recovery_obstacle(std::string why) {
   recovery_obstacle_ = std::move(why);
 }
 
-// The lines of /readyz after the first, for what fails before the leader is asked.
-std::string Node::obstacle() const {
+// What fails before the leader is asked.
+std::optional<Obstacle> Node::obstacle() const {
   const auto [disk_failure, recovery] = [this] {
     const std::lock_guard lock(mutex_);
     return std::pair(disk_failure_, recovery_obstacle_);
   }();
-  if (!recovery.empty()) return "\n[+]leader does not exist\n[+]recovery not complete: " + recovery;
-  if (!disk_failure.empty()) return "\n[+]disk not ok: " + disk_failure;
-  if (parts_if_open() == nullptr || !membership_.leader()) return "\n[+]leader does not exist";
+  if (!recovery.empty()) return Obstacle{"recovery not complete: " + recovery, "\n[+]leader does not exist"};
+  if (!disk_failure.empty()) return Obstacle{"disk not ok: " + disk_failure};
+  if (parts_if_open() == nullptr || !membership_.leader()) return missing_leader();
   const std::string why = unready_ ? unready_() : std::string();
-  return why.empty() ? why : "\n[+]leader ok\n[+]" + why;
+  return why.empty() ? std::nullopt : std::optional(Obstacle{why, "\n[+]leader ok"});
 }
 
-std::string Node::unready() const {
-  std::string lines = obstacle();
-  if (const Parts* const parts = parts_if_open(); lines.empty() && parts != nullptr)
-    lines = parts->readiness.obstacle();
-  return lines.empty() ? lines : lines.substr(lines.rfind("\n[+]") + 4);
+std::optional<Obstacle> Node::unready() const {
+  std::optional<Obstacle> found = obstacle();
+  const Parts* const parts = parts_if_open();
+  return found || parts == nullptr ? found : parts->readiness.obstacle();
 }
 
 bool Node::is_current() const {
   const Parts* const parts = parts_if_open();
-  return parts != nullptr && membership_.leader() && parts->readiness.obstacle().empty();
+  return parts != nullptr && membership_.leader() && !parts->readiness.obstacle();
 }
 
 void Node::ready(const http::ReadyQuery& query, http::ReplyFn reply) {
-  const std::string node_ok = "[+]node ok";
   if (query.stop && stop_check_) return stop_check_(std::move(reply));
-  if (query.no_leader) return reply(cluster::text_reply(200, node_ok));
-  if (const std::string lines = obstacle(); !lines.empty()) return reply(cluster::text_reply(503, node_ok + lines));
+  if (query.no_leader) return reply(cluster::text_reply(200, "[+]node ok"));
+  if (const std::optional<Obstacle> found = obstacle()) return reply(found->response());
   Parts* const parts = parts_if_open();
   const std::optional<cluster::View::Leader> leader = membership_.leader();
-  if (parts == nullptr || !leader) return reply(cluster::text_reply(503, node_ok + "\n[+]leader does not exist"));
+  if (parts == nullptr || !leader) return reply(missing_leader().response());
   parts->readiness.answer(query, *leader, std::move(reply));
 }
 

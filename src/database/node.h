@@ -31,6 +31,7 @@
 #include "database/image_exchange.h"
 #include "database/message_counts.h"
 #include "database/proof.h"
+#include "database/readiness.h"
 #include "database/result_relay.h"
 #include "http/backend.h"
 #include "journal/journal.h"
@@ -106,9 +107,8 @@ class Node final : public http::Backend, public replica::Replica::Events {
   ProofValue poll_agreed_scrub();            // proof.h; index 0 while the store is not open
   // Changes, from wherever there are any (journal_exchange.h). Null: the store isn't open.
   journal::Journal* journal() const;
-  // The last line of /readyz if that fails without asking the leader; empty: it does not.
-  std::string unready() const;
-  bool is_current() const;  // as unready().empty(), but only about this database's copy
+  std::optional<Obstacle> unready() const;  // why /readyz fails without asking the leader
+  bool is_current() const;                  // as !unready(), but only about this database's copy
   const session::RequestTimes& request_times() const { return request_times_; }
   // What was agreed on takes a new start of the process: the caller's matter.
   bool wants_new_start() const;
@@ -164,7 +164,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   };
 
   Parts* parts_if_open() const { return open_.load(std::memory_order_acquire); }
-  std::string obstacle() const;
+  std::optional<Obstacle> obstacle() const;
   void dispatch(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until);
   void forward(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until);
   void forwarded(const std::shared_ptr<session::SqlCall>& call, const std::string& leader_addr, SteadyTime parked_until,

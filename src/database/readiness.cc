@@ -7,6 +7,10 @@
 
 namespace rq::database {
 
+http::TextReply Obstacle::response() const {
+  return cluster::text_reply(503, "[+]node ok" + std::string(lines_before) + "\n[+]" + reason);
+}
+
 void Readiness::answer(const http::ReadyQuery& query, const cluster::View::Leader& leader, http::ReplyFn reply) {
   const SteadyTime deadline = clock_.now() + query.timeout;
   if (leader.self) return check_here(query.sync, deadline, store_.replica().commit().value, std::move(reply));
@@ -32,18 +36,20 @@ bool Readiness::takes_part() const {
   return store_.applied().value >= followed_from_;
 }
 
-std::string Readiness::obstacle() const {
+std::optional<Obstacle> Readiness::obstacle() const {
   if (!takes_part() || !store_.ready() || !foreign_keys_.settled() || !extension_change_.settled())
-    return "\n[+]store not ready";
-  if (const auto error = store_.apply_error()) return "\n[+]store ok\n[+]db not ok: (" + error->text() + ", [])";
-  return store_.log_is_full() ? "\n[+]disk not ok: the Raft log cannot grow" : "";
+    return Obstacle{"store not ready", "\n[+]leader ok"};
+  if (const auto error = store_.apply_error())
+    return Obstacle{"db not ok: (" + error->text() + ", [])", "\n[+]leader ok\n[+]store ok"};
+  if (store_.log_is_full()) return Obstacle{"disk not ok: the Raft log cannot grow", "\n[+]leader ok"};
+  return std::nullopt;
 }
 
 void Readiness::check_here(bool sync, SteadyTime deadline, std::uint64_t leader_commit, http::ReplyFn reply) {
   const std::string so_far = "[+]node ok\n[+]leader ok";
   if (std::uint64_t unasked = 0; view_.conf().contains(view_.self().raft_id))
     followed_from_.compare_exchange_strong(unasked, leader_commit);
-  if (const std::string lines = obstacle(); !lines.empty()) return reply(cluster::text_reply(503, so_far + lines));
+  if (const std::optional<Obstacle> found = obstacle()) return reply(found->response());
   if (!sync) return reply(cluster::text_reply(200, so_far + "\n[+]store ok\n[+]db ok"));
   store_.wait_applied(
       Index{std::max<std::uint64_t>(leader_commit, 1)}, deadline,

@@ -6,6 +6,9 @@
 
 #include <atomic>
 #include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
 
 #include "cluster/view.h"
 #include "database/extension_change.h"
@@ -16,6 +19,17 @@
 
 namespace rq::database {
 
+// Why /readyz fails.
+struct Obstacle {
+  std::string reason;                // the last line of the response
+  std::string_view lines_before{};   // after the first, each beginning with a line break
+  bool is_missing_leader = false;    // and nothing else
+
+  [[nodiscard]] http::TextReply response() const;
+};
+
+inline Obstacle missing_leader() { return {.reason = "leader does not exist", .is_missing_leader = true}; }
+
 class Readiness {
  public:
   Readiness(const cluster::View& view, store::Store& store, const ForeignKeys& foreign_keys,
@@ -23,7 +37,7 @@ class Readiness {
       : view_(view), store_(store), foreign_keys_(foreign_keys), extension_change_(extension_change),
         transport_(transport), clock_(clock) {}
   void answer(const http::ReadyQuery& query, const cluster::View::Leader& leader, http::ReplyFn reply);
-  std::string obstacle() const;  // the lines of a response that fails because of this copy; empty: none
+  std::optional<Obstacle> obstacle() const;  // in this copy
 
  private:
   void check_here(bool sync, SteadyTime deadline, std::uint64_t leader_commit, http::ReplyFn reply);

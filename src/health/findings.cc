@@ -41,8 +41,7 @@ class NodeCheck {
   }
 
   void running() {
-    // A missing leader is a finding of its database.
-    if (!node_.unready().empty() && node_.unready() != "leader does not exist")
+    if (!node_.unready().empty())
       add(Level::Warning, "not_ready", "cluster", name_ + " is not ready: " + node_.unready(),
           "wait if it has just started; otherwise see the other findings and its log");
     check_disk(node_.disk());

@@ -160,28 +160,21 @@ void put_database_metrics(Exposition& out, const health::Node& node, const Viewe
       out.coarse_times(request_times(database->copy().counters()), {{"database", database->name()}});
 }
 
-void put_history_metrics(Exposition& out, const Copy& copy) {
+void put_history_metrics(Exposition& out, const health::Database& database) {
+  const Copy& copy = database.copy();
   if (!copy.has_history()) return;
+  for (const DatabaseFamily& family : database_families())
+    if (const Sample value = family.value(database); value && family.name.starts_with("history_"))
+      out.gauge("rqlite_" + std::string(family.name), family.help, *value);
   const pb::health::Archive& archive = copy.archive();
-  out.gauge("rqlite_history_unrestorable_seconds", "Leader: age of the oldest write that is not restorable yet.",
-            archive.unrestorable_seconds());
-  out.gauge("rqlite_history_failing", "1 while archiving fails on this node.",
-            std::uint64_t{!copy.history().error().empty()});
   out.gauge("rqlite_history_archived_index", "Leader: index of the last archived log entry.", archive.archived_index());
   out.gauge("rqlite_history_restorable_index", "Leader: index of the last restorable log entry.",
             archive.restorable_index());
   out.gauge("rqlite_history_segments", "Leader: log segments written since the timeline began.", archive.segments());
   out.gauge("rqlite_history_bases", "Leader: base backups that the timeline retains.", archive.bases());
-  out.gauge("rqlite_history_missing_files", "Leader: files that the retained states need and the archive lacks.",
-            archive.missing_files());
-  if (!copy.has_test_restore()) return;
-  const health::Job& test = copy.test_restore();
-  out.gauge("rqlite_history_verify_failing", "Leader: 1 if the last test restore failed or was skipped.",
-            std::uint64_t{!test.error().empty()});
-  out.gauge("rqlite_history_verify_last_success_time", "Unix time at which a test restore last succeeded on this node.",
-            test.last_success_unix());
-  out.gauge("rqlite_history_verify_duration_seconds", "How long that test restore took.",
-            static_cast<double>(test.last_duration_ms()) / 1000);
+  if (copy.has_test_restore())
+    out.gauge("rqlite_history_verify_duration_seconds", "How long the last successful test restore took.",
+              static_cast<double>(copy.test_restore().last_duration_ms()) / 1000);
 }
 
 void put_finding_metrics(Exposition& out, const health::Findings& findings) {

@@ -25,7 +25,7 @@ const std::vector<DatabaseFamily>& database_families();
 
 // Nothing if the cluster has only `main`. A family without samples is left out.
 void put_database_metrics(Exposition& out, const health::Node& node, const Viewer& viewer);
-void put_history_metrics(Exposition& out, const health::Copy& copy);
+void put_history_metrics(Exposition& out, const health::Database& database);
 void put_finding_metrics(Exposition& out, const health::Findings& findings);
 
 void put_summary(JsonTree& tree, const health::Database& database);

@@ -359,13 +359,14 @@ std::string metrics_text(const MetricsSources& sources, const std::optional<repl
   out.gauge("rqlite_store_open", "Whether the store is open.", std::uint64_t{store != nullptr});
   if (store != nullptr && view) {
     out.gauge("rqlite_ready", "0 if /readyz fails for a reason on this node, or for lack of a leader.",
-              std::uint64_t{sources.node.unready().empty()});
+              std::uint64_t{!sources.node.unready()});
     put_raft(out, sources, *store, *view);
     put_stages(out, *store);
     put_transactions(out, *store);
     put_database(out, *store);
     put_journal(out, sources.node);
-    if (const health::Copy* const copy = cluster.self().copy(sources.api.database())) put_history_metrics(out, *copy);
+    if (const health::Database* const own = cluster.self().database(sources.api.database()))
+      put_history_metrics(out, *own);
   }
   if (is_main) {
     put_database_metrics(out, *cluster.self().status, viewer);

@@ -185,7 +185,8 @@ health::Node Collector::read(const Scope& scope) {
   out.set_short_of_memory(now < short_of_memory_until_);
   lock.unlock();
   out.set_wall_ms(unix_ms(process_.clock.wall()));
-  out.set_unready(main_.node().unready());
+  if (const auto obstacle = main_.node().unready(); obstacle && !obstacle->is_missing_leader)
+    out.set_unready(obstacle->reason);
   read_disk(*out.mutable_disk());
   const Descriptors files = descriptors();
   out.set_descriptors(as_signed(files.open));
