@@ -133,12 +133,10 @@ def test_the_largest_write_succeeds_and_a_larger_one_gets_413():
                 status, retry_after, text = post(node, "/db/execute", json.dumps([statement]))
                 assert (status, retry_after) == (413, None) and "too large for the memory" in text, (status, text)
         assert leader.rows("SELECT length(a) FROM t") == [[largest]] * 2
-        for path, sql in (
-            ("/db/query", "SELECT length(? || 'x')"),
-            ("/db/request?tx=begin", "INSERT INTO t VALUES(?)"),
-        ):
-            status, _, text = post(leader, path, json.dumps([[sql, "v" * largest]]))
-            assert status == 200 and "error" not in text, (path, text)
+        assert leader.rows(["SELECT length(? || 'x')", "v" * largest]) == [[largest + 1]]
+        transaction = Transaction(leader, "begin", ["INSERT INTO t VALUES(?)", "v" * largest])
+        assert "error" not in str(transaction.first), transaction.first
+        transaction.run(leader, "ROLLBACK")
         cluster.wait_equal_index()
         assert_within_limit(cluster)
 
