@@ -82,9 +82,8 @@ void HistoryCommand::warn(const std::string& text) {
 
 void HistoryCommand::show(const history::Progress& progress) {
   const SteadyTime now = clock.now();
-  if (now < progress_at_) return;
-  const bool terminal = ::isatty(STDERR_FILENO) == 1;
-  progress_at_ = now + std::chrono::milliseconds(terminal || json_progress_ ? 250 : 5000);
+  if (now - progress_at_ < std::chrono::milliseconds(terminal_ || json_progress_ ? 250 : 5000)) return;
+  progress_at_ = now;
   if (json_progress_) {
     JsonTree tree;
     tree["progress"]["phase"] = progress.phase;
@@ -94,8 +93,8 @@ void HistoryCommand::show(const history::Progress& progress) {
     return;
   }
   clear_progress();
-  (void)std::fprintf(stderr, terminal ? "%s" : "%s\n", describe(progress).c_str());
-  progress_shown_ = terminal;
+  (void)std::fprintf(stderr, terminal_ ? "%s" : "%s\n", describe(progress).c_str());
+  progress_shown_ = terminal_;
 }
 
 void HistoryCommand::clear_progress() {

@@ -1,6 +1,8 @@
 // What the subcommands of `rqlited history` have in common. They need only the archive, never a node.
 #pragma once
 
+#include <unistd.h>
+
 #include <atomic>
 #include <memory>
 #include <optional>
@@ -66,7 +68,8 @@ class HistoryCommand {
   std::atomic<bool>& canceled_;
   std::string scratch_;
   bool json_progress_ = false, progress_shown_ = false;
-  SteadyTime progress_at_ = clock.now() + std::chrono::milliseconds(500);
+  const bool terminal_ = ::isatty(STDERR_FILENO) == 1;
+  SteadyTime progress_at_ = clock.now();  // when it was shown last
 };
 
 // They return the exit status. The flags that a subcommand requires are set.
