@@ -35,20 +35,11 @@ if(RQ_TESTS)
   enable_testing()
 endif()
 
-# Lower layers first: a component may only link what stands above it here (tools/check_layers.py
-# holds the table of allowed edges).
-foreach(folder
-    src/sqlite src/base src/text src/tls src/net src/web src/discovery src/io src/command src/sql src/raft src/wal
-    src/replica src/journal src/ledger src/executor src/transaction src/session
-    src/transport src/auth src/config src/backup src/archive src/extensions src/store src/history src/http
-    src/hrana src/changes src/cluster src/catalog src/health src/database src/relay src/restore src/ops src/console src/import
-    src/upgrade tests/support src/app/rqlited examples/kv tests tests/sim tests/scripts bench)
+foreach(folder ${RQ_COMPONENT_DIRS} tests/support src/app/rqlited examples/kv tests tests/sim tests/scripts bench)
   if(EXISTS ${CMAKE_SOURCE_DIR}/${folder}/CMakeLists.txt AND (RQ_TESTS OR NOT folder MATCHES "^tests"))
     add_subdirectory(${folder})
   endif()
 endforeach()
-add_subdirectory(src/shell)
 add_subdirectory(src/app/rqlite)
-add_subdirectory(src/measure)
 add_subdirectory(src/app/rqbench)
 add_subdirectory(packaging)

@@ -49,7 +49,7 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${CMAKE_SOURCE_DI
 # --- our Rust (Cargo.toml lists its crates), built offline from those into one static library. Named here, before all
 # that is compiled: it takes longest.
 set(RQ_RUST_ARCHIVE ${CMAKE_BINARY_DIR}/librq_rust.a)
-file(GLOB rust_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/*/*/src/*.rs ${CMAKE_SOURCE_DIR}/src/*/*/Cargo.toml)
+file(GLOB rust_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/*/*/*/src/*.rs ${CMAKE_SOURCE_DIR}/src/*/*/*/Cargo.toml)
 add_custom_command(
   OUTPUT ${RQ_RUST_ARCHIVE}
   COMMAND ${RQ_CARGO} library ${RQ_RUST_ARCHIVE}

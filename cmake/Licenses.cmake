@@ -83,7 +83,7 @@ function(rq_write_licenses out)
   rq_append_file(text "the tables of encodings in crate encoding_rs" ${tables})
   file(WRITE ${out}.txt "${text}")
   rq_append_file(text "in the console: CodeMirror, uPlot and what they use"
-                 ${CMAKE_SOURCE_DIR}/src/console/web/vendor/LICENSES.txt)
+                 ${CMAKE_SOURCE_DIR}/src/admin/console/web/vendor/LICENSES.txt)
   # In pieces: no compiler has to take a literal of 100 kB.
   set(source "#include \"app/rqlited/licenses.h\"\n\nnamespace rq::app {\nstd::string_view licenses() {\n")
   # An array, because GCC does not count more than 262,144 characters at compile time.

@@ -9,22 +9,29 @@ import re
 import sys
 
 top = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-allowed = {}
+allowed, group_of, groups = {}, {}, []
 for line in open(os.path.join(top, "tools/layers.txt")):
     line = line.split("#")[0].strip()
-    if line:
+    if line.startswith("["):
+        groups.append(line.strip("[]"))
+    elif line:
         folder, _, rest = line.partition(":")
-        allowed[folder.strip()] = rest.split()
+        allowed[folder], group_of[folder] = rest.split(), groups[-1]
 
 problems, edges = [], {}
+for folder, targets in allowed.items():
+    for target in set(targets) - {"*"}:
+        if groups.index(group_of[target]) > groups.index(group_of[folder]):
+            problems.append("tools/layers.txt: %s names %s, which is in a later group" % (folder, target))
 for root, _, names in os.walk(os.path.join(top, "src")):
     for name in names:
         if not name.endswith((".cc", ".h")) or name.endswith("_test.cc") or name.startswith("test_"):
             continue
         path = os.path.join(root, name)
-        folder = os.path.relpath(path, os.path.join(top, "src")).split(os.sep)[0]
-        if folder not in allowed:
-            problems.append("%s: folder %s is not in tools/layers.txt" % (path, folder))
+        group, folder = os.path.relpath(path, os.path.join(top, "src")).split(os.sep)[:2]
+        folder = "app" if group == "app" else folder
+        if group_of.get(folder) != group:
+            problems.append("%s: tools/layers.txt does not list %s in the group %s" % (path, folder, group))
             continue
         for number, line in enumerate(open(path, encoding="utf-8"), 1):
             found = re.match(r'#include "([a-z0-9_]+)/', line)

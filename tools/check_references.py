@@ -2,8 +2,10 @@
 """Checks that what comments and pages refer to is there: files, and the headings of pages.
 
 Checked are links between pages (`[text](page.md#heading)`), and in comments and pages each path that is written out
-(`docs/reference/http.md#values`, `replica/driver.cc`). A path begins at the top, in src/, in tests/ or beside the file
-that names it. References by a bare number are refused: `section 5` needs a document that everybody has before it (an
+(`docs/reference/http.md#values`, `replica/driver.cc`). A path begins at the top, in src/ or a group there, in tests/
+or beside the file that names it.
+
+References by a bare number are refused: `section 5` needs a document that everybody has before it (an
 RFC, a page of sqlite.org), `trap 4` needs the file to name the page with the table of traps.
 """
 import functools
@@ -13,6 +15,7 @@ import sys
 
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 FOLDERS = ("src", "cmake", "docs", "tests", "tools", "bench", "examples", "packaging")
+PLACES = ("", "src", *("src/" + group for group in os.listdir(os.path.join(TOP, "src"))), "tests")
 COMMENT = {
     **dict.fromkeys((".cc", ".h", ".c", ".rs", ".proto"), "//"),
     **dict.fromkeys((".py", ".cmake", ".sh", ".txt", ".yaml", ".yml", ".service", ""), "#"),
@@ -96,7 +99,7 @@ def check_comments(name):
         for target, heading in PATH.findall(text):
             if "/" not in target and not target.endswith(".md"):
                 continue  # a file of this folder, or a name like any other
-            problem = missing(target, heading[1:], ["", "src", "tests", os.path.dirname(name)])
+            problem = missing(target, heading[1:], [*PLACES, os.path.dirname(name)])
             if problem:
                 yield number, problem
         for number_of_design in DESIGN.findall(text):

@@ -20,7 +20,7 @@ TOP = pathlib.Path(__file__).resolve().parent.parent
 
 def is_counted(path):
     parts = path.parts
-    if len(parts) < 3 or parts[0] != "src" or parts[1] not in FOLDERS:
+    if len(parts) < 4 or parts[0] != "src" or parts[2] not in FOLDERS:
         return False
     return not (path.stem.endswith("_test") or path.stem.startswith("test_"))
 
@@ -70,7 +70,7 @@ def main():
     total = [0, 0, 0, 0]
     print(f"{'folder':<12}{'lines':>8}{'run':>8}{'':>9}{'branches':>10}{'taken':>8}")
     for folder in FOLDERS:
-        files = [path for path in runs if path.parts[1] == folder]
+        files = [path for path in runs if path.parts[2] == folder]
         lines = sum(len(runs[path]) for path in files)
         run = sum(1 for path in files for count in runs[path].values() if count)
         ways = sum(len(taken) for path in files for taken in branches[path].values())

@@ -19,6 +19,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parent.parent
+INCLUDE_DIRECTORIES = [TOP / "src", *sorted(TOP.glob("src/*")), TOP / "tests"]
 MAX_FILES = 12  # bounds the compiler's memory, and the time to rebuild after an edit
 
 COMMENT_OR_LITERAL = re.compile(
@@ -97,7 +98,7 @@ def read_declarations(tokens: list[str], is_header: bool, found: Scan) -> None:
 def scan(path: Path) -> Scan:
     text = path.read_text()
     names = re.findall(r'^#include "(.*\.h)"', text, re.M)
-    includes = [base / name for name in names for base in (path.parent, TOP / "src", TOP / "tests")]
+    includes = [base / name for name in names for base in (path.parent, *INCLUDE_DIRECTORIES)]
     code = COMMENT_OR_LITERAL.sub(lambda match: " " if match[0][0] == "/" else " 0 ", text)
     code = re.sub(r"^[ \t]*#\s*include.*", "", code, flags=re.M)
     found = Scan(

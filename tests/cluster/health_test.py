@@ -65,7 +65,7 @@ def test_every_report_shows_a_blocked_database_and_its_remedy_works():
 
 
 def test_the_remedies_name_only_commands_flags_and_routes_that_exist_and_every_code_is_explained():
-    source = "".join(path.read_text() for path in (TOP / "src/health").glob("*findings.cc"))
+    source = "".join(path.read_text() for path in (TOP / "src/node/health").glob("*findings.cc"))
     source = re.sub(r'"\s*\+ name_ \+\s*"', "shop", re.sub(r'"\s*\+ prefix_ \+\s*"', "", source))
     texts = " ".join(re.findall(r'"((?:[^"\\\n]|\\.)*)"', source))
     with Cluster(1) as cluster:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""-otlp-endpoint: a collector that decodes what comes by http/protobuf. (gRPC: src/web/grpc_test.cc.)"""
+"""-otlp-endpoint: a collector that decodes what comes by http/protobuf. (gRPC: src/platform/web/grpc_test.cc.)"""
 import http.server
 import os
 import queue

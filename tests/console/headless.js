@@ -8,14 +8,14 @@
 //     `old`: /db/session responds with 501; `lose`: the response does not arrive
 // `between` is executed after each request of the export. `fail` replaces the response to its third page.
 import { readFileSync, writeFileSync } from "node:fs";
-import { loadSession } from "../../src/console/web/lib/api.js";
-import { filterFor, readAddress } from "../../src/console/web/lib/browse.js";
-import { decode, readSheet } from "../../src/console/web/lib/csv.js";
-import { write } from "../../src/console/web/lib/export.js";
-import { insertRows, matchColumns, warningsFor } from "../../src/console/web/lib/insert.js";
-import { scan } from "../../src/console/web/lib/scan.js";
-import { loadSchema } from "../../src/console/web/lib/schema.js";
-import { Session } from "../../src/console/web/lib/session.js";
+import { loadSession } from "../../src/admin/console/web/lib/api.js";
+import { filterFor, readAddress } from "../../src/admin/console/web/lib/browse.js";
+import { decode, readSheet } from "../../src/admin/console/web/lib/csv.js";
+import { write } from "../../src/admin/console/web/lib/export.js";
+import { insertRows, matchColumns, warningsFor } from "../../src/admin/console/web/lib/insert.js";
+import { scan } from "../../src/admin/console/web/lib/scan.js";
+import { loadSchema } from "../../src/admin/console/web/lib/schema.js";
+import { Session } from "../../src/admin/console/web/lib/session.js";
 
 const kFailures = {
   lost: () => new Response("the transaction was open for too long", { status: 409 }),

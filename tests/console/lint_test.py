@@ -12,7 +12,7 @@ from npm import SETTINGS, TOP, installed
 programs = os.path.join(installed(), ".bin")
 biome = [os.path.join(programs, "biome"), "check", "--config-path=" + SETTINGS, "--error-on-warnings"]
 checks = [
-    biome + (["--write"] if "--fix" in sys.argv else []) + ["src/console/web"],
+    biome + (["--write"] if "--fix" in sys.argv else []) + ["src/admin/console/web"],
     [os.path.join(programs, "tsc"), "--project", SETTINGS],
 ]
 failed = sum(subprocess.run(check, cwd=TOP, check=False).returncode != 0 for check in checks)

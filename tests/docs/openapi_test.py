@@ -199,7 +199,7 @@ def test_references_resolve_and_components_are_used():
 
 
 def test_query_parameters_are_those_that_the_server_parses():
-    source = (TOP / "src/http/request_target.cc").read_text(encoding="utf-8")
+    source = (TOP / "src/api/http/request_target.cc").read_text(encoding="utf-8")
     parsed = set(re.findall(r'(?:flag\(|text\(|\(pairs, )"(\w+)"', source))
     parsed -= {"retries"}  # has no effect
     parsed |= {"seconds"}  # the profiler parses it

@@ -1,7 +1,7 @@
 // Runs the console's script runner for forms.py: a request on each line of stdin, its response on a line of stdout.
 import { createInterface } from "node:readline";
-import { stringify } from "../../src/console/web/lib/json64.js";
-import { Session } from "../../src/console/web/lib/session.js";
+import { stringify } from "../../src/admin/console/web/lib/json64.js";
+import { Session } from "../../src/admin/console/web/lib/session.js";
 
 const authorization = `Basic ${Buffer.from(process.argv[2]).toString("base64")}`;
 const send = fetch;

@@ -1,4 +1,4 @@
-// What the journals of changes promise (src/journal/journal.h), watched from outside over all members and all their
+// What the journals of changes promise (journal/journal.h), watched from outside over all members and all their
 // lives: one record for each entry, equal on all, and together they are enough to keep a copy of the tables.
 // Each function answers what is wrong, or nothing.
 #pragma once

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Makes src/console/web/vendor/ anew: CodeMirror and uPlot, one file each, from the versions that package-lock.json pins,
+# Makes src/admin/console/web/vendor/ anew: CodeMirror and uPlot, one file each, from the versions that package-lock.json pins,
 # and the licences of all that is in them. Needs node and npm; its output is checked in, so that building doesn't.
 # A new version: change package.json, then `npm install --package-lock-only` in this directory, then this script.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-vendor=$here/../../src/console/web/vendor
+vendor=$here/../../src/admin/console/web/vendor
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 

@@ -1,4 +1,4 @@
-// What src/console/web/vendor/codemirror.js holds: the parts of CodeMirror 6 that the SQL editor needs.
+// What src/admin/console/web/vendor/codemirror.js holds: the parts of CodeMirror 6 that the SQL editor needs.
 //
 // An editor must stand in a shadow root (`new EditorView({ root: host.attachShadow({ mode: "open" }), … })`): there it
 // adds its styles by CSSOM, which the page's Content-Security-Policy allows; <style> elements it doesn't.

@@ -1,2 +1,2 @@
-// What src/console/web/vendor/uplot.js holds.
+// What src/admin/console/web/vendor/uplot.js holds.
 export { default } from "uplot";

@@ -29,7 +29,7 @@ add_dependencies(rqlited_parts build_info)
 # be to its peers. For tests of upgrades; that one file of the executor takes the place of the library's.
 option(RQ_SECOND_ENGINE "build rqlited_next, whose engine has another fingerprint" OFF)
 if(RQ_SECOND_ENGINE)
-  add_executable(rqlited_next ${CMAKE_SOURCE_DIR}/src/executor/fingerprint.cc
+  add_executable(rqlited_next ${CMAKE_SOURCE_DIR}/src/state/executor/fingerprint.cc
     ${CMAKE_SOURCE_DIR}/tests/cluster/next_engine.cc)
   target_compile_options(rqlited_next PRIVATE ${RQ_WARNINGS})
   target_compile_definitions(rqlited_next PRIVATE RQ_ENGINE_TAG="next")

@@ -55,7 +55,7 @@ void raise_file_limit() {
 }  // namespace
 
 int main(int argc, char** argv) {
-  // for no PRAGMA either: src/sql/reader.h
+  // for no PRAGMA either: src/query/sql/reader.h
   ::sqlite3_config(SQLITE_CONFIG_MMAP_SIZE, sqlite3_int64{0}, sqlite3_int64{0});
   sql::HeapMeter::install();
   ::setenv("TZ", "UTC", 1);  // stored times are UTC whatever the machine says (SQL's localtime too)

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { AnswerReader } from "../../../src/console/web/lib/answer.js";
+import { AnswerReader } from "../../../src/admin/console/web/lib/answer.js";
 
 const kAnswer =
   '{"results":[{"columns":["a,[b"," c "],"types":["integer","text"],"values":[[1,"x]]\\""],[2,{"blob":"AP8="}],[3,null]],' +

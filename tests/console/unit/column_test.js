@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { affinityOf, storedIn, typedFor, typeFor, warningFor } from "../../../src/console/web/lib/column.js";
-import { Numeral } from "../../../src/console/web/lib/json64.js";
-import { withEdit } from "../../../src/console/web/lib/parameter.js";
-import { literal } from "../../../src/console/web/lib/sql.js";
+import { affinityOf, storedIn, typedFor, typeFor, warningFor } from "../../../src/admin/console/web/lib/column.js";
+import { Numeral } from "../../../src/admin/console/web/lib/json64.js";
+import { withEdit } from "../../../src/admin/console/web/lib/parameter.js";
+import { literal } from "../../../src/admin/console/web/lib/sql.js";
 
 const columnOf = (type) => ({ name: "c", type, affinity: affinityOf(type, true) });
 const typed = (text, type) => typedFor({ type: typeFor(columnOf(type)), text }, columnOf(type));

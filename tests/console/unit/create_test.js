@@ -1,7 +1,7 @@
 // The statement that the form for a new table makes.
 import assert from "node:assert/strict";
 import test from "node:test";
-import { tableSql } from "../../../src/console/web/lib/create.js";
+import { tableSql } from "../../../src/admin/console/web/lib/create.js";
 
 test("keys, rules, defaults and references", () => {
   assert.equal(

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { decode, readSheet } from "../../../src/console/web/lib/csv.js";
-import { literal } from "../../../src/console/web/lib/sql.js";
+import { decode, readSheet } from "../../../src/admin/console/web/lib/csv.js";
+import { literal } from "../../../src/admin/console/web/lib/sql.js";
 
 /** The rows as SQL, which shows the types. */
 const rowsOf = (text, options) => readSheet(text, options).rows.map((row) => row.map(literal).join(" "));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import { consoleOf, destination, matches, rootOf } from "../../../src/console/web/lib/databases.js";
+import { consoleOf, destination, matches, rootOf } from "../../../src/admin/console/web/lib/databases.js";
 
 const me = (more) => ({ database: "main", prefixed: false, default_database: "", databases: ["main"], ...more });
 

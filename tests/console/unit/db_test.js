@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "node:test";
-import { post } from "../../../src/console/web/lib/db.js";
+import { post } from "../../../src/admin/console/web/lib/db.js";
 
 const kWhole = '{"results":[{"columns":["a"],"types":[""],"values":[[1]]}]}';
 

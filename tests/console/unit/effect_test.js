@@ -1,9 +1,9 @@
 // What the console concludes from failed responses.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { failedWriteInWords } from "../../../src/console/web/lib/api.js";
-import { post } from "../../../src/console/web/lib/db.js";
-import { Session } from "../../../src/console/web/lib/session.js";
+import { failedWriteInWords } from "../../../src/admin/console/web/lib/api.js";
+import { post } from "../../../src/admin/console/web/lib/db.js";
+import { Session } from "../../../src/admin/console/web/lib/session.js";
 
 const kBase = "http://127.0.0.1/";
 

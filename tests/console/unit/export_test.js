@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { write as writeFile } from "../../../src/console/web/lib/export.js";
-import { Bytes, RawText, Real } from "../../../src/console/web/lib/json64.js";
-import { safeFileName } from "../../../src/console/web/lib/save.js";
+import { write as writeFile } from "../../../src/admin/console/web/lib/export.js";
+import { Bytes, RawText, Real } from "../../../src/admin/console/web/lib/json64.js";
+import { safeFileName } from "../../../src/admin/console/web/lib/save.js";
 
 /** The file's text, and what the format has changed. */
 async function write(format, rows, columns = ["a", "b"]) {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Bytes, isTakenForBlob, parse, Real, stringify } from "../../../src/console/web/lib/json64.js";
+import { Bytes, isTakenForBlob, parse, Real, stringify } from "../../../src/admin/console/web/lib/json64.js";
 
 test("each type of SQLite stays what it is", () => {
   const row = parse(

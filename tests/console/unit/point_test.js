@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { zoned } from "../../../src/console/web/lib/point.js";
+import { zoned } from "../../../src/admin/console/web/lib/point.js";
 
 test("a time is shown with the offset that its zone had at that time", () => {
   for (const [zone, time, text] of [

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { arrange } from "../../../src/console/web/lib/relations.js";
+import { arrange } from "../../../src/admin/console/web/lib/relations.js";
 
 /** Points along a path of M, C and H commands. */
 function* pointsOf(path) {

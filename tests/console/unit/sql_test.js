@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { Bytes, Real } from "../../../src/console/web/lib/json64.js";
-import { literal, name, parameterSlots, parametersOf, reads, split, statementAt } from "../../../src/console/web/lib/sql.js";
+import { Bytes, Real } from "../../../src/admin/console/web/lib/json64.js";
+import { literal, name, parameterSlots, parametersOf, reads, split, statementAt } from "../../../src/admin/console/web/lib/sql.js";
 
 test("statements end at semicolons outside of quotes, comments and triggers", () => {
   const cases = readFileSync(new URL("statements.txt", import.meta.url), "utf8").replace(/^(#.*\n)+/, "");

@@ -1,4 +1,4 @@
-//! Mathematical functions for SQLite (src/sqlite/engine.c), computed by the crate libm in plain arithmetic: one C
+//! Mathematical functions for SQLite (src/query/sqlite/engine.c), computed by the crate libm in plain arithmetic: one C
 //! library, or one processor, rounds the last bit otherwise than the next, and what statements compute with them is
 //! stored on all nodes.
 

@@ -10,7 +10,7 @@ mod outbox;
 mod payload;
 mod store;
 
-extern crate encoding_c as _; // for src/text, see Cargo.toml
+extern crate encoding_c as _; // for src/platform/text, see Cargo.toml
 
 use abi::*;
 use machine::{Fail, Machine, Outcome, Settings, Start};

@@ -65,7 +65,7 @@ def main() -> int:
             for hunk in read_hunks(patch):
                 text = apply(text, hunk)
     except PatchError as error:
-        print(f"{error} (see src/sqlite/README.md)", file=sys.stderr)
+        print(f"{error} (see src/query/sqlite/README.md)", file=sys.stderr)
         return 1
     options.output.write_text(text[1:], encoding="utf-8")
     return 0

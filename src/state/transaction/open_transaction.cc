@@ -466,8 +466,8 @@ bool OpenTransaction::find_uses() {
   const std::size_t bytes = ends ? 0 : view_->text_bytes() + text.ByteSizeLong();
   if (bytes > ground_.limits.bytes) return fail_statement(kTooLarge, SQLITE_FULL);
   if (bytes > kUnreservedBytes && !memory_.try_resize(request_cost(bytes))) {
-    const bool is_alone_too_large = process_budget().refuse(request_cost(bytes)).code == Errc::TooLarge;
-    return is_alone_too_large ? fail_statement(kTooLargeForMemory, SQLITE_FULL) : fail_statement(kNoMemory, SQLITE_BUSY);
+    const bool never_fits = process_budget().refuse(request_cost(bytes)).code == Errc::TooLarge;
+    return never_fits ? fail_statement(kTooLargeForMemory, SQLITE_FULL) : fail_statement(kNoMemory, SQLITE_BUSY);
   }
   if (ends && (facts & sql::kMany) != 0 && goes_on_behind_end(text.sql()))
     return fail_statement(kBehindEnd, SQLITE_ERROR);

@@ -16,7 +16,7 @@ namespace {
 using Ends = Streams::Ends;
 
 constexpr std::string_view kBadRequest = "HRANA_PROTO_ERROR", kExpired = "STREAM_EXPIRED", kUnknown = "OUTCOME_UNKNOWN";
-constexpr std::string_view kNoKeys = "this node has not joined its cluster yet; resend the request, or use another node";
+constexpr std::string_view kNoKeys = "this node has not joined its cluster yet; resend the request";
 constexpr std::string_view kNoAnswer =
     "the node that holds this stream became unreachable before it responded; roll back the transaction and retry it";
 

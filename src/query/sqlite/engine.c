@@ -33,7 +33,7 @@ static int viewGetColumnNames(struct Parse* parse, struct Table* view);
 static struct Trigger* fkActionTrigger(struct Parse* parse, struct Table* table, struct FKey* key,
                                        struct ExprList* changes);
 
-/* Mathematical functions come from src/raft/engine/src/math.rs. */
+/* Mathematical functions come from src/consensus/raft/engine/src/math.rs. */
 #define SQLITE_ENABLE_MATH_FUNCTIONS 1
 #define _GNU_SOURCE 1 /* as sqlite3.c has them, for the headers */
 #define _FILE_OFFSET_BITS 64
