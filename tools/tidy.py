@@ -10,7 +10,13 @@ LINE_MAX, FILE_MAX = 120, 1050
 BANNED = {
     r"system_clock::now": ("src/platform/base/clock.cc",),
     r"random_device|\bstd::rand\b|\bsrand\(": (),
-    r"\bgetenv\(": ("src/admin/ops/process_status.cc", "src/platform/tls/tls.cc", "src/platform/net/names.cc", "src/app/"),
+    r"\bgetenv\(": (
+        "src/admin/ops/process_status.cc",
+        "src/admin/ops/telemetry.cc",
+        "src/platform/tls/tls.cc",
+        "src/platform/net/names.cc",
+        "src/app/",
+    ),
     # sql::Connection::open() says for what each connection is; tests and the benchmark look at files by themselves.
     r"\bsqlite3_open": (
         "src/query/sql/connection.cc",
@@ -24,7 +30,7 @@ BANNED = {
     # Use ledger::paths_in(). The importer also names the files of rqlite.
     r'"/?db\.(sqlite(-wal|-shm)?|ledger)"': ("src/state/ledger/recovery.h", "src/recovery/import/placement.cc", "tests/", "bench/"),
     # Everything else uses the functions of Store and Database.
-    r"[.>]replica\(\)": ("src/state/store/", "src/node/database/", "src/app/rqlited/database.cc", "tests/"),
+    r"[.>]replica\(\)": ("src/state/store/", "src/node/database/", "src/node/hosting/database.cc", "tests/"),
     # Error::effect says whether a write happened. Only the errors of older nodes get theirs from a list of codes.
     r"\bbool \w*(no_effect|without_effect|never_proposed|is_refusal)\w*(\(| =)(?!.*\beffect\b)": (),
     # Decide by Error::code, cause or effect. These read the texts of toml++, etcd, SQLite and earlier releases.

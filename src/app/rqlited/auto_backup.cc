@@ -2,12 +2,12 @@
 #include <cstdlib>
 #include <optional>
 
-#include "app/rqlited/databases.h"
-#include "app/rqlited/part.h"
+#include "app/rqlited/parts.h"
 #include "archive/locations.h"
 #include "archive/uploader.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "hosting/databases.h"
 #include "restore/backup_plan.h"
 #include "restore/catalog_archiver.h"
 #include "restore/first_load.h"
@@ -30,7 +30,7 @@ std::optional<std::chrono::nanoseconds> retention_of(const archive::BackupConfig
 
 class ThisDatabase final : public archive::Database {
  public:
-  ThisDatabase(const database::Node& node, store::Store& store, const Clock& clock, const Databases& databases,
+  ThisDatabase(const database::Node& node, store::Store& store, const Clock& clock, const hosting::Databases& databases,
                catalog::DatabaseId id)
       : node_(node), store_(store), clock_(clock), databases_(databases), id_(id) {}
 
@@ -61,7 +61,7 @@ class ThisDatabase final : public archive::Database {
   const database::Node& node_;
   store::Store& store_;
   const Clock& clock_;
-  const Databases& databases_;
+  const hosting::Databases& databases_;
   const catalog::DatabaseId id_;
 };
 
@@ -162,7 +162,7 @@ class AutoBackup final : public Part {
   Metrics* metrics_ = nullptr;
   database::Node* node_ = nullptr;
   const DatabaseInfo* info_ = nullptr;
-  const Databases* databases_ = nullptr;
+  const hosting::Databases* databases_ = nullptr;
   std::optional<archive::BackupConfig> main_config_;  // only in the other databases
   std::optional<restore::CatalogArchiver> catalog_;            // only in `main`
   std::optional<ThisDatabase> database_;

@@ -5,13 +5,13 @@
 #include <atomic>
 #include <cstdlib>
 
-#include "app/rqlited/databases.h"
-#include "app/rqlited/part.h"
-#include "archive/locations.h"
+#include "app/rqlited/parts.h"
 #include "archive/downloader.h"
+#include "archive/locations.h"
 #include "base/go_text.h"
 #include "base/log.h"
 #include "base/log_event.h"
+#include "hosting/databases.h"
 #include "restore/backup_plan.h"
 #include "restore/first_load.h"
 #include "restore/procedure.h"
@@ -205,7 +205,7 @@ class AutoRestore final : public Part {
   database::Node* node_ = nullptr;
   Clock* clock_ = nullptr;
   Metrics* metrics_ = nullptr;
-  Databases* databases_ = nullptr;
+  hosting::Databases* databases_ = nullptr;
   std::shared_ptr<restore::RestoreQueue> queue_ = std::make_shared<restore::RestoreQueue>();
   restore::BackupPlan plan_;               // only in `main`
   std::unique_ptr<archive::Storage> place_;  // only in the others

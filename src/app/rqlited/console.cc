@@ -2,6 +2,7 @@
 // asks (docs/reference/http.md#console). Also /activity, which shares its RPC and stays when the console is disabled.
 //
 // Each database has its own instance under /d/NAME/, which knows only that database's node and routes.
+#include "app/rqlited/parts.h"
 #include "console/assets.h"
 
 #include <memory>
@@ -9,10 +10,6 @@
 #include <string>
 #include <string_view>
 
-#include "app/rqlited/console_settings.h"
-#include "app/rqlited/databases.h"
-#include "app/rqlited/part.h"
-#include "app/rqlited/plain_page.h"
 #include "app/rqlited/version.h"
 #include "auth/sessions.h"
 #include "console/activity.h"
@@ -20,8 +17,11 @@
 #include "console/live.h"
 #include "console/logouts.h"
 #include "console/members.h"
+#include "console/plain_page.h"
+#include "console/settings.h"
 #include "console/sign_in.h"
 #include "console/support.h"
+#include "hosting/databases.h"
 
 namespace rq::app {
 namespace {
@@ -36,9 +36,9 @@ struct Shared {
   console::Logouts* logouts = nullptr;     // null: there are no users
 };
 
-std::vector<std::string> names_of(const Databases& databases) {
+std::vector<std::string> names_of(const hosting::Databases& databases) {
   std::vector<std::string> names{std::string(kMainDatabase)};
-  const std::shared_ptr<const Databases::Snapshot> state = databases.snapshot();
+  const std::shared_ptr<const hosting::Databases::Snapshot> state = databases.snapshot();
   for (const auto& [name, entry] : state->catalog->databases)
     if (entry.state == catalog::State::Ready) names.push_back(name);
   return names;
@@ -71,9 +71,9 @@ class Console final : public Part {
     if (is_main) {
       shared_ = std::make_shared<Shared>();
       shared_->cluster = &around.node.view();
-      add_console_settings(around, *disk_);
+      console::add_settings(around, *disk_);
     }
-    add_plain_page(around);
+    console::add_plain_page(around);
     if (read_only_) around.api.keep_console_read_only();
     around.api.name_cookie_after([view = shared_->cluster] { return view->cluster_id(); });
     auth::Authority* const authority = is_main ? around.api.authority() : nullptr;  // `main` keeps the sessions

@@ -1,5 +1,6 @@
 // rqlited doctor [flags] DIR: what the machine and the network lack for a node with these flags, and what to do about
 // it. Exit code 0: nothing is bad; 1: something is; 2: wrong flags.
+#include "app/rqlited/parts.h"
 #include "ops/doctor.h"
 
 #include <cstdio>
@@ -7,12 +8,11 @@
 
 #include "app/rqlited/commands.h"
 #include "app/rqlited/discovery.h"
-#include "app/rqlited/inspect/directory_check.h"
-#include "app/rqlited/part.h"
 #include "app/rqlited/version.h"
 #include "base/log.h"
 #include "config/flags.h"
 #include "io/posix_disk.h"
+#include "ops/directory_check.h"
 
 namespace rq::app {
 namespace {
@@ -61,7 +61,7 @@ int doctor(int argc, char** argv) {
   for (const std::string& line : settings.origins) tell({ops::Finding::Level::Ok, "configuration", line});
   for (const std::string& line : settings.warnings) tell({ops::Finding::Level::Warning, "configuration", line});
   const bool running = ops::examine(options, access_from_environment(), disk, clock, tell);
-  for (const ops::Finding& finding : check_directory(disk, options.data_dir, running)) tell(finding);
+  for (const ops::Finding& finding : ops::check_directory(disk, options.data_dir, running)) tell(finding);
   if (const std::optional<ops::Finding> finding = look_at_discovery(options, disk, clock)) tell(*finding);
   std::printf("%d %s, %d %s%s\n", bad, bad == 1 ? "problem" : "problems", warnings,
               warnings == 1 ? "warning" : "warnings", skipped.c_str());

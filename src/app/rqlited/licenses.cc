@@ -1,7 +1,8 @@
 // GET /licenses: the notices of everything that is part of this program.
 #include "app/rqlited/licenses.h"
 
-#include "app/rqlited/part.h"
+
+#include "app/rqlited/parts.h"
 
 namespace rq::app {
 namespace {

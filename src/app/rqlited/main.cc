@@ -9,7 +9,7 @@
 
 #include "app/rqlited/commands.h"
 #include "app/rqlited/heap.h"
-#include "app/rqlited/part.h"
+#include "app/rqlited/parts.h"
 #include "app/rqlited/replace.h"
 #include "app/rqlited/server.h"
 #include "app/rqlited/signals.h"
@@ -19,22 +19,6 @@
 #include "config/flags.h"
 #include "ops/fatal_signals.h"
 #include "sql/heap_meter.h"
-
-namespace rq::app {
-
-#define RQ_PART(name) std::unique_ptr<Part> make_##name();
-#include "app/rqlited/parts.inc"
-#undef RQ_PART
-
-std::vector<std::unique_ptr<Part>> make_parts() {
-  std::vector<std::unique_ptr<Part>> parts;
-#define RQ_PART(name) parts.push_back(make_##name());
-#include "app/rqlited/parts.inc"
-#undef RQ_PART
-  return parts;
-}
-
-}  // namespace rq::app
 
 #ifdef __SANITIZE_ADDRESS__
 #include <sanitizer/lsan_interface.h>

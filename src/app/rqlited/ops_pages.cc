@@ -3,9 +3,9 @@
 
 #include <optional>
 
-#include "app/rqlited/health/monitor.h"
-#include "app/rqlited/part.h"
+#include "app/rqlited/parts.h"
 #include "app/rqlited/version.h"
+#include "hosting/monitor.h"
 #include "ops/counters.h"
 #include "ops/database_summary.h"
 #include "ops/findings_page.h"
@@ -38,7 +38,7 @@ class OpsPages final : public Part {
               .started = around.started};
     ops::add_metrics_page({around.node, around.api, around.server, around.workers, around.metrics, facts_.commit,
                            around.started, [this] { return cluster(); }});
-    ops::add_findings_page(around.api, std::bind_front(&Monitor::survey, &around.monitor));
+    ops::add_findings_page(around.api, std::bind_front(&hosting::Monitor::survey, &around.monitor));
     ops::add_debug_vars(around.api, around.metrics, around.node, around.command_line);
     // Profiles show the threads of all databases.
     if (around.database.is_main()) profiles_.emplace(around.command_line).add_to(around.api);

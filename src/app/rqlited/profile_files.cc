@@ -1,7 +1,7 @@
 // -cpu-profile and -mem-profile: what the whole process did, in files that are written when it has stopped.
 #include <filesystem>
 
-#include "app/rqlited/part.h"
+#include "app/rqlited/parts.h"
 #include "base/log.h"
 #include "ops/cpu_sampler.h"
 #include "ops/profiles.h"

@@ -4,14 +4,14 @@
 #include <filesystem>
 
 #include "app/rqlited/commands.h"
-#include "app/rqlited/inspect/dry_disk.h"
-#include "app/rqlited/inspect/stored_databases.h"
-#include "app/rqlited/part.h"
+#include "app/rqlited/parts.h"
 #include "base/go_text.h"
 #include "config/flags.h"
 #include "database/attached_catalog.h"
 #include "executor/attempt.h"
 #include "io/posix_disk.h"
+#include "ops/dry_disk.h"
+#include "ops/stored_databases.h"
 #include "store/quarantine.h"
 #include "store/recover.h"
 
@@ -85,19 +85,19 @@ constexpr const char* kPeersAreForNodes =
     "at the next start. To recover one database while main has a quorum, use POST /databases/NAME/recover";
 
 // If the catalog is unreadable, they are named after their own files.
-Result<std::vector<StoredDatabase>> databases_in(io::Disk& disk, const std::string& dir) {
+Result<std::vector<ops::StoredDatabase>> databases_in(io::Disk& disk, const std::string& dir) {
   if (!disk.exists(dir + "/databases").value_or(true)) return std::vector<StoredDatabase>();
-  DryDisk dry(disk);
+  ops::DryDisk dry(disk);
   const Result<store::LogPosition> main = store::look_at_log(dry, dir);
   const Result<catalog::Catalog> known = main ? database::catalog_in(main->record) : fail(main.error());
-  return read_stored_databases(disk, dir, known ? &*known : nullptr);
+  return ops::read_stored_databases(disk, dir, known ? &*known : nullptr);
 }
 
-std::string copy_line(const StoredDatabase& database) {
+std::string copy_line(const ops::StoredDatabase& database) {
   std::string line = database.name + ", ID " + hex_text(database.id.value) + ", ";
   line += database.dropped ? "dropped" : database.listed ? name_of(*database.listed) : "not in the catalog";
   if (!database.state) return line + ": unusable: " + database.state.error().text();
-  const StoredState& state = *database.state;
+  const ops::StoredState& state = *database.state;
   if (state.position.empty) return line + ": no data yet";
   line += ": last index " + std::to_string(state.position.last.value) + " of term " +
           std::to_string(state.position.last_term.value) + ", applied index " +
@@ -108,13 +108,13 @@ std::string copy_line(const StoredDatabase& database) {
 }
 
 // A name can also be on the directory of a dropped database, or of one that the catalog does not list.
-Result<StoredDatabase> find_copy(io::Disk& disk, const std::string& dir, const std::string& name) {
-  RQ_TRY(std::vector<StoredDatabase> found, databases_in(disk, dir));
+Result<ops::StoredDatabase> find_copy(io::Disk& disk, const std::string& dir, const std::string& name) {
+  RQ_TRY(std::vector<ops::StoredDatabase> found, databases_in(disk, dir));
   std::erase_if(found,
-                [&name](const StoredDatabase& one) { return one.name != name && hex_text(one.id.value) != name; });
+                [&name](const ops::StoredDatabase& one) { return one.name != name && hex_text(one.id.value) != name; });
   if (found.empty())
     return fail(Errc::NotFound, "this node has no copy of database " + name + "; run without flags to list its copies");
-  if (found.size() > 1) std::erase_if(found, [](const StoredDatabase& one) { return !one.listed; });
+  if (found.size() > 1) std::erase_if(found, [](const ops::StoredDatabase& one) { return !one.listed; });
   if (found.size() != 1)
     return fail(Errc::BadRequest, "several directories are named " + name + "; pass the ID of one to -database");
   return std::move(found.front());
@@ -157,20 +157,20 @@ Result<> run(const std::string& dir, const std::string& database, const std::str
   io::PosixDisk disk;
   const bool named = !database.empty() && database != kMainDatabase;
   // The lock of such a directory would not exclude the running node.
-  const bool inside = is_database_directory(disk, dir);
+  const bool inside = ops::is_database_directory(disk, dir);
   if (!peers_file.empty() && (named || inside)) return fail(Errc::BadRequest, kPeersAreForNodes);
   if (inside)
     return fail(Errc::BadRequest,
                 dir + " holds one database: run rqlited recover -database NAME on the node's data directory");
   RQ_TRY(const io::DirectoryLock lock, io::DirectoryLock::take(dir));
   if (named) {
-    RQ_TRY(const StoredDatabase copy, find_copy(disk, dir, database));
+    RQ_TRY(const ops::StoredDatabase copy, find_copy(disk, dir, database));
     std::printf("name          %s\ndirectory     %s\n", copy.name.c_str(), copy.dir.c_str());
     return repair(disk, copy.dir, {}, trusted, skip);
   }
   RQ_CHECK(repair(disk, dir, peers_file, trusted, skip));
   // The repair has succeeded, so a failure to list must not change the exit code.
-  const Result<std::vector<StoredDatabase>> copies = databases_in(disk, dir);
+  const Result<std::vector<ops::StoredDatabase>> copies = databases_in(disk, dir);
   if (!copies) return std::printf("copies        cannot be listed: %s\n", copies.error().text().c_str()), Result<>();
   for (const StoredDatabase& copy : *copies) std::printf("copy of       %s\n", copy_line(copy).c_str());
   return {};

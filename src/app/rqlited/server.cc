@@ -9,7 +9,6 @@
 #include <future>
 #include <set>
 
-#include "app/rqlited/databases/directory.h"
 #include "app/rqlited/import.h"
 #include "app/rqlited/version.h"
 #include "base/address.h"
@@ -17,7 +16,10 @@
 #include "base/log.h"
 #include "base/this_process.h"
 #include "extensions/folder.h"
+#include "hosting/directory.h"
 #include "import/placement.h"
+#include "ops/node_files.h"
+#include "ops/status.h"
 #include "store/recover.h"
 #include "store/temp_folder.h"
 
@@ -57,7 +59,7 @@ Result<store::NodeFile> identity_of(io::Disk& disk, const config::Options& optio
 // The named databases are not open yet, so their ledgers say which sets they use.
 Result<> forget_unused_extensions(io::Disk& disk, const store::Store& main) {
   std::set<std::uint32_t> in_use{main.extensions()->id};
-  DatabaseDirectory directory(disk, main.data_dir());
+  hosting::DatabaseDirectory directory(disk, main.data_dir());
   RQ_TRY(const std::vector<catalog::DatabaseId> ids, directory.list());
   for (const catalog::DatabaseId id : ids) {
     const Result<ledger::Contents> read = ledger::read(disk, ledger::paths_in(directory.path_of(id)).ledger);
@@ -91,6 +93,23 @@ Server::~Server() {
   monitor_.stop();
   if (databases_) databases_->release_requests();
   main_.release_requests();
+}
+
+hosting::Program Server::describe_program() {
+  const auto add_status_page = [](const Surroundings& around, std::function<void(JsonTree&)> more) {
+    ops::add_status_page(around.api, around.workers, around.metrics, [around, more = std::move(more)](JsonTree& tree) {
+      ops::put_node(tree, around.options, around.node);
+      around.api.status(tree);
+      put_http_tls(tree["http"]["tls"], around.options);
+      more(tree);
+    });
+  };
+  return {.version = kVersion,
+          .version_line = version_line(),
+          .blameless = legacy_.value_or(Legacy{}).blameless_in,
+          .add_status_page = add_status_page,
+          .describe_files = [this] { return ops::describe_files(options_, disk_); },
+          .pause_stop_limit = [] { return std::make_shared<StopPause>(); }};
 }
 
 void Server::say_what_starts() const {
@@ -188,11 +207,11 @@ void Server::listen_to_clients() {
   auto http = http::Server::listen(options_.http_addr, net_threads, limits, http_tls_.server);
   if (!http) die("failed to start HTTP server: " + http.error().text());
   http_ = *std::move(http);
-  databases_ = std::make_unique<Manager>(process_, main_, *http_, authority_.get());
+  databases_ = std::make_unique<hosting::Manager>(process_, main_, *http_, authority_.get());
   main_.serve(*http_, *databases_, [this](JsonTree& tree) {
     if (discovery_) discovery_->status(tree["disco"]);
   });
-  router_ = std::make_unique<Router>(main_, *databases_, monitor_.default_databases(), *http_, rng_);
+  router_ = std::make_unique<hosting::Router>(main_, *databases_, monitor_.default_databases(), *http_, rng_);
   monitor_.start(process_, main_, *databases_, authority_.get());
   http_->start(*router_);
   log::info("http", "execute queue processing started with capacity " + std::to_string(options_.write_queue_capacity) +
@@ -288,7 +307,7 @@ int Server::stop(Stop how) {
   log::info("http", "closing HTTP service on " + options_.http_addr);
   // Queued writes that were acknowledged are written first. The other limits below add up to less than five seconds,
   // also without a majority.
-  const auto flush_time = how == Stop::ForGood ? Database::kFlushBeforeExit : Database::kBriefFlush;
+  const auto flush_time = how == Stop::ForGood ? hosting::Database::kFlushBeforeExit : hosting::Database::kBriefFlush;
   const bool leaves = member && how == Stop::ForGood && options_.raft_cluster_remove_shutdown;
   // A node that leaves moves its databases first, so they must still run.
   auto others = std::async(leaves ? std::launch::deferred : std::launch::async, [this, flush_time] {

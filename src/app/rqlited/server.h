@@ -15,10 +15,8 @@
 #include <thread>
 #include <vector>
 
-#include "app/rqlited/database.h"
-#include "app/rqlited/databases/router.h"
 #include "app/rqlited/discovery.h"
-#include "app/rqlited/health/monitor.h"
+#include "app/rqlited/parts.h"
 #include "app/rqlited/replace.h"
 #include "app/rqlited/security.h"
 #include "app/rqlited/signals.h"
@@ -29,6 +27,9 @@
 #include "database/node.h"
 #include "database/recovery.h"
 #include "discovery/names.h"
+#include "hosting/database.h"
+#include "hosting/monitor.h"
+#include "hosting/router.h"
 #include "http/api.h"
 #include "http/server.h"
 #include "io/posix_disk.h"
@@ -53,6 +54,7 @@ class Server {
   // How far the thread `start` has come. The main thread may use what was made before the present phase.
   enum class Phase : std::uint8_t { Directory, Edges, Store, Cluster, Running };
 
+  hosting::Program describe_program();
   void say_what_starts() const;
   void prepare_parts();
   void on_stop_signal();
@@ -117,11 +119,13 @@ class Server {
   bool upgraded_ = false;   // the data directory is ready for a new process, as a member of its cluster
   bool old_files_ = false;  // of rqlite are still there, and nobody has been told yet that they may go
   std::unique_ptr<auth::Authority> authority_;
-  Monitor monitor_;
-  const Process process_{options_, shown_arguments_, started_, clock_, rng_, disk_, disk_budget_, monitor_};
-  Database main_;  // its statistics outlive the exchanges that the HTTP server still holds at the end
-  std::unique_ptr<Manager> databases_;
-  std::unique_ptr<Router> router_;
+  hosting::Monitor monitor_;
+  const hosting::Program program_ = describe_program();
+  const hosting::Process process_{options_, program_, shown_arguments_, started_, clock_, rng_, disk_,
+                                  disk_budget_, monitor_};
+  hosting::Database main_;  // its statistics outlive the exchanges that the HTTP server still holds at the end
+  std::unique_ptr<hosting::Manager> databases_;
+  std::unique_ptr<hosting::Router> router_;
   std::unique_ptr<http::Server> http_;
   std::unique_ptr<upgrade::Upgrade> upgrade_;
   std::unique_ptr<database::Recovery> recovery_;

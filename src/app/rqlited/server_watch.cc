@@ -161,7 +161,7 @@ bool Server::all_marked() const {
 }
 
 void Server::look_after_reads() {
-  const auto look = [this](Database& database) {
+  const auto look = [this](hosting::Database& database) {
     const log::InScope entered(database.log_scope());
     database.store()->look_after_reads(
         [&] { return !stopping_ && database.node().store_if_open() != nullptr && !database.store()->disk_failure(); });

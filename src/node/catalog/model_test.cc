@@ -1,5 +1,5 @@
 // The rules of this component in a simulated cluster: test_manager.h, test_host.h and test_coordinator.h mirror
-// app/rqlited/databases, on the abstract Raft groups of test_raft.h. test_invariants.h is checked throughout, and
+// hosting, on the abstract Raft groups of test_raft.h. test_invariants.h is checked throughout, and
 // test_convergence.h at the end of each run.
 //
 // Not modelled: the messages of Raft, log compaction, corrupt files, changed addresses, one-way partitions, graceful

@@ -1,4 +1,4 @@
-// For model_test.cc: app/rqlited/databases/calls.cc, on a network that loses and delays requests and responses.
+// For model_test.cc: hosting/calls.cc, on a network that loses and delays requests and responses.
 #pragma once
 
 #include "catalog/test_invariants.h"

@@ -1,4 +1,4 @@
-// For model_test.cc: app/rqlited/databases/coordinator.cc, function by function.
+// For model_test.cc: hosting/coordinator.cc, function by function.
 #pragma once
 
 #include <list>

@@ -1,4 +1,4 @@
-// For model_test.cc: app/rqlited/databases/host.cc and local_copy.cc, function by function. Each change of the disk is
+// For model_test.cc: hosting/host.cc and local_copy.cc, function by function. Each change of the disk is
 // an event of its own, so that a crash can fall between any two.
 #pragma once
 

@@ -1,4 +1,4 @@
-// For model_test.cc: app/rqlited/databases/manager.cc, function by function. It is all the volatile state of a node.
+// For model_test.cc: hosting/manager.cc, function by function. It is all the volatile state of a node.
 #pragma once
 
 #include "catalog/test_coordinator.h"

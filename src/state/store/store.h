@@ -192,7 +192,7 @@ class Store {
   void transfer_leadership(RaftId to, SteadyTime deadline, replica::ConfDone done) {
     replica_->transfer(to, deadline, std::move(done));
   }
-  // Only for src/node/database and app::Database, which connect the Raft member to its group; tools/tidy.py checks this.
+  // Only for `database` and hosting::Database, which connect the Raft member to its group; tools/tidy.py checks this.
   replica::Replica& replica() { return *replica_; }
   const replica::Replica& replica() const { return *replica_; }
   Integrity& integrity() { return *integrity_; }

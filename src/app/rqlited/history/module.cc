@@ -5,7 +5,6 @@
 
 #include <filesystem>
 
-#include "app/rqlited/databases.h"
 #include "app/rqlited/history/routes.h"
 #include "app/rqlited/server.h"
 #include "app/rqlited/version.h"
@@ -14,6 +13,7 @@
 #include "base/log.h"
 #include "base/log_event.h"
 #include "history/rules.h"
+#include "hosting/databases.h"
 #include "restore/backup_plan.h"
 #include "restore/first_load.h"
 #include "restore/history_plan.h"
@@ -337,7 +337,7 @@ class History final : public Part {
   history::TimelineId timeline_id_;
   const config::Options* options_ = nullptr;  // these four from start() on
   const DatabaseInfo* info_ = nullptr;
-  Databases* databases_ = nullptr;
+  hosting::Databases* databases_ = nullptr;
   database::Node* node_ = nullptr;
   std::atomic<bool> stopping_{false};
   std::unique_ptr<history::Archiver> archiver_;

@@ -3,7 +3,7 @@
 
 #include <functional>
 
-#include "app/rqlited/part.h"
+#include "app/rqlited/parts.h"
 #include "restore/history_service.h"
 
 namespace rq::app {

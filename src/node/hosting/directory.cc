@@ -1,0 +1,151 @@
+#include "hosting/directory.h"
+
+#include <rapidjson/document.h>
+
+#include <charconv>
+#include <filesystem>
+
+#include "base/go_text.h"
+#include "base/json_tree.h"
+#include "base/log.h"
+#include "store/node_file.h"
+
+namespace rq::hosting {
+namespace {
+
+constexpr const char* kCopyFile = "/database.json";
+constexpr std::string_view kUnfinished = ".tmp";
+constexpr auto kTrashTime = std::chrono::hours(24);
+
+Result<> remove_tree(const std::string& path) {
+  std::error_code error;
+  std::filesystem::remove_all(path, error);
+  if (error) return fail(Errc::Io, "remove " + path + ": " + error.message());
+  return {};
+}
+
+Result<std::vector<std::string>> list_if_there(io::Disk& disk, const std::string& path) {
+  Result<std::vector<std::string>> names = disk.list(path);
+  if (!names && names.error().code == Errc::NotFound) return std::vector<std::string>();
+  return names;
+}
+
+std::optional<std::uint64_t> whole_number(std::string_view text, int base) {
+  std::uint64_t value = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value, base);
+  return error == std::errc() && end == text.data() + text.size() ? std::optional(value) : std::nullopt;
+}
+
+Result<> write_copy_file(io::Disk& disk, const std::string& dir, const CopyFile& file) {
+  JsonTree tree;
+  tree["format"] = 1;
+  tree["name"] = file.name;
+  tree["recovery"] = std::uint64_t{file.recovery};
+  tree["learner"] = file.learner;
+  tree["recovering"] = file.recovering;
+  std::string text;
+  tree.write(text);
+  return io::write_file_atomically(disk, dir + kCopyFile, text + "\n");
+}
+
+std::uint64_t unix_time(WallTime time) { return static_cast<std::uint64_t>(unix_ms(time) / 1000); }
+
+}  // namespace
+
+std::string DatabaseDirectory::path_of(catalog::DatabaseId id) const { return parent() + "/" + hex_text(id.value); }
+
+Result<std::vector<catalog::DatabaseId>> DatabaseDirectory::list_ending_in(std::string_view suffix) {
+  RQ_TRY(const std::vector<std::string> names, list_if_there(disk_, parent()));
+  std::vector<catalog::DatabaseId> ids;
+  for (const std::string& name : names) {
+    const std::optional<std::uint64_t> id = whole_number(name.substr(0, 16), 16);
+    if (id && name == hex_text(*id).append(suffix)) ids.push_back(catalog::DatabaseId{*id});
+  }
+  return ids;
+}
+
+Result<> DatabaseDirectory::remove_unfinished() {
+  RQ_TRY(const std::vector<catalog::DatabaseId> ids, list_ending_in(kUnfinished));
+  for (const catalog::DatabaseId id : ids) RQ_CHECK(remove_tree(path_of(id).append(kUnfinished)));
+  return {};
+}
+
+Result<CopyFile> DatabaseDirectory::read(catalog::DatabaseId id) {
+  const std::string path = path_of(id) + kCopyFile;
+  RQ_TRY(const std::string text, io::read_file(disk_, path, 4096));
+  rapidjson::Document document;
+  document.Parse<rapidjson::kParseIterativeFlag>(text.data(), text.size());
+  const rapidjson::Value none;
+  const auto field = [&](const char* name) -> const rapidjson::Value& {
+    return document.IsObject() && document.HasMember(name) ? document[name] : none;
+  };
+  if (field("format").IsUint() && field("format").GetUint() > 1)
+    return fail(Errc::Unsupported, path + " was written by a later release");
+  if (!field("name").IsString() || !field("recovery").IsUint() || !field("learner").IsBool() ||
+      !field("recovering").IsBool())
+    return fail(Errc::Corrupt, path + " is damaged");
+  return CopyFile{field("name").GetString(), field("recovery").GetUint(), field("learner").GetBool(),
+                  field("recovering").GetBool()};
+}
+
+Result<> DatabaseDirectory::write(catalog::DatabaseId id, const CopyFile& file) {
+  return write_copy_file(disk_, path_of(id), file);
+}
+
+Result<> DatabaseDirectory::create(catalog::DatabaseId id, const CopyFile& file, RaftId raft_id,
+                                   const std::string& node_id) {
+  const std::string unfinished = path_of(id).append(kUnfinished);
+  RQ_CHECK(remove_tree(unfinished));
+  const auto build = [&]() -> Result<> {
+    RQ_CHECK(disk_.make_dirs(unfinished));
+    RQ_CHECK(store::write_node_file(disk_, unfinished, {.raft_id = raft_id, .node_id = node_id}));
+    RQ_CHECK(write_copy_file(disk_, unfinished, file));
+    return disk_.rename(unfinished, path_of(id));
+  };
+  if (Result<> built = build(); !built) {
+    (void)remove_tree(unfinished);  // the database may be dropped before the next attempt
+    return built;
+  }
+  RQ_CHECK(disk_.sync_dir(parent()));
+  return disk_.sync_dir(data_dir_);
+}
+
+Result<std::string> DatabaseDirectory::trash(catalog::DatabaseId id, const std::string& name, WallTime now) {
+  const std::string trash = data_dir_ + "/trash";
+  std::string path = trash + "/" + name + "-" + hex_text(id.value) + "-" + std::to_string(unix_time(now));
+  RQ_CHECK(disk_.make_dirs(trash));
+  RQ_CHECK(disk_.sync_dir(data_dir_));
+  RQ_CHECK(disk_.rename(path_of(id), path));
+  RQ_CHECK(disk_.sync_dir(trash));
+  RQ_CHECK(disk_.sync_dir(parent()));
+  return path;
+}
+
+Result<> DatabaseDirectory::remove(catalog::DatabaseId id) {
+  const std::string unfinished = path_of(id).append(kUnfinished);
+  RQ_CHECK(remove_tree(unfinished));
+  RQ_CHECK(disk_.rename(path_of(id), unfinished));
+  RQ_CHECK(disk_.sync_dir(parent()));
+  return remove_tree(unfinished);
+}
+
+Result<> DatabaseDirectory::empty_trash(WallTime now, bool disk_is_short) {
+  const std::string trash = data_dir_ + "/trash/";
+  RQ_TRY(const std::vector<std::string> names, list_if_there(disk_, trash));
+  for (const std::string& name : names) {
+    const std::size_t dash = name.rfind('-');
+    // Whatever else somebody has put here stays.
+    if (dash == std::string::npos || dash < 18 || name[dash - 17] != '-' ||
+        !whole_number(name.substr(dash - 16, 16), 16))
+      continue;
+    const std::optional<std::uint64_t> since = whole_number(name.substr(dash + 1), 10);
+    const bool expired = since && *since <= unix_time(now - kTrashTime);
+    if (!since || (!expired && !disk_is_short)) continue;
+    const std::string path = trash + name;
+    if (!expired) log::warn("databases", "deleting " + path + " early, because the disk is almost full");
+    RQ_CHECK(remove_tree(path));
+  }
+  return {};
+}
+
+}  // namespace rq::hosting

@@ -1,0 +1,224 @@
+#include "hosting/monitor.h"
+
+#include <algorithm>
+#include <array>
+
+#include "base/log.h"
+#include "cluster/peer_call.h"
+#include "cluster/replies.h"
+#include "hosting/calls.h"
+
+namespace rq::hosting {
+namespace {
+
+constexpr auto kInterval = std::chrono::seconds(1);
+constexpr auto kJoiningInterval = std::chrono::milliseconds(100);
+constexpr auto kResponseTime = std::chrono::seconds(2);
+constexpr auto kCatchUpTime = std::chrono::milliseconds(200);  // for a follower to get what was committed a moment ago
+constexpr auto kTransferAgain = std::chrono::seconds(5);
+constexpr int kPassesBeforeLog = 5;
+// The causes of the other findings have log lines of their own.
+constexpr std::array<std::string_view, 7> kLoggedCodes = {"disk_full",   "disk_low",     "disk_slow",   "descriptors",
+                                                          "certificate", "users_differ", "auth_differs"};
+
+}  // namespace
+
+void Monitor::start(const Process& process, Database& main, Databases& databases, auth::Authority* users) {
+  process_ = &process;
+  main_ = &main;
+  databases_ = &databases;
+  collector_.emplace(process, main, databases, users);
+  main.node().door().add<pb::health::Request>(
+      {.type = transport::CallType::Health,
+       .serve = [this](pb::health::Request& request, const cluster::PeerDoor::Responder& responder) {
+         loop_.post([this, request, responder] { serve(request, responder); });
+       }});
+  main.node().set_stop_check([this](const http::ReplyFn& reply) {
+    const Once<http::TextReply> once([reply](Result<http::TextReply> text) {
+      reply(text ? *std::move(text) : cluster::text_reply(503, "[+]node ok\n[+]stop not ok: the node is stopping"));
+    });
+    loop_.post([this, once] {
+      check_stop(std::make_shared<const health::Node>(collector_->read({})), now() + kCatchUpTime,
+                 [once](http::TextReply&& text) { once(std::move(text)); });
+    });
+  });
+  loop_.wake();
+}
+
+SteadyTime Monitor::pass() {
+  if (now() < next_pass_) return next_pass_;
+  own_ = std::make_shared<const health::Node>(collector_->read({}));
+  collector_->follow_trends(*own_);
+  degraded_ = own_->disk().room() < own_->disk().reserve() || own_->disk().slow_sync_ms() != 0;
+  const std::vector<replica::Member> members = others();
+  {
+    const std::lock_guard lock(mutex_);
+    std::erase_if(peers_, [&members](const auto& peer) {
+      return std::ranges::count(members, peer.first, &replica::Member::raft_id) == 0;
+    });
+  }
+  publish_users();
+  for (const replica::Member& member : members)
+    if (asking_.insert(member.raft_id).second) ask(member, false, [this, id = member.raft_id] { asking_.erase(id); });
+  const health::Cluster cluster = with_peers(own_);
+  share_disk_space(cluster);
+  const bool is_member = !main_->node().view().members().empty();
+  if (is_member) log_changes(diagnose(cluster));
+  return next_pass_ = now() + (is_member ? kInterval : kJoiningInterval);
+}
+
+// ---- the exchange
+
+void Monitor::serve(const pb::health::Request& request, const cluster::PeerDoor::Responder& responder) {
+  health::Node node = request.fresh() || !own_ ? collector_->read({.fresh_files = true}) : *own_;
+  for (health::Database& database : *node.mutable_databases()) {
+    if (!database.has_copy()) continue;
+    database.mutable_copy()->clear_counters();
+    if (stopping_) database.mutable_copy()->set_current(false);
+  }
+  // The sender compares these with its own values of this moment.
+  collector_->read_disk(*node.mutable_disk());
+  node.set_wall_ms(unix_ms(process_->clock.wall()));
+  const std::shared_ptr<const pb::health::Access> users = collector_->users();
+  node.mutable_access()->set_digest(users->digest());
+  node.mutable_access()->set_admits_strangers(users->admits_strangers());
+  if (users->digest() != request.users_digest()) *node.mutable_access()->mutable_users() = users->users();
+  responder->reply(node.SerializeAsString());
+}
+
+void Monitor::ask(const replica::Member& member, bool fresh, std::function<void()> done) {
+  const std::shared_ptr<const pb::health::Access> users = collector_->users();
+  pb::health::Request request;
+  cluster::fill(*request.mutable_reader(), main_->node().view());
+  request.set_fresh(fresh);
+  request.set_users_digest(users->digest());
+  main_->transport().call(member.raft_addr, transport::CallType::Health, request.SerializeAsString(),
+                          now() + kResponseTime, [=, this, done = std::move(done)](Result<std::string> response) {
+                            loop_.post([=, this, response = std::move(response)] {
+                              heard(member, response, *users);
+                              done();
+                            });
+                          });
+}
+
+void Monitor::heard(const replica::Member& member, const Result<std::string>& response,
+                    const pb::health::Access& own_users) {
+  Peer peer{.member = {.id = member.node_id, .raft_addr = member.raft_addr}};
+  if (health::Node node; response && node.ParseFromString(*response)) {
+    peer.member.clock_offset_ms = node.wall_ms() - unix_ms(process_->clock.wall());
+    const io::DiskBudget::State disk = process_->disk_budget.measure();
+    if (disk.capacity != 0 && node.disk().capacity() != 0) peer.member.room_advantage = node.disk().room() - disk.room;
+    peer.users = std::make_shared<const health::DefaultDatabases::Users>(
+        node.access().digest() == own_users.digest() ? own_users : node.access());
+    peer.member.status = std::make_shared<const health::Node>(std::move(node));
+  } else if (response) {
+    peer.member.error = "its response is unreadable";
+  } else if (response.error().code != Errc::Unsupported) {
+    peer.member.error = cluster::no_answer_text(response.error());
+  }
+  {
+    const std::lock_guard lock(mutex_);
+    peers_[member.raft_id] = std::move(peer);
+  }
+  publish_users();
+}
+
+void Monitor::publish_users() {
+  health::DefaultDatabases::ByNode users;
+  for (const auto& [raft_id, peer] : peers_)
+    if (peer.users) users.emplace(peer.member.id, peer.users);
+  default_databases_.set(std::move(users));
+}
+
+std::vector<replica::Member> Monitor::others() const {
+  std::vector<replica::Member> members = main_->node().view().members();
+  const database::Identity& self = main_->node().identity();
+  std::erase_if(members, [&self](const replica::Member& member) {
+    return member.raft_id == self.raft_id || member.node_id == self.node_id;
+  });
+  return members;
+}
+
+health::Cluster Monitor::with_peers(std::shared_ptr<const health::Node> own) const {
+  const database::Identity& self = main_->node().identity();
+  health::Cluster cluster{.now = process_->clock.wall(),
+                          .members = {{.id = self.node_id, .raft_addr = self.raft_addr, .status = std::move(own)}}};
+  const std::vector<replica::Member> members = others();
+  const std::lock_guard lock(mutex_);
+  for (const replica::Member& member : members) {
+    const auto peer = peers_.find(member.raft_id);
+    health::Member& added = cluster.members.emplace_back(peer != peers_.end() ? peer->second.member : health::Member());
+    added.id = member.node_id;
+    added.raft_addr = member.raft_addr;
+  }
+  return cluster;
+}
+
+// ---- for requests
+
+health::Cluster Monitor::recent(std::string_view only) {
+  return with_peers(std::make_shared<const health::Node>(collector_->read({.requests = true, .only = only})));
+}
+
+void Monitor::survey(std::function<void(const Result<health::Cluster>&)> done) {
+  loop_.post([this, once = Once<health::Cluster>(std::move(done))] {
+    const std::vector<replica::Member> members = others();
+    const auto finish = [this, once, waiting = std::make_shared<std::size_t>(members.size() + 1)] {
+      if (--*waiting == 0)
+        once(with_peers(std::make_shared<const health::Node>(collector_->read({.fresh_files = true}))));
+    };
+    for (const replica::Member& member : members) ask(member, true, finish);
+    finish();
+  });
+}
+
+void Monitor::check_stop(const std::shared_ptr<const health::Node>& before, SteadyTime until,
+                         const http::ReplyFn& reply) {
+  survey([=, this](const Result<health::Cluster>& cluster) {
+    if (!cluster) return;  // the last copy of `reply` responds
+    const health::Names names = needing_self(*cluster, *before);
+    if (names.empty()) return reply(cluster::text_reply(200, "[+]node ok\n[+]stop ok"));
+    if (now() < until && needing_self(*cluster, {}).empty()) return check_stop(before, until, reply);
+    reply(cluster::text_reply(
+        503, "[+]node ok\n[+]stop not ok: without this node, these databases have no current quorum: " +
+                 health::listed(names)));
+  });
+}
+
+// ---- consequences
+
+void Monitor::share_disk_space(const health::Cluster& cluster) {
+  const bool may_transfer = now() >= transfer_at_;
+  const auto share = [&](Database& database) {
+    const health::Database* const status = cluster.self().database(database.info().name);
+    if (status == nullptr) return;
+    database.if_open([&] {
+      database.store()->disk_share()->set_quorum_advantage(quorum_advantage(cluster, *status));
+      const std::string successor = may_transfer ? roomier_leader(cluster, *status) : "";
+      if (successor.empty()) return;
+      transfer_at_ = now() + kTransferAgain;
+      const log::InScope entered(database.log_scope());
+      log::warn("health", "transferring the leadership to node " + successor + ", because this node's disk is full");
+      database.node().step_down(successor, /*wait=*/false, {}, [](http::TextReply&&) {});
+    });
+  };
+  share(*main_);
+  for (const std::shared_ptr<Database>& database : databases_->open_here()) share(*database);
+}
+
+void Monitor::log_changes(const health::Findings& findings) {
+  std::map<std::string, int> seen;
+  for (const health::Finding& finding : findings) {
+    const bool is_of_another = !finding.node.empty() && finding.node != own_->id();
+    if (finding.level == health::Finding::Level::Ok || is_of_another ||
+        std::ranges::count(kLoggedCodes, finding.code) == 0)
+      continue;
+    const int passes = seen[finding.code] = std::min(passes_seen_[finding.code], kPassesBeforeLog) + 1;
+    if (passes == kPassesBeforeLog) log::warn("health", finding.text + "; " + finding.advice);
+  }
+  for (const auto& [code, passes] : passes_seen_)
+    if (passes >= kPassesBeforeLog && !seen.contains(code)) log::info("health", "the finding " + code + " has cleared");
+  passes_seen_ = std::move(seen);
+}
+
+}  // namespace rq::hosting

@@ -1,0 +1,81 @@
+// Monitor: exchanges statuses with the other members once per second, and on request. Besides the reports that
+// health/findings.h derives from them, they tell each database how much space its quorum has, and the router where the
+// other nodes send each user.
+//
+// Threads: one of its own, `health`, which may wait for the disk. Functions from any, after start() unless stated.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+
+#include "health/default_databases.h"
+#include "health/findings.h"
+#include "hosting/collector.h"
+#include "hosting/loop.h"
+
+namespace rq::hosting {
+
+class Monitor {
+ public:
+  Monitor() = default;
+  ~Monitor() { stop(); }
+  Monitor(const Monitor&) = delete;
+  Monitor& operator=(const Monitor&) = delete;
+
+  // After `main` has its routes, and before the HTTP server takes requests. `users` may be null.
+  void start(const Process& process, Database& main, Databases& databases, auth::Authority* users);
+  void announce_stop() { stopping_ = true; }  // the other members no longer count on this node; at any time
+  void stop() { loop_.stop(); }
+
+  // This node now, and the others as they last responded. `only`: as in Collector::Scope. Waits for the disk.
+  health::Cluster recent(std::string_view only);
+  // Asks all members, for up to two seconds. Errc::NotOpen if the node stops meanwhile.
+  void survey(std::function<void(const Result<health::Cluster>&)> done);
+
+  // These two at any time.
+  [[nodiscard]] bool is_degraded() const { return degraded_; }  // as in catalog::Report
+  [[nodiscard]] const health::DefaultDatabases& default_databases() const { return default_databases_; }
+
+ private:
+  struct Peer {
+    health::Member member;
+    std::shared_ptr<const health::DefaultDatabases::Users> users;
+  };
+
+  SteadyTime pass();
+  void serve(const pb::health::Request& request, const cluster::PeerDoor::Responder& responder);
+  void ask(const replica::Member& member, bool fresh, std::function<void()> done);
+  void heard(const replica::Member& member, const Result<std::string>& response, const pb::health::Access& own_users);
+  void publish_users();
+  [[nodiscard]] std::vector<replica::Member> others() const;
+  [[nodiscard]] health::Cluster with_peers(std::shared_ptr<const health::Node> own) const;
+  void check_stop(const std::shared_ptr<const health::Node>& before, SteadyTime until, const http::ReplyFn& reply);
+  void share_disk_space(const health::Cluster& cluster);
+  void log_changes(const health::Findings& findings);
+  [[nodiscard]] SteadyTime now() const { return process_->clock.now(); }
+
+  const Process* process_ = nullptr;
+  Database* main_ = nullptr;
+  Databases* databases_ = nullptr;
+  std::optional<Collector> collector_;
+  health::DefaultDatabases default_databases_;
+  std::atomic<bool> degraded_{false}, stopping_{false};
+  mutable std::mutex mutex_;  // guards peers_, which only the loop changes
+  std::map<RaftId, Peer> peers_;
+
+  // Of the loop.
+  std::shared_ptr<const health::Node> own_;
+  SteadyTime next_pass_, transfer_at_;
+  std::set<RaftId> asking_;
+  std::map<std::string, int> passes_seen_;  // by the code of a finding
+  Loop loop_{"health", [this] { return pass(); }};
+};
+
+}  // namespace rq::hosting
