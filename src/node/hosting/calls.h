@@ -8,9 +8,9 @@
 #include <memory>
 #include <optional>
 
+#include "base/loop.h"
 #include "catalog/codec.h"
 #include "database/node.h"
-#include "hosting/loop.h"
 
 namespace rq::hosting {
 

@@ -30,7 +30,7 @@ std::shared_ptr<Database> Manager::Published::find(catalog::DatabaseId id) const
 
 Manager::Manager(const Process& process, Database& main, http::Server& server, auth::Authority* users)
     : process_(process), main_(main), users_(users), directory_(process.disk, main.info().dir),
-      loop_("databases", [this] { return pass(); }),
+      loop_({.name = "databases", .on_exception = Loop::OnException::Restart}, [this] { return pass() - now(); }),
       calls_(main.node(), loop_,
              [this](const auto& call, const auto& sender, const auto& reply) { serve(call, sender, reply); }),
       host_({process, main, server, users, *this, directory_, [this] { loop_.wake(); }}, calls_, loop_),

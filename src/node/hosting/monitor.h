@@ -15,10 +15,10 @@
 #include <string>
 #include <string_view>
 
+#include "base/loop.h"
 #include "health/default_databases.h"
 #include "health/findings.h"
 #include "hosting/collector.h"
-#include "hosting/loop.h"
 
 namespace rq::hosting {
 
@@ -75,7 +75,7 @@ class Monitor {
   SteadyTime next_pass_, transfer_at_;
   std::set<RaftId> asking_;
   std::map<std::string, int> passes_seen_;  // by the code of a finding
-  Loop loop_{"health", [this] { return pass(); }};
+  Loop loop_{{.name = "health", .on_exception = Loop::OnException::Restart}, [this] { return pass() - now(); }};
 };
 
 }  // namespace rq::hosting

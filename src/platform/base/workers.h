@@ -1,42 +1,35 @@
-// Workers: a few threads for what may block on the disk or compute for long, so that net threads don't.
+// Workers: runs tasks that may block on the disk or compute for long, so that net threads don't.
 //
-// Tasks are short (a piece) or as long as one operation of a client (a check, a VACUUM). Threads are made when they are
-// needed; they are called NAME-0, NAME-1 ... stop() runs what waits and ends the threads; may be called twice.
+// Tasks are short (a piece) or as long as one operation of a client (a check, a VACUUM). They begin in the order in
+// which they were posted, on the shared threads (scheduler.h), which are called NAME-0, NAME-1 ... meanwhile. stop()
+// waits for all tasks that were posted; may be called twice.
 #pragma once
 
-#include <condition_variable>
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <functional>
-#include <mutex>
+#include <memory>
 #include <string>
-#include <thread>
-#include <vector>
+
+#include "base/scheduler.h"
 
 namespace rq {
 
 class Workers {
  public:
-  Workers(std::string name, unsigned threads_max, std::size_t waiting_max = SIZE_MAX)
-      : name_(std::move(name)), threads_max_(threads_max), waiting_max_(waiting_max) {}
+  // At most `threads_max` tasks run at the same time.
+  Workers(std::string name, unsigned threads_max, std::size_t waiting_max = SIZE_MAX,
+          Scheduler& scheduler = shared_threads());
   ~Workers() { stop(); }
+  Workers(const Workers&) = delete;
+  Workers& operator=(const Workers&) = delete;
   // Any thread. False: `waiting_max` tasks wait, or stop() was called. The task is dropped.
   bool post(std::function<void()> task);
   void stop();
 
  private:
-  void run();
-
-  const std::string name_;
-  const unsigned threads_max_;
-  const std::size_t waiting_max_;
-  std::mutex mutex_;  // guards all below
-  std::condition_variable ready_;
-  std::deque<std::function<void()>> tasks_;
-  std::vector<std::thread> threads_;
-  std::size_t sleeping_ = 0;
-  bool stopping_ = false;
+  struct State;
+  const std::shared_ptr<State> state_;  // shared with the threads, which release its mutex after stop() has returned
 };
 
 }  // namespace rq
