@@ -56,15 +56,31 @@ def test_a_cluster_without_databases_has_no_files_for_them():
     with Cluster(1) as cluster:
         node = cluster.start().leader()
         node.execute(TABLE)
-        files, running = set(os.listdir(node.dir)), thread_names(node)
+        files = set(os.listdir(node.dir))
         assert [one["name"] for one in node.json("GET", "/databases")["databases"]] == ["main"]
         assert_refused(node.request("POST", "/d/x/db/execute", ["INSERT INTO t VALUES(1)"]), 404, "no such database: x")
         assert_refused(node.request("DELETE", "/databases/x"), 404, "no such database: x")
         assert Scoped(node, "main").rows("SELECT count(*) FROM t") == [[0]]
         assert set(os.listdir(node.dir)) == files and not files & {"databases", "trash"}, files
-        assert "databases" not in running, running
         create(node, "x")
-        assert "databases" in thread_names(node) and "databases" in os.listdir(node.dir)
+        assert "databases" in os.listdir(node.dir)
+
+
+def test_an_idle_database_has_three_threads():
+    count, shared_max = 12, 8
+
+    def extra_threads():
+        return sum(thread_names(node).values()) - before
+
+    with Cluster(1) as cluster:
+        node = cluster.start().leader()
+        before = sum(thread_names(node).values())
+        for number in range(count):
+            database = create(node, f"d{number}", TABLE)
+            database.execute("INSERT INTO t VALUES(1)", query="?queue&wait")
+            database.rows("SELECT count(*) FROM t", "strong")
+        wait_for(lambda: extra_threads() <= 3 * count + shared_max, "the shared threads to exit", PATIENCE, 0.2)
+        assert [thread_names(node)[name] for name in ("raft", "wal", "apply")] == [count + 1] * 3
 
 
 def test_bad_requests_change_nothing():

@@ -4,10 +4,7 @@
 #include <iterator>
 #include <utility>
 
-#include "base/contain.h"
 #include "base/go_text.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
 #include "cluster/peer_call.h"
 #include "console/sign_in.h"
 
@@ -67,7 +64,8 @@ Live::Live(database::Node& node, Members& members, http::Api& api, const http::S
            LogFeed& feed, WallTime started)
     : node_(node), members_(members), api_(api), server_(server), workers_(workers), feed_(feed),
       on_demand_(api.database() != kMainDatabase), started_(started),
-      events_(node.identity().node_id, node.clock(), [] {}), heard_(std::make_shared<Heard>()) {
+      events_(node.identity().node_id, node.clock(), [] {}), heard_(std::make_shared<Heard>()),
+      loop_({"console"}, [this] { return run(), Loop::kUntilWoken; }) {
   feed.add(api.database(), events_);
   events_.add("start", node.identity().node_id + (on_demand_ ? " opened the database " + api.database()
                                                              : " started, version " + node.identity().version));
@@ -89,7 +87,7 @@ void Live::stop() {
     stopping_ = true;
   }
   changed_.notify_all();
-  if (thread_.joinable()) thread_.join();
+  loop_.stop();
   serve_waiting();
   const std::lock_guard lock(mutex_);
   newcomers_.clear();
@@ -100,9 +98,7 @@ void Live::stop() {
 void Live::wake() {
   wanted_ = node_.clock().now();
   if (running_ || stopping_) return;
-  if (thread_.joinable()) thread_.join();  // it has left run()
-  const log::InScope entered(on_demand_ ? log::Scope::of(api_.database()) : log::Scope());
-  thread_ = start_thread([this] { keep_running("console", [this] { run(); }); });
+  loop_.wake();
   running_ = true;
 }
 
@@ -117,7 +113,6 @@ bool Live::sleeps() {
 }
 
 void Live::run() {
-  name_this_thread("console");
   SteadyTime next = node_.clock().now();
   sampler_.emplace(node_, api_, server_);
   observer_.emplace(node_, events_);

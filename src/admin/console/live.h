@@ -6,7 +6,8 @@
 //
 // A database other than `main` has a thread and samples only while a console on any node shows it, and a minute longer.
 //
-// Threads: own thread `console`; calls of other nodes come on the transport's, requests on net threads. stop() ends the
+// Threads: the loop `console`, whose pass lasts as long as it takes samples;
+// calls of other nodes come on the transport's, requests on net threads. stop() ends the
 // streams, and may be called twice.
 #pragma once
 
@@ -18,9 +19,9 @@
 #include <memory>
 #include <mutex>
 #include <string>
-#include <thread>
 #include <vector>
 
+#include "base/loop.h"
 #include "base/workers.h"
 #include "console/audience.h"
 #include "console/event_log.h"
@@ -110,7 +111,7 @@ class Live {
   std::vector<std::function<void()>> waiting_;  // requests that wait for the first sample
   SteadyTime wanted_;                           // when a console last needed samples
   bool running_ = false, stopping_ = false;
-  std::thread thread_;
+  Loop loop_;
 };
 
 // The states of each second that the answers have samples of, oldest first, as a list without its brackets. Pure.

@@ -9,9 +9,9 @@
 #include <cstdlib>
 #include <memory>
 #include <optional>
+#include <utility>
 
 #include "base/contain.h"
-#include "base/thread_name.h"
 #include "ops/cpu_sampler.h"
 #include "ops/stacks.h"
 
@@ -94,40 +94,30 @@ void Profiles::profile(std::string_view query, Reply reply) {
   const std::optional<int> seconds = seconds_of(query);
   if (!seconds) return reply(400, "seconds must be a positive number");
   const std::lock_guard lock(mutex_);
-  if (stopping_) return reply(503, "node is stopping");
-  if (running_) return reply(500, "Could not enable CPU profiling: cpu profiling already in use");
+  if (loop_.stopping()) return reply(503, "node is stopping");
+  if (finish_) return reply(500, "Could not enable CPU profiling: cpu profiling already in use");
   auto started = CpuSampler::start();
   if (!started) return reply(500, "Could not enable CPU profiling: " + started.error().text());
-  if (thread_.joinable()) thread_.join();  // of the profile before: it has answered
-  running_ = true;
-  thread_ = std::thread([this, sampler = std::shared_ptr<CpuSampler>(*std::move(started)), seconds = *seconds,
-                         reply = std::move(reply)] {
-    name_this_thread("profile");
-    {
-      std::unique_lock waiting(mutex_);
-      wake_.wait_for(waiting, std::chrono::seconds(seconds), [this] { return stopping_; });
-    }
+  finish_ = [sampler = std::shared_ptr<CpuSampler>(*std::move(started)), reply = std::move(reply)] {
     std::string text;
     const bool made = contained("profile", [&] { text = sampler->stop(); });
-    {
-      const std::lock_guard done(mutex_);
-      running_ = false;
-    }
-    (void)contained("profile", [&] {
-      made ? reply(200, std::move(text)) : reply(500, "failed to build the profile; see the node's log");
-    });
-  });
+    made ? reply(200, std::move(text)) : reply(500, "failed to build the profile; see the node's log");
+  };
+  loop_.wake_within(std::chrono::seconds(*seconds));
+}
+
+// Until the sampler has stopped, it refuses another profile by itself.
+Pause Profiles::finish() {
+  std::unique_lock lock(mutex_);
+  const std::function<void()> running = std::exchange(finish_, nullptr);
+  lock.unlock();
+  if (running) (void)contained("profile", running);
+  return Loop::kUntilWoken;
 }
 
 void Profiles::stop() {
-  std::thread thread;
-  {
-    const std::lock_guard lock(mutex_);
-    stopping_ = true;
-    thread = std::move(thread_);
-  }
-  wake_.notify_all();
-  if (thread.joinable()) thread.join();
+  loop_.stop();
+  finish();
 }
 
 }  // namespace rq::ops

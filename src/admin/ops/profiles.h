@@ -2,18 +2,17 @@
 // something of the kind here: profile (processor time as collapsed stacks), heap (malloc's statistics), goroutine and
 // threadcreate (stacks of all threads), cmdline. The rest is 501 with a reason, unknown names 404.
 //
-// Threads: handle() from any thread, doesn't block; `profile` answers after its seconds from a thread of its own.
+// Threads: handle() from any thread, doesn't block; `profile` answers after its seconds from the loop `profile`.
 // stop() ends a profile that runs: it answers with what it has. May be called twice.
 #pragma once
 
-#include <condition_variable>
 #include <functional>
 #include <mutex>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <vector>
 
+#include "base/loop.h"
 #include "http/api.h"
 
 namespace rq::ops {
@@ -31,12 +30,12 @@ class Profiles {
 
  private:
   void profile(std::string_view query, Reply reply);
+  Pause finish();
 
   const std::vector<std::string> command_line_;
   std::mutex mutex_;  // guards all below
-  std::condition_variable wake_;
-  std::thread thread_;
-  bool running_ = false, stopping_ = false;
+  std::function<void()> finish_;  // of the profile that is running
+  Loop loop_{{"profile"}, [this] { return finish(); }};
 };
 
 }  // namespace rq::ops

@@ -1,16 +1,15 @@
 #include "ops/telemetry.h"
 
-#include <condition_variable>
+#include <atomic>
 #include <cstdlib>
+#include <future>
 #include <mutex>
 #include <optional>
-#include <thread>
 
 #include "base/address.h"
-#include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
-#include "base/thread_name.h"
+#include "base/loop.h"
 #include "hosting/monitor.h"
 #include "ops/counters.h"
 #include "ops/otlp_message.h"
@@ -97,10 +96,7 @@ class Telemetry final : public hosting::Part {
     exporter_.emplace(around.options, protocol != "http/protobuf");
     log::info(kModule, "reporting metrics to " + around.options.otlp_endpoint + " every " +
                            go_duration_text(around.options.otlp_interval));
-    thread_ = std::thread([this] {
-      name_this_thread("telemetry");
-      keep_running("telemetry", [this] { run(); });
-    });
+    loop_.wake_within(around.options.otlp_interval);
   }
 
   void process_status(JsonTree& tree) const override {
@@ -116,31 +112,23 @@ class Telemetry final : public hosting::Part {
   void stop() override {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
-    changed_.notify_all();
+    if (around_) loop_.wake();
   }
 
   void finish() override {
-    if (!thread_.joinable()) return;
-    {
-      std::unique_lock lock(mutex_);
-      if (!changed_.wait_for(lock, kLastWait, [this] { return ended_; })) exporter_->cancel();
-    }
-    thread_.join();
+    if (!around_) return;
+    if (sent_last_.get_future().wait_for(kLastWait) != std::future_status::ready) exporter_->cancel();
+    loop_.stop();
   }
 
  private:
-  void run() {
-    const auto interval = around_->options.otlp_interval;
-    for (bool last = false; !last;) {
-      {
-        std::unique_lock lock(mutex_);
-        last = changed_.wait_for(lock, interval, [this] { return stopping_; });
-      }
-      report(exporter_->send(message(), last ? kLastTime : kTime));
-    }
-    const std::lock_guard lock(mutex_);
-    ended_ = true;
-    changed_.notify_all();
+  Pause pass() {
+    const bool last = stopping_;
+    report(exporter_->send(message(), last ? kLastTime : kTime));
+    if (!last) return around_->options.otlp_interval;
+    loop_.request_stop();
+    sent_last_.set_value();
+    return Loop::kUntilWoken;
   }
 
   // The databases close before the last message is sent.
@@ -178,12 +166,12 @@ class Telemetry final : public hosting::Part {
 
   std::optional<hosting::Surroundings> around_;  // none: off
   std::optional<Exporter> exporter_;
-  std::string trouble_;  // thread `telemetry`, and the next
+  std::string trouble_;  // of the loop, like the next
   SteadyTime told_;
-  std::mutex mutex_;  // guards the two below
-  bool stopping_ = false, ended_ = false;
-  std::condition_variable changed_;
-  std::thread thread_;
+  std::mutex mutex_;  // held while stopping_ is set, and while the databases are read
+  std::atomic<bool> stopping_{false};
+  std::promise<void> sent_last_;
+  Loop loop_{{"telemetry"}, [this] { return pass(); }};
 };
 
 }  // namespace

@@ -1,5 +1,5 @@
 // -otlp-endpoint: the counters of /debug/vars go to an OpenTelemetry collector, every -otlp-interval and once more at
-// the end. Without the flag there is no thread.
+// the end.
 //
 // What the collector doesn't take is not sent again: values are cumulative, the next message has them too.
 #pragma once

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <ctime>
 
+#include "base/backoff.h"
 #include "base/letters.h"
 #include "shell/change_text.h"
 #include "shell/session.h"
@@ -65,7 +66,7 @@ void Session::run_watch(const std::string& argument) {
     return {};
   };
 
-  for (std::chrono::seconds pause = kFirstPause;; pause = std::min(pause * 2, kLongestPause)) {
+  for (Backoff pauses(kFirstPause, kLongestPause);;) {
     web::Request request{.target = target};
     request.headers.emplace_back("Accept", "application/x-ndjson");
     if (!last.empty()) request.headers.emplace_back("Last-Event-ID", last);
@@ -87,8 +88,8 @@ void Session::run_watch(const std::string& argument) {
         error(response.error());
       break;
     }
-    if (last != before) pause = kFirstPause;
-    if (!client_.pause(pause)) {
+    if (last != before) pauses.reset();
+    if (!client_.pause(std::chrono::duration_cast<std::chrono::milliseconds>(pauses.next()))) {
       print("\n");
       break;
     }

@@ -8,14 +8,12 @@
 #include <array>
 #include <cerrno>
 #include <chrono>
-#include <condition_variable>
 #include <cstring>
 #include <deque>
 #include <fstream>
 #include <map>
 #include <mutex>
 #include <set>
-#include <thread>
 #include <vector>
 
 #include "auth/sessions.h"
@@ -24,7 +22,7 @@
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
-#include "base/thread_name.h"
+#include "base/loop.h"
 
 namespace rq::auth {
 namespace {
@@ -93,7 +91,7 @@ class FileAuthority final : public Authority, public Sessions {
       : path_(std::move(path)), seen_(seen), text_(std::move(loaded.text)),
         store_(std::make_shared<const CredentialStore>(std::move(loaded.users))) {
     RQ_ASSERT(RAND_bytes(key_.data(), static_cast<int>(key_.size())) == 1);
-    thread_ = std::thread([this] { keep_running("auth", [this] { run(); }); });
+    loop_.wake_within(kLookEvery);
   }
   ~FileAuthority() override { stop(); }
 
@@ -164,7 +162,8 @@ class FileAuthority final : public Authority, public Sessions {
   Digest question_of(const User& user, std::string_view password) const;
   bool is_verified(const std::string& hash, std::string_view password) const;
   void forget_removed_hashes();  // with mutex_ held
-  void run();
+  Pause pass();
+  void check_password(std::unique_lock<std::mutex>& lock);
 
   const std::string path_;
   const Clock* clock_ = nullptr;  // null: no sessions
@@ -182,9 +181,9 @@ class FileAuthority final : public Authority, public Sessions {
   std::shared_ptr<const Signing> signing_;       // of the last state that somebody asked for
   std::map<std::string, std::int64_t, std::less<>> ended_;  // until when they have to be remembered, by id
   std::vector<std::function<void()>> want_key_;  // called when there is one, or at the stop
-  std::condition_variable changed_;
   bool stopping_ = false;
-  std::thread thread_;
+  SteadyTime next_look_ = std::chrono::steady_clock::now() + kLookEvery;
+  Loop loop_{{"auth"}, [this] { return pass(); }};
 };
 
 Digest FileAuthority::digest(std::string text, std::string_view password) const {
@@ -281,8 +280,7 @@ void FileAuthority::identify(const std::string& username, const std::string& pas
           job.password = password;
         }
         job.waiters.push_back(std::move(done));
-        changed_.notify_one();
-        return;
+        return loop_.wake();
       }
     }
   }
@@ -300,8 +298,7 @@ void FileAuthority::wait_for_key(std::function<void()> then) {
     const std::lock_guard lock(mutex_);
     if (!stopping_ && want_key_.size() < kWaitersMax) {
       want_key_.push_back(std::move(then));
-      changed_.notify_one();
-      return;
+      return loop_.wake();
     }
   }
   then();  // finds none
@@ -378,54 +375,45 @@ void FileAuthority::who(const std::string& username, const std::string& password
   });
 }
 
-void FileAuthority::run() {
-  name_this_thread("auth");
-  std::unique_lock lock(mutex_);
-  auto next_look = std::chrono::steady_clock::now() + kLookEvery;
-  while (true) {
-    const bool asked = changed_.wait_until(lock, next_look,
-                                           [this] { return stopping_ || !order_.empty() || !want_key_.empty(); });
-    if (stopping_) return;
-    // The file comes first: a steady flow of passwords to check must not delay a revocation.
-    if (!asked || std::chrono::steady_clock::now() >= next_look) {
-      lock.unlock();
-      reload_if_changed();
-      lock.lock();
-      next_look = std::chrono::steady_clock::now() + kLookEvery;
-      continue;
-    }
-    if (!want_key_.empty()) {
-      derive_key(lock);
-      continue;
-    }
-    const Digest question = order_.front();
-    order_.pop_front();
-    const auto store = jobs_.at(question).store;
-    const User* user = jobs_.at(question).user;
-    const std::string password = jobs_.at(question).password;
-    lock.unlock();
-    const Password* right = nullptr;
-    const bool known = contained("auth", [&] {
-      for (const Password& valid : user->passwords)
-        if (right == nullptr && valid.matches(password)) right = &valid;
-    });
-    lock.lock();
-    std::vector<Done> waiters = std::move(jobs_.at(question).waiters);
-    jobs_.erase(question);
-    if (wrong_.size() >= kWrongRemembered) wrong_.clear();
-    if (right != nullptr && !right->hash.empty())
-      right_[right->hash] = digest(right->hash, password);
-    else if (right == nullptr && known)
-      wrong_.insert(question);
-    lock.unlock();
-    const Match found = right == nullptr ? Match{store} : accept(store, *user, *right);
-    for (Done& done : waiters)
-      (void)contained("auth", [&] {
-        known ? done(Caller(found.store, found.user))
-              : done(fail(Errc::Busy, "the password could not be checked; retry"));
-      });
-    lock.lock();
+Pause FileAuthority::pass() {
+  // The file comes first: a steady flow of passwords to check must not delay a revocation.
+  if (std::chrono::steady_clock::now() >= next_look_) {
+    reload_if_changed();
+    next_look_ = std::chrono::steady_clock::now() + kLookEvery;
   }
+  std::unique_lock lock(mutex_);
+  if (want_key_.empty() && order_.empty()) return next_look_ - std::chrono::steady_clock::now();
+  want_key_.empty() ? check_password(lock) : derive_key(lock);
+  return Pause::zero();
+}
+
+void FileAuthority::check_password(std::unique_lock<std::mutex>& lock) {
+  const Digest question = order_.front();
+  order_.pop_front();
+  const auto store = jobs_.at(question).store;
+  const User* user = jobs_.at(question).user;
+  const std::string password = jobs_.at(question).password;
+  lock.unlock();
+  const Password* right = nullptr;
+  const bool known = contained("auth", [&] {
+    for (const Password& valid : user->passwords)
+      if (right == nullptr && valid.matches(password)) right = &valid;
+  });
+  lock.lock();
+  std::vector<Done> waiters = std::move(jobs_.at(question).waiters);
+  jobs_.erase(question);
+  if (wrong_.size() >= kWrongRemembered) wrong_.clear();
+  if (right != nullptr && !right->hash.empty())
+    right_[right->hash] = digest(right->hash, password);
+  else if (right == nullptr && known)
+    wrong_.insert(question);
+  lock.unlock();
+  const Match found = right == nullptr ? Match{store} : accept(store, *user, *right);
+  for (Done& done : waiters)
+    (void)contained("auth", [&] {
+      known ? done(Caller(found.store, found.user))
+            : done(fail(Errc::Busy, "the password could not be checked; retry"));
+    });
 }
 
 void FileAuthority::forget_removed_hashes() {
@@ -473,9 +461,9 @@ void FileAuthority::stop() {
   std::map<Digest, Job> left;
   {
     const std::lock_guard lock(mutex_);
-    if (!std::exchange(stopping_, true)) changed_.notify_all();
+    stopping_ = true;
   }
-  if (thread_.joinable()) thread_.join();
+  loop_.stop();
   for (const auto& waiter : std::exchange(want_key_, {})) waiter();
   left.swap(jobs_);
   order_.clear();

@@ -6,8 +6,6 @@
 #include "base/contain.h"
 #include "base/digest.h"
 #include "base/log.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
 
 namespace rq::http {
 namespace {
@@ -37,8 +35,7 @@ class WriteQueue::BatchCall final : public SqlCall {
 
 WriteQueue::WriteQueue(const QueueOptions& options, Backend& backend, Clock& clock, Metrics& metrics)
     : options_(options), backend_(backend), clock_(clock), metrics_(metrics),
-      sequence_(clock.wall().time_since_epoch().count()), id_(options.name + " " + std::to_string(sequence_)),
-      thread_(start_thread([this] { keep_running("queue", [this] { run(); }); })) {}
+      sequence_(clock.wall().time_since_epoch().count()), id_(options.name + " " + std::to_string(sequence_)) {}
 
 WriteQueue::~WriteQueue() { stop(std::chrono::milliseconds(0)); }
 
@@ -67,9 +64,9 @@ Result<std::int64_t> WriteQueue::add(google::protobuf::RepeatedPtrField<pb::Stat
   bytes_ += item.bytes;
   metrics_.counter("queue", "objects_rx").add(item.statements.size());
   items_.push_back(std::move(item));
-  // The thread sleeps by the first item's time; only a new first, a full batch or a checkpoint need wake it.
+  // The loop pauses by the first item's time; only a new first, a full batch or a checkpoint need wake it.
   if (items_.size() == 1 || items_.size() >= options_.batch_size || items_.back().statements.empty())
-    changed_.notify_one();
+    loop_.wake();
   return items_.back().sequence;
 }
 
@@ -101,26 +98,22 @@ std::vector<WriteQueue::Item> WriteQueue::form_batch(std::deque<Item>& from, std
   return batch;
 }
 
-std::vector<WriteQueue::Item> WriteQueue::take_batch(std::unique_lock<std::mutex>& lock) {
+std::vector<WriteQueue::Item> WriteQueue::take_batch(Pause& pause) {
   while (true) {
     const SteadyTime now = clock_.now();
     const auto next = std::ranges::min_element(aside_, {}, &Aside::again);
     if (next != aside_.end() && (stopping_ || now >= next->again)) return form_batch(next->items, next->bytes);
     const SteadyTime aside = next == aside_.end() ? SteadyTime::max() : next->again;
     if (items_.empty()) {
-      if (stopping_) return {};
-      if (aside == SteadyTime::max())
-        changed_.wait(lock);
-      else
-        changed_.wait_until(lock, aside);
-      continue;
+      pause = aside == SteadyTime::max() ? Loop::kUntilWoken : aside - now;
+      return {};
     }
     const SteadyTime due = items_.front().since + std::chrono::duration_cast<SteadyTime::duration>(options_.timeout);
     const bool full = items_.size() >= options_.batch_size;
     const bool checkpoint = std::ranges::any_of(items_, [](const Item& item) { return item.statements.empty(); });
     if (!full && !checkpoint && !stopping_ && now < due) {
-      changed_.wait_until(lock, std::min(due, aside));
-      continue;
+      pause = std::min(due, aside) - now;
+      return {};
     }
     metrics_.counter("queue", full ? "num_flush" : "num_timeout").add();
     std::vector<Item> batch = form_batch(items_, bytes_);
@@ -165,12 +158,11 @@ void WriteQueue::known(const Credentials& who) {
   if (aside->items.empty()) aside_.erase(aside_.begin() + (aside - aside_.data()));
 }
 
-void WriteQueue::run() {
-  name_this_thread("queue");
+Pause WriteQueue::pass() {
   std::unique_lock lock(mutex_);
+  Pause until_due = Loop::kUntilWoken;
   while (true) {
-    changed_.notify_all();
-    std::vector<Item> batch = take_batch(lock);
+    std::vector<Item> batch = take_batch(until_due);
     if (batch.empty()) break;
     const Credentials who = batch.front().credentials;
     Sent sent = Sent::Later;
@@ -220,7 +212,9 @@ void WriteQueue::run() {
       if (item.done) item.done(Applied{item.sequence, item.rolled_back});
     lock.lock();
   }
+  drained_ = stopping_;
   changed_.notify_all();
+  return until_due;
 }
 
 bool WriteQueue::keep_waiting() {
@@ -354,9 +348,11 @@ bool WriteQueue::stop(std::chrono::milliseconds within) {
       leader_seen_ = logged_wait_ = clock_.now();
       stop_by_ = clock_.now() + within;
       changed_.notify_all();
+      loop_.wake();
     }
+    changed_.wait(lock, [this] { return drained_; });
   }
-  if (thread_.joinable()) thread_.join();
+  loop_.stop();
   return !dropped_;
 }
 

@@ -12,7 +12,7 @@
 // users are replaced on one node after the other): his requests are set aside and tried again for some minutes, while
 // those of others go on.
 //
-// Threads: add() and checkpoint() from any; the thread `queue` sends. `done` is called once, from any thread. stop()
+// Threads: add() and checkpoint() from any; the loop `queue` sends. `done` is called once, from any thread. stop()
 // sends what is there, and waits for it for as long as the cluster has a leader, within its time.
 #pragma once
 
@@ -28,11 +28,11 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <utility>
 #include <vector>
 
 #include "base/clock.h"
+#include "base/loop.h"
 #include "base/metrics.h"
 #include "http/backend.h"
 
@@ -94,9 +94,9 @@ class WriteQueue {
     std::size_t bytes = 0;
     SteadyTime again, until;
   };
-  void run();
-  // What is due next, in the order of acceptance for each caller. Empty: stopping, and nothing is left.
-  std::vector<Item> take_batch(std::unique_lock<std::mutex>& lock);
+  Pause pass();
+  // What is due next, in the order of acceptance for each caller. Empty: nothing is, until `pause` has passed.
+  std::vector<Item> take_batch(Pause& pause);
   std::vector<Item> form_batch(std::deque<Item>& from, std::size_t& bytes) const;
   Aside* aside_of(const Credentials& who);
   // True: they wait aside. Else their time is up, and `batch` is all that he asked for.
@@ -123,15 +123,15 @@ class WriteQueue {
   std::size_t bytes_ = 0;
   std::int64_t sequence_;
   std::int64_t written_ = 0;
-  bool stopping_ = false;
+  bool stopping_ = false, drained_ = false;
   bool dropped_ = false;  // since stop()
   SteadyTime stop_by_;
-  SteadyTime leader_seen_, logged_wait_;                                // thread `queue`, since stop()
-  bool gave_up_ = false;                                                // thread `queue`: keep_waiting() is false
+  SteadyTime leader_seen_, logged_wait_;                                // loop `queue`, since stop()
+  bool gave_up_ = false;                                                // loop `queue`: keep_waiting() is false
   const std::string id_;                                                // of this queue since its start
-  std::map<std::pair<std::string, std::string>, std::string> callers_;  // thread `queue`: their keys
+  std::map<std::pair<std::string, std::string>, std::string> callers_;  // loop `queue`: their keys
   std::atomic<bool> waits_for_space_{false};
-  std::thread thread_;
+  Loop loop_{{"queue"}, [this] { return pass(); }};
 };
 
 }  // namespace rq::http

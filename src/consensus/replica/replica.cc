@@ -108,7 +108,9 @@ class Replica::Shell final : public Outputs {
     }
   }
 
-  void fetch(const raft::FetchRequest& request) override { replica_.fetch_inbox_.post(raft::FetchRequest(request)); }
+  void fetch(const raft::FetchRequest& request) override {
+    replica_.fetcher_.post([&replica = replica_, request] { run_or_crash("fetch", [&] { replica.fetch(request); }); });
+  }
 
   void membership(const MembershipRecord& record, const raft::ConfState& conf, Index) override {
     replica_.view_stale_ = true;
@@ -243,7 +245,6 @@ Result<> Replica::start() {
     apply_inbox_.post(ApplyInput(ReplayRange{replay_from, start.handed_over}));
   commit_.store(start.log.hard_state.commit.value);
   threads_.push_back(start_thread([this] { run_or_crash("wal", [this] { run_wal(); }); }));
-  threads_.push_back(start_thread([this] { run_or_crash("fetch", [this] { run_fetch(); }); }));
   RQ_CHECK(driver_->start(std::move(start)));  // before apply: it learns which entries are held
   threads_.push_back(start_thread([this] { run_or_crash("apply", [this] { run_apply(); }); }));
   publish();
@@ -255,8 +256,8 @@ void Replica::stop() {
   if (std::exchange(stopped_, true)) return;
   stopping_.store(true);
   raft_inbox_.close();
-  fetch_inbox_.close();
-  if (threads_.size() == 4) threads_[3].join();  // the raft thread may wait for the wal thread: it goes first
+  if (threads_.size() == 3) threads_[2].join();  // the raft thread may wait for the wal thread: it goes first
+  fetcher_.stop();
   wal_inbox_.close();
   apply_inbox_.close();
   for (std::thread& thread : threads_)
@@ -613,17 +614,12 @@ bool Replica::write_out(std::vector<WalInput>& inputs) {
   return true;
 }
 
-// ---- fetch thread
+// ---- the worker `fetch`
 
-void Replica::run_fetch() {
-  name_this_thread("fetch");
-  std::vector<raft::FetchRequest> requests;
-  while (fetch_inbox_.take(requests))
-    for (const raft::FetchRequest& request : requests) {
-      Result<std::vector<raft::Entry>> entries = log_->read(request.first, request.last, kReadChunkBytes);
-      if (!entries) log::warn("store", "could not read old log entries for a peer: " + entries.error().text());
-      raft_inbox_.post(RaftInput(Fetched{request.peer, entries ? *std::move(entries) : std::vector<raft::Entry>{}}));
-    }
+void Replica::fetch(const raft::FetchRequest& request) {
+  Result<std::vector<raft::Entry>> entries = log_->read(request.first, request.last, kReadChunkBytes);
+  if (!entries) log::warn("store", "could not read old log entries for a peer: " + entries.error().text());
+  raft_inbox_.post(RaftInput(Fetched{request.peer, entries ? *std::move(entries) : std::vector<raft::Entry>{}}));
 }
 
 // ---- apply thread

@@ -2,7 +2,7 @@
 //
 //   raft   owns the Driver (engine, batcher, membership)          never touches disk or state machine
 //   wal    owns the log: appends and syncs whatever waits, one sync for all
-//   fetch  reads old entries from the log for peers that lag
+//   fetch  reads old entries from the log for peers that lag; a worker, which has a thread only meanwhile
 //   apply  owns the state machine: applies committed entries in order
 //
 // While `raft` sleeps, a thread that brings it routine work (Driver::is_routine) runs the Driver in its place
@@ -33,6 +33,7 @@
 #include "base/mailbox.h"
 #include "base/metrics.h"
 #include "base/result.h"
+#include "base/workers.h"
 #include "io/disk.h"
 #include "raft/engine.h"
 #include "raft/state_machine.h"
@@ -260,7 +261,7 @@ class Replica {
   Replica(const Options& options, Clock& clock, Rng& rng, raft::StateMachine& machine, Events& events);
   void run_raft();
   void run_wal();
-  void run_fetch();
+  void fetch(const raft::FetchRequest& request);
   void run_apply();
   void drive(std::vector<RaftInput>& inputs, std::optional<SteadyTime> now);
   void handle(RaftInput& input);
@@ -304,7 +305,6 @@ class Replica {
   SteadyTime raft_wakes_at_;  // raft thread
   Mailbox<RaftInput> raft_inbox_{raft_substitute_};
   Mailbox<WalInput> wal_inbox_;
-  Mailbox<raft::FetchRequest> fetch_inbox_;
   Mailbox<ApplyInput> apply_inbox_;
   std::deque<ApplyInput> behind_;  // apply thread: taken from the inbox, in order
   // Whoever waits for an index has it from the apply thread, or its time from the raft thread, however long an entry
@@ -334,6 +334,7 @@ class Replica {
   SteadyTime viewed_at_;    // raft thread
   std::vector<std::thread> threads_;
   bool stopped_ = false;
+  Workers fetcher_{"fetch", 1};
 };
 
 }  // namespace rq::replica

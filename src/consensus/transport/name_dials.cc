@@ -12,8 +12,6 @@
 #include <exception>
 #include <system_error>
 
-#include "base/thread_name.h"
-
 namespace rq::transport {
 namespace {
 
@@ -33,8 +31,8 @@ Socket socket_of(net::io_context& context, int fd) {
 
 void NameDials::dial(const std::string& host, std::uint16_t port, SteadyTime deadline, Done done) {
   const std::uint64_t id = ++last_;
-  const auto work = [this, id, host, port, deadline] {
-    name_this_thread("dial");
+  dials_[id] = std::move(done);
+  workers_.post([this, id, host, port, deadline] {
     rq::net::Connected result;
     try {
       result = rq::net::connect_to(host, port, {.deadline = deadline, .canceled = [this] { return stopping_.load(); }});
@@ -44,30 +42,21 @@ void NameDials::dial(const std::string& host, std::uint16_t port, SteadyTime dea
     net::post(context_, [this, id, result, socket = socket_of(context_, result.socket)]() mutable {
       finished(id, result, std::move(socket));
     });
-  };
-  try {
-    dials_[id] = {done, std::thread(work)};
-  } catch (const std::system_error& error) {  // the system gives no more threads
-    dials_.erase(id);
-    net::post(context_, [this, done = std::move(done), code = error.code()] {
-      done(code, code.message(), Socket(context_.get_executor()));
-    });
-  }
+  });
 }
 
 void NameDials::finished(std::uint64_t id, const rq::net::Connected& result, Socket&& socket) {
   auto dial = dials_.extract(id);
   if (dial.empty()) return;
-  dial.mapped().thread.join();  // this was the last that it did
-  if (socket.is_open()) return dial.mapped().done({}, {}, std::move(socket));
+  if (socket.is_open()) return dial.mapped()({}, {}, std::move(socket));
   const error_code error = result.error != 0 ? error_code(result.error, boost::system::system_category())
                                              : error_code(net::error::timed_out);
-  dial.mapped().done(error, (result.error != 0 ? "connect: " : "") + result.text, std::move(socket));
+  dial.mapped()(error, (result.error != 0 ? "connect: " : "") + result.text, std::move(socket));
 }
 
 void NameDials::stop() {
   stopping_ = true;
-  for (auto& [id, dial] : dials_) dial.thread.join();
+  workers_.stop();
   dials_.clear();
 }
 

@@ -1,4 +1,4 @@
-// NameDials: connections to hosts that are given by name. Each has a thread of its own until it stands or has failed,
+// NameDials: connections to hosts that are given by name. Each occupies a worker until it stands or has failed,
 // so that a name whose DNS server is silent holds nobody else up; what is under way ends within moments of stop().
 // Private to transport/.
 //
@@ -9,8 +9,8 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <thread>
 
+#include "base/workers.h"
 #include "net/names.h"
 #include "transport/link.h"
 
@@ -27,16 +27,13 @@ class NameDials {
   void stop();
 
  private:
-  struct Dial {
-    Done done;
-    std::thread thread;
-  };
   void finished(std::uint64_t id, const rq::net::Connected& result, Socket&& socket);
 
   net::io_context& context_;
-  std::map<std::uint64_t, Dial> dials_;
+  std::map<std::uint64_t, Done> dials_;
   std::uint64_t last_ = 0;
   std::atomic<bool> stopping_{false};
+  Workers workers_{"dial", 1024};
 };
 
 }  // namespace rq::transport

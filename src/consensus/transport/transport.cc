@@ -18,6 +18,7 @@
 #include <set>
 
 #include "base/assert.h"
+#include "base/backoff.h"
 #include "base/log_scope.h"
 #include "transport/port.h"
 
@@ -69,7 +70,7 @@ class TransportImpl final : public Transport, public Endpoint {
     std::shared_ptr<Link> link;  // established
     bool dialing = false;
     bool told_dead = false;
-    Milliseconds retry{kRetryFirst};
+    Backoff retry{kRetryFirst, kRetryMax};
     std::unique_ptr<Timer> timer;
     SteadyTime unreachable_told;
     std::uint64_t generation = 0;
@@ -331,7 +332,7 @@ void TransportImpl::answer_at(RaftId from, const std::string& addr, std::uint64_
   // The peer is alive: if we have no connection to it, now is the time.
   if (const auto peer = peers_.find(from); peer != peers_.end()) {
     peer->second.told_dead = false;
-    peer->second.retry = kRetryFirst;
+    peer->second.retry.reset();
     peer->second.presented_key = key;
     update_hello(peer->second);
     if (!peer->second.link && !peer->second.dialing) dial_peer(peer->second);
@@ -424,7 +425,7 @@ bool TransportImpl::move_to(Peer& peer, const std::string& addr) {
   peer.addr = addr;
   peer.link.reset();
   peer.told_dead = false;
-  peer.retry = kRetryFirst;
+  peer.retry.reset();
   ++peer.generation;
   peer.dialing = false;
   return true;
@@ -471,7 +472,7 @@ void TransportImpl::peer_dialed(RaftId id, std::uint64_t generation, const DialE
           here->second.link.reset();
           // One that was refused or ended at once is not redialled in a hurry.
           if (std::chrono::steady_clock::now() - born > kRetryMax)
-            here->second.retry = kRetryFirst;
+            here->second.retry.reset();
           else if (!here->second.dialing)
             return retry_later(here->second);
         }
@@ -488,8 +489,7 @@ void TransportImpl::peer_dialed(RaftId id, std::uint64_t generation, const DialE
 
 void TransportImpl::retry_later(Peer& peer) {
   if (!peer.timer) peer.timer = std::make_unique<Timer>(context_);
-  peer.timer->expires_after(peer.retry);
-  peer.retry = std::min(peer.retry * 2, kRetryMax);
+  peer.timer->expires_after(peer.retry.next());
   peer.timer->async_wait(while_open([this, id = peer.id](const error_code& error) {
     if (error) return;
     const std::lock_guard lock(mutex_);

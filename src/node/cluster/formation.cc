@@ -1,12 +1,10 @@
 #include "cluster/formation.h"
 
-#include <thread>
 #include <variant>
 
-#include "base/contain.h"
 #include "base/log.h"
+#include "base/loop.h"
 #include "base/mailbox.h"
-#include "base/thread_name.h"
 
 namespace rq::cluster {
 namespace {
@@ -78,35 +76,28 @@ struct Formation::Inbox {
   Mailbox<Event> events{kEventsMax};
 };
 
-// Asks the names again and again, on a thread of its own: DNS may take its time.
+// Asks the names again and again, on a loop of its own: DNS may take its time.
 class Formation::LookUps {
  public:
   LookUps(discovery::Names& names, View& view, const Clock& clock, std::shared_ptr<Inbox> inbox)
-      : names_(names), view_(view), clock_(clock), inbox_(std::move(inbox)), thread_([this] {
-          name_this_thread("look-up");
-          keep_running("look-up", [this] { run(); });
-        }) {}
-  ~LookUps() {
-    over_ = true;
-    thread_.join();
+      : names_(names), view_(view), clock_(clock), inbox_(std::move(inbox)) {
+    loop_.wake();
   }
 
  private:
-  void run() {
-    const auto over = [this] { return over_ || view_.stopping(); };
-    while (!over()) {
-      auto addresses = names_.look_up({.deadline = clock_.now() + kLookUpTimeout, .canceled = over});
-      if (!over()) (void)inbox_->events.post(Event(LookedUp{std::move(addresses)}));
-      (void)view_.wait_until(clock_.now() + kLookUpEvery, over);
-    }
+  Pause pass() {
+    const auto over = [this] { return loop_.stopping() || view_.stopping(); };
+    auto addresses = names_.look_up({.deadline = clock_.now() + kLookUpTimeout, .canceled = over});
+    if (over()) return Loop::kUntilWoken;
+    (void)inbox_->events.post(Event(LookedUp{std::move(addresses)}));
+    return kLookUpEvery;
   }
 
   discovery::Names& names_;
   View& view_;
   const Clock& clock_;
   const std::shared_ptr<Inbox> inbox_;
-  std::atomic<bool> over_{false};
-  std::thread thread_;
+  Loop loop_{{"look-up"}, [this] { return pass(); }};
 };
 
 Formation::Formation(View& view, transport::Transport& transport, FoundingCalls& calls, io::Disk& disk, Clock& clock,

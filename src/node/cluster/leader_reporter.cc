@@ -1,15 +1,15 @@
 #include "cluster/leader_reporter.h"
 
 #include <algorithm>
+#include <utility>
 
-#include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
-#include "base/thread_name.h"
 
 namespace rq::cluster {
 namespace {
 
+constexpr auto kLeadershipPoll = std::chrono::milliseconds(50);
 using discovery::LeaderKey;
 using discovery::LeaderNote;
 using std::chrono::seconds;
@@ -69,36 +69,29 @@ Result<> LeaderReporter::report() {
   return {};
 }
 
-void LeaderReporter::start() {
-  thread_ = std::thread([this] {
-    name_this_thread("disco");
-    (void)contained("disco", [this] { run(); });
-  });
-}
+void LeaderReporter::start() { loop_.wake(); }
 
 LeaderReporter::~LeaderReporter() {
   over_ = true;
-  if (thread_.joinable()) thread_.join();
+  loop_.stop();
 }
 
-void LeaderReporter::run() {
-  std::string said;
-  SteadyTime say_again;
-  while (!over_ && !view_.stopping()) {
-    const bool leads = view_.leads();
-    const Result<> reported = leads ? report() : Result<>();
-    if (!reported && reported.error().code != Errc::Canceled) {
-      const std::string text = "failed to update discovery service with Leader details: " + reported.error().text();
-      if (text != said || clock_.now() >= say_again) {
-        log::warn("disco", text);
-        said = text;
-        say_again = clock_.now() + kSayAgain;
-      }
+Pause LeaderReporter::pass() {
+  if (view_.stopping()) return Loop::kUntilWoken;
+  const bool leads = view_.leads();
+  if (std::exchange(led_, leads) == leads && clock_.now() < due_) return kLeadershipPoll;
+  const Result<> reported = leads ? report() : Result<>();
+  if (!reported && reported.error().code != Errc::Canceled) {
+    const std::string text = "failed to update discovery service with Leader details: " + reported.error().text();
+    if (text != logged_ || clock_.now() >= log_again_) {
+      log::warn("disco", text);
+      logged_ = text;
+      log_again_ = clock_.now() + kSayAgain;
     }
-    if (reported) said.clear();
-    (void)view_.wait_until(clock_.now() + (reported ? kEvery : kAfterFailure),
-                           [&] { return over_ || view_.leads() != leads; });
   }
+  if (reported) logged_.clear();
+  due_ = clock_.now() + (reported ? kEvery : kAfterFailure);
+  return kLeadershipPoll;
 }
 
 }  // namespace rq::cluster

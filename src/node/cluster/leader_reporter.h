@@ -7,9 +7,9 @@
 
 #include <atomic>
 #include <string>
-#include <thread>
 
 #include "base/clock.h"
+#include "base/loop.h"
 #include "base/result.h"
 #include "cluster/view.h"
 #include "discovery/leader_key.h"
@@ -28,20 +28,25 @@ KeyDuty duty_of(const View& view, const std::optional<discovery::LeaderKey::Foun
 class LeaderReporter {
  public:
   LeaderReporter(View& view, discovery::LeaderKey& key, const Clock& clock) : view_(view), key_(key), clock_(clock) {}
-  ~LeaderReporter();  // waits for the thread, which ends at once
-  void start();       // a thread that does it all from now on; nobody else may use the key then
+  ~LeaderReporter();  // waits for the loop, which ends at once
+  void start();       // a loop does it all from now on; nobody else may use the key then
 
   // Once, at the leader. The detail of an error says what is wrong.
   Result<> report();
 
  private:
-  void run();
+  Pause pass();
 
   View& view_;
   discovery::LeaderKey& key_;
   const Clock& clock_;
   std::atomic<bool> over_{false};
-  std::thread thread_;
+
+  // Of the loop.
+  bool led_ = false;
+  SteadyTime due_, log_again_;
+  std::string logged_;
+  Loop loop_{{"disco"}, [this] { return pass(); }};
 };
 
 }  // namespace rq::cluster

@@ -11,9 +11,6 @@
 namespace rq::database {
 namespace {
 
-constexpr auto kStatePause = std::chrono::seconds(1);
-// after failures; longer than others hold what nobody reads, or they would for ever
-constexpr auto kStatePauseMax = std::chrono::seconds(120);
 constexpr auto kHoldTime = std::chrono::seconds(30);
 constexpr auto kInstallTime = std::chrono::seconds(30);  // for this member's log to reach a state that was fetched
 constexpr auto kSpreadRetry = std::chrono::seconds(20);  // of one Stage call; made again until the load's deadline
@@ -199,7 +196,7 @@ void ImageExchange::state_wanted() {
   {
     const std::lock_guard lock(mutex_);
     if (stopped_ || asking_state_ || (state_ && !state_->over()) || clock_.now() < state_again_) return;
-    if (clock_.now() - state_again_ > kStatePauseMax) state_pause_ = kStatePause;  // another time
+    if (clock_.now() - state_again_ > kStatePauseMax) state_pauses_.reset();  // another time
     state_again_ = clock_.now() + kStatePause;
     std::vector<const replica::Member*> others;
     for (const replica::Member& member : all) {
@@ -302,8 +299,7 @@ void ImageExchange::fetch_state(const replica::Member& member, std::uint64_t pee
 // Each try has another member hold its database fast for a minute, and its WAL grow: whom none helps must not ask all
 // the time.
 void ImageExchange::put_off_state() {
-  state_pause_ = std::min<std::chrono::seconds>(2 * state_pause_, kStatePauseMax);
-  state_again_ = clock_.now() + state_pause_;
+  state_again_ = clock_.now() + state_pauses_.next();
 }
 
 // ---- images to be loaded, at each member

@@ -21,6 +21,7 @@
 #include <string>
 #include <vector>
 
+#include "base/backoff.h"
 #include "base/metrics.h"
 #include "cluster/peer_door.h"
 #include "cluster/view.h"
@@ -90,7 +91,9 @@ class ImageExchange : public std::enable_shared_from_this<ImageExchange> {
   std::unique_ptr<ImageFetch> state_;
   bool asking_state_ = false;
   SteadyTime state_again_, state_fetched_;
-  std::chrono::seconds state_pause_{1};  // grows while none helps
+  // The maximum is longer than other nodes keep a snapshot that nobody reads, or they would keep it forever.
+  static constexpr std::chrono::seconds kStatePause{1}, kStatePauseMax{120};
+  Backoff state_pauses_{2 * kStatePause, kStatePauseMax};  // they grow while none helps
   std::size_t state_turn_ = 0;
   std::map<std::string, std::unique_ptr<ImageFetch>> loads_;  // by name
   std::map<std::string, std::vector<std::function<void(Result<>)>>> load_waiters_;

@@ -7,8 +7,6 @@
 #include "base/contain.h"
 #include "base/digest.h"
 #include "base/log.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
 #include "cluster/cluster.pb.h"
 #include "database/image_server.h"
 
@@ -24,7 +22,9 @@ constexpr auto kRetryPause = std::chrono::milliseconds(200);
 ImageFetch::ImageFetch(transport::Transport& transport, io::Disk& disk, const Clock& clock, ImageFetchOptions options,
                        ImageSource source, std::string path, std::function<void(Result<>)> done)
     : transport_(transport), disk_(disk), clock_(clock), options_(options), source_(std::move(source)),
-      path_(std::move(path)), done_(std::move(done)), thread_(start_thread([this] { run(); })) {}
+      path_(std::move(path)), done_(std::move(done)) {
+  worker_.post([this] { run(); });
+}
 
 void ImageFetch::stop() {
   {
@@ -32,12 +32,10 @@ void ImageFetch::stop() {
     arrivals_->stopped = true;
   }
   arrivals_->changed.notify_all();
-  if (thread_.joinable() && thread_.get_id() != std::this_thread::get_id()) thread_.join();
+  worker_.stop();
 }
 
 void ImageFetch::run() {
-  name_this_thread("image-fetch");
-  yield_to_requests();
   const SteadyTime begun = clock_.now();
   Result<> result = fail(Errc::Io, "unexpected exception");
   (void)contained("image-fetch", [&] { result = fetch(); });

@@ -3,7 +3,7 @@
 //
 // The image comes to be at `path` when it is complete and durable; until then it is `path`.part, with a note beside it
 // that says which image it is and how much of it is durable. Fetching the same image again, also after the process
-// died, goes on from there. A source that is away is tried again until nothing came for `patience`. Threads: one thread
+// died, goes on from there. A source that is away is tried again until nothing came for `patience`. Threads: one worker
 // for each fetch, its own; done() is called on it, once. stop() (and the destructor) ends it soon, with Errc::Canceled.
 // Errors: Errc::NotFound (the source doesn't hold it any more), Corrupt (the whole isn't what was promised),
 // Unauthorized, Timeout, Io, NoSpace, Canceled.
@@ -19,11 +19,11 @@
 #include <mutex>
 #include <optional>
 #include <string>
-#include <thread>
 
 #include "base/clock.h"
 #include "base/result.h"
 #include "base/types.h"
+#include "base/workers.h"
 #include "io/disk.h"
 #include "transport/transport.h"
 
@@ -93,7 +93,7 @@ class ImageFetch {
   std::unique_ptr<io::File> file_;  // of the part; own thread
   std::atomic<std::uint64_t> received_{0};
   std::atomic<bool> over_{false};
-  std::thread thread_;
+  Workers worker_{"image-fetch", 1, 1, low_priority_threads()};
 };
 
 }  // namespace rq::database

@@ -5,10 +5,7 @@
 
 #include <algorithm>
 
-#include "base/contain.h"
 #include "base/log.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
 
 namespace rq::database {
 namespace {
@@ -47,7 +44,8 @@ bool is_staged_name(std::string_view name) {
 }
 
 ImageServer::ImageServer(store::Store& store, const Clock& clock, cluster::PeerDoor& door)
-    : store_(store), clock_(clock), thread_(start_thread([this] { keep_running("images", [this] { run(); }); })) {
+    : store_(store), clock_(clock) {
+  loop_.wake_within(kLook);
   door.add<pb::ReadImageRequest>(
       {.type = transport::CallType::ReadImage,
        .serve = [this](pb::ReadImageRequest& message, cluster::PeerDoor::Responder responder) {
@@ -67,9 +65,8 @@ void ImageServer::stop() {
     stop_ = true;
     left.swap(requests_);
   }
-  changed_.notify_all();
   for (const Request& request : left) request.responder->reply(fail(Errc::Closed));
-  if (thread_.joinable()) thread_.join();
+  loop_.stop();
 }
 
 void ImageServer::read(pb::ReadImageRequest&& message, cluster::PeerDoor::Responder responder) {
@@ -77,8 +74,7 @@ void ImageServer::read(pb::ReadImageRequest&& message, cluster::PeerDoor::Respon
     const std::lock_guard lock(mutex_);
     if (!stop_ && requests_.size() < kWaitingMax) {
       requests_.push_back({std::move(message), std::move(responder)});
-      changed_.notify_one();
-      return;
+      return loop_.wake();
     }
   }
   responder->reply(fail(Errc::Busy, "too many snapshot transfers are waiting"));
@@ -117,25 +113,19 @@ void ImageServer::hold(bool checked, cluster::PeerDoor::Responder responder) {
       });
 }
 
-void ImageServer::run() {
-  name_this_thread("images");
-  yield_to_requests();
+Pause ImageServer::pass() {
   std::unique_lock lock(mutex_);
-  while (!stop_) {
-    changed_.wait_for(lock, kLook, [this] { return stop_ || !requests_.empty(); });
-    if (stop_) return;
-    if (requests_.empty()) {
-      lock.unlock();
-      let_go(clock_.now());
-      lock.lock();
-      continue;
-    }
-    const Request request = std::move(requests_.front());
-    requests_.pop_front();
+  if (requests_.empty()) {
     lock.unlock();
-    request.responder->reply(piece(request.message));
-    lock.lock();
+    let_go(clock_.now());
+    return kLook;
   }
+  const Request request = std::move(requests_.front());
+  requests_.pop_front();
+  const bool more = !requests_.empty();
+  lock.unlock();
+  request.responder->reply(piece(request.message));
+  return more ? Pause::zero() : kLook;
 }
 
 Result<std::string> ImageServer::piece(const pb::ReadImageRequest& message) {

@@ -1,13 +1,12 @@
 // ImageServer: gives pieces of database images to other members: of states that the machine holds fast (snapshots) and
 // of files that were staged for a load.
 //
-// Only members are served: PeerDoor sees to it. Pieces are read on an own thread, `images`; what waits is
+// Only members are served: PeerDoor sees to it. Pieces are read on the loop `images`; what waits is
 // bounded (Errc::Busy). A state that was held by hold() is let go when nobody read from it for a minute; those of
 // Raft's snapshots are the driver's business, which hears of every piece (Replica::snapshot_used()). Threads: functions
 // from any. stop(): what waits is answered with Errc::Closed; may be called twice.
 #pragma once
 
-#include <condition_variable>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -15,9 +14,9 @@
 #include <memory>
 #include <mutex>
 #include <string>
-#include <thread>
 
 #include "base/clock.h"
+#include "base/loop.h"
 #include "base/result.h"
 #include "cluster/peer_door.h"
 #include "store/store.h"
@@ -44,7 +43,7 @@ class ImageServer {
     pb::ReadImageRequest message;
     cluster::PeerDoor::Responder responder;
   };
-  void run();
+  Pause pass();
   void read(pb::ReadImageRequest&& message, cluster::PeerDoor::Responder responder);
   void hold_when_applied(const pb::HoldStateRequest& request, cluster::PeerDoor::Responder responder);
   void hold(bool checked, cluster::PeerDoor::Responder responder);
@@ -57,11 +56,10 @@ class ImageServer {
   std::atomic<std::uint64_t> bytes_sent_{0};
 
   std::mutex mutex_;  // guards the rest
-  std::condition_variable changed_;
   std::deque<Request> requests_;
   std::map<std::uint64_t, SteadyTime> held_;  // by hold(): id -> read last
   bool stop_ = false;
-  std::thread thread_;
+  Loop loop_{{"images", low_priority_threads()}, [this] { return pass(); }};
 };
 
 // A name that can only mean a file in the staging folder.

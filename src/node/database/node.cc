@@ -3,12 +3,9 @@
 #include <algorithm>
 #include <future>
 
-#include "base/contain.h"
 #include "base/log.h"
 #include "base/log_event.h"
-#include "base/log_scope.h"
 #include "base/spill.h"
-#include "base/thread_name.h"
 #include "cluster/peer_call.h"
 #include "cluster/replies.h"
 #include "database/forwarding.h"
@@ -20,6 +17,7 @@
 namespace rq::database {
 namespace {
 
+constexpr auto kIdlePause = std::chrono::milliseconds(500);
 using transport::CallType;
 
 constexpr std::string_view kNotYetOnce =
@@ -152,8 +150,9 @@ Node::Node(Identity identity, transport::Transport& transport, auth::Authority* 
            Metrics& metrics)
     : identity_(std::move(identity)), transport_(transport), clock_(clock), metrics_(metrics),
       membership_(member_of(identity_), clock), door_(membership_, authority, metrics),
-      founding_calls_(door_, membership_), relay_(transport, door_, clock),
-      thread_(start_thread([this] { keep_running("cluster", [this] { run_cluster_thread(); }); })) {}
+      founding_calls_(door_, membership_), relay_(transport, door_, clock) {
+  loop_.wake_within(kIdlePause);
+}
 
 Node::~Node() { close(); }
 
@@ -194,12 +193,12 @@ void Node::close() {
     stopping_ = true;
     parked.swap(parked_);
     retries.swap(waiting_for_leader_);
-    changed_.notify_all();
   }
+  loop_.request_stop();
   membership_.close();
   for (Parked& one : parked) fail_call(*one.call, without_effect(Errc::NotOpen));
   if (parts_) parts_->proof.stop();
-  if (thread_.joinable()) thread_.join();
+  loop_.stop();
   if (parts_) parts_->stop();
   relay_.stop();
   open_.store(nullptr, std::memory_order_release);
@@ -357,8 +356,7 @@ void Node::park(const std::shared_ptr<session::SqlCall>& call, SteadyTime until,
     const std::lock_guard lock(mutex_);
     if (!stopping_ && parking_ && now < until) {
       parked_.push_back({call, until, std::move(last)});
-      changed_.notify_all();
-      return;
+      return loop_.wake_within(kParkedPause);
     }
   }
   fail_call(*call, told_after_waiting(std::move(last)));
@@ -368,42 +366,28 @@ void Node::try_later(std::function<void()> work) {
   const std::lock_guard lock(mutex_);
   if (stopping_) return;  // `work` is dropped after the lock
   waiting_for_leader_.push_back(std::move(work));
-  changed_.notify_all();
+  loop_.wake_within(kParkedPause);
 }
 
-void Node::wake() {
-  const std::lock_guard lock(mutex_);
-  wake_ = true;
-  changed_.notify_all();
-}
+void Node::wake() { loop_.wake(); }
 
 // Parked requests are tried every few milliseconds: an election takes that long at least, and no event is missed.
-void Node::run_cluster_thread() {
-  name_this_thread("cluster");
-  std::unique_lock lock(mutex_);
-  while (!stopping_) {
-    const bool nothing = parked_.empty() && waiting_for_leader_.empty();
-    if (nothing)
-      changed_.wait_for(lock, std::chrono::milliseconds(500),
-                        [&] { return stopping_ || wake_ || !parked_.empty() || !waiting_for_leader_.empty(); });
-    else
-      changed_.wait_for(lock, kParkedPause, [&] { return stopping_; });
-    wake_ = false;
-    if (stopping_) break;
-    std::vector<Parked> parked;
+Pause Node::pass() {
+  std::vector<Parked> parked;
+  std::vector<std::function<void()>> waiting;
+  {
+    const std::lock_guard lock(mutex_);
     parked.swap(parked_);
-    std::vector<std::function<void()>> waiting;
     waiting.swap(waiting_for_leader_);
-    lock.unlock();
-    Parts* const parts = parts_if_open();
-    if (parts != nullptr) parts->foreign_keys.look();  // before what waits for a leader is written
-    for (Parked& one : parked) dispatch(one.call, one.until);
-    for (const auto& work : waiting) work();
-    if (parts != nullptr) parts->look();
-    relay_.tidy();
-    evict_spills();
-    lock.lock();
   }
+  Parts* const parts = parts_if_open();
+  if (parts != nullptr) parts->foreign_keys.look();  // before what waits for a leader is written
+  for (Parked& one : parked) dispatch(one.call, one.until);
+  for (const auto& work : waiting) work();
+  if (parts != nullptr) parts->look();
+  relay_.tidy();
+  evict_spills();
+  return kIdlePause;
 }
 
 // ---- events of the replica

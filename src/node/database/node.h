@@ -5,23 +5,22 @@
 // leadership settles, within its own timeout; a read, and a write that is done once, also when its leader went away in
 // the middle. Another write whose fate is unknown is never repeated.
 //
-// Threads: public functions from any thread unless said otherwise. Own thread `cluster`: parked requests, and whatever
+// Threads: public functions from any thread unless said otherwise. The loop `cluster`: parked requests, and whatever
 // the parts look after now and then. Lifetime: made before the store is open (HTTP answers "store not open" until
 // open() was called); the transport must have stopped before it ends.
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "auth/authority.h"
 #include "base/clock.h"
+#include "base/loop.h"
 #include "base/metrics.h"
 #include "cluster/founding_calls.h"
 #include "cluster/handover.h"
@@ -173,7 +172,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   void try_later(std::function<void()> work);
   bool leader_just_left() const { return clock_.now().time_since_epoch().count() < bridge_until_; }
   void wake();
-  void run_cluster_thread();
+  Pause pass();
   void receive(std::vector<raft::Message>&& messages);
   void add_sql_calls(store::Store& store);
 
@@ -198,13 +197,12 @@ class Node final : public http::Backend, public replica::Replica::Events {
   std::atomic<Parts*> open_{nullptr};  // parts_ while the store is open
 
   mutable std::mutex mutex_;  // guards all below
-  std::condition_variable changed_;
   std::vector<Parked> parked_;
   std::vector<std::function<void()>> waiting_for_leader_;  // tried again with the parked requests
   std::string disk_failure_;                               // empty: none
   std::string recovery_obstacle_;
-  bool stopping_ = false, wake_ = false, parking_ = true;
-  std::thread thread_;
+  bool stopping_ = false, parking_ = true;
+  Loop loop_{{"cluster"}, [this] { return pass(); }};
 };
 
 }  // namespace rq::database

@@ -2,12 +2,9 @@
 
 #include <algorithm>
 
-#include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
 #include "base/log_event.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
 #include "cluster/peer_call.h"
 #include "database/gap_messages.h"
 
@@ -72,8 +69,8 @@ ProofAnswer decode(const pb::ProofResponse& in) {
 Proof::Proof(const cluster::View& view, store::Store& store, transport::Transport& transport, cluster::PeerDoor& door,
              const Clock& clock, Metrics& metrics, ProofOptions options)
     : view_(view), store_(store), transport_(transport), clock_(clock), metrics_(metrics), options_(options),
-      book_(view.self().raft_id, ProofTiming{.scrub_interval = options.scrub_interval}, metrics, clock.now()),
-      thread_(start_thread([this] { keep_running("proof", [this] { run(); }); })) {
+      book_(view.self().raft_id, ProofTiming{.scrub_interval = options.scrub_interval}, metrics, clock.now()) {
+  loop_.wake();
   door.add<pb::ProofRequest>(
       {.type = CallType::Proof,
        .serve = [this](pb::ProofRequest& request, const cluster::PeerDoor::Responder& responder) {
@@ -101,23 +98,15 @@ void Proof::stop() {
     const std::lock_guard lock(mutex_);
     stop_ = true;
   }
-  changed_.notify_all();
-  if (thread_.joinable()) thread_.join();
+  loop_.stop();
   if (const auto trust = std::exchange(trust_, std::nullopt)) trust->done(fail(Errc::Closed, "node is stopping"));
 }
 
-void Proof::run() {
-  name_this_thread("proof");
-  std::unique_lock lock(mutex_);
-  while (!stop_) {
-    lock.unlock();
-    tick();
-    lock.lock();
-    auto pause = book_.gap_plan().progresses() ? options_.interval / 3 : options_.interval;  // a round for each step
-    if (trust_) pause = std::min<std::chrono::nanoseconds>(kTrustPause, pause);
-    changed_.wait_for(lock, pause, [this] { return stop_ || wake_; });
-    wake_ = false;
-  }
+Pause Proof::pass() {
+  tick();
+  const std::lock_guard lock(mutex_);
+  const Pause pause = book_.gap_plan().progresses() ? options_.interval / 3 : options_.interval;  // a round per step
+  return trust_ ? std::min<Pause>(kTrustPause, pause) : pause;
 }
 
 void Proof::tick() {
@@ -180,8 +169,7 @@ void Proof::serve(const pb::ProofRequest& request, const cluster::PeerDoor::Resp
   for (const pb::ValueAt& one : request.agreed()) agreed.chains.push_back(value(one));
   const std::lock_guard lock(mutex_);
   book_.told(agreed);
-  wake_ = true;
-  changed_.notify_all();
+  loop_.wake();
 }
 
 // Does what is here differ from what a majority has?
@@ -281,10 +269,7 @@ void Proof::close_gap() {
 void Proof::judge() {
   const raft::ConfState conf = view_.conf();
   const std::lock_guard lock(mutex_);
-  if (book_.judge(conf, clock_.now())) {
-    wake_ = true;
-    changed_.notify_all();
-  }
+  if (book_.judge(conf, clock_.now())) loop_.wake();
   note_alarm();
 }
 
@@ -359,8 +344,7 @@ void Proof::go_over_to_new_rules() {
 
 ProofValue Proof::poll_agreed_scrub() {
   const std::lock_guard lock(mutex_);
-  wake_ = true;
-  changed_.notify_all();
+  loop_.wake();
   return book_.agreed_scrub();
 }
 
@@ -426,8 +410,7 @@ void Proof::trust(const std::string& node_id, const pb::Credentials& credentials
     const std::lock_guard lock(mutex_);
     if (stop_ || trust_) return done(fail(Errc::Busy, "the node is stopping, or another trust request is in progress"));
     trust_ = {clock_.now() + kCallTimeout / 2, std::move(done)};
-    wake_ = true;
-    return changed_.notify_all();
+    return loop_.wake();
   }
   for (const replica::Member& member : view_.members()) {
     if (member.node_id != node_id) continue;

@@ -14,19 +14,18 @@
 // gap. When all voters have the same engine again, the leader closes the gap (gap_rules.h); its orders travel with its
 // questions. Scrubs are proposed by the leader every `scrub_interval`.
 //
-// Threads: own thread `proof`; calls of other nodes come on the transport's; answer() from any. stop() may be called
+// Threads: the loop `proof`; calls of other nodes come on the transport's; answer() from any. stop() may be called
 // twice.
 // Nothing here is needed for safety: a node that misses a round is asked again.
 #pragma once
 
 #include <chrono>
-#include <condition_variable>
 #include <memory>
 #include <mutex>
 #include <string>
-#include <thread>
 
 #include "base/clock.h"
+#include "base/loop.h"
 #include "cluster/peer_door.h"
 #include "cluster/view.h"
 #include "database/proof_book.h"
@@ -54,7 +53,7 @@ class Proof {
   ProofValue poll_agreed_scrub();
 
  private:
-  void run();
+  Pause pass();
   void tick();
   void serve(const pb::ProofRequest& request, const cluster::PeerDoor::Responder& responder);
   void operate(const pb::ProofOperation& operation, std::function<void(Result<std::string>)> done);
@@ -87,8 +86,7 @@ class Proof {
   const ProofOptions options_;
 
   mutable std::mutex mutex_;  // guards all below
-  std::condition_variable changed_;
-  bool stop_ = false, wake_ = false;
+  bool stop_ = false;
   ProofBook book_;
   // Trust that waits until this node leads: the one that handed over has said so before the election is over.
   struct Trust {
@@ -97,8 +95,8 @@ class Proof {
   };
   std::optional<Trust> trust_;
   SteadyTime hand_over_again_;
-  std::string gap_logged_;  // thread `proof` only
-  std::thread thread_;
+  std::string gap_logged_;  // of the loop
+  Loop loop_{{"proof"}, [this] { return pass(); }};
 };
 
 }  // namespace rq::database

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/backoff.h"
 #include "base/contain.h"
 #include "cluster/peer_call.h"
 #include "relay/receiver.h"
@@ -81,8 +82,7 @@ class Relay::Forwarded final : public std::enable_shared_from_this<Forwarded> {
   void try_next_node() {
     if (next_node_ < nodes_.size()) return open(nodes_[next_node_++]);
     if (steady_now() - begun_ >= kRetryFor || exchange_->client_gone()) return give_up();
-    thread_.after(pause_, [self = shared_from_this()] { self->begin_round(); });
-    pause_ = std::min(2 * pause_, kLongestPause);
+    thread_.after(pauses_.next(), [self = shared_from_this()] { self->begin_round(); });
   }
 
   void open(const std::string& address) {
@@ -182,7 +182,7 @@ class Relay::Forwarded final : public std::enable_shared_from_this<Forwarded> {
   std::vector<std::string> nodes_;
   std::size_t next_node_ = 0;
   bool last_resort_ = false;
-  std::chrono::milliseconds pause_ = kFirstPause;
+  Backoff pauses_{kFirstPause, kLongestPause};
 
   // The current attempt.
   std::shared_ptr<Channel> channel_;

@@ -1,17 +1,12 @@
 // -cdc-config: the leader sends what was changed to a web hook, standard output or a file (changes/delivery.h).
 #include <atomic>
-#include <condition_variable>
 #include <functional>
 #include <future>
-#include <mutex>
 #include <optional>
-#include <thread>
 
-#include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
+#include "base/loop.h"
 #include "changes/delivery.h"
 #include "executor/settings.h"
 #include "services/change_source.h"
@@ -122,7 +117,7 @@ class Cdc final : public Part {
     dir_ = store.data_dir() + "/journal";
     leadership_.emplace(*node_, store, *clock_, stopping_);
     if (value_.empty()) {
-      begin([this] { watch(); });
+      loop_.wake_within(kWatchEvery);
       return {};
     }
     const auto failed = [](const std::string& why) {
@@ -145,7 +140,7 @@ class Cdc final : public Part {
     if (!wants_changes()) return {};  // the sink was opened only to report a wrong configuration at the start
     sink_ = *std::move(sink);
     delivery_.emplace(config_, form_, *sink_, *leadership_, *clock_, *metrics_);
-    begin([this] { delivery_->run(); });
+    loop_.wake();
     return {};
   }
 
@@ -182,35 +177,26 @@ class Cdc final : public Part {
   }
 
   void stop() override {
-    {
-      const std::lock_guard lock(mutex_);
-      stopping_ = true;
-    }
-    stopped_.notify_all();
+    stopping_ = true;
     if (delivery_) delivery_->stop();
-    if (thread_.joinable()) thread_.join();
+    loop_.stop();
   }
 
  private:
-  void begin(std::function<void()> work) {
-    thread_ = start_thread([work = std::move(work)] {
-      name_this_thread("cdc");
-      keep_running("cdc", work);
-    });
+  Pause deliver() {
+    delivery_->run();
+    return Loop::kUntilWoken;
   }
 
   // Without the flag: others may have it, and wonder where the changes are while this node leads.
-  void watch() {
-    bool told = false;
-    std::unique_lock lock(mutex_);
-    while (!stopped_.wait_for(lock, kWatchEvery, [this] { return stopping_.load(); })) {
-      const Index delivered = leadership_->leads() ? leadership_->journal().held().delivered : Index{};
-      if (delivered != Index{} && !told)
-        log::warn(kModule,
-                  "changes after index " + std::to_string(delivered.value) +
-                      " are not being delivered: this node is the leader but has no -cdc-config; set it on all voters");
-      told = delivered != Index{};
-    }
+  Pause watch() {
+    const Index delivered = leadership_->leads() ? leadership_->journal().held().delivered : Index{};
+    if (delivered != Index{} && !warned_)
+      log::warn(kModule,
+                "changes after index " + std::to_string(delivered.value) +
+                    " are not being delivered: this node is the leader but has no -cdc-config; set it on all voters");
+    warned_ = delivered != Index{};
+    return kWatchEvery;
   }
 
   std::string value_, dir_;
@@ -224,12 +210,11 @@ class Cdc final : public Part {
   changes::CdcConfig config_;
   changes::BatchForm form_;
   std::atomic<bool> stopping_{false};
-  std::mutex mutex_;  // guards the change of stopping_
-  std::condition_variable stopped_;
+  bool warned_ = false;  // of the loop
   std::optional<ThisNode> leadership_;
   std::unique_ptr<changes::Sink> sink_;
   std::optional<changes::Delivery> delivery_;
-  std::thread thread_;
+  Loop loop_{{"cdc"}, [this] { return delivery_ ? deliver() : watch(); }};
 };
 
 }  // namespace

@@ -3,8 +3,6 @@
 #include <algorithm>
 
 #include "base/contain.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
 
 namespace rq::sql {
 namespace {
@@ -111,13 +109,8 @@ Result<> ReadPool::may_wait() const {
 }
 
 void ReadPool::wake_one() {
-  if (sleeping_ >= queue_.size() + pinned_.size() || threads_.size() >= options_.threads_max)
-    return ready_.notify_one();
-  const auto number = threads_.size();
-  threads_.push_back(start_thread([this, number] {
-    name_this_thread(("read-" + std::to_string(number)).c_str());
-    run();
-  }));
+  if (sleeping_ >= queue_.size() + pinned_.size() || running_ >= options_.threads_max) return ready_.notify_one();
+  if (threads_.post([this] { run(); })) ++running_;
 }
 
 Result<> ReadPool::enqueue(Waiting waiting) {
@@ -169,11 +162,14 @@ Result<> ReadPool::submit_pinned(std::shared_ptr<PinnedRead> pinned, std::functi
 
 // What waits when the pool stops is told so, but for those who have their connection: they are answered.
 void ReadPool::run() {
+  constexpr auto kThreadKept = std::chrono::seconds(2);  // while it is idle
   std::unique_lock lock(mutex_);
   while (true) {
     ++sleeping_;
-    ready_.wait(lock, [&] { return stopping_ || !pinned_.empty() || (!queue_.empty() && free()); });
+    const bool woken = ready_.wait_for(lock, kThreadKept,
+                                       [&] { return stopping_ || !pinned_.empty() || (!queue_.empty() && free()); });
     --sleeping_;
+    if (!woken && !queue_.empty()) continue;
     if (!pinned_.empty()) {
       std::function<void()> work = std::move(pinned_.front());
       pinned_.pop_front();
@@ -183,7 +179,7 @@ void ReadPool::run() {
       lock.lock();
       continue;
     }
-    if (queue_.empty()) return;
+    if (queue_.empty()) break;
     Waiting waiting = std::move(queue_.front());
     queue_.pop_front();
     Result<std::unique_ptr<Reader>> reader = stopping_ ? Result<std::unique_ptr<Reader>>(fail(Errc::NotOpen))
@@ -192,6 +188,7 @@ void ReadPool::run() {
     run(std::move(waiting), std::move(reader));
     lock.lock();
   }
+  --running_;
 }
 
 void ReadPool::run(Waiting&& waiting, Result<std::unique_ptr<Reader>>&& reader) {
@@ -227,15 +224,13 @@ void ReadPool::interrupt() {
 }
 
 void ReadPool::stop() {
-  std::vector<std::thread> threads;
   {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
     interrupt_readers();
-    threads.swap(threads_);
     ready_.notify_all();
   }
-  for (std::thread& thread : threads) thread.join();
+  threads_.stop();
   const std::lock_guard lock(mutex_);
   idle_.clear();
 }

@@ -1,4 +1,4 @@
-// ReadPool: read connections with threads of their own (read-N), made when they are needed.
+// ReadPool: read connections with threads of their own (read-N), which it keeps while they are needed.
 //
 // Busy threads: at most `threads_max`; connections: at most `connections_max`. Jobs wait in a bounded queue
 // (Errc::Busy beyond). A thread takes a job only when there is a connection for it: one that holds its own (pin())
@@ -13,10 +13,10 @@
 #include <functional>
 #include <memory>
 #include <mutex>
-#include <thread>
 #include <vector>
 
 #include "base/result.h"
+#include "base/workers.h"
 #include "sql/reader.h"
 
 namespace rq::sql {
@@ -122,12 +122,12 @@ class ReadPool {
     SteadyTime since;
   };
   std::vector<InUse> in_use_;
-  std::vector<std::thread> threads_;
-  std::size_t sleeping_ = 0;
+  std::size_t running_ = 0, sleeping_ = 0;  // calls of run() that are posted, and those of them that wait
   std::uint64_t waits_ = 0;
   std::uint64_t exchanges_ = 0;  // of the file: a connection from before is closed when it is free
   bool exchanging_ = false, draining_ = false;
   bool stopping_ = false;
+  Workers threads_{"read", options_.threads_max};
 };
 
 }  // namespace rq::sql

@@ -6,20 +6,15 @@
 #include "archive/stamps.h"
 #include "archive/text_source.h"
 #include "backup/gzip.h"
-#include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
 
 namespace rq::archive {
 namespace {
 
 constexpr const char* kLog = "uploader";
-constexpr std::chrono::nanoseconds kSoon = std::chrono::minutes(1);
 // While nothing can be backed up. Short, so that a node that restarts often still makes its first backup.
 constexpr std::chrono::nanoseconds kPoll = std::chrono::milliseconds(500);
-constexpr int kDoublingsMax = 16;
 constexpr std::size_t kSurveyedMax = 16;  // newest files among which this cluster's last backup is searched
 constexpr int kCopyNamesMax = 60;
 constexpr std::uint64_t kUntouched = 1;
@@ -97,7 +92,8 @@ Uploader::Uploader(BackupConfig config, std::unique_ptr<Storage> place, Clock& c
       retention_(config_, *place_) {}
 
 void Uploader::start(Database& database) {
-  thread_ = start_thread([this, &database] { keep_running("uploader", [this, &database] { run(database); }); });
+  database_ = &database;
+  loop_.wake_within(std::min(config_.interval, kPoll));
 }
 
 void Uploader::stop() {
@@ -105,10 +101,10 @@ void Uploader::stop() {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
     if (reading_ != nullptr) reading_->cancel();
-    changed_.notify_all();
   }
+  loop_.request_stop();
   place_->cancel();
-  if (thread_.joinable()) thread_.join();
+  loop_.stop();
 }
 
 Uploader::Status Uploader::status() const {
@@ -118,23 +114,10 @@ Uploader::Status Uploader::status() const {
   return status;
 }
 
-void Uploader::run(Database& database) {
-  name_this_thread("uploader");
-  yield_to_requests();
-  for (std::chrono::nanoseconds pause = std::min(config_.interval, kPoll);;) {
-    const SteadyTime next = clock_.now() + pause;
-    {
-      std::unique_lock lock(mutex_);
-      if (changed_.wait_until(lock, next, [this] { return stopping_; })) return;
-    }
-    pause = look(database);
-  }
-}
-
 std::chrono::nanoseconds Uploader::look(Database& database) {
   if (!database.leads()) {
     saved_.reset();  // others write to the place from now on
-    failures_ = 0;
+    retry_.reset();
     const std::lock_guard lock(mutex_);
     status_.error.clear();
     return std::min(config_.interval, kPoll);
@@ -328,7 +311,7 @@ Result<> Uploader::check_unchanged(const std::string& name, const std::optional<
 }
 
 void Uploader::succeeded(WallTime time) {
-  failures_ = 0;
+  retry_.reset();
   counters_.last_success.set(std::chrono::duration_cast<std::chrono::seconds>(time.time_since_epoch()).count());
   const std::lock_guard lock(mutex_);
   status_.last_success = time;
@@ -341,7 +324,7 @@ std::chrono::nanoseconds Uploader::failed(const std::string& why, const std::str
   counters_.failed.add();
   log::error(kLog, log_line);
   status_.error = why;
-  return std::min(config_.interval, kSoon * (1 << std::min(failures_++, kDoublingsMax)));
+  return retry_.next();
 }
 
 Result<> Uploader::upload(Database& database, const Database::State& state, const std::string& name, WallTime now,

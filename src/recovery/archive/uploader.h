@@ -8,26 +8,26 @@
 // What another cluster made is not replaced: it may be all that is left of a cluster whose nodes began anew, empty.
 // It is copied to a timestamped name first. If it cannot be read or copied, the new backup gets such a name instead.
 //
-// One thread of its own with a low priority, `uploader`: it reads the database twice, first for its checksum, which
+// One loop with a low priority, `uploader`: it reads the database twice, first for its checksum, which
 // must be known before the file is begun. Memory: O(1). A file that a failure or a stop left incomplete is not there.
 // Failures are told in the log and in status(); they are tried again after a minute, then less and less often up to the
 // interval. start() and stop() once; stop() ends what runs within a second. Other functions: any thread.
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
-#include <thread>
 
 #include "archive/config.h"
 #include "archive/storage.h"
 #include "archive/retention.h"
 #include "archive/rules.h"
 #include "backup/source.h"
+#include "base/backoff.h"
 #include "base/clock.h"
+#include "base/loop.h"
 #include "base/metrics.h"
 #include "base/result.h"
 
@@ -67,12 +67,12 @@ class Uploader {
   Status status() const;
   const BackupConfig& config() const { return config_; }
 
-  // What is due now, as the thread does it. The value: how long until the next time.
+  // What is due now, as the loop does it. The value: how long until the next time.
   std::chrono::nanoseconds look(Database& database);
 
  private:
+  static constexpr std::chrono::nanoseconds kSoon = std::chrono::minutes(1);
   class Reading;
-  void run(Database& database);
   struct Survey {
     std::optional<StoredFile> newest;  // under the configured name, or with `timestamp` the newest of any cluster
     std::optional<StoredFile> own;     // this cluster's newest
@@ -106,7 +106,7 @@ class Uploader {
   };
   const Counters counters_;
   std::atomic<std::uint64_t> passed_{0}, all_{0};  // bytes of the image under way
-  int failures_ = 0;                               // one after the other
+  Backoff retry_{kSoon, config_.interval};
   Retention retention_;
   std::optional<Saved> saved_;     // this cluster's newest backup; nullopt: the place must be asked
   std::optional<Saved> diverted_;  // the last one that could not get the configured name
@@ -118,11 +118,11 @@ class Uploader {
   std::optional<Copy> copy_;  // the last one of keep_copy(), so that a retry does not make another
 
   mutable std::mutex mutex_;  // guards all below
-  std::condition_variable changed_;
   Status status_;
   backup::Source* reading_ = nullptr;
   bool stopping_ = false;
-  std::thread thread_;
+  Database* database_ = nullptr;  // set before the loop runs
+  Loop loop_{{"uploader", low_priority_threads()}, [this] { return look(*database_); }};
 };
 
 }  // namespace rq::archive

@@ -3,11 +3,10 @@
 #include <algorithm>
 
 #include "archive/locations.h"
-#include "base/contain.h"
+#include "base/backoff.h"
 #include "base/go_text.h"
 #include "base/log.h"
 #include "base/log_scope.h"
-#include "base/thread_name.h"
 #include "history/base_file.h"
 #include "history/maintenance.h"
 #include "history/rules.h"
@@ -45,7 +44,8 @@ bool is_interruption(const Error& error) {
 // What the thread `history-base` remembers.
 struct Archiver::Upkeep {
   std::optional<Base> newest;
-  nanoseconds applied_at_base{0}, upload_time{0}, base_retry = kBaseRetryMin, tidy_retry = kTidyRetryMin;
+  nanoseconds applied_at_base{0}, upload_time{0};
+  Backoff base_retry{kBaseRetryMin, kBaseRetryMax}, tidy_retry{kTidyRetryMin, kTidyRetryMax};
   SteadyTime base_at, tidy_at;
   WallTime store_now;
   TimelineId packed;
@@ -62,13 +62,12 @@ std::unique_ptr<Archiver> Archiver::start(Options options, store::Store& store, 
   self->log_storage_ = archive::open_database_storage(
       config, config.database, config.database.empty() ? archive::Use::Write : archive::Use::Read);
   self->base_storage_ = archive::open_database_storage(config, config.database);
-  self->writer_thread_ = start_thread(
-      [raw = self.get()] { keep_running("history", [raw] { raw->write_segments(); }); });
+  self->writer_loop_.wake();
   return self;
 }
 
 void Archiver::stop() {
-  if (!writer_thread_.joinable()) return;
+  if (writer_loop_.stopping()) return;
   {
     // When a database is dropped its followers close too, so sync() may find no quorum. The lease still allows a step.
     const std::lock_guard lock(mutex_);
@@ -76,6 +75,8 @@ void Archiver::stop() {
   }
   changed_.notify_all();
   (void)sync(Goal::Archived, clock_.now() + kLastWrites);
+  writer_loop_.request_stop();
+  base_loop_.request_stop();
   {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
@@ -83,8 +84,8 @@ void Archiver::stop() {
   changed_.notify_all();
   log_storage_->cancel();
   base_storage_->cancel();
-  writer_thread_.join();
-  if (base_thread_.joinable()) base_thread_.join();
+  writer_loop_.stop();
+  base_loop_.stop();
 }
 
 bool Archiver::pause(nanoseconds time) {
@@ -215,9 +216,8 @@ void Archiver::note_missing(Inventory found) {
 // ---- the thread `history`
 
 void Archiver::write_segments() {
-  name_this_thread("history");
   std::optional<Writer> writer;
-  nanoseconds retry = kRetryMin;
+  Backoff retry(kRetryMin, kRetryMax);
   while (!stopping_) {
     const SteadyTime began = clock_.now();
     if (!has_work()) {
@@ -227,8 +227,6 @@ void Archiver::write_segments() {
       changed_.wait_for(lock, options_.config.database.empty() ? kLook : kLookRarely);
       continue;
     }
-    if (!base_thread_.joinable())
-      base_thread_ = start_thread([this] { keep_running("history-base", [this] { keep_up(); }); });
     if (!writer) {
       const replica::MembershipRecord record = store_.raft_view().record;
       writer.emplace(*log_storage_, log_, rng_,
@@ -236,14 +234,15 @@ void Archiver::write_segments() {
                                      .engine = store_.apply_status().engine,
                                      .release = options_.release});
       begin_leading();
+      base_loop_.wake();
     }
     const Result<bool> more = write_segment(*writer);
     report(log_error_, "archive to " + options_.config.location(), more ? Result<>() : fail(more.error()));
     if (!more) {
-      pause(std::exchange(retry, std::min(2 * retry, kRetryMax)));
+      pause(retry.next());
       continue;
     }
-    retry = kRetryMin;
+    retry.reset();
     if (!*more) await_next_segment(began + options_.config.interval);
   }
 }
@@ -346,22 +345,18 @@ Result<bool> Archiver::step_and_check(Writer& writer, bool requested) {
 // ---- the thread `history-base`
 
 void Archiver::keep_up() {
-  name_this_thread("history-base");
-  yield_to_requests();
   Upkeep upkeep;
   while (const std::optional<Timeline> timeline = await_timeline()) {
     if (clock_.now() >= upkeep.base_at) {
       const Result<> taken = take_base_if_due(*timeline, upkeep);
       report(base_error_, "upload a base", taken);
-      if (!taken) upkeep.base_at = clock_.now() + upkeep.base_retry;
-      const bool failed = !taken && !is_interruption(taken.error());
-      upkeep.base_retry = failed ? std::min(2 * upkeep.base_retry, kBaseRetryMax) : kBaseRetryMin;
+      if (!taken) upkeep.base_at = clock_.now() + upkeep.base_retry.next();
+      if (taken || is_interruption(taken.error())) upkeep.base_retry.reset();
     }
     const Result<> tidied = tidy_if_due(*timeline, upkeep);
     if (!tidied) {
       report(tidy_error_, "pack and expire the archive", tidied);
-      upkeep.tidy_at = std::min(upkeep.tidy_at, clock_.now() + upkeep.tidy_retry);
-      upkeep.tidy_retry = std::min(2 * upkeep.tidy_retry, kTidyRetryMax);
+      upkeep.tidy_at = std::min(upkeep.tidy_at, clock_.now() + upkeep.tidy_retry.next());
     }
   }
 }
@@ -472,7 +467,7 @@ Result<> Archiver::tidy_if_due(const Timeline& timeline, Upkeep& upkeep) {
   }
   refresh();  // this is also how an idle cluster notices that its timeline was removed
   report(tidy_error_, "pack and expire the archive", result);
-  if (result) upkeep.tidy_retry = kTidyRetryMin;
+  if (result) upkeep.tidy_retry.reset();
   return result;
 }
 

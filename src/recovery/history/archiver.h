@@ -12,11 +12,11 @@
 #include <mutex>
 #include <optional>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "archive/config.h"
 #include "archive/storage.h"
+#include "base/loop.h"
 #include "history/base_taker.h"
 #include "history/inventory.h"
 #include "history/replay.h"
@@ -118,7 +118,9 @@ class Archiver {
   std::uint64_t inventories_ = 0;                      // how often it was set
   std::vector<Damage> unreadable_;                     // from note_damage()
   std::optional<Progress> base_upload_;
-  std::thread writer_thread_, base_thread_;  // the first starts the second when this node first leads
+  // Each has one pass, until stop(). The writer wakes the other when this node first leads.
+  Loop base_loop_{{"history-base", low_priority_threads()}, [this] { return keep_up(), Loop::kUntilWoken; }};
+  Loop writer_loop_{{"history"}, [this] { return write_segments(), Loop::kUntilWoken; }};
 };
 
 }  // namespace rq::history

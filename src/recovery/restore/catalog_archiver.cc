@@ -2,10 +2,7 @@
 
 #include <tuple>
 
-#include "base/contain.h"
 #include "base/log.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
 #include "store/store.h"
 
 namespace rq::restore {
@@ -38,19 +35,17 @@ std::vector<archive::ListedDatabase> listed_in(const catalog::Catalog& catalog) 
 
 CatalogArchiver::CatalogArchiver(Options options, std::unique_ptr<archive::CatalogFiles> files, database::Node& node,
                                  store::Store& store, const catalog::Service& databases)
-    : options_(std::move(options)), files_(std::move(files)), node_(node), store_(store), databases_(databases),
-      thread_(start_thread([this] { keep_running("catalog-backup", [this] { run(); }); })) {}
+    : options_(std::move(options)), files_(std::move(files)), node_(node), store_(store), databases_(databases) {
+  loop_.wake();
+}
 
 void CatalogArchiver::stop() {
-  if (!thread_.joinable()) return;
+  if (loop_.stopping()) return;
   (void)sync(node_.clock().now() + kLastChangeTime, Look::No);
-  {
-    const std::lock_guard lock(mutex_);
-    stopping_ = true;
-  }
+  loop_.request_stop();
   changed_.notify_all();
   files_->cancel();
-  thread_.join();
+  loop_.stop();
 }
 
 Result<> CatalogArchiver::sync(SteadyTime deadline, Look look) {
@@ -58,9 +53,9 @@ Result<> CatalogArchiver::sync(SteadyTime deadline, Look look) {
   std::unique_lock lock(mutex_);
   if (version == 0) return {};
   const std::uint64_t check = look == Look::Again ? ++checks_wanted_ : 0;
-  changed_.notify_all();
+  loop_.wake();
   while (archived_ < version || checks_done_ < check) {
-    if (stopping_) return fail(Errc::Canceled);
+    if (loop_.stopping()) return fail(Errc::Canceled);
     if (!store_.is_leader()) return fail(Errc::NotLeader);
     if (node_.clock().now() >= deadline)
       return fail(Errc::Timeout, "the list of databases is not archived yet" + (error_.empty() ? "" : ": " + error_));
@@ -83,38 +78,32 @@ void CatalogArchiver::status(JsonTree& tree) const {
   tree["catalog"]["error"] = error_;
 }
 
-void CatalogArchiver::run() {
-  name_this_thread("catalog-backup");
+Pause CatalogArchiver::pass() {
   const Clock& clock = node_.clock();
-  std::uint64_t seen = 0, check = 0;
-  bool requested = false;
-  std::int64_t seen_ms = 0;
-  SteadyTime due;
-  for (;;) {
-    const std::shared_ptr<const catalog::Catalog> catalog = databases_.snapshot()->catalog;
-    const bool active = catalog->version != 0 && store_.is_leader();
-    const bool changed = std::exchange(seen, catalog->version) != catalog->version;
-    if (changed) seen_ms = unix_ms(clock.wall());
-    if (!active) {
-      due = {};
-      note(0, 0, {});
-    } else if (changed || requested || clock.now() >= due) {
-      if (!changed || requested) stored_.reset();
-      const Result<> outcome = store_catalog(*catalog, seen_ms);
-      due = clock.now() + (outcome ? kCatalogRecheck : kCatalogRetry);
-      note(catalog->version, check, outcome);
-    }
-    if (!active) stored_.reset();
-    std::unique_lock lock(mutex_);
-    if (!stopping_ && check == checks_wanted_) changed_.wait_for(lock, active ? kCatalogPoll : kCatalogIdlePoll);
-    if (stopping_) return;
-    requested = std::exchange(check, checks_wanted_) != checks_wanted_;
+  std::unique_lock lock(mutex_);
+  const bool requested = std::exchange(seen_check_, checks_wanted_) != checks_wanted_;
+  lock.unlock();
+  const std::shared_ptr<const catalog::Catalog> catalog = databases_.snapshot()->catalog;
+  const bool changed = std::exchange(seen_version_, catalog->version) != catalog->version;
+  if (changed) seen_ms_ = unix_ms(clock.wall());
+  if (catalog->version == 0 || !store_.is_leader()) {
+    due_ = {};
+    stored_.reset();
+    note(0, 0, {});
+    return kCatalogIdlePoll;
   }
+  if (changed || requested || clock.now() >= due_) {
+    if (!changed || requested) stored_.reset();
+    const Result<> outcome = store_catalog(*catalog, seen_ms_);
+    due_ = clock.now() + (outcome ? kCatalogRecheck : kCatalogRetry);
+    note(catalog->version, seen_check_, outcome);
+  }
+  return kCatalogPoll;
 }
 
 void CatalogArchiver::note(std::uint64_t version, std::uint64_t check, const Result<>& outcome) {
   const std::lock_guard lock(mutex_);
-  if (!outcome && error_.empty() && !stopping_)
+  if (!outcome && error_.empty() && !loop_.stopping())
     log::error(options_.module, "cannot archive the list of databases, retrying: " + outcome.error().text());
   error_ = outcome ? "" : outcome.error().text();
   if (!outcome) return;

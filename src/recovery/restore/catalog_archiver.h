@@ -2,7 +2,7 @@
 // created, changed or dropped (archive/catalog_files.h). A cluster that has never had a second database sends no
 // request.
 //
-// Threads: one of its own, `catalog-backup`. Public functions from any; stop() once.
+// Threads: the loop `catalog-backup`. Public functions from any; stop() once.
 // Crash behavior: nothing is stored locally; the next leader compares the archive with the catalog.
 #pragma once
 
@@ -13,11 +13,11 @@
 #include <mutex>
 #include <optional>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "archive/catalog_files.h"
 #include "base/json_tree.h"
+#include "base/loop.h"
 #include "catalog/service.h"
 #include "database/node.h"
 #include "health/health.pb.h"
@@ -51,7 +51,7 @@ class CatalogArchiver {
     std::optional<archive::CatalogFile> newest;  // nullopt: there is none, or it cannot be read
     bool listed = false;                         // false: the key may only write
   };
-  void run();
+  Pause pass();
   Result<> store_catalog(const catalog::Catalog& catalog, std::int64_t seen_ms);
   Result<Stored> survey(std::uint64_t cluster);
   void expire(Stored& stored, std::int64_t now_ms);
@@ -62,15 +62,19 @@ class CatalogArchiver {
   database::Node& node_;
   store::Store& store_;
   const catalog::Service& databases_;
-  std::optional<Stored> stored_;  // of the thread; nullopt: the archive must be read
+
+  // Of the loop.
+  std::optional<Stored> stored_;  // nullopt: the archive must be read
+  std::uint64_t seen_version_ = 0, seen_check_ = 0;
+  std::int64_t seen_ms_ = 0;  // when that version was first seen
+  SteadyTime due_;
 
   mutable std::mutex mutex_;  // guards all below
   std::condition_variable changed_;
   std::uint64_t archived_ = 0;  // the catalog's version; 0 on a follower
   std::uint64_t checks_wanted_ = 0, checks_done_ = 0;
   std::string error_;
-  bool stopping_ = false;
-  std::thread thread_;
+  Loop loop_{{"catalog-backup"}, [this] { return pass(); }};
 };
 
 }  // namespace rq::restore

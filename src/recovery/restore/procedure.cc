@@ -1,9 +1,8 @@
 #include "restore/procedure.h"
 
+#include "base/backoff.h"
 #include "base/contain.h"
 #include "base/log.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
 #include "restore/first_load.h"
 #include "store/store.h"
 
@@ -33,8 +32,7 @@ Procedure::Procedure(const Context& context, Source source, Policy policy)
     : context_(context), source_(std::move(source)), policy_(std::move(policy)) {
   context_.store.hold(true);
   if (source_.slow) context_.store.expect_long_hold();
-  thread_ = start_thread([this] {
-    name_this_thread("restore");
+  worker_.post([this] {
     bool ended = false;
     keep_running("restore", [&] { ended = run(); });
     source_.clean();
@@ -45,9 +43,7 @@ Procedure::Procedure(const Context& context, Source source, Policy policy)
   });
 }
 
-void Procedure::join() {
-  if (thread_.joinable()) thread_.join();
-}
+void Procedure::join() { worker_.stop(); }
 
 void Procedure::describe(pb::health::Copy& copy) const {
   if (!context_.store.is_untouched()) return;
@@ -65,7 +61,7 @@ void Procedure::status(JsonTree& tree) const {
 bool Procedure::run() {
   FirstLoad first(context_.node, context_.store, context_.stopping);
   RestoreQueue& queue = context_.queue;
-  for (std::chrono::seconds retry = policy_.first_retry;;) {
+  for (Backoff retry(policy_.first_retry, policy_.longest_retry);;) {
     const FirstLoad::Turn turn = first.await_turn();
     if (turn == FirstLoad::Turn::Stopping) return false;
     if (turn == FirstLoad::Turn::HasData) return policy_.restored(nullptr), true;
@@ -90,7 +86,7 @@ bool Procedure::run() {
       error_ = outcome.error().text();
     }
     if (next == Policy::Next::RetryElsewhere) let_another_copy_try();
-    pause(std::exchange(retry, std::min(2 * retry, policy_.longest_retry)));
+    pause(retry.next());
   }
 }
 

@@ -4,7 +4,7 @@
 // loads it. `main` first creates the other databases (database_creation.h), and they wait until it is loaded. An
 // operator ends the restore of one of those by loading a file into it, or by dropping it.
 //
-// Threads: one of its own, `restore`, which calls the Source and the Policy. status() from any.
+// Threads: the worker `restore`, which calls the Source and the Policy. status() from any.
 // Crash behavior: that of FirstLoad.
 #pragma once
 
@@ -16,10 +16,10 @@
 #include <optional>
 #include <semaphore>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "base/json_tree.h"
+#include "base/workers.h"
 #include "database/node.h"
 #include "health/health.pb.h"
 #include "restore/database_creation.h"
@@ -90,7 +90,7 @@ class Procedure {
   mutable std::mutex mutex_;  // guards the next two
   std::string error_;
   bool running_ = true;
-  std::thread thread_;
+  Workers worker_{"restore", 1};
 };
 
 }  // namespace rq::restore

@@ -5,8 +5,6 @@
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/log.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
 #include "history/rules.h"
 
 namespace rq::restore {
@@ -23,18 +21,14 @@ constexpr std::uint64_t kSpareBytes = 128U << 20;  // for the WAL of the replay
 }  // namespace
 
 Verifier::Verifier(const Context& context, Restorer restorer, nanoseconds interval)
-    : context_(context), restorer_(std::move(restorer)), interval_(interval) {
+    : context_(context), restorer_(std::move(restorer)), interval_(interval),
+      retry_(kFirstVerifyRetry, std::min<nanoseconds>(interval, kLongestVerifyRetry)) {
   std::istringstream record(io::read_file(context_.store.disk(), record_path(), 1024).value_or(""));
   if (Success read; record >> read.time_ms >> read.duration_ms >> read.index) last_ = read;
-  thread_ = start_thread([this] {
-    name_this_thread("history-verify");
-    keep_running("history-verify", [this] { run(); });
-  });
+  loop_.wake_within(kVerifyPoll);
 }
 
-void Verifier::join() {
-  if (thread_.joinable()) thread_.join();
-}
+void Verifier::join() { loop_.stop(); }
 
 void Verifier::describe(pb::health::Copy& copy) const {
   if (!context_.archiver.has_content()) return;
@@ -65,30 +59,25 @@ bool Verifier::is_due() const {
   return !error_.empty() || std::abs(now_ms - last_.time_ms) >= std::chrono::ceil<milliseconds>(interval_).count();
 }
 
-void Verifier::run() {
-  const Clock& clock = context_.node.clock();
-  nanoseconds retry = kFirstVerifyRetry;
-  for (nanoseconds pause = kVerifyPoll;;) {
-    (void)context_.node.view().wait_until(clock.now() + std::exchange(pause, kVerifyPoll),
-                                          [this] { return context_.stopping.load(); });
-    if (context_.stopping || context_.node.view().stopping()) return;
-    if (!context_.store.is_leader()) {
-      const std::lock_guard lock(mutex_);
-      error_.clear();
-      continue;
-    }
-    if (!is_due()) continue;
-    // Until there is a base, the status of the archive says what is missing.
-    const std::optional<history::Timeline> timeline = context_.archiver.status().timeline;
-    if (!timeline || timeline->bases.empty() || !context_.turn.try_acquire()) continue;
-    Result<Success> outcome = fail(Errc::Internal, "an exception ended the verification");
-    contained("history-verify", [&] { outcome = verify(); });
-    context_.turn.release();
-    if (!outcome && (outcome.error().code == Errc::Busy || history::is_interruption(outcome.error()))) continue;
-    note(outcome);
-    if (!outcome) pause = std::min(interval_, retry);
-    retry = outcome ? kFirstVerifyRetry : std::min(2 * retry, kLongestVerifyRetry);
+Pause Verifier::pass() {
+  if (context_.stopping || context_.node.view().stopping()) return Loop::kUntilWoken;
+  if (!context_.store.is_leader()) {
+    const std::lock_guard lock(mutex_);
+    error_.clear();
+    return kVerifyPoll;
   }
+  if (!is_due()) return kVerifyPoll;
+  // Until there is a base, the status of the archive says what is missing.
+  const std::optional<history::Timeline> timeline = context_.archiver.status().timeline;
+  if (!timeline || timeline->bases.empty() || !context_.turn.try_acquire()) return kVerifyPoll;
+  Result<Success> outcome = fail(Errc::Internal, "an exception ended the verification");
+  contained("history-verify", [&] { outcome = verify(); });
+  context_.turn.release();
+  if (!outcome && (outcome.error().code == Errc::Busy || history::is_interruption(outcome.error()))) return kVerifyPoll;
+  note(outcome);
+  if (!outcome) return retry_.next();
+  retry_.reset();
+  return kVerifyPoll;
 }
 
 Result<Verifier::Success> Verifier::verify() {

@@ -1,7 +1,7 @@
 // Verifier: for -history-verify-int. The leader periodically restores its database from the archive alone, and compares
 // the result with the hash on which the nodes have agreed. A file that prevents this makes it upload a new base.
 //
-// Threads: one of its own, `history-verify`; status() from any. `stopping` is set before join() or the destructor.
+// Threads: the loop `history-verify`; status() from any. `stopping` is set before join() or the destructor.
 // Crash behavior: the last success is recorded in the data directory, so that restarts neither repeat nor delay it.
 #pragma once
 
@@ -11,9 +11,10 @@
 #include <mutex>
 #include <semaphore>
 #include <string>
-#include <thread>
 
+#include "base/backoff.h"
 #include "base/json_tree.h"
+#include "base/loop.h"
 #include "database/node.h"
 #include "health/health.pb.h"
 #include "history/archiver.h"
@@ -45,7 +46,7 @@ class Verifier {
     std::int64_t time_ms = 0, duration_ms = 0;  // 0: none yet
     std::uint64_t index = 0;
   };
-  void run();
+  Pause pass();
   [[nodiscard]] bool is_due() const;
   Result<Success> verify();
   void note(const Result<Success>& outcome);
@@ -57,7 +58,8 @@ class Verifier {
   mutable std::mutex mutex_;  // guards the next two
   Success last_;
   std::string error_;  // of the last attempt as the leader
-  std::thread thread_;
+  Backoff retry_;      // of the loop
+  Loop loop_{{"history-verify"}, [this] { return pass(); }};
 };
 
 }  // namespace rq::restore

@@ -1,8 +1,6 @@
 #include "executor/checkpointer.h"
 
-#include "base/contain.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
+#include "base/assert.h"
 
 namespace rq::executor {
 
@@ -10,13 +8,9 @@ Checkpointer::Checkpointer(std::string path, ledger::ShimVfs& shim, const Clock*
     : path_(std::move(path)), shim_(shim), clock_(clock) {}
 
 Checkpointer::~Checkpointer() {
-  {
-    const std::lock_guard lock(mutex_);
-    stop_ = true;
-  }
-  changed_.notify_all();
+  loop_.request_stop();
   if (sql::Connection* connection = open_) connection->interrupt();
-  if (thread_.joinable()) thread_.join();
+  loop_.stop();
 }
 
 Result<> Checkpointer::connect() {
@@ -84,8 +78,7 @@ void Checkpointer::begin_pass() {
   const std::lock_guard lock(mutex_);
   if (wanted_ || running_) return;
   wanted_ = true;
-  if (!thread_.joinable()) thread_ = start_thread([this] { run_or_crash("checkpoint", [this] { loop(); }); });
-  changed_.notify_all();
+  loop_.wake();
 }
 
 bool Checkpointer::busy() const {
@@ -98,24 +91,21 @@ std::optional<Result<Checkpointer::Progress>> Checkpointer::take_result() {
   return std::exchange(result_, std::nullopt);
 }
 
-void Checkpointer::loop() {
-  name_this_thread("snapshot");
+Pause Checkpointer::background_pass() {
   std::unique_lock lock(mutex_);
-  for (;;) {
-    changed_.wait(lock, [this] { return wanted_ || stop_; });
-    if (stop_) return;
-    wanted_ = false;
-    running_ = true;
-    lock.unlock();
-    auto result = run();
-    if (result && result->moved != 0) {
-      if (const Result<> synced = sync_database(); !synced) result = fail(synced.error());
-    }
-    lock.lock();
-    running_ = false;
-    result_ = std::move(result);
-    changed_.notify_all();
+  RQ_ASSERT(wanted_);
+  wanted_ = false;
+  running_ = true;
+  lock.unlock();
+  auto result = run();
+  if (result && result->moved != 0) {
+    if (const Result<> synced = sync_database(); !synced) result = fail(synced.error());
   }
+  lock.lock();
+  running_ = false;
+  result_ = std::move(result);
+  changed_.notify_all();
+  return Loop::kUntilWoken;
 }
 
 }  // namespace rq::executor

@@ -1,4 +1,4 @@
-// Moves frames of SQLite's WAL into the database file, on a connection and (mostly) a thread of its own.
+// Moves frames of SQLite's WAL into the database file, on a connection and (mostly) a loop of its own.
 //
 // Passive checkpoints with synchronous=NORMAL: SQLite syncs the WAL (the shim: ledger first), copies, syncs the
 // database. While entries are applied all the time, a pass in the background ends with newer frames left, and the WAL
@@ -14,9 +14,9 @@
 #include <mutex>
 #include <optional>
 #include <string>
-#include <thread>
 
 #include "base/clock.h"
+#include "base/loop.h"
 #include "base/result.h"
 #include "ledger/shim_vfs.h"
 #include "sql/connection.h"
@@ -44,7 +44,7 @@ class Checkpointer {
   Result<> connect();
   Result<Progress> run();
   Result<> sync_database();
-  void loop();
+  Pause background_pass();
 
   const std::string path_;
   ledger::ShimVfs& shim_;
@@ -54,9 +54,9 @@ class Checkpointer {
 
   mutable std::mutex mutex_;  // guards the rest
   std::condition_variable changed_;
-  bool wanted_ = false, running_ = false, stop_ = false;
+  bool wanted_ = false, running_ = false;
   std::optional<Result<Progress>> result_;
-  std::thread thread_;  // made with the first background pass
+  Loop loop_{{.name = "checkpoint", .on_exception = Loop::OnException::Restart}, [this] { return background_pass(); }};
 };
 
 }  // namespace rq::executor

@@ -56,7 +56,7 @@ std::optional<std::string> lost_part(io::Disk& disk, const std::string& dir, con
 
 bool DiskWatch::works_again() {
   const SteadyTime now = clock_.now();
-  if (!next_) next_ = std::max(now + pause_, earliest_);
+  if (!next_) next_ = std::max(now + pauses_.next(), earliest_);
   if (now < *next_) return false;
   const Result<> tried = try_disk(disk_, dir_);
   if (tried) return true;
@@ -64,8 +64,7 @@ bool DiskWatch::works_again() {
     log::warn("store", "the disk is still not writable: " + why);
     said_ = why;
   }
-  pause_ = std::min<std::chrono::milliseconds>(2 * pause_, kPauseMax);
-  next_ = clock_.now() + pause_;
+  next_ = clock_.now() + pauses_.next();
   return false;
 }
 

@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "io/disk.h"
 
@@ -45,7 +46,7 @@ class DiskWatch {
   const std::string dir_;
   const SteadyTime earliest_;
   std::optional<SteadyTime> next_;  // none: the failure is new
-  std::chrono::milliseconds pause_ = kPauseFirst;
+  Backoff pauses_{kPauseFirst, kPauseMax};
   std::string said_;  // why the disk was refused last
 };
 

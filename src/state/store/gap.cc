@@ -20,14 +20,13 @@ bool BaselineCopy::begin(const CopyOrder& order, const OwnScrub& own, SteadyTime
 void BaselineCopy::abandon(std::string why, SteadyTime now) {
   if (!std::exchange(active_, std::nullopt)) return;
   error_ = std::move(why);
-  retry_at_ = now + pause_;
-  pause_ = std::min(2 * pause_, pause_max_);
+  retry_at_ = now + pauses_.next();
 }
 
 void BaselineCopy::replaced(RaftId source) {
   copied_ = active_ && active_->source == source ? active_->scrub : ScrubResult{};
   active_.reset();
-  pause_ = pause_min_;
+  pauses_.reset();
   retry_at_ = {};
 }
 

@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/types.h"
 #include "command/command.pb.h"
@@ -61,7 +62,7 @@ class BaselineCopy {
  public:
   // A failed attempt pins the source's WAL for a minute, so the pause before the next one doubles up to `pause_max`.
   BaselineCopy(std::chrono::nanoseconds pause_min, std::chrono::nanoseconds pause_max)
-      : pause_min_(pause_min), pause_max_(pause_max), pause_(pause_min) {}
+      : pauses_(pause_min, pause_max) {}
 
   // False: the order is ignored, because it is stale or it is too early.
   bool begin(const CopyOrder& order, const OwnScrub& own, SteadyTime now);
@@ -73,7 +74,7 @@ class BaselineCopy {
   CopyReport report(SteadyTime now) const;
 
  private:
-  std::chrono::nanoseconds pause_min_, pause_max_, pause_;
+  Backoff pauses_;
   std::optional<CopyOrder> active_;
   ScrubResult copied_;
   std::string error_;

@@ -4,11 +4,10 @@
 #include <array>
 #include <string_view>
 
+#include "base/assert.h"
 #include "base/contain.h"
 #include "base/log.h"
 #include "base/log_event.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
 #include "sql/soundness.h"
 
 namespace rq::store {
@@ -59,22 +58,19 @@ Result<std::string> find_corruption(const OpenDatabase& open, const sql::Budget&
 }
 
 void IntegrityCheck::stop() {
-  std::thread thread;
   {
     const std::lock_guard lock(mutex_);
     stopped_ = true;
     canceled_ = true;
-    thread.swap(thread_);
   }
-  if (thread.joinable()) thread.join();
+  worker_.stop();
 }
 
 void IntegrityCheck::begin(Index number) {
   const std::lock_guard lock(mutex_);
   if (stopped_ || running_ || number <= report_.number) return;
-  if (thread_.joinable()) thread_.join();  // it has released the lock for the last time
   canceled_ = false;
-  thread_ = start_thread([this] { run(); });
+  RQ_ASSERT(worker_.post([this] { run(); }));
   running_ = true;
   report_ = {.number = number, .state = CheckReport::State::Running, .error = {}};
 }
@@ -91,8 +87,6 @@ CheckReport IntegrityCheck::report() const {
 }
 
 void IntegrityCheck::run() {
-  name_this_thread("check");
-  yield_to_requests();
   Result<std::string> found = fail(Errc::Internal, "unexpected exception");
   (void)contained("check", [&] { found = find_corruption(open_, {.cancellation = this}); });
   const std::string error = found ? *found : "the database cannot be read: " + found.error().text();

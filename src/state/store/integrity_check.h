@@ -6,9 +6,9 @@
 #include <memory>
 #include <mutex>
 #include <string>
-#include <thread>
 
 #include "base/result.h"
+#include "base/workers.h"
 #include "sql/connection.h"
 #include "store/gap.h"
 
@@ -22,7 +22,7 @@ using OpenDatabase = std::function<Result<std::unique_ptr<sql::Connection>>(sql:
 Result<std::string> find_corruption(const OpenDatabase& open, const sql::Budget& budget);
 
 // Runs find_corruption() in the background, one check at a time. SQLite's WAL cannot restart while it runs.
-// Threads: functions from any; a thread `check` for each run. stop() may be called twice. Crash: nothing is stored.
+// Threads: functions from any; each run on the worker `check`. stop() may be called twice. Crash: nothing is stored.
 class IntegrityCheck final : private sql::Cancellation {
  public:
   explicit IntegrityCheck(OpenDatabase open) : open_(std::move(open)) {}
@@ -43,7 +43,7 @@ class IntegrityCheck final : private sql::Cancellation {
   mutable std::mutex mutex_;  // guards all below, and changes of canceled_
   CheckReport report_;
   bool running_ = false, stopped_ = false;
-  std::thread thread_;
+  Workers worker_{"check", 1, 1, low_priority_threads()};
 };
 
 }  // namespace rq::store

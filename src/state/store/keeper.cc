@@ -4,10 +4,7 @@
 
 #include <algorithm>
 
-#include "base/contain.h"
 #include "base/log.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
 #include "command/command.pb.h"
 
 namespace rq::store {
@@ -39,7 +36,9 @@ void Keeper::start() {
                   withheld.error().text());
   unknown_before_ = executor_.applied_index() > Index{1};
   check_at_ = clock_.now() + jittered();
-  thread_ = start_thread([this] { keep_running("snapshot", [this] { run(); }); });
+  const std::lock_guard lock(mutex_);
+  started_ = true;
+  loop_.wake_within(times_changed_ || !requests_.empty() ? Pause::zero() : kLook);
 }
 
 void Keeper::stop() {
@@ -49,9 +48,8 @@ void Keeper::stop() {
     stop_ = true;
     left.swap(requests_);
   }
-  changed_.notify_all();
   for (const Request& request : left) request.done(fail(Errc::NotOpen));
-  if (thread_.joinable()) thread_.join();
+  loop_.stop();
 }
 
 void Keeper::snapshot(std::uint64_t trailing, std::function<void(Result<bool>)> done) {
@@ -59,7 +57,7 @@ void Keeper::snapshot(std::uint64_t trailing, std::function<void(Result<bool>)> 
     const std::lock_guard lock(mutex_);
     if (!stop_) {
       requests_.push_back({trailing, std::move(done)});
-      changed_.notify_all();
+      loop_.wake();
       return;
     }
   }
@@ -76,19 +74,15 @@ Keeper::Facts Keeper::facts() const {
   return facts;
 }
 
-void Keeper::run() {
-  name_this_thread("snapshot");
+Pause Keeper::pass() {
   std::unique_lock lock(mutex_);
-  while (!stop_) {
-    changed_.wait_for(lock, kLook, [this] { return stop_ || !requests_.empty() || times_changed_; });
-    if (stop_) return;
-    const bool times_changed = std::exchange(times_changed_, false);
-    std::vector<Request> requests = std::exchange(requests_, {});
-    lock.unlock();
-    if (times_changed) store_times();
-    work(std::move(requests));
-    lock.lock();
-  }
+  if (!started_) return Loop::kUntilWoken;
+  const bool times_changed = std::exchange(times_changed_, false);
+  std::vector<Request> requests = std::exchange(requests_, {});
+  lock.unlock();
+  if (times_changed) store_times();
+  work(std::move(requests));
+  return kLook;
 }
 
 void Keeper::work(std::vector<Request> requests) {
@@ -200,7 +194,7 @@ Result<bool> Keeper::take(std::uint64_t trailing) {
   facts_.term = replica_.applied_term();
   facts_.taken = clock_.wall();
   times_changed_ = true;
-  changed_.notify_all();
+  loop_.wake();
   return true;
 }
 
@@ -284,7 +278,7 @@ void Keeper::maintained(executor::Maintenance kind, WallTime sealed) {
   const std::lock_guard lock(mutex_);
   (kind == executor::Maintenance::Vacuum ? vacuum_at_ : optimize_at_) = sealed;
   times_changed_ = true;
-  changed_.notify_all();
+  loop_.wake();
 }
 
 void Keeper::load_times() {

@@ -6,23 +6,22 @@
 // the last one or SQLite's WAL has reached `wal_bytes` (looked at every `interval` to twice of it), when the log takes
 // more than half of `log_bytes_max` on disk, and on request. VACUUM and optimize go through the log, proposed by
 // whoever leads; the time of the last run is that of its entry, kept in maintenance.json on every node, so that a
-// change of leader repeats nothing. Threads: own thread `snapshot`; public functions from any. stop() ends it; may be
+// change of leader repeats nothing. Threads: the loop `snapshot`; public functions from any. stop() ends it; may be
 // called twice. Crash: nothing here needs undoing; each step leaves a state that recovery knows (ledger, log segments).
 #pragma once
 
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "base/clock.h"
+#include "base/loop.h"
 #include "base/metrics.h"
 #include "base/result.h"
 #include "executor/executor.h"
@@ -81,7 +80,7 @@ class Keeper {
     std::uint64_t trailing;
     std::function<void(Result<bool>)> done;
   };
-  void run();
+  Pause pass();
   void work(std::vector<Request> requests);
   void follow_disk_budget();
   bool due();
@@ -114,13 +113,12 @@ class Keeper {
   std::atomic<std::uint64_t> backlog_bytes_{0}, archived_{0};
 
   mutable std::mutex mutex_;  // guards all below
-  std::condition_variable changed_;
   std::vector<Request> requests_;
   Facts facts_;
   std::optional<WallTime> vacuum_at_, optimize_at_;  // the last runs; at first start: that start
   bool times_changed_ = false;
-  bool stop_ = false;
-  std::thread thread_;
+  bool started_ = false, stop_ = false;
+  Loop loop_{{"snapshot"}, [this] { return pass(); }};
 };
 
 }  // namespace rq::store

@@ -4,8 +4,6 @@
 #include <future>
 
 #include "base/log.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
 #include "executor/schema_check.h"
 #include "ledger/recovery.h"
 #include "sql/soundness.h"
@@ -51,15 +49,8 @@ class Held {
 bool LoadTrial::needed(const pb::Request& request) { return request.load() && executor::edits_schema(request); }
 
 void LoadTrial::begin(std::string proposal, std::function<void(Result<>)> done) {
-  {
-    const std::lock_guard lock(mutex_);
-    if (!stop_ && tasks_.size() < kWaitingMax) {
-      tasks_.push_back({std::move(proposal), std::move(done)});
-      if (!thread_.joinable()) thread_ = start_thread([this] { run(); });
-      changed_.notify_all();
-      return;
-    }
-  }
+  const auto run = [this, done](const std::string& text) { done(stop_ ? Result<>(fail(Errc::NotOpen)) : judge(text)); };
+  if (worker_.post(std::bind_front(run, std::move(proposal)))) return;
   done(stop_ ? fail(Errc::NotOpen)
              : fail(Errc::Busy, "too many loads that edit the schema directly are in progress; retry later"));
 }
@@ -70,24 +61,7 @@ void LoadTrial::stop() {
     stop_ = true;
     if (running_ != nullptr) running_->interrupt();
   }
-  changed_.notify_all();
-  if (thread_.joinable()) thread_.join();
-}
-
-void LoadTrial::run() {
-  name_this_thread("load-trial");
-  yield_to_requests();
-  for (;;) {
-    Task task;
-    {
-      std::unique_lock lock(mutex_);
-      changed_.wait(lock, [this] { return stop_ || !tasks_.empty(); });
-      if (tasks_.empty()) return;
-      task = std::move(tasks_.front());
-      tasks_.pop_front();
-    }
-    task.done(stop_ ? Result<>(fail(Errc::NotOpen)) : judge(task.proposal));
-  }
+  worker_.stop();
 }
 
 Result<> LoadTrial::judge(const std::string& proposal) {

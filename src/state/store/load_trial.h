@@ -8,21 +8,19 @@
 //
 // Nobody waits for it but who sent the text, which takes twice as long, and the time of a quick_check. The state that
 // it will meet in the log may be a later one: the executor judges again what can be judged in no time
-// (executor/schema_check.h). Threads: begin() from any; the work on an own thread, `load-trial`, one text at a time, in
+// (executor/schema_check.h). Threads: begin() from any; the work on the worker `load-trial`, one text at a time, in
 // order. stop() may be called twice.
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
-#include <deque>
 #include <functional>
 #include <memory>
 #include <mutex>
 #include <string>
-#include <thread>
 
 #include "base/clock.h"
 #include "base/result.h"
+#include "base/workers.h"
 #include "command/command.pb.h"
 #include "executor/executor.h"
 #include "io/disk.h"
@@ -49,12 +47,7 @@ class LoadTrial final : private sql::Cancellation {
   void stop();
 
  private:
-  struct Task {
-    std::string proposal;
-    std::function<void(Result<>)> done;
-  };
   bool canceled() const override { return stop_.load(std::memory_order_relaxed); }
-  void run();
   Result<> judge(const std::string& proposal);
   Result<std::string> damage(const raft::MachineSnapshot& held, const std::string* proposal);
   Result<> put_in_place(const raft::MachineSnapshot& held);
@@ -67,11 +60,9 @@ class LoadTrial final : private sql::Cancellation {
   const Hold hold_;
 
   std::atomic<bool> stop_{false};
-  std::mutex mutex_;  // guards all below
-  std::condition_variable changed_;
-  std::deque<Task> tasks_;
+  std::mutex mutex_;  // guards running_
   executor::Executor* running_ = nullptr;
-  std::thread thread_;  // begun by the first text
+  Workers worker_{"load-trial", 1, kWaitingMax, low_priority_threads()};
 };
 
 }  // namespace rq::store

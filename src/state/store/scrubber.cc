@@ -4,8 +4,6 @@
 
 #include "base/contain.h"
 #include "base/log.h"
-#include "base/log_scope.h"
-#include "base/thread_name.h"
 #include "executor/image_digest.h"
 
 namespace rq::store {
@@ -15,7 +13,8 @@ std::atomic<int> scrubs_running{0};  // in this process
 }  // namespace
 
 void Scrubber::start() {
-  thread_ = start_thread([this] { run(); });
+  const std::lock_guard lock(mutex_);
+  started_ = true;
 }
 
 void Scrubber::stop() {
@@ -24,13 +23,13 @@ void Scrubber::stop() {
     stop_ = true;
   }
   changed_.notify_all();
-  if (thread_.joinable()) thread_.join();
+  worker_.stop();
 }
 
 void Scrubber::begin(Index index) {
   {
     const std::lock_guard lock(mutex_);
-    if (busy_ || stop_ || !thread_.joinable()) return;
+    if (busy_ || stop_ || !started_) return;
   }
   Result<raft::MachineSnapshot> held = machine_.snapshot();
   if (!held) log::warn("scrub", "cannot pin the database for a consistency check: " + held.error().text());
@@ -40,9 +39,8 @@ void Scrubber::begin(Index index) {
     return;
   }
   state_ = {.index = index, .total = held->bytes, .begun = clock_.wall()};
-  waiting_ = *std::move(held);
-  busy_ = true;
-  changed_.notify_all();
+  busy_ = worker_.post([this, snapshot = *held] { run(snapshot); });
+  if (!busy_) machine_.release(held->id);
 }
 
 void Scrubber::forget() {
@@ -69,25 +67,13 @@ bool Scrubber::pause_until(SteadyTime time) {
   return !stop_;
 }
 
-void Scrubber::run() {
-  name_this_thread("scrub");
-  yield_to_requests();
-  for (;;) {
-    raft::MachineSnapshot snapshot;
-    {
-      std::unique_lock lock(mutex_);
-      changed_.wait(lock, [this] { return stop_ || waiting_; });
-      if (!waiting_) return;
-      snapshot = *std::exchange(waiting_, std::nullopt);
-    }
-    ++scrubs_running;
-    (void)contained("scrub", [&] { scrub(snapshot); });
-    --scrubs_running;
-    machine_.release(snapshot.id);
-    const std::lock_guard lock(mutex_);
-    busy_ = false;
-    if (stop_) return;
-  }
+void Scrubber::run(const raft::MachineSnapshot& snapshot) {
+  ++scrubs_running;
+  (void)contained("scrub", [&] { scrub(snapshot); });
+  --scrubs_running;
+  machine_.release(snapshot.id);
+  const std::lock_guard lock(mutex_);
+  busy_ = false;
 }
 
 void Scrubber::scrub(const raft::MachineSnapshot& snapshot) {

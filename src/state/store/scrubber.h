@@ -3,7 +3,7 @@
 //
 // While it runs SQLite's WAL can't begin anew (a read transaction is held); the rate bounds for how long. The scrubs
 // that run in a process share the rate, because they share the disk.
-// Threads: begin() and forget() on the apply thread; own thread `scrub`; the rest from any. stop() may be called twice.
+// Threads: begin() and forget() on the apply thread; the worker `scrub`; the rest from any. stop() may be called twice.
 #pragma once
 
 #include <condition_variable>
@@ -11,10 +11,10 @@
 #include <mutex>
 #include <optional>
 #include <string>
-#include <thread>
 
 #include "base/clock.h"
 #include "base/types.h"
+#include "base/workers.h"
 #include "raft/state_machine.h"
 
 namespace rq::store {
@@ -42,7 +42,7 @@ class Scrubber {
   bool busy() const;  // begin() would do nothing
 
  private:
-  void run();
+  void run(const raft::MachineSnapshot& snapshot);
   void scrub(const raft::MachineSnapshot& snapshot);
   bool pause_until(SteadyTime time);
 
@@ -53,9 +53,8 @@ class Scrubber {
   mutable std::mutex mutex_;  // guards all below
   std::condition_variable changed_;
   State state_;
-  std::optional<raft::MachineSnapshot> waiting_;
-  bool busy_ = false, stop_ = false;
-  std::thread thread_;
+  bool started_ = false, busy_ = false, stop_ = false;
+  Workers worker_{"scrub", 1, 1, low_priority_threads()};
 };
 
 }  // namespace rq::store

@@ -5,10 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/contain.h"
-#include "base/log_scope.h"
 #include "base/memory_budget.h"
-#include "base/thread_name.h"
 #include "command/unit.h"
 #include "sql/result_writer.h"
 #include "sql/statement_facts.h"
@@ -109,8 +106,9 @@ Transactions::Transactions(const TransactionOptions& options, Surroundings aroun
               .refuses_writes = around_.refuses_writes,
               .soon = [this](std::function<void()> work) { do_soon(std::move(work)); },
               .propose = around_.propose,
-              .ran = around_.ran},
-      thread_(start_thread([this] { keep_running("transactions", [this] { loop(); }); })) {}
+              .ran = around_.ran} {
+  loop_.wake();
+}
 
 void Transactions::run(std::shared_ptr<TransactionCall> call) {
   if (std::optional<Error> refusal = around_.refuses()) return refuse(*call, *std::move(refusal));
@@ -252,14 +250,14 @@ void Transactions::stop() {
   {
     const std::lock_guard lock(mutex_);
     if (std::exchange(stopping_, true)) return;
-    changed_.notify_all();
   }
+  loop_.request_stop();
   const Error why{Errc::TransactionLost,
                   "the transaction was rolled back because the leader is shutting down; retry the transaction"};
   committer_->stop(why);
   end_all(why);
   committer_host_.stop();
-  thread_.join();
+  loop_.stop();
   wal_limit_.stop();
   // What was to be done soon is done here: whoever comes later does it himself.
   std::vector<std::function<void()>> rest;
@@ -271,39 +269,30 @@ void Transactions::stop() {
   for (const auto& work : rest) work();
 }
 
-// ---- own thread
+// ---- the loop
 
 void Transactions::do_soon(std::function<void()> work) {
   {
     const std::lock_guard lock(mutex_);
     if (!stopping_) {
       soon_.push_back(std::move(work));
-      changed_.notify_all();
-      return;
+      return loop_.wake();
     }
   }
   work();
 }
 
-void Transactions::tick_soon() {
-  const std::lock_guard lock(mutex_);
-  look_ = true;
-  changed_.notify_all();
-}
+void Transactions::tick_soon() { loop_.wake(); }
 
-void Transactions::loop() {
-  name_this_thread("transactions");
-  std::unique_lock lock(mutex_);
-  while (!stopping_) {
-    look_ = false;
-    std::vector<std::function<void()>> soon;
+Pause Transactions::pass() {
+  std::vector<std::function<void()>> soon;
+  {
+    const std::lock_guard lock(mutex_);
     soon.swap(soon_);
-    lock.unlock();
-    for (const auto& work : soon) work();
-    const SteadyTime next = look();
-    lock.lock();
-    changed_.wait_until(lock, next, [this] { return stopping_ || look_ || !soon_.empty(); });
   }
+  for (const auto& work : soon) work();
+  const SteadyTime next = look();
+  return next - around_.clock.now();
 }
 
 SteadyTime Transactions::look() {

@@ -8,20 +8,19 @@
 //
 // What became of a COMMIT whose answer was lost stands in the log itself: ask() has it said there, for good.
 //
-// Threads: all functions from any. Own thread `transactions`: deadlines, of the gate too, the WAL's size, and what ends
-// views. Own thread `committer-0`: validates concurrent transactions.
+// Threads: all functions from any. The loop `transactions`: deadlines, of the gate too, the WAL's size, and what ends
+// views. The worker `committer-0`: validates concurrent transactions.
 #pragma once
 
-#include <condition_variable>
 #include <deque>
 #include <functional>
 #include <memory>
 #include <mutex>
 #include <string>
-#include <thread>
 #include <unordered_map>
 #include <vector>
 
+#include "base/loop.h"
 #include "transaction/committer_host.h"
 #include "transaction/open_transaction.h"
 #include "transaction/transaction_options.h"
@@ -87,7 +86,7 @@ class Transactions {
   void over(const std::string& key, const std::optional<Error>& why);
   void end_all(const Error& why);
   void do_soon(std::function<void()> work);
-  void loop();
+  Pause pass();
   SteadyTime look();  // does what is due; the value: when it has to look again
   std::chrono::nanoseconds look_at_wal(SteadyTime now, const std::vector<std::shared_ptr<OpenTransaction>>& open);
   std::optional<Error> refuses_turns();
@@ -105,7 +104,6 @@ class Transactions {
   const TransactionGround ground_;
 
   mutable std::mutex mutex_;  // guards all below
-  std::condition_variable changed_;
   Table open_;
   std::unordered_map<std::string, Ended> ended_;
   std::deque<std::pair<SteadyTime, std::string>> ended_order_;
@@ -113,8 +111,8 @@ class Transactions {
   // A hand-over of leadership that waits, and until when no turn is given.
   std::function<void()> hand_over_;
   SteadyTime hand_over_at_{}, no_turns_until_{};
-  bool stopping_ = false, look_ = false;
-  std::thread thread_;
+  bool stopping_ = false;
+  Loop loop_{{"transactions"}, [this] { return pass(); }};
 };
 
 }  // namespace rq::transaction
