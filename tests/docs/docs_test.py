@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Runs what the manual shows, against a fresh node a page: the ```console blocks of README.md and docs/*.md, then the
-programs in PROGRAMS' languages.
+"""Runs what the manual shows, against a fresh node a page: the ```console blocks of README.md, docs/*.md and
+examples/clients/README.md, then the programs in PROGRAMS' languages.
 
 A block whose fence names a file (```python cache.py) is a program that doesn't end: it runs beside the commands, and
 the last thing that it prints is what its last comment shows.
@@ -38,7 +38,8 @@ PROGRAMS = {
 
 
 def pages():
-    return [os.path.join(TOP, "README.md"), *sorted(glob.glob(os.path.join(TOP, "docs/*.md")))]
+    patterns = ("README.md", "docs/*.md", "examples/clients/README.md")
+    return [page for pattern in patterns for page in sorted(glob.glob(os.path.join(TOP, pattern)))]
 
 
 def read(path):
