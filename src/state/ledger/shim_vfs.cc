@@ -3,6 +3,8 @@
 //   2. When SQLite's walFrames() returns from a commit, all frames of it were given to the base VFS.
 //   3. A commit frame that is new is gathered: its page is known before its line is written.
 //   4. What is gathered is one contiguous run of whole frames at the end of the WAL, or empty.
+//   5. frame_header_write() gets the header of a new frame before page_write() gets its page, in whichever order SQLite
+//      wrote them. A page that came first is pending until the next call on the WAL.
 #include "ledger/shim_vfs.h"
 
 #include <sys/mman.h>
@@ -13,6 +15,7 @@
 #include <mutex>
 #include <new>
 #include <thread>
+#include <utility>
 
 #include "base/assert.h"
 #include "ledger/effect.h"
@@ -31,6 +34,9 @@ constexpr const char* kStopped = "the database's WAL is not writable after a fai
 class Shim;
 
 enum class Role { Other, Database, Wal, Temporary };
+
+// Which part of a new frame SQLite writes first: the header until 3.54, the page from 3.55 (walWriteOneFrame).
+enum class WriteOrder { Unknown, HeaderFirst, PageFirst };
 
 // What SQLite allocates for a file: ours, and behind it the base VFS's.
 struct ShimFile {
@@ -60,6 +66,7 @@ class Shim final : public ShimVfs {
   bool disarm() override {
     armed_ = false;
     gathered_.clear();
+    pending_at_.reset();
     effect_.clear();
     return wrote_commit_;
   }
@@ -90,6 +97,8 @@ class Shim final : public ShimVfs {
 
  private:
   int header_write(ShimFile* file, std::string_view bytes);
+  int page_first_write(ShimFile* file, std::string_view bytes, std::uint64_t at);
+  int write_pending_page(ShimFile* file);
   int frame_header_write(ShimFile* file, std::string_view bytes, std::uint64_t at);
   int page_write(ShimFile* file, std::string_view bytes, std::uint64_t at);
   int write_line(const FrameHeader& header, std::uint32_t number);
@@ -123,6 +132,9 @@ class Shim final : public ShimVfs {
     std::uint32_t page;
   };
   std::optional<LastHeader> last_header_;  // of a frame, its page has not come
+  WriteOrder order_ = WriteOrder::Unknown;
+  std::optional<std::uint64_t> pending_at_;  // offset of pending_page_, if it is still to be written
+  std::string pending_page_;
 
   ShimFile* database_ = nullptr;  // of the first connection: the writer
   ShimFile* wal_ = nullptr;
@@ -349,6 +361,7 @@ void Shim::closed(ShimFile* file) {
   if (file == wal_) {
     gathered_.clear();
     commit_header_.reset();
+    pending_at_.reset();
     wal_ = nullptr;
   }
 }
@@ -356,7 +369,9 @@ void Shim::closed(ShimFile* file) {
 // --- the WAL
 
 int Shim::flush(ShimFile* file) {
-  if (file != wal_ || gathered_.empty()) return SQLITE_OK;
+  if (file != wal_) return SQLITE_OK;
+  if (const int rc = write_pending_page(file); rc != SQLITE_OK) return rc;
+  if (gathered_.empty()) return SQLITE_OK;
   const int rc = write_through(file, gathered_, gathered_at_);
   gathered_.clear();
   commit_header_.reset();
@@ -378,10 +393,40 @@ int Shim::write_through(ShimFile* file, std::string_view bytes, std::uint64_t at
 int Shim::wal_write(ShimFile* file, const char* bytes, int size, sqlite3_int64 offset) {
   const std::string_view data(bytes, static_cast<std::size_t>(size));
   const auto at = static_cast<std::uint64_t>(offset);
-  if (sync_failed_) return note(Error{Errc::Io, kStopped});
+  if (sync_failed_) {
+    pending_at_.reset();  // its header may be the write that is refused here
+    return note(Error{Errc::Io, kStopped});
+  }
   if (at == 0 && data.size() == kWalHeaderBytes) return header_write(file, data);
-  if (data.size() == kFrameHeaderBytes) return frame_header_write(file, data, at);
-  return page_write(file, data, at);
+  const bool is_header = data.size() == kFrameHeaderBytes;
+  // The first write belongs to a new frame, so it shows the order. Later ones cannot: a page followed by its header may
+  // also be an overwritten page, a rollback, and the header of a new frame in the same place.
+  if (order_ == WriteOrder::Unknown) order_ = is_header ? WriteOrder::HeaderFirst : WriteOrder::PageFirst;
+  if (order_ == WriteOrder::PageFirst) return page_first_write(file, data, at);
+  return is_header ? frame_header_write(file, data, at) : page_write(file, data, at);
+}
+
+// Only the next call shows whether a page belongs to a new frame (its header follows) or overwrites an earlier frame of
+// the transaction. A header that only corrects a checksum is not mistaken for the former, because SQLite reads the
+// frame first, and reading writes the pending page.
+int Shim::page_first_write(ShimFile* file, std::string_view bytes, std::uint64_t at) {
+  const bool is_header = bytes.size() == kFrameHeaderBytes;
+  if (is_header && pending_at_ == at + kFrameHeaderBytes) {
+    pending_at_.reset();
+    if (const int rc = frame_header_write(file, bytes, at); rc != SQLITE_OK) return rc;
+    return page_write(file, pending_page_, at + kFrameHeaderBytes);
+  }
+  if (const int rc = write_pending_page(file); rc != SQLITE_OK) return rc;
+  if (is_header) return frame_header_write(file, bytes, at);
+  pending_page_ = bytes;
+  pending_at_ = at;
+  return SQLITE_OK;
+}
+
+// No header followed the page, so it overwrites a frame.
+int Shim::write_pending_page(ShimFile* file) {
+  if (!pending_at_) return SQLITE_OK;
+  return page_write(file, pending_page_, *std::exchange(pending_at_, std::nullopt));
 }
 
 int Shim::header_write(ShimFile* file, std::string_view bytes) {
@@ -399,6 +444,7 @@ int Shim::begin_epoch(Salts salts) {
   append_at_ = 0;
   wal_end_ = 0;
   wal_kept_ = kWalHeaderBytes;
+  pending_at_.reset();
   effect_.clear();
   return SQLITE_OK;
 }

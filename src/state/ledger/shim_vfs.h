@@ -3,6 +3,7 @@
 //   - It stands on a base VFS ("unix", or one over a test disk) and passes everything on, except:
 //   - The frames of one commit are gathered and written with one call. Before the commit frame leaves, its ledger line
 //     is written. A commit that nobody announced (arm()) is refused: it would be one that no entry owns.
+//     SQLite may write a frame's header before or after its page; the base VFS gets the same writes.
 //   - A WAL header with new salts (SQLite restarts its WAL): the ledger begins the epoch, durably, first.
 //     Likewise before the WAL is truncated to nothing, which only the apply thread may ask for.
 //   - xSync of the WAL: ledger, WAL, then the mark that checkpoints may follow. A failed sync is final.
