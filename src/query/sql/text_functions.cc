@@ -17,6 +17,7 @@
 #include "sql/connection.h"
 #include "sql/functions.h"
 #include "sql/pattern_cache.h"
+#include "sql/pattern_compatibility.h"
 
 namespace rq::sql {
 namespace {
@@ -30,9 +31,9 @@ constexpr std::size_t kShownBytes = 100;
 constexpr std::string_view kTooComplex = "regular expression too complex for a string of this length";
 
 // RE2's own wording differs between its versions.
-std::string why_invalid(const RE2& pattern) {
-  const std::string shown = pattern.pattern().size() <= kShownBytes ? " '" + pattern.pattern() + "'" : "";
-  if (pattern.error_code() == RE2::ErrorPatternTooLarge) return "regular expression" + shown + " is too large";
+std::string why_invalid(const std::string& pattern, RE2::ErrorCode code) {
+  const std::string shown = pattern.size() <= kShownBytes ? " '" + pattern + "'" : "";
+  if (code == RE2::ErrorPatternTooLarge) return "regular expression" + shown + " is too large";
   return "invalid regular expression" + shown + ": use RE2 syntax, which has no backreferences and no lookaround";
 }
 
@@ -50,7 +51,8 @@ void with_pattern(const FunctionCall& call, std::size_t argument, std::string_vi
   const auto* const kept = static_cast<const Pattern*>(sqlite3_get_auxdata(call.context, static_cast<int>(argument)));
   Pattern compiled = kept != nullptr ? nullptr : patterns().compile(call.text(argument));
   const RE2& pattern = kept != nullptr ? **kept : *compiled;
-  if (!pattern.ok()) return call.return_error(why_invalid(pattern));
+  if (const RE2::ErrorCode code = compiled ? portable_error_code(pattern) : RE2::NoError; code != RE2::NoError)
+    return call.return_error(why_invalid(pattern.pattern(), code));
   if (static_cast<std::uint64_t>(pattern.ProgramSize()) * subject.size() > kSearchWorkMax)
     return call.return_error(kTooComplex);
   use(pattern);

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "executor/executor.h"
+#include "sql/pattern_compatibility.h"
 
 namespace rq::executor {
 
@@ -28,6 +29,9 @@ std::uint64_t engine_fingerprint(std::uint32_t spill_pages) {
   text.append("\nbuild ").append(RQ_ENGINE_TAG);  // another engine, as far as the nodes can tell: tests of upgrades
 #endif
   text += "\nrules " + std::to_string(kApplyRules) + "\nspill " + std::to_string(spill_pages) + "\npage 4096";
+  // Empty with the RE2 of the releases, whose fingerprint did not cover it and must remain valid.
+  static const std::string kPatternDifferences = sql::pattern_differences();
+  text += kPatternDifferences;
   return XXH3_64bits(text.data(), text.size());
 }
 
