@@ -1580,7 +1580,7 @@ components:
 
     ChangeMessage:
       type: object
-      description: A message without `seq` is a heartbeat. docs/cdc.md describes the fields.
+      description: A message without `seq` is a heartbeat. docs/reference/changes.md describes the fields.
       required: [index]
       properties:
         id: {type: string, description: The position from which to resume.}

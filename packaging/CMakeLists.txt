@@ -9,7 +9,7 @@ install(FILES ${CMAKE_SOURCE_DIR}/README.md ${CMAKE_SOURCE_DIR}/CHANGELOG.md DES
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs DESTINATION ${doc_dir})
 # Ours, and of all that is linked in.
 install(FILES ${CMAKE_BINARY_DIR}/generated/licenses.txt DESTINATION ${doc_dir} RENAME copyright)
-foreach(example compose nginx three-nodes kubernetes monitoring)
+foreach(example compose nginx three-nodes kubernetes monitoring clients retry)
   file(GLOB files CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/examples/${example}/*)
   set(scripts ${files})
   list(FILTER scripts INCLUDE REGEX "\\.sh$")

@@ -5,12 +5,13 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/concurrent-transactions.md"
+TOP = Path(__file__).resolve().parents[2]
+PAGES = ("docs/concurrent-transactions.md", "examples/retry/README.md")
 
 
 def example(heading: str) -> str:
     """The first code block after the heading."""
-    _, section = PAGE.read_text(encoding="utf-8").split(f"\n### {heading}\n")
+    _, section = "".join((TOP / page).read_text(encoding="utf-8") for page in PAGES).split(f"\n### {heading}\n")
     return str(re.findall(r"^```\w+\n(.*?)^```$", section, re.M | re.S)[0])
 
 

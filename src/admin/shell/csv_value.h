@@ -1,6 +1,6 @@
 // The value that a CSV field stands for, and the field that stands for a value. Pure.
 //
-// In an ordinary file every field is text. The exact format (docs/console.md#csv-for-programs) also has the other
+// In an ordinary file every field is text. The exact format (docs/reference/import-export.md) also has the other
 // storage classes. console/web/lib/export.js and csv.js implement the same format.
 #pragma once
 

@@ -1,4 +1,4 @@
-// What -cdc-config says (docs/cdc.md): where changes go, and how.
+// What -cdc-config says (docs/reference/changes.md): where changes go, and how.
 //
 // VALUE is `stdout`, the URL of a web hook, `file:PATH`, or the path of a JSON file with more to say. Errors:
 // Errc::BadRequest; the detail is what stands behind "failed to create CDC Service: ". Secrets are in no error, remark

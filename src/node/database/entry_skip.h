@@ -1,5 +1,5 @@
 // EntrySkip: an entry of the log that can't be applied or never ends, and that the operator wants skipped:
-// `rqlited recover -skip` (docs/recovery.md). The node on which that was run asks the leader, which puts its decision
+// `rqlited recover -skip` (docs/long-writes.md). The node on which it was run asks the leader, which puts its decision
 // into the log.
 //
 // Threads: look() on the cluster thread, until this node has passed the entry.
