@@ -1,0 +1,63 @@
+// Trimming, joining and parsing of strings, independent of the locale. Pure.
+#pragma once
+
+#include <algorithm>
+#include <charconv>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/result.h"
+
+namespace rq {
+
+// Removes `characters` from both ends. The default is ASCII whitespace.
+constexpr std::string_view trimmed(std::string_view text, std::string_view characters = " \t\n\v\f\r") {
+  text.remove_prefix(std::min(text.find_first_not_of(characters), text.size()));
+  return text.substr(0, text.find_last_not_of(characters) + 1);
+}
+
+// For messages. Empty strings at the start are skipped, so the result cannot always be split again.
+template <class Strings>
+std::string joined(const Strings& strings, std::string_view separator = ", ") {
+  std::string out;
+  for (const auto& text : strings) out.append(out.empty() ? "" : separator).append(text);
+  return out;
+}
+
+// nullopt unless all of `text` is one number that fits. The syntax is that of std::from_chars, without whitespace, "+"
+// or "0x". An integer's base may follow, and is 10 by default.
+template <class Number>
+std::optional<Number> to_number(std::string_view text, auto... base) {
+  Number number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number, base...);
+  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  return number;
+}
+
+struct PercentOptions {
+  bool plus_is_space = false;  // as in a query string
+  bool keep_invalid = false;   // a "%" without two hexadecimal digits is copied, and is not an error
+};
+
+// Errc::BadRequest for an invalid escape, with the message of Go's net/url.
+inline Result<std::string> percent_decode(std::string_view text, PercentOptions options = {}) {
+  if (std::ranges::none_of(text, [](char c) { return c == '%' || c == '+'; })) return std::string(text);
+  std::string out;
+  out.reserve(text.size());
+  for (std::size_t i = 0; i < text.size(); ++i) {
+    if (text[i] != '%') {
+      out += text[i] == '+' && options.plus_is_space ? ' ' : text[i];
+    } else if (const auto byte = to_number<unsigned>(text.substr(i + 1, 2), 16); byte && i + 2 < text.size()) {
+      out += static_cast<char>(*byte);
+      i += 2;
+    } else if (options.keep_invalid) {
+      out += '%';
+    } else {
+      return fail(Errc::BadRequest, "invalid URL escape \"" + std::string(text.substr(i, 3)) + "\"");
+    }
+  }
+  return out;
+}
+
+}  // namespace rq
