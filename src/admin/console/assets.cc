@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/assert.h"
+#include "base/strings.h"
 #include "text/unpack.h"
 
 namespace rq::console {
@@ -26,18 +27,12 @@ bool is_of_this_version(std::string_view path) {
   return path.starts_with(kVersioned) && path.substr(kVersioned.size()).starts_with(assets_version());
 }
 
-std::string_view trimmed(std::string_view text) {
-  while (!text.empty() && (text.front() == ' ' || text.front() == '\t')) text.remove_prefix(1);
-  while (!text.empty() && (text.back() == ' ' || text.back() == '\t')) text.remove_suffix(1);
-  return text;
-}
-
 // Calls `look` with each element of a list like "gzip, br;q=0.5" until it says true.
 template <class Look>
 bool any_of_list(std::string_view list, Look look) {
   while (!list.empty()) {
     const std::size_t end = std::min(list.find(','), list.size());
-    if (look(trimmed(list.substr(0, end)))) return true;
+    if (look(trimmed(list.substr(0, end), " \t"))) return true;
     list.remove_prefix(std::min(end + 1, list.size()));
   }
   return false;
@@ -46,8 +41,8 @@ bool any_of_list(std::string_view list, Look look) {
 bool takes_gzip(std::string_view accept_encoding) {
   return any_of_list(accept_encoding, [](std::string_view element) {
     const std::size_t end = std::min(element.find(';'), element.size());
-    const std::string_view name = trimmed(element.substr(0, end));
-    const std::string_view weight = trimmed(element.substr(std::min(end + 1, element.size())));
+    const std::string_view name = trimmed(element.substr(0, end), " \t");
+    const std::string_view weight = trimmed(element.substr(std::min(end + 1, element.size())), " \t");
     const bool refused = weight.starts_with("q=0") && weight.find_first_of("123456789") == std::string_view::npos;
     return (name == "gzip" || name == "*") && !refused;
   });

@@ -1,11 +1,11 @@
 #include "console/local_activity.h"
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 #include <utility>
 
 #include "base/go_text.h"
+#include "base/strings.h"
 #include "transaction/transactions.h"
 
 namespace rq::console {
@@ -58,13 +58,6 @@ std::string name_of(const TransactionFacts& transaction) {
   return "t" + hex_text(bits);
 }
 
-template <class Number>
-std::optional<Number> number_in(std::string_view text) {
-  Number number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return error == std::errc() && end == text.data() + text.size() ? std::optional(number) : std::nullopt;
-}
-
 void put_totals(const Statements& statements, const sql::Redactor& redact, pb::LookResponse& out) {
   for (const Statements::Use& use : statements.uses(redact)) {
     if (static_cast<std::size_t>(out.statements_size()) >= kRowsMax) break;
@@ -111,8 +104,8 @@ Result<> cancel_named(store::Store& store, std::string_view name) {
   if (name.starts_with('t')) return cancel_transaction(store.transactions(), name);
   if (!name.starts_with('r') && !name.starts_with('w')) return fail(Errc::NotFound);
   const std::size_t dot = std::min(name.find('.'), name.size());
-  const auto number = number_in<std::uint64_t>(name.substr(1, dot - 1));
-  const auto position = number_in<int>(name.substr(std::min(dot + 1, name.size())));
+  const auto number = to_number<std::uint64_t>(name.substr(1, dot - 1));
+  const auto position = to_number<int>(name.substr(std::min(dot + 1, name.size())));
   if (!number || (dot < name.size() && position.value_or(0) < 1)) return fail(Errc::NotFound);
   const int statement = position ? *position - 1 : command::Progress::kAll;
   return name.starts_with('w') ? cancel_write(store, *number, statement)

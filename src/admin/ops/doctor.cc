@@ -14,6 +14,7 @@
 
 #include "base/address.h"
 #include "base/go_text.h"
+#include "base/strings.h"
 #include "io/posix_disk.h"
 #include "ops/certificates.h"
 #include "ops/node_client.h"
@@ -131,8 +132,7 @@ void Doctor::look_at_names() {
       continue;
     }
     if (std::ranges::all_of(*found, is_loopback_host)) local_names.insert(host);
-    std::string list;
-    for (const std::string& address : *found) list += (list.empty() ? "" : ", ") + address;
+    const std::string list = joined(*found);
     if (took > 500ms)
       tell(Level::Warning,
            "'" + host + "' resolves to " + list + ", but the lookup took " + std::to_string(took.count()) + " ms",
@@ -289,8 +289,7 @@ void Doctor::look_at_certificates(const char* side, const std::string& cert, con
            "sign the certificates of all nodes with the CA in " + flag + "ca-cert");
   }
   if (!host.empty() && !names_host(cert, host)) {
-    std::string names;
-    for (const std::string& name : facts->names) names += (names.empty() ? "" : ", ") + name;
+    const std::string names = joined(facts->names);
     tell(wrong_host,
          who + " is not valid for host '" + host + "' (valid for: " + (names.empty() ? "nothing" : names) + ")",
          std::string(wrong_host == Level::Bad ? "other nodes will reject this node: " : "") +

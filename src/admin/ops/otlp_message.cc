@@ -2,11 +2,11 @@
 
 #include <malloc.h>
 
-#include <charconv>
 #include <filesystem>
 #include <optional>
 #include <thread>
 
+#include "base/strings.h"
 #include "base/this_process.h"
 #include "ops/metrics_page.h"
 #include "ops/otlp.pb.h"
@@ -114,29 +114,6 @@ void put_process(Scope scope) {
   scope.add("go.processor.limit", "{thread}", false, false).set_as_int(usable_cores());
 }
 
-std::optional<std::string> percent_decoded(std::string_view text) {
-  std::string out;
-  for (std::size_t i = 0; i < text.size(); ++i) {
-    if (text[i] != '%') {
-      out += text[i];
-      continue;
-    }
-    unsigned value = 0;
-    if (i + 3 > text.size()) return std::nullopt;
-    const auto [end, error] = std::from_chars(text.data() + i + 1, text.data() + i + 3, value, 16);
-    if (error != std::errc() || end != text.data() + i + 3) return std::nullopt;
-    out += static_cast<char>(value);
-    i += 2;
-  }
-  return out;
-}
-
-std::string_view trimmed(std::string_view text) {
-  while (text.starts_with(' ')) text.remove_prefix(1);
-  while (text.ends_with(' ')) text.remove_suffix(1);
-  return text;
-}
-
 }  // namespace
 
 std::map<std::string, std::string> parse_pairs(std::string_view text) {
@@ -147,8 +124,8 @@ std::map<std::string, std::string> parse_pairs(std::string_view text) {
     text.remove_prefix(std::min(end + 1, text.size()));
     const std::size_t equals = pair.find('=');
     if (equals == std::string_view::npos) continue;
-    const auto key = percent_decoded(trimmed(pair.substr(0, equals)));
-    auto value = percent_decoded(trimmed(pair.substr(equals + 1)));
+    const auto key = percent_decode(trimmed(pair.substr(0, equals), " "));
+    auto value = percent_decode(trimmed(pair.substr(equals + 1), " "));
     if (key && value && !key->empty()) out[*key] = *std::move(value);
   }
   return out;

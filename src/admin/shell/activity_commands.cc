@@ -1,8 +1,8 @@
 // .activity, .cancel and .top (docs/reference/http.md#activity).
 #include <algorithm>
-#include <charconv>
 
 #include "base/go_text.h"
+#include "base/strings.h"
 #include "shell/session.h"
 
 namespace rq::shell {
@@ -93,12 +93,8 @@ void Session::run_cancel(const std::string& argument) {
 }
 
 void Session::run_top(const std::string& argument) {
-  std::size_t count = kTopRows;
-  if (!argument.empty()) {
-    const auto [end, problem] = std::from_chars(argument.data(), argument.data() + argument.size(), count);
-    if (problem != std::errc() || end != argument.data() + argument.size() || count == 0)
-      return error("invalid number of statements '" + argument + "'. Use a positive integer");
-  }
+  const std::size_t count = argument.empty() ? kTopRows : to_number<std::size_t>(argument).value_or(0);
+  if (count == 0) return error("invalid number of statements '" + argument + "'. Use a positive integer");
   const std::optional<Json> json = request_activity(
       {.method = "GET", .target = "activity/top?max_rows=" + std::to_string(std::min<std::size_t>(count, INT32_MAX))});
   if (!json) return;

@@ -1,8 +1,8 @@
 #include <algorithm>
-#include <charconv>
 #include <set>
 
 #include "base/go_text.h"
+#include "base/strings.h"
 #include "shell/files.h"
 #include "shell/session.h"
 
@@ -20,13 +20,7 @@ struct NodeState {
   std::optional<std::uint64_t> applied;
 };
 
-std::optional<std::uint64_t> number_of(const Json& value) {
-  std::uint64_t number = 0;
-  const std::string& text = value.text();
-  const auto read = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (text.empty() || read.ec != std::errc() || read.ptr != text.data() + text.size()) return std::nullopt;
-  return number;
-}
+std::optional<std::uint64_t> number_of(const Json& value) { return to_number<std::uint64_t>(value.text()); }
 
 std::string role_of(const Json& node) {
   if (node["leader"].truth()) return "leader";

@@ -1,9 +1,9 @@
 #include <algorithm>
-#include <charconv>
 
 #include "base/database_name.h"
 #include "base/go_text.h"
 #include "base/letters.h"
+#include "base/strings.h"
 #include "shell/files.h"
 #include "shell/script.h"
 #include "shell/session.h"
@@ -394,14 +394,10 @@ void Session::run_remove(const std::string& argument) {
 }
 
 void Session::run_snapshot(const std::string& argument) {
-  std::uint64_t trailing = 0;
-  if (!argument.empty()) {
-    const auto read = std::from_chars(argument.data(), argument.data() + argument.size(), trailing);
-    if (read.ec != std::errc() || read.ptr != argument.data() + argument.size())
-      return error("invalid trailing logs value: " + argument);
-  }
+  const auto trailing = to_number<std::uint64_t>(argument.empty() ? "0" : argument);
+  if (!trailing) return error("invalid trailing logs value: " + argument);
   static_cast<void>(
-      request({.method = "POST", .target = "snapshot?trailing_logs=" + std::to_string(trailing)}, StatusForm::Plain));
+      request({.method = "POST", .target = "snapshot?trailing_logs=" + std::to_string(*trailing)}, StatusForm::Plain));
 }
 
 void Session::run_stepdown(const std::string& argument) {

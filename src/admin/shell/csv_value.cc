@@ -1,7 +1,6 @@
 #include "shell/csv_value.h"
 
 #include <algorithm>
-#include <charconv>
 #include <cmath>
 #include <cstdlib>
 #include <string_view>
@@ -10,17 +9,12 @@
 #include "base/go_text.h"
 #include "base/hex.h"
 #include "base/letters.h"
+#include "base/strings.h"
 
 namespace rq::shell {
 namespace {
 
 using Kind = CsvValue::Kind;
-
-template <class... Arguments>
-bool parse_all(std::string_view text, Arguments&&... arguments) {
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), arguments...);
-  return error == std::errc() && end == text.data() + text.size();
-}
 
 // The bytes of the hexadecimal digits between `prefix` and `suffix`.
 std::optional<std::string> bytes_between(std::string_view prefix, std::string_view field, std::string_view suffix) {
@@ -31,22 +25,22 @@ std::optional<std::string> bytes_between(std::string_view prefix, std::string_vi
   if (digits.size() % 2 != 0) return std::nullopt;
   std::string bytes;
   for (std::size_t i = 0; i < digits.size(); i += 2) {
-    unsigned char byte = 0;
-    if (!parse_all(digits.substr(i, 2), byte, 16)) return std::nullopt;
-    bytes += static_cast<char>(byte);
+    const auto byte = to_number<unsigned char>(digits.substr(i, 2), 16);
+    if (!byte) return std::nullopt;
+    bytes += static_cast<char>(*byte);
   }
   return bytes;
 }
 
 // Only the spelling that an export has is a number. As numbers, 007 and 3.10 would lose digits.
 Kind kind_of_number(std::string_view field) {
-  if (std::int64_t integer = 0; parse_all(field, integer))
-    return std::to_string(integer) == field ? Kind::Integer : Kind::Text;
+  if (const auto integer = to_number<std::int64_t>(field))
+    return std::to_string(*integer) == field ? Kind::Integer : Kind::Text;
   if (field == "9e999" || field == "-9e999") return Kind::Real;
-  double real = 0;
-  if (!parse_all(field, real) || !std::isfinite(real)) return Kind::Text;
+  const auto real = to_number<double>(field);
+  if (!real || !std::isfinite(*real)) return Kind::Text;
   std::string spelling;
-  append_json_double(spelling, real);
+  append_json_double(spelling, *real);
   if (spelling.find_first_of(".e") == std::string::npos) spelling += ".0";
   return spelling == field ? Kind::Real : Kind::Text;
 }

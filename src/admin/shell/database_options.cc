@@ -9,6 +9,7 @@
 
 #include "base/go_text.h"
 #include "base/letters.h"
+#include "base/strings.h"
 
 namespace rq::shell {
 namespace {
@@ -48,9 +49,7 @@ Result<std::string> size_json(std::string_view text) {
 }
 
 Result<std::string> count_json(std::string_view text) {
-  std::uint32_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error == std::errc() && end == text.data() + text.size()) return std::to_string(number);
+  if (const auto number = to_number<std::uint32_t>(text)) return std::to_string(*number);
   return fail(Errc::BadRequest, "--replicas requires a number of nodes, or 0 for every node");
 }
 

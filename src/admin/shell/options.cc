@@ -7,6 +7,7 @@
 #include "base/address.h"
 #include "base/database_name.h"
 #include "base/go_text.h"
+#include "base/strings.h"
 
 namespace rq::shell {
 namespace {
@@ -302,8 +303,7 @@ std::string proxy_url(bool tls, std::string_view host, std::uint16_t port,
   while (begin <= list.size()) {
     std::string entry = list.substr(begin, list.find(',', begin) - begin);
     begin += entry.size() + 1;
-    entry.erase(0, entry.find_first_not_of(' '));
-    entry.erase(entry.find_last_not_of(' ') + 1);
+    entry = std::string(trimmed(entry, " "));
     if (entry.empty()) continue;
     if (entry == "*") return {};
     if (const std::string own_port = ":" + std::to_string(port); entry.ends_with(own_port))

@@ -78,13 +78,6 @@ class StatementState {
 
 }  // namespace
 
-std::string_view trimmed(std::string_view text) {
-  constexpr std::string_view kBlanks = " \t\r\n\v\f";
-  const std::size_t begin = text.find_first_not_of(kBlanks);
-  return begin == std::string_view::npos ? std::string_view()
-                                         : text.substr(begin, text.find_last_not_of(kBlanks) - begin + 1);
-}
-
 std::optional<Token> Tokenizer::next() {
   while (at_ < sql_.size()) {
     const std::string_view rest = sql_.substr(at_);

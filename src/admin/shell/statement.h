@@ -8,12 +8,10 @@
 #include <string_view>
 #include <vector>
 
+#include "base/strings.h"
 #include "text/line_ends.h"
 
 namespace rq::shell {
-
-// Without white space around it.
-std::string_view trimmed(std::string_view text);
 
 // A token of SQL. Comments and blanks are skipped.
 struct Token {

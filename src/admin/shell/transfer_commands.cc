@@ -1,4 +1,5 @@
 #include "base/go_text.h"
+#include "base/strings.h"
 #include "shell/effect.h"
 #include "shell/files.h"
 #include "shell/session.h"
@@ -9,12 +10,6 @@ namespace rq::shell {
 namespace {
 
 constexpr std::string_view kSqliteHeader = "SQLite format";
-
-std::string_view without_blanks(std::string_view text) {
-  const std::size_t begin = text.find_first_not_of(' ');
-  if (begin == std::string_view::npos) return {};
-  return text.substr(begin, text.find_last_not_of(' ') - begin + 1);
-}
 
 // What .restore puts behind SQL text, so that a dump (which begins with PRAGMA foreign_keys=OFF) doesn't switch the
 // setting of the node off for good. Servers up to v7 tell it in one place, v8 and later in another; ours keeps it by
@@ -122,7 +117,7 @@ void Session::run_backup(const std::string& argument) {
   if (refused_in_transaction(".backup")) return;
   constexpr std::string_view kAll = "--all";
   if (argument.substr(0, argument.find(' ')) == kAll) {
-    const std::string_view rest = without_blanks(std::string_view(argument).substr(kAll.size()));
+    const std::string_view rest = trimmed(std::string_view(argument).substr(kAll.size()), " ");
     const std::vector<std::string> words = argument_words(rest);
     return back_up_all(words.size() == 1 ? words.front() : std::string(rest));
   }
@@ -138,10 +133,10 @@ void Session::run_dump(const std::string& argument) {
   const std::size_t blank = argument.find(' ');
   std::string tables;
   std::string_view rest = blank == std::string::npos ? std::string_view()
-                                                     : without_blanks(std::string_view(argument).substr(blank));
+                                                     : trimmed(std::string_view(argument).substr(blank), " ");
   while (!rest.empty()) {
     const std::size_t comma = rest.find(',');
-    if (const std::string_view name = without_blanks(rest.substr(0, comma)); !name.empty())
+    if (const std::string_view name = trimmed(rest.substr(0, comma), " "); !name.empty())
       tables.append(tables.empty() ? "" : ",").append(name);
     rest = comma == std::string_view::npos ? std::string_view() : rest.substr(comma + 1);
   }

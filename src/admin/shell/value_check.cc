@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/letters.h"
+#include "base/strings.h"
 #include "shell/statement.h"
 
 namespace rq::shell {
@@ -57,23 +58,16 @@ std::optional<Number> parse_number(std::string_view field) {
   return rest.empty() ? std::optional(number) : std::nullopt;
 }
 
-template <class T>
-bool parse_all(std::string_view text, T& value) {
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  return error == std::errc() && end == text.data() + text.size();
-}
-
 bool loses_digits(const Number& number, bool real_column) {
   if (number.whole.size() > 1 && number.whole[0] == '0') return true;
-  std::int64_t integer = 0;
-  if (!real_column && parse_all(number.text, integer)) return false;
-  double real = 0;
-  if (!parse_all(number.text, real)) return true;  // too large or too small for a double
+  if (!real_column && to_number<std::int64_t>(number.text)) return false;
+  const auto real = to_number<double>(number.text);
+  if (!real) return true;  // too large or too small for a double
   if (number.whole.size() + number.fraction.size() <= std::numeric_limits<double>::digits10) return false;
   const std::string digits = number.significant_digits();
   if (digits.empty()) return false;
   std::string stored(digits.size() + 16, ' ');
-  std::to_chars(stored.data(), stored.data() + stored.size(), real, std::chars_format::scientific,
+  std::to_chars(stored.data(), stored.data() + stored.size(), *real, std::chars_format::scientific,
                 static_cast<int>(digits.size()) - 1);
   const std::optional<Number> read_back = parse_number(stored);
   return !read_back || read_back->significant_digits() != digits;

@@ -12,6 +12,7 @@
 #include "base/go_json.h"
 #include "base/go_text.h"
 #include "base/letters.h"
+#include "base/strings.h"
 #include "text/decoder.h"
 #include "text/position.h"
 
@@ -98,13 +99,6 @@ std::string in_quotes(std::string_view text) {
   return out;
 }
 
-template <std::size_t kSize>
-std::string listed(const std::array<std::string_view, kSize>& names) {
-  std::string out;
-  for (const std::string_view name : names) out.append(out.empty() ? "" : ", ").append(name);
-  return out;
-}
-
 // One element of the array, as it was written.
 struct Entry {
   User user;  // without its passwords
@@ -159,7 +153,7 @@ Result<Entry> read_entry(const rapidjson::Value& object) {
       if (user.database == kMainDatabase) user.database.clear();
     } else {
       entry.other_secret |= suggests_secret(key, member.value);
-      entry.warnings.push_back("unknown key " + in_quotes(written) + " is ignored (keys: " + listed(kKeys) + ")");
+      entry.warnings.push_back("unknown key " + in_quotes(written) + " is ignored (keys: " + joined(kKeys) + ")");
     }
   }
   for (const std::string key : {"password_hash", "secondary_password_hash"})

@@ -4,6 +4,7 @@
 
 #include "base/go_text.h"
 #include "base/letters.h"
+#include "base/strings.h"
 #include "command/render.h"
 #include "http/api_answers.h"
 #include "http/load_script.h"
@@ -18,9 +19,8 @@ std::vector<std::string> items_of(std::string_view list) {
   while (!list.empty()) {
     std::string_view item = list.substr(0, list.find(','));
     list.remove_prefix(std::min(item.size() + 1, list.size()));
-    constexpr std::string_view kSpace = " \t\r\n";
-    item.remove_prefix(std::min(item.find_first_not_of(kSpace), item.size()));
-    if (!item.empty()) out.emplace_back(item.substr(0, item.find_last_not_of(kSpace) + 1));
+    item = trimmed(item, " \t\r\n");
+    if (!item.empty()) out.emplace_back(item);
   }
   return out;
 }

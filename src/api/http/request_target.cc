@@ -1,12 +1,12 @@
 #include "http/request_target.h"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 #include <vector>
 
 #include "base/go_text.h"
 #include "base/letters.h"
+#include "base/strings.h"
 #include "command/outcome.h"
 #include "command/render.h"
 
@@ -14,34 +14,6 @@ namespace rq::http {
 namespace {
 
 using Pairs = QueryPairs;
-
-int hex_value(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-  if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-  return -1;
-}
-
-Result<std::string> percent_decode(std::string_view text, bool plus_is_space) {
-  if (std::ranges::none_of(text, [](char c) { return c == '%' || c == '+'; })) return std::string(text);
-  std::string out;
-  out.reserve(text.size());
-  for (std::size_t i = 0; i < text.size(); ++i) {
-    if (text[i] == '+' && plus_is_space) {
-      out += ' ';
-    } else if (text[i] != '%') {
-      out += text[i];
-    } else {
-      const int high = i + 2 < text.size() ? hex_value(text[i + 1]) : -1;
-      const int low = i + 2 < text.size() ? hex_value(text[i + 2]) : -1;
-      if (high < 0 || low < 0)
-        return fail(Errc::BadRequest, "invalid URL escape \"" + std::string(text.substr(i, 3)) + "\"");
-      out += static_cast<char>(high * 16 + low);
-      i += 2;
-    }
-  }
-  return out;
-}
 
 const std::string* find(const Pairs& pairs, std::string_view key) {
   const auto found = std::ranges::find(pairs, key, [](const auto& pair) -> std::string_view { return pair.first; });
@@ -62,9 +34,9 @@ Result<> read_integer(const Pairs& pairs, const char* key, std::int64_t& out) {
   if (text == nullptr) return {};
   std::string_view digits = *text;
   if (digits.starts_with('+') && digits.size() > 1 && digits[1] != '-') digits.remove_prefix(1);
-  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), out);
-  if (error != std::errc() || end != digits.data() + digits.size() || digits.empty())
-    return fail(Errc::BadRequest, std::string(key) + " is not a valid integer");
+  const auto value = to_number<std::int64_t>(digits);
+  if (!value) return fail(Errc::BadRequest, std::string(key) + " is not a valid integer");
+  out = *value;
   return {};
 }
 
@@ -160,8 +132,8 @@ Result<QueryPairs> parse_query(std::string_view query) {
     query.remove_prefix(std::min(end + 1, query.size()));
     if (part.empty()) continue;
     const std::size_t equals = std::min(part.find('='), part.size());
-    RQ_TRY(std::string key, percent_decode(part.substr(0, equals), true));
-    RQ_TRY(std::string value, percent_decode(part.substr(std::min(equals + 1, part.size())), true));
+    RQ_TRY(std::string key, percent_decode(part.substr(0, equals), {.plus_is_space = true}));
+    RQ_TRY(std::string value, percent_decode(part.substr(std::min(equals + 1, part.size())), {.plus_is_space = true}));
     out.emplace_back(std::move(key), std::move(value));
   }
   return out;
@@ -178,7 +150,7 @@ Result<Target> parse_target(std::string_view text) {
   Target& out = *result;
   out.raw_path = text.substr(0, question);
   out.raw_query = question == std::string_view::npos ? std::string_view() : text.substr(question + 1);
-  Result<std::string> path = percent_decode(out.raw_path, false);
+  Result<std::string> path = percent_decode(out.raw_path);
   if (!path) {
     result = fail(path.error());
     return result;
@@ -192,11 +164,8 @@ Result<Target> parse_target(std::string_view text) {
 }
 
 Result<Index> parse_index(std::string_view name, std::string_view text) {
-  Index index;
-  const char* const end = text.data() + text.size();
-  const auto [stop, error] = std::from_chars(text.data(), end, index.value);
-  if (error != std::errc() || stop != end) return fail(Errc::BadRequest, std::string(name) + " is not a valid index");
-  return index;
+  if (const auto index = to_number<std::uint64_t>(text)) return Index{*index};
+  return fail(Errc::BadRequest, std::string(name) + " is not a valid index");
 }
 
 std::uint32_t render_of(const Parameters& parameters) {

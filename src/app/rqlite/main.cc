@@ -14,6 +14,7 @@
 #include "app/rqlited/version.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/strings.h"
 #include "shell/client.h"
 #include "shell/files.h"
 #include "shell/interrupt.h"
@@ -62,10 +63,8 @@ Result<std::vector<web::Endpoint>> hosts_of(const Options& options) {
   std::size_t begin = 0;
   while (begin < options.alternatives.size()) {
     const std::size_t comma = std::min(options.alternatives.find(',', begin), options.alternatives.size());
-    std::string entry = options.alternatives.substr(begin, comma - begin);
+    const std::string entry(trimmed(options.alternatives.substr(begin, comma - begin), " \t"));
     begin = comma + 1;
-    entry.erase(0, entry.find_first_not_of(" \t"));
-    entry.erase(entry.find_last_not_of(" \t") + 1);
     if (entry.empty()) continue;
     RQ_TRY(web::Endpoint endpoint, parse_host(entry, tls, 4001));
     hosts.push_back(std::move(endpoint));

@@ -11,6 +11,7 @@
 #include "base/go_text.h"
 #include "base/letters.h"
 #include "base/log.h"
+#include "base/strings.h"
 #include "discovery/consul_key.h"
 #include "discovery/etcd_key.h"
 #include "text/decoder.h"
@@ -158,9 +159,7 @@ std::optional<ops::Finding> look_at_discovery(const config::Options& options, io
     if (!addresses)
       return found(addresses.error().code == Errc::NotFound ? Level::Warning : Level::Bad, addresses.error().text(),
                    "check the name in -disco-config, or add DNS records for the nodes");
-    std::string list;
-    for (const std::string& address : *addresses) list += (list.empty() ? "" : ", ") + address;
-    return found(Level::Ok, "discovered node addresses: " + list);
+    return found(Level::Ok, "discovered node addresses: " + joined(*addresses));
   }
   LeaderKey& key = *(*discovery)->key();
   const Result<std::optional<LeaderKey::Found>> leader = key.read(patience);

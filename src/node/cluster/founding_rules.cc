@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/assert.h"
+#include "base/strings.h"
 
 namespace rq::cluster {
 namespace {
@@ -25,12 +26,6 @@ constexpr auto kJoinPause = 1s;
 // that long isn't to be expected.
 constexpr auto kLost = 10s;
 constexpr std::size_t kPeersMax = 1000;
-
-std::string list(const std::vector<std::string>& items) {
-  std::string out;
-  for (const std::string& item : items) out += (out.empty() ? "" : ", ") + item;
-  return out;
-}
 
 std::string place(const std::string& name, const std::string& addr) {
   return name == addr ? addr : name + " (" + addr + ")";  // without -node-id they are the same
@@ -284,7 +279,7 @@ void FoundingRules::ask_for_promises() {
     std::vector<std::string> silent;
     for (const replica::Member& member : claim_->members)
       if (claim_->missing.contains(member.raft_id)) silent.push_back(place(member.node_id, member.raft_addr));
-    return give_up(list(silent) + " did not agree in time");
+    return give_up(joined(silent) + " did not agree in time");
   }
   if (now_ < claim_->ask_again) return;
   claim_->ask_again = now_ + kAskAgain;
@@ -402,8 +397,8 @@ std::string FoundingRules::waiting_for_founder() const {
   if (!is_emptied(*founder) || now_ - founder_heard_.value_or(now_) < kLost)
     return "waiting for " + place(founder->node_id, founder->raft_addr) + " to found the cluster" + silent_places();
   const std::string what = founder->node_id + " was to found the cluster and has lost its data directory: ";
-  if (!unheard.empty()) return what + "waiting for " + list(unheard) + ", which may have the cluster's data";
-  return what + "nothing is stored yet, so empty the data directories of " + list(others) + " and start them again";
+  if (!unheard.empty()) return what + "waiting for " + joined(unheard) + ", which may have the cluster's data";
+  return what + "nothing is stored yet, so empty the data directories of " + joined(others) + " and start them again";
 }
 
 std::string FoundingRules::waiting() const {
@@ -426,7 +421,7 @@ std::string FoundingRules::waiting() const {
                 : unknown_why_);
   if (settings_.expect == 0) return "waiting for a cluster" + silent_places() + refused;
   const std::vector<std::string> have = reachable_nodes();
-  std::string who = list(have) + silent_places() + refused;
+  std::string who = joined(have) + silent_places() + refused;
   if (have.size() >= settings_.expect) return "waiting for " + have.front() + " to found the cluster, have " + who;
   return "waiting for " + std::to_string(settings_.expect - have.size()) + " more of " +
          std::to_string(settings_.expect) + " nodes: have " + who;

@@ -2,12 +2,12 @@
 
 #include <rapidjson/document.h>
 
-#include <charconv>
 #include <filesystem>
 
 #include "base/go_text.h"
 #include "base/json_tree.h"
 #include "base/log.h"
+#include "base/strings.h"
 #include "store/node_file.h"
 
 namespace rq::hosting {
@@ -28,12 +28,6 @@ Result<std::vector<std::string>> list_if_there(io::Disk& disk, const std::string
   Result<std::vector<std::string>> names = disk.list(path);
   if (!names && names.error().code == Errc::NotFound) return std::vector<std::string>();
   return names;
-}
-
-std::optional<std::uint64_t> whole_number(std::string_view text, int base) {
-  std::uint64_t value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value, base);
-  return error == std::errc() && end == text.data() + text.size() ? std::optional(value) : std::nullopt;
 }
 
 Result<> write_copy_file(io::Disk& disk, const std::string& dir, const CopyFile& file) {
@@ -58,7 +52,7 @@ Result<std::vector<catalog::DatabaseId>> DatabaseDirectory::list_ending_in(std::
   RQ_TRY(const std::vector<std::string> names, list_if_there(disk_, parent()));
   std::vector<catalog::DatabaseId> ids;
   for (const std::string& name : names) {
-    const std::optional<std::uint64_t> id = whole_number(name.substr(0, 16), 16);
+    const std::optional<std::uint64_t> id = to_number<std::uint64_t>(name.substr(0, 16), 16);
     if (id && name == hex_text(*id).append(suffix)) ids.push_back(catalog::DatabaseId{*id});
   }
   return ids;
@@ -136,9 +130,9 @@ Result<> DatabaseDirectory::empty_trash(WallTime now, bool disk_is_short) {
     const std::size_t dash = name.rfind('-');
     // Whatever else somebody has put here stays.
     if (dash == std::string::npos || dash < 18 || name[dash - 17] != '-' ||
-        !whole_number(name.substr(dash - 16, 16), 16))
+        !to_number<std::uint64_t>(name.substr(dash - 16, 16), 16))
       continue;
-    const std::optional<std::uint64_t> since = whole_number(name.substr(dash + 1), 10);
+    const std::optional<std::uint64_t> since = to_number<std::uint64_t>(name.substr(dash + 1), 10);
     const bool expired = since && *since <= unix_time(now - kTrashTime);
     if (!since || (!expired && !disk_is_short)) continue;
     const std::string path = trash + name;

@@ -1,10 +1,10 @@
 // /databases: lists, creates, changes, recovers and drops databases (docs/reference/http.md#databases). The permission
 // depends on the name in the path, so the handler checks it.
-#include <charconv>
 #include <optional>
 
 #include "base/go_text.h"
 #include "base/letters.h"
+#include "base/strings.h"
 #include "hosting/databases.h"
 #include "http/dry_run.h"
 #include "services/request_body.h"
@@ -37,9 +37,8 @@ Result<Query> read_query(std::string_view text) {
       if (!query.force && word != "false" && word != "0") return fail(Errc::BadRequest, "force must be true or false");
     }
     if (key != "limit") continue;
-    const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), query.limit);
-    if (error != std::errc() || end != value.data() + value.size() || query.limit == 0)
-      return fail(Errc::BadRequest, "limit must be a positive number");
+    query.limit = to_number<decltype(query.limit)>(value).value_or(0);
+    if (query.limit == 0) return fail(Errc::BadRequest, "limit must be a positive number");
   }
   return query;
 }

@@ -1,7 +1,8 @@
 #include "base/address.h"
 
 #include <algorithm>
-#include <charconv>
+
+#include "base/strings.h"
 
 namespace rq {
 
@@ -26,12 +27,7 @@ std::optional<AddressParts> split_address(std::string_view text) {
   return out;
 }
 
-std::optional<std::uint16_t> parse_port(std::string_view text) {
-  std::uint16_t port = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), port);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return port;
-}
+std::optional<std::uint16_t> parse_port(std::string_view text) { return to_number<std::uint16_t>(text); }
 
 Result<Address> parse_address(std::string_view text, std::optional<std::uint16_t> default_port) {
   const std::optional<AddressParts> parts = split_address(text);

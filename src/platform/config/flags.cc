@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "base/letters.h"
+#include "base/strings.h"
 #include "config/validate.h"
 
 namespace rq::config {
@@ -212,12 +213,6 @@ std::string log_time() {
   return {text, std::strftime(text, sizeof text, "%Y/%m/%d %H:%M:%S", &parts)};
 }
 
-std::string joined(const Names& items, std::string_view separator) {
-  std::string out;
-  for (const std::string& item : items) (out += out.empty() ? "" : separator) += item;
-  return out;
-}
-
 Exit fatal(const std::string& text) { return {1, "fatal: " + text + "\n"}; }
 
 // Takes the data directory from the last argument, unless that argument is more likely a mistake: a stray word must
@@ -301,7 +296,7 @@ std::optional<Exit> check(const FlagSet& flags, Options& options) {
   const std::vector<std::string>& rest = flags.rest();
   if (rest.size() > 1)
     return Exit{1, "arguments after data directory (" + rest[0] + ") are not accepted ([" +
-                       joined({rest.begin() + 1, rest.end()}, " ") + "])\n"};
+                       joined(Names(rest.begin() + 1, rest.end()), " ") + "])\n"};
   if (options.data_dir.find_first_not_of(" \t\r\n\v\f") == std::string::npos)
     return fatal("data directory path is required");
   options.data_dir = std::filesystem::absolute(options.data_dir).lexically_normal().string();

@@ -23,6 +23,7 @@
 #include <toml++/toml.h>
 
 #include "base/letters.h"
+#include "base/strings.h"
 #include "text/decoder.h"
 
 namespace rq::config {
@@ -34,18 +35,12 @@ constexpr std::size_t kFileBytesMax = std::size_t{64} << 10;
 
 tl::unexpected<Error> refuse(std::string problem) { return fail(Errc::BadRequest, std::move(problem)); }
 
-std::string_view trimmed(std::string_view text) {
-  constexpr std::string_view kSpace = " \t\r\n";
-  text.remove_prefix(std::min(text.find_first_not_of(kSpace), text.size()));
-  return text.substr(0, text.find_last_not_of(kSpace) + 1);
-}
-
 // The items of a comma-separated list, without the white space around them.
 Names items_of(std::string_view list) {
   Names items;
   for (std::size_t at = 0; !list.empty() && at <= list.size();) {
     const std::size_t end = std::min(list.find(',', at), list.size());
-    items.emplace_back(trimmed(list.substr(at, end - at)));
+    items.emplace_back(trimmed(list.substr(at, end - at), " \t\r\n"));
     at = end + 1;
   }
   return items;
@@ -243,7 +238,7 @@ Result<Names> apply_variables(FlagSet& flags, const Environment& environment) {
     const std::string variable = variable_name(name);
     const auto found = environment.find(variable);
     if (found == environment.end() || is_command_line_only(name) || flags.given(name)) continue;
-    const std::string_view text = trimmed(found->second);
+    const std::string_view text = trimmed(found->second, " \t\r\n");
     if (text.empty()) continue;
     RQ_TRY(const std::string value, value_of_variable(flag, variable, text));
     RQ_CHECK(set_flag(flags, name, value, variable));

@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <climits>
 #include <cstring>
 
@@ -13,6 +12,7 @@
 #include "base/go_text.h"
 #include "base/letters.h"
 #include "base/log.h"
+#include "base/strings.h"
 
 namespace rq::config {
 namespace {
@@ -43,9 +43,7 @@ bool is_unspecified(const std::string& host) {
 // Decimal, as Go's Atoi takes it.
 bool is_number(std::string_view port) {
   if (port.starts_with('+')) port.remove_prefix(1);
-  std::int64_t value = 0;
-  const auto [end, error] = std::from_chars(port.data(), port.data() + port.size(), value);
-  return error == std::errc() && end == port.data() + port.size();
+  return to_number<std::int64_t>(port).has_value();
 }
 
 Problem check_pairs(Options& o) {

@@ -10,6 +10,8 @@
 #include <ctime>
 #include <vector>
 
+#include "base/strings.h"
+
 namespace rq::tls {
 namespace {
 
@@ -96,9 +98,7 @@ std::string wrong_name_text(X509* certificate, const std::string& host) {
   if (names.empty() && address)
     return "cannot validate certificate for " + host + " because it doesn't contain any IP SANs";
   if (names.empty()) return "certificate is not valid for any names, but wanted to match " + host;
-  std::string list;
-  for (const std::string& name : names) list += (list.empty() ? "" : ", ") + name;
-  return "certificate is valid for " + list + ", not " + host;
+  return "certificate is valid for " + joined(names) + ", not " + host;
 }
 
 }  // namespace

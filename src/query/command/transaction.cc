@@ -1,10 +1,9 @@
 #include "command/transaction.h"
 
-#include <charconv>
-
 #include "base/digest.h"
 #include "base/hex.h"
 #include "base/random_bytes.h"
+#include "base/strings.h"
 
 namespace rq::command {
 namespace {
@@ -27,9 +26,9 @@ std::optional<Ticket> Ticket::parse(std::string_view text) {
     if (high == std::string_view::npos || low == std::string_view::npos) return std::nullopt;
     ticket.secret += static_cast<char>(high << 4 | low);
   }
-  const char* const end = text.data() + text.size();
-  const auto [stop, error] = std::from_chars(text.data() + kDash + 1, end, ticket.since.value);
-  if (error != std::errc() || stop != end) return std::nullopt;
+  const auto since = to_number<std::uint64_t>(text.substr(kDash + 1));
+  if (!since) return std::nullopt;
+  ticket.since.value = *since;
   return ticket;
 }
 

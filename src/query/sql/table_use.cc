@@ -9,6 +9,7 @@
 #include <span>
 #include <utility>
 
+#include "base/strings.h"
 #include "sql/short_reads.h"
 #include "sql/statement_facts.h"
 
@@ -30,18 +31,13 @@ bool is_one_of(std::string_view name, const auto& lower_case) {
   return std::ranges::any_of(lower_case, [&](std::string_view one) { return same_name(name, one); });
 }
 
-std::string_view trimmed(std::string_view text) {
-  const std::size_t begin = text.find_first_not_of(" \t\n\r\f");
-  if (begin == std::string_view::npos) return {};
-  return text.substr(begin, text.find_last_not_of(" \t\n\r\f") - begin + 1);
-}
-
 // The value of `content=...`, without quotes; nullopt: the argument is another one.
 std::optional<std::string> content_table(std::string_view argument) {
   const std::size_t equals = argument.find('=');
-  if (equals == std::string_view::npos || !same_name(trimmed(argument.substr(0, equals)), "content"))
+  constexpr std::string_view kSpaces = " \t\n\r\f";
+  if (equals == std::string_view::npos || !same_name(trimmed(argument.substr(0, equals), kSpaces), "content"))
     return std::nullopt;
-  std::string_view value = trimmed(argument.substr(equals + 1));
+  std::string_view value = trimmed(argument.substr(equals + 1), kSpaces);
   if (value.size() >= 2 && std::string_view("'\"`[").find(value.front()) != std::string_view::npos)
     value = value.substr(1, value.size() - 2);
   return std::string(value);

@@ -12,6 +12,7 @@
 #include <memory>
 #include <optional>
 
+#include "base/strings.h"
 #include "sql/functions.h"
 #include "sql/vector_index.h"
 
@@ -25,11 +26,6 @@ constexpr std::string_view kSpaces = " \t\n\v\f\r";
 constexpr std::size_t kNumberBytesMax = 1024;
 
 tl::unexpected<Error> invalid(const std::string& why) { return fail(Errc::Sql, "vector: " + why); }
-
-std::string_view trimmed(std::string_view text) {
-  text.remove_prefix(std::min(text.find_first_not_of(kSpaces), text.size()));
-  return text.substr(0, text.find_last_not_of(kSpaces) + 1);
-}
 
 // Rounded to double and then to float, as in libSQL.
 std::optional<float> parse_number(std::string_view text) {
@@ -186,14 +182,14 @@ constexpr std::array kFunctions = {
 std::span<const Function> vector_functions() { return kFunctions; }
 
 Result<std::string> parse_vector(std::string_view text) {
-  text = trimmed(text);
+  text = trimmed(text, kSpaces);
   if (!text.starts_with('[')) return invalid("must start with '['");
   text.remove_prefix(1);
   std::string blob;
   for (bool last = false; !last;) {
     const auto* end = std::ranges::find_if(text, [](char c) { return c == ',' || c == ']'; });
     if (end == text.end()) return invalid("must end with ']'");
-    const std::string_view word = trimmed({text.begin(), end});
+    const std::string_view word = trimmed({text.begin(), end}, kSpaces);
     last = *end == ']';
     text = {end + 1, text.end()};
     if (last && word.empty() && blob.empty()) break;

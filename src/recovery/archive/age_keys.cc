@@ -6,6 +6,7 @@
 #include <string_view>
 #include <system_error>
 
+#include "base/strings.h"
 #include "text/decoder.h"
 
 namespace rq::archive {
@@ -29,11 +30,6 @@ Result<std::string> read_key_file(const std::string& path) {
   return text::decode(bytes).value_or(bytes);
 }
 
-std::string_view without_spaces(std::string_view line) {
-  line.remove_prefix(std::min(line.find_first_not_of(" \t"), line.size()));
-  return line.substr(0, line.find_last_not_of(" \t") + 1);
-}
-
 std::string why_not_a_key(std::string_view line) {
   if (line.starts_with("age-encryption.org/") || line.starts_with("-----BEGIN AGE ENCRYPTED FILE"))
     return "the file is protected by a passphrase, which is not supported; decrypt it with `age -d` and restrict the "
@@ -55,7 +51,7 @@ Result<AgeKeys> parse_age_keys(std::string_view text) {
   for (int number = 1; !text.empty(); ++number) {
     if (text.starts_with(kByteOrderMark)) text.remove_prefix(kByteOrderMark.size());  // of concatenated files
     const std::size_t end = std::min(text.find_first_of("\r\n"), text.size());
-    const std::string_view line = without_spaces(text.substr(0, end));
+    const std::string_view line = trimmed(text.substr(0, end), " \t");
     text.remove_prefix(std::min(end + (text.substr(end, 2) == "\r\n" ? 2 : 1), text.size()));
     if (line.empty() || line.starts_with('#')) continue;
     if (!rq_age_keys_add(keys.get(), line.data(), line.size()))

@@ -15,6 +15,7 @@
 #include "base/database_name.h"
 #include "base/go_text.h"
 #include "base/json_tree.h"
+#include "base/strings.h"
 
 namespace rq::archive {
 namespace {
@@ -307,9 +308,7 @@ std::unique_ptr<CatalogFiles> open_catalog_files(const HistoryConfig& history) {
 }
 
 std::string unlisted_databases_warning(CatalogFiles& files) {
-  std::string names;
-  for (const std::string& name : files.directories().value_or(std::vector<std::string>()))
-    names.append(names.empty() ? "" : ", ").append(name);
+  const std::string names = joined(files.directories().value_or(std::vector<std::string>()));
   if (names.empty()) return {};
   return "only the database main is restored, because databases/ has no catalog file of this cluster; either they were "
          "deleted, or these databases there belong to other clusters: " +

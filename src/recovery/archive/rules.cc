@@ -1,12 +1,12 @@
 #include "archive/rules.h"
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 
 #include "archive/stamps.h"
 #include "base/assert.h"
 #include "base/go_text.h"
+#include "base/strings.h"
 
 namespace rq::archive {
 namespace {
@@ -22,11 +22,7 @@ std::string value_of(const Metadata& labels, const char* key) {
 }
 
 std::optional<std::uint64_t> number_of(const StoredFile& file, const char* key) {
-  const std::string text = label(file, key);
-  std::uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return number;
+  return to_number<std::uint64_t>(label(file, key));
 }
 
 WallTime stamp(const StoredFile& file, std::string_view name) {

@@ -1,11 +1,11 @@
 #include "history/point.h"
 
 #include <array>
-#include <charconv>
 #include <cstdio>
 #include <optional>
 
 #include "base/letters.h"
+#include "base/strings.h"
 #include "text/config_object.h"
 
 namespace rq::history {
@@ -17,20 +17,13 @@ constexpr std::string_view kForms =
 constexpr std::string_view kBefore = "before:", kDigits = "0123456789", kSpaces = " \t\r\n";
 constexpr std::size_t kShownMax = 80;
 
-std::optional<std::uint64_t> whole_number(std::string_view text) {
-  std::uint64_t value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return value;
-}
-
 // Consumes a text from left to right. After a mismatch, failed() stays true.
 class Scanner {
  public:
   explicit Scanner(std::string_view text) : rest_(text) {}
 
   int number(std::size_t digits, int max) {
-    const std::optional<std::uint64_t> value = whole_number(rest_.substr(0, digits));
+    const auto value = to_number<std::uint64_t>(rest_.substr(0, digits));
     failed_ |= rest_.size() < digits || !value || *value > static_cast<std::uint64_t>(max);
     if (failed_) return 0;
     rest_.remove_prefix(digits);
@@ -42,7 +35,7 @@ class Scanner {
     std::string fraction(rest_.substr(0, digits));
     rest_.remove_prefix(digits);
     fraction.resize(3, '0');
-    return static_cast<int>(whole_number(fraction).value_or(0));
+    return static_cast<int>(to_number<std::uint64_t>(fraction).value_or(0));
   }
   bool take(std::string_view word) {
     if (!rest_.starts_with(word)) return false;
@@ -101,7 +94,7 @@ Result<Point> parse_time(std::string_view text) {
 Result<Point> parse_form(std::string_view text, WallTime now) {
   if (text == "latest") return Point();
   const bool before = text.starts_with(kBefore);
-  if (const std::optional<std::uint64_t> index = whole_number(text.substr(before ? kBefore.size() : 0))) {
+  if (const auto index = to_number<std::uint64_t>(text.substr(before ? kBefore.size() : 0))) {
     if (*index == 0) return fail(Errc::BadRequest, "log indexes begin at 1");
     return Point::at(Index{*index - (before ? 1 : 0)});
   }
@@ -114,8 +107,7 @@ Result<Point> parse_form(std::string_view text, WallTime now) {
 }  // namespace
 
 Result<Point> parse_point(std::string_view text, WallTime now) {
-  text.remove_prefix(std::min(text.find_first_not_of(kSpaces), text.size()));
-  text = text.substr(0, text.find_last_not_of(kSpaces) + 1);
+  text = trimmed(text, kSpaces);
   // A capital M could mean months.
   const bool ambiguous = text.starts_with('-') && text.find('M') != std::string_view::npos;
   Result<Point> point = ambiguous ? Result<Point>(fail(Errc::BadRequest)) : parse_form(lower_case(text), now);

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "base/assert.h"
+#include "base/strings.h"
 
 namespace rq::upgrade {
 namespace {
@@ -19,12 +20,6 @@ constexpr auto kReserved = std::chrono::seconds(5);   // without being asked aga
 constexpr auto kOfferTime = std::chrono::seconds(5);  // for a majority to be reserved
 constexpr std::uint64_t kPauseMaxMs = 3000;           // between two offers, besides: rivals get a turn
 constexpr auto kOthersCopy = std::chrono::seconds(10);
-
-std::string joined(const std::vector<std::string>& items, std::string_view between = ", ") {
-  std::string text;
-  for (const std::string& item : items) text += (text.empty() ? "" : std::string(between)) + item;
-  return text;
-}
 
 std::string voters_text(const Claim& claim) {
   std::vector<std::string> ids;
