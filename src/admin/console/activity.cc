@@ -1,11 +1,10 @@
 #include "console/activity.h"
 
-#include <rapidjson/document.h>
-
 #include <algorithm>
 
 #include "base/contain.h"
 #include "base/go_text.h"
+#include "base/json_reader.h"
 #include "base/log.h"
 #include "console/activity_json.h"
 #include "console/sign_in.h"
@@ -22,16 +21,6 @@ pb::LookRequest request_for(pb::LookRequest::Part part) {
   request.set_statements(true);
   request.set_part(part);
   return request;
-}
-
-// Empty: the body has none.
-std::string id_in(const std::string& body) {
-  rapidjson::Document document;
-  document.Parse<rapidjson::kParseIterativeFlag>(body.data(), body.size());
-  if (document.HasParseError() || !document.IsObject()) return {};
-  const auto id = document.FindMember("id");
-  if (id == document.MemberEnd() || !id->value.IsString()) return {};
-  return {id->value.GetString(), id->value.GetStringLength()};
 }
 
 // The members that did not respond, and may know an ID.
@@ -110,7 +99,7 @@ void Activity::show(const http::Call& call, pb::LookRequest::Part part, Render r
 }
 
 void Activity::cancel(const http::Call& call, bool of_console) {
-  Cancel cancel{call.exchange, id_in(call.exchange->request.body), call.credentials.username, of_console};
+  Cancel cancel{call.exchange, JsonDocument(call.exchange->request.body)["id"].text(), call.credentials.username, of_console};
   if (cancel.id.empty())
     return respond_error(api_, *call.exchange, 400, R"(the body must be {"id":"ID"}, with an ID from GET /activity)");
   const bool of_earlier_release = cancel.id.find('/') != std::string::npos;

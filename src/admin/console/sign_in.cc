@@ -1,7 +1,5 @@
 #include "console/sign_in.h"
 
-#include <rapidjson/document.h>
-
 #include <algorithm>
 #include <array>
 #include <memory>
@@ -11,6 +9,7 @@
 
 #include "auth/sessions.h"
 #include "base/go_text.h"
+#include "base/json_reader.h"
 #include "base/json_tree.h"
 #include "console/held_permissions.h"
 
@@ -28,16 +27,14 @@ struct Login {
 };
 
 std::optional<Login> parse_login(const std::string& body) {
-  rapidjson::Document document;
-  document.Parse<rapidjson::kParseIterativeFlag>(body.data(), body.size());
-  if (document.HasParseError() || !document.IsObject()) return std::nullopt;
+  const JsonDocument document(body);
   Login out;
   for (const auto& [name, place] :
        {std::pair{"username", &out.username}, {"password", &out.password}, {"base", &out.base}}) {
-    const auto member = document.FindMember(name);
-    if (member == document.MemberEnd()) continue;
-    if (!member->value.IsString()) return std::nullopt;
-    place->assign(member->value.GetString(), member->value.GetStringLength());
+    const JsonValue value = document[name];
+    if (!value) continue;
+    if (!value.is_string()) return std::nullopt;
+    *place = value.text();
   }
   return out.username.empty() || out.username.size() > kNameBytesMax ? std::nullopt : std::optional(std::move(out));
 }

@@ -10,10 +10,9 @@
 #include <optional>
 #include <set>
 
-#include <rapidjson/document.h>
-
 #include "base/address.h"
 #include "base/go_text.h"
+#include "base/json_reader.h"
 #include "base/strings.h"
 #include "io/posix_disk.h"
 #include "ops/certificates.h"
@@ -312,23 +311,19 @@ std::optional<web::Response> Doctor::usable(const NodeClient& client, const std:
 }
 
 void Doctor::show_findings(const std::string& json) {
-  rapidjson::Document document;
-  document.Parse<rapidjson::kParseIterativeFlag>(json.data(), json.size());
-  if (document.HasParseError() || !document.IsObject() || !document.HasMember("findings") ||
-      !document["findings"].IsArray())
+  const JsonDocument document(json);
+  if (!document["findings"].is_array())
     return skip("the check of the cluster is skipped: the node's response to /findings is unreadable",
                 "check that this address belongs to the node");
-  for (const rapidjson::Value& one : document["findings"].GetArray()) {
-    const auto text = [&one](const char* name) -> std::string {
-      return one.IsObject() && one.HasMember(name) && one[name].IsString() ? one[name].GetString() : "";
-    };
+  for (const JsonValue& one : document["findings"].elements()) {
+    const auto text = [&one](const char* name) -> std::string { return one[name].c_str(); };
     Finding finding{.level = Level::Warning, .area = text("area"), .text = text("cause"), .advice = text("remedy")};
     for (const Level level : {Level::Ok, Level::Bad})
       if (text("severity") == health::severity_of(level)) finding.level = level;
     const bool is_own_readiness = text("code") == "not_ready" && text("node") == options_.node_id;
     if (!of_files_.contains(finding.text) && !is_own_readiness) told_(finding);
   }
-  if (document.HasMember("complete") && document["complete"].IsFalse())
+  if (document["complete"].as<bool>() == false)
     skip("the check of the nodes and of some databases is skipped: the user's status permission is limited",
          "set RQLITE_USER and RQLITE_PASSWORD to a user with the status permission, without @");
 }

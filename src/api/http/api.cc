@@ -1,7 +1,5 @@
 #include "http/api.h"
 
-#include <rapidjson/document.h>
-
 #include <algorithm>
 #include <array>
 #include <atomic>
@@ -11,6 +9,7 @@
 #include "auth/sessions.h"
 #include "base/assert.h"
 #include "base/go_text.h"
+#include "base/json_reader.h"
 #include "base/letters.h"
 #include "base/log.h"
 #include "http/api_answers.h"
@@ -599,16 +598,10 @@ void Api::nodes(Call& call) {
 namespace {
 // {"id":"..."}: exactly one member, a string.
 std::optional<std::string> only_id(std::string& body, std::string* parse_error) {
-  rapidjson::Document document;
-  document.Parse<rapidjson::kParseIterativeFlag>(body.data(), body.size());  // nesting takes no stack
-  if (document.HasParseError()) {
-    if (parse_error != nullptr) *parse_error = "invalid character at byte " + std::to_string(document.GetErrorOffset());
-    return std::nullopt;
-  }
-  if (!document.IsObject() || document.MemberCount() != 1) return std::nullopt;
-  const auto id = document.FindMember("id");
-  if (id == document.MemberEnd() || !id->value.IsString()) return std::nullopt;
-  return std::string(id->value.GetString(), id->value.GetStringLength());
+  const JsonDocument document(body);
+  if (document.error() && parse_error != nullptr)
+    *parse_error = "invalid character at byte " + std::to_string(document.error()->offset);
+  return document.size() == 1 ? document["id"].as<std::string>() : std::nullopt;
 }
 }  // namespace
 

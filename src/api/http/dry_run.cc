@@ -1,9 +1,8 @@
 #include "http/dry_run.h"
 
-#include <rapidjson/document.h>
-
 #include <string>
 
+#include "base/json_reader.h"
 #include "base/letters.h"
 #include "http/request_target.h"
 
@@ -30,14 +29,12 @@ bool asks_for_dry_run(std::string_view query) { return dry_run_parameter(query).
 std::optional<bool> dry_run_field(std::string_view body) {
   constexpr std::size_t kBodyMax = 4096;
   if (body.size() > kBodyMax || body.starts_with('[') || !mentions_dry_run(body)) return std::nullopt;
-  rapidjson::Document json;
-  json.Parse<rapidjson::kParseIterativeFlag>(body.data(), body.size());
+  const JsonDocument json(body);
   const bool is_form = body.find_first_of(" \t\n(") == std::string_view::npos;
-  if (!json.IsObject()) return is_form ? dry_run_parameter(body) : std::nullopt;
+  if (!json.is_object()) return is_form ? dry_run_parameter(body) : std::nullopt;
   std::optional<bool> found;
-  for (const auto& field : json.GetObject())
-    if (mentions_dry_run(field.name.GetString()))
-      found = found.value_or(false) || !(field.value.IsFalse() || field.value.IsNull());
+  for (const auto& [name, value] : json.fields())
+    if (mentions_dry_run(name.data())) found = found.value_or(false) || value.as<bool>().value_or(!value.is_null());
   return found;
 }
 

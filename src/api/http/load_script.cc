@@ -1,7 +1,5 @@
 #include "http/load_script.h"
 
-#include <rapidjson/document.h>
-
 #include <algorithm>
 #include <optional>
 #include <set>
@@ -9,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/json_reader.h"
 #include "base/letters.h"
 #include "command/render.h"
 #include "session/script.h"
@@ -226,13 +225,9 @@ std::optional<Error> discarded_work(std::string_view sql) {
 bool reports_error(const session::SqlReply& reply) {
   if (reply.failure || !reply.outcome.error.empty() || reply.outcome.failed > 0) return true;
   if (reply.rendered.empty()) return false;
-  rapidjson::Document body;
-  body.Parse(reply.rendered.data(), reply.rendered.size());
-  if (!body.IsObject() || body.HasMember("error")) return true;
-  const auto results = body.FindMember("results");
-  if (results == body.MemberEnd() || !results->value.IsArray()) return false;
-  return std::any_of(results->value.Begin(), results->value.End(),
-                     [](const rapidjson::Value& result) { return result.IsObject() && result.HasMember("error"); });
+  const JsonDocument body(reply.rendered);
+  const auto has_error = [](const JsonValue& value) { return static_cast<bool>(value["error"]); };
+  return !body.is_object() || has_error(body) || std::ranges::any_of(body["results"].elements(), has_error);
 }
 
 // The script still runs: it may commit other work, and an error of its own says more.

@@ -1,12 +1,11 @@
 #include "cluster/founding_file.h"
 
-#include <rapidjson/document.h>
-
 #include <algorithm>
-#include <charconv>
 
 #include "base/assert.h"
 #include "base/go_text.h"
+#include "base/json_reader.h"
+#include "base/strings.h"
 
 namespace rq::cluster {
 namespace {
@@ -16,24 +15,8 @@ constexpr std::size_t kFileBytesMax = 1024 * 1024;
 
 std::string path_of(const std::string& data_dir) { return data_dir + "/founding.json"; }
 
-const rapidjson::Value* find(const rapidjson::Value& object, const char* name) {
-  const auto found = object.FindMember(name);
-  return found == object.MemberEnd() ? nullptr : &found->value;
-}
-
-// "": there is no such text.
-std::string text_of(const rapidjson::Value& object, const char* name) {
-  const rapidjson::Value* value = find(object, name);
-  return value && value->IsString() ? std::string(value->GetString(), value->GetStringLength()) : std::string();
-}
-
 // 0: there is no such number.
-std::uint64_t hex_of(const rapidjson::Value& object, const char* name) {
-  const std::string text = text_of(object, name);
-  std::uint64_t value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value, 16);
-  return error == std::errc() && end == text.data() + text.size() ? value : 0;
-}
+std::uint64_t hex_of(const JsonValue& value) { return to_number<std::uint64_t>(value.text(), 16).value_or(0); }
 
 tl::unexpected<Error> damaged(const std::string& path, const std::string& why) {
   return fail(Errc::Corrupt, path + " is corrupt (" + why + "); start the other nodes, then delete this file");
@@ -56,22 +39,19 @@ Result<std::optional<Founding>> read_founding(io::Disk& disk, const std::string&
   RQ_TRY(const bool exists, disk.exists(path));
   if (!exists) return std::optional<Founding>();
   RQ_TRY(const std::string text, io::read_file(disk, path, kFileBytesMax));
-  rapidjson::Document document;
-  document.Parse(text.data(), text.size());
-  if (document.HasParseError() || !document.IsObject()) return damaged(path, "it is not a JSON object");
-  const rapidjson::Value* format = find(document, "format");
-  if (!format || !format->IsInt()) return damaged(path, "it has no valid format field");
-  if (format->GetInt() != kFormat)
-    return fail(Errc::Unsupported,
-                path + " was written by a newer version (format " + std::to_string(format->GetInt()) + ")");
-  Founding founding{.cluster_id = hex_of(document, "cluster_id"), .founder = RaftId{hex_of(document, "founder")}};
-  if (const rapidjson::Value* members = find(document, "members"); members && members->IsArray())
-    for (const rapidjson::Value& member : members->GetArray()) {
-      if (!member.IsObject()) return damaged(path, "a member is not an object");
-      founding.members.push_back({.raft_id = RaftId{hex_of(member, "raft_id")},
-                                  .node_id = text_of(member, "node_id"),
-                                  .raft_addr = text_of(member, "raft_addr")});
-    }
+  const JsonDocument document(text);
+  if (!document.is_object()) return damaged(path, "it is not a JSON object");
+  const auto format = document["format"].as<std::int32_t>();
+  if (!format) return damaged(path, "it has no valid format field");
+  if (*format != kFormat)
+    return fail(Errc::Unsupported, path + " was written by a newer version (format " + std::to_string(*format) + ")");
+  Founding founding{.cluster_id = hex_of(document["cluster_id"]), .founder = RaftId{hex_of(document["founder"])}};
+  for (const JsonValue& member : document["members"].elements()) {
+    if (!member.is_object()) return damaged(path, "a member is not an object");
+    founding.members.push_back({.raft_id = RaftId{hex_of(member["raft_id"])},
+                                .node_id = member["node_id"].text(),
+                                .raft_addr = member["raft_addr"].text()});
+  }
   if (const std::string fault = fault_of(founding); !fault.empty()) return damaged(path, fault);
   return std::optional(std::move(founding));
 }

@@ -1,13 +1,12 @@
 #include "discovery/config.h"
 
-#include <rapidjson/document.h>
-
 #include <algorithm>
 #include <limits>
 #include <optional>
 
 #include "base/duration.h"
 #include "base/go_json.h"
+#include "base/json_reader.h"
 
 namespace rq::discovery {
 namespace {
@@ -18,12 +17,12 @@ constexpr std::string_view kUnix = "unix://";
 // The members of one JSON object. What can't be read is remembered, the first of it.
 class Fields {
  public:
-  using Take = std::function<Result<>(const rapidjson::Value& value, const std::string& field)>;
+  using Take = std::function<Result<>(const JsonValue& value, const std::string& field)>;
 
   // `unknown` gets the names that nobody asked for.
-  Fields(const rapidjson::Value& object, std::vector<std::string>& unknown, std::string path = {})
+  Fields(const JsonValue& object, std::vector<std::string>& unknown, std::string path = {})
       : object_(object), path_(std::move(path)), unknown_(unknown) {
-    for (const auto& member : object.GetObject()) left_.emplace_back(member.name.GetString());
+    for (const JsonField& member : object.fields()) left_.emplace_back(member.name.data());
   }
   ~Fields() {
     for (const std::string& name : left_) unknown_.push_back(path_ + name);
@@ -33,9 +32,8 @@ class Fields {
 
   void take(std::string_view name, const Take& take) {
     pass(name);
-    for (const auto& member : object_.GetObject()) {  // of several with one name the last counts
-      const std::string_view there(member.name.GetString(), member.name.GetStringLength());
-      if (!result_ || !is_json_name(there, name) || member.value.IsNull()) continue;
+    for (const JsonField& member : object_.fields()) {  // of several with one name the last counts
+      if (!result_ || !is_json_name(member.name, name) || member.value.is_null()) continue;
       result_ = take(member.value, "struct field Config." + path_ + std::string(name));
     }
   }
@@ -43,25 +41,25 @@ class Fields {
     std::erase_if(left_, [&](const std::string& there) { return is_json_name(there, name); });
   }
   void text(std::string_view name, std::string& out) {
-    take(name, [&](const rapidjson::Value& value, const std::string& field) -> Result<> {
-      if (!value.IsString()) return mismatch(value, field + " of type string");
-      out.assign(value.GetString(), value.GetStringLength());
+    take(name, [&](const JsonValue& value, const std::string& field) -> Result<> {
+      if (!value.is_string()) return mismatch(value, field + " of type string");
+      out = value.text();
       return {};
     });
   }
   void flag(std::string_view name, bool& out) {
-    take(name, [&](const rapidjson::Value& value, const std::string& field) -> Result<> {
-      if (!value.IsBool()) return mismatch(value, field + " of type bool");
-      out = value.GetBool();
+    take(name, [&](const JsonValue& value, const std::string& field) -> Result<> {
+      if (!value.as<bool>().has_value()) return mismatch(value, field + " of type bool");
+      out = *value.as<bool>();
       return {};
     });
   }
   // Nanoseconds, as Go writes a duration, or a text: "5s".
   void duration(std::string_view name, std::chrono::nanoseconds& out) {
-    take(name, [&](const rapidjson::Value& value, const std::string& field) -> Result<> {
+    take(name, [&](const JsonValue& value, const std::string& field) -> Result<> {
       std::optional<std::chrono::nanoseconds> time;
-      if (value.IsInt64()) time = std::chrono::nanoseconds(value.GetInt64());
-      if (value.IsString()) time = parse_duration_with_days({value.GetString(), value.GetStringLength()});
+      if (const auto count = value.as<std::int64_t>()) time = std::chrono::nanoseconds(*count);
+      if (value.is_string()) time = parse_duration_with_days(value.text());
       if (!time) return mismatch(value, field + " of type time.Duration");
       if (time->count() < 0) return fail(Errc::BadRequest, std::string(name) + " must not be negative");
       out = *time;
@@ -69,8 +67,8 @@ class Fields {
     });
   }
   void object(std::string_view name, const std::function<void(Fields&)>& read) {
-    take(name, [&](const rapidjson::Value& value, const std::string& field) -> Result<> {
-      if (!value.IsObject()) return mismatch(value, field + " of type object");
+    take(name, [&](const JsonValue& value, const std::string& field) -> Result<> {
+      if (!value.is_object()) return mismatch(value, field + " of type object");
       Fields fields(value, unknown_, path_ + std::string(name) + ".");
       read(fields);
       return fields.result();
@@ -78,12 +76,12 @@ class Fields {
   }
   const Result<>& result() const { return result_; }
 
-  static tl::unexpected<Error> mismatch(const rapidjson::Value& value, const std::string& into) {
-    return fail(Errc::BadRequest, json_mismatch(value, into));
+  static tl::unexpected<Error> mismatch(const JsonValue& value, const std::string& into) {
+    return fail(Errc::BadRequest, value.go_mismatch(into));
   }
 
  private:
-  const rapidjson::Value& object_;
+  const JsonValue object_;
   const std::string path_;
   std::vector<std::string>& unknown_;
   std::vector<std::string> left_;
@@ -92,21 +90,19 @@ class Fields {
 
 Result<> read(std::string_view json, std::vector<std::string>& unknown, const std::function<void(Fields&)>& fields_of) {
   if (json.find_first_not_of(" \t\r\n") == std::string_view::npos) return {};
-  rapidjson::Document document;
-  document.Parse<rapidjson::kParseIterativeFlag>(json.data(), json.size());
-  if (document.HasParseError())
-    return fail(Errc::BadRequest, json_problem(json, document.GetParseError(), document.GetErrorOffset()));
-  if (document.IsNull()) return {};
-  if (!document.IsObject()) return Fields::mismatch(document, "value of type Config");
+  const JsonDocument document(json);
+  if (document.error()) return fail(Errc::BadRequest, document.error()->go_reason);
+  if (document.is_null()) return {};
+  if (!document.is_object()) return Fields::mismatch(document, "value of type Config");
   Fields fields(document, unknown);
   fields_of(fields);
   return fields.result();
 }
 
 void read_pem(Fields& in, std::string_view name, std::string& out) {
-  in.take(name, [&](const rapidjson::Value& value, const std::string& field) -> Result<> {
-    if (!value.IsString()) return Fields::mismatch(value, field + " of type []uint8");
-    const std::string_view text(value.GetString(), value.GetStringLength());
+  in.take(name, [&](const JsonValue& value, const std::string& field) -> Result<> {
+    if (!value.is_string()) return Fields::mismatch(value, field + " of type []uint8");
+    const std::string text = value.text();
     if (text.find("-----BEGIN") != std::string_view::npos) {
       out = text;
       return {};
@@ -238,12 +234,12 @@ Result<EtcdConfig> etcd_config(std::string_view json) {
   std::vector<std::string> endpoints;
   bool tls = false;
   RQ_CHECK(read(json, out.unknown, [&](Fields& in) {
-    in.take("endpoints", [&](const rapidjson::Value& value, const std::string& field) -> Result<> {
-      if (!value.IsArray()) return Fields::mismatch(value, field + " of type []string");
+    in.take("endpoints", [&](const JsonValue& value, const std::string& field) -> Result<> {
+      if (!value.is_array()) return Fields::mismatch(value, field + " of type []string");
       endpoints.clear();
-      for (const rapidjson::Value& one : value.GetArray()) {
-        if (!one.IsString()) return Fields::mismatch(one, field + " of type string");
-        endpoints.emplace_back(one.GetString(), one.GetStringLength());
+      for (const JsonValue& one : value.elements()) {
+        if (!one.is_string()) return Fields::mismatch(one, field + " of type string");
+        endpoints.push_back(one.text());
       }
       return {};
     });
@@ -270,12 +266,12 @@ Result<DnsConfig> dns_config(std::string_view json) {
   RQ_CHECK(read(json, out.unknown, [&](Fields& in) {
     in.text("name", out.name);
     in.text("service", out.service);
-    in.take("port", [&](const rapidjson::Value& value, const std::string& field) -> Result<> {
+    in.take("port", [&](const JsonValue& value, const std::string& field) -> Result<> {
       std::optional<std::uint16_t> port;
-      if (value.IsUint() && value.GetUint() <= std::numeric_limits<std::uint16_t>::max())
-        port = static_cast<std::uint16_t>(value.GetUint());
-      if (value.IsString()) port = parse_port({value.GetString(), value.GetStringLength()});
-      if (!port && value.IsNumber()) return fail(Errc::BadRequest, "port must be between 1 and 65535");
+      if (const auto number = value.as<std::uint32_t>(); number && *number <= std::numeric_limits<std::uint16_t>::max())
+        port = static_cast<std::uint16_t>(*number);
+      if (value.is_string()) port = parse_port(value.text());
+      if (!port && value.is_number()) return fail(Errc::BadRequest, "port must be between 1 and 65535");
       if (!port) return Fields::mismatch(value, field + " of type int");
       out.port = *port;
       return {};

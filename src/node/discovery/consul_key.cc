@@ -1,11 +1,10 @@
 #include "discovery/consul_key.h"
 
-#include <rapidjson/document.h>
-
 #include <fstream>
 #include <iterator>
 
 #include "base/go_text.h"
+#include "base/json_reader.h"
 #include "discovery/store_client.h"
 
 namespace rq::discovery {
@@ -71,19 +70,14 @@ Result<std::optional<LeaderKey::Found>> ConsulKey::read(const net::Patience& pat
   RQ_TRY(const web::Response response, ask("GET", "consistent", {}, patience));
   if (response.status == 404) return std::optional<Found>();
   if (response.status != 200) return fail(refusal(config_.server, response, response.body));
-  rapidjson::Document document;
-  document.Parse<rapidjson::kParseIterativeFlag>(response.body.data(), response.body.size());
-  const bool list = !document.HasParseError() && document.IsArray() && !document.Empty() && document[0].IsObject();
-  const rapidjson::Value none(rapidjson::kObjectType);
-  const rapidjson::Value& entry = list ? document[0] : none;
-  const auto index = entry.FindMember("ModifyIndex"), value = entry.FindMember("Value");
-  if (index == entry.MemberEnd() || !index->value.IsUint64() || value == entry.MemberEnd())
+  const JsonDocument document(response.body);
+  const auto index = document.front()["ModifyIndex"].as<std::uint64_t>();
+  const JsonValue value = document.front()["Value"];
+  if (!index || !value)
     return fail(Errc::Internal,
                 config_.server.name() + " sent a response that is not from Consul; check the address in -disco-config");
-  const std::optional<std::string> text = value->value.IsString() ? decode_base64(value->value.GetString())
-                                                                  : std::string();
-  RQ_TRY(LeaderNote note, decode_note(text.value_or("")));
-  return std::optional(Found{std::move(note), std::to_string(index->value.GetUint64())});
+  RQ_TRY(LeaderNote note, decode_note(decode_base64(value.c_str()).value_or("")));
+  return std::optional(Found{std::move(note), std::to_string(*index)});
 }
 
 Result<bool> ConsulKey::put(const LeaderNote& note, const std::string& version, const net::Patience& patience) {

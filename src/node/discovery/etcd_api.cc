@@ -1,11 +1,10 @@
 #include "discovery/etcd_api.h"
 
-#include <rapidjson/document.h>
-
 #include <charconv>
 #include <utility>
 
 #include "base/go_text.h"
+#include "base/json_reader.h"
 #include "discovery/etcd.pb.h"
 
 namespace rq::discovery {
@@ -29,14 +28,6 @@ std::string json_bytes(std::string_view bytes) {
   std::string out;
   append_base64(out, bytes);
   return "\"" + out + "\"";
-}
-
-// A string field. The gateway writes 64-bit numbers as strings, too.
-std::string text_in(const rapidjson::Value& object, const char* name) {
-  if (!object.IsObject()) return {};
-  const auto found = object.FindMember(name);
-  if (found == object.MemberEnd() || !found->value.IsString()) return {};
-  return {found->value.GetString(), found->value.GetStringLength()};
 }
 
 web::Request gateway_request(const EtcdRequest& request) {
@@ -65,15 +56,13 @@ web::Request gateway_request(const EtcdRequest& request) {
 }
 
 // Fields with default values are omitted.
-EtcdResponse gateway_response(const rapidjson::Value& json, Type type) {
-  if (type == Type::Authenticate) return {.succeeded = true, .value = text_in(json, "token")};
-  const auto field = json.FindMember(type == Type::Put ? "succeeded" : "kvs");
-  if (field == json.MemberEnd()) return {};
-  if (type == Type::Put) return {.succeeded = field->value.IsTrue()};
-  if (!field->value.IsArray() || field->value.Empty()) return {};
-  const rapidjson::Value& entry = field->value[0];
-  EtcdResponse out{.succeeded = true, .value = decode_base64(text_in(entry, "value")).value_or("")};
-  const std::string revision = text_in(entry, "mod_revision");
+EtcdResponse gateway_response(const JsonValue& json, Type type) {
+  if (type == Type::Authenticate) return {.succeeded = true, .value = json["token"].text()};
+  if (type == Type::Put) return {.succeeded = json["succeeded"].as<bool>().value_or(false)};
+  const JsonValue entry = json["kvs"].front();
+  if (!entry) return {};
+  EtcdResponse out{.succeeded = true, .value = decode_base64(entry["value"].text()).value_or("")};
+  const std::string revision = entry["mod_revision"].text();  // the gateway writes 64-bit numbers as strings
   std::from_chars(revision.data(), revision.data() + revision.size(), out.revision);
   return out;
 }
@@ -122,12 +111,10 @@ Result<EtcdResponse> call_gateway(const EtcdCall& call, const EtcdRequest& reque
   web::Request http = gateway_request(request);
   if (!call.token.empty()) http.headers.emplace_back("Authorization", call.token);
   RQ_TRY(const web::Response response, call.client.exchange(call.server, http, call.patience, call.timeout));
-  rapidjson::Document json;
-  json.Parse<rapidjson::kParseIterativeFlag>(response.body.data(), response.body.size());
-  const bool readable = !json.HasParseError() && json.IsObject();
-  if (response.status == 200 && readable) return gateway_response(json, request.type);
-  std::string why = readable ? text_in(json, "message") : response.body;
-  if (why.empty() && readable) why = text_in(json, "error");
+  const JsonDocument json(response.body);
+  if (response.status == 200 && json.is_object()) return gateway_response(json, request.type);
+  std::string why = json.is_object() ? json["message"].text() : response.body;
+  if (why.empty()) why = json["error"].text();
   Error error = refusal(call.server, response, response.status == 200 ? "the response is not from etcd" : why);
   if (contains(why, kOldToken)) error.code = Errc::Unauthorized;
   if (response.status == 404 || (response.status == 400 && contains(why, "CommonName"))) error.code = Errc::Unsupported;

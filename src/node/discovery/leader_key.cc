@@ -1,13 +1,12 @@
 #include "discovery/leader_key.h"
 
-#include <rapidjson/document.h>
-
 #include <algorithm>
-#include <charconv>
 
 #include "base/address.h"
 #include "base/go_json.h"
 #include "base/go_text.h"
+#include "base/json_reader.h"
+#include "base/strings.h"
 
 namespace rq::discovery {
 
@@ -27,16 +26,13 @@ std::string encode(const LeaderNote& note) {
 
 Result<LeaderNote> decode_note(std::string_view text) {
   LeaderNote out;
-  rapidjson::Document document;
-  document.Parse<rapidjson::kParseIterativeFlag>(text.data(), text.size());
-  if (document.HasParseError())
-    return fail(Errc::Corrupt, json_problem(text, document.GetParseError(), document.GetErrorOffset()));
-  if (!document.IsObject()) return fail(Errc::Corrupt, json_mismatch(document, "value of type Node"));
+  const JsonDocument document(text);
+  if (document.error()) return fail(Errc::Corrupt, document.error()->go_reason);
+  if (!document.is_object()) return fail(Errc::Corrupt, document.go_mismatch("value of type Node"));
   std::string cluster;
-  for (const auto& member : document.GetObject()) {
-    if (!member.value.IsString()) continue;
-    const std::string_view name(member.name.GetString(), member.name.GetStringLength());
-    const std::string value(member.value.GetString(), member.value.GetStringLength());
+  for (const auto& [name, field] : document.fields()) {
+    if (!field.is_string()) continue;
+    const std::string value = field.text();
     // these texts come into logs
     if (std::ranges::any_of(value, [](char c) { return static_cast<unsigned char>(c) < 0x20; }))
       return fail(Errc::Corrupt, std::string(name) + " has control characters");
@@ -47,9 +43,9 @@ Result<LeaderNote> decode_note(std::string_view text) {
   }
   const Result<Address> address = parse_address(out.raft_addr);
   if (!address) return fail(Errc::Corrupt, "addr \"" + out.raft_addr + "\": " + address.error().detail);
-  const auto [end, error] = std::from_chars(cluster.data(), cluster.data() + cluster.size(), out.cluster_id, 16);
-  if (!cluster.empty() && (error != std::errc() || end != cluster.data() + cluster.size()))
-    return fail(Errc::Corrupt, "cluster \"" + cluster + "\" is not a number");
+  const auto cluster_id = to_number<std::uint64_t>(cluster.empty() ? "0" : cluster, 16);
+  if (!cluster_id) return fail(Errc::Corrupt, "cluster \"" + cluster + "\" is not a number");
+  out.cluster_id = *cluster_id;
   return out;
 }
 

@@ -1,10 +1,9 @@
 #include "hosting/directory.h"
 
-#include <rapidjson/document.h>
-
 #include <filesystem>
 
 #include "base/go_text.h"
+#include "base/json_reader.h"
 #include "base/json_tree.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -67,19 +66,14 @@ Result<> DatabaseDirectory::remove_unfinished() {
 Result<CopyFile> DatabaseDirectory::read(catalog::DatabaseId id) {
   const std::string path = path_of(id) + kCopyFile;
   RQ_TRY(const std::string text, io::read_file(disk_, path, 4096));
-  rapidjson::Document document;
-  document.Parse<rapidjson::kParseIterativeFlag>(text.data(), text.size());
-  const rapidjson::Value none;
-  const auto field = [&](const char* name) -> const rapidjson::Value& {
-    return document.IsObject() && document.HasMember(name) ? document[name] : none;
-  };
-  if (field("format").IsUint() && field("format").GetUint() > 1)
+  const JsonDocument document(text);
+  if (document["format"].as<std::uint32_t>().value_or(0) > 1)
     return fail(Errc::Unsupported, path + " was written by a later release");
-  if (!field("name").IsString() || !field("recovery").IsUint() || !field("learner").IsBool() ||
-      !field("recovering").IsBool())
-    return fail(Errc::Corrupt, path + " is damaged");
-  return CopyFile{field("name").GetString(), field("recovery").GetUint(), field("learner").GetBool(),
-                  field("recovering").GetBool()};
+  bool valid = document["name"].is_string();
+  CopyFile file{document["name"].c_str(), document["recovery"].required<std::uint32_t>(valid),
+                document["learner"].required<bool>(valid), document["recovering"].required<bool>(valid)};
+  if (!valid) return fail(Errc::Corrupt, path + " is damaged");
+  return file;
 }
 
 Result<> DatabaseDirectory::write(catalog::DatabaseId id, const CopyFile& file) {

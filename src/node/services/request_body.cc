@@ -1,12 +1,10 @@
 #include "services/request_body.h"
 
-#include <rapidjson/document.h>
-
 #include <cmath>
 #include <set>
 
-#include "base/go_json.h"
 #include "base/go_text.h"
+#include "base/json_reader.h"
 #include "text/decoder.h"
 
 namespace rq::services {
@@ -15,26 +13,27 @@ namespace {
 constexpr std::size_t kOptionsBytesMax = std::size_t{64} * 1024;
 
 // Also 1e9, as people and JavaScript write it. Null is 0.
-std::optional<std::uint64_t> count_in(const rapidjson::Value& value, double most) {
-  if (value.IsNull()) return 0;
-  const double number = value.IsNumber() ? value.GetDouble() : -1;
+std::optional<std::uint64_t> count_in(const JsonValue& value, double most) {
+  if (value.is_null()) return 0;
+  const double number = value.as<double>().value_or(-1);
   if (number < 0 || number > most || number != std::floor(number)) return std::nullopt;
   return static_cast<std::uint64_t>(number);
 }
 
-Result<> read_nodes(const rapidjson::Value& value, catalog::Nodes& nodes) {
+Result<> read_nodes(const JsonValue& value, catalog::Nodes& nodes) {
   const Error wrong{Errc::BadRequest, R"("nodes" must be a list of different node IDs, such as ["n1","n2","n3"])"};
-  if (!value.IsArray() || value.Empty()) return fail(wrong);
-  for (const rapidjson::Value& node : value.GetArray())
-    if (!node.IsString() || !nodes.emplace(node.GetString(), node.GetStringLength()).second) return fail(wrong);
+  if (!value.front()) return fail(wrong);
+  for (const JsonValue& node : value.elements())
+    if (!node.is_string() || !nodes.insert(node.text()).second) return fail(wrong);
   return {};
 }
 
-Result<> read_option(const std::string& key, const rapidjson::Value& value, catalog::Request& request) {
+Result<> read_option(const std::string& key, const JsonValue& value, catalog::Request& request) {
   if (key == "nodes") return read_nodes(value, request.nodes);
   if (key == "foreign_keys") {
-    if (!value.IsBool()) return fail(Errc::BadRequest, R"("foreign_keys" must be true or false)");
-    request.foreign_keys = value.GetBool();
+    const std::optional<bool> enabled = value.as<bool>();
+    if (!enabled) return fail(Errc::BadRequest, R"("foreign_keys" must be true or false)");
+    request.foreign_keys = *enabled;
   } else if (key == "max_bytes") {
     request.max_bytes = count_in(value, 1e13);
     if (!request.max_bytes)
@@ -59,15 +58,12 @@ Result<> read_database_options(std::string_view body, catalog::Request& request)
   const Result<std::string> text = text::decode(body);
   if (!text) return fail(Errc::BadRequest, "the body is not JSON: " + text.error().text());
   if (text->find_first_not_of(" \t\r\n") == std::string::npos) return {};
-  rapidjson::Document document;
-  document.Parse<rapidjson::kParseIterativeFlag>(text->data(), text->size());
-  if (document.HasParseError())
-    return fail(Errc::BadRequest,
-                "the body is not JSON: " + json_problem(*text, document.GetParseError(), document.GetErrorOffset()));
-  if (!document.IsObject()) return fail(Errc::BadRequest, R"(the body must be a JSON object, such as {"replicas":3})");
+  const JsonDocument document(*text);
+  if (document.error()) return fail(Errc::BadRequest, "the body is not JSON: " + document.error()->go_reason);
+  if (!document.is_object()) return fail(Errc::BadRequest, R"(the body must be a JSON object, such as {"replicas":3})");
   std::set<std::string> seen;
-  for (const auto& member : document.GetObject()) {
-    const std::string key(member.name.GetString(), member.name.GetStringLength());
+  for (const JsonField& member : document.fields()) {
+    const std::string key(member.name);
     if (!seen.insert(key).second) return fail(Errc::BadRequest, "\"" + key + "\" occurs more than once");
     RQ_CHECK(read_option(key, member.value, request));
   }

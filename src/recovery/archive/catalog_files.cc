@@ -1,7 +1,5 @@
 #include "archive/catalog_files.h"
 
-#include <rapidjson/document.h>
-
 #include <algorithm>
 #include <charconv>
 #include <map>
@@ -14,6 +12,7 @@
 #include "archive/text_source.h"
 #include "base/database_name.h"
 #include "base/go_text.h"
+#include "base/json_reader.h"
 #include "base/json_tree.h"
 #include "base/strings.h"
 
@@ -33,58 +32,24 @@ bool take_number(std::string_view& text, Number& out, int base) {
   return error == std::errc();
 }
 
-// Reads the fields of a JSON object, and remembers whether all of them had the expected type.
-class Fields {
- public:
-  Fields(const rapidjson::Value& object, bool& valid) : object_(object), valid_(valid) {}
+// Like JsonValue::required().
+std::string required_text(const JsonValue& value, bool& valid) {
+  valid &= value.is_string();
+  return value.c_str();
+}
 
-  std::uint64_t number(const char* key) {
-    const rapidjson::Value* const value = find(key, &rapidjson::Value::IsUint64);
-    return value != nullptr ? value->GetUint64() : 0;
-  }
-  bool flag(const char* key) {
-    const rapidjson::Value* const value = find(key, &rapidjson::Value::IsBool);
-    return value != nullptr && value->GetBool();
-  }
-  std::string text(const char* key) {
-    const rapidjson::Value* const value = find(key, &rapidjson::Value::IsString);
-    return value != nullptr ? value->GetString() : "";
-  }
-  std::string optional_text(const char* key) { return object_.IsObject() && object_.HasMember(key) ? text(key) : ""; }
-  std::span<const rapidjson::Value> array(const char* key) {
-    const rapidjson::Value* const value = find(key, &rapidjson::Value::IsArray);
-    return value != nullptr ? std::span(value->Begin(), value->Size()) : std::span<const rapidjson::Value>();
-  }
-
- private:
-  const rapidjson::Value* find(const char* key, bool (rapidjson::Value::*has_type)() const) {
-    if (object_.IsObject())
-      if (const auto found = object_.FindMember(key); found != object_.MemberEnd() && (found->value.*has_type)())
-        return &found->value;
-    valid_ = false;
-    return nullptr;
-  }
-
-  const rapidjson::Value& object_;
-  bool& valid_;
-};
-
-ListedDatabase decode_database(const rapidjson::Value& object, bool& valid) {
-  Fields fields(object, valid);
-  ListedDatabase out{.name = fields.text("name"),
-                     .created_ms = static_cast<std::int64_t>(fields.number("created_ms")),
-                     .restored = fields.flag("restored"),
-                     .foreign_keys = fields.flag("foreign_keys"),
-                     .max_bytes = fields.number("max_bytes"),
-                     .replicas = static_cast<std::uint32_t>(fields.number("replicas")),
-                     .source = fields.optional_text("source")};
-  const std::string id = fields.text("id");
-  std::string_view digits = id;
-  valid &= take_number(digits, out.id, 16) && hex_text(out.id) == id && is_database_name(out.name);
-  for (const rapidjson::Value& node : fields.array("nodes")) {
-    valid &= node.IsString();
-    if (node.IsString()) out.nodes.emplace(node.GetString());
-  }
+ListedDatabase decode_database(const JsonValue& object, bool& valid) {
+  ListedDatabase out{.name = required_text(object["name"], valid),
+                     .created_ms = static_cast<std::int64_t>(object["created_ms"].required<std::uint64_t>(valid)),
+                     .restored = object["restored"].required<bool>(valid),
+                     .foreign_keys = object["foreign_keys"].required<bool>(valid),
+                     .max_bytes = object["max_bytes"].required<std::uint64_t>(valid),
+                     .replicas = static_cast<std::uint32_t>(object["replicas"].required<std::uint64_t>(valid)),
+                     .source = object["source"] ? required_text(object["source"], valid) : ""};
+  const std::string id = required_text(object["id"], valid);
+  out.id = to_number<std::uint64_t>(id, 16).value_or(0);
+  valid &= hex_text(out.id) == id && is_database_name(out.name) && object["nodes"].is_array();
+  for (const JsonValue& node : object["nodes"].elements()) out.nodes.insert(required_text(node, valid));
   return out;
 }
 
@@ -274,13 +239,13 @@ std::string encode(const CatalogFile& file) {
 }
 
 Result<CatalogFile> decode_catalog_file(std::string_view json, const std::string& name) {
-  rapidjson::Document document;
-  bool valid = !document.Parse<rapidjson::kParseIterativeFlag>(json.data(), json.size()).HasParseError();
-  Fields fields(document, valid);
-  if (fields.number("version") > kCatalogFormat)
+  const JsonDocument document(json);
+  bool valid = document["databases"].is_array();
+  if (document["version"].required<std::uint64_t>(valid) > kCatalogFormat)
     return fail(Errc::Unsupported, name + " was written by a later release; upgrade rqlited");
-  CatalogFile file{.first = fields.flag("first"), .backup_name = fields.text("backup_name")};
-  for (const rapidjson::Value& object : fields.array("databases"))
+  CatalogFile file{.first = document["first"].required<bool>(valid),
+                   .backup_name = required_text(document["backup_name"], valid)};
+  for (const JsonValue& object : document["databases"].elements())
     file.databases.push_back(decode_database(object, valid));
   if (valid) return file;
   return fail(Errc::Corrupt, name + " is corrupt; remove it to use the previous list of databases");

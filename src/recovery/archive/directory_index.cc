@@ -1,25 +1,22 @@
 #include "archive/directory_index.h"
 
-#include <rapidjson/document.h>
-
 #include "archive/labels.h"
 #include "base/go_text.h"
+#include "base/json_reader.h"
 
 namespace rq::archive {
 namespace {
 
-Metadata strings_of(const rapidjson::Value& object) {
+Metadata strings_of(const JsonValue& object) {
   Metadata labels;
-  for (const auto& member : object.GetObject())
-    if (member.value.IsString()) labels.emplace(member.name.GetString(), member.value.GetString());
+  for (const auto& [name, value] : object.fields())
+    if (value.is_string()) labels.emplace(name.data(), value.c_str());
   return labels;
 }
 
-void read_files(const rapidjson::Value& document, const char* key, std::map<std::string, Metadata>& out) {
-  const auto files = document.FindMember(key);
-  if (files == document.MemberEnd() || !files->value.IsObject()) return;
-  for (const auto& file : files->value.GetObject())
-    if (file.value.IsObject()) out[file.name.GetString()] = strings_of(file.value);
+void read_files(const JsonValue& files, std::map<std::string, Metadata>& out) {
+  for (const auto& [name, labels] : files.fields())
+    if (labels.is_object()) out[name.data()] = strings_of(labels);
 }
 
 void append_key(std::string& out, std::string_view key) {
@@ -51,16 +48,14 @@ void append_files(std::string& out, std::string_view key, const std::map<std::st
 
 DirectoryIndex parse_index(std::string_view json) {
   DirectoryIndex index;
-  rapidjson::Document document;
-  if (document.Parse<rapidjson::kParseIterativeFlag>(json.data(), json.size()).HasParseError()) return index;
-  if (!document.IsObject()) return index;
+  const JsonDocument document(json);
   Metadata top = strings_of(document);
   // The directory may have been spelled differently, or mounted elsewhere.
   index.newest = top["name"].substr(top["name"].rfind('/') + 1);
   top.erase("name");
   if (!index.newest.empty()) index.files.emplace(index.newest, std::move(top));
-  read_files(document, "files", index.files);
-  read_files(document, "pending", index.pending);
+  read_files(document["files"], index.files);
+  read_files(document["pending"], index.pending);
   return index;
 }
 

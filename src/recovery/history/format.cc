@@ -1,6 +1,5 @@
 #include "history/format.h"
 
-#include <rapidjson/document.h>
 #include <zstd.h>
 
 #include <algorithm>
@@ -10,8 +9,8 @@
 #include "archive/checksum.h"
 #include "base/assert.h"
 #include "base/go_text.h"
+#include "base/json_reader.h"
 #include "base/json_tree.h"
-#include "text/config_object.h"
 
 namespace rq::history {
 namespace {
@@ -55,36 +54,6 @@ std::string base64_of(std::string_view bytes) {
   append_base64(text, bytes);
   return text;
 }
-
-// Reads the fields of a manifest. After a missing or mistyped one, complete() stays false.
-class Fields {
- public:
-  explicit Fields(const rapidjson::Value& object) : object_(object) {}
-  std::string text(const char* key) {
-    const rapidjson::Value* const value = find(key, &rapidjson::Value::IsString);
-    return value != nullptr ? std::string(text::text_of(*value)) : std::string();
-  }
-  std::uint64_t number(const char* key) {
-    const rapidjson::Value* const value = find(key, &rapidjson::Value::IsInt64);
-    complete_ &= value != nullptr && value->GetInt64() >= 0;
-    return complete_ ? value->GetUint64() : 0;
-  }
-  bool flag(const char* key) {
-    const rapidjson::Value* const value = find(key, &rapidjson::Value::IsBool);
-    return value != nullptr && value->GetBool();
-  }
-  bool complete() const { return complete_; }
-
- private:
-  const rapidjson::Value* find(const char* key, bool (rapidjson::Value::*has_type)() const) {
-    const auto found = object_.FindMember(key);
-    if (found != object_.MemberEnd() && (found->value.*has_type)()) return &found->value;
-    complete_ = false;
-    return nullptr;
-  }
-  const rapidjson::Value& object_;
-  bool complete_ = true;
-};
 
 // Covers the fields that nothing else verifies, and on which retention depends.
 std::string checksum_of(const Base& base) {
@@ -166,31 +135,35 @@ std::string encode(const Base& base) {
 
 Result<Base> decode_base(const BaseName& name, std::string_view file) {
   const std::string source = name.manifest_file();
-  rapidjson::Document document;
-  document.Parse<rapidjson::kParseIterativeFlag>(file.data(), file.size());
-  if (document.HasParseError() || !document.IsObject()) return damaged(source, "it is not a JSON object");
-  Fields fields(document);
-  if (fields.number("version") > kFormatVersion) return newer(source);
-  const std::string digest = fields.text("digest");
+  const JsonDocument document(file);
+  if (!document.is_object()) return damaged(source, "it is not a JSON object");
+  bool valid = true;
+  const auto text = [&](const char* name) { return document[name].required<std::string>(valid); };
+  const auto number = [&](const char* name) -> std::uint64_t {
+    const std::int64_t value = document[name].as<std::int64_t>().value_or(-1);
+    valid &= value >= 0;
+    return valid ? static_cast<std::uint64_t>(value) : 0;
+  };
+  if (number("version") > kFormatVersion) return newer(source);
+  const std::string digest = text("digest");
   std::string_view digits = digest;
   Base base{.name = name,
             .position = {},
-            .seed = decode_base64(fields.text("seed")).value_or(""),
-            .bytes = fields.number("bytes"),
-            .sha256 = fields.text("sha256"),
+            .seed = decode_base64(text("seed")).value_or(""),
+            .bytes = number("bytes"),
+            .sha256 = text("sha256"),
             .digest = take_number(digits, 16),
-            .release = fields.text("release"),
-            .extensions = fields.text("extensions"),
-            .keep = std::chrono::milliseconds(fields.number("keep_ms")),
-            .agreed = fields.flag("agreed")};
-  const Result<ledger::Line> line = ledger::decode(decode_base64(fields.text("position")).value_or(""));
+            .release = text("release"),
+            .extensions = text("extensions"),
+            .keep = std::chrono::milliseconds(number("keep_ms")),
+            .agreed = document["agreed"].required<bool>(valid)};
+  const Result<ledger::Line> line = ledger::decode(decode_base64(text("position")).value_or(""));
   if (!line && line.error().code == Errc::Unsupported) return newer(source);
-  if (!fields.complete() || !line || base.seed.size() != kSeedBytes)
-    return damaged(source, "a field is missing or invalid");
+  if (!valid || !line || base.seed.size() != kSeedBytes) return damaged(source, "a field is missing or invalid");
   base.position = line->position;
-  if (fields.text("name") != stem_of(name) || base.position.index != name.mark.index)
+  if (text("name") != stem_of(name) || base.position.index != name.mark.index)
     return damaged(source, "it describes another base");
-  if (fields.text("checksum") != checksum_of(base)) return damaged(source, "its checksum does not match");
+  if (text("checksum") != checksum_of(base)) return damaged(source, "its checksum does not match");
   return base;
 }
 

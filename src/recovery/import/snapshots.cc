@@ -1,12 +1,12 @@
 #include "import/snapshots.h"
 
-#include <rapidjson/document.h>
-
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <set>
 #include <tuple>
+
+#include "base/json_reader.h"
+#include "base/strings.h"
 
 namespace rq::import {
 namespace {
@@ -14,32 +14,15 @@ namespace {
 constexpr std::size_t kJsonBytesMax = 4u << 20;
 constexpr std::string_view kImageName = "data.db";
 
-using Json = rapidjson::Document;
-using JsonValue = rapidjson::Value;
-
-Result<Json> read_json(io::Disk& disk, const std::string& path) {
+Result<JsonDocument> read_json(io::Disk& disk, const std::string& path) {
   RQ_TRY(const std::string text, io::read_file(disk, path, kJsonBytesMax));
-  Json json;
-  json.Parse<rapidjson::kParseIterativeFlag | rapidjson::kParseStopWhenDoneFlag>(text.data(), text.size());
-  if (json.HasParseError())
-    return fail(Errc::Corrupt, path + " is not valid JSON (at byte " + std::to_string(json.GetErrorOffset()) + ")");
+  JsonDocument json(text, JsonDocument::Parser::FirstValue);
+  if (json.error())
+    return fail(Errc::Corrupt, path + " is not valid JSON (at byte " + std::to_string(json.error()->offset) + ")");
   return json;
 }
 
-const JsonValue* member(const JsonValue& object, const char* name) {
-  if (!object.IsObject()) return nullptr;
-  const auto found = object.FindMember(name);
-  return found == object.MemberEnd() ? nullptr : &found->value;
-}
-std::string text_of(const JsonValue& object, const char* name) {
-  const JsonValue* value = member(object, name);
-  return value != nullptr && value->IsString() ? std::string(value->GetString(), value->GetStringLength())
-                                               : std::string();
-}
-std::uint64_t number_of(const JsonValue& object, const char* name) {
-  const JsonValue* value = member(object, name);
-  return value != nullptr && value->IsUint64() ? value->GetUint64() : 0;
-}
+std::uint64_t number_of(const JsonValue& value) { return value.as<std::uint64_t>().value_or(0); }
 
 // Of padded base64, exactly 8 bytes.
 std::optional<std::uint64_t> eight_bytes_of_base64(std::string_view text) {
@@ -65,22 +48,18 @@ struct Meta {
 };
 
 Result<Meta> meta_of(const JsonValue& json, const std::string& path) {
-  Meta meta{.id = text_of(json, "ID"),
-            .index = Index{number_of(json, "Index")},
-            .term = Term{number_of(json, "Term")},
+  Meta meta{.id = json["ID"].text(),
+            .index = Index{number_of(json["Index"])},
+            .term = Term{number_of(json["Term"])},
             .servers = {},
-            .size = number_of(json, "Size"),
+            .size = number_of(json["Size"]),
             .crc64 = {}};
   if (meta.id.empty() || !meta.index || !meta.term) return fail(Errc::Corrupt, path + " lacks ID, Index or Term");
-  const JsonValue* configuration = member(json, "Configuration");
-  const JsonValue* servers = configuration == nullptr ? nullptr : member(*configuration, "Servers");
-  if (servers != nullptr && servers->IsArray()) {
-    for (const JsonValue& server : servers->GetArray())
-      meta.servers.push_back({.node_id = text_of(server, "ID"),
-                              .raft_addr = text_of(server, "Address"),
-                              .voter = number_of(server, "Suffrage") == 0});
-  }
-  if (const std::string crc = text_of(json, "CRC"); !crc.empty()) {
+  for (const JsonValue& server : json["Configuration"]["Servers"].elements())
+    meta.servers.push_back({.node_id = server["ID"].text(),
+                            .raft_addr = server["Address"].text(),
+                            .voter = number_of(server["Suffrage"]) == 0});
+  if (const std::string crc = json["CRC"].text(); !crc.empty()) {
     meta.crc64 = eight_bytes_of_base64(crc);
     if (!meta.crc64) return fail(Errc::Corrupt, path + " has no valid CRC");
   }
@@ -105,7 +84,7 @@ Result<std::vector<Found>> snapshots_in(io::Disk& disk, const std::string& folde
     if (name.ends_with(".tmp") || leave_out.contains(name)) continue;
     RQ_TRY(const bool complete, disk.exists(meta_path));
     if (!complete) continue;
-    RQ_TRY(const Json json, read_json(disk, meta_path));
+    RQ_TRY(const JsonDocument json, read_json(disk, meta_path));
     RQ_TRY(Meta meta, meta_of(json, meta_path));
     all.push_back({folder + "/" + name, name, std::move(meta)});
   }
@@ -118,15 +97,11 @@ Result<SnapshotFile> with_checksum(io::Disk& disk, const std::string& path) {
   SnapshotFile file{path, std::nullopt};
   RQ_TRY(const bool there, disk.exists(path + ".crc32"));
   if (!there) return file;
-  RQ_TRY(const Json json, read_json(disk, path + ".crc32"));
-  const JsonValue* disabled = member(json, "disabled");
-  const std::string type = text_of(json, "type"), crc = text_of(json, "crc");
-  if ((disabled != nullptr && disabled->IsTrue()) || (!type.empty() && type != "castagnoli")) return file;
-  std::uint32_t value = 0;
-  const auto [end, error] = std::from_chars(crc.data(), crc.data() + crc.size(), value, 16);
-  if (crc.size() != 8 || error != std::errc() || end != crc.data() + crc.size())
-    return fail(Errc::Corrupt, path + ".crc32 contains no valid checksum");
-  file.crc32c = value;
+  RQ_TRY(const JsonDocument json, read_json(disk, path + ".crc32"));
+  const std::string type = json["type"].text(), crc = json["crc"].text();
+  if (json["disabled"].as<bool>() == true || (!type.empty() && type != "castagnoli")) return file;
+  file.crc32c = to_number<std::uint32_t>(crc, 16);
+  if (crc.size() != 8 || !file.crc32c) return fail(Errc::Corrupt, path + ".crc32 contains no valid checksum");
   return file;
 }
 
@@ -164,31 +139,27 @@ Result<std::string> last_parts(std::string_view path, unsigned parts, const std:
 }
 
 Result<ReapPlan> read_plan(io::Disk& disk, const std::string& path) {
-  RQ_TRY(const Json json, read_json(disk, path));
-  const JsonValue* ops = member(json, "ops");
-  if (ops == nullptr || !ops->IsArray()) return fail(Errc::Corrupt, path + " has no operations");
+  RQ_TRY(const JsonDocument json, read_json(disk, path));
+  if (!json["ops"].is_array()) return fail(Errc::Corrupt, path + " has no operations");
   ReapPlan plan;
-  for (const JsonValue& op : ops->GetArray()) {
-    const std::string type = text_of(op, "type");
+  for (const JsonValue& op : json["ops"].elements()) {
+    const std::string type = op["type"].text();
     if (type == "checkpoint") {
-      RQ_TRY(const std::string image, last_parts(text_of(op, "db"), 2, path));
+      RQ_TRY(const std::string image, last_parts(op["db"].text(), 2, path));
       plan.base = image.substr(0, image.find('/'));
-      const JsonValue* wals = member(op, "wals");
-      if (wals == nullptr || !wals->IsArray()) continue;
-      for (const JsonValue& wal : wals->GetArray()) {
-        if (!wal.IsString()) return fail(Errc::Corrupt, path + " contains an invalid path");
-        RQ_TRY(std::string name, last_parts(wal.GetString(), 2, path));
+      for (const JsonValue& wal : op["wals"].elements()) {
+        if (!wal.is_string()) return fail(Errc::Corrupt, path + " contains an invalid path");
+        RQ_TRY(std::string name, last_parts(wal.c_str(), 2, path));
         plan.wals.push_back(std::move(name));
       }
     } else if (type == "remove_all") {
-      RQ_TRY(std::string name, last_parts(text_of(op, "src"), 1, path));
+      RQ_TRY(std::string name, last_parts(op["src"].text(), 1, path));
       plan.superseded.insert(std::move(name));
     } else if (type == "rename") {
-      RQ_TRY(plan.result, last_parts(text_of(op, "dst"), 1, path));
+      RQ_TRY(plan.result, last_parts(op["dst"].text(), 1, path));
     } else if (type == "write_meta") {
-      const JsonValue* data = member(op, "data");
-      if (data == nullptr) return fail(Errc::Corrupt, path + " has no metadata");
-      RQ_TRY(plan.meta, meta_of(*data, path));
+      if (!op["data"]) return fail(Errc::Corrupt, path + " has no metadata");
+      RQ_TRY(plan.meta, meta_of(op["data"], path));
     }
   }
   if (!plan.base.empty() && (plan.result.empty() || !plan.meta))
@@ -340,14 +311,13 @@ Result<std::optional<std::vector<Server>>> peers_file(io::Disk& disk, const std:
   const std::string path = data_dir + "/raft/peers.json";
   RQ_TRY(const bool there, disk.exists(path));
   if (!there) return std::optional<std::vector<Server>>();
-  RQ_TRY(const Json json, read_json(disk, path));
-  if (!json.IsArray()) return fail(Errc::Corrupt, path + " is not a JSON array of members");
+  RQ_TRY(const JsonDocument json, read_json(disk, path));
+  if (!json.is_array()) return fail(Errc::Corrupt, path + " is not a JSON array of members");
   std::vector<Server> servers;
-  for (const JsonValue& peer : json.GetArray()) {
-    const JsonValue* non_voter = member(peer, "non_voter");
-    servers.push_back({.node_id = text_of(peer, "id"),
-                       .raft_addr = text_of(peer, "address"),
-                       .voter = non_voter == nullptr || !non_voter->IsTrue()});
+  for (const JsonValue& peer : json.elements()) {
+    servers.push_back({.node_id = peer["id"].text(),
+                       .raft_addr = peer["address"].text(),
+                       .voter = !peer["non_voter"].as<bool>().value_or(false)});
     if (servers.back().node_id.empty()) return fail(Errc::Corrupt, path + " has a member without an ID");
   }
   return std::optional(std::move(servers));

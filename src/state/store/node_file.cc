@@ -1,10 +1,8 @@
 #include "store/node_file.h"
 
-#include <rapidjson/document.h>
-
-#include <charconv>
-
 #include "base/go_text.h"
+#include "base/json_reader.h"
+#include "base/strings.h"
 
 namespace rq::store {
 namespace {
@@ -14,22 +12,6 @@ constexpr std::size_t kFileBytesMax = 64 * 1024;
 
 std::string path_of(const std::string& data_dir) { return data_dir + "/node.json"; }
 
-std::string_view text_of(const rapidjson::Value& value) { return {value.GetString(), value.GetStringLength()}; }
-
-std::optional<std::uint64_t> hex_of(const rapidjson::Value& in) {
-  if (!in.IsString()) return std::nullopt;
-  const std::string_view text = text_of(in);
-  std::uint64_t value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value, 16);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return value;
-}
-
-std::optional<std::uint64_t> member_hex(const rapidjson::Document& document, const char* name) {
-  const auto found = document.FindMember(name);
-  return found == document.MemberEnd() ? std::nullopt : hex_of(found->value);
-}
-
 }  // namespace
 
 Result<std::optional<NodeFile>> read_node_file(io::Disk& disk, const std::string& data_dir) {
@@ -37,26 +19,20 @@ Result<std::optional<NodeFile>> read_node_file(io::Disk& disk, const std::string
   RQ_TRY(const bool exists, disk.exists(path));
   if (!exists) return std::optional<NodeFile>();
   RQ_TRY(const std::string text, io::read_file(disk, path, kFileBytesMax));
-  rapidjson::Document document;
-  document.Parse(text.data(), text.size());
-  if (document.HasParseError() || !document.IsObject()) return fail(Errc::Corrupt, path + " is not a JSON object");
-  const auto format = document.FindMember("format");
-  if (format == document.MemberEnd() || !format->value.IsInt())
-    return fail(Errc::Corrupt, path + " has no valid format field");
-  if (format->value.GetInt() > kFormat)
-    return fail(Errc::Unsupported,
-                path + " was written by a newer version (format " + std::to_string(format->value.GetInt()) + ")");
-  const auto cluster_id = member_hex(document, "cluster_id");
-  const auto raft_id = member_hex(document, "raft_id");
-  const auto node_id = document.FindMember("node_id");
-  if (!cluster_id || !raft_id || *raft_id == 0 || node_id == document.MemberEnd() || !node_id->value.IsString())
+  const JsonDocument document(text);
+  if (!document.is_object()) return fail(Errc::Corrupt, path + " is not a JSON object");
+  const auto format = document["format"].as<std::int32_t>();
+  if (!format) return fail(Errc::Corrupt, path + " has no valid format field");
+  if (*format > kFormat)
+    return fail(Errc::Unsupported, path + " was written by a newer version (format " + std::to_string(*format) + ")");
+  const auto cluster_id = to_number<std::uint64_t>(document["cluster_id"].text(), 16);
+  const auto raft_id = to_number<std::uint64_t>(document["raft_id"].text(), 16);
+  if (!cluster_id || !raft_id || *raft_id == 0 || !document["node_id"].is_string())
     return fail(Errc::Corrupt, path + " lacks cluster_id, raft_id or node_id");
-  NodeFile node{*cluster_id, RaftId{*raft_id}, std::string(text_of(node_id->value)), {}};
-  const auto members = document.FindMember("members");
-  if (members == document.MemberEnd() || !members->value.IsObject()) return std::optional(std::move(node));
-  for (const auto& member : members->value.GetObject())
-    if (const auto id = hex_of(member.name); id && *id != 0 && member.value.IsString())
-      node.members[RaftId{*id}] = text_of(member.value);
+  NodeFile node{*cluster_id, RaftId{*raft_id}, document["node_id"].text(), {}};
+  for (const auto& [name, address] : document["members"].fields())
+    if (const auto id = to_number<std::uint64_t>(name, 16); id && *id != 0 && address.is_string())
+      node.members[RaftId{*id}] = address.text();
   return std::optional(std::move(node));
 }
 

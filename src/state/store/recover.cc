@@ -1,8 +1,5 @@
 #include "store/recover.h"
 
-#include <rapidjson/document.h>
-#include <rapidjson/error/en.h>
-#include <rapidjson/writer.h>
 #include <xxhash.h>
 
 #include <algorithm>
@@ -11,6 +8,7 @@
 #include "base/address.h"
 #include "base/assert.h"
 #include "base/go_text.h"
+#include "base/json_reader.h"
 #include "base/log.h"
 #include "base/log_event.h"
 #include "executor/executor.h"
@@ -30,11 +28,9 @@ tl::unexpected<Error> unreadable(const std::string& why) {
   return fail(Errc::BadRequest, "failed to read peers file: " + why);
 }
 
-std::string json_problem(std::string_view text, const rapidjson::Document& document) {
-  const std::size_t at = document.GetErrorOffset();
-  if (at >= text.size()) return "unexpected end of JSON input";
-  return std::string("invalid character '") + text[at] + "' in " +
-         rapidjson::GetParseError_En(document.GetParseError());
+std::string json_problem(std::string_view text, const JsonDocument::SyntaxError& error) {
+  if (error.offset >= text.size()) return "unexpected end of JSON input";
+  return std::string("invalid character '") + text[error.offset] + "' in " + error.reason;
 }
 
 Result<> check_address(const std::string& address) {
@@ -121,11 +117,7 @@ std::uint32_t next_recovery(const std::vector<Peer>& peers, const replica::Membe
 
 // Which recovery the file means: 0 before one has begun with it.
 std::uint32_t begun_recovery(std::string_view text) {
-  rapidjson::Document document;
-  document.Parse(text.data(), text.size());
-  if (!document.IsArray() || document.Empty() || !document[0].IsObject()) return 0;
-  const auto number = document[0].FindMember(kRecovery.data());
-  return number != document[0].MemberEnd() && number->value.IsUint() ? number->value.GetUint() : 0;
+  return JsonDocument(text).front()[kRecovery].as<std::uint32_t>().value_or(0);
 }
 
 std::string with_recovery(std::string text, std::uint32_t number) {
@@ -176,23 +168,21 @@ std::string peers_text(const std::vector<Peer>& peers, std::string_view original
 }
 
 Result<std::vector<Peer>> parse_peers(std::string_view text) {
-  rapidjson::Document document;
-  document.Parse(text.data(), text.size());
-  if (document.HasParseError()) return unreadable(json_problem(text, document));
-  if (!document.IsArray() || document.Size() > kPeersMax)
+  const JsonDocument document(text, JsonDocument::Parser::Recursive);
+  if (document.error()) return unreadable(json_problem(text, *document.error()));
+  if (!document.is_array() || document.size() > kPeersMax)
     return unreadable("an array of at most " + std::to_string(kPeersMax) + " members is expected");
   std::vector<Peer> peers;
-  for (const rapidjson::Value& item : document.GetArray()) {
-    if (!item.IsObject()) return unreadable("a member is not an object");
+  for (const JsonValue& item : document.elements()) {
+    if (!item.is_object()) return unreadable("a member is not an object");
     Peer peer;
-    for (const auto& member : item.GetObject()) {
-      const std::string_view name(member.name.GetString(), member.name.GetStringLength());
+    for (const auto& [name, value] : item.fields()) {
       if (name == "non_voter") {
-        if (!member.value.IsBool()) return unreadable("non_voter is not true or false");
-        peer.non_voter = member.value.GetBool();
+        if (!value.as<bool>().has_value()) return unreadable("non_voter is not true or false");
+        peer.non_voter = *value.as<bool>();
       } else if (name == "id" || name == "address") {
-        if (!member.value.IsString()) return unreadable(std::string(name) + " is not a string");
-        (name == "id" ? peer.id : peer.address).assign(member.value.GetString(), member.value.GetStringLength());
+        if (!value.is_string()) return unreadable(std::string(name) + " is not a string");
+        (name == "id" ? peer.id : peer.address) = value.text();
       }
     }
     peers.push_back(std::move(peer));
@@ -356,19 +346,13 @@ Result<std::optional<LastRecovery>> last_recovery(io::Disk& disk, const std::str
   const Result<std::string> text = io::read_file(disk, path, 2 * kPeersBytesMax);
   if (!text && text.error().code == Errc::NotFound) return std::optional<LastRecovery>();
   if (!text) return fail(text.error());
-  rapidjson::Document document;
-  document.Parse(text->data(), text->size());
-  if (!document.IsObject() || !document.HasMember("term") || !document["term"].IsUint64() ||
-      !document.HasMember("peers"))
-    return fail(Errc::Corrupt, path + " is corrupt");
-  rapidjson::StringBuffer peers;
-  rapidjson::Writer writer(peers);
-  document["peers"].Accept(writer);
-  LastRecovery out{.number = begun_recovery(peers.GetString()), .term = Term{document["term"].GetUint64()}};
-  RQ_TRY(out.peers, parse_peers(peers.GetString()));
-  if (document.HasMember("voters") && document["voters"].IsObject())
-    for (const auto& voter : document["voters"].GetObject())
-      out.voters.emplace_back(voter.name.GetString(), voter.name.GetStringLength());
+  const JsonDocument document(*text);
+  const auto term = document["term"].as<std::uint64_t>();
+  if (!term || !document["peers"]) return fail(Errc::Corrupt, path + " is corrupt");
+  const std::string peers = document["peers"].json();
+  LastRecovery out{.number = begun_recovery(peers), .term = Term{*term}};
+  RQ_TRY(out.peers, parse_peers(peers));
+  for (const JsonField& voter : document["voters"].fields()) out.voters.emplace_back(voter.name);
   return std::optional(std::move(out));
 }
 
@@ -391,11 +375,8 @@ Result<Index> asked_to_skip(io::Disk& disk, const std::string& data_dir) {
   const Result<std::string> text = io::read_file(disk, skip_path(data_dir), 4096);
   if (!text && text.error().code == Errc::NotFound) return Index{};
   if (!text) return fail(text.error());
-  rapidjson::Document document;
-  document.Parse(text->data(), text->size());
-  const bool good = document.IsObject() && document.HasMember("skip_index") && document["skip_index"].IsUint64();
-  if (!good) return fail(Errc::BadRequest, skip_path(data_dir) + " is not {\"skip_index\":N}");
-  return Index{document["skip_index"].GetUint64()};
+  if (const auto index = JsonDocument(*text)["skip_index"].as<std::uint64_t>()) return Index{*index};
+  return fail(Errc::BadRequest, skip_path(data_dir) + " is not {\"skip_index\":N}");
 }
 
 Result<LogPosition> look_at_log(io::Disk& disk, const std::string& data_dir) {

@@ -1,12 +1,11 @@
 #include "app/rqlited/history/routes.h"
 
-#include <rapidjson/document.h>
-
 #include <algorithm>
 #include <optional>
 #include <set>
 
 #include "base/go_text.h"
+#include "base/json_reader.h"
 #include "cluster/peer_call.h"
 
 namespace rq::app {
@@ -62,12 +61,9 @@ pb::HistoryResponse forwarded(const Result<std::string>& reply, const pb::Histor
 // nullopt for a success, and for a failure on a leader of an earlier release, whose clients have their own rules.
 std::optional<WriteEffect> effect_in(const pb::HistoryResponse& response) {
   if (response.status() == 200) return {};
-  rapidjson::Document body;
-  body.Parse(response.json().data(), response.json().size());
-  if (body.HasParseError() || !body.IsObject()) return {};
-  const auto effect = body.FindMember("effect");
-  if (effect == body.MemberEnd() || !effect->value.IsString()) return {};
-  return effect_named(effect->value.GetString());
+  const JsonDocument body(response.json());
+  if (!body["effect"].is_string()) return {};
+  return effect_named(body["effect"].c_str());
 }
 
 class Routes {
