@@ -6,41 +6,10 @@
 #include <tuple>
 #include <utility>
 
-#include "base/go_text.h"
+#include "base/json_writer.h"
 
 namespace rq::console {
 namespace {
-
-class Object {
- public:
-  Object& raw(std::string_view name, std::string_view json) {
-    out_.append(out_.size() == 1 ? "\"" : ",\"").append(name).append("\":").append(json);
-    return *this;
-  }
-  Object& text(std::string_view name, std::string_view value) {
-    append_json_string(raw(name, {}).out_, value);
-    return *this;
-  }
-  Object& text_if_any(std::string_view name, std::string_view value) {
-    return value.empty() ? *this : text(name, value);
-  }
-  Object& number(std::string_view name, std::uint64_t value) { return raw(name, std::to_string(value)); }
-  Object& number_if_any(std::string_view name, std::uint64_t value) { return value == 0 ? *this : number(name, value); }
-  Object& flag(std::string_view name, bool value) { return raw(name, value ? "true" : "false"); }
-  std::string json() const { return out_ + '}'; }
-
- private:
-  std::string out_ = "{";
-};
-
-class List {
- public:
-  void add(const Object& object) { out_ += (out_.size() == 1 ? "" : ",") + object.json(); }
-  std::string json() const { return out_ + ']'; }
-
- private:
-  std::string out_ = "[";
-};
 
 std::string why_silent(const Error& error) {
   if (error.code == Errc::Unsupported) return "it runs an earlier release with the console disabled";
@@ -49,9 +18,9 @@ std::string why_silent(const Error& error) {
 }
 
 std::string nodes_json(const std::vector<Answer>& answers) {
-  List nodes;
+  JsonArray nodes;
   for (const Answer& answer : answers) {
-    Object node;
+    JsonObject node;
     node.text("id", answer.member.node_id).flag("responded", answer.said.has_value());
     if (!answer.said)
       node.text("error", why_silent(answer.said.error()));
@@ -103,9 +72,9 @@ std::string id_of(const pb::LookResponse& said, const pb::Running& running) {
 }
 
 std::string activity_json(const std::vector<Answer>& answers) {
-  List statements;
+  JsonArray statements;
   for (const auto& [answer, running] : running_of(answers)) {
-    statements.add(Object()
+    statements.add(JsonObject()
                        .text("id", id_of(*answer->said, *running))
                        .text("node", answer->member.node_id)
                        .text_if_any("user", running->user())
@@ -119,11 +88,11 @@ std::string activity_json(const std::vector<Answer>& answers) {
                        .flag("can_cancel", running->can_cancel())
                        .text_if_any("cannot_cancel", running->cannot_cancel()));
   }
-  List transactions;
+  JsonArray transactions;
   for (const Answer& answer : answers) {
     if (!answer.said) continue;
     for (const pb::OpenTransaction& open : answer.said->transactions()) {
-      transactions.add(Object()
+      transactions.add(JsonObject()
                            .text("id", open.id())
                            .text("node", answer.member.node_id)
                            .text_if_any("user", open.user())
@@ -133,7 +102,7 @@ std::string activity_json(const std::vector<Answer>& answers) {
                            .flag("write_lock", open.write_lock()));
     }
   }
-  return Object()
+  return JsonObject()
       .raw("statements", statements.json())
       .raw("transactions", transactions.json())
       .raw("nodes", nodes_json(answers))
@@ -160,9 +129,9 @@ std::string top_json(const std::vector<Answer>& answers, std::size_t rows_max) {
   std::vector<std::pair<std::string, Totals>> sorted(by_text.begin(), by_text.end());
   std::ranges::stable_sort(sorted, std::ranges::greater(), [](const auto& one) { return one.second.total_us; });
   sorted.resize(std::min(sorted.size(), rows_max));
-  List statements;
+  JsonArray statements;
   for (const auto& [text, sum] : sorted) {
-    statements.add(Object()
+    statements.add(JsonObject()
                        .text("sql", text)
                        .number("calls", sum.calls)
                        .number("errors", sum.errors)
@@ -172,7 +141,7 @@ std::string top_json(const std::vector<Answer>& answers, std::size_t rows_max) {
                        .number("p95_us", sum.p95_us)
                        .number("max_us", sum.max_us));
   }
-  return Object()
+  return JsonObject()
       .number("since", since_of(answers))
       .raw("statements", statements.json())
       .raw("nodes", nodes_json(answers))
@@ -180,11 +149,11 @@ std::string top_json(const std::vector<Answer>& answers, std::size_t rows_max) {
 }
 
 std::string console_json(const std::vector<Answer>& answers) {
-  List statements;
+  JsonArray statements;
   for (const Answer& answer : answers) {
     if (!answer.said) continue;
     for (const pb::StatementTimes& times : answer.said->statements()) {
-      statements.add(Object()
+      statements.add(JsonObject()
                          .text("text", times.text())
                          .text("kind", times.kind())
                          .text("node", answer.member.node_id)
@@ -196,9 +165,9 @@ std::string console_json(const std::vector<Answer>& answers) {
                          .number("max_us", times.max_us()));
     }
   }
-  List rows;
+  JsonArray rows;
   for (const auto& [answer, running] : running_of(answers)) {
-    rows.add(Object()
+    rows.add(JsonObject()
                  .text("id", running->id())
                  .text("node", answer->member.node_id)
                  .text("text", running->text())
@@ -206,7 +175,7 @@ std::string console_json(const std::vector<Answer>& answers) {
                  .number("since_ms", running->since_ms())
                  .flag("can_cancel", running->can_cancel()));
   }
-  return Object()
+  return JsonObject()
       .number("since", since_of(answers))
       .raw("statements", statements.json())
       .raw("running", rows.json())

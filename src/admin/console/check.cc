@@ -4,7 +4,7 @@
 #include <string>
 #include <utility>
 
-#include "base/go_text.h"
+#include "base/json_writer.h"
 #include "console/sign_in.h"
 #include "sql/connection.h"
 #include "sql/parser.h"
@@ -14,13 +14,11 @@ namespace {
 
 void respond(const http::Api& api, http::Exchange& exchange, std::string_view kind, std::uint64_t bytes,
              std::optional<std::int64_t> tables, const std::optional<std::string>& error) {
-  std::string body = "{\"kind\":\"" + std::string(kind) + "\",\"bytes\":" + std::to_string(bytes);
-  if (tables) body += ",\"tables\":" + std::to_string(*tables);
-  if (error) {
-    body += ",\"error\":";
-    append_json_string(body, *error);
-  }
-  api.respond(exchange, 200, http::kJson, body + "}\n", "Cache-Control: no-store\r\n");
+  JsonObject body;
+  body.text("kind", kind).number("bytes", bytes);
+  if (tables) body.number("tables", *tables);
+  if (error) body.text("error", *error);
+  api.respond(exchange, 200, http::kJson, body.json() + "\n", "Cache-Control: no-store\r\n");
 }
 
 }  // namespace

@@ -6,7 +6,7 @@
 
 #include "auth/credentials.h"
 #include "auth/sessions.h"
-#include "base/go_text.h"
+#include "base/json_writer.h"
 #include "console/held_permissions.h"
 #include "ops/certificates.h"
 
@@ -15,64 +15,40 @@ namespace {
 
 constexpr std::size_t kUsersMax = std::size_t{16} << 20;  // bytes of their file
 
-template <class List>
-void append_list(std::string& out, const List& texts) {
-  out += '[';
-  for (const std::string& text : texts) {
-    if (out.back() != '[') out += ',';
-    append_json_string(out, text);
-  }
-  out += ']';
-}
-
-std::string certificate(std::string_view port, const std::string& path) {
-  std::string out = R"({"port":")" + std::string(port) + R"(","file":)";
-  append_json_string(out, path);
-  if (const Result<ops::CertificateFacts> facts = ops::read_certificate(path)) {
-    out += R"(,"subject":)";
-    append_json_string(out, facts->subject);
-    out += R"(,"names":)";
-    append_list(out, facts->names);
-    const auto since_1970 = facts->not_after.time_since_epoch();
-    out += R"(,"not_after":)" +
-           std::to_string(std::chrono::duration_cast<std::chrono::milliseconds>(since_1970).count());
-  } else {
-    out += R"(,"error":)";
-    append_json_string(out, facts.error().text());
-  }
-  return out + '}';
+JsonObject certificate(std::string_view port, const std::string& path) {
+  JsonObject out;
+  out.text("port", port).text("file", path);
+  const Result<ops::CertificateFacts> facts = ops::read_certificate(path);
+  if (!facts) return out.text("error", facts.error().text());
+  const auto since_1970 = std::chrono::duration_cast<std::chrono::milliseconds>(facts->not_after.time_since_epoch());
+  out.text("subject", facts->subject).raw("names", json_strings(facts->names)).number("not_after", since_1970.count());
+  return out;
 }
 
 std::string users_of(const auth::CredentialStore& store) {
-  std::string out = "[";
+  JsonArray out;
   for (const auto& [name, user] : store.users()) {
-    if (out.size() > 1) out += ',';
-    out += R"({"name":)";
-    append_json_string(out, name);
-    out += R"(,"permissions":)";
-    append_list(out, user.permissions);
-    if (!user.database.empty()) append_json_string(out += R"(,"database":)", user.database);
-    out += '}';
+    JsonObject one;
+    one.text("name", name).raw("permissions", json_strings(user.permissions)).text_if_any("database", user.database);
+    out.add(one);
   }
-  return out + ']';
+  return out.json();
 }
 
 Result<std::string> settings(io::Disk& disk, const config::Options& options, bool shows_users) {
-  std::string out = R"({"certificates":[)";
-  for (const auto& [port, path] : {std::pair("http", options.http_cert), std::pair("node", options.node_cert)}) {
-    if (path.empty()) continue;
-    if (out.back() != '[') out += ',';
-    out += certificate(port, path);
-  }
-  out += ']';
+  JsonArray certificates;
+  for (const auto& [port, path] : {std::pair("http", options.http_cert), std::pair("node", options.node_cert)})
+    if (!path.empty()) certificates.add(certificate(port, path));
+  JsonObject out;
+  out.raw("certificates", certificates.json());
   if (options.auth.empty()) {
-    out += R"(,"users":null)";
+    out.raw("users", "null");
   } else if (shows_users) {
     RQ_TRY(const std::string text, io::read_file(disk, options.auth, kUsersMax));
     RQ_TRY(const auth::CredentialStore store, auth::CredentialStore::parse(text));
-    out += R"(,"users":)" + users_of(store);
+    out.raw("users", users_of(store));
   }
-  return out + "}\n";
+  return out.json() + "\n";
 }
 
 }  // namespace

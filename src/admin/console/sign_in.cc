@@ -11,6 +11,7 @@
 #include "base/go_text.h"
 #include "base/json_reader.h"
 #include "base/json_tree.h"
+#include "base/json_writer.h"
 #include "console/held_permissions.h"
 
 namespace rq::console {
@@ -37,15 +38,6 @@ std::optional<Login> parse_login(const std::string& body) {
     *place = value.text();
   }
   return out.username.empty() || out.username.size() > kNameBytesMax ? std::nullopt : std::optional(std::move(out));
-}
-
-std::string list_of(const std::set<std::string, std::less<>>& texts) {
-  std::string out = "[";
-  for (const std::string& text : texts) {
-    if (out.size() > 1) out += ',';
-    append_json_string(out, text);
-  }
-  return out + "]";
 }
 
 std::set<std::string, std::less<>> without_changes(const std::set<std::string, std::less<>>& permissions) {
@@ -105,9 +97,8 @@ std::string random_secret() {
 
 void respond_error(const http::Api& api, http::Exchange& exchange, int status, std::string_view text,
                    std::string_view extra) {
-  std::string body = "{\"error\":";
-  append_json_string(body, text);
-  api.respond(exchange, status, http::kJson, body + "}\n", kNoStore + std::string(extra));
+  api.respond(exchange, status, http::kJson, JsonObject().text("error", text).json() + "\n",
+              kNoStore + std::string(extra));
 }
 
 SignIn::SignIn(SignInOptions options, http::Api& api, Clock& clock, Logouts* logouts, SharedLoginTries& logins)
@@ -133,12 +124,12 @@ void SignIn::me(http::Call& call) {
     tree["version"] = options_.version;
     tree["auth"] = api_.authority() != nullptr;
     tree["read_only"] = options_.read_only;
-    tree["permissions"].set_raw(list_of(permissions));
+    tree["permissions"].set_raw(json_strings(permissions));
     tree["database"] = api_.database();
     tree["prefixed"] = prefixed;
     tree["default_database"] = user ? user->database : std::string();
-    tree["databases"].set_raw(list_of(usable(held, options_.databases())));
-    tree["manages"].set_raw(options_.read_only ? "[]" : list_of(managed(held)));
+    tree["databases"].set_raw(json_strings(usable(held, options_.databases())));
+    tree["manages"].set_raw(options_.read_only ? "[]" : json_strings(managed(held)));
     tree["csrf"] = session ? http::csrf_token(*session) : std::string();
     if (user)
       tree["user"] = user->name;

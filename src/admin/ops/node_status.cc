@@ -5,6 +5,7 @@
 #include <filesystem>
 
 #include "base/go_text.h"
+#include "base/json_writer.h"
 #include "base/memory_budget.h"
 #include "database/client_transfers.h"
 #include "ops/status.h"
@@ -44,15 +45,6 @@ std::uint64_t directory_bytes(const std::string& dir) {
   return total;
 }
 
-std::string json_list(const std::vector<std::string>& texts) {
-  std::string out = "[";
-  for (const std::string& text : texts) {
-    if (out.size() > 1) out += ',';
-    append_json_string(out, text);
-  }
-  return out + "]";
-}
-
 std::vector<std::string> names_of(const sql::ExtensionSet& set, const std::string& before = {}) {
   std::vector<std::string> names;
   for (const sql::ExtensionFile& file : set.files) names.push_back(before + file.name);
@@ -63,16 +55,12 @@ std::string zero_time() { return "0001-01-01T00:00:00Z"; }
 std::string time_text(const std::optional<WallTime>& time) { return time ? rfc3339_text(*time) : zero_time(); }
 
 std::string nodes_list(const replica::View& view) {
-  std::string out = "[";
+  JsonArray out;
   for (const replica::Member& member : view.record.members.all()) {
-    if (out.size() > 1) out += ',';
-    out += "{\"id\":";
-    append_json_string(out, member.node_id);
-    out += ",\"addr\":";
-    append_json_string(out, member.raft_addr);
-    out += view.conf.is_voter(member.raft_id) ? ",\"suffrage\":\"voter\"}" : ",\"suffrage\":\"nonvoter\"}";
+    const char* const suffrage = view.conf.is_voter(member.raft_id) ? "voter" : "nonvoter";
+    out.add(JsonObject().text("id", member.node_id).text("addr", member.raft_addr).text("suffrage", suffrage));
   }
-  return out + "]";
+  return out.json();
 }
 
 std::string configuration_text(const replica::View& view) {
@@ -100,18 +88,17 @@ std::string_view role_text(raft::Role role) {
 
 // Beyond rqlite v10: how far the leader's peers are.
 std::string peers_list(const replica::View& view) {
-  std::string out = "[";
+  JsonArray out;
   for (const raft::PeerStatus& peer : view.peers) {
     const replica::Member* member = view.record.members.find(peer.id);
-    if (out.size() > 1) out += ',';
-    out += "{\"id\":";
-    append_json_string(out, member == nullptr ? "" : member->node_id);
-    out += ",\"match_index\":" + std::to_string(peer.match.value) + ",\"lag_entries\":" +
-           std::to_string(view.last_index.value > peer.match.value ? view.last_index.value - peer.match.value : 0) +
-           ",\"learner\":" + (peer.learner ? "true" : "false") +
-           ",\"active\":" + (peer.recent_active ? "true" : "false") + "}";
+    out.add(JsonObject()
+                .text("id", member == nullptr ? "" : member->node_id)
+                .number("match_index", peer.match.value)
+                .number("lag_entries", view.last_index.value - std::min(view.last_index.value, peer.match.value))
+                .flag("learner", peer.learner)
+                .flag("active", peer.recent_active));
   }
-  return out + "]";
+  return out.json();
 }
 
 void put_raft(JsonTree& tree, const config::Options& options, const database::Node& node, const store::Store& store,
@@ -318,7 +305,7 @@ void put_store(JsonTree& tree, const config::Options& options, const database::N
   tree["db_conf"]["fk_constraints"] = database.foreign_keys;
   const sql::Extensions extensions = store.extensions();
   if (extensions->id != 0)
-    tree["db_conf"]["extensions"].set_raw(json_list(names_of(*extensions, extensions->folder + "/")));
+    tree["db_conf"]["extensions"].set_raw(json_strings(names_of(*extensions, extensions->folder + "/")));
   tree["request_marshaler"]["compression_batch"] = 512;
   tree["request_marshaler"]["compression_size"] = 4096;
   tree["request_marshaler"]["force_compression"] = false;
@@ -370,8 +357,8 @@ void put_sqlite(JsonTree& tree, const config::Options& options, const store::Sto
   tree["db_size"] = database.page_count * database.page_size;
   tree["db_size_friendly"] = friendly_size(static_cast<std::uint64_t>(database.page_count * database.page_size));
   tree["last_modified"] = rfc3339_text(newest_change(path, path + "-wal"));
-  tree["compile_options"].set_raw(json_list(database.compile_options));
-  tree["extensions"].set_raw(json_list(names_of(*store.extensions())));
+  tree["compile_options"].set_raw(json_strings(database.compile_options));
+  tree["extensions"].set_raw(json_strings(names_of(*store.extensions())));
   JsonTree& memory = tree["mem_stats"];
   memory["cache_size"] = database.cache_size;
   memory["freelist_count"] = database.freelist_count;
@@ -424,9 +411,9 @@ void put_node(JsonTree& tree, const config::Options& options, const database::No
   tree["cluster"]["https"] = node.identity().https ? "true" : "false";
   tree["extensions"]["dir"] = store->data_dir() + "/extensions";
   const sql::Extensions extensions = store->extensions();
-  tree["extensions"]["names"].set_raw(json_list(names_of(*extensions)));
+  tree["extensions"]["names"].set_raw(json_strings(names_of(*extensions)));
   if (sql::own_extensions()->id != extensions->id)  // from when on all nodes were started with them
-    tree["extensions"]["next"].set_raw(json_list(names_of(*sql::own_extensions())));
+    tree["extensions"]["next"].set_raw(json_strings(names_of(*sql::own_extensions())));
   tree["mux"]["addr"] = options.raft_addr;
   tree["mux"]["handlers"].set_raw("\"\\u0001\\u0002\"");
   tree["mux"]["timeout"] = "30s";

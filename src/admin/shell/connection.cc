@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/go_text.h"
+#include "base/json_writer.h"
 #include "base/letters.h"
 #include "session/plan.h"
 #include "shell/effect.h"
@@ -20,12 +21,6 @@ constexpr std::chrono::seconds kCommitRetryTime{15};
 constexpr std::chrono::milliseconds kCommitRetryPause{200};
 
 constexpr std::size_t kGroupSize = 1000;  // statements
-
-std::string json_string(std::string_view text) {
-  std::string out;
-  append_json_string(out, text);
-  return out;
-}
 
 std::string json_elements(std::span<const std::string> texts) {
   std::string out;

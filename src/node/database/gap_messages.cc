@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/go_text.h"
+#include "base/json_writer.h"
 
 namespace rq::database {
 namespace {
@@ -117,15 +118,10 @@ std::string describe(const GapPlan& plan, const std::vector<replica::Member>& me
 }
 
 std::string gap_json(const GapPlan& plan, const std::vector<replica::Member>& members) {
-  std::string out = R"({"state":)";
-  append_json_string(out, state_of(plan.step));
-  if (plan.member) {
-    out += R"(,"node":)";
-    append_json_string(out, node_id(plan.member, members));
-  }
-  out += R"(,"message":)";
-  append_json_string(out, describe(plan, members));
-  return out + "}";
+  JsonObject out;
+  out.text("state", state_of(plan.step));
+  if (plan.member) out.text("node", node_id(plan.member, members));
+  return out.text("message", describe(plan, members)).json();
 }
 
 }  // namespace rq::database

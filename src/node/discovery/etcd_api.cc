@@ -5,6 +5,7 @@
 
 #include "base/go_text.h"
 #include "base/json_reader.h"
+#include "base/json_writer.h"
 #include "discovery/etcd.pb.h"
 
 namespace rq::discovery {
@@ -18,12 +19,6 @@ bool contains(std::string_view text, std::string_view part) { return text.find(p
 
 // ---- JSON
 
-std::string json_string(std::string_view text) {
-  std::string out;
-  append_json_string(out, text);
-  return out;
-}
-
 std::string json_bytes(std::string_view bytes) {
   std::string out;
   append_base64(out, bytes);
@@ -36,7 +31,7 @@ web::Request gateway_request(const EtcdRequest& request) {
   switch (request.type) {
     case Type::Authenticate:
       out.target = "/v3/auth/authenticate";
-      out.body = "{\"name\":" + json_string(request.key) + ",\"password\":" + json_string(request.value) + "}";
+      out.body = JsonObject().text("name", request.key).text("password", request.value).json();
       break;
     case Type::Range:
       out.target = "/v3/kv/range";

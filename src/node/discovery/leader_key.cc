@@ -6,22 +6,16 @@
 #include "base/go_json.h"
 #include "base/go_text.h"
 #include "base/json_reader.h"
+#include "base/json_writer.h"
 #include "base/strings.h"
 
 namespace rq::discovery {
 
 std::string encode(const LeaderNote& note) {
-  std::string out = "{";
-  const auto put = [&](const char* name, const std::string& text) {
-    if (text.empty()) return;
-    out.append(out.size() > 1 ? ",\"" : "\"").append(name).append("\":");
-    append_json_string(out, text);
-  };
-  put("id", note.node_id);
-  put("api_addr", note.api_url);
-  put("addr", note.raft_addr);
-  if (note.cluster_id != 0) put("cluster", hex_text(note.cluster_id));
-  return out + "}";
+  JsonObject out;
+  out.text_if_any("id", note.node_id).text_if_any("api_addr", note.api_url).text_if_any("addr", note.raft_addr);
+  if (note.cluster_id != 0) out.text("cluster", hex_text(note.cluster_id));
+  return out.json();
 }
 
 Result<LeaderNote> decode_note(std::string_view text) {

@@ -14,6 +14,7 @@
 #include "base/go_text.h"
 #include "base/json_reader.h"
 #include "base/json_tree.h"
+#include "base/json_writer.h"
 #include "base/strings.h"
 
 namespace rq::archive {
@@ -214,8 +215,6 @@ class HistoryCatalogs final : public CatalogFiles {
 std::string encode(const CatalogFile& file) {
   std::string databases;
   for (const ListedDatabase& database : file.databases) {
-    std::string nodes;
-    for (const std::string& node : database.nodes) append_json_string(nodes += nodes.empty() ? "" : ",", node);
     JsonTree tree;
     tree["name"] = database.name;
     tree["id"] = hex_text(database.id);
@@ -225,7 +224,7 @@ std::string encode(const CatalogFile& file) {
     tree["foreign_keys"] = database.foreign_keys;
     tree["max_bytes"] = database.max_bytes;
     tree["replicas"] = std::uint64_t{database.replicas};
-    tree["nodes"].set_raw("[" + nodes + "]");
+    tree["nodes"].set_raw(json_strings(database.nodes));
     tree.write(databases += databases.empty() ? "\n" : ",\n");
   }
   JsonTree tree;

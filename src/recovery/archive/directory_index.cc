@@ -1,8 +1,8 @@
 #include "archive/directory_index.h"
 
 #include "archive/labels.h"
-#include "base/go_text.h"
 #include "base/json_reader.h"
+#include "base/json_writer.h"
 
 namespace rq::archive {
 namespace {
@@ -19,29 +19,16 @@ void read_files(const JsonValue& files, std::map<std::string, Metadata>& out) {
     if (labels.is_object()) out[name.data()] = strings_of(labels);
 }
 
-void append_key(std::string& out, std::string_view key) {
-  if (out.back() != '{') out += ',';
-  append_json_string(out, key);
-  out += ':';
+JsonObject object_of(const Metadata& labels) {
+  JsonObject out;
+  for (const auto& [key, value] : labels) out.text(key, value);
+  return out;
 }
 
-void append_labels(std::string& out, const Metadata& labels) {
-  for (const auto& [key, value] : labels) {
-    append_key(out, key);
-    append_json_string(out, value);
-  }
-}
-
-void append_files(std::string& out, std::string_view key, const std::map<std::string, Metadata>& files) {
-  append_key(out, key);
-  out += '{';
-  for (const auto& [name, labels] : files) {
-    append_key(out, name);
-    out += '{';
-    append_labels(out, labels);
-    out += '}';
-  }
-  out += '}';
+std::string files_json(const std::map<std::string, Metadata>& files) {
+  JsonObject out;
+  for (const auto& [name, labels] : files) out.raw(name, object_of(labels).json());
+  return out.json();
 }
 
 }  // namespace
@@ -60,16 +47,12 @@ DirectoryIndex parse_index(std::string_view json) {
 }
 
 std::string index_text(const DirectoryIndex& index, const std::string& dir, std::int64_t now_ms) {
-  std::string text = "{";
-  if (const auto newest = index.files.find(index.newest); newest != index.files.end()) {
-    append_labels(text, newest->second);
-    append_key(text, "timestamp");
-    text += std::to_string(now_ms);
-    append_labels(text, {{"name", dir + "/" + index.newest}});
-  }
-  append_files(text, "files", index.files);
-  if (!index.pending.empty()) append_files(text, "pending", index.pending);
-  return text + "}\n";
+  JsonObject out;
+  if (const auto newest = index.files.find(index.newest); newest != index.files.end())
+    out = object_of(newest->second).number("timestamp", now_ms).text("name", dir + "/" + index.newest);
+  out.raw("files", files_json(index.files));
+  if (!index.pending.empty()) out.raw("pending", files_json(index.pending));
+  return out.json() + "\n";
 }
 
 }  // namespace rq::archive

@@ -2,6 +2,7 @@
 
 #include "base/go_text.h"
 #include "base/json_reader.h"
+#include "base/json_writer.h"
 #include "base/strings.h"
 
 namespace rq::store {
@@ -37,17 +38,12 @@ Result<std::optional<NodeFile>> read_node_file(io::Disk& disk, const std::string
 }
 
 Result<> write_node_file(io::Disk& disk, const std::string& data_dir, const NodeFile& node) {
-  std::string text = "{\"format\":" + std::to_string(kFormat) + ",\"cluster_id\":\"" + hex_text(node.cluster_id) +
-                     "\",\"raft_id\":\"" + hex_text(node.raft_id.value) + "\",\"node_id\":";
-  append_json_string(text, node.node_id);
-  std::string members;
-  for (const auto& [id, addr] : node.members) {
-    members += (members.empty() ? "\"" : ",\"") + hex_text(id.value) + "\":";
-    append_json_string(members, addr);
-  }
-  if (!members.empty()) text += ",\"members\":{" + members + "}";
-  text += "}\n";
-  return io::write_file_atomically(disk, path_of(data_dir), text);
+  JsonObject file, members;
+  file.number("format", kFormat).text("cluster_id", hex_text(node.cluster_id));
+  file.text("raft_id", hex_text(node.raft_id.value)).text("node_id", node.node_id);
+  for (const auto& [id, addr] : node.members) members.text(hex_text(id.value), addr);
+  if (!node.members.empty()) file.raw("members", members.json());
+  return io::write_file_atomically(disk, path_of(data_dir), file.json() + "\n");
 }
 
 }  // namespace rq::store
