@@ -99,7 +99,8 @@ void Activity::show(const http::Call& call, pb::LookRequest::Part part, Render r
 }
 
 void Activity::cancel(const http::Call& call, bool of_console) {
-  Cancel cancel{call.exchange, JsonDocument(call.exchange->request.body)["id"].text(), call.credentials.username, of_console};
+  const JsonDocument body(call.exchange->request.body);
+  Cancel cancel{call.exchange, body["id"].text(), call.credentials.username, of_console};
   if (cancel.id.empty())
     return respond_error(api_, *call.exchange, 400, R"(the body must be {"id":"ID"}, with an ID from GET /activity)");
   const bool of_earlier_release = cancel.id.find('/') != std::string::npos;
