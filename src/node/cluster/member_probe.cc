@@ -4,6 +4,7 @@
 
 #include "base/address.h"
 #include "base/go_text.h"
+#include "base/json_writer.h"
 #include "cluster/replies.h"
 
 namespace rq::cluster {
@@ -21,13 +22,6 @@ struct MemberProbe::Finding {
 
 namespace {
 
-void append_member(std::string& out, std::string_view name, std::string_view text) {
-  append_json_string(out, name);
-  out += ':';
-  append_json_string(out, text);
-  out += ',';
-}
-
 http::TextReply json_reply(const std::string& body, bool pretty) {
   return {.status = 200, .body = pretty ? pretty_json(body) : body};
 }
@@ -35,23 +29,19 @@ http::TextReply json_reply(const std::string& body, bool pretty) {
 }  // namespace
 
 void MemberProbe::Finding::append_json(std::string& out) const {
-  out += '{';
-  append_member(out, "id", member.node_id);
-  if (reachable) append_member(out, "api_addr", http_url(https, api_addr));
-  append_member(out, "addr", member.raft_addr);
-  append_member(out, "version", version);
-  out += std::string("\"voter\":") + (voter ? "true" : "false") + ",\"reachable\":" + (reachable ? "true" : "false") +
-         ",\"leader\":" + (reachable && leader ? "true" : "false");
+  JsonObject object;
+  object.text("id", member.node_id);
+  if (reachable) object.text("api_addr", http_url(https, api_addr));
+  object.text("addr", member.raft_addr).text("version", version);
+  object.flag("voter", voter).flag("reachable", reachable).flag("leader", reachable && leader);
   if (reachable) {
-    out += ",\"time\":";
-    append_json_double(out, std::chrono::duration<double>(took).count());
-    out += ",\"time_s\":";
-    append_json_string(out, go_duration_text(took));
+    std::string seconds;
+    append_json_double(seconds, std::chrono::duration<double>(took).count());
+    object.raw("time", seconds).text("time_s", go_duration_text(took));
   } else {
-    out += ",\"error\":";
-    append_json_string(out, error);
+    object.text("error", error);
   }
-  out += '}';
+  out += object.json();
 }
 
 // One question to each member. Keeps itself until all have answered.
