@@ -138,9 +138,9 @@ Result<Base> decode_base(const BaseName& name, std::string_view file) {
   const JsonDocument document(file);
   if (!document.is_object()) return damaged(source, "it is not a JSON object");
   bool valid = true;
-  const auto text = [&](const char* name) { return document[name].required<std::string>(valid); };
-  const auto number = [&](const char* name) -> std::uint64_t {
-    const std::int64_t value = document[name].as<std::int64_t>().value_or(-1);
+  const auto text = [&](const char* key) { return document[key].required<std::string>(valid); };
+  const auto number = [&](const char* key) -> std::uint64_t {
+    const std::int64_t value = document[key].as<std::int64_t>().value_or(-1);
     valid &= value >= 0;
     return valid ? static_cast<std::uint64_t>(value) : 0;
   };
