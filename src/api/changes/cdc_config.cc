@@ -7,6 +7,7 @@
 
 #include "base/database_name.h"
 #include "base/letters.h"
+#include "base/strings.h"
 #include "text/config_object.h"
 #include "text/decoder.h"
 #include "web/client.h"
@@ -14,7 +15,6 @@
 namespace rq::changes {
 namespace {
 
-using rapidjson::Value;
 using std::chrono::nanoseconds;
 using text::ConfigObject;
 
@@ -35,22 +35,6 @@ std::string scheme_of(std::string_view endpoint) {
   return good ? scheme : std::string();
 }
 
-std::string percent_decoded(std::string_view text) {
-  const auto digit = [](char c) {
-    return c >= '0' && c <= '9' ? c - '0' : (c | 32) >= 'a' && (c | 32) <= 'f' ? (c | 32) - 'a' + 10 : -1;
-  };
-  std::string out;
-  for (std::size_t i = 0; i < text.size(); ++i) {
-    if (text[i] == '%' && i + 2 < text.size() && digit(text[i + 1]) >= 0 && digit(text[i + 2]) >= 0) {
-      out += static_cast<char>(digit(text[i + 1]) * 16 + digit(text[i + 2]));
-      i += 2;
-    } else {
-      out += text[i];
-    }
-  }
-  return out;
-}
-
 tl::unexpected<Error> no_sink(const std::string& why) {
   return fail(Errc::BadRequest, "failed to create sink: cdc: " + why);
 }
@@ -60,7 +44,7 @@ Result<Destination> parse_web_hook(const std::string& scheme, std::string_view r
   rest.remove_prefix(2);
   const std::string_view authority = rest.substr(0, rest.find_first_of("/?#"));
   if (const std::size_t at = authority.rfind('@'); at != std::string_view::npos) {
-    std::string user = percent_decoded(authority.substr(0, at));
+    std::string user = *percent_decode(authority.substr(0, at), {.keep_invalid = true});
     if (user.find(':') == std::string::npos) user += ':';
     out.authorization = web::basic_authorization(user);
     rest.remove_prefix(at + 1);
@@ -85,7 +69,7 @@ Result<Destination> parse_file(std::string_view rest) {
                      " for a relative path, or file:///... for an absolute path");
   }
   if (rest.empty() || rest.ends_with('/')) return no_sink("file: must be followed by the path of a file");
-  Destination out{.kind = Destination::Kind::File, .path = percent_decoded(rest)};
+  Destination out{.kind = Destination::Kind::File, .path = *percent_decode(rest, {.keep_invalid = true})};
   out.shown = "file:" + out.path;
   return out;
 }
@@ -100,19 +84,19 @@ Result<TableFilter> parse_filter(const std::string& pattern) {
 }
 
 Result<std::uint64_t> whole_number(ConfigObject& keys, std::string_view key, std::uint64_t standard, std::int64_t min) {
-  const Value* const value = keys.find(key);
-  if (value == nullptr) return standard;
-  if (!value->IsInt64() || value->GetInt64() < min || value->GetInt64() > kBatchMax)
+  const JsonValue value = keys.find(key);
+  if (!value) return standard;
+  const auto number = value.as<std::int64_t>();
+  if (!number || *number < min || *number > kBatchMax)
     return keys.wrong(key, "an integer from " + std::to_string(min) + " to " + std::to_string(kBatchMax));
-  return static_cast<std::uint64_t>(value->GetInt64());
+  return static_cast<std::uint64_t>(*number);
 }
 
 Result<> take_duration(ConfigObject& keys, std::string_view key, nanoseconds& out, std::vector<std::string>& remarks) {
   RQ_TRY(const std::optional<nanoseconds> given, keys.duration(key));
   if (!given) return {};
   if (given->count() < 0) return keys.wrong(key, "0 or more");
-  if (const Value* const value = keys.find(key);
-      value->IsNumber() && given->count() > 0 && given->count() < kLikelyMilliseconds)
+  if (keys.find(key).is_number() && given->count() > 0 && given->count() < kLikelyMilliseconds)
     remarks.push_back(std::string(key) + " is " + std::to_string(given->count()) + " nanoseconds; use \"" +
                       std::to_string(given->count()) + "ms\" if you meant milliseconds");
   out = *given;
@@ -123,20 +107,19 @@ Result<> take_retry_rule(ConfigObject& keys, RetryRule& out, std::vector<std::st
   RQ_TRY(out.tries_max, whole_number(keys, "transmit_max_retries", 0, 0));
   RQ_CHECK(take_duration(keys, "transmit_min_backoff", out.min, remarks));
   RQ_CHECK(take_duration(keys, "transmit_max_backoff", out.max, remarks));
-  const Value* const policy = keys.find("transmit_retry_policy");
-  if (policy == nullptr) return {};
-  const std::string name = policy->IsString() ? lower_case(text::text_of(*policy)) : std::string();
-  out.doubles = (policy->IsInt() && policy->GetInt() == 1) || name == "exponentialretrypolicy" || name == "exponential";
-  if (out.doubles || (policy->IsInt() && policy->GetInt() == 0) || name == "linearretrypolicy" || name == "linear")
-    return {};
+  const JsonValue policy = keys.find("transmit_retry_policy");
+  if (!policy) return {};
+  const std::string name = lower_case(policy.text());
+  out.doubles = policy.as<std::int32_t>() == 1 || name == "exponentialretrypolicy" || name == "exponential";
+  if (out.doubles || policy.as<std::int32_t>() == 0 || name == "linearretrypolicy" || name == "linear") return {};
   return keys.wrong("transmit_retry_policy", "0 or \"LinearRetryPolicy\", 1 or \"ExponentialRetryPolicy\"");
 }
 
 Result<> take_tls(ConfigObject& keys, tls::ClientOptions& out, std::vector<std::string>& remarks) {
-  const Value* const value = keys.find("tls");
-  if (value == nullptr) return {};
-  if (!value->IsObject()) return keys.wrong("tls", "an object");
-  ConfigObject tls(*value, "tls.");
+  const JsonValue value = keys.find("tls");
+  if (!value) return {};
+  if (!value.is_object()) return keys.wrong("tls", "an object");
+  ConfigObject tls(value, "tls.");
   RQ_TRY(out.ca_file, tls.text("ca_cert_file"));
   RQ_TRY(out.cert_file, tls.text("cert_file"));
   RQ_TRY(out.key_file, tls.text("key_file"));
@@ -155,16 +138,15 @@ Result<> take_form(ConfigObject& keys, CdcConfig& out) {
     return fail(Errc::BadRequest, "service_id is missing: CloudEvents requires it as the event source");
   // Who speaks CloudEvents gets several in one request only if they ask for it (its HTTP binding).
   RQ_TRY(out.batch_max, whole_number(keys, "max_batch_size", out.cloud_events ? 1 : out.batch_max, 1));
-  if (const Value* const bytes = keys.find("max_batch_bytes")) {
-    if (!bytes->IsUint64() || bytes->GetUint64() < kBatchBytesMin)
+  if (const JsonValue bytes = keys.find("max_batch_bytes")) {
+    if (bytes.as<std::uint64_t>().value_or(0) < kBatchBytesMin)
       return keys.wrong("max_batch_bytes", "a number of bytes, at least " + std::to_string(kBatchBytesMin));
-    out.batch_bytes_max = bytes->GetUint64();
+    out.batch_bytes_max = *bytes.as<std::uint64_t>();
   }
-  const Value* const key = keys.find("signature");
-  if (key == nullptr) return {};
-  if (!key->IsString() || key->GetStringLength() == 0)
-    return keys.wrong("signature", "a non-empty string (the signing key)");
-  out.signature_key = text::text_of(*key);
+  const JsonValue key = keys.find("signature");
+  if (!key) return {};
+  if (key.text().empty()) return keys.wrong("signature", "a non-empty string (the signing key)");
+  out.signature_key = key.text();
   if (out.signature_key.size() < kGoodKeyBytes)
     out.remarks.push_back("the signature key has only " + std::to_string(out.signature_key.size()) +
                           " bytes and could be guessed; use at least 32");
@@ -172,13 +154,13 @@ Result<> take_form(ConfigObject& keys, CdcConfig& out) {
 }
 
 Result<> take_databases(ConfigObject& keys, CdcConfig& out) {
-  const Value* const value = keys.find("databases");
-  if (value == nullptr) return {};
+  const JsonValue value = keys.find("databases");
+  if (!value) return {};
   static constexpr const char* kWanted = R"(an array of database names or patterns, such as ["main", "tenant-*"])";
-  if (!value->IsArray() || value->Empty()) return keys.wrong("databases", kWanted);
+  if (!value.front()) return keys.wrong("databases", kWanted);
   out.databases.clear();
-  for (const Value& item : value->GetArray()) {
-    const std::string_view pattern = item.IsString() ? text::text_of(item) : std::string_view();
+  for (const JsonValue& item : value.elements()) {
+    const std::string pattern = item.text();
     if (!is_database_pattern(pattern)) return keys.wrong("databases", kWanted);
     out.databases.emplace_back(pattern);
   }
@@ -191,7 +173,7 @@ Result<> take_databases(ConfigObject& keys, CdcConfig& out) {
 Result<CdcConfig> parse_file_of_keys(std::string_view bytes, std::string& endpoint) {
   CdcConfig out;
   RQ_TRY(const std::string json, text::decode(bytes));
-  rapidjson::Document document;
+  JsonDocument document;
   RQ_CHECK(text::parse_config(json, document));
   ConfigObject keys(document, "");
   RQ_TRY(endpoint, keys.text("endpoint"));

@@ -5,28 +5,27 @@
 // Errors: Errc::BadRequest; the detail names the key and what it must be.
 #pragma once
 
-#include <rapidjson/document.h>
-
 #include <chrono>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/json_reader.h"
 #include "base/result.h"
 
 namespace rq::text {
 
 // Errors as above; the detail says at which byte. The document outlives its ConfigObjects.
-Result<> parse_config(std::string_view json, rapidjson::Document& document);
+Result<> parse_config(std::string_view json, JsonDocument& document);
 
 class ConfigObject {
  public:
   // `where`: what stands before a key in messages, such as "sub."
-  ConfigObject(const rapidjson::Value& object, std::string where) : object_(object), where_(std::move(where)) {}
+  ConfigObject(const JsonValue& object, std::string where) : object_(object), where_(std::move(where)) {}
 
-  const rapidjson::Value* find(std::string_view key);  // null: not there
-  Result<std::string> text(std::string_view key);      // empty: not there
+  JsonValue find(std::string_view key);            // missing: not there
+  Result<std::string> text(std::string_view key);  // empty: not there
   Result<std::string> needed_text(std::string_view key);
   Result<bool> flag(std::string_view key, bool standard = false);
   // A text ("5m", "30d"), or a number of nanoseconds. nullopt: not there.
@@ -36,12 +35,11 @@ class ConfigObject {
   void name_unknown(std::vector<std::string>& remarks) const;
 
  private:
-  const rapidjson::Value& object_;
+  const JsonValue object_;
   const std::string where_;
   std::vector<std::string> known_;
 };
 
-inline std::string_view text_of(const rapidjson::Value& value) { return {value.GetString(), value.GetStringLength()}; }
 // Go's durations, and days: "30d".
 std::optional<std::chrono::nanoseconds> parse_duration(std::string_view text);
 

@@ -1,25 +1,23 @@
 #include "archive/config.h"
 
 #include <algorithm>
-#include <charconv>
 #include <initializer_list>
 
 #include "archive/locations.h"
 #include "base/expand.h"
 #include "base/letters.h"
+#include "base/strings.h"
 #include "text/config_object.h"
 #include "text/decoder.h"
 
 namespace rq::archive {
 namespace {
 
-using rapidjson::Value;
 using std::chrono::nanoseconds;
 using text::ConfigObject;
 using text::parse_duration;
-using text::text_of;
 
-Result<> parse(std::string_view file, const Environment& environment, rapidjson::Document& document,
+Result<> parse(std::string_view file, const Environment& environment, JsonDocument& document,
                std::vector<std::string>& remarks) {
   RQ_TRY(const std::string json, text::decode(file));
   const Expanded expanded = expand_variables(json, environment);
@@ -33,10 +31,10 @@ constexpr std::string_view kAllKeys[] = {
     "continue_if_missing"};
 
 Result<> take_version(ConfigObject& keys) {
-  const Value* const version = keys.find("version");
-  if (version == nullptr) return {};
-  if (!version->IsInt()) return keys.wrong("version", "a number");
-  if (version->GetInt() > 1) return fail(Errc::BadRequest, "invalid version");
+  const JsonValue version = keys.find("version");
+  if (!version) return {};
+  if (!version.as<std::int32_t>()) return keys.wrong("version", "a number");
+  if (version.as<std::int32_t>() > 1) return fail(Errc::BadRequest, "invalid version");
   return {};
 }
 
@@ -124,13 +122,13 @@ Result<> take_directory(ConfigObject& sub, Target& target) {
 }
 
 // Sets the type and returns the object "sub".
-Result<const Value*> take_type(ConfigObject& keys, Target& target) {
+Result<JsonValue> take_type(ConfigObject& keys, Target& target) {
   RQ_TRY(target.type, keys.text("type"));
   if (target.type != "s3" && target.type != "gcs" && target.type != "azure" && target.type != "file")
     return fail(Errc::BadRequest, "unsupported storage type");
-  const Value* const object = keys.find("sub");
-  if (object == nullptr) return fail(Errc::BadRequest, "unexpected end of JSON input: sub is missing");
-  if (!object->IsObject()) return keys.wrong("sub", "an object");
+  const JsonValue object = keys.find("sub");
+  if (!object) return fail(Errc::BadRequest, "unexpected end of JSON input: sub is missing");
+  if (!object.is_object()) return keys.wrong("sub", "an object");
   return object;
 }
 
@@ -142,8 +140,8 @@ void remark_on_endpoint(const Target& target, std::vector<std::string>& remarks)
 
 Result<Target> take_target(ConfigObject& keys, std::vector<std::string>& remarks) {
   Target target;
-  RQ_TRY(const Value* const object, take_type(keys, target));
-  ConfigObject sub(*object, "sub.");
+  RQ_TRY(const JsonValue object, take_type(keys, target));
+  ConfigObject sub(object, "sub.");
   RQ_CHECK(target.type == "file" ? take_directory(sub, target) : take_object_store(sub, target));
   if (target.type != "file") {
     RQ_TRY(const std::string normal, normal_name(target.name));
@@ -157,20 +155,16 @@ Result<Target> take_target(ConfigObject& keys, std::vector<std::string>& remarks
 
 // A number of files, or an age.
 Result<Keep> take_keep(ConfigObject& keys, bool timestamp) {
-  const Value* const value = keys.find("keep");
-  if (value == nullptr) return Keep();
+  const JsonValue value = keys.find("keep");
+  if (!value) return Keep();
   static constexpr const char* kWanted = "a number of files, at least 1, or an age such as \"30d\"";
   Keep keep;
-  if (value->IsInt64() && value->GetInt64() > 0) {
-    keep.files = static_cast<std::size_t>(value->GetInt64());
-  } else if (value->IsString()) {
-    const std::string_view text = text_of(*value);
-    std::size_t files = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), files);
-    if (error == std::errc() && end == text.data() + text.size() && files > 0)
-      keep.files = files;
-    else
-      keep.age = parse_duration(text);
+  if (const auto count = value.as<std::int64_t>(); count > 0) {
+    keep.files = static_cast<std::size_t>(*count);
+  } else if (const auto files = to_number<std::size_t>(value.text()); files > 0U) {
+    keep.files = *files;
+  } else if (value.is_string()) {
+    keep.age = parse_duration(value.text());
   }
   if (keep.all() || (keep.age && keep.age->count() <= 0)) return keys.wrong("keep", kWanted);
   if (!timestamp)
@@ -188,13 +182,12 @@ Result<> check_history_variables(std::string_view file, const Environment& envir
     marked = kMark + std::string(name) + kMark;
     return marked.c_str();
   };
-  rapidjson::Document document;
+  JsonDocument document;
   std::vector<std::string> ignored;
   if (!parse(file, marking, document, ignored))
     return fail(Errc::BadRequest, "a variable outside a JSON string is not set or is empty; set it or remove it");
-  const auto check = [](const Value& object, const std::string& where, std::string_view key) -> Result<> {
-    const Value* const value = ConfigObject(object, where).find(key);
-    const std::string_view text = value != nullptr && value->IsString() ? text_of(*value) : std::string_view();
+  const auto check = [](const JsonValue& object, const std::string& where, std::string_view key) -> Result<> {
+    const std::string text = ConfigObject(object, where).find(key).text();
     const std::size_t mark = text.find(kMark);
     if (mark == std::string_view::npos) return {};
     const std::string name(text.substr(mark + 1, text.find(kMark, mark + 1) - mark - 1));
@@ -202,18 +195,18 @@ Result<> check_history_variables(std::string_view file, const Environment& envir
                 where + std::string(key) + " uses the variable " + name + ", which is not set or is empty");
   };
   RQ_CHECK(check(document, "", "key_file"));
-  const Value* const sub = ConfigObject(document, "").find("sub");
-  if (sub == nullptr || !sub->IsObject()) return {};
+  const JsonValue sub = ConfigObject(document, "").find("sub");
+  if (!sub.is_object()) return {};
   for (const std::string_view key : {"dir", "path", "name", "bucket", "container", "account", "endpoint"})
-    RQ_CHECK(check(*sub, "sub.", key));
+    RQ_CHECK(check(sub, "sub.", key));
   return {};
 }
 
-Result<> refuse_unknown_keys(const Value& object, const std::string& where,
+Result<> refuse_unknown_keys(const JsonValue& object, const std::string& where,
                              const std::vector<std::string_view>& known) {
   std::vector<std::string_view> seen;
-  for (const auto& member : object.GetObject()) {
-    const std::string_view name = text_of(member.name);
+  for (const JsonField& member : object.fields()) {
+    const std::string_view name = member.name;
     const auto is_it = [name](std::string_view key) { return equal_but_case(key, name); };
     std::string shown = where + std::string(name);
     if (std::ranges::any_of(seen, is_it)) return fail(Errc::BadRequest, "duplicate key " + shown);
@@ -246,10 +239,10 @@ Result<Target> take_history_target(ConfigObject& keys) {
   RQ_TRY(const std::string type, keys.text("type"));
   if (type != "s3" && type != "gcs" && type != "azure" && type != "file")
     return keys.wrong("type", R"("s3", "gcs", "azure" or "file")");
-  if (keys.find("sub") == nullptr) return fail(Errc::BadRequest, "sub is missing");
-  RQ_TRY(const Value* const object, take_type(keys, target));
-  RQ_CHECK(refuse_unknown_keys(*object, "sub.", sub_keys(type)));
-  ConfigObject sub(*object, "sub.");
+  if (!keys.find("sub")) return fail(Errc::BadRequest, "sub is missing");
+  RQ_TRY(const JsonValue object, take_type(keys, target));
+  RQ_CHECK(refuse_unknown_keys(object, "sub.", sub_keys(type)));
+  ConfigObject sub(object, "sub.");
   if (type == "file") {
     RQ_TRY(std::string dir, sub.needed_text("dir"));
     RQ_CHECK(check_absolute("sub.dir", dir));
@@ -271,9 +264,9 @@ Result<Target> take_history_target(ConfigObject& keys) {
 // A bare number would count as nanoseconds, or be meant as a number of files as in -auto-backup.
 Result<nanoseconds> take_history_duration(ConfigObject& keys, std::string_view key, nanoseconds standard,
                                           nanoseconds least, nanoseconds most, std::string_view wanted) {
-  const Value* const value = keys.find(key);
-  if (value == nullptr) return standard;
-  const std::optional<nanoseconds> parsed = value->IsString() ? parse_duration(text_of(*value)) : std::nullopt;
+  const JsonValue value = keys.find(key);
+  if (!value) return standard;
+  const std::optional<nanoseconds> parsed = value.is_string() ? parse_duration(value.text()) : std::nullopt;
   if (!parsed || *parsed < least || *parsed > most) return keys.wrong(key, wanted);
   return *parsed;
 }
@@ -296,7 +289,7 @@ std::string Target::shown(std::string_view file_name) const {
 
 Result<BackupConfig> parse_backup_config(std::string_view file, const Environment& environment) {
   BackupConfig out;
-  rapidjson::Document document;
+  JsonDocument document;
   RQ_CHECK(parse(file, environment, document, out.remarks));
   ConfigObject keys(document, "");
   RQ_CHECK(check_version(keys));
@@ -316,7 +309,7 @@ Result<BackupConfig> parse_backup_config(std::string_view file, const Environmen
 
 Result<RestoreConfig> parse_restore_config(std::string_view file, const Environment& environment) {
   RestoreConfig out;
-  rapidjson::Document document;
+  JsonDocument document;
   RQ_CHECK(parse(file, environment, document, out.remarks));
   ConfigObject keys(document, "");
   RQ_CHECK(check_version(keys));
@@ -344,9 +337,9 @@ std::string HistoryConfig::location() const {
 Result<HistoryConfig> parse_history_config(std::string_view file, const Environment& environment) {
   using namespace std::chrono_literals;
   HistoryConfig out;
-  rapidjson::Document document;
+  JsonDocument document;
   if (Result<> parsed = parse(file, environment, document, out.remarks); !parsed) {
-    if (document.HasParseError()) parsed.error().detail.insert(0, "invalid JSON: ");
+    if (document.error()) parsed.error().detail.insert(0, "invalid JSON: ");
     for (const std::string& unset : out.remarks) parsed.error().detail += "; " + unset;
     return fail(parsed.error());
   }
@@ -361,7 +354,7 @@ Result<HistoryConfig> parse_history_config(std::string_view file, const Environm
   RQ_TRY(out.keep, take_history_duration(keys, "keep", out.keep, 1s, std::chrono::days(36500),
                                          R"(a duration with a unit from "1s" to "36500d", such as "30d")"));
   RQ_TRY(out.key_file, keys.text("key_file"));
-  if (keys.find("key_file") != nullptr) RQ_CHECK(check_absolute("key_file", out.key_file));
+  if (keys.find("key_file")) RQ_CHECK(check_absolute("key_file", out.key_file));
   if (out.key_file.empty()) remark_on_endpoint(out.target, out.remarks);
   return out;
 }

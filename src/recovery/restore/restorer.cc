@@ -1,7 +1,5 @@
 #include "restore/restorer.h"
 
-#include <rapidjson/document.h>
-
 #include <algorithm>
 #include <cstdlib>
 #include <filesystem>
@@ -22,17 +20,17 @@ struct Restorer::Output {
   std::optional<Error> error = {};
 
   void read(std::string_view line) {
-    rapidjson::Document document;
-    document.Parse(line.data(), line.size());
-    if (document.HasParseError() || !document.IsObject()) {
+    const JsonDocument document(line);
+    if (!document.is_object()) {
       if (!error) log::warn("history", "restore: " + std::string(line));
       return;
     }
     text::ConfigObject fields(document, "");
     const auto text = [&fields](const char* key) { return fields.text(key).value_or(""); };
-    if (const rapidjson::Value* const value = fields.find("progress")) {
-      progress({(*value)["phase"].GetString(), (*value)["done"].GetUint64(), (*value)["total"].GetUint64()});
-    } else if (fields.find("error") != nullptr) {
+    if (const JsonValue value = fields.find("progress")) {
+      progress({value["phase"].c_str(), value["done"].as<std::uint64_t>().value_or(0),
+                value["total"].as<std::uint64_t>().value_or(0)});
+    } else if (fields.find("error")) {
       const auto* const known = std::ranges::find(kErrorNames, text("code"), &ErrorName::name);
       error = {known != kErrorNames.end() ? known->code : Errc::Corrupt, text("error")};
     } else if (const std::string result = text("result"); !result.empty()) {
