@@ -44,6 +44,24 @@ BANNED = {
     ),
     # Use Backoff. The Raft driver keeps its own rules, which the simulator checks.
     r"std::min(<[\w:]+>)?\((2 \* [\w.]*(pause|retry)|[\w.]*(pause|retry)\w* \* 2)": ("src/consensus/replica/",),
+    # Use base/json_reader.h. These parse on the request path, or need the text of numbers or the positions of values.
+    r"rapidjson(::|/)": (
+        "src/platform/base/json_reader.",
+        "src/platform/base/go_json.",
+        "src/api/auth/credentials.cc",
+        "src/api/hrana/",
+        "src/api/http/body_parser.cc",
+        "src/admin/shell/json.cc",
+        "src/app/rqlited/discovery.cc",
+        "tests/",
+        "bench/",
+    ),
+    # Use base/strings.h and base/json_writer.h.
+    r"^\w[\w:<>]* (trimmed|joined|json_string|percent_decoded?)\(": (
+        "src/api/http/request_parser.cc",
+        "src/admin/shell/connection.cc",
+        "tests/",
+    ),
     r"sleep_for": (
         "src/platform/base/contain.cc",
         "src/platform/io/posix_disk.cc",

@@ -1,9 +1,8 @@
 #include "store/keeper.h"
 
-#include <rapidjson/document.h>
-
 #include <algorithm>
 
+#include "base/json_reader.h"
 #include "base/log.h"
 #include "command/command.pb.h"
 
@@ -283,20 +282,16 @@ void Keeper::maintained(executor::Maintenance kind, WallTime sealed) {
 
 void Keeper::load_times() {
   const std::string path = options_.dir + "/maintenance.json";
-  rapidjson::Document document;
-  if (const Result<std::string> text = io::read_file(disk_, path, 4096)) document.Parse(text->data(), text->size());
+  const JsonDocument document(io::read_file(disk_, path, 4096).value_or(""));
   const auto time = [&](const char* name) -> std::optional<WallTime> {
-    if (!document.IsObject() || !document.HasMember(name) || !document[name].IsInt64()) return std::nullopt;
-    return WallTime(milliseconds(document[name].GetInt64()));
+    const std::optional<std::int64_t> ms = document[name].as<std::int64_t>();
+    return ms ? std::optional(WallTime(milliseconds(*ms))) : std::nullopt;
   };
   const WallTime now = clock_.wall();
   const std::lock_guard lock(mutex_);
   vacuum_at_ = time("last_vacuum_ms");
   optimize_at_ = time("last_optimize_ms");
-  const auto number = [&](const char* name) {
-    return document.IsObject() && document.HasMember(name) && document[name].IsUint64() ? document[name].GetUint64()
-                                                                                        : 0;
-  };
+  const auto number = [&](const char* name) { return document[name].as<std::uint64_t>().value_or(0); };
   log_first_ = Index{number("log_first")};
   const Index index{number("snapshot_index")};
   if (const auto taken = time("snapshot_ms"); taken && index <= executor_.applied_index())
