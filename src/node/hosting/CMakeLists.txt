@@ -1,2 +1,2 @@
 component(hosting DEPS base io config sql replica transport executor transaction store auth http hrana cluster database
-  catalog health relay)
+  catalog coordination health relay)

@@ -3,7 +3,9 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "cluster/peer_call.h"
 #include "store/recover.h"
+#include "transaction/transactions.h"
 
 namespace rq::hosting {
 namespace {
@@ -16,6 +18,27 @@ bool has_requests(const http::Api& api) {
 }
 
 }  // namespace
+
+void LocalCopy::begin(Step step, const catalog::Entry& entry, coordination::Done done) {
+  workers_.post([this, step, entry, done = std::move(done)] {
+    const Result<> outcome = run(step, entry);
+    note(outcome);
+    done(outcome);
+  });
+}
+
+Result<> LocalCopy::run(Step step, const catalog::Entry& entry) {
+  switch (step) {
+    case Step::Create: return create(entry, /*found=*/false);
+    case Step::Found: return create(entry, /*found=*/true);
+    case Step::Open: return open(entry);
+    case Step::Recover: return recover(entry);
+    case Step::Close: return close();
+    case Step::Trash: return trash();
+    case Step::Delete: return remove();
+  }
+  return fail(Errc::Internal);
+}
 
 Result<> LocalCopy::load() {
   last_term_ = {};
@@ -61,7 +84,7 @@ Result<> LocalCopy::start(const catalog::Entry& entry, bool found) {
   database.node().set_observer(context_.changed);
   database.transport().start(database.node().handlers());
   database.serve(context_.server, context_.databases, nullptr);
-  const auto begin = [&]() -> Result<> {
+  const auto start_store = [&]() -> Result<> {
     const auto& blameless = context_.process.program.blameless;
     RQ_CHECK(
         database.open_store(blameless.contains(id_.value) ? blameless.at(id_.value) : Index{}, context_.main.store()));
@@ -69,7 +92,7 @@ Result<> LocalCopy::start(const catalog::Entry& entry, bool found) {
     if (found) RQ_CHECK(database.found(id_.value));
     return database.start({.bridges_transfers = true});
   };
-  if (Result<> begun = begin(); !begun) {
+  if (Result<> begun = start_store(); !begun) {
     RQ_CHECK(shut_down());
     return begun;
   }
@@ -170,6 +193,12 @@ replica::Member LocalCopy::member() const {
   return member;
 }
 
+pb::Member LocalCopy::applicant() const {
+  pb::Member out;
+  cluster::fill(out, member());
+  return out;
+}
+
 catalog::Copy LocalCopy::facts() {
   catalog::Copy copy{.recovery = file_.recovery, .learner = file_.learner, .open = open_, .error = error_};
   if (!open_) {
@@ -202,6 +231,48 @@ catalog::Copy LocalCopy::facts() {
 
 void LocalCopy::release_requests() {
   if (database_) database_->release_requests();
+}
+
+std::string LocalCopy::backlog(Index index) const { return database_->backlog(index, cluster::Handover::Membership); }
+
+bool LocalCopy::is_easy_to_transfer(const catalog::NodeId& to) const {
+  store::Store& store = *database_->store();
+  if (store.held() || store.transactions().stats().open != 0 || store.running_entry()) return false;
+  const replica::View view = store.raft_view();
+  const replica::Member* const successor = view.record.members.find_node(to);
+  if (successor == nullptr || database_->transport().heard_at(successor->raft_id).empty()) return false;
+  const auto peer = std::ranges::find(view.peers, successor->raft_id, &raft::PeerStatus::id);
+  if (peer == view.peers.end() || !replica::has_caught_up(*peer, {.last_index = view.last_index})) return false;
+  // Only this node may be able to archive the entries from before the last member joined.
+  return database_->backlog(view.conf_index, cluster::Handover::Leadership).empty();
+}
+
+void LocalCopy::add_member(const pb::Member& member, coordination::Done done) {
+  Result<replica::Member> decoded = replica::decode_member(member.SerializeAsString());
+  if (!decoded) return done(fail(decoded.error()));
+  database_->add_member(*std::move(decoded), std::move(done));
+}
+
+void LocalCopy::remove_member(const catalog::NodeId& node, coordination::Done done) {
+  database_->remove_member(node, std::move(done));
+}
+
+void LocalCopy::check_membership(RaftId raft_id, std::function<void(const Result<bool>&)> done) {
+  database_->attach({}, [done = std::move(done), &view = database_->node().view(), raft_id](const Result<>& committed) {
+    if (!committed) return done(fail(committed.error()));
+    done(view.conf().contains(raft_id));
+  });
+}
+
+void LocalCopy::set_quota(std::uint64_t bytes, std::function<void()> ended) {
+  database_->store()->propose_quota(bytes, [ended = std::move(ended)](const Result<Index>& /*index*/) { ended(); });
+}
+
+void LocalCopy::transfer_leadership(const catalog::NodeId& to, std::function<void()> ended) {
+  const bool wait = ended != nullptr;
+  database_->node().step_down(to, wait, {}, [ended = std::move(ended)](http::TextReply&& /*reply*/) {
+    if (ended) ended();
+  });
 }
 
 }  // namespace rq::hosting

@@ -9,13 +9,14 @@
 #include <optional>
 #include <string>
 
-#include "catalog/reports.h"
+#include "base/workers.h"
+#include "coordination/context.h"
 #include "hosting/database.h"
 #include "hosting/directory.h"
 
 namespace rq::hosting {
 
-class LocalCopy {
+class LocalCopy final : public coordination::StoredCopy, public coordination::OpenCopy {
  public:
   // All of it outlives the copy.
   struct Context {
@@ -27,37 +28,51 @@ class LocalCopy {
     DatabaseDirectory& directory;
     std::function<void()> changed;  // its members or its leader; any thread
   };
-  LocalCopy(const Context& context, catalog::DatabaseId id) : context_(context), id_(id) {}
+  LocalCopy(const Context& context, Workers& workers, catalog::DatabaseId id) : context_(context), workers_(workers), id_(id) {}
 
-  // After a step that fails, the copy is closed and facts() has the error.
   Result<> load();  // of an existing directory
+  // Remembers the outcome of a step, and looks whether the directory still exists.
+  void note(const Result<>& outcome);
+  [[nodiscard]] Database* database() const { return open_ ? database_.get() : nullptr; }
+  void release_requests();  // at the end of the process
+
+  // StoredCopy
+  void begin(Step step, const catalog::Entry& entry, coordination::Done done) override;
+  [[nodiscard]] bool exists() const override { return exists_; }
+  [[nodiscard]] const std::string& name() const override { return file_.name; }
+  [[nodiscard]] std::string dir() const override { return context_.directory.path_of(id_); }
+  [[nodiscard]] pb::Member applicant() const override;
+  catalog::Copy facts() override;
+  OpenCopy* if_open() override { return open_ ? this : nullptr; }
+  void follow_addresses(const catalog::Status* status) override;
+
+  // OpenCopy
+  [[nodiscard]] log::Scope log_scope() const override { return database_->log_scope(); }
+  [[nodiscard]] bool awaits_restore() const override { return database_->store()->held(); }
+  [[nodiscard]] Index applied() const override { return database_->store()->applied(); }
+  [[nodiscard]] std::string backlog(Index index) const override;
+  [[nodiscard]] bool is_easy_to_transfer(const catalog::NodeId& to) const override;
+  void add_member(const pb::Member& member, coordination::Done done) override;
+  void remove_member(const catalog::NodeId& node, coordination::Done done) override;
+  void check_membership(RaftId raft_id, std::function<void(const Result<bool>&)> done) override;
+  void set_quota(std::uint64_t bytes, std::function<void()> ended) override;
+  void transfer_leadership(const catalog::NodeId& to, std::function<void()> ended) override;
+
+ private:
+  Result<> run(Step step, const catalog::Entry& entry);
   Result<> create(const catalog::Entry& entry, bool found);
   Result<> open(const catalog::Entry& entry);
   Result<> recover(const catalog::Entry& entry);
   Result<> close();
   Result<> trash();
   Result<> remove();  // lets running requests finish first
-  // Remembers the outcome of a step, and looks whether the directory still exists.
-  void note(const Result<>& outcome);
-
-  [[nodiscard]] bool exists() const { return exists_; }
-  [[nodiscard]] const std::string& name() const { return file_.name; }
-  [[nodiscard]] Database* database() const { return open_ ? database_.get() : nullptr; }
-  [[nodiscard]] replica::Member member() const;  // as its group should list it
-  catalog::Copy facts();
-  // Has it dial its members where `main` lists their nodes. `status` may be null.
-  void follow_addresses(const catalog::Status* status);
-
-  // At the end of the process.
-  void release_requests();
-
- private:
   Result<> start(const catalog::Entry& entry, bool found);
   Result<> finish_recovery();
   Result<> shut_down();
-  [[nodiscard]] std::string dir() const { return context_.directory.path_of(id_); }
+  [[nodiscard]] replica::Member member() const;  // as its group should list it
 
   const Context& context_;
+  Workers& workers_;
   const catalog::DatabaseId id_;
   bool exists_ = true, open_ = false, caught_up_ = false, redirected_ = false, damaged_ = false;
   CopyFile file_;

@@ -6,7 +6,7 @@
 #include "base/log.h"
 #include "cluster/peer_call.h"
 #include "cluster/replies.h"
-#include "hosting/calls.h"
+#include "coordination/once.h"
 
 namespace rq::hosting {
 namespace {
@@ -34,7 +34,7 @@ void Monitor::start(const Process& process, Database& main, Databases& databases
          loop_.post([this, request, responder] { serve(request, responder); });
        }});
   main.node().set_stop_check([this](const http::ReplyFn& reply) {
-    const Once<http::TextReply> once([reply](Result<http::TextReply> text) {
+    const coordination::Once<http::TextReply> once([reply](Result<http::TextReply> text) {
       reply(text ? *std::move(text) : cluster::text_reply(503, "[+]node ok\n[+]stop not ok: the node is stopping"));
     });
     loop_.post([this, once] {
@@ -161,7 +161,7 @@ health::Cluster Monitor::recent(std::string_view only) {
 }
 
 void Monitor::survey(std::function<void(const Result<health::Cluster>&)> done) {
-  loop_.post([this, once = Once<health::Cluster>(std::move(done))] {
+  loop_.post([this, once = coordination::Once<health::Cluster>(std::move(done))] {
     const std::vector<replica::Member> members = others();
     const auto finish = [this, once, waiting = std::make_shared<std::size_t>(members.size() + 1)] {
       if (--*waiting == 0)

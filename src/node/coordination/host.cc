@@ -1,19 +1,13 @@
-#include "hosting/host.h"
+#include "coordination/host.h"
 
-#include <atomic>
-#include <future>
-
-#include "base/go_text.h"
 #include "base/log.h"
-#include "cluster/peer_call.h"
-#include "executor/settings.h"
-#include "transaction/transactions.h"
 
-namespace rq::hosting {
+namespace rq::coordination {
 namespace {
 
 using catalog::CopyStep;
 using catalog::DatabaseId;
+using Step = StoredCopy::Step;
 
 constexpr auto kAfterFailedStep = std::chrono::seconds(5);
 constexpr std::chrono::seconds kEmptyTrashEvery{600}, kEmptyTrashSoon{1};
@@ -26,31 +20,24 @@ constexpr auto kApplicantWaits = std::chrono::seconds(3);  // for a leader that 
 
 Host::Slot& Host::add(DatabaseId id) {
   Slot& slot = slots_[id];
-  slot.copy = std::make_unique<LocalCopy>(context_, id);
+  slot.copy = context_.copies.add(id);
   return slot;
 }
 
 Result<bool> Host::load() {
-  RQ_CHECK(context_.directory.remove_unfinished());
-  RQ_TRY(const std::vector<DatabaseId> ids, context_.directory.list());
-  for (const DatabaseId id : ids) {
-    LocalCopy& copy = *add(id).copy;
-    copy.note(copy.load());
-  }
-  return !ids.empty();
+  RQ_TRY(CopyStore::Copies copies, context_.copies.load());
+  for (auto& [id, copy] : copies) slots_[id].copy = std::move(copy);
+  return !copies.empty();
 }
 
-void Host::work(DatabaseId id, const std::string& name, std::function<Result<>(LocalCopy&)> step,
-                std::function<void(const Result<>&)> done) {
+void Host::work(DatabaseId id, const catalog::Entry* entry, Step step, Done done) {
   Slot& slot = slots_.at(id);
   slot.working = true;
   slot.examined = false;
   slot.facts = {
       .recovery = slot.facts.recovery, .learner = slot.facts.learner, .open = true, .error = slot.facts.error};
-  const log::InScope entered(log::Scope::of(name));
-  workers_.post([this, id, &copy = *slot.copy, step = std::move(step), done = std::move(done)] {
-    const Result<> outcome = step(copy);
-    copy.note(outcome);
+  const log::InScope entered(log::Scope::of(entry != nullptr ? entry->name : slot.copy->name()));
+  slot.copy->begin(step, entry != nullptr ? *entry : catalog::Entry(), [this, id, done = std::move(done)](const Result<>& outcome) {
     loop_.post([this, id, outcome, done] {
       Slot& finished = slots_.at(id);
       finished.working = false;
@@ -73,7 +60,7 @@ void Host::pass(const catalog::NodeFacts& facts) {
     }
     // The store rounds the quota, and the rules compare it with the one that was requested.
     if (const catalog::Entry* const entry = facts.catalog.find(id);
-        entry != nullptr && executor::effective_quota(entry->max_bytes) == slot.facts.max_bytes)
+        entry != nullptr && context_.copies.effective_quota(entry->max_bytes) == slot.facts.max_bytes)
       slot.facts.max_bytes = entry->max_bytes;
     fetching += catalog::is_fetching(facts, id, slot.facts) ? 1U : 0U;
     if (!slot.working && slot.copy->exists()) take_step(facts, id, slot);
@@ -82,28 +69,24 @@ void Host::pass(const catalog::NodeFacts& facts) {
     if (slots_.contains(entry.id) || catalog::next_copy_step(facts, entry.id, nullptr, fetching) != CopyStep::Create)
       continue;
     add(entry.id).facts = {.recovery = entry.recovery, .learner = entry.learners.contains(facts.self)};
-    work(entry.id, name, [entry = entry](LocalCopy& copy) { return copy.create(entry, /*found=*/false); });
+    work(entry.id, &entry, Step::Create);
     ++fetching;
   }
-  const bool disk_is_short = context_.process.disk_budget.last().is_short();
+  const bool disk_is_short = context_.copies.disk_is_short();
   if (now() < trash_emptied_at_ + (disk_is_short ? kEmptyTrashSoon : kEmptyTrashEvery) &&
       trash_emptied_at_ != SteadyTime())
     return;
   trash_emptied_at_ = now();
-  workers_.post([this, disk_is_short] {
-    if (const Result<> emptied = context_.directory.empty_trash(context_.process.clock.wall(), disk_is_short); !emptied)
-      log::warn("databases", "cannot empty the trash: " + emptied.error().text());
-  });
+  context_.copies.begin_emptying_trash(disk_is_short);
 }
 
 void Host::take_step(const catalog::NodeFacts& facts, DatabaseId id, Slot& slot) {
   const catalog::Entry* const entry = facts.catalog.find(id);
   const CopyStep step = catalog::next_copy_step(facts, id, &slot.facts, 0);
-  const std::string name = entry != nullptr ? entry->name : slot.copy->name();
   if (entry == nullptr && step == CopyStep::None && facts.status != nullptr && !std::exchange(slot.unlisted, true))
     log::warn(
         "databases",
-        "the catalog does not list the database in " + context_.directory.path_of(id) +
+        "the catalog does not list the database in " + slot.copy->dir() +
             "; it stays closed. Load its db.sqlite into a new database if you need it, then remove the directory");
   slot.released &= step == CopyStep::Release;
   if (!slot.facts.leads) slot.awaited = {};
@@ -114,13 +97,13 @@ void Host::take_step(const catalog::NodeFacts& facts, DatabaseId id, Slot& slot)
   const bool examine = !slot.facts.open && !slot.examined && step == CopyStep::None && entry != nullptr &&
                        now() >= slot.work_at;
   if (step == CopyStep::Close || examine)
-    return work(id, name, &LocalCopy::close,
+    return work(id, entry, Step::Close,
                 [this, id](const Result<>& closed) { slots_.at(id).examined = closed.has_value(); });
   if (now() < slot.work_at) return;
-  if (step == CopyStep::Open) work(id, name, [entry = *entry](LocalCopy& copy) { return copy.open(entry); });
-  if (step == CopyStep::Recover) work(id, name, [entry = *entry](LocalCopy& copy) { return copy.recover(entry); });
-  if (step == CopyStep::Trash) work(id, name, &LocalCopy::trash);
-  if (step == CopyStep::Release) work(id, name, &LocalCopy::remove);
+  if (step == CopyStep::Open) work(id, entry, Step::Open);
+  if (step == CopyStep::Recover) work(id, entry, Step::Recover);
+  if (step == CopyStep::Trash) work(id, entry, Step::Trash);
+  if (step == CopyStep::Release) work(id, entry, Step::Delete);
 }
 
 void Host::ask_leader(const catalog::NodeFacts& facts, const catalog::Entry& entry, Slot& slot, bool join) {
@@ -131,7 +114,7 @@ void Host::ask_leader(const catalog::NodeFacts& facts, const catalog::Entry& ent
   pb::catalog::Applicant& applicant = join ? *call.mutable_join() : *call.mutable_release();
   applicant.set_database(entry.id.value);
   applicant.set_recovery(slot.facts.recovery);
-  cluster::fill(*applicant.mutable_member(), slot.copy->member());
+  *applicant.mutable_member() = slot.copy->applicant();
   slot.calling = true;
   // Every other attempt goes to the most promising node.
   const catalog::NodeId& node = nodes[slot.attempts % 2 == 0 ? 0 : (slot.attempts / 2) % nodes.size()];
@@ -153,29 +136,29 @@ void Host::lead(const catalog::NodeFacts& facts, const catalog::Entry& entry, Sl
                        (step.kind == Kind::Remove && !slot.facts.silent.contains(step.node));
   if (!departs) slot.awaited = {};
   if (step.kind == Kind::None || slot.changing || now() < slot.change_at) return;
-  Database& database = *slot.copy->database();
-  const log::InScope entered(database.log_scope());
-  if (departs && awaits_backlog(database, slot)) return;
+  OpenCopy& copy = *slot.copy->if_open();
+  const log::InScope entered(copy.log_scope());
+  if (departs && awaits_backlog(copy, slot)) return;
   slot.changing = true;
-  const auto done = [this, id = entry.id](const auto& /*result*/) {
+  const auto ended = [this, id = entry.id] {
     loop_.post([this, id] {
       slots_.at(id).changing = false;
       slots_.at(id).change_at = now() + kChangeAgain;
     });
   };
-  if (step.kind == Kind::Transfer) return database.node().step_down(step.node, /*wait=*/true, {}, done);
-  if (step.kind == Kind::SetQuota) return database.store()->propose_quota(entry.max_bytes, done);
+  if (step.kind == Kind::Transfer) return copy.transfer_leadership(step.node, ended);
+  if (step.kind == Kind::SetQuota) return copy.set_quota(entry.max_bytes, ended);
   log::info("databases", "removing node " + step.node + ", which should no longer have a copy");
-  database.remove_member(step.node, done);
+  copy.remove_member(step.node, [ended](const Result<>& /*removed*/) { ended(); });
 }
 
 // A move is not urgent, so it waits for as long as the archive or the receiver of changes needs.
-bool Host::awaits_backlog(Database& database, Slot& slot) {
+bool Host::awaits_backlog(const OpenCopy& copy, Slot& slot) {
   if (!slot.awaited) {
-    slot.awaited = database.store()->applied();
+    slot.awaited = copy.applied();
     slot.complain_at = now() + kFirstComplaint;
   }
-  const std::string backlog = database.backlog(slot.awaited, cluster::Handover::Membership);
+  const std::string backlog = copy.backlog(slot.awaited);
   if (backlog.empty()) {
     slot.awaited = {};
   } else if (now() >= slot.complain_at) {
@@ -185,10 +168,10 @@ bool Host::awaits_backlog(Database& database, Slot& slot) {
   return !backlog.empty();
 }
 
-Database* Host::led(DatabaseId id) const {
+OpenCopy* Host::led(DatabaseId id) const {
   const auto slot = slots_.find(id);
   return slot == slots_.end() || slot->second.working || !slot->second.facts.leads ? nullptr
-                                                                                   : slot->second.copy->database();
+                                                                                   : slot->second.copy->if_open();
 }
 
 void Host::found(const catalog::NodeFacts& facts, DatabaseId id, const Calls::Reply& reply) {
@@ -198,7 +181,7 @@ void Host::found(const catalog::NodeFacts& facts, DatabaseId id, const Calls::Re
     return reply(fail(Errc::BadRequest, "the database is not to be founded on this node"));
   add(id);
   work(
-      id, entry->name, [entry = *entry](LocalCopy& copy) { return copy.create(entry, /*found=*/true); },
+      id, entry, Step::Found,
       [reply](const Result<>& outcome) { reply(outcome ? Result<Calls::Response>() : fail(outcome.error())); });
 }
 
@@ -207,41 +190,32 @@ void Host::serve_applicant(const catalog::NodeFacts& facts, const Calls::Call& c
   const pb::catalog::Applicant& applicant = call.has_join() ? call.join() : call.release();
   const DatabaseId id{applicant.database()};
   const catalog::Entry* const entry = facts.catalog.find(id);
-  Database* const database = led(id);
-  if (database == nullptr || entry == nullptr) return reply(fail(Errc::NotLeader));
-  const Result<replica::Member> member = replica::decode_member(applicant.member().SerializeAsString());
-  if (!member || member->node_id != sender) return reply(fail(Errc::BadRequest, "malformed RPC request"));
+  OpenCopy* const copy = led(id);
+  if (copy == nullptr || entry == nullptr) return reply(fail(Errc::NotLeader));
+  const pb::Member& member = applicant.member();
+  if (member.raft_id() == 0 || member.node_id() != sender) return reply(fail(Errc::BadRequest, "malformed RPC request"));
   const catalog::Copy& own = slots_.at(id).facts;
-  const bool admitted = catalog::admits(*entry, own, sender, member->read_replica, applicant.recovery());
+  const bool admitted = catalog::admits(*entry, own, sender, member.read_replica(), applicant.recovery());
   // A late request of a copy that has been deleted since would replace its successor.
   const bool same_entry = entry->changed <= call.version() && call.version() <= facts.catalog.version;
   if (!same_entry || own.recovery != applicant.recovery() || admitted != call.has_join())
     return reply(fail(Errc::Busy, "the two nodes have different versions of the catalog"));
   if (call.has_join())
-    return database->add_member(
-        *member, [reply](const Result<>& joined) { reply(joined ? Result<Calls::Response>() : fail(joined.error())); });
+    return copy->add_member(
+        member, [reply](const Result<>& joined) { reply(joined ? Result<Calls::Response>() : fail(joined.error())); });
   // The empty change commits after any that may still add the copy.
-  database->attach({}, [reply, &view = database->node().view(), raft_id = member->raft_id](const Result<>& committed) {
-    if (!committed) return reply(fail(committed.error()));
-    reply(view.conf().contains(raft_id) ? fail(Errc::Busy, "the copy is still a member") : Result<Calls::Response>());
+  copy->check_membership(RaftId{member.raft_id()}, [reply](const Result<bool>& is_member) {
+    if (!is_member) return reply(fail(is_member.error()));
+    reply(*is_member ? fail(Errc::Busy, "the copy is still a member") : Result<Calls::Response>());
   });
 }
 
 void Host::balance(DatabaseId id, const catalog::NodeId& to) {
-  Database* const database = led(id);
-  if (database == nullptr || database->store()->held() || database->store()->transactions().stats().open != 0 ||
-      database->store()->running_entry())
-    return;
-  const replica::View view = database->store()->raft_view();
-  const replica::Member* const member = view.record.members.find_node(to);
-  if (member == nullptr || database->transport().heard_at(member->raft_id).empty()) return;
-  const auto peer = std::ranges::find(view.peers, member->raft_id, &raft::PeerStatus::id);
-  if (peer == view.peers.end() || !replica::has_caught_up(*peer, {.last_index = view.last_index})) return;
-  // Only this node may be able to archive the entries from before the last member joined.
-  if (!database->backlog(view.conf_index, cluster::Handover::Leadership).empty()) return;
-  const log::InScope entered(database->log_scope());
+  OpenCopy* const copy = led(id);
+  if (copy == nullptr || !copy->is_easy_to_transfer(to)) return;
+  const log::InScope entered(copy->log_scope());
   log::info("databases", "transferring the leadership to node " + to + ", which leads fewer databases");
-  database->node().step_down(to, /*wait=*/false, {}, [](http::TextReply&&) {});
+  copy->transfer_leadership(to, nullptr);
 }
 
 std::map<DatabaseId, catalog::Copy> Host::copies() const {
@@ -250,36 +224,18 @@ std::map<DatabaseId, catalog::Copy> Host::copies() const {
   return out;
 }
 
-std::map<DatabaseId, std::weak_ptr<Database>> Host::databases() const {
-  std::map<DatabaseId, std::weak_ptr<Database>> out;
+std::map<DatabaseId, OpenCopy*> Host::open_copies() const {
+  std::map<DatabaseId, OpenCopy*> out;
   for (const auto& [id, slot] : slots_)
-    if (Database* const database = slot.working ? nullptr : slot.copy->database()) out.emplace(id, database->pin());
+    if (OpenCopy* const copy = slot.working ? nullptr : slot.copy->if_open()) out.emplace(id, copy);
   return out;
 }
 
-void Host::for_all_at_once(const std::function<void(Database&)>& step) {
-  std::vector<std::future<void>> running;
-  for (const auto& [id, slot] : slots_)
-    if (Database* const database = slot.copy->database())
-      running.push_back(
-          std::async(std::launch::async, log::in_scope(database->log_scope(), [&step, database] { step(*database); })));
+std::vector<StoredCopy*> Host::stored_copies() const {
+  std::vector<StoredCopy*> out;
+  out.reserve(slots_.size());
+  for (const auto& [id, slot] : slots_) out.push_back(slot.copy.get());
+  return out;
 }
 
-bool Host::wind_down(std::chrono::milliseconds flush_time) {
-  workers_.stop();
-  std::atomic<bool> flushed{true};
-  for_all_at_once([&flushed, flush_time](Database& database) {
-    if (!database.flush_queue(flush_time)) flushed = false;
-    database.step_down();
-    database.interrupt();
-  });
-  return flushed;
-}
-
-void Host::close() { for_all_at_once(&Database::close); }
-
-void Host::release_requests() {
-  for (const auto& [id, slot] : slots_) slot.copy->release_requests();
-}
-
-}  // namespace rq::hosting
+}  // namespace rq::coordination

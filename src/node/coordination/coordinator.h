@@ -12,20 +12,20 @@
 #include <optional>
 #include <string>
 
-#include "hosting/calls.h"
-#include "hosting/database.h"
+#include "coordination/calls.h"
 
-namespace rq::hosting {
+namespace rq::coordination {
 
 class Coordinator {
  public:
-  Coordinator(const Process& process, Database& main, Calls& calls, Loop& loop)
-      : process_(process), main_(main), calls_(calls), loop_(loop) {}
+  Coordinator(const Context& context, Calls& calls, Loop& loop)
+      : context_(context), main_(context.main), calls_(calls), loop_(loop) {}
 
   // `catalog`: the newest that this node knows.
   void serve(const catalog::Catalog& catalog, const Calls::Call& call, const catalog::NodeId& sender,
              const Calls::Reply& reply);
   void pass(const catalog::Catalog& catalog);
+  [[nodiscard]] const catalog::Observed& observed() const { return observed_; }
 
  private:
   struct Waiter {
@@ -55,10 +55,10 @@ class Coordinator {
   void committed(const catalog::Catalog& before, const catalog::Catalog& next, const Result<>& result);
   void found(const catalog::Catalog& catalog, const catalog::Entry& entry);
   void remove_nodes(const catalog::Catalog& catalog);
-  [[nodiscard]] SteadyTime now() const { return process_.clock.now(); }
+  [[nodiscard]] SteadyTime now() const { return context_.clock.now(); }
 
-  const Process& process_;
-  Database& main_;
+  const Context& context_;
+  MainGroup& main_;
   Calls& calls_;
   Loop& loop_;
   Term term_;  // in which the members below were collected; 0: this node is not the leader
@@ -72,4 +72,4 @@ class Coordinator {
   bool committing_ = false;
 };
 
-}  // namespace rq::hosting
+}  // namespace rq::coordination

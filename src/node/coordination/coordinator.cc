@@ -1,12 +1,11 @@
-#include "hosting/coordinator.h"
+#include "coordination/coordinator.h"
 
 #include "base/go_text.h"
 #include "base/log.h"
 #include "catalog/coordinator_rules.h"
 #include "catalog/placement_rules.h"
-#include "executor/settings.h"
 
-namespace rq::hosting {
+namespace rq::coordination {
 namespace {
 
 using catalog::Catalog;
@@ -40,8 +39,7 @@ void log_changes(const Catalog& before, const Catalog& next) {
 }  // namespace
 
 bool Coordinator::leads() {
-  const replica::View view = main_.store()->raft_view();
-  const Term term = view.role == raft::Role::Leader && view.own_term_committed ? view.term : Term{};
+  const Term term = main_.leading_term();
   if (term == std::exchange(term_, term)) return static_cast<bool>(term);
   // The sender retries after NotLeader. A repeated drop could meet a new database of that name.
   for (const Waiter& waiter : std::exchange(waiters_, {}))
@@ -56,14 +54,12 @@ bool Coordinator::leads() {
 
 void Coordinator::observe(const Catalog& catalog) {
   if (catalog.version == 0) collecting_since_ = now();  // nobody reports yet
-  const cluster::View& view = main_.node().view();
   catalog::Nodes connected;
-  observed_.cluster_id = view.cluster_id();
+  observed_.cluster_id = main_.cluster_id();
   observed_.members.clear();
-  for (const replica::Member& member : view.members()) {
-    observed_.members[member.node_id] = {member.raft_id, !member.read_replica};
-    if (member.raft_id == view.self().raft_id || !main_.transport().heard_at(member.raft_id).empty())
-      connected.insert(member.node_id);
+  for (const MainGroup::Member& member : main_.members()) {
+    observed_.members[member.node] = {member.raft_id, member.voter};
+    if (member.connected) connected.insert(member.node);
   }
   std::erase_if(observed_.reports, [&](const auto& one) {
     return !connected.contains(one.first) || now() - reported_[one.first] > kReportValid;
@@ -162,16 +158,16 @@ bool Coordinator::finish(const Catalog& catalog, const Waiter& waiter) {
 Result<Catalog> Coordinator::decide(const Catalog& catalog, const catalog::Request& request) {
   if (catalog.version == 0 && request.kind != Kind::Create)
     return fail(Errc::NotFound, "no such database: " + request.name);
-  if (executor::apply_rules(main_.store()->settings()) < executor::kDatabases)
+  if (!main_.supports_databases())
     return fail(Errc::Busy, "databases cannot be created until all nodes of the cluster have been upgraded");
   // An empty database could take the name of one that is yet to be restored.
-  if (request.kind == Kind::Create && !request.restore && main_.store()->held())
+  if (request.kind == Kind::Create && !request.restore && main_.awaits_restore())
     return fail(Errc::Busy, "databases cannot be created while the cluster is being restored");
   // The nodes begin to report when there is a catalog.
   if (catalog.version == 0) return Catalog{.version = 1, .cluster_id = observed_.cluster_id};
   return catalog::decide(
       catalog, observed_, request,
-      {catalog::DatabaseId{process_.rng.next() | 1}, unix_ms(process_.clock.wall()), process_.options.fk});
+      {catalog::DatabaseId{context_.rng.next() | 1}, unix_ms(context_.clock.wall()), context_.options.foreign_keys});
 }
 
 // These requests treat a database without a leader as failed, but a healthy one also has none during a transfer.
@@ -191,7 +187,7 @@ void Coordinator::change_catalog(const Catalog& catalog) {
     if (const catalog::Entry* const entry = catalog.find(id);
         entry != nullptr && entry->state == catalog::State::Creating)
       forget(next, id);
-  next = next != catalog ? numbered(catalog, std::move(next)) : next_catalog(catalog, observed_, process_.rng.next());
+  next = next != catalog ? numbered(catalog, std::move(next)) : next_catalog(catalog, observed_, context_.rng.next());
   if (next.version != catalog.version) return commit(catalog, next);
   if (waiters_.empty()) unfounded_.clear();
   for (auto waiter = waiters_.begin(); waiter != waiters_.end();) {
@@ -217,7 +213,7 @@ void Coordinator::change_catalog(const Catalog& catalog) {
 
 void Coordinator::commit(const Catalog& before, const Catalog& next) {
   committing_ = true;
-  main_.attach(
+  main_.commit(
       {next.version, std::make_shared<const std::string>(encode(next))},
       [this, before, next](const Result<>& result) { loop_.post([=, this] { committed(before, next, result); }); });
 }
@@ -267,4 +263,4 @@ void Coordinator::remove_nodes(const Catalog& catalog) {
   }
 }
 
-}  // namespace rq::hosting
+}  // namespace rq::coordination

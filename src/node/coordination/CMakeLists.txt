@@ -1,0 +1,1 @@
+component(coordination COLD DEPS base catalog)

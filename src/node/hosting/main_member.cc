@@ -1,0 +1,83 @@
+#include "hosting/main_member.h"
+
+#include <algorithm>
+
+#include "cluster/peer_call.h"
+#include "executor/settings.h"
+
+namespace rq::hosting {
+
+using coordination::Calls;
+
+void MainMember::listen(coordination::Agent& agent) {
+  const auto receive = [this, &agent](Calls::Call& call, const cluster::PeerDoor::Responder& responder) {
+    const std::vector<replica::Member> all = main_.node().view().members();
+    const auto sender = std::ranges::find(all, RaftId{call.reader().raft_id()}, &replica::Member::raft_id);
+    if (sender == all.end()) return responder->reply(fail(Errc::Unauthorized));
+    agent.receive(std::move(call), sender->node_id, Calls::Reply([responder](const Result<Calls::Response>& response) {
+                    responder->reply(response ? Result<std::string>(response->SerializeAsString())
+                                              : fail(response.error()));
+                  }));
+  };
+  main_.node().door().add<Calls::Call>({.type = transport::CallType::Databases, .serve = receive});
+  main_.node().set_observer([&agent] { agent.main_changed(); });
+}
+
+void MainMember::send(const catalog::NodeId& node, Calls::Call call, std::chrono::nanoseconds timeout,
+                      std::function<void(Result<Calls::Response>)> done) {
+  database::Node& main = main_.node();
+  const std::vector<replica::Member> all = main.view().members();
+  const auto member = std::ranges::find(all, node, &replica::Member::node_id);
+  if (member == all.end()) return done(fail(Errc::Unreachable, "node " + node + " is not a member"));
+  cluster::fill(*call.mutable_reader(), main.view());
+  main.transport().call(member->raft_addr, transport::CallType::Databases, call.SerializeAsString(),
+                        main.clock().now() + timeout, [done = std::move(done)](const Result<std::string>& bytes) {
+                          if (!bytes) return done(fail(bytes.error()));
+                          Calls::Response response;
+                          if (!response.ParseFromString(*bytes))
+                            return done(fail(Errc::Internal, "malformed RPC response"));
+                          done(std::move(response));
+                        });
+}
+
+std::vector<MainMember::Member> MainMember::members() const {
+  const cluster::View& view = main_.node().view();
+  std::vector<Member> out;
+  for (const replica::Member& member : view.members())
+    out.push_back(
+        {.node = member.node_id,
+         .raft_id = member.raft_id,
+         .voter = !member.read_replica,
+         .connected = member.raft_id == view.self().raft_id || !main_.transport().heard_at(member.raft_id).empty()});
+  return out;
+}
+
+std::optional<catalog::NodeId> MainMember::leader() const {
+  const std::optional<cluster::View::Leader> known = main_.node().view().leader();
+  if (!known) return std::nullopt;
+  return known->self ? self() : known->member.node_id;
+}
+
+Term MainMember::leading_term() const {
+  const replica::View view = main_.store()->raft_view();
+  return view.role == raft::Role::Leader && view.own_term_committed ? view.term : Term{};
+}
+
+MainMember::EncodedCatalog MainMember::applied_catalog() const {
+  const replica::Attachment attachment = main_.node().record().attachment;
+  return {attachment.version, attachment.value};
+}
+
+bool MainMember::supports_databases() const {
+  return executor::apply_rules(main_.store()->settings()) >= executor::kDatabases;
+}
+
+void MainMember::commit(EncodedCatalog catalog, coordination::Done done) {
+  main_.attach({catalog.version, std::move(catalog.bytes)}, std::move(done));
+}
+
+void MainMember::remove_member(const catalog::NodeId& node, coordination::Done done) {
+  main_.remove_member(node, std::move(done));
+}
+
+}  // namespace rq::hosting
