@@ -25,7 +25,8 @@ bool awaits_coordinator(Errc code) {
 
 Agent::Agent(Context context, Publish publish)
     : context_(std::move(context)), main_(context_.main), publish_(std::move(publish)),
-      loop_({.name = "databases", .scheduler = context_.scheduler, .on_exception = Loop::OnException::Restart}, [this] { return pass() - now(); }),
+      loop_({.name = "databases", .scheduler = context_.scheduler, .on_exception = Loop::OnException::Restart},
+            [this] { return pass() - now(); }),
       calls_(context_, loop_,
              [this](const auto& call, const auto& sender, const auto& reply) { serve(call, sender, reply); }),
       host_(context_, calls_, loop_), coordinator_(context_, calls_, loop_) {
@@ -171,13 +172,15 @@ std::string Agent::missing(const Snapshot& state, const OpenCopies& open) const 
     const bool elects = entry.state != catalog::State::Lost && entry.wants(main_.self()) &&
                         status_->group(entry.id) == nullptr && now() < settled_at_ + catalog::kPatience;
     if (elects || is_missing(facts(), entry, copy == state.copies.end() ? nullptr : &copy->second)) names.insert(name);
-    if (const auto running = open.find(entry.id); running != open.end() && running->second->awaits_restore()) names.insert(name);
+    if (const auto running = open.find(entry.id); running != open.end() && running->second->awaits_restore())
+      names.insert(name);
   }
   return catalog::listed(names);
 }
 
 void Agent::publish() {
-  Snapshot next{.catalog = catalog_, .status = status_, .copies = host_.copies(), .current = now() - status_at_ < kStatusValid};
+  Snapshot next{
+      .catalog = catalog_, .status = status_, .copies = host_.copies(), .current = now() - status_at_ < kStatusValid};
   const OpenCopies open = host_.open_copies();
   std::string missing = ready_ ? "" : this->missing(next, open);
   publish_(std::move(next), open);
@@ -234,7 +237,7 @@ void Agent::refresh(std::function<void(Result<>)> done) {
 }
 
 void Agent::request(const catalog::Request& request, std::chrono::nanoseconds timeout,
-                      std::function<void(Result<Outcome>)> done) {
+                    std::function<void(Result<Outcome>)> done) {
   if (!started_) return done(fail(Errc::NotOpen));
   Calls::Call call;
   catalog::fill(*call.mutable_request(), request);

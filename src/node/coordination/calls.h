@@ -19,7 +19,8 @@ class Calls {
   using Reply = Once<Response>;
   using Handler = std::function<void(const Call& call, const catalog::NodeId& sender, const Reply& reply)>;
 
-  Calls(const Context& context, Loop& loop, Handler handler) : context_(context), loop_(loop), handler_(std::move(handler)) {}
+  Calls(const Context& context, Loop& loop, Handler handler)
+      : context_(context), loop_(loop), handler_(std::move(handler)) {}
 
   // Errors: those of the handler and of Network::send().
   void send(const catalog::NodeId& node, Call call, std::chrono::nanoseconds timeout,

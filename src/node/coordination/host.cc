@@ -1,5 +1,6 @@
 #include "coordination/host.h"
 
+#include "base/assert.h"
 #include "base/log.h"
 
 namespace rq::coordination {
@@ -32,29 +33,30 @@ Result<bool> Host::load() {
 
 void Host::work(DatabaseId id, const catalog::Entry* entry, Step step, Done done) {
   Slot& slot = slots_.at(id);
-  slot.working = true;
-  slot.examined = false;
+  RQ_ASSERT(!slot.is_working());
+  slot.files = Files::Working;
   slot.facts = {
       .recovery = slot.facts.recovery, .learner = slot.facts.learner, .open = true, .error = slot.facts.error};
   const log::InScope entered(log::Scope::of(entry != nullptr ? entry->name : slot.copy->name()));
-  slot.copy->begin(step, entry != nullptr ? *entry : catalog::Entry(), [this, id, done = std::move(done)](const Result<>& outcome) {
-    loop_.post([this, id, outcome, done] {
-      Slot& finished = slots_.at(id);
-      finished.working = false;
-      finished.work_at = outcome ? SteadyTime() : now() + kAfterFailedStep;
-      if (done) done(outcome);
-    });
-  });
+  slot.copy->begin(step, entry != nullptr ? *entry : catalog::Entry(),
+                   [this, id, step, done = std::move(done)](const Result<>& outcome) {
+                     loop_.post([this, id, step, outcome, done] {
+                       Slot& finished = slots_.at(id);
+                       finished.files = step == Step::Close && outcome ? Files::Examined : Files::Idle;
+                       finished.work_at = outcome ? SteadyTime() : now() + kAfterFailedStep;
+                       if (done) done(outcome);
+                     });
+                   });
 }
 
 void Host::pass(const catalog::NodeFacts& facts) {
   std::erase_if(slots_, [this](const auto& one) {
     const Slot& slot = one.second;
-    return !slot.working && !slot.calling && !slot.changing && !slot.copy->exists() && now() >= slot.work_at;
+    return !slot.is_busy() && !slot.copy->exists() && now() >= slot.work_at;
   });
   std::size_t fetching = 0;
   for (auto& [id, slot] : slots_) {
-    if (!slot.working) {
+    if (!slot.is_working()) {
       slot.copy->follow_addresses(facts.status);
       slot.facts = slot.copy->facts();
     }
@@ -63,7 +65,7 @@ void Host::pass(const catalog::NodeFacts& facts) {
         entry != nullptr && context_.copies.effective_quota(entry->max_bytes) == slot.facts.max_bytes)
       slot.facts.max_bytes = entry->max_bytes;
     fetching += catalog::is_fetching(facts, id, slot.facts) ? 1U : 0U;
-    if (!slot.working && slot.copy->exists()) take_step(facts, id, slot);
+    if (!slot.is_working() && slot.copy->exists()) take_step(facts, id, slot);
   }
   for (const auto& [name, entry] : facts.catalog.databases) {
     if (slots_.contains(entry.id) || catalog::next_copy_step(facts, entry.id, nullptr, fetching) != CopyStep::Create)
@@ -83,22 +85,21 @@ void Host::pass(const catalog::NodeFacts& facts) {
 void Host::take_step(const catalog::NodeFacts& facts, DatabaseId id, Slot& slot) {
   const catalog::Entry* const entry = facts.catalog.find(id);
   const CopyStep step = catalog::next_copy_step(facts, id, &slot.facts, 0);
-  if (entry == nullptr && step == CopyStep::None && facts.status != nullptr && !std::exchange(slot.unlisted, true))
+  if (entry == nullptr && step == CopyStep::None && facts.status != nullptr &&
+      !std::exchange(slot.warned_unlisted, true))
     log::warn(
         "databases",
         "the catalog does not list the database in " + slot.copy->dir() +
             "; it stays closed. Load its db.sqlite into a new database if you need it, then remove the directory");
-  slot.released &= step == CopyStep::Release;
-  if (!slot.facts.leads) slot.awaited = {};
+  if (slot.application == Application::Released && step != CopyStep::Release) slot.application = Application::Idle;
+  if (!slot.facts.leads) slot.stop_awaiting_backlog();
   if (entry != nullptr && slot.facts.leads) lead(facts, *entry, slot);
-  if (step == CopyStep::Join || (step == CopyStep::Release && !slot.released))
+  if (step == CopyStep::Join || (step == CopyStep::Release && slot.application != Application::Released))
     return ask_leader(facts, *entry, slot, step == CopyStep::Join);
   // A recovery compares the ends of the logs, so it must not take a copy for empty that was only never looked at.
-  const bool examine = !slot.facts.open && !slot.examined && step == CopyStep::None && entry != nullptr &&
-                       now() >= slot.work_at;
-  if (step == CopyStep::Close || examine)
-    return work(id, entry, Step::Close,
-                [this, id](const Result<>& closed) { slots_.at(id).examined = closed.has_value(); });
+  const bool examine = !slot.facts.open && slot.files != Files::Examined && step == CopyStep::None &&
+                       entry != nullptr && now() >= slot.work_at;
+  if (step == CopyStep::Close || examine) return work(id, entry, Step::Close);
   if (now() < slot.work_at) return;
   if (step == CopyStep::Open) work(id, entry, Step::Open);
   if (step == CopyStep::Recover) work(id, entry, Step::Recover);
@@ -108,21 +109,20 @@ void Host::take_step(const catalog::NodeFacts& facts, DatabaseId id, Slot& slot)
 
 void Host::ask_leader(const catalog::NodeFacts& facts, const catalog::Entry& entry, Slot& slot, bool join) {
   const std::vector<catalog::NodeId> nodes = catalog::nodes_to_ask(facts, entry);
-  if (slot.calling || slot.facts.leads || nodes.empty() || now() < slot.call_at) return;
+  if (slot.application == Application::InFlight || slot.facts.leads || nodes.empty() || now() < slot.call_at) return;
   Calls::Call call;
   call.set_version(facts.catalog.version);
   pb::catalog::Applicant& applicant = join ? *call.mutable_join() : *call.mutable_release();
   applicant.set_database(entry.id.value);
   applicant.set_recovery(slot.facts.recovery);
   *applicant.mutable_member() = slot.copy->applicant();
-  slot.calling = true;
+  slot.application = Application::InFlight;
   // Every other attempt goes to the most promising node.
   const catalog::NodeId& node = nodes[slot.attempts % 2 == 0 ? 0 : (slot.attempts / 2) % nodes.size()];
   calls_.send(node, std::move(call), kApplicantWaits,
               [this, id = entry.id, join](const Result<Calls::Response>& response) {
                 Slot& asked = slots_.at(id);
-                asked.calling = false;
-                asked.released = response && !join;
+                asked.application = response && !join ? Application::Released : Application::Idle;
                 asked.attempts = response ? 0 : asked.attempts + 1;
                 asked.call_at = now() + (response || asked.attempts > 50 ? kAskLater : kAskSoon);
               });
@@ -134,15 +134,15 @@ void Host::lead(const catalog::NodeFacts& facts, const catalog::Entry& entry, Sl
   // A member that does not respond has nothing to give.
   const bool departs = step.kind == Kind::Transfer ||
                        (step.kind == Kind::Remove && !slot.facts.silent.contains(step.node));
-  if (!departs) slot.awaited = {};
-  if (step.kind == Kind::None || slot.changing || now() < slot.change_at) return;
+  if (!departs) slot.stop_awaiting_backlog();
+  if (step.kind == Kind::None || slot.change == Change::InFlight || now() < slot.change_at) return;
   OpenCopy& copy = *slot.copy->if_open();
   const log::InScope entered(copy.log_scope());
   if (departs && awaits_backlog(copy, slot)) return;
-  slot.changing = true;
+  slot.change = Change::InFlight;
   const auto ended = [this, id = entry.id] {
     loop_.post([this, id] {
-      slots_.at(id).changing = false;
+      slots_.at(id).change = Change::Idle;
       slots_.at(id).change_at = now() + kChangeAgain;
     });
   };
@@ -154,13 +154,14 @@ void Host::lead(const catalog::NodeFacts& facts, const catalog::Entry& entry, Sl
 
 // A move is not urgent, so it waits for as long as the archive or the receiver of changes needs.
 bool Host::awaits_backlog(const OpenCopy& copy, Slot& slot) {
-  if (!slot.awaited) {
+  if (slot.change != Change::AwaitingBacklog || !slot.awaited) {
+    slot.change = Change::AwaitingBacklog;
     slot.awaited = copy.applied();
     slot.complain_at = now() + kFirstComplaint;
   }
   const std::string backlog = copy.backlog(slot.awaited);
   if (backlog.empty()) {
-    slot.awaited = {};
+    slot.change = Change::Idle;
   } else if (now() >= slot.complain_at) {
     slot.complain_at = now() + kComplainEvery;
     log::warn("databases", "the move of this database is waiting, because " + backlog);
@@ -170,8 +171,8 @@ bool Host::awaits_backlog(const OpenCopy& copy, Slot& slot) {
 
 OpenCopy* Host::led(DatabaseId id) const {
   const auto slot = slots_.find(id);
-  return slot == slots_.end() || slot->second.working || !slot->second.facts.leads ? nullptr
-                                                                                   : slot->second.copy->if_open();
+  return slot == slots_.end() || slot->second.is_working() || !slot->second.facts.leads ? nullptr
+                                                                                        : slot->second.copy->if_open();
 }
 
 void Host::found(const catalog::NodeFacts& facts, DatabaseId id, const Calls::Reply& reply) {
@@ -180,9 +181,8 @@ void Host::found(const catalog::NodeFacts& facts, DatabaseId id, const Calls::Re
       slots_.contains(id))
     return reply(fail(Errc::BadRequest, "the database is not to be founded on this node"));
   add(id);
-  work(
-      id, entry, Step::Found,
-      [reply](const Result<>& outcome) { reply(outcome ? Result<Calls::Response>() : fail(outcome.error())); });
+  work(id, entry, Step::Found,
+       [reply](const Result<>& outcome) { reply(outcome ? Result<Calls::Response>() : fail(outcome.error())); });
 }
 
 void Host::serve_applicant(const catalog::NodeFacts& facts, const Calls::Call& call, const catalog::NodeId& sender,
@@ -193,7 +193,8 @@ void Host::serve_applicant(const catalog::NodeFacts& facts, const Calls::Call& c
   OpenCopy* const copy = led(id);
   if (copy == nullptr || entry == nullptr) return reply(fail(Errc::NotLeader));
   const pb::Member& member = applicant.member();
-  if (member.raft_id() == 0 || member.node_id() != sender) return reply(fail(Errc::BadRequest, "malformed RPC request"));
+  if (member.raft_id() == 0 || member.node_id() != sender)
+    return reply(fail(Errc::BadRequest, "malformed RPC request"));
   const catalog::Copy& own = slots_.at(id).facts;
   const bool admitted = catalog::admits(*entry, own, sender, member.read_replica(), applicant.recovery());
   // A late request of a copy that has been deleted since would replace its successor.
@@ -227,7 +228,7 @@ std::map<DatabaseId, catalog::Copy> Host::copies() const {
 std::map<DatabaseId, OpenCopy*> Host::open_copies() const {
   std::map<DatabaseId, OpenCopy*> out;
   for (const auto& [id, slot] : slots_)
-    if (OpenCopy* const copy = slot.working ? nullptr : slot.copy->if_open()) out.emplace(id, copy);
+    if (OpenCopy* const copy = slot.is_working() ? nullptr : slot.copy->if_open()) out.emplace(id, copy);
   return out;
 }
 

@@ -16,8 +16,7 @@ namespace rq::coordination {
 
 class Host {
  public:
-  Host(const Context& context, Calls& calls, Loop& loop)
-      : context_(context), calls_(calls), loop_(loop) {}
+  Host(const Context& context, Calls& calls, Loop& loop) : context_(context), calls_(calls), loop_(loop) {}
 
   Result<bool> load();  // finds the copies; false: there are none. Before the loop runs
   void pass(const catalog::NodeFacts& facts);
@@ -33,19 +32,48 @@ class Host {
   void balance(catalog::DatabaseId id, const catalog::NodeId& to);  // transfers the leadership if that disturbs nobody
 
  private:
+  // A copy has three activities, which may overlap. The slot stays while any of them is in progress, so their callbacks
+  // always find it.
+  enum class Files : std::uint8_t {
+    Idle,      // open, or closed with the end of its log unknown
+    Working,   // a step is in progress, and `copy` must not be used
+    Examined,  // the last step was a successful Close, so `facts` has the end of its log
+  };
+  enum class Application : std::uint8_t {  // to the group's leader, to join or to be released
+    Idle,
+    InFlight,
+    Released,  // the leader has confirmed that it is no member, and the rules have wanted Release ever since
+  };
+  enum class Change : std::uint8_t {  // that it makes as the leader
+    Idle,
+    AwaitingBacklog,  // it leads, and the rules have wanted a responsive member to go ever since
+    InFlight,
+  };
   struct Slot {
-    std::unique_ptr<StoredCopy> copy;
-    catalog::Copy facts;
-    bool working = false;   // a worker has `copy`
-    bool calling = false;   // a request to join or to be released is in flight
-    bool changing = false;  // a change that it makes as the leader
-    bool released = false;  // the group has confirmed that it is no member
-    bool examined = false;  // it has been closed since it was last opened, so `facts` has the end of its log
-    bool unlisted = false;  // the operator has been told
-    SteadyTime work_at, call_at, change_at;  // not before
-    std::size_t attempts = 0;
-    Index awaited;           // what the leader's backlog must reach before a member goes; 0: nothing is awaited
-    SteadyTime complain_at;  // about that
+    std::unique_ptr<StoredCopy> copy;  // never null
+    catalog::Copy facts;               // as of the last pass; while Working, it is open and leads nothing
+
+    Files files = Files::Idle;
+    SteadyTime work_at;  // after a failed step, the only one before this time is a Close that the rules demand
+
+    Application application = Application::Idle;
+    SteadyTime call_at;        // no application is sent earlier
+    std::size_t attempts = 0;  // applications that have failed since the last success
+
+    Change change = Change::Idle;
+    SteadyTime change_at;    // no change begins earlier
+    Index awaited;           // while AwaitingBacklog: what the backlog must reach
+    SteadyTime complain_at;  // while AwaitingBacklog: when the next warning is due
+
+    bool warned_unlisted = false;  // the warning that the catalog does not list it has been logged; never reset
+
+    [[nodiscard]] bool is_working() const { return files == Files::Working; }
+    [[nodiscard]] bool is_busy() const {
+      return is_working() || application == Application::InFlight || change == Change::InFlight;
+    }
+    void stop_awaiting_backlog() {
+      if (change == Change::AwaitingBacklog) change = Change::Idle;
+    }
   };
 
   Slot& add(catalog::DatabaseId id);

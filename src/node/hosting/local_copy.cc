@@ -29,13 +29,20 @@ void LocalCopy::begin(Step step, const catalog::Entry& entry, coordination::Done
 
 Result<> LocalCopy::run(Step step, const catalog::Entry& entry) {
   switch (step) {
-    case Step::Create: return create(entry, /*found=*/false);
-    case Step::Found: return create(entry, /*found=*/true);
-    case Step::Open: return open(entry);
-    case Step::Recover: return recover(entry);
-    case Step::Close: return close();
-    case Step::Trash: return trash();
-    case Step::Delete: return remove();
+    case Step::Create:
+      return create(entry, /*found=*/false);
+    case Step::Found:
+      return create(entry, /*found=*/true);
+    case Step::Open:
+      return open(entry);
+    case Step::Recover:
+      return recover(entry);
+    case Step::Close:
+      return close();
+    case Step::Trash:
+      return trash();
+    case Step::Delete:
+      return remove();
   }
   return fail(Errc::Internal);
 }

@@ -28,7 +28,8 @@ class LocalCopy final : public coordination::StoredCopy, public coordination::Op
     DatabaseDirectory& directory;
     std::function<void()> changed;  // its members or its leader; any thread
   };
-  LocalCopy(const Context& context, Workers& workers, catalog::DatabaseId id) : context_(context), workers_(workers), id_(id) {}
+  LocalCopy(const Context& context, Workers& workers, catalog::DatabaseId id)
+      : context_(context), workers_(workers), id_(id) {}
 
   Result<> load();  // of an existing directory
   // Remembers the outcome of a step, and looks whether the directory still exists.

@@ -14,10 +14,10 @@ void MainMember::listen(coordination::Agent& agent) {
     const std::vector<replica::Member> all = main_.node().view().members();
     const auto sender = std::ranges::find(all, RaftId{call.reader().raft_id()}, &replica::Member::raft_id);
     if (sender == all.end()) return responder->reply(fail(Errc::Unauthorized));
-    agent.receive(std::move(call), sender->node_id, Calls::Reply([responder](const Result<Calls::Response>& response) {
-                    responder->reply(response ? Result<std::string>(response->SerializeAsString())
-                                              : fail(response.error()));
-                  }));
+    agent.receive(
+        std::move(call), sender->node_id, Calls::Reply([responder](const Result<Calls::Response>& response) {
+          responder->reply(response ? Result<std::string>(response->SerializeAsString()) : fail(response.error()));
+        }));
   };
   main_.node().door().add<Calls::Call>({.type = transport::CallType::Databases, .serve = receive});
   main_.node().set_observer([&agent] { agent.main_changed(); });
