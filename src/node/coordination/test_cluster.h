@@ -1,17 +1,18 @@
 // For model_test.cc: a cluster, and what operators, clients and faults can do to it.
 #pragma once
 
-#include "catalog/test_manager.h"
+#include "coordination/test_process.h"
 
-namespace rq::catalog::model {
+namespace rq::coordination::model {
 
 struct Node {
   Machine machine;
   Flags flags;
   std::shared_ptr<Replica> main;
-  std::unique_ptr<Manager> manager;  // null: it is down
-  bool joins = false;                // it asks to be added to `main` until it is a member
-  bool retired = false;              // it never starts again with this disk
+  std::vector<std::unique_ptr<Process>> processes;  // those that have crashed too, because events refer to them
+  Process* process = nullptr;                       // null: it is down
+  bool joins = false;                               // it asks to be added to `main` until it is a member
+  bool retired = false;                             // it never starts again with this disk
 };
 
 class Cluster {
@@ -21,10 +22,19 @@ class Cluster {
     std::vector<Node*> all;
     all.reserve(founders.size());
     for (const Flags& flags : founders) all.push_back(&add(flags));
-    all.front()->main->record.catalog = std::make_shared<const Catalog>(Catalog{.version = 1});
+    all.front()->main->record.catalog = std::make_shared<const Catalog>();
     recover_main(all);
     admit_joiners();
   }
+
+  // A callback that is destroyed before it has run reports an error, for which it needs its process and the machines.
+  ~Cluster() {
+    for (auto& [name, node] : nodes) crash(node);
+    world().drop_events();
+    for (auto& [name, node] : nodes) node.processes.clear();
+  }
+  Cluster(const Cluster&) = delete;
+  Cluster& operator=(const Cluster&) = delete;
 
   World& world() { return env_.world; }
   Invariants& invariants() { return env_.invariants; }
@@ -48,25 +58,25 @@ class Cluster {
     node.flags = flags;
     env_.disks[name];
     env_.listeners[name] = {&node.machine,
-                            [&node](const Call& call, const Reply& reply) { node.manager->serve(call, reply); }};
+                            [&node](const auto& call, const auto& reply) { node.process->receive(call, reply); }};
     wipe(node);
     return node;
   }
   void start(Node& node) {
-    if (node.manager || node.retired) return;
+    if (node.process != nullptr || node.retired) return;
     world().note(node.machine.name, "starts");
     node.machine.up = true;
-    node.manager = std::make_unique<Manager>(env_, *node.main, node.flags);
+    node.process = node.processes.emplace_back(std::make_unique<Process>(env_, node.main, node.flags)).get();
   }
   void crash(Node& node) {
-    if (!node.manager) return;
+    if (node.process == nullptr) return;
     world().note(node.machine.name, "crashes");
     node.main->stop();
     for (const auto& [id, directory] : disk(node)) directory.replica->stop();
     node.machine.up = false;
     node.machine.frozen_until = 0;
     ++node.machine.life;
-    node.manager.reset();
+    std::exchange(node.process, nullptr)->stop();
   }
   void retire(Node& node) {
     crash(node);
@@ -116,33 +126,35 @@ class Cluster {
     invariants().recovered_main(newest);
   }
 
-  // At any node that takes itself for the coordinator.
-  void request(const Request& request, const Coordinator::Done& done = nullptr) {
+  // At any member that runs. `done` does not run if that crashes.
+  void request(const Request& request, const Done& done = nullptr) {
     constexpr std::array kNames = {"PUT", "PATCH", "DELETE", "POST recover", "/remove"};
-    std::vector<Node*> coordinators;
+    std::vector<Node*> running;
     for (auto& [name, node] : nodes)
-      if (node.main->leads() && world().now >= node.machine.frozen_until) coordinators.push_back(&node);
+      if (node.process != nullptr && world().now >= node.machine.frozen_until && is_member(node))
+        running.push_back(&node);
     const std::string kind = kNames.at(static_cast<std::size_t>(request.kind));
     const auto finish = [this, kind, name = request.name, done](const Result<>& result) {
       world().note("operator", kind + (result ? " succeeded" : " failed"),
                    name + (result ? "" : ": " + result.error().text()));
+      if (!result && result.error().code == Errc::LeadershipLost) world().note("operator", "unknown outcome");
       if (done) done(result);
     };
-    if (coordinators.empty()) return finish(fail(Errc::LeaderNotFound));
-    world().any_of(coordinators)->manager->coordinator.request(request, finish);
+    if (running.empty()) return finish(fail(Errc::LeaderNotFound));
+    world().any_of(running)->process->request(request, finish);
   }
 
   // As the router does it: the node's own copy, else that of another node, else its own as the last resort. The copy
   // forwards to its leader, whose catalog is not consulted. `done` gets the database that acknowledged the write.
   void write(Node& via, const std::string& name, const std::function<void(DatabaseId)>& done = nullptr) {
-    if (!via.manager || world().now < via.machine.frozen_until) return;
-    const NodeFacts facts = via.manager->facts();
+    if (via.process == nullptr || world().now < via.machine.frozen_until) return;
+    const NodeFacts facts = via.process->facts();
     const Entry* const entry = facts.catalog.find(name);
     if (entry == nullptr || entry->state != State::Ready) return;
-    Replica* copy = via.manager->host.serving(facts, *entry, /*last_resort=*/false);
+    Replica* copy = via.process->serving(*entry, /*last_resort=*/false);
     for (const NodeId& other : nodes_to_ask(facts, *entry))
       if (copy == nullptr) copy = relay(via, nodes.at(other), entry->id);
-    if (copy == nullptr) copy = via.manager->host.serving(facts, *entry, /*last_resort=*/true);
+    if (copy == nullptr) copy = via.process->serving(*entry, /*last_resort=*/true);
     if (Replica* const to = copy == nullptr ? nullptr : copy->reach(copy->leader()))
       to->propose({.kind = LogEntry::Kind::Write}, [done, id = to->database](const Result<>& result) {
         if (result && done) done(id);
@@ -154,9 +166,9 @@ class Cluster {
  private:
   static Replica* relay(const Node& from, const Node& to, DatabaseId id) {
     if (!World::connected(from.machine, to.machine)) return nullptr;
-    const NodeFacts facts = to.manager->facts();
+    const NodeFacts facts = to.process->facts();
     const Entry* const entry = facts.catalog.find(id);
-    return entry == nullptr ? nullptr : to.manager->host.serving(facts, *entry, /*last_resort=*/true);
+    return entry == nullptr ? nullptr : to.process->serving(*entry, /*last_resort=*/true);
   }
   void admit_joiners() {
     world().after(500, [this] { admit_joiners(); });
@@ -171,4 +183,4 @@ class Cluster {
   Environment env_;
 };
 
-}  // namespace rq::catalog::model
+}  // namespace rq::coordination::model

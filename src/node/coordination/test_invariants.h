@@ -13,9 +13,9 @@
 #pragma once
 
 #include "catalog/request_rules.h"
-#include "catalog/test_raft.h"
+#include "coordination/test_raft.h"
 
-namespace rq::catalog::model {
+namespace rq::coordination::model {
 
 // DATA/databases/ID/
 struct Directory {
@@ -78,14 +78,21 @@ class Invariants {
     }
   }
 
-  void granted(const Request& request, DatabaseId id) {
-    if (request.kind == Request::Kind::RemoveNode) departed_.insert(request.name);
-    if (request.kind == Request::Kind::Recover) of(id).awaits_all = false;
-    if (request.kind != Request::Kind::Drop) return;
-    of(id).drop_requested = true;
-    const Entry* const entry = catalog().find(id);
+  // The coordinator proposes `next` while it has the request. The operator answers for what that explains.
+  void requested(const Request& request, const Catalog& before, const Catalog& next) {
+    if (request.kind == Request::Kind::RemoveNode && next.leaving.contains(request.name))
+      departed_.insert(request.name);
+    const Entry* const old = before.find(request.name);
+    const Entry* const entry = old == nullptr ? nullptr : next.find(old->id);
+    if (old == nullptr || (entry != nullptr && *entry == *old)) return;
+    History& history = of(old->id);
+    if (request.kind == Request::Kind::Recover && entry != nullptr && entry->state == State::Recovering &&
+        entry->founder.empty() && !entry->check_quorum)
+      history.awaits_all = false;
+    if (request.kind != Request::Kind::Drop || (entry != nullptr && entry->state != State::Dropping)) return;
+    history.drop_requested = true;
     // Whoever drops a lost database has already declared its unreachable nodes dead.
-    of(id).forced |= request.force || (entry != nullptr && entry->state == State::Lost);
+    history.forced |= entry == nullptr && (request.force || old->state == State::Lost);
   }
   void proposed(const Catalog& before, const Catalog& next, const Observed& observed) {
     for (const auto& [name, entry] : next.databases) {
@@ -213,4 +220,4 @@ class Invariants {
   Log kept_;  // so that the address of a write is never reused
 };
 
-}  // namespace rq::catalog::model
+}  // namespace rq::coordination::model

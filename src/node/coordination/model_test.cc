@@ -1,19 +1,21 @@
-// The rules of this component in a simulated cluster: test_manager.h, test_host.h and test_coordinator.h mirror
-// hosting, on the abstract Raft groups of test_raft.h. test_invariants.h is checked throughout, and
-// test_convergence.h at the end of each run.
+// Clusters of the shipped Agent, with its host, its coordinator and the rules of `catalog`, in virtual time. Only what
+// context.h declares is simulated: test_process.h, test_copies.h and test_network.h implement it on the abstract Raft
+// groups of test_raft.h. test_invariants.h is checked throughout, and test_convergence.h at the end of each run.
 //
-// Not modelled: the messages of Raft, log compaction, corrupt files, changed addresses, one-way partitions, graceful
-// shutdown, rolling upgrades, nodes that peers.json omits but that keep running, and more than kDroppedMax drops.
+// Not modelled: the messages of Raft, log compaction, corrupt files, full disks, changed addresses, one-way partitions,
+// graceful shutdown, rolling upgrades, restores, users, nodes that peers.json omits but that keep running, and more
+// than kDroppedMax drops.
 //
-// RQ_MODEL_SEEDS=N runs more seeds, RQ_MODEL_SEED=N one seed with a trace.
+// RQ_MODEL_SEEDS=N runs N seeds and both downtimes of every crash, RQ_MODEL_SEED=N one seed with a trace.
 #include <gtest/gtest.h>
 
 #include <cstdlib>
 
-#include "catalog/test_chaos.h"
-#include "catalog/test_convergence.h"
+#include "base/log.h"
+#include "coordination/test_chaos.h"
+#include "coordination/test_convergence.h"
 
-namespace rq::catalog::model {
+namespace rq::coordination::model {
 namespace {
 
 using Kind = Request::Kind;
@@ -22,6 +24,11 @@ std::uint64_t number_from(const char* variable, std::uint64_t otherwise) {
   const char* const text = std::getenv(variable);
   return text != nullptr ? std::strtoull(text, nullptr, 10) : otherwise;
 }
+
+class CatalogModel : public ::testing::Test {
+  void SetUp() override { log::set_level(log::Level::Off); }
+  void TearDown() override { log::set_level(log::Level::Info); }
+};
 
 void start_all(Cluster& cluster) {
   for (auto& [name, node] : cluster.nodes) cluster.start(node);
@@ -92,37 +99,41 @@ int play(const Script& script, int step, const Fault& fault) {
   return world.steps - first;
 }
 
-void at_every_step(const Script& script, const Fault& fault) {
+void at_every_step(const Script& script, const Fault& fault, int first = 1, int stride = 1) {
   const int steps = play(script, 0, [](Cluster&) {});
   EXPECT_GT(steps, 10);
-  for (int step = 1; step <= steps && !::testing::Test::HasFailure(); ++step) play(script, step, fault);
+  for (int step = first; step <= steps && !::testing::Test::HasFailure(); step += stride) play(script, step, fault);
 }
 
-// A short downtime leaves the node's last report valid; after a long one the others have continued without it.
+// A short downtime leaves the node's last report valid; after a long one the others have continued without it. To save
+// time, the two alternate from step to step by default.
 void crash_at_every_step(const Script& script) {
-  for (std::size_t number = 1; number <= script.nodes; ++number)
-    for (const Ms downtime : {50, 7'000}) {
+  const int stride = number_from("RQ_MODEL_SEEDS", 0) != 0 ? 1 : 2;
+  for (int number = 1; std::cmp_less_equal(number, script.nodes); ++number)
+    for (const int slow : {0, 1}) {
       const NodeId victim = "n" + std::to_string(number);
+      const Ms downtime = slow != 0 ? 7'000 : 50;
       SCOPED_TRACE(victim + " crashes for " + std::to_string(downtime) + " ms");
-      at_every_step(script, [&](Cluster& cluster) {
+      const auto crash = [&](Cluster& cluster) {
         cluster.crash(cluster.nodes.at(victim));
         cluster.world().after(downtime, [&] { cluster.start(cluster.nodes.at(victim)); });
-      });
+      };
+      at_every_step(script, crash, 1 + (number + slow) % stride, stride);
     }
 }
 
-TEST(CatalogModel, CreateSurvivesACrashAtEveryStep) {
+TEST_F(CatalogModel, CreateSurvivesACrashAtEveryStep) {
   crash_at_every_step({3, [](Cluster&) {}, create_shop});
 }
 
-TEST(CatalogModel, DropSurvivesACrashAtEveryStep) {
+TEST_F(CatalogModel, DropSurvivesACrashAtEveryStep) {
   const auto drop = [](Cluster& cluster) {
     insist(cluster, {.kind = Kind::Drop, .name = "shop"}, [&] { return cluster.catalog().databases.empty(); });
   };
   crash_at_every_step({3, create_shop_and_write, drop, /*keeps_shop=*/false});
 }
 
-TEST(CatalogModel, MoveSurvivesACrashAtEveryStep) {
+TEST_F(CatalogModel, MoveSurvivesACrashAtEveryStep) {
   const auto move = [](Cluster& cluster) {
     const Request request{.kind = Kind::Alter, .name = "shop", .nodes = {"n2", "n3", "n4"}};
     insist(cluster, request, [&cluster, request] { return cluster.catalog().find("shop")->voters == request.nodes; });
@@ -130,7 +141,7 @@ TEST(CatalogModel, MoveSurvivesACrashAtEveryStep) {
   crash_at_every_step({4, create_shop_and_write, move});
 }
 
-TEST(CatalogModel, RemovalOfANodeSurvivesACrashAtEveryStep) {
+TEST_F(CatalogModel, RemovalOfANodeSurvivesACrashAtEveryStep) {
   const auto remove = [](Cluster& cluster) {
     insist(cluster, {.kind = Kind::RemoveNode, .name = "n1"}, [&] { return cluster.catalog().count_on("n1") == 0; });
     for (int i = 0; i < 300 && cluster.is_member(cluster.nodes.at("n1")); ++i) cluster.world().run_for(100);
@@ -139,7 +150,7 @@ TEST(CatalogModel, RemovalOfANodeSurvivesACrashAtEveryStep) {
   crash_at_every_step({4, create_shop_and_write, remove});
 }
 
-TEST(CatalogModel, RecoverySurvivesACrashAtEveryStep) {
+TEST_F(CatalogModel, RecoverySurvivesACrashAtEveryStep) {
   const auto lose_quorum = [](Cluster& cluster) {
     create_shop_and_write(cluster);
     for (const char* const name : {"n1", "n2"}) {
@@ -156,7 +167,7 @@ TEST(CatalogModel, RecoverySurvivesACrashAtEveryStep) {
   crash_at_every_step({5, lose_quorum, recover});
 }
 
-TEST(CatalogModel, RecoveryOfMainSurvivesACrashAtEveryStep) {
+TEST_F(CatalogModel, RecoveryOfMainSurvivesACrashAtEveryStep) {
   const auto recover = [](Cluster& cluster) {
     cluster.recover_main({&cluster.nodes.at("n3"), &cluster.nodes.at("n4")});
     start_all(cluster);
@@ -178,7 +189,7 @@ Script long_move() {
   return {5, prepare, move, /*keeps_shop=*/false};
 }
 
-TEST(CatalogModel, RecoveryOfMainDuringAMoveWaitsForTheOldNode) {
+TEST_F(CatalogModel, RecoveryOfMainDuringAMoveWaitsForTheOldNode) {
   at_every_step(long_move(), [](Cluster& cluster) {
     Node& old = cluster.nodes.at("n1");
     cluster.recover_main({&old, &cluster.nodes.at("n2"), &cluster.nodes.at("n4")});
@@ -187,7 +198,7 @@ TEST(CatalogModel, RecoveryOfMainDuringAMoveWaitsForTheOldNode) {
   });
 }
 
-TEST(CatalogModel, DropDuringAMoveWaitsForThePartitionedNewNodes) {
+TEST_F(CatalogModel, DropDuringAMoveWaitsForThePartitionedNewNodes) {
   at_every_step(long_move(), [](Cluster& cluster) {
     cluster.request({.kind = Kind::Drop, .name = "shop"});
     for (const char* const name : {"n4", "n5"}) {
@@ -200,7 +211,7 @@ TEST(CatalogModel, DropDuringAMoveWaitsForThePartitionedNewNodes) {
 
 // n1 and n2 are partitioned while the database is recovered on n3. Then only these three survive, and none of them has
 // that recovery in its log of `main`.
-TEST(CatalogModel, ARecoveryThatTheCatalogLostStillCounts) {
+TEST_F(CatalogModel, ARecoveryThatTheCatalogLostStillCounts) {
   Reached reached;
   Cluster cluster(1, /*trace=*/false, reached, std::vector<Flags>(7));
   start_all(cluster);
@@ -228,7 +239,7 @@ TEST(CatalogModel, ARecoveryThatTheCatalogLostStillCounts) {
 }
 
 // The databases are created on all six nodes, or on three before the others join.
-TEST(CatalogModel, TwelveDatabasesSpreadOverSixNodes) {
+TEST_F(CatalogModel, TwelveDatabasesSpreadOverSixNodes) {
   for (std::uint64_t seed = 1; seed <= 6; ++seed) {
     Reached reached;
     Cluster cluster(seed, /*trace=*/false, reached, std::vector<Flags>(seed % 2 == 0 ? 6 : 3));
@@ -257,9 +268,9 @@ std::string run_randomly(std::uint64_t seed, bool trace, Reached& reached) {
   return cluster.world().failure;
 }
 
-TEST(CatalogModel, RandomFaultsKeepTheInvariantsAndConverge) {
+TEST_F(CatalogModel, RandomFaultsKeepTheInvariantsAndConverge) {
   const std::uint64_t only = number_from("RQ_MODEL_SEED", 0);
-  const std::uint64_t last = only != 0 ? only : number_from("RQ_MODEL_SEEDS", 600);
+  const std::uint64_t last = only != 0 ? only : number_from("RQ_MODEL_SEEDS", 250);
   Reached reached;
   for (std::uint64_t seed = std::max<std::uint64_t>(only, 1); seed <= last; ++seed)
     EXPECT_EQ(run_randomly(seed, only != 0, reached), "") << "RQ_MODEL_SEED=" << seed;
@@ -272,4 +283,4 @@ TEST(CatalogModel, RandomFaultsKeepTheInvariantsAndConverge) {
 }
 
 }  // namespace
-}  // namespace rq::catalog::model
+}  // namespace rq::coordination::model

@@ -7,10 +7,10 @@
 #include <memory>
 #include <vector>
 
-#include "base/result.h"
-#include "catalog/test_world.h"
+#include "coordination/context.h"
+#include "coordination/test_world.h"
 
-namespace rq::catalog::model {
+namespace rq::coordination::model {
 
 using CatalogPtr = std::shared_ptr<const Catalog>;
 
@@ -60,7 +60,6 @@ struct Replicas {
 class Replica : public std::enable_shared_from_this<Replica> {
  public:
   using Kind = LogEntry::Kind;
-  using Done = std::function<void(const Result<>&)>;
 
   Replica(Replicas& all, const Machine& host, DatabaseId of)
       : machine(host), database(of), id{all.world.rng.next() | 1}, all_(all), world_(all.world) {}
@@ -289,4 +288,4 @@ class Replica : public std::enable_shared_from_this<Replica> {
   std::map<std::size_t, Done> waiting_;  // by index
 };
 
-}  // namespace rq::catalog::model
+}  // namespace rq::coordination::model

@@ -2,9 +2,9 @@
 // rules.
 #pragma once
 
-#include "catalog/test_cluster.h"
+#include "coordination/test_cluster.h"
 
-namespace rq::catalog::model {
+namespace rq::coordination::model {
 
 class Convergence {
  public:
@@ -74,7 +74,8 @@ class Convergence {
     if (!catalog.leaving.empty()) return catalog.leaving.begin()->first + " is still leaving";
     for (auto& [name, node] : cluster_.nodes) {
       if (node.retired ? members().contains(name) : !cluster_.is_member(node)) return name + " has not joined or left";
-      if (!node.retired && !node.manager) return name + " is down";
+      if (!node.retired && node.process == nullptr) return name + " is down";
+      if (!node.retired && !node.process->unready().empty()) return name + ": " + node.process->unready();
       for (const auto& [id, directory] : cluster_.disk(node)) {
         const Entry* const entry = catalog.find(id);
         const bool orphan = entry == nullptr && cluster_.invariants().of(id).rewound && !directory.replica->running();
@@ -130,4 +131,4 @@ class Convergence {
   World& world_;
 };
 
-}  // namespace rq::catalog::model
+}  // namespace rq::coordination::model

@@ -8,10 +8,14 @@
 #include <string>
 #include <utility>
 
+#include "base/clock.h"
+#include "base/scheduler.h"
 #include "catalog/catalog.h"
 #include "support/memory_disk.h"
 
-namespace rq::catalog::model {
+namespace rq::coordination::model {
+
+using namespace catalog;
 
 using Ms = std::int64_t;
 using Reached = std::map<std::string, int>;  // how often each situation occurred
@@ -38,6 +42,7 @@ class World {
       after(machine, machine.frozen_until - now + between(0, 20), std::move(event));
     });
   }
+  void drop_events() { events_.clear(); }
   void run_for(Ms time) {
     const Ms end = now + time;
     while (failure.empty() && !events_.empty() && events_.begin()->first <= end) {
@@ -85,6 +90,34 @@ class World {
   std::multimap<Ms, std::function<void()>> events_;
 };
 
+inline Ms to_ms(Pause time) { return std::chrono::ceil<std::chrono::milliseconds>(time).count(); }
+
+// The clock and the threads of a process. Its tasks begin a little late.
+class MachineScheduler final : public Scheduler, public Clock {
+ public:
+  MachineScheduler(World& world, const Machine& machine) : world_(world), machine_(machine) {}
+
+  Ticket run_after(const char* /*name*/, Pause delay, std::function<void()> task) override {
+    const Ticket ticket{now() + delay, ++last_number_};
+    tasks_.emplace(ticket.number, std::move(task));
+    world_.after(machine_, to_ms(delay) + world_.between(0, 20), [this, number = ticket.number] {
+      if (const auto due = tasks_.extract(number)) due.mapped()();
+    });
+    return ticket;
+  }
+  void cancel(const Ticket& ticket) override { tasks_.erase(ticket.number); }
+  [[nodiscard]] SteadyTime now() const override {
+    return SteadyTime(std::chrono::hours(1) + std::chrono::milliseconds(world_.now));
+  }
+  [[nodiscard]] WallTime wall() const override { return WallTime(now().time_since_epoch()); }
+
+ private:
+  World& world_;
+  const Machine& machine_;
+  std::uint64_t last_number_ = 0;
+  std::map<std::uint64_t, std::function<void()>> tasks_;
+};
+
 inline std::string label(DatabaseId id) { return "db" + std::to_string(id.value % 1000); }
 
-}  // namespace rq::catalog::model
+}  // namespace rq::coordination::model

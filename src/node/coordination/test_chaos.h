@@ -1,9 +1,9 @@
 // For model_test.cc: random requests, writes and faults.
 #pragma once
 
-#include "catalog/test_cluster.h"
+#include "coordination/test_cluster.h"
 
-namespace rq::catalog::model {
+namespace rq::coordination::model {
 
 inline Flags random_flags(World& world) {
   return {.read_replica = world.one_in(4),
@@ -164,4 +164,4 @@ class Chaos {
   std::vector<std::string> names_ = {"a", "b", "c", "d"};
 };
 
-}  // namespace rq::catalog::model
+}  // namespace rq::coordination::model
