@@ -58,6 +58,7 @@ BANNED = {
     ),
     # Use base/strings.h and base/json_writer.h.
     r"^\w[\w:<>]* (trimmed|joined|json_string|percent_decoded?)\(": (
+        "src/platform/base/strings.h",
         "src/api/http/request_parser.cc",
         "src/admin/shell/connection.cc",
         "tests/",
