@@ -86,7 +86,7 @@ constexpr const char* kPeersAreForNodes =
 
 // If the catalog is unreadable, they are named after their own files.
 Result<std::vector<ops::StoredDatabase>> databases_in(io::Disk& disk, const std::string& dir) {
-  if (!disk.exists(dir + "/databases").value_or(true)) return std::vector<StoredDatabase>();
+  if (!disk.exists(dir + "/databases").value_or(true)) return std::vector<ops::StoredDatabase>();
   ops::DryDisk dry(disk);
   const Result<store::LogPosition> main = store::look_at_log(dry, dir);
   const Result<catalog::Catalog> known = main ? database::catalog_in(main->record) : fail(main.error());
@@ -172,7 +172,7 @@ Result<> run(const std::string& dir, const std::string& database, const std::str
   // The repair has succeeded, so a failure to list must not change the exit code.
   const Result<std::vector<ops::StoredDatabase>> copies = databases_in(disk, dir);
   if (!copies) return std::printf("copies        cannot be listed: %s\n", copies.error().text().c_str()), Result<>();
-  for (const StoredDatabase& copy : *copies) std::printf("copy of       %s\n", copy_line(copy).c_str());
+  for (const ops::StoredDatabase& copy : *copies) std::printf("copy of       %s\n", copy_line(copy).c_str());
   return {};
 }
 
