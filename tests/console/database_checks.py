@@ -3,11 +3,10 @@
 import contextlib
 import json
 
+from console import ALL
 from harness import wait_for
 from nginx import nginx
 from session_checks import USERS, log_in
-
-from console import ALL
 
 TENANTS = [
     {"username": "shop", "password": "p", "perms": ["all@shop"], "database": "shop"},

@@ -6,7 +6,6 @@ import os
 import threading
 
 from browser import Keys
-
 from console import ALL
 
 # isort: split

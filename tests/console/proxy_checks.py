@@ -9,12 +9,11 @@ import ssl
 import subprocess
 import tempfile
 
+from console import ALL
 from harness import BINARY, wait_for
 from nginx import nginx
 from session_checks import USERS, log_in
 from web_socket import Hrana
-
-from console import ALL
 
 TOKEN = base64.b64encode(b"ann:ann's").decode()
 POST = """return fetch(arguments[0], { method: "POST", mode: arguments[1], body: "CREATE TABLE evil(a)" })
