@@ -38,7 +38,7 @@ from databases_harness import (
     wait_settled,
 )
 from disk_test import node_on_small_disk
-from harness import LONG, Cluster, run_tests, wait_for
+from harness import LONG, Cluster, raft_timeouts, run_tests, wait_for
 from ports import free_port
 
 CALLS = ["rename", "fsync", "fdatasync", "mkdir"]  # each durable step ends with one of these
@@ -85,6 +85,20 @@ def test_a_database_serves_while_main_has_no_quorum():
         assert first.request("POST", "/d/z/db/execute", [TABLE])[0] == 503  # it might exist
         first.kill()
         assert_marked([first.start()], ["x"])
+
+
+def test_a_shutdown_responds_to_a_change_of_the_catalog_that_still_waits():
+    with Cluster(3, raft_timeouts(20)) as cluster, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        leader = cluster.start().leader()
+        create(leader, "x")
+        wait_settled(cluster)
+        for node in cluster.followers():
+            node.freeze()
+        index = leader.status("store.raft.last_log_index")
+        waiting = pool.submit(leader.request, "PUT", "/databases/y")
+        wait_for(lambda: leader.status("store.raft.last_log_index") > index, "the change to be proposed")
+        assert leader.stop() == 0
+        assert waiting.result()[0] == 503
 
 
 def test_a_create_that_fills_the_disk_leaves_no_directory():

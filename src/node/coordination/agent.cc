@@ -40,6 +40,14 @@ Result<> Agent::start() {
   return {};
 }
 
+void Agent::stop() {
+  loop_.stop();
+  coordinator_.drop_requests();
+  retries_.clear();
+  refreshes_.clear();
+  after_publishing_.clear();
+}
+
 void Agent::main_changed() {
   if (started_ && main_.applied_catalog().version != 0) loop_.wake();
 }

@@ -35,7 +35,7 @@ class Agent {
   Agent& operator=(const Agent&) = delete;
 
   Result<> start();  // errors: those of CopyStore::load()
-  void stop() { loop_.stop(); }
+  void stop();       // fails the requests that wait here, while their callers still exist
   // These two after stop().
   void announce_shutdown();  // so that no leadership is transferred back to this node
   [[nodiscard]] std::vector<StoredCopy*> stored_copies() const { return host_.stored_copies(); }

@@ -25,6 +25,7 @@ class Coordinator {
   void serve(const catalog::Catalog& catalog, const Calls::Call& call, const catalog::NodeId& sender,
              const Calls::Reply& reply);
   void pass(const catalog::Catalog& catalog);
+  void drop_requests() { waiters_.clear(); }  // after the loop has stopped; their outcome is unknown
   [[nodiscard]] const catalog::Observed& observed() const { return observed_; }
 
  private:
