@@ -68,13 +68,15 @@ void set_memory_limit(std::uint64_t configured) {
 }
 
 void Heap::look(SteadyTime now) {
-  if (now < next_) return;
+  // Near the limit it cannot wait: blocks that are mapped, or in the other arena, come on top of the free ones.
+  const bool is_urgent = memory_in_use().own > process_budget().scaled(SIZE_MAX, 4);
+  if (now < next_ && !is_urgent) return;
   next_ = now + kEvery;
   const std::size_t idle = resident_idle();
   idle_least_ = std::min(idle_least_, idle);
   // Under a load that needs it again and again it is free for moments only.
   const std::size_t for_long = std::min(idle, std::exchange(idle_before_, idle));
-  if (for_long < idle_least_ + kWorthIt) return;
+  if ((is_urgent ? idle : for_long) < idle_least_ + kWorthIt) return;
   trim_second_arena();
   ::malloc_trim(0);
   idle_least_ = idle_before_ = resident_idle();

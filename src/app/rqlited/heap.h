@@ -19,8 +19,8 @@ void set_memory_limit(std::uint64_t configured);
 
 class Heap {
  public:
-  // To be called again and again; looks every two seconds. Where there is much to give back, other threads may wait for
-  // memory meanwhile, some 10 ms for 100 MB.
+  // To be called again and again; looks every two seconds, or each time if the process has a quarter of its limit.
+  // Where there is much to give back, other threads may wait for memory meanwhile, some 10 ms for 100 MB.
   void look(SteadyTime now);
 
  private:
