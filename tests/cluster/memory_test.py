@@ -6,7 +6,6 @@ import concurrent.futures
 import contextlib
 import gzip
 import http.client
-import itertools
 import json
 import os
 import re
@@ -16,7 +15,7 @@ import socket
 import databases_harness as databases
 import harness
 from harness import Cluster, Skip, wait_for
-from transactions_test import Transaction
+from transactions_test import Over, Transaction
 
 MIB = 1 << 20
 SCALE = int(os.environ.get("RQ_MEMORY_SCALE", "1"))
@@ -236,32 +235,28 @@ def test_the_writes_of_several_databases_share_the_limit():
 
 
 def test_open_transactions_share_the_limit():
-    insert = json.dumps([["INSERT INTO t VALUES(?)", "x" * 50_000]])
+    def fill(rows):
+        transaction = Transaction(node, "begin", "PRAGMA concurrent")
+        for _ in range(rows):
+            transaction.run(node, ["INSERT INTO t VALUES(?)", "x" * 50_000])
+        return transaction
 
-    def fill(_):
-        """Inserts rows until the node refuses one. Returns the transaction, their number and the error."""
-        transaction = Transaction(node, "begin", "PRAGMA concurrent").ticket
-        for rows in itertools.count():
-            result = node.json("POST", f"/db/request?tx={transaction}", insert)["results"][0]
-            if "error" in result:
-                return transaction, rows, result["error"]
-
-    def commit(filled):
-        for transaction, _, _ in filled:
-            assert "error" not in node.request("POST", f"/db/request?tx={transaction}", ["COMMIT"])[1]
-        return sum(rows for _, rows, _ in filled)
+    def refusal(rows):
+        try:
+            fill(rows)
+        except Over as error:
+            return str(error)
+        return "none"
 
     with limited(1) as cluster:
         node = cluster.start().leader()
         node.execute("CREATE TABLE t(v)")
-        alone = fill(0)
-        assert "exceed the memory that one request may use" in alone[2], alone
-        total = commit([alone])
-        with concurrent.futures.ThreadPoolExecutor(4) as pool:
-            together = list(pool.map(fill, range(4)))
-        assert any("not enough memory" in error for _, _, error in together), together
-        total += commit(together)
-        assert node.rows("SELECT count(*) FROM t") == [[total]]
+        most = node.status()["memory"]["capacity"] // 6 // 51_000
+        assert "that the leader's -memory-limit allows" in refusal(2 * most)
+        first = fill(most)
+        assert "other large transactions" in refusal(most)
+        first.run(node, "COMMIT")
+        assert node.rows("SELECT count(*) FROM t") == [[most]]
         assert_within_limit(cluster)
 
 

@@ -37,10 +37,6 @@ constexpr std::string_view kTooManySteps = "the transaction was rolled back: a w
 constexpr std::string_view kTooMuch = "the transaction has too many statements: commit it, or roll it back";
 constexpr std::string_view kTooLarge =
     "the statements of the transaction would exceed -tx-max-size: commit it, or roll it back";
-constexpr std::string_view kTooLargeForMemory =
-    "the statements of the transaction would exceed the memory that one request may use: commit it, or roll it back";
-constexpr std::string_view kNoMemory =
-    "not enough memory: other large transactions are open; this statement was not executed, retry later";
 
 constexpr std::string_view kPragmaTooLate =
     "PRAGMA concurrent must come before the first read or write of the transaction";
@@ -66,6 +62,16 @@ bool asks_for_concurrent(const pb::Request& request) {
 
 Error not_committed(const Error& why) {
   return without_effect(Errc::TransactionLost, "the transaction was not committed: " + why.text());
+}
+
+Error lack_of_memory(std::size_t statement_bytes) {
+  MemoryBudget& budget = process_budget();
+  if (budget.refuse(request_cost(statement_bytes)).code == Errc::Busy)
+    return {Errc::TransactionLost,
+            "the transaction was rolled back: other large transactions are using the memory that it needs; retry it"};
+  return {Errc::TransactionLost, "the transaction was rolled back: its statements exceed the " +
+                                     std::to_string(budget.largest() / request_cost(1) >> 20) +
+                                     " MiB that the leader's -memory-limit allows; split it, or raise the limit"};
 }
 
 // Whether something stands behind the end of the transaction.
@@ -465,10 +471,8 @@ bool OpenTransaction::find_uses() {
   if (!ends && view_->texts() >= ground_.limits.statements) return fail_statement(kTooMuch, SQLITE_FULL);
   const std::size_t bytes = ends ? 0 : view_->text_bytes() + text.ByteSizeLong();
   if (bytes > ground_.limits.bytes) return fail_statement(kTooLarge, SQLITE_FULL);
-  if (bytes > kUnreservedBytes && !memory_.try_resize(request_cost(bytes))) {
-    const bool never_fits = process_budget().refuse(request_cost(bytes)).code == Errc::TooLarge;
-    return never_fits ? fail_statement(kTooLargeForMemory, SQLITE_FULL) : fail_statement(kNoMemory, SQLITE_BUSY);
-  }
+  // It ends the transaction, because a script that continues after errors would commit a part that depends on the load.
+  if (bytes > kUnreservedBytes && !memory_.try_resize(request_cost(bytes))) return give_up(lack_of_memory(bytes));
   if (ends && (facts & sql::kMany) != 0 && goes_on_behind_end(text.sql()))
     return fail_statement(kBehindEnd, SQLITE_ERROR);
   if (setting) return then(&OpenTransaction::execute);
@@ -733,6 +737,7 @@ bool OpenTransaction::commit_concurrently() {
 }
 
 void OpenTransaction::committed(const command::Outcome& outcome) {
+  memory_.release();
   const command::Fate fate = command::fate_of(outcome);
   outcome_.raft_index = outcome.raft_index;
   if (fate == command::Fate::Done) {
@@ -751,6 +756,7 @@ void OpenTransaction::committed(const command::Outcome& outcome) {
 }
 
 void OpenTransaction::commit_failed(const Error& error) {
+  memory_.release();
   ++ground_.counts.lost;
   if (error.effect == WriteEffect::None) return answer_failure(not_committed(error));
   answer_failure({Errc::LeadershipLost, {}});
@@ -758,6 +764,7 @@ void OpenTransaction::commit_failed(const Error& error) {
 
 // COMMIT without a change, ROLLBACK, or an error that has undone all.
 bool OpenTransaction::end_here() {
+  memory_.release();
   refuse_rest();
   {
     const std::lock_guard lock(mutex_);
@@ -826,6 +833,7 @@ bool OpenTransaction::finish() {
 
 // `why` counts unless it was ended before.
 bool OpenTransaction::give_up(Error why) {
+  memory_.release();
   {
     const std::lock_guard lock(mutex_);
     if (over_) why = *over_;

@@ -264,7 +264,8 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   bool view_is_old_ = false;                  // it was begun by an earlier request
   bool has_read_ = false;                     // something was read without a view
   command::Counters counters_;
-  MemoryBudget::Reservation memory_{process_budget(), MemoryBudget::Use::Transaction};  // also during its COMMIT
+  // Until just before the response that ends it, because the client's next transaction may need the same memory.
+  MemoryBudget::Reservation memory_{process_budget(), MemoryBudget::Use::Transaction};
 
   // The request under way.
   command::Outcome outcome_;
