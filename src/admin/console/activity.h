@@ -1,7 +1,7 @@
 // Activity: the routes that list running statements and open transactions of all members, cancel one, and show which
 // statements took most (docs/reference/http.md#activity). They do not depend on the console, which uses them.
 //
-// Threads: own thread `activity-0`, on which this node writes its report. Must outlive the Api's server.
+// Threads: the worker `activity-0`, on which this node writes its report. Must outlive the Api's server.
 #pragma once
 
 #include <string>
