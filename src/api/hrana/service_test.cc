@@ -397,6 +397,21 @@ TEST_F(HranaService, BatonsOfOthersAreRefused) {
   EXPECT_NE(ask("", 400).find("not issued by this cluster"), std::string::npos);
 }
 
+TEST_F(HranaService, AClientCanRollBackAfterItsDisconnectHasClosedTheStream) {
+  ask(execute("BEGIN"));
+  ask(execute("a"));
+  const std::string kept = baton_;
+  gone_ = true;  // or the node that passed the request on
+  ask(execute("b"));
+  gone_ = false;
+  baton_ = kept;
+  ask(execute("c"), 400);
+  node_.next.push_back({.failure = without_effect(Errc::TransactionLost, "it was rolled back")});
+  EXPECT_EQ(ask(execute("ROLLBACK")).find("error"), std::string::npos);
+  ask(execute("d"));
+  EXPECT_EQ(node_.asked.back(), "R d");
+}
+
 TEST_F(HranaService, ANodeWithoutKeysDoesNotDenyAnEarlierCommit) {
   ask(execute("a"));
   keys_ = {};

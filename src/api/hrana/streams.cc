@@ -37,7 +37,10 @@ Result<Streams::Taken> Streams::take(const pb::Baton& baton, const std::string& 
   auto at = records_.find(baton.stream());
   // The stream went on elsewhere, since this node had it.
   const bool left = at != records_.end() && RaftId{baton.node()} != self_ && at->second.last != baton.turn();
-  if (left && !at->second.busy) {
+  // It was closed during the request with this baton, perhaps because a node between us and the client died.
+  const bool reopens = at != records_.end() && at->second.closed && at->second.last == baton.turn() &&
+                       at->second.user == user && ends == Ends::Rollback;
+  if ((left || reopens) && !at->second.busy) {
     forget(at);
     at = records_.end();
   }
