@@ -1,9 +1,9 @@
 #include "ops/cpu_sampler.h"
 
-#include <sys/syscall.h>
-#include <unistd.h>
+#include <sys/prctl.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <cerrno>
 #include <csignal>
@@ -25,9 +25,10 @@ constexpr std::size_t kStacksMax = 50'000;  // different ones; what comes later 
 constexpr auto kCollectEvery = std::chrono::milliseconds(100);
 
 enum : int { kFree, kWriting, kFull };
+using Name = std::array<std::uintptr_t, 16 / sizeof(std::uintptr_t)>;  // of a thread, with its NUL
 struct Sample {
   std::atomic<int> state{kFree};
-  int thread = 0;
+  Name name{};  // a shared thread changes it with each job
   Stack stack;
 };
 Sample ring[kRing];
@@ -40,7 +41,8 @@ void on_sample(int, siginfo_t*, void* context) {
   Sample& sample = ring[next_slot.fetch_add(1, std::memory_order_relaxed) % kRing];
   int expected = kFree;
   if (sample.state.compare_exchange_strong(expected, kWriting, std::memory_order_acquire)) {
-    sample.thread = static_cast<int>(::syscall(SYS_gettid));
+    sample.name = {};
+    ::prctl(PR_GET_NAME, sample.name.data());
     capture_interrupted(sample.stack, context);
     sample.state.store(kFull, std::memory_order_release);
   } else {
@@ -88,7 +90,6 @@ void CpuSampler::watch_new_threads() {
   std::set<int> alive;
   for (ThreadName& thread : threads_of_process()) {
     alive.insert(thread.id);
-    names_[thread.id] = thread.name;  // a thread names itself after it began
     if (threads_.contains(thread.id) || thread.name == "cpu-profile") continue;
     sigevent event{};
     event.sigev_notify = SIGEV_THREAD_ID;
@@ -99,14 +100,14 @@ void CpuSampler::watch_new_threads() {
     const timespec every{0, static_cast<long>(1'000'000'000 / rate_)};
     const itimerspec times{every, every};
     ::timer_settime(timer, 0, &times, nullptr);
-    threads_.emplace(thread.id, Watched{timer, thread.name});
+    threads_.emplace(thread.id, timer);
   }
   for (auto it = threads_.begin(); it != threads_.end();) {
     if (alive.contains(it->first)) {
       ++it;
       continue;
     }
-    ::timer_delete(it->second.timer);
+    ::timer_delete(it->second);
     it = threads_.erase(it);
   }
 }
@@ -114,7 +115,7 @@ void CpuSampler::watch_new_threads() {
 void CpuSampler::collect() {
   for (Sample& sample : ring) {
     if (sample.state.load(std::memory_order_acquire) != kFull) continue;
-    std::vector<std::uintptr_t> key{static_cast<std::uintptr_t>(sample.thread)};
+    std::vector<std::uintptr_t> key(sample.name.begin(), sample.name.end());
     key.insert(key.end(), sample.stack.addresses.begin(), sample.stack.addresses.begin() + sample.stack.depth);
     sample.state.store(kFree, std::memory_order_release);
     if (const auto known = stacks_.find(key); known != stacks_.end())
@@ -133,7 +134,7 @@ void CpuSampler::end_thread() {
   }
   wake_.notify_all();
   thread_.join();
-  for (const auto& [id, watched] : threads_) ::timer_delete(watched.timer);
+  for (const auto& [id, timer] : threads_) ::timer_delete(timer);
   threads_.clear();
   collect();  // SIGPROF stays handled: one may still be on its way
   running.store(false);
@@ -144,9 +145,8 @@ std::string CpuSampler::stop() {
   Symbols symbols;
   std::map<std::string, std::uint64_t> lines;
   for (const auto& [key, count] : stacks_) {
-    const auto name = names_.find(static_cast<int>(key.front()));
-    std::string line = name == names_.end() || name->second.empty() ? "thread" : name->second;
-    for (std::size_t i = key.size(); i-- > 1;) line.append(";").append(symbols.name(key[i]));
+    std::string line = reinterpret_cast<const char*>(key.data());
+    for (std::size_t i = key.size(); i-- > Name().size();) line.append(";").append(symbols.name(key[i]));
     lines[line] += count;
   }
   std::string out;

@@ -40,14 +40,8 @@ class CpuSampler {
   std::mutex mutex_;  // guards stopping_
   std::condition_variable wake_;
   bool stopping_ = false;
-  struct Watched {
-    timer_t timer;
-    std::string name;
-  };
-  std::map<int, Watched> threads_;  // by thread id; collector thread
-  // Names of threads that ended stay: their samples are still told.
-  std::map<int, std::string> names_;
-  std::map<std::vector<std::uintptr_t>, std::uint64_t> stacks_;  // thread id, then addresses, innermost first
+  std::map<int, timer_t> threads_;  // by thread id; collector thread
+  std::map<std::vector<std::uintptr_t>, std::uint64_t> stacks_;  // thread name, then addresses, innermost first
   std::uint64_t lost_ = 0;
   std::thread thread_;
 };
