@@ -180,7 +180,8 @@ def test_a_damaged_newest_backup_names_the_previous_one():
     with tempfile.TemporaryDirectory() as folder, Cluster(2) as c:
         first, second = c.nodes
         sub = {"dir": folder, "name": "db.gz"}
-        first.start(extra=["-auto-backup", config(c.base, "b", type="file", interval="1s", timestamp=True, sub=sub)])
+        # With one second, both backups could get the same timestamp, and the second would replace the first.
+        first.start(extra=["-auto-backup", config(c.base, "b", type="file", interval="2s", timestamp=True, sub=sub)])
         for count, statement in enumerate((TABLE, ROW), 1):
             first.wait_ready().execute(statement)
             wait_uploads(first, count)

@@ -454,7 +454,7 @@ def test_cdc_sends_the_listed_databases_to_one_file_or_stdout():
 
             wait_for(delivered, "intact lines with the rows of each listed database", PATIENCE, 0.1)
             drop(node, "tenant-a")
-            assert databases.thread_names(node)["cdc"] == 2
+            wait_for(lambda n=node: databases.thread_names(n)["cdc"] == 2, "its delivery to end")
             if endpoint == "file":
                 check_cursor_of_another_database(node)
 
