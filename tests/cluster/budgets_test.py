@@ -56,7 +56,8 @@ def test_a_full_cluster_still_deletes_and_loses_no_queued_write():
     with on_small_disks(1, 32) as (cluster, _):
         node = cluster.start().leader()
         node.execute(TABLE, "CREATE TABLE queued(v)", insert_rows(2000))
-        wait_for(lambda: node.request("POST", "/snapshot")[0] < 300, "a snapshot")
+        node.execute("VACUUM")
+        wait_for(lambda: not Path(node.dir, "db.sqlite-wal").stat().st_size, "a WAL that has no space to return")
         fill_disk(node)
         wait_finding(node, "disk_full", severity="critical")
         assert FULL in error_of(node, insert_rows(10))

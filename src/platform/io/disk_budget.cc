@@ -10,7 +10,8 @@
 namespace rq::io {
 namespace {
 
-constexpr std::int64_t kReserveMin = 2 << 20, kReserveMax = 64 << 20;
+// When another program has filled the disk, the margin comes out of the reserve, and a DELETE gets only the rest.
+constexpr std::int64_t kReserveMin = 2 * DiskBudget::kMargin, kReserveMax = 64 << 20;
 constexpr auto kClaimTime = std::chrono::seconds(5);  // for whoever has claimed space to use it
 constexpr std::uint64_t kAllLogsMax = 1U << 30, kLogMax = 256U << 20, kLogMin = 4U << 20;
 
