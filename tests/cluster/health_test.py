@@ -12,6 +12,7 @@ import subprocess
 from pathlib import Path
 
 import databases_harness as databases
+from activity_test import find
 from databases_harness import PATIENCE, TABLE, Scoped
 from doctor_test import doctor
 from harness import BINARY, Cluster, run_tests, wait_for
@@ -235,6 +236,20 @@ def test_the_leader_authorizes_changes_of_the_catalog_and_different_users_are_re
         second.args = ["-raft-non-voter"]
         second.start()
         assert "n2" in wait_finding(first, "auth_differs", severity="critical")["cause"]
+
+
+def test_the_leader_authorizes_the_cancellation_of_a_write():
+    with folder() as (base, nodes):
+        admin, former = user(ADMIN[0], "all"), basic("former", "pw-former")
+        first, second, files = start_with_users(base, nodes, [admin, user("former", "all")])
+        first.execute(TABLE)
+        write_users(files[0], [admin])
+        wait_finding(second, "users_differ")
+        with contextlib.closing(http.client.HTTPConnection(first.http_addr)) as client:
+            client.request("POST", "/db/execute?timeout=1h", json.dumps([ENDLESS]), basic(*ADMIN))
+            write = find(second, "RECURSIVE", state="running", node=first.id)
+            assert second.request("POST", "/activity/cancel", {"id": write["id"]}, headers=former)[0] == 401
+            assert second.json("POST", "/activity/cancel", {"id": write["id"]}) == {"canceled": True}
 
 
 def test_nodes_that_disagree_about_a_default_database_refuse_the_user():

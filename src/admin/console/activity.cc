@@ -6,6 +6,7 @@
 #include "base/go_text.h"
 #include "base/json_reader.h"
 #include "base/log.h"
+#include "cluster/peer_call.h"
 #include "console/activity_json.h"
 #include "console/sign_in.h"
 
@@ -36,14 +37,15 @@ std::string silent_in(const std::vector<Answer>& answers) {
 
 struct Activity::Cancel {
   std::shared_ptr<http::Exchange> exchange;
-  std::string id, user;
+  std::string id;
+  http::Credentials user;
   bool of_console = false;  // every failure is 404
 };
 
 Activity::Activity(database::Node& node, http::Api& api, Members& members, Rng& rng)
     : node_(node), api_(api), members_(members), local_(rng) {
   members.serve_activity(
-      [this](const pb::LookRequest& request, const Members::Reply& reply) { serve(request, reply); });
+      [this](const pb::LookRequest& request, const Members::Reply& reply) { authorize(request, reply); });
   api.add({"/activity", http::Match::Exact, {"GET"}, {"status"}, [this](http::Call& call) {
              if (!refuses(call)) show(call, pb::LookRequest::RUNNING, activity_json);
            }});
@@ -66,6 +68,17 @@ void Activity::add_console_routes() {
   api_.add({"/console/api/cancel", http::Match::Exact, {"POST"}, {"ui", "status", "execute"}, [this](http::Call& call) {
               cancel(call, true);
             }});
+}
+
+// The sender's users file may be out of date.
+void Activity::authorize(const pb::LookRequest& request, const Members::Reply& reply) {
+  auth::Authority* const users = node_.door().authority();
+  if (users == nullptr || !request.has_user()) return serve(request, reply);
+  users->identify(request.user().username(), request.user().password(), [=, this](const Result<auth::Caller>& caller) {
+    if (!caller) return reply(fail(caller.error()));
+    if (!caller->may("status") || !caller->may("execute")) return reply(fail_without_effect(Errc::Unauthorized));
+    serve(request, reply);
+  });
 }
 
 void Activity::serve(const pb::LookRequest& request, const Members::Reply& reply) {
@@ -100,7 +113,7 @@ void Activity::show(const http::Call& call, pb::LookRequest::Part part, Render r
 
 void Activity::cancel(const http::Call& call, bool of_console) {
   const JsonDocument body(call.exchange->request.body);
-  Cancel cancel{call.exchange, body["id"].text(), call.credentials.username, of_console};
+  Cancel cancel{call.exchange, body["id"].text(), call.credentials, of_console};
   if (cancel.id.empty())
     return respond_error(api_, *call.exchange, 400, R"(the body must be {"id":"ID"}, with an ID from GET /activity)");
   const bool of_earlier_release = cancel.id.find('/') != std::string::npos;
@@ -127,6 +140,7 @@ void Activity::cancel_on_earlier_release(Cancel cancel) {
 void Activity::send(const Cancel& cancel) {
   pb::LookRequest request;
   request.set_cancel(cancel.id);
+  cluster::fill(*request.mutable_user(), cancel.user);
   members_.ask_all(
       request, kCancelTime, [this, cancel](const std::vector<Answer>& answers) { respond(cancel, answers); },
       [](const pb::LookResponse& said) { return said.owns_id() || said.canceled(); });
@@ -140,11 +154,16 @@ void Activity::respond(const Cancel& cancel, const std::vector<Answer>& answers)
   };
   if (owner != answers.end() && owner->said->canceled()) {
     log::info("activity", "canceled on request, id=" + cancel.id + " node=" + owner->member.node_id +
-                              (cancel.user.empty() ? "" : " user=" + cancel.user));
+                              (cancel.user.username.empty() ? "" : " user=" + cancel.user.username));
     return api_.respond(*cancel.exchange, 200, http::kJson, "{\"canceled\":true}\n", kNoStore);
   }
   if (owner != answers.end() && !owner->said->cannot_cancel().empty())
     return refuse(owner->said->cancel_undecided() ? 503 : 409, owner->said->cannot_cancel());
+  const auto refuser = std::ranges::find_if(
+      answers, [](const Answer& answer) { return !answer.said && answer.said.error().code == Errc::Unauthorized; });
+  if (owner == answers.end() && refuser != answers.end())
+    return refuse(401,
+                  "node " + refuser->member.node_id + " does not permit this; use the same -auth file on all nodes");
   if (const std::string silent = silent_in(answers); owner == answers.end() && !silent.empty())
     return refuse(503, "the ID may belong to a node that did not respond (" + silent + "); retry");
   refuse(404, "no running statement or open transaction has this ID; it may have ended already");

@@ -27,6 +27,7 @@ class Activity {
   using Render = std::function<std::string(const std::vector<Answer>&)>;
   struct Cancel;
 
+  void authorize(const pb::LookRequest& request, const Members::Reply& reply);
   void serve(const pb::LookRequest& request, const Members::Reply& reply);
   bool refuses(const http::Call& call) const;
   void show(const http::Call& call, pb::LookRequest::Part part, Render render);

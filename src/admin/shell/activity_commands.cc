@@ -43,12 +43,12 @@ std::optional<Json> Session::request_activity(web::Request request) {
   if (!response) return error(response.error()), std::nullopt;
   Result<Json> json = Json::parse(response->body);
   if (json && response->status == 200) return *std::move(json);
-  if (response->status == 401)
+  if (response->status == 401 && !(json && json->has("error")))
     error(cancels ? "unauthorized: this command requires the status and execute permissions"
                   : "unauthorized: this command requires the status permission",
           2);
   else if (json && json->has("error"))
-    error((*json)["error"].text(), response->status == 503 ? 2 : 1);
+    error((*json)["error"].text(), response->status == 503 || response->status == 401 ? 2 : 1);
   else if (response->status == 404 && !lacks_database(response->body))
     error("this node's release does not support this command; connect to an upgraded node", 2);
   else
