@@ -132,6 +132,22 @@ def test_reaping_replaces_the_copies_of_a_dead_node():
         assert_marked(cluster.live(), ["x", "alone"])
 
 
+def test_a_reaped_node_acknowledges_no_write_to_a_dropped_database():
+    with Cluster(3, ["-raft-reap-node-timeout", "2s"]) as cluster:
+        first, _, reaped = cluster.start().nodes
+        create_marked(first, "alone", nodes=["n3"])
+        reaped.kill()
+        wait_for(lambda: "n3" not in members(first), "n3 to be reaped", PATIENCE, 0.1)
+        manage(first, "DELETE", "alone?force", expect=[200, 202])
+        reaped.start([])
+        wait_for(lambda: "no longer a member" in reaped.log(), "n3 to learn of its removal", PATIENCE, 0.1)
+        read = "/d/alone/db/query?level=none&q=SELECT+count(*)+FROM+sqlite_schema"
+        wait_for(lambda: reaped.request("GET", read)[0] == 200, "the copy, which can still be read", PATIENCE)
+        for path in ("db/execute", "db/execute?queue", "db/request", "db/session", "db/load"):
+            status, body = reaped.request("POST", f"/d/alone/{path}", ["CREATE TABLE lost(v)"])
+            assert status == 503 and "removed from the cluster" in body, (path, status, body)
+
+
 def test_read_replicas_and_database_hosts():
     with Cluster(1) as cluster:
         voter = cluster.start().leader()

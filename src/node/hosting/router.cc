@@ -38,6 +38,11 @@ bool is_console_shell(std::string_view path, const http::Request& request) {
          path == "/console/api/logout";
 }
 
+// A node that was removed would not notice that the database has been dropped or recovered elsewhere.
+bool may_be_lost(const Manager::Published& state, const http::Request& request) {
+  return state.removed && (request.websocket || relay::resend_of(request) != session::Resend::Read);
+}
+
 Result<std::string> checked(std::string_view name) {
   if (name == kMainDatabase) return std::string();
   if (name.starts_with('v') && is_reserved_database_name(name))
@@ -135,7 +140,7 @@ std::shared_ptr<http::Service> Router::copy_here(const Manager::Published& state
 Router::Found Router::find(const std::string& name, const http::Request& request) const {
   const std::shared_ptr<const Manager::Published> state = manager_.published();
   const catalog::Entry* const entry = state->catalog->find(name);
-  if (entry == nullptr || entry->state != catalog::State::Ready) return {};
+  if (entry == nullptr || entry->state != catalog::State::Ready || may_be_lost(*state, request)) return {};
   const catalog::NodeFacts facts{*state->catalog, state->status.get(), main_.options().node_id};
   if (const std::shared_ptr<Database> here = state->find(entry->id);
       here && serves(facts, *entry, state->copies.at(entry->id), /*last_resort=*/false))
@@ -258,6 +263,9 @@ void Router::respond_unavailable(http::Exchange& exchange, const std::string& na
   const bool gone = entry == nullptr || entry->state == catalog::State::Dropping;
   if (gone && refreshed) return api_.respond_error(exchange, 404, "no such database: " + name);
   exchange.effect = relay::effect_of_refusal(exchange.request);
+  if (may_be_lost(*state, exchange.request))
+    return api_.respond_busy(exchange,
+                             "this node was removed from the cluster; write to database " + name + " through another");
   if (gone) return api_.respond_busy(exchange, "cannot look up database " + name + ": " + refreshed.error().text());
   if (entry->state == catalog::State::Lost)
     return api_.respond_error(
