@@ -7,6 +7,7 @@ import http.client
 import itertools
 import json
 import os
+import re
 from pathlib import Path
 
 from harness import Node, Writers, differences, wait_for
@@ -205,6 +206,12 @@ def thread_names(node):
 def descriptors(node):
     """What the open file descriptors refer to."""
     return read_proc_entries(node, "fd", os.readlink)
+
+
+def spill_files(node):
+    """The paths under /proc of the temporary files with results that the node has open."""
+    targets = read_proc_entries(node, "fd", lambda path: (path, os.readlink(path)))
+    return [path for path, to in targets if re.search(r"/sqlite-temp/(#\d+|etilqs_result_\w+) \(deleted\)$", to)]
 
 
 class Load(Writers):

@@ -136,7 +136,7 @@ def test_the_quota_bounds_loads_and_survives_them():
             status, text = load(shop, large, route)
             assert status == 413 and f"quota of {ROUNDED} bytes" in text, (route, status, text)
         assert shop.rows("SELECT name FROM sqlite_schema") == [["kept"]]
-        assert not os.listdir(f"{shop.dir}/staging")
+        wait_for(lambda: not os.listdir(f"{shop.dir}/staging"), "a worker to delete the uploads")
         for page_size in (512, 16384):
             assert load(shop, image(c.base, page_size, 10))[0] == 200
             assert shop.rows("PRAGMA max_page_count") == [[ROUNDED // page_size]]

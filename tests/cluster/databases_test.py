@@ -5,6 +5,7 @@ usage: databases_test.py [name...]     (RQ_LONG=1: more databases)
 """
 
 import codecs
+import collections
 import contextlib
 import http.client
 import json
@@ -30,6 +31,7 @@ from databases_harness import (
     entry,
     in_parallel,
     manage,
+    read_proc_entries,
     thread_names,
     trash,
     wait_settled,
@@ -67,19 +69,23 @@ def test_a_cluster_without_databases_has_no_files_for_them():
 
 
 def test_an_idle_database_has_three_threads():
-    count, shared_max = 12, 8
+    count, samples = 12, collections.deque(maxlen=10)
 
-    def extra_threads():
-        return sum(thread_names(node).values()) - before
+    def lasting_threads(node):
+        """Those with the same job in the last ten samples. A slow machine has more shared threads, but they change."""
+        jobs = read_proc_entries(node, "task", lambda path: (path.name, (path / "comm").read_text().strip()))
+        samples.append({job for job in jobs if job[1] != "idle"})
+        return len(set.intersection(*samples))
 
     with Cluster(1) as cluster:
         node = cluster.start().leader()
-        before = sum(thread_names(node).values())
+        before = min(lasting_threads(node) for _ in range(10))
         for number in range(count):
             database = create(node, f"d{number}", TABLE)
             database.execute("INSERT INTO t VALUES(1)", query="?queue&wait")
             database.rows("SELECT count(*) FROM t", "strong")
-        wait_for(lambda: extra_threads() <= 3 * count + shared_max, "the shared threads to exit", PATIENCE, 0.2)
+        samples.clear()
+        wait_for(lambda: lasting_threads(node) <= before + 3 * count, "three threads for each database", PATIENCE, 0.2)
         assert [thread_names(node)[name] for name in ("raft", "wal", "apply")] == [count + 1] * 3
 
 

@@ -9,6 +9,7 @@ import signal
 import sqlite3
 import zlib
 
+from databases_harness import spill_files
 from disk_test import Mounts
 from harness import BINARY, OLD_BINARY, Cluster, assert_equal_databases, mixed, run_tests, wait_for
 from releases_test import OPTIONS, SCHEMA, random_statement
@@ -29,16 +30,6 @@ def text_rows(megabytes):
 def kilobytes(node, field):
     with open(f"/proc/{node.process.pid}/status") as status:
         return next(int(line.split()[1]) for line in status if line.startswith(field))
-
-
-def spill_files(node):
-    """The paths under /proc of the temporary files that the node has open."""
-    paths = []
-    for entry in os.scandir(f"/proc/{node.process.pid}/fd"):
-        with contextlib.suppress(FileNotFoundError):
-            if "/sqlite-temp/" in os.readlink(entry.path):
-                paths.append(entry.path)
-    return paths
 
 
 def wait_for_no_spill_files(nodes):

@@ -7,7 +7,6 @@ RQ_RESULT_MB: the size of each result whose memory is measured.
 import base64
 import contextlib
 import functools
-import glob
 import http.client
 import json
 import os
@@ -15,6 +14,7 @@ import re
 import sqlite3
 from unittest import mock
 
+from databases_harness import spill_files
 from harness import BINARY, OLD_BINARY, Cluster, mixed, run_tests, wait_for
 from web_socket import Closed, Hrana
 
@@ -178,15 +178,6 @@ def test_an_earlier_release_has_the_same_bytes():
 def memory_mb(node, field):
     with open(f"/proc/{node.process.pid}/status", encoding="ascii") as file:
         return int(re.search(field + r":\s+(\d+)", file.read())[1]) / 1024
-
-
-def spill_files(node):
-    found = []
-    for path in glob.glob(f"/proc/{node.process.pid}/fd/*"):
-        with contextlib.suppress(FileNotFoundError):
-            if re.search(r"/sqlite-temp/(#\d+|etilqs_result_\w+) \(deleted\)$", os.readlink(path)):
-                found.append(path)
-    return found
 
 
 def size_over_http(node, path, body):

@@ -15,6 +15,7 @@ import zipfile
 from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../cluster"))
+from databases_harness import thread_names
 from harness import Cluster, run_tests, wait_for
 
 USERS = [
@@ -70,14 +71,6 @@ def cluster_with_shop(size, *flags):
         yield cluster, root
 
 
-def console_threads(node):
-    names = []
-    for task in Path(f"/proc/{node.process.pid}/task").iterdir():
-        with contextlib.suppress(OSError):
-            names.append((task / "comm").read_text().strip())
-    return names.count("console")
-
-
 def everything(page, prefix):
     bundle = zipfile.ZipFile(io.BytesIO(page.get(prefix + "/console/api/support")))
     routes = ("/console/api/events", "/console/api/statements", "/console/plain", "/activity/top")
@@ -121,14 +114,14 @@ def test_a_console_shows_and_samples_only_its_database():
     with cluster_with_shop(2) as (cluster, root):
         for name in ("main", "shop"):
             assert root.ask("POST", f"/d/{name}/db/execute", [f"CREATE TABLE of_{name}(a)"])[0] == 200
-        assert [console_threads(node) for node in cluster.nodes] == [1, 1]
+        assert [thread_names(node)["console"] for node in cluster.nodes] == [1, 1]
 
         shop, main = Page(cluster.nodes[1], "shop"), Page(cluster.nodes[1], "main")
         with shop.open("GET", "/d/shop/console/api/live") as stream:
             assert stream.readline() == b"event: state\n"
             first = json.loads(stream.readline().removeprefix(b"data: "))
             assert not [node for node in first["nodes"] if node.get("error") == "is starting"], first
-            wait_for(lambda: [console_threads(node) for node in cluster.nodes] == [2, 2], "both take samples")
+            wait_for(lambda: [thread_names(node)["console"] for node in cluster.nodes] == [2, 2], "both take samples")
 
             seen = everything(shop, "/d/shop")
             assert b"of_shop" in seen and b"of_main" not in seen and b"users.json" not in seen
@@ -147,7 +140,7 @@ def test_a_console_shows_and_samples_only_its_database():
             assert root.ask("DELETE", "/databases/shop")[0] == 200
             with contextlib.suppress(ConnectionError, http.client.IncompleteRead):
                 stream.read()
-        wait_for(lambda: [console_threads(node) for node in cluster.nodes] == [1, 1], "the threads end")
+        wait_for(lambda: [thread_names(node)["console"] for node in cluster.nodes] == [1, 1], "the threads end")
 
         # The log still reaches the console of main.
         before = elections(main, "")

@@ -66,7 +66,8 @@ def test_commands_act_on_the_selected_database():
 
         # A node is removed from the cluster, and failover keeps the database.
         run(node, "-D", "shop", "-e", ".remove n3")
-        assert "n3" not in run(node, "-e", ".nodes") + run(node, "-D", "shop", *each(".nodes", ".cluster"))
+        listings = [("-e", ".nodes"), ("-D", "shop", *each(".nodes", ".cluster"))]
+        harness.wait_for(lambda: not any("n3" in run(node, *listing) for listing in listings), "the removal on n1")
         last.kill()
         run(last, "-a", other.http_addr, "-D", "shop", "-e", "CREATE TABLE later(a)")
         assert (tables(node, "main"), tables(node, "shop")) == ("in_main", "bench,in_shop,later")
