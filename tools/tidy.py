@@ -81,7 +81,6 @@ BANNED = {
         "src/consensus/transport/port.",
         "src/api/http/server",
         "src/api/changes/feed.",
-        "src/node/relay/scheduler.",
         "src/admin/ops/cpu_sampler.",
         "src/app/",
         "examples/",

@@ -45,14 +45,9 @@ void HttpExchange::take(Response&& response) {
 void HttpExchange::after(std::chrono::nanoseconds time, std::function<void()> work) {
   std::shared_ptr<Service> held = service.lock();
   if (bound && !held) return;
-  time = std::clamp<std::chrono::nanoseconds>(time, std::chrono::nanoseconds(0), std::chrono::hours(24 * 24));
-  auto timer = std::make_shared<net::steady_timer>(connection->owner().context,
-                                                   std::chrono::duration_cast<net::steady_timer::duration>(time));
-  timer->async_wait([timer, held = std::move(held), &owner = connection->owner(), weak = weak_from_this(),
-                     work = std::move(work)](const error_code& error) {
-    if (error) return;
-    const std::shared_ptr<HttpExchange> self = weak.lock();
-    owner.serve(self ? self->connection.get() : nullptr);
+  NetThread& owner = connection->owner();
+  owner.after(time, [held = std::move(held), &owner, weak = weak_from_this(), work = std::move(work)] {
+    if (const std::shared_ptr<HttpExchange> self = weak.lock()) owner.serve(self->connection.get());
     work();
   });
 }

@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <ctime>
 
 #include "base/log.h"
@@ -7,6 +8,7 @@
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wconversion"
 #pragma GCC diagnostic ignored "-Wshadow"
+#include <boost/asio/posix/stream_descriptor.hpp>
 #include <boost/asio/post.hpp>
 #pragma GCC diagnostic pop
 
@@ -14,6 +16,13 @@ namespace rq::http {
 namespace {
 constexpr auto kSweep = std::chrono::milliseconds(500);
 constexpr auto kWakeWithin = std::chrono::microseconds(500);
+
+// Asio would close the socket, which belongs to the caller of when().
+struct BorrowedSocket : net::posix::stream_descriptor {
+  using net::posix::stream_descriptor::stream_descriptor;
+  ~BorrowedSocket() { release(); }
+};
+
 }  // namespace
 
 void NetThread::run() {
@@ -64,6 +73,33 @@ void NetThread::wake_later(Sleeper& sleeper) {
 
 void NetThread::wake() {
   if (Sleeper* const sleeper = std::exchange(sleeper_, nullptr)) sleeper->wake();
+}
+
+void NetThread::after(std::chrono::nanoseconds delay, std::function<void()> work) {
+  delay = std::clamp<std::chrono::nanoseconds>(delay, {}, std::chrono::days(24));
+  auto timer = std::make_shared<net::steady_timer>(context, delay);
+  timer->async_wait([this, timer, work = std::move(work)](const error_code& error) {
+    serve(nullptr);
+    if (!error) work();
+  });
+}
+
+// The handler owns the descriptor, so that it cannot outlive the context.
+Reactor::Watch NetThread::when(int socket, Event event, std::function<void()> work) {
+  const auto watched = std::make_shared<BorrowedSocket>(context);
+  error_code refused;
+  watched->assign(socket, refused);
+  if (refused) return nullptr;
+  watched->async_wait(event == Event::Readable ? BorrowedSocket::wait_read : BorrowedSocket::wait_write,
+                      [this, watched, work = std::move(work)](const error_code& /*the work finds out*/) {
+                        if (!watched->is_open()) return;
+                        watched->release();
+                        serve(nullptr);
+                        work();
+                      });
+  return {this, [weak = std::weak_ptr(watched)](void* /*unused*/) {
+            if (const auto waiting = weak.lock()) waiting->release();
+          }};
 }
 
 void NetThread::update_date() {

@@ -24,6 +24,7 @@
 #include "base/memory_budget.h"
 #include "base/result.h"
 #include "http/outlet.h"
+#include "http/reactor.h"
 #include "http/stats.h"
 #include "http/web_socket.h"
 #include "tls/tls.h"
@@ -179,6 +180,7 @@ class Server {
   virtual unsigned net_threads() const = 0;
   virtual std::size_t connections() const = 0;
   virtual void on_net_thread(unsigned number, std::function<void()> work) = 0;
+  virtual Reactor& reactor(unsigned number) = 0;  // its work holds no bound service
 };
 
 std::string_view reason_of(int status);

@@ -81,7 +81,7 @@ class LastWord {
 };
 
 // What one net thread owns. Each handler calls serve() first: an exception then ends that connection and no other.
-class NetThread final : public LateWaker {
+class NetThread final : public LateWaker, public Reactor {
  public:
   NetThread(ServerImpl& owner, unsigned which)
       : server(owner), number(which), name("net-" + std::to_string(which)), context(1), sweep(context) {
@@ -100,6 +100,8 @@ class NetThread final : public LateWaker {
     if (sleeper_ != nullptr && std::chrono::steady_clock::now() >= wake_by_) wake();
   }
   void wake_later(Sleeper& sleeper) override;  // mailbox.h
+  void after(std::chrono::nanoseconds delay, std::function<void()> work) override;
+  Watch when(int socket, Event event, std::function<void()> work) override;
   void close_longest_idle();
   void handshake_failed(const std::string& who, const std::string& why);
 
@@ -207,6 +209,7 @@ class ServerImpl final : public Server {
   void on_net_thread(unsigned number, std::function<void()> work) override {
     threads_[number % threads_.size()]->post(std::move(work));
   }
+  Reactor& reactor(unsigned number) override { return *threads_[number % threads_.size()]; }
 
   Service& service() { return *service_; }
   const Limits& limits() const { return limits_; }

@@ -111,6 +111,7 @@ class Database::PinningServer final : public http::Server {
     if (auto pinned = std::pair(database_.service(), std::move(work)); pinned.first)
       server_.on_net_thread(number, log::in_scope(database_.scope_, [pinned = std::move(pinned)] { pinned.second(); }));
   }
+  http::Reactor& reactor(unsigned number) override { return server_.reactor(number); }
 
  private:
   http::Server& server_;

@@ -9,7 +9,7 @@
 #include <string>
 
 #include "http/server.h"
-#include "relay/scheduler.h"
+#include "relay/net_threads.h"
 
 namespace rq::hosting {
 

@@ -19,7 +19,7 @@ Result<wire::Reply> reply_of(const Result<std::string>& bytes) {
 }  // namespace
 
 Channel::~Channel() {
-  if (!exists_ || thread_.scheduler.stopped()) return;
+  if (!exists_ || thread_.stopped()) return;
   (void)contained("relay", [this] {
     wire::Call message;
     message.set_session(session_);

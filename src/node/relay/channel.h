@@ -9,8 +9,8 @@
 #include <memory>
 #include <string>
 
+#include "relay/net_threads.h"
 #include "relay/protocol.h"
-#include "relay/scheduler.h"
 #include "transport/transport.h"
 
 namespace rq::relay {

@@ -14,6 +14,8 @@
 namespace rq::relay {
 namespace {
 
+using Event = http::Reactor::Event;
+
 constexpr std::string_view kCrlf = "\r\n";
 constexpr int kHex = 16;
 constexpr auto kClientCheck = std::chrono::milliseconds(500);
@@ -22,7 +24,7 @@ class OutletReader final : public ByteSource, public std::enable_shared_from_thi
  public:
   OutletReader(NetThread thread, int socket) : thread_(thread), socket_(socket) {}
   ~OutletReader() override {
-    thread_.scheduler.forget(socket_);
+    watch_.reset();
     ::close(socket_);
     if (done_) done_(fail(Errc::Canceled));
   }
@@ -39,10 +41,10 @@ class OutletReader final : public ByteSource, public std::enable_shared_from_thi
     if (!done_) return;
     std::array<char, std::size_t{64} << 10> buffer;
     const ssize_t size = ::recv(socket_, buffer.data(), buffer.size(), 0);
-    if (size < 0 && (errno == EAGAIN || errno == EINTR) &&
-        thread_.scheduler.when(thread_.number, socket_, Scheduler::Event::Readable,
-                               if_alive(weak_from_this(), &OutletReader::read)))
-      return;
+    if (size < 0 && (errno == EAGAIN || errno == EINTR)) {
+      watch_ = thread_.when(socket_, Event::Readable, if_alive(weak_from_this(), &OutletReader::read));
+      if (watch_) return;
+    }
     const auto done = std::exchange(done_, nullptr);
     if (size <= 0) return done(fail(Errc::Closed, "the stream was interrupted"));
     Piece piece;
@@ -53,6 +55,7 @@ class OutletReader final : public ByteSource, public std::enable_shared_from_thi
 
   const NetThread thread_;
   const int socket_;
+  http::Reactor::Watch watch_;
   ChunkDecoder decoder_;
   std::function<void(Result<Piece>)> done_;
 };
@@ -97,9 +100,8 @@ class OutletWriter final : public std::enable_shared_from_this<OutletWriter> {
     unsent_.erase(0, *taken);
     blocked_ = !unsent_.empty() || outlet_->unsent() > 0;
     if (blocked_) {
-      if (!thread_.scheduler.when(thread_.number, outlet_->socket(), Scheduler::Event::Writable,
-                                  if_alive(weak_from_this(), &OutletWriter::write)))
-        stop();
+      watch_ = thread_.when(outlet_->socket(), Event::Writable, if_alive(weak_from_this(), &OutletWriter::write));
+      if (!watch_) stop();
       return;
     }
     std::string().swap(unsent_);
@@ -109,7 +111,7 @@ class OutletWriter final : public std::enable_shared_from_this<OutletWriter> {
   }
 
   void stop() {
-    thread_.scheduler.forget(outlet_->socket());
+    watch_.reset();
     outlet_.reset();
     source_.reset();
   }
@@ -117,6 +119,7 @@ class OutletWriter final : public std::enable_shared_from_this<OutletWriter> {
   const NetThread thread_;
   std::shared_ptr<ByteSource> source_;
   std::unique_ptr<http::Outlet> outlet_;  // null once it has stopped
+  http::Reactor::Watch watch_;
   std::string unsent_;
   bool last_ = false, blocked_ = false;
   SteadyTime progress_at_;

@@ -11,7 +11,7 @@
 
 #include "base/byte_source.h"
 #include "http/outlet.h"
-#include "relay/scheduler.h"
+#include "relay/net_threads.h"
 
 namespace rq::relay {
 

@@ -8,7 +8,7 @@ namespace rq::relay {
 InnerExchange::InnerExchange(NetThread thread, http::Request head, Done done)
     : thread_(thread), done_(std::move(done)) {
   request = std::move(head);
-  net_thread = thread.number;
+  net_thread = thread.number();
 }
 
 InnerExchange::~InnerExchange() {
@@ -18,7 +18,7 @@ InnerExchange::~InnerExchange() {
   });
 }
 
-Scheduler::Work InnerExchange::holding_service(Scheduler::Work work) const {
+Work InnerExchange::holding_service(Work work) const {
   auto held = std::pair(service.lock(), std::move(work));  // a pair destroys its second member first
   if (bound && !held.first) return nullptr;
   return [held = std::move(held)] { held.second(); };
@@ -32,11 +32,11 @@ void InnerExchange::respond(http::Response&& response) {
 }
 
 void InnerExchange::after(std::chrono::nanoseconds time, std::function<void()> work) {
-  if (Scheduler::Work held = holding_service(std::move(work))) thread_.after(time, std::move(held));
+  if (Work held = holding_service(std::move(work))) thread_.after(time, std::move(held));
 }
 
 void InnerExchange::on_net_thread(std::function<void()> work) {
-  if (Scheduler::Work held = holding_service(std::move(work))) thread_.post(std::move(held));
+  if (Work held = holding_service(std::move(work))) thread_.post(std::move(held));
 }
 
 }  // namespace rq::relay

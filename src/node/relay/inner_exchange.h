@@ -9,7 +9,7 @@
 #include <memory>
 
 #include "http/server.h"
-#include "relay/scheduler.h"
+#include "relay/net_threads.h"
 
 namespace rq::relay {
 
@@ -33,7 +33,7 @@ class InnerExchange final : public http::Exchange {
   [[nodiscard]] bool responded() const { return responded_; }
 
  private:
-  [[nodiscard]] Scheduler::Work holding_service(Scheduler::Work work) const;  // null: the service is gone
+  [[nodiscard]] Work holding_service(Work work) const;  // null: the service is gone
 
   const NetThread thread_;
   Done done_;

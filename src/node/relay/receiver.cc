@@ -14,7 +14,7 @@ constexpr std::size_t kSessionsGuaranteed = 16;  // for each database, even beyo
 void Receiver::receive(wire::Call&& call, Responder responder) {
   if (call.has_open() && stopping_) return responder->reply(fail_without_effect(Errc::NotOpen));
   const auto thread = static_cast<unsigned>(call.session() % threads_.size());
-  scheduler_.post(thread, [this, thread, call = std::move(call), responder = std::move(responder)]() mutable {
+  net_threads_[thread].post([this, thread, call = std::move(call), responder = std::move(responder)]() mutable {
     serve(thread, call, responder);
   });
 }
@@ -48,13 +48,13 @@ void Receiver::open(unsigned thread, wire::Call& call, const Responder& responde
   if (!admit(database))
     return responder->reply(fail_without_effect(Errc::Busy, "too many relayed requests are in progress"));
   PerThread& own = threads_[thread];
-  const auto session = std::make_shared<Session>(NetThread{scheduler_, thread}, std::move(service),
+  const auto session = std::make_shared<Session>(net_threads_[thread], std::move(service),
                                                  [this, &own, database, id = call.session()] {
                                                    own.sessions.erase(id);
                                                    release(database);
                                                  });
   own.sessions.emplace(call.session(), session);
-  if (!std::exchange(own.ticking, true)) scheduler_.after(thread, kTick, [this, thread] { tick(thread); });
+  if (!std::exchange(own.ticking, true)) net_threads_[thread].after(kTick, [this, thread] { tick(thread); });
   session->open(*call.mutable_open(), responder);
 }
 
@@ -68,7 +68,7 @@ std::vector<std::shared_ptr<Session>> Receiver::sessions_of(unsigned thread) con
 void Receiver::tick(unsigned thread) {
   PerThread& own = threads_[thread];
   own.ticking = !own.sessions.empty();
-  if (own.ticking) scheduler_.after(thread, kTick, [this, thread] { tick(thread); });
+  if (own.ticking) net_threads_[thread].after(kTick, [this, thread] { tick(thread); });
   for (const std::shared_ptr<Session>& session : sessions_of(thread)) session->tick();
 }
 

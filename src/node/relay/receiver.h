@@ -23,8 +23,8 @@ class Receiver {
   // The copy that may serve a database now, or null. Called on net threads.
   using Find = std::function<std::shared_ptr<http::Service>(std::uint64_t database, bool last_resort)>;
 
-  Receiver(Scheduler& scheduler, Find find)
-      : scheduler_(scheduler), find_(std::move(find)), threads_(scheduler.threads()) {}
+  Receiver(const NetThreads& net_threads, Find find)
+      : net_threads_(net_threads), find_(std::move(find)), threads_(net_threads.size()) {}
 
   // Open is refused, without any effect, with Errc::NotReady, Busy or NotOpen.
   void receive(wire::Call&& call, Responder responder);
@@ -44,7 +44,7 @@ class Receiver {
   bool admit(std::uint64_t database);
   void release(std::uint64_t database);
 
-  Scheduler& scheduler_;
+  const NetThreads& net_threads_;
   const Find find_;
   std::vector<PerThread> threads_;
   std::atomic<bool> stopping_{false};

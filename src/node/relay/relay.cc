@@ -215,7 +215,7 @@ class Relay::Upload final : public http::BodySink {
 };
 
 Relay::Relay(const Peers& peers, http::Server& server, Rng& rng, Find find)
-    : scheduler_(server), parts_(new Parts{.receiver{scheduler_, std::move(find)}, .next_session{rng.next()}}) {
+    : net_threads_(server), parts_(new Parts{.receiver{net_threads_, std::move(find)}, .next_session{rng.next()}}) {
   parts_->send = [this, peers](const std::string& address, wire::Call call, transport::Patience patience,
                                std::function<void(Result<std::string>)> done) {
     if (address.empty())
@@ -247,7 +247,7 @@ std::shared_ptr<http::BodySink> Relay::upload(std::shared_ptr<http::Exchange> ex
 void Relay::wind_down() { parts_->receiver.wind_down(); }
 
 void Relay::stop() {
-  scheduler_.stop();
+  net_threads_.stop();
   parts_->receiver.stop();
 }
 

@@ -19,7 +19,7 @@
 #include "base/clock.h"
 #include "cluster/peer_door.h"
 #include "http/server.h"
-#include "relay/scheduler.h"
+#include "relay/net_threads.h"
 
 namespace rq::relay {
 
@@ -59,14 +59,14 @@ class Relay {
   void wind_down();  // refuses the requests of other nodes, and waits briefly for the running ones
   void stop();
 
-  [[nodiscard]] NetThread thread(unsigned number) { return {scheduler_, number}; }
+  [[nodiscard]] NetThread thread(unsigned number) const { return net_threads_[number]; }
 
  private:
   struct Parts;
   class Forwarded;
   class Upload;
 
-  Scheduler scheduler_;
+  NetThreads net_threads_;
   const std::unique_ptr<Parts> parts_;
 };
 

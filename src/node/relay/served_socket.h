@@ -9,8 +9,8 @@
 #include <memory>
 #include <optional>
 
+#include "relay/net_threads.h"
 #include "relay/protocol.h"
-#include "relay/scheduler.h"
 
 namespace rq::relay {
 

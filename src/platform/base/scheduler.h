@@ -1,7 +1,7 @@
 // Scheduler: runs tasks after a delay. Loop and Workers are built on it, so background work owns no threads.
 //
-// The process has one pool of threads for each priority. A task may block for any time: a thread is added whenever
-// another task has waited for a millisecond, and exits when it has been idle for a few seconds.
+// The process has one pool of threads for each priority. A task may block for any time: while other tasks wait, one
+// thread is added per millisecond. A thread exits when it has been idle for a few seconds.
 //
 // Threads: any. A task never runs inside a call of the scheduler.
 #pragma once
