@@ -27,19 +27,8 @@ bool is_of_this_version(std::string_view path) {
   return path.starts_with(kVersioned) && path.substr(kVersioned.size()).starts_with(assets_version());
 }
 
-// Calls `look` with each element of a list like "gzip, br;q=0.5" until it says true.
-template <class Look>
-bool any_of_list(std::string_view list, Look look) {
-  while (!list.empty()) {
-    const std::size_t end = std::min(list.find(','), list.size());
-    if (look(trimmed(list.substr(0, end), " \t"))) return true;
-    list.remove_prefix(std::min(end + 1, list.size()));
-  }
-  return false;
-}
-
 bool takes_gzip(std::string_view accept_encoding) {
-  return any_of_list(accept_encoding, [](std::string_view element) {
+  return std::ranges::any_of(list_items(accept_encoding, " \t"), [](std::string_view element) {
     const std::size_t end = std::min(element.find(';'), element.size());
     const std::string_view name = trimmed(element.substr(0, end), " \t");
     const std::string_view weight = trimmed(element.substr(std::min(end + 1, element.size())), " \t");
@@ -79,7 +68,7 @@ AssetAnswer answer(const AssetRequest& request) {
   out.headers.append("Cache-Control: ").append(keep).append("\r\n");
   out.headers += security_headers();
   const auto is_it = [&](std::string_view known) { return known == "*" || known == tag || known == tag.substr(2); };
-  if (any_of_list(request.if_none_match, is_it)) {
+  if (std::ranges::any_of(list_items(request.if_none_match, " \t"), is_it)) {
     out.status = 304;
     return out;
   }

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <vector>
 
+#include "base/backoff.h"
+
 namespace rq::console {
 
 using std::chrono::seconds;
@@ -14,7 +16,7 @@ seconds LoginTries::begin(const std::string& name, SteadyTime now) {
   known.last = now;
   ++known.tries;
   const int beyond = known.tries - kFree;
-  if (beyond >= 0) known.free_at = now + std::min<seconds>(kLongestWait, kFirstWait * (1 << std::min(beyond, 5)));
+  if (beyond >= 0) known.free_at = now + Backoff(kFirstWait, kLongestWait).after(static_cast<unsigned>(beyond));
   return seconds(0);
 }
 

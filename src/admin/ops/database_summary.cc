@@ -6,6 +6,7 @@
 
 #include "base/go_text.h"
 #include "base/histogram.h"
+#include "base/json_writer.h"
 
 namespace rq::ops {
 namespace {
@@ -38,12 +39,6 @@ Sample failing(bool enabled, const health::Job& job) { return only_if(enabled, e
 Sample live_voters(Summary one) {
   const auto is_live = [&one](const std::string& id) { return std::ranges::count(one.down(), id) == 0; };
   return only_if(one.knows_down(), std::ranges::count_if(one.voters(), is_live));
-}
-
-std::string name_array(const google::protobuf::RepeatedPtrField<std::string>& names) {
-  std::string out = "[";
-  for (const std::string& name : names) append_json_string(out.append(out.size() > 1 ? "," : ""), name);
-  return out + "]";
 }
 
 Histogram::Snapshot request_times(const Counters& counters) {
@@ -197,11 +192,11 @@ void put_summary(JsonTree& tree, const health::Database& database) {
   tree["name"] = database.name();
   tree["id"] = database.id();
   tree["state"] = database.state();
-  tree["nodes"].set_raw(name_array(database.nodes()));
-  tree["voters"].set_raw(name_array(database.voters()));
+  tree["nodes"].set_raw(json_strings(database.nodes()));
+  tree["voters"].set_raw(json_strings(database.voters()));
   tree["moving"] = database.moving();
   tree["max_bytes"] = database.max_bytes();
-  if (database.knows_down()) tree["down"].set_raw(name_array(database.down()));
+  if (database.knows_down()) tree["down"].set_raw(json_strings(database.down()));
   if (database.has_leader()) tree["leader"] = database.leader();
   if (database.has_bytes()) tree["bytes"] = database.bytes();
   if (database.has_error()) tree["error"] = database.error();
@@ -213,7 +208,7 @@ void put_summary(JsonTree& tree, const health::Node& node) {
   tree["count_max"] = node.count_max();
   tree["open"] = node.open();
   tree["open_max"] = node.open_max();
-  tree["unlisted"].set_raw(name_array(node.unlisted()));
+  tree["unlisted"].set_raw(json_strings(node.unlisted()));
   JsonTree& by_name = tree["by_name"];
   if (node.databases_size() < 2) return;
   for (const health::Database& database : node.databases()) put_summary(by_name[database.name()], database);

@@ -118,10 +118,7 @@ void put_process(Scope scope) {
 
 std::map<std::string, std::string> parse_pairs(std::string_view text) {
   std::map<std::string, std::string> out;
-  while (!text.empty()) {
-    const std::size_t end = std::min(text.find(','), text.size());
-    const std::string_view pair = text.substr(0, end);
-    text.remove_prefix(std::min(end + 1, text.size()));
+  for (const std::string_view pair : list_items(text, " ")) {
     const std::size_t equals = pair.find('=');
     if (equals == std::string_view::npos) continue;
     const auto key = percent_decode(trimmed(pair.substr(0, equals), " "));

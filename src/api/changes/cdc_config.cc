@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <memory>
 
+#include "base/backoff.h"
 #include "base/database_name.h"
 #include "base/letters.h"
 #include "base/strings.h"
@@ -203,10 +204,7 @@ bool CdcConfig::covers(std::string_view database) const {
 }
 
 nanoseconds RetryRule::pause(std::uint64_t failed) const {
-  if (!doubles) return min;
-  nanoseconds out = min;
-  for (std::uint64_t i = 0; i < failed && out < max; ++i) out *= 2;
-  return std::min(out, max);
+  return doubles ? Backoff(min, max).after(failed) : min;
 }
 
 Result<Destination> parse_destination(std::string_view endpoint) {

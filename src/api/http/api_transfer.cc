@@ -14,23 +14,13 @@ namespace {
 
 constexpr std::size_t kBootHeader = 32;  // so much shows whether it is an image
 
-std::vector<std::string> items_of(std::string_view list) {
-  std::vector<std::string> out;
-  while (!list.empty()) {
-    std::string_view item = list.substr(0, list.find(','));
-    list.remove_prefix(std::min(item.size() + 1, list.size()));
-    item = trimmed(item, " \t\r\n");
-    if (!item.empty()) out.emplace_back(item);
-  }
-  return out;
-}
-
 BackupQuery query_of(const Parameters& parameters) {
   const std::string format = lower_case(parameters.fmt);
+  const std::vector<std::string_view> tables = list_items(parameters.tables, " \t\r\n");
   BackupQuery query{.vacuum = parameters.vacuum,
                     .compress = parameters.compress,
                     .here = parameters.no_leader,
-                    .tables = items_of(parameters.tables)};
+                    .tables = {tables.begin(), tables.end()}};
   if (format == "sql") query.format = BackupQuery::Format::Sql;
   if (format == "delete") query.format = BackupQuery::Format::Delete;
   return query;

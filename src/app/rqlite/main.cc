@@ -60,13 +60,8 @@ Result<std::vector<web::Endpoint>> hosts_of(const Options& options) {
   std::string host = options.host;
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
   std::vector<web::Endpoint> hosts{{tls, {host, static_cast<std::uint16_t>(options.port)}}};
-  std::size_t begin = 0;
-  while (begin < options.alternatives.size()) {
-    const std::size_t comma = std::min(options.alternatives.find(',', begin), options.alternatives.size());
-    const std::string entry(trimmed(options.alternatives.substr(begin, comma - begin), " \t"));
-    begin = comma + 1;
-    if (entry.empty()) continue;
-    RQ_TRY(web::Endpoint endpoint, parse_host(entry, tls, 4001));
+  for (const std::string_view entry : list_items(options.alternatives, " \t")) {
+    RQ_TRY(web::Endpoint endpoint, parse_host(std::string(entry), tls, 4001));
     hosts.push_back(std::move(endpoint));
   }
   return hosts;

@@ -7,6 +7,7 @@
 
 #include "app/rqlited/heap.h"
 #include "app/rqlited/server.h"
+#include "base/backoff.h"
 #include "base/contain.h"
 #include "base/log.h"
 #include "base/thread_name.h"
@@ -18,8 +19,7 @@ namespace {
 
 constexpr auto kLookEvery = std::chrono::milliseconds(250);  // for a failed disk
 // A process whose start met a disk error lives so long before the next one tries; doubled each time.
-constexpr auto kStartAgain = std::chrono::seconds(2);
-constexpr int kDoublingsMax = 4;
+constexpr Backoff kStartAgain(std::chrono::seconds(2), std::chrono::seconds(32));
 // Any other process lives at least so long before the next one takes its place: disks may fail again and again.
 constexpr auto kAgeMin = std::chrono::seconds(5);
 constexpr unsigned kCrashPause = 1;                          // s, between a crash and the next process
@@ -123,7 +123,7 @@ int Server::watch() {
   const int in_vain = legacy_ ? legacy_->starts_in_vain : 0;
   bool failed = phase_ < Phase::Cluster;
   store::DiskWatch disk(disk_, clock_, options_.data_dir + "/staging",
-                        begun_ + (failed ? kStartAgain * (1 << std::min(in_vain, kDoublingsMax)) : kAgeMin));
+                        begun_ + (failed ? kStartAgain.after(static_cast<unsigned>(in_vain)) : kAgeMin));
   Heap heap;
   while (!wait_for_stop(kLookEvery)) {
     heap.look(clock_.now());

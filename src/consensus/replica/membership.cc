@@ -182,11 +182,13 @@ void fill(pb::MembershipRecord& out, const MembershipRecord& record) {
   if (record.attachment.version != 0) fill(*out.mutable_attachment(), record.attachment);
 }
 
+std::uint32_t history_of_cluster(std::uint64_t cluster_id) {
+  return std::max(static_cast<std::uint32_t>(cluster_id ^ cluster_id >> 32), 1U);
+}
+
+// The cluster's id is another one after each recovery, and all members know it.
 std::uint32_t history(const MembershipRecord& record) {
-  if (record.recoveries == 0) return 0;
-  // The cluster's id is another one after each recovery, and all members know it.
-  const auto folded = static_cast<std::uint32_t>(record.cluster_id ^ record.cluster_id >> 32);
-  return folded == 0 ? 1 : folded;
+  return record.recoveries == 0 ? 0 : history_of_cluster(record.cluster_id);
 }
 
 std::string encode(const MembershipRecord& record) {

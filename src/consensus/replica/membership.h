@@ -101,6 +101,7 @@ ClusterSecret keys_of(const MembershipRecord& record);
 // Log indexes may be used again after the recovery of a lost majority: an index that outlives a connection says which
 // history of the log it belongs to. 0: that of a cluster that was never recovered.
 std::uint32_t history(const MembershipRecord& record);
+std::uint32_t history_of_cluster(std::uint64_t cluster_id);  // never 0
 std::string encode(const MembershipRecord& record);
 void fill(pb::MembershipRecord& out, const MembershipRecord& record);
 MembershipRecord from(const pb::MembershipRecord& in);

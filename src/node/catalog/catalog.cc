@@ -25,12 +25,6 @@ std::size_t Catalog::count_on(const NodeId& node) const {
       std::ranges::count_if(databases, [&](const auto& one) { return one.second.wants(node); }));
 }
 
-std::string listed(const Nodes& names) {
-  std::string out;
-  for (const std::string& name : names) out.append(out.empty() ? "" : ", ").append(name);
-  return out;
-}
-
 std::size_t overlap(const Nodes& all, const Nodes& some) {
   return static_cast<std::size_t>(std::ranges::count_if(all, [&](const NodeId& node) { return some.contains(node); }));
 }

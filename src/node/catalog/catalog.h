@@ -75,7 +75,6 @@ struct Catalog {
   bool operator==(const Catalog&) const = default;
 };
 
-std::string listed(const Nodes& names);  // "a, b"
 // How many of `all` are in `some`.
 std::size_t overlap(const Nodes& all, const Nodes& some);
 inline bool is_majority(const Nodes& some, const Nodes& all) { return 2 * overlap(all, some) > all.size(); }

@@ -2,6 +2,7 @@
 
 #include "base/database_name.h"
 #include "base/go_text.h"
+#include "base/strings.h"
 #include "catalog/coordinator_rules.h"
 #include "catalog/placement_rules.h"
 
@@ -102,7 +103,7 @@ Result<> create(Catalog& catalog, const Observed& observed, const Request& reque
   RQ_CHECK(set_options(catalog, observed, request, entry));
   const Status status = status_of(catalog, observed);
   if (!is_majority(status.live, entry.voters))
-    return fail(Errc::Busy, "too few of the nodes " + listed(entry.voters) + " are reachable");
+    return fail(Errc::Busy, "too few of the nodes " + joined(entry.voters) + " are reachable");
   entry.founder = first_leader(catalog, status, entry);
   catalog.databases[request.name] = std::move(entry);
   return {};
@@ -183,7 +184,7 @@ Result<> remove_node(Catalog& catalog, const Observed& observed, const NodeId& n
   }
   if (stuck.empty()) return {};
   return conflict("cannot remove " + node + ": these databases have no leader, or would lose their quorum: " +
-                  listed(stuck) + ". Restart their nodes, add a node, or recover or drop them");
+                  joined(stuck) + ". Restart their nodes, add a node, or recover or drop them");
 }
 
 Result<> carry_out(Catalog& catalog, const Observed& observed, const Request& request, const Fresh& fresh) {

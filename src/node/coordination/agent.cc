@@ -1,6 +1,7 @@
 #include "coordination/agent.h"
 
 #include "base/log.h"
+#include "base/strings.h"
 #include "catalog/coordinator_rules.h"
 
 namespace rq::coordination {
@@ -14,12 +15,6 @@ constexpr auto kHurryFor = std::chrono::seconds(2);
 constexpr auto kStatusValid = std::chrono::seconds(5);
 constexpr auto kReportTime = std::chrono::seconds(2);
 constexpr auto kElectionTime = std::chrono::seconds(3);  // that a request waits for a coordinator
-
-// The call has had no effect, and another attempt can succeed once there is a coordinator.
-bool awaits_coordinator(Errc code) {
-  return code == Errc::NotLeader || code == Errc::LeaderNotFound || code == Errc::TransferInProgress ||
-         code == Errc::NotReady || code == Errc::Unreachable;
-}
 
 }  // namespace
 
@@ -206,7 +201,7 @@ std::string Agent::missing(const Snapshot& state, const OpenCopies& open) const 
     if (const auto running = open.find(entry.id); running != open.end() && running->second->awaits_restore())
       names.insert(name);
   }
-  return catalog::listed(names);
+  return joined(names);
 }
 
 void Agent::publish() {
@@ -225,7 +220,7 @@ void Agent::publish() {
 
 void Agent::run(Errand errand) {
   const auto finish = [this](Errand& ended, const Result<Calls::Response>& response) {
-    if (!response && awaits_coordinator(response.error().code) && now() < ended.retry_until) {
+    if (!response && awaits_leader(response.error().code) && now() < ended.retry_until) {
       ended.retry_at = now() + kHurriedPass;
       return retries_.push_back(std::move(ended));
     }

@@ -2,6 +2,7 @@
 
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/strings.h"
 #include "catalog/coordinator_rules.h"
 #include "catalog/placement_rules.h"
 
@@ -31,8 +32,8 @@ void log_changes(const Catalog& before, const Catalog& next) {
     const bool trouble = entry.state == catalog::State::Recovering || entry.state == catalog::State::Lost;
     log::write(trouble ? log::Level::Warn : log::Level::Info, "databases",
                "database " + name + " is " + std::string(name_of(entry.state)) + ", id=" + hex_text(entry.id.value) +
-                   " voters=[" + catalog::listed(entry.voters) + "]" +
-                   (entry.learners.empty() ? "" : " learners=[" + catalog::listed(entry.learners) + "]"));
+                   " voters=[" + joined(entry.voters) + "]" +
+                   (entry.learners.empty() ? "" : " learners=[" + joined(entry.learners) + "]"));
   }
 }
 

@@ -1,6 +1,7 @@
 // For model_test.cc: random requests, writes and faults.
 #pragma once
 
+#include "base/strings.h"
 #include "coordination/test_cluster.h"
 
 namespace rq::coordination::model {
@@ -108,7 +109,7 @@ class Chaos {
       node.machine.side = !heals && world_.one_in(3) ? 1 : 0;
       if (node.machine.side != 0) apart.insert(name);
     }
-    world_.note("network", "partition", listed(apart));
+    world_.note("network", "partition", joined(apart));
   }
   void wipe() {
     Node& node = any_node();

@@ -1,6 +1,7 @@
 // For model_test.cc: a cluster, and what operators, clients and faults can do to it.
 #pragma once
 
+#include "base/strings.h"
 #include "coordination/test_process.h"
 
 namespace rq::coordination::model {
@@ -122,7 +123,7 @@ class Cluster {
       main.stalled_until = 0;
       node->joins = false;
     }
-    world().note("operator", "recovers main", listed(newest.record.nodes(/*voters=*/true)));
+    world().note("operator", "recovers main", joined(newest.record.nodes(/*voters=*/true)));
     invariants().recovered_main(newest);
   }
 

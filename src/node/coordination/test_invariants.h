@@ -12,6 +12,7 @@
 //   7. No database is placed on a node that reports that it is full.
 #pragma once
 
+#include "base/strings.h"
 #include "catalog/request_rules.h"
 #include "coordination/test_raft.h"
 
@@ -111,8 +112,8 @@ class Invariants {
     const LogEntry& entry = *leader.log[leader.commit - 1];
     if (entry.is_change())
       world_.step(leader.machine, "committed",
-                  label(leader.database) + " voters=[" + listed(leader.record.nodes(true)) + "] learners=[" +
-                      listed(leader.record.nodes(false)) + "]");
+                  label(leader.database) + " voters=[" + joined(leader.record.nodes(true)) + "] learners=[" +
+                      joined(leader.record.nodes(false)) + "]");
     std::size_t& known = commits_[leader.cluster];
     if (leader.commit <= known) return;  // a new leader learns what its predecessor knew
     known = leader.commit;
@@ -174,8 +175,8 @@ class Invariants {
   }
   void changed(const Entry* old, const Entry& entry) {
     world_.note("catalog", std::string(name_of(entry.state)),
-                label(entry.id) + " v" + std::to_string(entry.changed) + " voters=[" + listed(entry.voters) +
-                    "] learners=[" + listed(entry.learners) + "] founder=" + entry.founder +
+                label(entry.id) + " v" + std::to_string(entry.changed) + " voters=[" + joined(entry.voters) +
+                    "] learners=[" + joined(entry.learners) + "] founder=" + entry.founder +
                     " recovery=" + std::to_string(entry.recovery) + (entry.check_quorum ? " check_quorum" : ""));
     History& history = of(entry.id);
     history.doomed |= entry.state == State::Dropping;

@@ -11,11 +11,6 @@ bool lost_the_leader(Errc code) {
 
 }  // namespace
 
-bool awaits_leader(Errc code) {
-  return code == Errc::NotLeader || code == Errc::LeaderNotFound || code == Errc::TransferInProgress ||
-         code == Errc::NotReady || code == Errc::Unreachable;
-}
-
 bool leaves_doubt(const Error& error, const pb::Request& request) {
   return error.effect != WriteEffect::None &&
          session::effect_of(error.effect, session::resend_of(request)) != WriteEffect::None;

@@ -27,8 +27,6 @@ NextStep after_forwarding_failed(const Error& error, const pb::Request& request)
 bool repeats_after_lost_result(const Error& error, const pb::Request& request);
 Error told_after_waiting(Error last);
 
-// Whether another attempt can succeed once there is a leader. It says nothing about the effect of this one.
-bool awaits_leader(Errc code);
 // Whether the attempt may have taken effect, or may yet. What comes of later tries doesn't change it: unless one
 // succeeds, the client is told Errc::LeadershipLost.
 bool leaves_doubt(const Error& error, const pb::Request& request);

@@ -52,12 +52,6 @@ Group::Group(const Cluster& cluster, const Database& database) {
   }
 }
 
-std::string listed(const Names& names) {
-  std::string out;
-  for (const std::string& name : names) out.append(out.empty() ? "" : ", ").append(name);
-  return out;
-}
-
 Names needing_self(const Cluster& cluster, const Node& before) {
   Names names, checked;
   // This node may not know of a database that was created a moment ago.

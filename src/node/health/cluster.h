@@ -51,8 +51,6 @@ struct Group {
   [[nodiscard]] std::size_t quorum() const { return voters.size() / 2 + 1; }
 };
 
-std::string listed(const Names& names);  // "a, b"
-
 // The databases that have no current quorum without the collecting node. A voter is current if it follows the leader,
 // and has the entries that were committed in `before`, an earlier status of the collecting node.
 Names needing_self(const Cluster& cluster, const Node& before);

@@ -5,6 +5,7 @@
 #include <functional>
 #include <vector>
 
+#include "base/strings.h"
 #include "health/default_databases.h"
 #include "health/test_cluster.h"
 
@@ -29,7 +30,7 @@ TEST(NeedingSelf, NamesTheDatabasesWhoseOtherVotersAreNoCurrentQuorum) {
   for (std::size_t i = 0; i < cases.size(); ++i) {
     TestCluster test;
     cases[i].second(test);
-    EXPECT_EQ(listed(needing_self(test.cluster, test.node(1))), cases[i].first) << "case " << i;
+    EXPECT_EQ(joined(needing_self(test.cluster, test.node(1))), cases[i].first) << "case " << i;
   }
 }
 

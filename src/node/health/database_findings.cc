@@ -6,6 +6,7 @@
 
 #include "base/database_name.h"
 #include "base/go_text.h"
+#include "base/strings.h"
 
 namespace rq::health {
 namespace {
@@ -122,13 +123,13 @@ class DatabaseCheck {
                                          : "run `POST /databases/" + name_ + "/recover`, which can lose recent writes";
     if (live < group_.quorum())
       add(Level::Bad, "no_quorum", "no quorum: " + seen,
-          "start or repair " + listed(missing) + "; after a permanent loss, " + recover);
+          "start or repair " + joined(missing) + "; after a permanent loss, " + recover);
     else if (group_.leader.empty())
       add(Level::Warning, "no_leader", seen + ", but no leader",
-          "an election may be in progress: retry in a few seconds, then check the logs of " + listed(group_.voters));
+          "an election may be in progress: retry in a few seconds, then check the logs of " + joined(group_.voters));
     else if (live < voters && live == group_.quorum())
       add(Level::Warning, "no_redundancy", seen + ", leader " + group_.leader + ": one more failure causes quorum loss",
-          "start, repair or replace " + listed(missing));
+          "start, repair or replace " + joined(missing));
     else if (is_main_)
       add(Level::Ok, "quorum", seen + ", leader " + group_.leader);
     // The voters of the other databases follow from these, or were chosen.
@@ -147,12 +148,12 @@ class DatabaseCheck {
       const Member* const member = cluster_.find(id);
       return member != nullptr && member->is_reachable();
     });
-    const std::string move = "from " + listed(group_.voters) + " to " + listed(wanted);
+    const std::string move = "from " + joined(group_.voters) + " to " + joined(wanted);
     if (down.empty())
       add(Level::Ok, "moving", "it is moving " + move);
     else
       add(Level::Warning, "move_stuck",
-          "its move " + move + " may be stuck, because these nodes are down: " + listed(down),
+          "its move " + move + " may be stuck, because these nodes are down: " + joined(down),
           "start them, remove a permanently lost one with `.remove ID`, or choose other nodes with `PATCH /databases/" +
               name_ + "`");
   }

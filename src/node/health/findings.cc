@@ -8,6 +8,7 @@
 
 #include "base/go_text.h"
 #include "base/json_tree.h"
+#include "base/strings.h"
 #include "health/database_findings.h"
 
 namespace rq::health {
@@ -146,15 +147,15 @@ void compare_users(Findings& out, const Cluster& cluster) {
     out.push_back({.level = Level::Bad,
                    .area = "access",
                    .text = "these nodes run without -auth, unlike the others, so anyone can read the data there: " +
-                           listed(without),
+                           joined(without),
                    .advice = "restart them with -auth and the users file of the other nodes",
                    .code = "auth_differs"});
   if (by_digest.size() < 2) return;
   Names groups;
-  for (const auto& [digest, nodes] : by_digest) groups.insert("[" + listed(nodes) + "]");
+  for (const auto& [digest, nodes] : by_digest) groups.insert("[" + joined(nodes) + "]");
   out.push_back({.level = Level::Warning,
                  .area = "access",
-                 .text = "the users files differ between the nodes " + listed(groups) +
+                 .text = "the users files differ between the nodes " + joined(groups) +
                          ", so a user that was revoked may still be served",
                  .advice = "copy the same file to all nodes; each reloads it within a second",
                  .code = "users_differ"});

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "base/log.h"
+#include "base/strings.h"
 #include "cluster/peer_call.h"
 #include "cluster/replies.h"
 #include "coordination/once.h"
@@ -180,8 +181,8 @@ void Monitor::check_stop(const std::shared_ptr<const health::Node>& before, Stea
     if (names.empty()) return reply(cluster::text_reply(200, "[+]node ok\n[+]stop ok"));
     if (now() < until && needing_self(*cluster, {}).empty()) return check_stop(before, until, reply);
     reply(cluster::text_reply(
-        503, "[+]node ok\n[+]stop not ok: without this node, these databases have no current quorum: " +
-                 health::listed(names)));
+        503,
+        "[+]node ok\n[+]stop not ok: without this node, these databases have no current quorum: " + joined(names)));
   });
 }
 

@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "base/go_text.h"
+#include "base/json_writer.h"
 #include "base/log.h"
 #include "base/loop.h"
 #include "changes/delivery.h"
@@ -159,12 +160,7 @@ class Cdc final : public Part {
     out["fifo"]["length"] = status.behind;
     out["failed_tries"] = status.failed;
     out["error"] = status.error;
-    std::string uncaptured;
-    for (const std::string& table : status.uncaptured) {
-      if (!uncaptured.empty()) uncaptured += ',';
-      append_json_string(uncaptured, table);
-    }
-    out["uncaptured_tables"].set_raw("[" + uncaptured + "]");
+    out["uncaptured_tables"].set_raw(json_strings(status.uncaptured));
   }
 
   void put_health(pb::health::Copy& copy) const override {

@@ -14,7 +14,7 @@ std::optional<std::uint32_t> public_history(const store::Store& store) {
   // An imported cluster has no state from before its first entry.
   const auto founded = ledger::decode(std::string_view(record.base_machine).substr(0, ledger::kLineBytes));
   if (!founded || executor::apply_rules(founded->position.registers) < executor::kExactCapture) return 0;
-  return std::max(static_cast<std::uint32_t>(record.cluster_id ^ record.cluster_id >> 32), 1U);
+  return replica::history_of_cluster(record.cluster_id);
 }
 
 void find_uncaptured_tables(store::Store& store, const std::function<void(UncapturedTables)>& done) {

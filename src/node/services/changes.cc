@@ -15,6 +15,7 @@
 #include "base/go_text.h"
 #include "base/letters.h"
 #include "base/memory_budget.h"
+#include "base/strings.h"
 #include "changes/feed.h"
 #include "http/api_answers.h"
 #include "services/change_source.h"
@@ -35,14 +36,7 @@ constexpr std::string_view kUnbuffered = "Cache-Control: no-store\r\nX-Accel-Buf
 // "a, B" is {"a", "b"}.
 std::vector<std::string> names_in(std::string_view list) {
   std::vector<std::string> out;
-  while (!list.empty()) {
-    const std::size_t end = std::min(list.find(','), list.size());
-    std::string_view name = list.substr(0, end);
-    list.remove_prefix(std::min(end + 1, list.size()));
-    while (name.starts_with(' ')) name.remove_prefix(1);
-    while (name.ends_with(' ')) name.remove_suffix(1);
-    if (!name.empty()) out.push_back(lower_case(name));
-  }
+  for (const std::string_view name : list_items(list, " ")) out.push_back(lower_case(name));
   std::ranges::sort(out);
   out.erase(std::ranges::unique(out).begin(), out.end());
   return out;

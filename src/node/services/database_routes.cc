@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "base/go_text.h"
+#include "base/json_writer.h"
 #include "base/letters.h"
 #include "base/strings.h"
 #include "hosting/databases.h"
@@ -58,9 +59,7 @@ bool may_see_some(const auth::Caller& who, const std::string& username) {
 std::string json_names(const catalog::Nodes& first, const catalog::Nodes& second) {
   catalog::Nodes all = first;
   all.insert(second.begin(), second.end());
-  std::string out = "[";
-  for (const std::string& name : all) append_json_string(out.append(out.size() > 1 ? "," : ""), name);
-  return out + "]";
+  return json_strings(all);
 }
 
 std::string text_of(const JsonTree& tree) {
@@ -77,7 +76,7 @@ std::string describe(const catalog::Entry& entry, const hosting::Databases::Snap
   tree["id"] = hex_text(entry.id.value);
   tree["state"] = name_of(entry.state);
   tree["nodes"].set_raw(json_names(entry.voters, entry.learners));
-  tree["voters"].set_raw(json_names(group.voters, {}));
+  tree["voters"].set_raw(json_strings(group.voters));
   tree["moving"] = known != nullptr && (group.voters != entry.voters || group.learners != entry.learners);
   tree["leader"] = group.leader;
   tree["bytes"] = group.bytes;

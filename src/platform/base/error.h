@@ -77,6 +77,12 @@ struct Error {
 
 std::string_view fixed_text(Errc code);  // empty: the detail is the text
 
+// Whether another attempt can succeed once there is a leader. It says nothing about the effect of this one.
+constexpr bool awaits_leader(Errc code) {
+  return code == Errc::NotLeader || code == Errc::LeaderNotFound || code == Errc::TransferInProgress ||
+         code == Errc::NotReady || code == Errc::Unreachable;
+}
+
 // The error of a request that certainly changed nothing.
 Error without_effect(Errc code, std::string detail = {});
 Error without_effect(Error error);

@@ -63,8 +63,7 @@ class Mailbox final : public Sleeper {
     bool sleeps = false;
     {
       const std::lock_guard lock(mutex_);
-      if (closed_ || items_.size() >= capacity_) return false;
-      items_.push_back(std::move(value));
+      if (!push(std::move(value))) return false;
       sleeps = !substituting_ && std::exchange(sleeping_, false);
     }
     if (sleeps) ready_.notify_one();
@@ -161,9 +160,13 @@ class Mailbox final : public Sleeper {
   // A reader that sleeps goes on sleeping, so that whoever posts meanwhile wakes it.
   Added add(T&& value) {
     const std::lock_guard lock(mutex_);
-    if (closed_ || items_.size() >= capacity_) return Added::No;
-    items_.push_back(std::move(value));
+    if (!push(std::move(value))) return Added::No;
     return sleeping_ && !substituting_ ? Added::ToSleeper : Added::Yes;
+  }
+  bool push(T&& value) {  // with the lock
+    if (closed_ || items_.size() >= capacity_) return false;
+    items_.push_back(std::move(value));
+    return true;
   }
 
   mutable std::mutex mutex_;  // guards all below

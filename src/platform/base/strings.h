@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/result.h"
 
@@ -15,6 +16,24 @@ namespace rq {
 constexpr std::string_view trimmed(std::string_view text, std::string_view characters = " \t\n\v\f\r") {
   text.remove_prefix(std::min(text.find_first_not_of(characters), text.size()));
   return text.substr(0, text.find_last_not_of(characters) + 1);
+}
+
+// The items of a comma-separated list, trimmed of `characters`. Empty ones are skipped.
+inline std::vector<std::string_view> list_items(std::string_view list, std::string_view characters) {
+  std::vector<std::string_view> items;
+  while (!list.empty()) {
+    const std::size_t end = std::min(list.find(','), list.size());
+    if (const std::string_view item = trimmed(list.substr(0, end), characters); !item.empty()) items.push_back(item);
+    list.remove_prefix(std::min(end + 1, list.size()));
+  }
+  return items;
+}
+
+// The last position up to `at` that is not within a valid UTF-8 sequence. `at` is at least 3, and within `text`.
+constexpr std::size_t character_boundary(std::string_view text, std::size_t at) {
+  for (std::size_t back = 0; back < 4; ++back)
+    if ((static_cast<unsigned char>(text[at - back]) & 0xc0) != 0x80) return at - back;
+  return at;
 }
 
 // For messages. Empty strings at the start are skipped, so the result cannot always be split again.

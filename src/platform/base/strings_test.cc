@@ -46,5 +46,16 @@ TEST(Strings, InvalidPercentEscapeIsRefusedOrKept) {
   EXPECT_EQ(percent_decode("%%41", {.keep_invalid = true}).value(), "%A");
 }
 
+TEST(Strings, ListItemsAreTrimmedAndNeverEmpty) {
+  EXPECT_EQ(list_items(" a b ,, ,\tc,", " "), (std::vector<std::string_view>{"a b", "\tc"}));
+  EXPECT_TRUE(list_items("", " ").empty());
+}
+
+TEST(Strings, ACharacterIsNotSplit) {
+  EXPECT_EQ(character_boundary("ab\xe2\x82\xac!", 4), 2U);
+  EXPECT_EQ(character_boundary("ab\xe2\x82\xac!", 5), 5U);
+  EXPECT_EQ(character_boundary("\x80\x80\x80\x80\x80", 4), 4U);
+}
+
 }  // namespace
 }  // namespace rq

@@ -7,6 +7,7 @@
 
 #include "base/go_text.h"
 #include "base/spill.h"
+#include "base/strings.h"
 #include "command/render.h"
 #include "sql/additions.h"
 #include "sql/code_names.h"
@@ -75,13 +76,6 @@ std::size_t flush_size(const command::Outcome& outcome, const ResultLimits& limi
 
 // How much of a large value is encoded at a time: whole groups of base64, and room for a UTF-8 sequence.
 std::size_t slice_bytes() { return (std::min<std::size_t>(spill_options().chunk_bytes, 64U << 10) / 3 + 2) * 3; }
-
-// The last position up to `at` that is not within a valid UTF-8 sequence.
-std::size_t character_boundary(std::string_view text, std::size_t at) {
-  for (std::size_t back = 0; back < 4; ++back)
-    if ((static_cast<unsigned char>(text[at - back]) & 0xc0) != 0x80) return at - back;
-  return at;
-}
 
 }  // namespace
 

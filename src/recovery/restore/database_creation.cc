@@ -5,6 +5,7 @@
 #include <map>
 
 #include "base/log.h"
+#include "base/strings.h"
 #include "database/attached_catalog.h"
 #include "restore/first_load.h"
 #include "store/store.h"
@@ -109,8 +110,8 @@ class Creation {
     if (!refused && ++attempts_[request.name] < kAttemptsMax) return {};
     if (request.nodes.empty()) return fail(Errc::Io, "cannot create database " + request.name + ": " + error.text());
     log::warn(kRestoreLog, "database " + request.name + " is restored without being pinned to the nodes " +
-                               catalog::listed(request.nodes) + ": " + error.text() + "; PATCH /databases/" +
-                               request.name + " can pin it again");
+                               joined(request.nodes) + ": " + error.text() + "; PATCH /databases/" + request.name +
+                               " can pin it again");
     wanted_.at(request.name).nodes.clear();
     attempts_.erase(request.name);
     return {};

@@ -3,6 +3,7 @@
 #include <string>
 
 #include "base/go_text.h"
+#include "base/strings.h"
 
 namespace rq::transaction {
 namespace {
@@ -19,9 +20,7 @@ Error conflict(const std::string& cause) {
 // Does not cut a UTF-8 character.
 std::string shown_part(std::string_view sql) {
   if (sql.size() <= kShownSqlBytes) return std::string(sql);
-  std::size_t size = kShownSqlBytes;
-  while (size > 0 && (static_cast<unsigned char>(sql[size]) & 0xc0) == 0x80) --size;
-  return std::string(sql.substr(0, size)) + "...";
+  return std::string(sql.substr(0, character_boundary(sql, kShownSqlBytes))) + "...";
 }
 
 }  // namespace
