@@ -176,7 +176,7 @@ void declare_raft(FlagSet& flags, Options& o) {
   flags.duration("raft-leader-lease-timeout", o.raft_leader_lease_timeout,
                  "Time without contact from a quorum after which the leader steps down. Defaults to 500ms");
   flags.duration("raft-commit-timeout", o.raft_commit_timeout,
-                 "Accepted for compatibility and unused: followers learn a new commit index immediately");
+                 "Accepted for compatibility and unused: followers learn a new commit index within 10 ms");
   flags.duration("raft-apply-timeout", o.raft_apply_timeout,
                  "Maximum time that a write waits to be appended to the Raft log");
   flags.unsigned_integer("raft-snap", o.raft_snap, "Number of new log entries that triggers a snapshot");
