@@ -6,9 +6,8 @@
 //
 // A database other than `main` has a thread and samples only while a console on any node shows it, and a minute longer.
 //
-// Threads: the loop `console`, whose pass lasts as long as it takes samples;
-// calls of other nodes come on the transport's, requests on net threads. stop() ends the
-// streams, and may be called twice.
+// Threads: the loop `console`, whose pass lasts as long as it takes samples; calls of other nodes come on the
+// transport's, requests on net threads. stop() ends the streams, and may be called twice.
 #pragma once
 
 #include <condition_variable>

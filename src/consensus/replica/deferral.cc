@@ -22,12 +22,14 @@ void Deferral::filter(std::vector<raft::Message>& messages, std::size_t needed, 
   if (std::ranges::any_of(messages, confirms_read)) asked.swap(responders_);
   const bool enough = asked.size() >= needed;
   asked.resize(std::min(asked.size(), needed));
-  std::vector<raft::Message> rest;
+  auto kept = messages.begin();
   for (raft::Message& message : messages) {
     const bool spare = confirms_read(message) && enough && std::ranges::find(asked, message.to) == asked.end();
-    if (!defer(message, spare, now)) rest.push_back(std::move(message));
+    if (defer(message, spare, now)) continue;
+    if (&*kept != &message) *kept = std::move(message);
+    ++kept;
   }
-  messages = std::move(rest);
+  messages.erase(kept, messages.end());
 }
 
 bool Deferral::defer(raft::Message& message, bool spare_heartbeat, SteadyTime now) {

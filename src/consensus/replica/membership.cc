@@ -150,12 +150,6 @@ const Member* MemberTable::find_node(std::string_view node_id) const {
   return nullptr;
 }
 
-const Member* MemberTable::find_raft_addr(std::string_view addr) const {
-  for (const auto& [id, member] : members_)
-    if (member.raft_addr == addr) return &member;
-  return nullptr;
-}
-
 void MemberTable::put(Member member) { members_[member.raft_id] = std::move(member); }
 
 void MemberTable::keep_only(const ConfState& conf) {

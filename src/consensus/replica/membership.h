@@ -42,7 +42,6 @@ class MemberTable {
  public:
   const Member* find(RaftId id) const;
   const Member* find_node(std::string_view node_id) const;
-  const Member* find_raft_addr(std::string_view addr) const;
   void put(Member member);
   void erase(RaftId id) { members_.erase(id); }
   // Drops members that the configuration doesn't name any more.

@@ -41,7 +41,7 @@ KeyDuty duty_of(const View& view, const std::optional<LeaderKey::Found>& key) {
 
 Result<> LeaderReporter::report() {
   const net::Patience patience{.deadline = clock_.now() + kAnswer,
-                               .canceled = [this] { return over_ || view_.stopping(); }};
+                               .canceled = [this] { return loop_.stopping() || view_.stopping(); }};
   RQ_TRY(const std::optional<LeaderKey::Found> key, key_.read(patience));
   const LeaderNote note = note_of(view_);
   Result<bool> written = true;
@@ -70,11 +70,6 @@ Result<> LeaderReporter::report() {
 }
 
 void LeaderReporter::start() { loop_.wake(); }
-
-LeaderReporter::~LeaderReporter() {
-  over_ = true;
-  loop_.stop();
-}
 
 Pause LeaderReporter::pass() {
   if (view_.stopping()) return Loop::kUntilWoken;

@@ -5,7 +5,6 @@
 // would go astray. Both are named in the log then.
 #pragma once
 
-#include <atomic>
 #include <string>
 
 #include "base/clock.h"
@@ -28,8 +27,7 @@ KeyDuty duty_of(const View& view, const std::optional<discovery::LeaderKey::Foun
 class LeaderReporter {
  public:
   LeaderReporter(View& view, discovery::LeaderKey& key, const Clock& clock) : view_(view), key_(key), clock_(clock) {}
-  ~LeaderReporter();  // waits for the loop, which ends at once
-  void start();       // a loop does it all from now on; nobody else may use the key then
+  void start();  // a loop does it all from now on; nobody else may use the key then
 
   // Once, at the leader. The detail of an error says what is wrong.
   Result<> report();
@@ -40,7 +38,6 @@ class LeaderReporter {
   View& view_;
   discovery::LeaderKey& key_;
   const Clock& clock_;
-  std::atomic<bool> over_{false};
 
   // Of the loop.
   bool led_ = false;

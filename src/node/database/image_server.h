@@ -25,7 +25,6 @@
 namespace rq::database {
 
 inline constexpr std::size_t kImagePieceBytes = 1u << 20;  // a multiple of each page size
-inline constexpr std::size_t kImagePacketMax = kImagePieceBytes + 4096;
 std::uint64_t piece_checksum(std::string_view bytes, std::uint64_t offset);
 // A pb::ReadImageResponse.
 std::string packed_piece(std::string bytes, std::uint64_t offset, bool zstd);

@@ -1,7 +1,6 @@
 // JournalServer: gives the records of this member's journal to other members, which lack them (journal_exchange.h).
 //
-// Files are read on the worker `journal-0`; what waits is bounded
-// (Errc::Busy). stop() may be called twice.
+// Files are read on the worker `journal-0`; what waits is bounded (Errc::Busy). stop() may be called twice.
 #pragma once
 
 #include "base/clock.h"

@@ -18,15 +18,9 @@ constexpr auto kChunkTimeout = std::chrono::seconds(10);
 // A change of the leader cancels all calls to the old one, which may well be able to deliver the rest.
 constexpr int kRetriesMax = 3;
 
-// Every fetch has a copy, so that use_count() tells how many there are.
-const std::shared_ptr<char>& fetch_token() {
-  static const auto kToken = std::make_shared<char>();
-  return kToken;
-}
+std::atomic<std::uint64_t> fetches{0};  // in this process
 
-std::uint64_t chunk_size() {
-  return std::clamp(kInTransit / static_cast<std::uint64_t>(fetch_token().use_count()), kChunkMin, kChunkMax);
-}
+std::uint64_t chunk_size() { return std::clamp(kInTransit / (fetches + 1), kChunkMin, kChunkMax); }
 
 // A rope keeps all of its first chunk in memory, and a buffer of the size of its largest one.
 Result<> store_in_slices(Rope& rope, std::string_view bytes) {
@@ -41,13 +35,17 @@ Result<> store_in_slices(Rope& rope, std::string_view bytes) {
 }  // namespace
 
 struct ResultRelay::Fetch {
+  Fetch() { ++fetches; }
+  ~Fetch() { --fetches; }
+  Fetch(const Fetch&) = delete;
+  Fetch& operator=(const Fetch&) = delete;
+
   std::string addr;
   pb::HeldResult held;
   std::function<bool()> canceled;
   std::function<void(Result<Rope>)> done;
   Rope bytes;
   int retries = 0;
-  std::shared_ptr<char> token = fetch_token();
 };
 
 ResultRelay::ResultRelay(transport::Transport& transport, cluster::PeerDoor& door, const Clock& clock)
@@ -99,7 +97,12 @@ void ResultRelay::stop() {
 
 void ResultRelay::fetch(std::string addr, const pb::HeldResult& held, std::function<bool()> canceled,
                         std::function<void(Result<Rope>)> done) {
-  request_next(std::make_shared<Fetch>(Fetch{std::move(addr), held, std::move(canceled), std::move(done), Rope()}));
+  const auto fetch = std::make_shared<Fetch>();
+  fetch->addr = std::move(addr);
+  fetch->held = held;
+  fetch->canceled = std::move(canceled);
+  fetch->done = std::move(done);
+  request_next(fetch);
 }
 
 void ResultRelay::request_next(const std::shared_ptr<Fetch>& fetch) {

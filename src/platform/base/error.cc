@@ -43,6 +43,7 @@ std::string_view fixed_text(Errc code) {
     case Errc::NoSpace:
     case Errc::Corrupt:
     case Errc::Truncated:
+    case Errc::Unproven:
     case Errc::Unsupported:
     case Errc::TooLarge:
     case Errc::Closed:

@@ -38,6 +38,7 @@ enum class Errc {
   NoSpace,  // the disk (or the file size limit) is full
   Corrupt,  // stored bytes contradict themselves; detail: where
   Truncated,
+  Unproven,     // a replay of the history archive cannot show that it has reached the original state
   Unsupported,  // unknown version of a format or a message
   TooLarge,     // a limit was exceeded
   Closed,       // the other side, or we, closed

@@ -5,6 +5,7 @@
 #include "base/loop.h"
 
 #include <algorithm>
+#include <atomic>
 #include <condition_variable>
 #include <mutex>
 #include <optional>
@@ -30,7 +31,7 @@ struct Loop::State : std::enable_shared_from_this<State> {
 
   // With the lock.
   void schedule(Pause delay) {
-    if (stop.stop_requested() || delay == kUntilWoken) return;
+    if (stopping || delay == kUntilWoken) return;
     if (runner != std::thread::id()) {
       wanted = std::min(wanted, delay);
       return;
@@ -48,7 +49,7 @@ struct Loop::State : std::enable_shared_from_this<State> {
 
   void run(std::uint64_t number) {
     std::unique_lock lock(mutex);
-    if (number != task || stop.stop_requested()) return;
+    if (number != task || stopping) return;
     ticket.reset();
     runner = std::this_thread::get_id();
     do {
@@ -58,7 +59,7 @@ struct Loop::State : std::enable_shared_from_this<State> {
       const Pause pause = run_once(std::move(work));
       lock.lock();
       wanted = std::min(wanted, pause);
-    } while (wanted <= Pause::zero() && !stop.stop_requested());
+    } while (wanted <= Pause::zero() && !stopping);
     runner = {};
     changed.notify_all();
     if (!contained(options.name, [this] { schedule(wanted); })) take_as_crash(options.name);
@@ -78,7 +79,7 @@ struct Loop::State : std::enable_shared_from_this<State> {
   const Options options;
   const std::function<Pause()> pass;
   const log::Scope scope = log::Scope::current();
-  std::stop_source stop;
+  std::atomic<bool> stopping{false};
 
   std::mutex mutex;  // guards the members below
   std::condition_variable changed;
@@ -109,12 +110,11 @@ void Loop::wake_within(Pause delay) {
 }
 
 void Loop::request_stop() {
-  state_->stop.request_stop();  // without the lock, because it runs the callbacks of the token
+  state_->stopping = true;
   State::Work dropped;
   const std::lock_guard lock(state_->mutex);
   dropped.swap(state_->posted);
   if (const auto ticket = std::exchange(state_->ticket, std::nullopt)) state_->options.scheduler.cancel(*ticket);
-  state_->changed.notify_all();
 }
 
 void Loop::stop() {
@@ -124,13 +124,6 @@ void Loop::stop() {
   state_->changed.wait(lock, [this] { return state_->runner == std::thread::id(); });
 }
 
-std::stop_token Loop::stop_token() const { return state_->stop.get_token(); }
-
-bool Loop::stopping() const { return state_->stop.stop_requested(); }
-
-bool Loop::sleep(Pause time) {
-  std::unique_lock lock(state_->mutex);
-  return !state_->changed.wait_for(lock, time, [this] { return stopping(); });
-}
+bool Loop::stopping() const { return state_->stopping; }
 
 }  // namespace rq

@@ -13,7 +13,6 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <stop_token>
 
 #include "base/scheduler.h"
 
@@ -46,15 +45,11 @@ class Loop {
   void request_stop();
   void stop();
 
-  // For a pass that takes long.
-  [[nodiscard]] std::stop_token stop_token() const;
-  [[nodiscard]] bool stopping() const;
-  bool sleep(Pause time);  // in real time; false: the loop is stopping
+  [[nodiscard]] bool stopping() const;  // for a pass that takes long
 
  private:
   struct State;
-  const std::shared_ptr<State>
-      state_;  // shared with its task, which may run after the destructor and then does nothing
+  const std::shared_ptr<State> state_;  // shared with its task, which does nothing if it runs after the destructor
 };
 
 }  // namespace rq

@@ -88,12 +88,14 @@ TEST_F(VirtualLoop, StopDropsWhatHasNotBegun) {
   EXPECT_EQ(passes_, 0);
 }
 
-TEST(Loop, StopEndsASleepAndWaitsForThePass) {
+TEST(Loop, StopWaitsForThePass) {
   std::latch begun(1);
   bool ended = false;
   Loop loop({"test"}, [&] {
     begun.count_down();
-    ended = !loop.sleep(seconds(3600));
+    while (!loop.stopping()) std::this_thread::yield();
+    for (int i = 0; i < 1000; ++i) std::this_thread::yield();  // time for a stop() that does not wait
+    ended = true;
     return Pause::zero();
   });
   loop.wake();
@@ -171,6 +173,9 @@ TEST(Backoff, DoublesUpToItsLimit) {
   for (const int expected : {1, 2, 4, 5, 5}) EXPECT_EQ(backoff.next(), seconds(expected));
   backoff.reset();
   EXPECT_EQ(backoff.next(), seconds(1));
+  EXPECT_EQ(backoff.after(0), seconds(1));
+  EXPECT_EQ(backoff.after(2), seconds(4));
+  EXPECT_EQ(backoff.after(UINT64_MAX), seconds(5));
   Backoff endless(Pause::max() / 3, Pause::max());
   for (int i = 0; i < 4; ++i) EXPECT_GT(endless.next(), Pause::zero());
 }

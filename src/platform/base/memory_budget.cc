@@ -97,7 +97,7 @@ std::size_t MemoryBudget::maximum(Use use) const {
 }
 
 std::size_t MemoryBudget::other() const {
-  return std::accumulate(used_.begin() + static_cast<std::size_t>(Use::SmallRequest), used_.end(), std::size_t{0});
+  return std::accumulate(used_.begin(), used_.end(), std::size_t{0}) - used_[static_cast<std::size_t>(Use::Buffer)];
 }
 
 bool MemoryBudget::is_small(std::size_t bytes) const { return bytes <= share_ / kSmallPerShare; }
@@ -141,6 +141,7 @@ bool MemoryBudget::resize(Use use, std::size_t from, std::size_t to, bool force)
     if (to > from && !force && (to > maximum(use) || used(use) - from + to > maximum(use))) return false;
     used(use) = used(use) - from + to;
     peak_ = std::max(peak_, small_ + large_ + used(Use::Buffer));
+    if (to > from) return true;  // no waiter fits better than before
   }
   Queue admitted = admit();
   lock.unlock();

@@ -110,7 +110,7 @@ Result<> ReadPool::may_wait() const {
 
 void ReadPool::wake_one() {
   if (sleeping_ >= queue_.size() + pinned_.size() || running_ >= options_.threads_max) return ready_.notify_one();
-  if (threads_.post([this] { run(); })) ++running_;
+  if (threads_.post([this] { keep_running("read", [this] { run(); }); })) ++running_;
 }
 
 Result<> ReadPool::enqueue(Waiting waiting) {

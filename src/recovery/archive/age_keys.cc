@@ -15,7 +15,6 @@ namespace {
 constexpr std::size_t kKeyFileBytesMax = std::size_t{1} << 20;
 constexpr const char* kCreateKey = "create a key with `age-keygen -o FILE`";
 
-// Reads sequentially, so that the file may be a pipe from a secret manager.
 Result<std::string> read_key_file(const std::string& path) {
   const auto unreadable = [] {
     return fail(Errc::BadRequest, "cannot be read: " + std::generic_category().message(errno));

@@ -250,10 +250,10 @@ void Archiver::write_segments() {
 // With a long interval, many writes make a segment due early: before their chains are forgotten or the backlog is full.
 void Archiver::await_next_segment(SteadyTime due) {
   const std::uint64_t index_max = store_.applied().value + store::ChainRing::kEntries / 2;
-  const std::uint64_t bytes_max = store_.raft_status().log_bytes + kLogGrowthMax;
+  const std::uint64_t bytes_max = store_.log_bytes() + kLogGrowthMax;
   std::unique_lock lock(mutex_);
   while (!stopping_ && !step_wanted_ && !refresh_wanted_ && clock_.now() < due && store_.is_leader() &&
-         store_.applied().value < index_max && store_.raft_status().log_bytes < bytes_max)
+         store_.applied().value < index_max && store_.log_bytes() < bytes_max)
     changed_.wait_for(lock, std::min<nanoseconds>(due - clock_.now(), 4 * kLook));
 }
 

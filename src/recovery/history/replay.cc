@@ -240,7 +240,7 @@ Result<> Replay::refuse_if_unproven(const std::string& why) const {
     return base.mark.index > std::max(goal_, base_.name.mark.index);
   });
   if (later != timeline_.bases.end()) text += " or " + describe(later->mark);
-  return fail(kUnproven, text);
+  return fail(Errc::Unproven, text);
 }
 
 // The archive lacks the chains that the leader no longer had, after an outage or a restart. A later one covers them.

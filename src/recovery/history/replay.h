@@ -6,7 +6,7 @@
 // Archived SQL may need any amount of time and memory, so a node that serves clients never runs a Replay itself.
 // Threads: one at a time. Crash behavior: the directory is of no further use.
 // Errors: those of Reader and Executor; Errc::NotFound: the state is not restorable; Errc::Corrupt: a chain differs;
-// kUnproven: the state cannot be proven; Errc::Canceled. No call is valid after an error.
+// Errc::Unproven: the state cannot be proven; Errc::Canceled. No call is valid after an error.
 #pragma once
 
 #include <atomic>
@@ -23,8 +23,6 @@
 #include "io/disk.h"
 
 namespace rq::history {
-
-inline constexpr Errc kUnproven = Errc::Truncated;  // the evidence is incomplete
 
 struct Progress {
   std::string phase;                  // "search" counts segments, "replay" entries, and the others bytes

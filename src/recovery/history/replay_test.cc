@@ -201,7 +201,7 @@ TEST_F(HistoryReplay, ALaterChainProvesAStateWithoutOne) {
   const Index index = insert();
   insert();
   archive();
-  EXPECT_EQ(error_code(restore(index)), kUnproven);
+  EXPECT_EQ(error_code(restore(index)), Errc::Unproven);
   EXPECT_EQ(verdicts(), std::vector{Verdict::Unproven});
   allow_unproven_ = true;
   EXPECT_EQ(restored(index), "the archive has no checksum for it from this version of SQLite");
@@ -228,7 +228,7 @@ TEST_F(HistoryReplay, AnotherEngineProvesOnlyItsBases) {
   const Index index = insert();
   archive();
   EXPECT_EQ(restored(base), "proven");
-  EXPECT_EQ(error_code(restore(index)), kUnproven);
+  EXPECT_EQ(error_code(restore(index)), Errc::Unproven);
   EXPECT_NE(restored(index).find("choose a base, which is always exact: index " + std::to_string(base.value)),
             std::string::npos);
   EXPECT_EQ(verdicts(), std::vector{Verdict::Unproven});

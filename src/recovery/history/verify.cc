@@ -29,7 +29,7 @@ Result<> replay_and_compare(const ReplayContext& context, const Timeline& timeli
   }
   RQ_TRY(const Base expected, context.reader.base(*next));
   if (expected.position.engine != replay->base().position.engine)
-    return fail(kUnproven, "the next base was written by another version of SQLite");
+    return fail(Errc::Unproven, "the next base was written by another version of SQLite");
   RQ_TRY(const std::uint64_t digest, replay->digest());
   if (digest == expected.digest) return {};
   return fail(Errc::Corrupt, "the replay gives another database than " + next->image_file());
@@ -56,7 +56,7 @@ Result<> verify(const ReplayContext& context, const Timeline& timeline, Index fr
     Verified verified{.from = base.mark, .to = reaches_next ? next->mark : range.to, .detail = {}};
     context.reader.take_missing_segment();
     Result<> done = replay_and_compare(context, timeline, base, verified.to.index, reaches_next ? next : nullptr);
-    if (!done && done.error().code == kUnproven) {
+    if (!done && done.error().code == Errc::Unproven) {
       verified.verdict = Verdict::Unproven;
       verified.detail = done.error().detail;
       done = {};
@@ -102,8 +102,8 @@ Result<Verified> verify_state(const ReplayContext& context, const Timeline& time
     return {};
   }();
   if (done) return verified;
-  if (done.error().code != kUnproven && done.error().code != Errc::Corrupt) return fail(done.error());
-  verified.verdict = done.error().code == kUnproven ? Verified::Verdict::Unproven : Verified::Verdict::Failed;
+  if (done.error().code != Errc::Unproven && done.error().code != Errc::Corrupt) return fail(done.error());
+  verified.verdict = done.error().code == Errc::Unproven ? Verified::Verdict::Unproven : Verified::Verdict::Failed;
   verified.detail = done.error().detail;
   return verified;
 }

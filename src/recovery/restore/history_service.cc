@@ -30,7 +30,7 @@ int status_of(const Error& error) {
       return 400;
     case Errc::NotFound:
       return 404;
-    case history::kUnproven:
+    case Errc::Unproven:
       return 409;
     case Errc::Corrupt:
     case Errc::Unsupported:

@@ -24,7 +24,7 @@ struct ErrorName {
   std::string_view name;
 };
 inline constexpr std::array kErrorNames = {ErrorName{Errc::NotFound, "not_restorable"},
-                                           ErrorName{history::kUnproven, "unproven"}, ErrorName{Errc::Io, "io"},
+                                           ErrorName{Errc::Unproven, "unproven"}, ErrorName{Errc::Io, "io"},
                                            ErrorName{Errc::Timeout, "timeout"}, ErrorName{Errc::NoSpace, "no_space"}};
 
 class Restorer {

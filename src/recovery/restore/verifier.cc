@@ -97,7 +97,7 @@ Result<Verifier::Success> Verifier::verify() {
     return fail(Errc::Busy, "a new base was taken meanwhile");
   const SteadyTime began = clock.now();
   RQ_TRY(history::Verified verified, restorer_.verify({timeline->id, agreed.index}, [](const history::Progress&) {}));
-  if (verified.verdict == history::Verified::Verdict::Unproven) return fail(history::kUnproven, verified.detail);
+  if (verified.verdict == history::Verified::Verdict::Unproven) return fail(Errc::Unproven, verified.detail);
   if (verified.verdict == history::Verified::Verdict::Ok && verified.digest == agreed.digest)
     return Success{unix_ms(clock.wall()), std::chrono::ceil<milliseconds>(clock.now() - began).count(),
                    agreed.index.value};

@@ -49,7 +49,6 @@ class OnceTable {
   void add(const pb::Once& once, const command::Outcome& outcome);
   // Whether nothing was forgotten yet of what entries behind this one did.
   bool reaches_back_to(Index entry) const;
-  bool any_new() const { return !row_.empty(); }
   // Writes the entry's row, within its transaction. The registers stay as they are.
   Result<> write();
   void committed();

@@ -172,6 +172,7 @@ class Store {
   const replica::Stats& raft_stats() const { return replica_->stats(); }
   RaftStatus raft_status() const;  // takes the lock of the log
   // These are described in replica.h.
+  std::uint64_t log_bytes() const { return replica_->log_bytes(); }
   void fresh_raft_view(std::function<void(const replica::View&)> done) { replica_->fresh_view(std::move(done)); }
   std::optional<replica::RunningEntry> running_entry() const { return replica_->running_entry(); }
   Result<> cancel_running(std::uint64_t run) { return replica_->cancel_running(run); }

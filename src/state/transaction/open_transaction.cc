@@ -737,7 +737,6 @@ bool OpenTransaction::commit_concurrently() {
 }
 
 void OpenTransaction::committed(const command::Outcome& outcome) {
-  memory_.release();
   const command::Fate fate = command::fate_of(outcome);
   outcome_.raft_index = outcome.raft_index;
   if (fate == command::Fate::Done) {
@@ -756,7 +755,6 @@ void OpenTransaction::committed(const command::Outcome& outcome) {
 }
 
 void OpenTransaction::commit_failed(const Error& error) {
-  memory_.release();
   ++ground_.counts.lost;
   if (error.effect == WriteEffect::None) return answer_failure(not_committed(error));
   answer_failure({Errc::LeadershipLost, {}});
@@ -764,7 +762,6 @@ void OpenTransaction::commit_failed(const Error& error) {
 
 // COMMIT without a change, ROLLBACK, or an error that has undone all.
 bool OpenTransaction::end_here() {
-  memory_.release();
   refuse_rest();
   {
     const std::lock_guard lock(mutex_);
@@ -782,14 +779,15 @@ void OpenTransaction::refuse_rest() {
     if (!request.statements(at_).sql().empty()) answer_error(kEnded, SQLITE_ERROR);
 }
 
-std::shared_ptr<TransactionCall> OpenTransaction::take_call() {
+std::shared_ptr<TransactionCall> OpenTransaction::take_last_call() {
+  memory_.release();  // before the client can begin its next transaction
   const std::lock_guard lock(mutex_);
   return std::exchange(call_, nullptr);
 }
 
 // The request is answered, and the transaction over.
 void OpenTransaction::answer() {
-  const std::shared_ptr<TransactionCall> call = take_call();
+  const std::shared_ptr<TransactionCall> call = take_last_call();
   command::Outcome outcome = std::move(outcome_);
   call->open = false;
   call->counters = counters_;
@@ -799,7 +797,7 @@ void OpenTransaction::answer() {
 }
 
 void OpenTransaction::answer_failure(Error why) {
-  const std::shared_ptr<TransactionCall> call = take_call();
+  const std::shared_ptr<TransactionCall> call = take_last_call();
   call->open = false;
   // What became of a COMMIT with an open fate is asked for in the log.
   const bool open_fate = why.effect != WriteEffect::None;
@@ -833,7 +831,6 @@ bool OpenTransaction::finish() {
 
 // `why` counts unless it was ended before.
 bool OpenTransaction::give_up(Error why) {
-  memory_.release();
   {
     const std::lock_guard lock(mutex_);
     if (over_) why = *over_;

@@ -207,7 +207,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   void release();
   void committed(const command::Outcome& outcome);
   void commit_failed(const Error& error);
-  std::shared_ptr<TransactionCall> take_call();
+  std::shared_ptr<TransactionCall> take_last_call();
   void answer();
   void count_failure(Errc code);
   void answer_failure(Error why);
