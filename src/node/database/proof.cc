@@ -476,12 +476,12 @@ std::string Proof::json() const {
   std::string out = "{\"apply_rules\":" + std::to_string(store_.apply_status().apply_rules) + ",\"nodes\":[";
   for (const replica::Member& member : members) {
     const auto found = book_.last().find(member.raft_id);
-    const bool known = found != book_.last().end() && now - found->second.heard < ProofTiming().silent_after;
+    const bool silent = book_.is_silent(member.raft_id, now), known = found != book_.last().end() && !silent;
     const ProofBook::Last last = found == book_.last().end() ? ProofBook::Last{} : found->second;
     const ProofAnswer& said = last.said;
     const bool compared = said.now.report.value != 0 && !book_.awaits_comparison(member.raft_id, now) &&
                           (agreed.empty() || agreed.rbegin()->second.engine == said.now.report.engine);
-    const char* state = !known              ? "unreachable"
+    const char* state = silent              ? "unreachable"
                         : said.quarantined  ? "quarantined"
                         : said.copy.copying ? "upgrading"
                         : last.odd()        ? "divergent"

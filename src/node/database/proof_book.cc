@@ -58,12 +58,14 @@ void ProofBook::set_leading(bool leads) {
   scrubbed_copies_.clear();
   gap_ = GapRules(timing_.propose_pause);
   planning_since_.reset();
+  asking_since_.reset();
   chains_.contradiction.reset();
   databases_.contradiction.reset();
   if (!leads) trusted_until_ = {};
 }
 
 std::vector<Index> ProofBook::begin_round(Index newest, SteadyTime now) {
+  if (!asking_since_) asking_since_ = now;
   if (newest && (questions_.empty() || questions_.back().index != newest))
     questions_.push_back({.index = newest, .asked = now});
   while (questions_.size() > kQuestionsMax) questions_.pop_front();
@@ -318,6 +320,11 @@ void ProofBook::trust(SteadyTime now) {
   forget_agreed();
   chains_.contradiction.reset();
   databases_.contradiction.reset();
+}
+
+bool ProofBook::is_silent(RaftId member, SteadyTime now) const {
+  const auto last = last_.find(member);
+  return now - (last != last_.end() ? last->second.heard : asking_since_.value_or(now)) >= timing_.silent_after;
 }
 
 bool ProofBook::awaits_comparison(RaftId member, SteadyTime now) const {

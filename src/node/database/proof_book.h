@@ -137,6 +137,7 @@ class ProofBook {
   // While this node is trusted, majorities decide nothing, so no member is found odd. This says instead whether a
   // member has yet to report the chain and the scrub of this node.
   bool awaits_comparison(RaftId member, SteadyTime now) const;
+  bool is_silent(RaftId member, SteadyTime now) const;  // it has been asked in vain for ProofTiming::silent_after
   const std::map<RaftId, Last>& last() const { return last_; }
   // What was reported of the newest scrub.
   Index scrub_index() const { return scrub_question_.index; }
@@ -172,7 +173,7 @@ class ProofBook {
 
   bool leads_ = false;
   GapRules gap_;
-  std::optional<SteadyTime> planning_since_;
+  std::optional<SteadyTime> planning_since_, asking_since_;
   std::map<RaftId, Last> last_;
   std::deque<Question> questions_;
   Question scrub_question_;

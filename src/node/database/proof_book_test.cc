@@ -46,6 +46,17 @@ class ProofBookTest : public ::testing::Test {
   ProofBook book{RaftId{1}, {}, metrics, now};
 };
 
+TEST_F(ProofBookTest, ANewLeaderCallsNobodySilentBeforeItHasWaited) {
+  EXPECT_FALSE(book.is_silent(RaftId{2}, now + 1h));
+  book.begin_round(Index{10}, now);
+  now += 9s;
+  hear(3, chain(10, 1));
+  EXPECT_FALSE(book.is_silent(RaftId{2}, now));
+  EXPECT_TRUE(book.is_silent(RaftId{2}, now + 1s));
+  EXPECT_FALSE(book.is_silent(RaftId{3}, now + 1s));
+  EXPECT_TRUE(book.is_silent(RaftId{3}, now + 10s));
+}
+
 TEST_F(ProofBookTest, WhatAMajorityHasIsAgreedAndTheOddOneIsToldOnce) {
   EXPECT_EQ(book.begin_round(Index{10}, now), std::vector<Index>{Index{10}});
   hear(1, chain(10, 5));
