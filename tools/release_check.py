@@ -28,6 +28,7 @@ STEPS = {
     "models": "RQ_MODEL_SEEDS=2000 ./dev test -V -L model",
     "oracle": "./dev oracle --seconds 120",
     "torture": "./dev torture --minutes 5 --databases all",
+    "operations": "./dev operations --minutes 2",
     "clients": "./dev clients",
     "mistakes": "./dev mistakes --minutes 2",
     "asan": "./dev asan -V -L 'unit|model' && ./dev cycles asan 500",
