@@ -25,6 +25,7 @@ from databases_harness import (
     wait_settled,
 )
 from harness import LONG, Cluster, run_tests, wait_for
+from health_harness import findings, wait_finding
 
 
 def create_all(node, names, **options):
@@ -140,12 +141,27 @@ def test_a_reaped_node_acknowledges_no_write_to_a_dropped_database():
         wait_for(lambda: "n3" not in members(first), "n3 to be reaped", PATIENCE, 0.1)
         manage(first, "DELETE", "alone?force", expect=[200, 202])
         reaped.start([])
-        wait_for(lambda: "no longer a member" in reaped.log(), "n3 to learn of its removal", PATIENCE, 0.1)
+        wait_finding(reaped, "removed", node="n3")
+        wait_for(lambda: "no longer a member" in reaped.log(), "the finding in the log", PATIENCE, 0.1)
         read = "/d/alone/db/query?level=none&q=SELECT+count(*)+FROM+sqlite_schema"
         wait_for(lambda: reaped.request("GET", read)[0] == 200, "the copy, which can still be read", PATIENCE)
         for path in ("db/execute", "db/execute?queue", "db/request", "db/session", "db/load"):
             status, body = reaped.request("POST", f"/d/alone/{path}", ["CREATE TABLE lost(v)"])
             assert status == 503 and "removed from the cluster" in body, (path, status, body)
+        assert not Scoped(reaped, "alone").ready()
+
+
+def test_a_voter_that_has_missed_a_join_does_not_make_the_new_node_refuse_writes():
+    with Cluster(3) as cluster:
+        first, behind, third = cluster.start().nodes
+        behind.kill()
+        new = add_node(cluster).wait_ready(PATIENCE)
+        solo = create_marked(new, "solo", nodes=[new.id])
+        first.kill()
+        third.kill()
+        behind.start()
+        wait_for(lambda: any("unauthorized" in one["cause"] for one in findings(new)), "n2 to refuse", PATIENCE, 0.2)
+        solo.execute("CREATE TABLE still_served(v)")
 
 
 def test_read_replicas_and_database_hosts():

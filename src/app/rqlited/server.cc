@@ -211,7 +211,7 @@ void Server::listen_to_clients() {
   main_.serve(*http_, *databases_, [this](JsonTree& tree) {
     if (discovery_) discovery_->status(tree["disco"]);
   });
-  router_ = std::make_unique<hosting::Router>(main_, *databases_, monitor_.default_databases(), *http_, rng_);
+  router_ = std::make_unique<hosting::Router>(main_, *databases_, monitor_, *http_, rng_);
   monitor_.start(process_, main_, *databases_, authority_.get());
   http_->start(*router_);
   log::info("http", "execute queue processing started with capacity " + std::to_string(options_.write_queue_capacity) +

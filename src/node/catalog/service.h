@@ -20,8 +20,7 @@ class Service {
     std::shared_ptr<const Catalog> catalog;  // committed, perhaps not the newest; never null
     std::shared_ptr<const Status> status;    // null until the coordinator has responded
     std::map<DatabaseId, Copy> copies;       // of this node
-    bool current = true;   // false: there has been no coordinator for some seconds, so `status` is only a hint
-    bool removed = false;  // the other nodes no longer count this one as a member, so `catalog` may never be updated
+    bool current = true;  // false: there has been no coordinator for some seconds, so `status` is only a hint
   };
   [[nodiscard]] virtual std::shared_ptr<const Snapshot> snapshot() const = 0;
 

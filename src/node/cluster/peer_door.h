@@ -11,10 +11,11 @@
 // user has sent it, by way of another node: `may` decides. With a `reader` it is for members of this cluster only. With
 // neither it is for whoever reaches the port.
 //
-// Refusals: Errc::BadRequest if it cannot be parsed; Unauthorized; NotOpen after close(), and before open() for a type
-// that nobody has added yet, so a handler may run before the store is open; Unsupported for a type that nobody added;
-// Busy where too many passwords wait to be checked. Threads: add() from any, also while calls come in; receive() on the
-// transport's thread, or on `auth` behind a password whose hash had to be computed.
+// Refusals: Errc::BadRequest if it cannot be parsed; Unauthorized; NotOpen after close(), for a `reader` while no
+// members are known, and before open() for a type that nobody has added yet, so a handler may run before the store is
+// open; Unsupported for a type that nobody added; Busy where too many passwords wait to be checked.
+// Threads: add() from any, also while calls come in; receive() on the transport's thread, or on `auth` after a
+// password's hash had to be computed.
 // Handlers must not block. What a handler refers to must outlive the transport's work.
 #pragma once
 
@@ -97,7 +98,7 @@ class PeerDoor {
     }
     if constexpr (kOfMember<Message>) {
       if (!view_.is_member(message.reader().peer_key(), RaftId{message.reader().raft_id()}))
-        return responder->reply(fail_without_effect(Errc::Unauthorized));
+        return responder->reply(fail_without_effect(view_.members().empty() ? Errc::NotOpen : Errc::Unauthorized));
     }
     call.serve(message, std::move(responder));
   }

@@ -137,8 +137,7 @@ void Agent::adopt(const Calls::Response& response) {
 
 void Agent::report() {
   const std::optional<catalog::NodeId> coordinator = main_.leader();
-  if ((catalog_->version == 0 && !unreadable_) || reporting_) return;
-  if (!coordinator) return probe_membership();
+  if ((catalog_->version == 0 && !unreadable_) || reporting_ || !coordinator) return;
   catalog::Report report{.node = main_.self(),
                          .version = catalog_->version,
                          .hosts = context_.options.hosts,
@@ -160,32 +159,10 @@ void Agent::report() {
   reporting_ = true;
   calls_.send(*coordinator, std::move(call), kReportTime, [this](const Result<Calls::Response>& response) {
     reporting_ = false;
-    note_membership(response);
     if (!response) return;
     adopt(*response);
     placed_ = response->version() == catalog_->version && !response->awaited();
   });
-}
-
-// A node that was removed while it was down never hears from a leader again. It asks the members that it knows in turn.
-void Agent::probe_membership() {
-  std::vector<MainGroup::Member> others = main_.members();
-  std::erase_if(others, [this](const auto& member) { return member.node == main_.self(); });
-  if (others.empty() || now() < probe_at_) return;
-  probe_at_ = now() + kIdlePass;
-  Calls::Call call;
-  call.set_refresh(true);
-  call.set_version(catalog_->version);
-  calls_.send(others[probes_++ % others.size()].node, std::move(call), kReportTime,
-              std::bind_front(&Agent::note_membership, this));
-}
-
-// Only members may call, and other errors say nothing.
-void Agent::note_membership(const Result<Calls::Response>& response) {
-  if (response) removed_ = false;
-  if (!response && response.error().code == Errc::Unauthorized && !std::exchange(removed_, true))
-    log::warn("databases",
-              "this node is no longer a member, so it refuses writes to named databases; use -join to add it");
 }
 
 // What the first readiness of this process still waits for.
@@ -205,11 +182,8 @@ std::string Agent::missing(const Snapshot& state, const OpenCopies& open) const 
 }
 
 void Agent::publish() {
-  Snapshot next{.catalog = catalog_,
-                .status = status_,
-                .copies = host_.copies(),
-                .current = now() - status_at_ < kStatusValid,
-                .removed = removed_};
+  Snapshot next{
+      .catalog = catalog_, .status = status_, .copies = host_.copies(), .current = now() - status_at_ < kStatusValid};
   const OpenCopies open = host_.open_copies();
   std::string missing = ready_ ? "" : this->missing(next, open);
   publish_(std::move(next), open);

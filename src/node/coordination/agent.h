@@ -74,8 +74,6 @@ class Agent {
   void run(Errand errand);
   void begin_refresh();
   void report();
-  void probe_membership();
-  void note_membership(const Result<Calls::Response>& response);
   void publish();
   [[nodiscard]] std::string missing(const Snapshot& state, const OpenCopies& open) const;
   [[nodiscard]] catalog::NodeFacts facts() const { return {*catalog_, status_.get(), main_.self()}; }
@@ -98,10 +96,8 @@ class Agent {
   catalog::Report reported_;         // without sizes
   catalog::NodeId reported_to_;
   bool reporting_ = false, refreshing_ = false;
-  bool placed_ = false;   // the coordinator has seen this node, and has nothing more to place on it
-  bool removed_ = false;  // a member has refused this node's call, and no coordinator has accepted one since
-  std::size_t probes_ = 0;
-  SteadyTime report_at_, probe_at_, hurry_until_, settled_at_, status_at_;
+  bool placed_ = false;  // the coordinator has seen this node, and has nothing more to place on it
+  SteadyTime report_at_, hurry_until_, settled_at_, status_at_;
   std::list<Errand> retries_;
   std::vector<Once<void>> refreshes_;
   std::vector<std::function<void()>> after_publishing_;

@@ -2,6 +2,9 @@
 
 #include <algorithm>
 #include <functional>
+#include <ranges>
+
+#include "base/database_name.h"
 
 namespace rq::health {
 namespace {
@@ -50,6 +53,16 @@ Group::Group(const Cluster& cluster, const Database& database) {
     const Copy* const copy = member->copy(database.name());
     if (!member->status || (copy != nullptr && std::ranges::count(copy->voters(), id) != 0)) live.insert(id);
   }
+}
+
+bool is_removed(const Cluster& cluster) {
+  std::size_t voters = 0, refusals = 0;
+  for (const Member& member : cluster.members | std::views::drop(1)) {
+    if (const Copy* const main = member.copy(kMainDatabase); main != nullptr && main->leads()) return false;
+    voters += member.votes ? 1 : 0;
+    refusals += member.votes && member.refuses ? 1 : 0;
+  }
+  return 2 * refusals > voters;
 }
 
 Names needing_self(const Cluster& cluster, const Node& before) {

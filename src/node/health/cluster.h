@@ -26,6 +26,8 @@ struct Member {
   std::string error = {};
   // Its value minus that of the collecting node, when its status arrived.
   std::int64_t clock_offset_ms = 0, room_advantage = 0;
+  bool votes = true;     // in `main`
+  bool refuses = false;  // the error is that it does not know the collecting node as a member
 
   [[nodiscard]] bool is_reachable() const { return error.empty(); }
   [[nodiscard]] const Database* database(std::string_view name) const;  // null if unknown
@@ -50,6 +52,10 @@ struct Group {
   Names live;  // the voters that can vote and store entries, as far as is known
   [[nodiscard]] std::size_t quorum() const { return voters.size() / 2 + 1; }
 };
+
+// Whether the collecting node has been removed from the cluster. Nobody tells a node that was down at that time. One
+// voter's refusal is not enough, because that voter may have missed the node's join.
+bool is_removed(const Cluster& cluster);
 
 // The databases that have no current quorum without the collecting node. A voter is current if it follows the leader,
 // and has the entries that were committed in `before`, an earlier status of the collecting node.

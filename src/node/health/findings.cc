@@ -170,6 +170,14 @@ Findings diagnose_files(const Node& node, WallTime now) {
 }
 
 Findings diagnose(const Cluster& cluster) {
+  // What it could say about the others would be wrong, and its remedies harmful.
+  if (is_removed(cluster))
+    return {{.level = Level::Bad,
+             .area = "cluster",
+             .text = "this node is no longer a member of the cluster, so it refuses writes",
+             .advice = "stop it, or restart it with -join to add it again",
+             .code = "removed",
+             .node = cluster.self().id}};
   Findings out;
   for (const Member& member : cluster.members) {
     check_peer(out, member);

@@ -67,6 +67,22 @@ TEST(Findings, OfNodes) {
            }}});
 }
 
+TEST(Findings, OfANodeThatTheOthersRefuse) {
+  const auto refuse = [](TestCluster& test, std::size_t number) {
+    test.stop(number);
+    test.member(number).refuses = true;
+  };
+  TestCluster test;
+  refuse(test, 2);
+  EXPECT_FALSE(is_removed(test.cluster)) << "n2 may have missed the join";
+  refuse(test, 3);
+  EXPECT_EQ(problems_of(test), "critical removed n1");
+  test.cluster.members.push_back({.id = "n4", .status = test.nodes[2]});
+  EXPECT_TRUE(is_removed(test.cluster)) << "n4 may have been removed too";
+  test.member(4).status = test.nodes[1];
+  EXPECT_FALSE(is_removed(test.cluster)) << "the leader knows best";
+}
+
 TEST(Findings, OfQuorums) {
   expect({{"warning unreachable n3, warning no_redundancy main, warning no_redundancy shop",
            [](TestCluster& test) { test.stop(3); }},

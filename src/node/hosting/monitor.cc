@@ -19,8 +19,8 @@ constexpr auto kCatchUpTime = std::chrono::milliseconds(200);  // for a follower
 constexpr auto kTransferAgain = std::chrono::seconds(5);
 constexpr int kPassesBeforeLog = 5;
 // The causes of the other findings have log lines of their own.
-constexpr std::array<std::string_view, 7> kLoggedCodes = {"disk_full",   "disk_low",     "disk_slow",   "descriptors",
-                                                          "certificate", "users_differ", "auth_differs"};
+constexpr std::array<std::string_view, 8> kLoggedCodes = {"removed",     "disk_full",   "disk_low",     "disk_slow",
+                                                          "descriptors", "certificate", "users_differ", "auth_differs"};
 
 }  // namespace
 
@@ -60,8 +60,13 @@ SteadyTime Monitor::pass() {
   }
   publish_users();
   for (const replica::Member& member : members)
-    if (asking_.insert(member.raft_id).second) ask(member, false, [this, id = member.raft_id] { asking_.erase(id); });
+    if (asking_.insert(member.raft_id).second)
+      ask(member, false, [this, id = member.raft_id] {
+        asking_.erase(id);
+        if (asking_.empty()) removed_ = health::is_removed(with_peers(own_));  // without waiting for the next pass
+      });
   const health::Cluster cluster = with_peers(own_);
+  removed_ = health::is_removed(cluster);
   share_disk_space(cluster);
   const bool is_member = !main_->node().view().members().empty();
   if (is_member) log_changes(diagnose(cluster));
@@ -116,6 +121,7 @@ void Monitor::heard(const replica::Member& member, const Result<std::string>& re
     peer.member.error = "its response is unreadable";
   } else if (response.error().code != Errc::Unsupported) {
     peer.member.error = cluster::no_answer_text(response.error());
+    peer.member.refuses = response.error().code == Errc::Unauthorized;
   }
   {
     const std::lock_guard lock(mutex_);
@@ -151,6 +157,7 @@ health::Cluster Monitor::with_peers(std::shared_ptr<const health::Node> own) con
     health::Member& added = cluster.members.emplace_back(peer != peers_.end() ? peer->second.member : health::Member());
     added.id = member.node_id;
     added.raft_addr = member.raft_addr;
+    added.votes = !member.read_replica;
   }
   return cluster;
 }

@@ -1,6 +1,6 @@
 // Monitor: exchanges statuses with the other members once per second, and on request. Besides the reports that
 // health/findings.h derives from them, they tell each database how much space its quorum has, and the router where the
-// other nodes send each user.
+// other nodes send each user and whether this node is still a member.
 //
 // Threads: one of its own, `health`, which may wait for the disk. Functions from any, after start() unless stated.
 #pragma once
@@ -39,7 +39,8 @@ class Monitor {
   // Asks all members, for up to two seconds. Errc::NotOpen if the node stops meanwhile.
   void survey(std::function<void(const Result<health::Cluster>&)> done);
 
-  // These two at any time.
+  // These three at any time.
+  [[nodiscard]] bool is_removed() const { return removed_; }    // health::is_removed()
   [[nodiscard]] bool is_degraded() const { return degraded_; }  // as in catalog::Report
   [[nodiscard]] const health::DefaultDatabases& default_databases() const { return default_databases_; }
 
@@ -66,7 +67,7 @@ class Monitor {
   Databases* databases_ = nullptr;
   std::optional<Collector> collector_;
   health::DefaultDatabases default_databases_;
-  std::atomic<bool> degraded_{false}, stopping_{false};
+  std::atomic<bool> degraded_{false}, removed_{false}, stopping_{false};
   mutable std::mutex mutex_;  // guards peers_, which only the loop changes
   std::map<RaftId, Peer> peers_;
 

@@ -38,11 +38,6 @@ bool is_console_shell(std::string_view path, const http::Request& request) {
          path == "/console/api/logout";
 }
 
-// A node that was removed would not notice that the database has been dropped or recovered elsewhere.
-bool may_be_lost(const Manager::Published& state, const http::Request& request) {
-  return state.removed && (request.websocket || relay::resend_of(request) != session::Resend::Read);
-}
-
 Result<std::string> checked(std::string_view name) {
   if (name == kMainDatabase) return std::string();
   if (name.starts_with('v') && is_reserved_database_name(name))
@@ -54,9 +49,8 @@ Result<std::string> checked(std::string_view name) {
 
 }  // namespace
 
-Router::Router(Database& main, Manager& manager, const health::DefaultDatabases& elsewhere, http::Server& server,
-               Rng& rng)
-    : main_(main), api_(main.api()), manager_(manager), elsewhere_(elsewhere),
+Router::Router(Database& main, Manager& manager, const Monitor& monitor, http::Server& server, Rng& rng)
+    : main_(main), api_(main.api()), manager_(manager), monitor_(monitor),
       relay_(std::make_unique<relay::Relay>(
           relay::Relay::Peers{main.node().door(), main.node().view(), main.transport()}, server, rng,
           [this](std::uint64_t id, bool last_resort) {
@@ -92,7 +86,7 @@ Result<std::optional<std::string>> Router::named_by(const http::Request& request
 }
 
 bool Router::has_default_databases() const {
-  return !elsewhere_.only_main() ||
+  return !monitor_.default_databases().only_main() ||
          (api_.authority() != nullptr && api_.authority()->anybody().users().has_default_databases());
 }
 
@@ -110,7 +104,7 @@ Result<std::string> Router::agreed_database_of(const std::string& username) cons
   if (users != nullptr && users->anybody().users().find(username) == nullptr &&
       users->anybody().users().everybody() == nullptr)
     return name;
-  if (const std::string node = elsewhere_.dissenter(username, name); !node.empty())
+  if (const std::string node = monitor_.default_databases().dissenter(username, name); !node.empty())
     return fail(Errc::Busy,
                 "node " + node +
                     " has another default database for this user; retry when all nodes have the same -auth file, or "
@@ -137,10 +131,16 @@ std::shared_ptr<http::Service> Router::copy_here(const Manager::Published& state
   return entry != nullptr && serves(facts, *entry, state.copies.at(id), last_resort) ? here->service() : nullptr;
 }
 
+// A node that was removed would not notice that the database has been dropped or recovered elsewhere.
+bool Router::refuses_as_removed(const http::Request& request) const {
+  return monitor_.is_removed() &&
+         (request.websocket || asks_readiness(request) || relay::resend_of(request) != session::Resend::Read);
+}
+
 Router::Found Router::find(const std::string& name, const http::Request& request) const {
   const std::shared_ptr<const Manager::Published> state = manager_.published();
   const catalog::Entry* const entry = state->catalog->find(name);
-  if (entry == nullptr || entry->state != catalog::State::Ready || may_be_lost(*state, request)) return {};
+  if (entry == nullptr || entry->state != catalog::State::Ready || refuses_as_removed(request)) return {};
   const catalog::NodeFacts facts{*state->catalog, state->status.get(), main_.options().node_id};
   if (const std::shared_ptr<Database> here = state->find(entry->id);
       here && serves(facts, *entry, state->copies.at(entry->id), /*last_resort=*/false))
@@ -263,7 +263,7 @@ void Router::respond_unavailable(http::Exchange& exchange, const std::string& na
   const bool gone = entry == nullptr || entry->state == catalog::State::Dropping;
   if (gone && refreshed) return api_.respond_error(exchange, 404, "no such database: " + name);
   exchange.effect = relay::effect_of_refusal(exchange.request);
-  if (may_be_lost(*state, exchange.request))
+  if (refuses_as_removed(exchange.request))
     return api_.respond_busy(exchange,
                              "this node was removed from the cluster; write to database " + name + " through another");
   if (gone) return api_.respond_busy(exchange, "cannot look up database " + name + ": " + refreshed.error().text());

@@ -11,8 +11,8 @@
 #include <memory>
 #include <string>
 
-#include "health/default_databases.h"
 #include "hosting/manager.h"
+#include "hosting/monitor.h"
 
 namespace rq::relay {
 class Relay;
@@ -23,7 +23,7 @@ namespace rq::hosting {
 
 class Router final : public http::Service {
  public:
-  Router(Database& main, Manager& manager, const health::DefaultDatabases& elsewhere, http::Server& server, Rng& rng);
+  Router(Database& main, Manager& manager, const Monitor& monitor, http::Server& server, Rng& rng);
   ~Router() override;
   Router(const Router&) = delete;
   Router& operator=(const Router&) = delete;
@@ -49,6 +49,7 @@ class Router final : public http::Service {
   [[nodiscard]] std::string default_database_of(const std::string& username) const;
   // The same, or Errc::Busy if another node disagrees.
   [[nodiscard]] Result<std::string> agreed_database_of(const std::string& username) const;
+  [[nodiscard]] bool refuses_as_removed(const http::Request& request) const;
   [[nodiscard]] Found find(const std::string& name, const http::Request& request) const;
   [[nodiscard]] std::shared_ptr<http::Service> copy_here(const Manager::Published& state, catalog::DatabaseId id,
                                                          bool last_resort) const;
@@ -63,7 +64,7 @@ class Router final : public http::Service {
   Database& main_;
   http::Api& api_;  // of `main`
   Manager& manager_;
-  const health::DefaultDatabases& elsewhere_;
+  const Monitor& monitor_;
   const std::unique_ptr<relay::Relay> relay_;
 };
 
