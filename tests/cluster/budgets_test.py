@@ -69,6 +69,19 @@ def test_a_full_cluster_still_deletes_and_loses_no_queued_write():
         wait_healthy([node])
 
 
+def test_a_program_that_keeps_filling_the_disk_does_not_get_the_reserve():
+    with on_small_disks(1, 64) as (cluster, _):
+        node = cluster.start().leader()
+        node.execute(TABLE, insert_rows(2000))
+        for kept in (1500, 1000, 500, 0):
+            fill_disk(node)
+            wait_for(lambda: Path(node.dir, "db.sqlite-wal").stat().st_size < MIB // 4, "a checkpoint", PATIENCE)
+            wait_finding(node, "disk_full")
+            fill_disk(node)
+            node.execute(f"DELETE FROM t WHERE rowid > {kept}")
+        assert node.rows("SELECT count(*) FROM t") == [[0]]
+
+
 def test_a_queued_write_that_does_not_fit_waits_without_stopping_the_database():
     with on_small_disks(3, 48, raft_timeouts(5)) as (cluster, _):
         leader = cluster.start().leader()

@@ -58,13 +58,26 @@ DiskBudget::State DiskBudget::maintain() {
   const std::int64_t wanted = std::min(state.reserve, held_ + state.free - kMargin);
   if (wanted <= held_ || clock_.now() < refill_at_ || limits_file_sizes()) return state;
   if (file_ < 0) file_ = ::open(dir_.c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
-  if (file_ >= 0 && ::fallocate(file_, 0, 0, wanted) == 0) {
-    held_ = wanted;
-    return measure_locked();
-  }
-  if (file_ >= 0 && ::ftruncate(file_, held_) != 0) held_ = 0;  // frees what was allocated before the failure
+  if (hold(wanted)) return measure_locked();
   refill_at_ = clock_.now() + kClaimTime;
   return state;
+}
+
+bool DiskBudget::hold(std::int64_t bytes) {
+  if (file_ < 0) return false;
+  if (::fallocate(file_, 0, 0, bytes) == 0) {
+    held_ = bytes;
+    return true;
+  }
+  if (::ftruncate(file_, held_) != 0) held_ = 0;  // frees what was allocated before the failure
+  return false;
+}
+
+void DiskBudget::take_back(std::int64_t bytes) {
+  const std::lock_guard lock(file_mutex_);
+  const State state = measure_locked();
+  const std::int64_t wanted = std::min(state.reserve, held_ + std::min(bytes, state.free));
+  if (wanted > held_) (void)hold(wanted);
 }
 
 void DiskBudget::claim(std::int64_t bytes) {

@@ -34,7 +34,8 @@ class DiskBudget {
   State maintain();  // measures, and takes the reserve if there is space for it; call it regularly
   State measure();
   [[nodiscard]] State last() const;
-  void claim(std::int64_t bytes);  // gives up as much of the reserve as it takes for so many bytes to be free
+  void claim(std::int64_t bytes);      // gives up as much of the reserve as it takes for so many bytes to be free
+  void take_back(std::int64_t bytes);  // the caller has just freed them: refills the reserve before others take them
 
   // The Raft logs. `owner` identifies a database.
   struct Log {
@@ -48,6 +49,7 @@ class DiskBudget {
 
  private:
   State measure_locked();
+  bool hold(std::int64_t bytes);
 
   const std::string dir_;
   const Clock& clock_;

@@ -61,7 +61,9 @@ Result<> SqlExecutor::shrink() {
     next_pass_ = now + kStuckGapMax;
     return moved;
   }
+  const auto wal_bytes = static_cast<std::int64_t>(shim_->wal_bytes());
   RQ_TRY(const bool emptied, checkpointer_->empty_wal());
+  if (emptied && options_.space != nullptr) options_.space->freed(wal_bytes);
   can_shrink_ = !emptied;
   return {};
 }

@@ -25,6 +25,7 @@ class Space {
   virtual ~Space() = default;
   virtual Room room() = 0;                     // makes no system call while there is plenty
   virtual void claim(std::int64_t bytes) = 0;  // they are about to be written, into the reserve if necessary
+  virtual void freed(std::int64_t bytes) = 0;  // a moment ago
 };
 
 }  // namespace rq::executor

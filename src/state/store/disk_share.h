@@ -25,6 +25,7 @@ class DiskShare final : public executor::Space {
   }
   [[nodiscard]] executor::Room last_room() const { return room_in(budget_.last()); }  // never waits
   void claim(std::int64_t bytes) override { budget_.claim(bytes); }
+  void freed(std::int64_t bytes) override { budget_.take_back(bytes); }
 
   // A quorum's room minus this node's. All members store the same writes, so this changes more slowly than either.
   void set_quorum_advantage(std::int64_t bytes) { advantage_ = bytes; }
