@@ -87,10 +87,11 @@ Pause Keeper::pass() {
 void Keeper::work(std::vector<Request> requests) {
   follow_disk_budget();
   for (Request& request : requests) {
-    Result<bool> taken = take(request.trailing == 0 ? options_.trailing() : request.trailing);
-    if (taken && request.trailing != 0) {
-      if (const Result<> withheld = withhold_log(request.trailing); !withheld) taken = fail(withheld.error());
-    }
+    Result<bool> taken = [&]() -> Result<bool> {
+      RQ_TRY(const bool wrote, take(request.trailing == 0 ? options_.trailing() : request.trailing));
+      if (request.trailing != 0) RQ_CHECK(withhold_log(request.trailing));
+      return wrote;
+    }();
     metrics_.counter("store", taken ? "num_user_snapshots" : "num_user_snapshots_failed").add(taken && !*taken ? 0 : 1);
     request.done(std::move(taken));
   }
