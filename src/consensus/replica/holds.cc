@@ -433,7 +433,7 @@ void Holds::log_if_long() {
   if (elapsed < kLogAfter || (current.logged && now_ - *current.logged < kLogEvery)) return;
   const Record* record = record_of(current.index);
   const bool waits = current.run == nullptr || current.at_end;
-  if (waits && current.kind && record == nullptr && current.index != deferred_)
+  if (waits && current.kind && (record == nullptr || released(*record)) && current.index != deferred_)
     return;  // apply has failed, and said so
   current.logged = now_;
   const std::string time = go_duration_text(std::chrono::floor<std::chrono::seconds>(elapsed));
