@@ -19,7 +19,9 @@ import releases
 import suite
 from release_builds import TOP
 
-LONG_SUITES = "cluster_(databases(_faults|_placement|_backup)?|history_(faults|damage|operators|restore)|outcomes)$"
+LONG_SUITES = (
+    "cluster_(budgets|databases(_faults|_placement|_backup)?|history_(faults|damage|operators|restore)|outcomes)$"
+)
 STEPS = {
     "conformance": "./dev conformance --database prefix && ./dev conformance --database login",
     "seaweedfs": "./dev seaweedfs",

@@ -2,16 +2,19 @@
 """The node's budgets for disk space, descriptors and threads, and quotas beside the server's own records."""
 
 import base64
+import contextlib
 import json
 import os
+import random
 import signal
+import sqlite3
 import subprocess
 import tarfile
 from pathlib import Path
 
 import databases_harness as databases
 from databases_harness import PATIENCE, TABLE
-from harness import Cluster, assert_equal_databases, raft_timeouts, run_tests, wait_for
+from harness import LONG, Cluster, assert_equal_databases, raft_timeouts, run_tests, wait_for
 from health_harness import fill_disk, free_disk, idle_connections, on_small_disks, wait_finding, wait_healthy
 
 FULL = "database or disk is full"
@@ -52,6 +55,51 @@ def test_a_write_that_does_not_fit_fails_on_all_replicas():
         wait_healthy(cluster.nodes)
 
 
+def random_write(chance, number):
+    rows = chance.choice([50, 500, 3000, 8000, 14_000, 22_000])
+    some = f"WHERE rowid IN (SELECT rowid FROM t LIMIT {rows})"
+    return chance.choice(
+        [
+            insert_rows(rows),
+            insert_rows(rows),
+            f"UPDATE t SET v = printf('%{chance.choice([10, 900, 1500])}d', {number}) {some}",
+            f"DELETE FROM t {some}",
+            f"DELETE FROM t WHERE rowid % {chance.randint(2, 9)} = 0",
+            f"CREATE TABLE IF NOT EXISTS copy AS SELECT v FROM t {some} ORDER BY v",
+            "CREATE INDEX IF NOT EXISTS by_v ON t(v)",
+            "DROP TABLE IF EXISTS copy",
+            "DROP INDEX IF EXISTS by_v",
+        ]
+    )
+
+
+def check_random_writes(cluster, plain, chance):
+    fingerprint = "SELECT count(*), total(length(v)), (SELECT group_concat(name) FROM sqlite_schema) FROM t"
+    node, errors = cluster.start().leader(), []
+    # The pages of this UPDATE fit, but its statement journal leaves no space for their commit.
+    requests = [[TABLE], *[[insert_rows(2000)]] * 14, ["UPDATE t SET v = hex(zeroblob(450)) WHERE rowid <= 22000"]]
+    requests += [[random_write(chance, number) for _ in range(chance.randint(1, 2))] for number in range(25)]
+    for statements in requests:
+        error = error_of(node, *statements, query="?transaction")
+        stored = tuple(databases.rows(node, "main", fingerprint)[0])  # through the log, so no write may block it
+        before = error and plain.execute(fingerprint).fetchone()
+        assert not error or "disk is full" in error, error
+        if not error or ("had no effect" not in error and stored != before):
+            plain.executescript(";".join(statements))
+        assert stored == plain.execute(fingerprint).fetchone(), (statements, error)
+        errors.append(error)
+    assert any(FULL in error for error in errors) and not all(errors[-25:]), errors
+    for one in cluster.nodes:  # a write may have fitted on only two of the disks
+        subprocess.run(["mount", "-o", "remount,size=200m", Path(one.dir).parent], check=True)
+    assert_equal_databases(cluster)
+
+
+def test_random_writes_near_a_full_disk_block_nothing_and_have_the_effect_that_they_report():
+    for seed in range(12 if LONG else 1):
+        with on_small_disks(3, 64, raft_timeouts(5)) as (cluster, _), contextlib.closing(sqlite3.connect("")) as plain:
+            check_random_writes(cluster, plain, random.Random(seed))
+
+
 def test_a_full_cluster_still_deletes_and_loses_no_queued_write():
     with on_small_disks(1, 32) as (cluster, _):
         node = cluster.start().leader()
@@ -73,13 +121,13 @@ def test_a_program_that_keeps_filling_the_disk_does_not_get_the_reserve():
     with on_small_disks(1, 64) as (cluster, _):
         node = cluster.start().leader()
         node.execute(TABLE, insert_rows(2000))
-        for kept in (1500, 1000, 500, 0):
+        for kept in (1700, 1400, 1100):  # so many pages need a statement journal on the disk
             fill_disk(node)
             wait_for(lambda: Path(node.dir, "db.sqlite-wal").stat().st_size < MIB // 4, "a checkpoint", PATIENCE)
             wait_finding(node, "disk_full")
             fill_disk(node)
             node.execute(f"DELETE FROM t WHERE rowid > {kept}")
-        assert node.rows("SELECT count(*) FROM t") == [[0]]
+        assert node.rows("SELECT count(*) FROM t") == [[1100]]
 
 
 def test_a_queued_write_that_does_not_fit_waits_without_stopping_the_database():

@@ -76,7 +76,8 @@ bool DiskBudget::hold(std::int64_t bytes) {
 void DiskBudget::take_back(std::int64_t bytes) {
   const std::lock_guard lock(file_mutex_);
   const State state = measure_locked();
-  const std::int64_t wanted = std::min(state.reserve, held_ + std::min(bytes, state.free));
+  const std::int64_t wanted = std::min(state.reserve,
+                                       held_ + std::min(bytes, state.free - kMargin / 8));  // small files
   if (wanted > held_) (void)hold(wanted);
 }
 

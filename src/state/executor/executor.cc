@@ -293,7 +293,7 @@ Result<> SqlExecutor::await_retry(Index index, const sql::Cancellation& cancella
 Result<> SqlExecutor::run_attempt(const raft::Group& group, Work todo, SupervisedRun& supervised) {
   begun_ = group.index.value;
   RQ_CHECK(attempt_->begin(group.index));
-  if (auto done = run_entry(group, todo, supervised); !done) {
+  if (auto done = run_entry_with_reserve(group, todo, supervised); !done) {
     // The disk filled up in the middle of a request, whose changes have been rolled back.
     if (std::exchange(space_.in_request, false) && done.error().code == Errc::NoSpace &&
         done.error().cause != Cause::NoDescriptors && !supervised.may_exceed_disk())

@@ -14,6 +14,13 @@ namespace {
 
 constexpr std::int64_t kSmallFiles = 256 << 10;  // what a commit adds to the ledger, the change log and the WAL's index
 
+std::int64_t wal_file_bytes(sqlite3* db) {
+  sqlite3_file* file = nullptr;
+  sqlite3_file_control(db, "main", SQLITE_FCNTL_JOURNAL_POINTER, static_cast<void*>(&file));
+  sqlite3_int64 bytes = 0;
+  return file->pMethods != nullptr && file->pMethods->xFileSize(file, &bytes) == SQLITE_OK ? bytes : 0;
+}
+
 }  // namespace
 
 void SqlExecutor::begin_space_checks() {
@@ -22,7 +29,8 @@ void SqlExecutor::begin_space_checks() {
             .database_bytes = writer_->database_bytes()};
 }
 
-// After each request. The pages go into the WAL, and those beyond the end of the file also into that.
+// After each request. The pages go into the WAL, and those beyond the end of the file also into that. The statement
+// journal has the old content of the others, and keeps its space until the commit has ended.
 Result<> SqlExecutor::check_space(SupervisedRun& supervised) {
   if (!space_.room) return {};
   const Room& room = *space_.room;
@@ -34,9 +42,13 @@ Result<> SqlExecutor::check_space(SupervisedRun& supervised) {
   if (std::min(room.here, room.quorum) / 4 > static_cast<std::int64_t>(bytes)) return {};
   const auto pages = static_cast<std::int64_t>(rq_changed_pages(db));
   if (pages <= std::exchange(space_.pages, pages)) return {};
-  if (std::min(room.here, room.quorum) > pages * frame_bytes * 2 + static_cast<std::int64_t>(shim_->wal_bytes()))
-    return {};
-  const std::int64_t needed = pages * frame_bytes + static_cast<std::int64_t>(writer_->bytes_beyond_file());
+  const auto wal_bytes = static_cast<std::int64_t>(shim_->wal_bytes());
+  if (std::min(room.here, room.quorum) > pages * frame_bytes * 3 + wal_bytes) return {};
+  const std::int64_t taken = room.here -
+                             options_.space->room().here;  // by the journal, and by frames that have spilled
+  const std::int64_t unwritten = std::max<std::int64_t>(wal_bytes + pages * frame_bytes - wal_file_bytes(db), 0);
+  const auto beyond_file = static_cast<std::int64_t>(writer_->bytes_beyond_file());
+  const std::int64_t needed = std::max(pages * frame_bytes, taken + unwritten) + beyond_file;
   if (!room.quorum_has(needed, grows)) {
     can_shrink_ = true;  // the WAL may hold the space that a retry needs
     if (!supervised.may_exceed_disk()) return fail(Errc::Canceled);
@@ -44,8 +56,22 @@ Result<> SqlExecutor::check_space(SupervisedRun& supervised) {
   // A commit that has begun binds this member to the write, and with it the leader.
   if (!room.fits_here(needed))
     return fail(Errc::NoSpace, "the disk is full: a write needs " + std::to_string(needed) + " bytes");
-  options_.space->claim(needed + kSmallFiles);
+  options_.space->claim(unwritten + beyond_file + kSmallFiles);
   return {};
+}
+
+// Temporary files and spilled pages claim nothing in advance, so a DELETE can fail for them while the reserve is
+// intact.
+Result<> SqlExecutor::run_entry_with_reserve(const raft::Group& group, Work todo, SupervisedRun& supervised) {
+  Result<> done = run_entry(group, todo, supervised);
+  if (done || !space_.in_request || done.error().code != Errc::NoSpace || done.error().cause == Cause::NoDescriptors)
+    return done;
+  const Room room = space_.room.value_or(Room());
+  if (room.here >= room.reserve) return done;  // so large a write is not worth a second run
+  options_.space->claim(INT64_MAX / 4);
+  done = run_entry(group, todo, supervised);
+  options_.space->freed(room.reserve);
+  return done;
 }
 
 // Its pages count twice until a checkpoint, so a member that catches up would need more space than its leader did.
