@@ -278,9 +278,16 @@ def pages(node):
     """The database file of a stopped or idle node with its WAL folded in, change counters masked."""
     with tempfile.TemporaryDirectory() as scratch:
         copy = os.path.join(scratch, "db.sqlite")
-        for suffix in ("", "-wal"):
-            if os.path.exists(node.dir + "/db.sqlite" + suffix):
-                shutil.copy(node.dir + "/db.sqlite" + suffix, copy + suffix)
+        files = {node.dir + "/db.sqlite" + suffix: copy + suffix for suffix in ("", "-wal")}
+
+        def versions():
+            return {path: (os.stat(path).st_mtime_ns, os.stat(path).st_size) for path in files if os.path.exists(path)}
+
+        copied = None
+        while copied != (current := versions()):  # an idle node may still checkpoint and truncate its WAL
+            copied = current
+            for path in copied:
+                shutil.copy(path, files[path])
         with contextlib.closing(sqlite3.connect(copy)) as db:
             db.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()
         with open(copy, "rb") as f:
