@@ -44,12 +44,12 @@ Result<> SqlExecutor::check_space(SupervisedRun& supervised) {
   if (pages <= std::exchange(space_.pages, pages)) return {};
   const auto wal_bytes = static_cast<std::int64_t>(shim_->wal_bytes());
   if (std::min(room.here, room.quorum) > pages * frame_bytes * 3 + wal_bytes) return {};
-  const std::int64_t taken = room.here -
-                             options_.space->room().here;  // by the journal, and by frames that have spilled
+  const std::int64_t taken = room.here - options_.space->room().here;  // by the journal and by spilled pages
   const std::int64_t unwritten = std::max<std::int64_t>(wal_bytes + pages * frame_bytes - wal_file_bytes(db), 0);
   const auto beyond_file = static_cast<std::int64_t>(writer_->bytes_beyond_file());
   const std::int64_t needed = std::max(pages * frame_bytes, taken + unwritten) + beyond_file;
-  if (!room.quorum_has(needed, grows)) {
+  // The quorum's room is an estimate. If the leader relied on it, it would hand over a write that nobody can stop.
+  if (!room.quorum_has(needed, grows) || !room.fits_here(needed)) {
     can_shrink_ = true;  // the WAL may hold the space that a retry needs
     if (!supervised.may_exceed_disk()) return fail(Errc::Canceled);
   }
@@ -60,8 +60,7 @@ Result<> SqlExecutor::check_space(SupervisedRun& supervised) {
   return {};
 }
 
-// Temporary files and spilled pages claim nothing in advance, so a DELETE can fail for them while the reserve is
-// intact.
+// Temporary files and spilled pages claim nothing in advance, so they can fail a DELETE despite an intact reserve.
 Result<> SqlExecutor::run_entry_with_reserve(const raft::Group& group, Work todo, SupervisedRun& supervised) {
   Result<> done = run_entry(group, todo, supervised);
   if (done || !space_.in_request || done.error().code != Errc::NoSpace || done.error().cause == Cause::NoDescriptors)
