@@ -575,6 +575,9 @@ class Model {
       require(!forgotten.contains(node.timeline->id), "2: a writer continued a forgotten timeline");
       if (!node.leads()) reach("a deposed leader archived");
     }
+    // A deposed leader that listed the log before retention ran may read what another one has left under a freed name.
+    const auto stray = stray_segments_.find(node.timeline->tail.sha256);
+    if (!node.leads() && stray != stray_segments_.end() && stray->second != &node) return;
     check_claims(*node.timeline, node.cluster);
   }
 
@@ -690,8 +693,10 @@ class Model {
     const std::optional<LogFile> file = parse_log_file(id, name);
     if (!file) return;
     if (file->pack) return reach("packed");
-    if (!truth.segments.empty() && file->first <= truth.segments.rbegin()->first)
+    if (!truth.segments.empty() && file->first <= truth.segments.rbegin()->first) {
+      stray_segments_[sha256_of(bytes)] = node;
       return reach(files_.contains(pack_file(id, file->first)) ? "packed name reused" : "removed name reused");
+    }
     const Segment segment = decode_segment(id, file->first, bytes, name).value();
     const Cluster& cluster = node->cluster;
     Index index{segment.content.first_index()};
@@ -948,6 +953,7 @@ class Model {
   bool leader_clocks_jump_ = false, store_clock_jumps_ = false, clusters_change_ = false;
   std::uint64_t first_number_ = 0;  // of the first timeline's first segment
   bool faults_ = true, settling_ = false, awaits_outcome_ = false;
+  std::map<std::string, const Node*> stray_segments_;  // by SHA-256: who has created one under a freed name
   bool listed_late_ = false;  // a deposed leader listed a timeline, which may overlap that of its successor
   int step_ = 0;
   std::int64_t now_ms_ = fixture::kStartMs;
