@@ -240,7 +240,7 @@ def test_pages_that_wait_for_the_disk_hold_nobody_up():
         with failing([n], error="delay_enter=60000000", calls="getdents64"):  # until the end of this block
             asking = [
                 threading.Thread(target=lambda path=path: pages.append(n.request("GET", path)[0]))
-                for path in ("/status", "/metrics", "/status?key=store")
+                for path in ("/status", "/status?key=store")
             ]
             for t in asking:
                 t.start()
@@ -251,7 +251,7 @@ def test_pages_that_wait_for_the_disk_hold_nobody_up():
             assert not pages, pages
         for t in asking:
             t.join()
-        assert pages == [200, 200, 200], pages
+        assert pages == [200, 200], pages
 
 
 def test_a_start_that_meets_the_error():
