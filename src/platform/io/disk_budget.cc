@@ -12,7 +12,8 @@ namespace {
 
 // When another program has filled the disk, the margin comes out of the reserve, and a DELETE gets only the rest.
 constexpr std::int64_t kReserveMin = 2 * DiskBudget::kMargin, kReserveMax = 64 << 20;
-constexpr auto kClaimTime = std::chrono::seconds(5);  // for whoever has claimed space to use it
+constexpr std::int64_t kFreeAfterRefill = DiskBudget::kMargin / 8;  // for the log and the ledger, until the next claim
+constexpr auto kClaimTime = std::chrono::seconds(5);                // for whoever has claimed space to use it
 constexpr std::uint64_t kAllLogsMax = 1U << 30, kLogMax = 256U << 20, kLogMin = 4U << 20;
 
 bool limits_file_sizes() {
@@ -76,8 +77,7 @@ bool DiskBudget::hold(std::int64_t bytes) {
 void DiskBudget::take_back(std::int64_t bytes) {
   const std::lock_guard lock(file_mutex_);
   const State state = measure_locked();
-  const std::int64_t wanted = std::min(state.reserve,
-                                       held_ + std::min(bytes, state.free - kMargin / 8));  // small files
+  const std::int64_t wanted = std::min(state.reserve, held_ + std::min(bytes, state.free - kFreeAfterRefill));
   if (wanted > held_) (void)hold(wanted);
 }
 

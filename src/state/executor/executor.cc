@@ -294,10 +294,9 @@ Result<> SqlExecutor::run_attempt(const raft::Group& group, Work todo, Supervise
   begun_ = group.index.value;
   RQ_CHECK(attempt_->begin(group.index));
   if (auto done = run_entry_with_reserve(group, todo, supervised); !done) {
-    // The disk filled up in the middle of a request, whose changes have been rolled back.
-    if (std::exchange(space_.in_request, false) && done.error().code == Errc::NoSpace &&
-        done.error().cause != Cause::NoDescriptors && !supervised.may_exceed_disk())
+    if (request_filled_disk(done.error()) && !supervised.may_exceed_disk())
       log::warn("executor", "a write ran out of space: " + done.error().text());
+    space_.in_request = false;
     if (auto withdrawn = attempt_->withdraw(group.index); !withdrawn)
       log::warn("executor", "apply.attempt: " + withdrawn.error().text());
     if (done.error().code == Errc::NoSpace) (void)shrink();  // for the retry; the keeper cannot while this fails

@@ -13,13 +13,7 @@ namespace rq::executor {
 namespace {
 
 constexpr std::int64_t kSmallFiles = 256 << 10;  // what a commit adds to the ledger, the change log and the WAL's index
-
-std::int64_t wal_file_bytes(sqlite3* db) {
-  sqlite3_file* file = nullptr;
-  sqlite3_file_control(db, "main", SQLITE_FCNTL_JOURNAL_POINTER, static_cast<void*>(&file));
-  sqlite3_int64 bytes = 0;
-  return file->pMethods != nullptr && file->pMethods->xFileSize(file, &bytes) == SQLITE_OK ? bytes : 0;
-}
+constexpr std::int64_t kAllSpace = INT64_MAX / 4;
 
 }  // namespace
 
@@ -45,7 +39,8 @@ Result<> SqlExecutor::check_space(SupervisedRun& supervised) {
   const auto wal_bytes = static_cast<std::int64_t>(shim_->wal_bytes());
   if (std::min(room.here, room.quorum) > pages * frame_bytes * 3 + wal_bytes) return {};
   const std::int64_t taken = room.here - options_.space->room().here;  // by the journal and by spilled pages
-  const std::int64_t unwritten = std::max<std::int64_t>(wal_bytes + pages * frame_bytes - wal_file_bytes(db), 0);
+  const auto wal_file_bytes = static_cast<std::int64_t>(writer_->wal_file_bytes());
+  const std::int64_t unwritten = std::max<std::int64_t>(wal_bytes + pages * frame_bytes - wal_file_bytes, 0);
   const auto beyond_file = static_cast<std::int64_t>(writer_->bytes_beyond_file());
   const std::int64_t needed = std::max(pages * frame_bytes, taken + unwritten) + beyond_file;
   // The quorum's room is an estimate. If the leader relied on it, it would hand over a write that nobody can stop.
@@ -60,14 +55,18 @@ Result<> SqlExecutor::check_space(SupervisedRun& supervised) {
   return {};
 }
 
-// Temporary files and spilled pages claim nothing in advance, so they can fail a DELETE despite an intact reserve.
+bool SqlExecutor::request_filled_disk(const Error& error) const {
+  return space_.in_request && error.code == Errc::NoSpace && error.cause != Cause::NoDescriptors;
+}
+
+// Temporary files and spilled pages claim nothing in advance, so they can fail a DELETE despite an intact reserve. A
+// request that enlarges the database gets the second run too, but check_space() does not let it commit.
 Result<> SqlExecutor::run_entry_with_reserve(const raft::Group& group, Work todo, SupervisedRun& supervised) {
   Result<> done = run_entry(group, todo, supervised);
-  if (done || !space_.in_request || done.error().code != Errc::NoSpace || done.error().cause == Cause::NoDescriptors)
-    return done;
-  const Room room = space_.room.value_or(Room());
+  if (done || !space_.room || !request_filled_disk(done.error())) return done;
+  const Room room = *space_.room;
   if (room.here >= room.reserve) return done;  // so large a write is not worth a second run
-  options_.space->claim(INT64_MAX / 4);
+  options_.space->claim(kAllSpace);
   done = run_entry(group, todo, supervised);
   options_.space->freed(room.reserve);
   return done;

@@ -119,6 +119,7 @@ class SqlExecutor final : public Executor {
   bool done_once(const pb::Proposal& proposal) const;
   void begin_space_checks();
   Result<> check_space(SupervisedRun& supervised);
+  bool request_filled_disk(const Error& error) const;  // in its middle; its changes have been rolled back
   Result<> run_entry_with_reserve(const raft::Group& group, Work todo, SupervisedRun& supervised);
   bool wal_takes_needed_space() const;
   void claim_for_checkpoint();

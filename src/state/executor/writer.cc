@@ -315,13 +315,18 @@ std::uint64_t Writer::database_bytes() const {
   return std::uint64_t{rq_pages(connection_->handle())} * rq_page_bytes(connection_->handle());
 }
 
-// An error counts as the size of the database.
-std::uint64_t Writer::file_bytes() const {
+std::optional<std::uint64_t> Writer::bytes_of(int file_control) const {
   sqlite3_file* file = nullptr;
-  sqlite3_file_control(connection_->handle(), "main", SQLITE_FCNTL_FILE_POINTER, static_cast<void*>(&file));
+  sqlite3_file_control(connection_->handle(), "main", file_control, static_cast<void*>(&file));
   sqlite3_int64 bytes = 0;
-  return file->pMethods->xFileSize(file, &bytes) == SQLITE_OK ? static_cast<std::uint64_t>(bytes) : database_bytes();
+  if (file->pMethods == nullptr || file->pMethods->xFileSize(file, &bytes) != SQLITE_OK) return std::nullopt;
+  return static_cast<std::uint64_t>(bytes);
 }
+
+// An error counts as the size of the database.
+std::uint64_t Writer::file_bytes() const { return bytes_of(SQLITE_FCNTL_FILE_POINTER).value_or(database_bytes()); }
+
+std::uint64_t Writer::wal_file_bytes() const { return bytes_of(SQLITE_FCNTL_JOURNAL_POINTER).value_or(0); }
 
 std::uint64_t Writer::bytes_beyond_file() const { return database_bytes() - std::min(database_bytes(), file_bytes()); }
 

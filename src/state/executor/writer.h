@@ -8,6 +8,7 @@
 
 #include <array>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -98,6 +99,7 @@ class Writer {
   bool schema_changed() const;  // by the transaction under way
   std::uint64_t database_bytes() const;  // pages times page size, as of the last access
   std::uint64_t bytes_beyond_file() const;  // what a checkpoint will add to the database file
+  std::uint64_t wal_file_bytes() const;     // with the space that earlier frames have left; 0 after an error
   bool file_is_oversized() const;  // a commit that is still in the WAL has made the database smaller than its file
 
   // An error that isn't the statements' own but the device's or the process's: the entry must be given up.
@@ -127,6 +129,7 @@ class Writer {
   Result<> control(sqlite3_stmt* statement);
   void apply_settings(const ledger::Registers& to);
   std::int64_t pages_max(std::uint64_t quota) const;
+  std::optional<std::uint64_t> bytes_of(int file_control) const;  // none: the file is closed, or an error
   std::uint64_t file_bytes() const;
   static void sql_random(sqlite3_context* context, int count, sqlite3_value** values);
   static void sql_randomblob(sqlite3_context* context, int count, sqlite3_value** values);
