@@ -58,9 +58,9 @@ def top(node):
     return {one["sql"]: one for one in node.json("GET", "/activity/top")["statements"]}
 
 
-def shell(node, command):
+def shell(node, command, *flags):
     """Exit code, rows by column name, stderr."""
-    argv = [SHELL, "-H", node.host, "-p", str(node.http), "-m", "csv", "-e", command]
+    argv = [SHELL, "-H", node.host, "-p", str(node.http), "-m", "csv", *flags, "-e", command]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False)
     return done.returncode, list(csv.DictReader(done.stdout.splitlines())), done.stderr
 
@@ -277,6 +277,8 @@ def test_permissions():
         for headers in ({}, as_user("app")):
             for path in ("/activity", "/activity/top"):
                 assert node.request("GET", path, headers=headers)[0] == 401
+        code, _, said = shell(node, ".cancel " + one["id"], "-u", "monitor:pw")
+        assert code == 2 and "requires the status and execute permissions" in said, said
         assert [cancel(node, one["id"], as_user(name))[0] for name in ("app", "monitor", "dba")] == [401, 401, 200]
         assert "interrupted" in response.result()[1]
         assert f"canceled on request, id={one['id']} node=n1 user=dba" in node.log()

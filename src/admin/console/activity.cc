@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "auth/authorize.h"
 #include "base/contain.h"
 #include "base/go_text.h"
 #include "base/json_reader.h"
@@ -70,15 +71,13 @@ void Activity::add_console_routes() {
             }});
 }
 
-// The sender's users file may be out of date.
 void Activity::authorize(const pb::LookRequest& request, const Members::Reply& reply) {
   auth::Authority* const users = node_.door().authority();
   if (users == nullptr || !request.has_user()) return serve(request, reply);
-  users->identify(request.user().username(), request.user().password(), [=, this](const Result<auth::Caller>& caller) {
-    if (!caller) return reply(fail(caller.error()));
-    if (!caller->may("status") || !caller->may("execute")) return reply(fail_without_effect(Errc::Unauthorized));
-    serve(request, reply);
-  });
+  auth::authorize(
+      *users, request.user().username(), request.user().password(),
+      [](const auth::Caller& caller) { return caller.may("status") && caller.may("execute"); },
+      [=, this](const Result<>& allowed) { allowed ? serve(request, reply) : reply(fail(allowed.error())); });
 }
 
 void Activity::serve(const pb::LookRequest& request, const Members::Reply& reply) {

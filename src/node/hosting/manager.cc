@@ -3,6 +3,7 @@
 #include <atomic>
 #include <future>
 
+#include "auth/authorize.h"
 #include "database/forwarding.h"
 
 namespace rq::hosting {
@@ -11,11 +12,8 @@ namespace {
 decltype(coordination::Context::authorize) authorizer(auth::Authority* users) {
   if (users == nullptr) return nullptr;
   return [users](const pb::Credentials& user, const std::string& name, const coordination::Done& done) {
-    users->identify(user.username(), user.password(), [name, done](const Result<auth::Caller>& caller) {
-      if (!caller) return done(fail(caller.error()));
-      if (!caller->may("databases", name)) return done(fail_without_effect(Errc::Unauthorized));
-      done({});
-    });
+    const auto may = [name](const auth::Caller& caller) { return caller.may("databases", name); };
+    auth::authorize(*users, user.username(), user.password(), may, done);
   };
 }
 
