@@ -7,6 +7,7 @@
 #include "base/address.h"
 #include "base/go_text.h"
 #include "base/log.h"
+#include "base/strings.h"
 
 namespace rq::discovery {
 namespace {
@@ -89,16 +90,6 @@ std::string list_text(const std::vector<std::string>& items) {
   return out + "]";
 }
 
-std::vector<std::string> split(std::string_view list) {
-  std::vector<std::string> out;
-  while (!list.empty()) {
-    const std::size_t end = std::min(list.find(','), list.size());
-    if (end > 0) out.emplace_back(list.substr(0, end));
-    list.remove_prefix(std::min(end + 1, list.size()));
-  }
-  return out;
-}
-
 }  // namespace
 
 DnsNames::DnsNames(DnsConfig config, Records records, std::string fixed, const Clock& clock)
@@ -110,7 +101,8 @@ std::string DnsNames::name() const {
 }
 
 Result<DnsNames::Texts> DnsNames::look_up(const net::Patience& patience) {
-  Result<Texts> found = fixed_.empty() ? ask(patience) : split(fixed_);
+  const std::vector<std::string_view> fixed = list_items(fixed_, "");
+  Result<Texts> found = fixed_.empty() ? ask(patience) : Texts(fixed.begin(), fixed.end());
   if (found) {
     std::ranges::sort(*found);
     found->erase(std::ranges::unique(*found).begin(), found->end());
