@@ -153,6 +153,15 @@ TEST_F(PeerDoorTest, WhatIsForMembersIsForMembersOfThisCluster) {
   EXPECT_EQ(served, 1);
 }
 
+// Unauthorized would tell the caller that it has been removed.
+TEST_F(PeerDoorTest, ANodeThatKnowsNoMembersYetDoesNotRejectTheCaller) {
+  const Membership starting({.raft_id = RaftId{1}, .node_id = "n1"}, clock_);
+  PeerDoor door(starting, &users_, metrics_);
+  door.add<pb::SkipRequest>({.type = CallType::Skip, .serve = [](pb::SkipRequest&, const PeerDoor::Responder&) {}});
+  door.open();
+  EXPECT_EQ(refusal(call(door, CallType::Skip, "")), without_effect(Errc::NotOpen));
+}
+
 TEST_F(PeerDoorTest, WhatCantBeReadIsRefusedAndNotCounted) {
   PeerDoor door(membership_, &users_, metrics_);
   add_remove(door);

@@ -60,13 +60,8 @@ SteadyTime Monitor::pass() {
   }
   publish_users();
   for (const replica::Member& member : members)
-    if (asking_.insert(member.raft_id).second)
-      ask(member, false, [this, id = member.raft_id] {
-        asking_.erase(id);
-        if (asking_.empty()) removed_ = health::is_removed(with_peers(own_));  // without waiting for the next pass
-      });
+    if (asking_.insert(member.raft_id).second) ask(member, false, [this, id = member.raft_id] { asking_.erase(id); });
   const health::Cluster cluster = with_peers(own_);
-  removed_ = health::is_removed(cluster);
   share_disk_space(cluster);
   const bool is_member = !main_->node().view().members().empty();
   if (is_member) log_changes(diagnose(cluster));
@@ -127,6 +122,7 @@ void Monitor::heard(const replica::Member& member, const Result<std::string>& re
     const std::lock_guard lock(mutex_);
     peers_[member.raft_id] = std::move(peer);
   }
+  removed_ = health::is_removed(with_peers(own_));
   publish_users();
 }
 
