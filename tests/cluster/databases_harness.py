@@ -208,10 +208,15 @@ def descriptors(node):
     return read_proc_entries(node, "fd", os.readlink)
 
 
-def spill_files(node):
-    """The paths under /proc of the temporary files with results that the node has open."""
+def temporary_files(node, name=".*"):
+    """The paths under /proc of the temporary files that the node has open."""
     targets = read_proc_entries(node, "fd", lambda path: (path, os.readlink(path)))
-    return [path for path, to in targets if re.search(r"/sqlite-temp/(#\d+|etilqs_result_\w+) \(deleted\)$", to)]
+    return [path for path, to in targets if re.search(f"/sqlite-temp/{name}$", to)]
+
+
+def spill_files(node):
+    """Those that hold results."""
+    return temporary_files(node, r"(#\d+|etilqs_result_\w+) \(deleted\)")
 
 
 class Load(Writers):

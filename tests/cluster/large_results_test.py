@@ -9,7 +9,7 @@ import signal
 import sqlite3
 import zlib
 
-from databases_harness import spill_files
+from databases_harness import spill_files, temporary_files
 from disk_test import Mounts
 from harness import BINARY, OLD_BINARY, Cluster, assert_equal_databases, mixed, run_tests, wait_for
 from releases_test import OPTIONS, SCHEMA, random_statement
@@ -32,8 +32,8 @@ def kilobytes(node, field):
         return next(int(line.split()[1]) for line in status if line.startswith(field))
 
 
-def wait_for_no_spill_files(nodes):
-    wait_for(lambda: not any(spill_files(node) for node in nodes), "temporary files to be closed", 10)
+def wait_for_no_temporary_files(nodes):
+    wait_for(lambda: not any(map(temporary_files, nodes)), "temporary files to be closed", 10)
 
 
 def send(node, path, statements, headers=None):
@@ -98,7 +98,7 @@ def test_no_node_needs_memory_for_a_large_result():
                 size, _, end = digest(follower, path + ("&" if "?" in path else "?") + "timeout=300s", *request)
                 assert size > MB * 990_000, (what, end)
                 cluster.wait_equal_index()
-        wait_for_no_spill_files(cluster.nodes)
+        wait_for_no_temporary_files(cluster.nodes)
         assert_equal_databases(cluster)
 
 
@@ -148,11 +148,11 @@ def test_a_client_that_does_not_read_blocks_nothing_and_its_file_goes_with_it():
         leader.execute("CREATE TABLE t(v)")
         with send(follower, "/db/request", ["INSERT INTO t VALUES(1)", text_rows(40)]) as connection:
             assert connection.getresponse().status == 200
-            wait_for_no_spill_files([leader])
+            wait_for_no_temporary_files([leader])
             assert len(spill_files(follower)) == 1
             assert os.listdir(follower.dir + "/sqlite-temp") == []
             follower.execute("INSERT INTO t VALUES(2)")
-        wait_for_no_spill_files([follower])
+        wait_for_no_temporary_files([follower])
 
 
 def test_a_file_that_cannot_be_read_resets_the_connection():
@@ -163,7 +163,7 @@ def test_a_file_that_cannot_be_read_resets_the_connection():
                 response = connection.getresponse()
                 os.truncate(spill_files(node)[0], 0)
                 assert_reset(response)
-                wait_for_no_spill_files([node])
+                wait_for_no_temporary_files([node])
         assert node.rows("SELECT 1") == [[1]]
 
 
@@ -181,7 +181,7 @@ def test_results_yield_the_disk_to_the_database():
             assert counted["values"] == [[1000]]
             [read] = node.json("POST", "/db/query?exact", [rows(1000, "hex(zeroblob(75000))")])["results"]
             assert read["code"] == "RESPONSE_TOO_LARGE", read
-            wait_for_no_spill_files([node])
+            wait_for_no_temporary_files([node])
             with send(node, "/db/query", [text_rows(40)]) as connection:
                 response = connection.getresponse()
                 with open(disk + "/other", "wb") as other:
@@ -195,7 +195,7 @@ def test_results_yield_the_disk_to_the_database():
 def kill_the_leader_during_the_copy(cluster, path, statements):
     """For a result of 60 MB. Repeats the request if this process was too slow to stop the follower in time."""
     for _ in range(10):
-        wait_for_no_spill_files(cluster.nodes)
+        wait_for_no_temporary_files(cluster.nodes)
         leader, follower = cluster.leader(), cluster.followers()[0]
         with send(follower, path, statements) as connection:
             file = wait_for(lambda follower=follower: spill_files(follower), "the follower to fetch", pause=0.001)[0]

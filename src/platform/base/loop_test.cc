@@ -4,12 +4,14 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <atomic>
 #include <future>
 #include <latch>
 #include <list>
 #include <random>
 #include <stdexcept>
+#include <string>
 #include <thread>
 #include <vector>
 
@@ -113,6 +115,30 @@ TEST(Loop, BlockedLoopsDoNotDelayEachOther) {
         .wake_within(milliseconds(i % 2));
   all_running.arrive_and_wait();
   EXPECT_TRUE(all_running.try_wait());
+}
+
+TEST(Loop, TheThreadsOfABurstExit) {
+  constexpr std::size_t kLoops = 20;
+  std::vector<pid_t> threads(kLoops);
+  std::latch all_running(kLoops + 1);
+  std::list<Loop> loops;
+  for (pid_t& thread : threads)
+    loops
+        .emplace_back(Loop::Options{"test"},
+                      [&all_running, &thread] {
+                        thread = ::gettid();
+                        all_running.arrive_and_wait();
+                        return Loop::kUntilWoken;
+                      })
+        .wake();
+  all_running.arrive_and_wait();
+  const auto exists = [](pid_t thread) {
+    return ::access(("/proc/self/task/" + std::to_string(thread)).c_str(), F_OK) == 0;
+  };
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::minutes(1);
+  while (std::ranges::any_of(threads, exists) && std::chrono::steady_clock::now() < deadline)
+    std::this_thread::sleep_for(milliseconds(50));
+  EXPECT_EQ(std::ranges::count_if(threads, exists), 0);
 }
 
 TEST(Loop, KeepsTheLogScopeButNotThePriorityOfWhoeverWakesIt) {
