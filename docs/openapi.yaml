@@ -218,6 +218,11 @@ paths:
           in: query
           description: Roll back the open transaction at the end of the request.
           schema: {$ref: "#/components/schemas/Switch"}
+        - name: transaction_id
+          in: query
+          description: Identifies the transaction that this request begins. With `close` and no statements, rolls it back.
+          schema: {type: string, pattern: "^[0-9a-fA-F]{32}$"}
+        - $ref: "#/components/parameters/IdempotencyKey"
         - name: brief
           in: query
           description: Omit results that have neither columns nor an error.
@@ -1508,7 +1513,8 @@ components:
             items: {}
             description: >-
               A SQL string, then its parameters. Each is a number, string, boolean, null, array of bytes (a BLOB) or
-              object of named parameters. A string of the form x'00ff' is a BLOB.
+              object of named parameters. A string of the form x'00ff' is a BLOB. A pair such as
+              ["text", "x'00'"], ["blob", "AP8="] or ["real", "Infinity"] states its type.
       examples:
         - ["CREATE TABLE t(v)", ["INSERT INTO t VALUES(?)", 1], ["INSERT INTO t VALUES(:v)", {v: text}]]
     SqlResponse:
@@ -1549,6 +1555,10 @@ components:
         transaction: {type: string, enum: [none, open, aborted]}
         reason: {type: string, description: Why the transaction was aborted.}
         rolled_back: {type: boolean, description: A transaction was rolled back other than by `ROLLBACK`.}
+        cause:
+          type: string
+          description: Why the transaction is gone.
+          enum: [failover, disconnect, conflict, canceled, revoked, timeout, disk_full, memory, other, locked, unavailable]
         time: {type: number, format: double}
         raft_index: {$ref: "#/components/schemas/Index"}
     SessionStatement:
@@ -1563,6 +1573,8 @@ components:
           type: string
           description: "SQLite's extended error code, `TRANSACTION_ABORTED`, `TRANSACTION_COMMITTED` or `OUTCOME_UNKNOWN`."
         effect: {type: string, enum: [none, committed, unknown], description: Of a statement that failed.}
+        rows_affected: {type: integer, format: int64, description: Of a statement with `RETURNING`.}
+        last_insert_id: {type: integer, format: int64, description: Of a statement with `RETURNING`.}
     SyntaxResponse:
       type: object
       required: [results]

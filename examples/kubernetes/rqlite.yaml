@@ -45,7 +45,7 @@ spec:
     metadata:
       labels: {app: rqlite}
     spec:
-      terminationGracePeriodSeconds: 320      # 5 s, unless queued writes are waiting
+      terminationGracePeriodSeconds: 320      # seconds, unless queued writes are waiting
       securityContext: {runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000}
       affinity:
         podAntiAffinity:

@@ -363,13 +363,11 @@ def test_a_planned_leader_change_waits_for_concurrent_writers():
             else:
                 leader.process.terminate()
 
-            def refuses_new_writers(follower=follower):
-                late = Tx(follower).begin()
-                error = late.attempt(insert("late"))
-                late.run("ROLLBACK")
-                return error
+            def holds_new_ones(follower=follower):
+                status, text = follower.request("POST", "/db/request?tx=concurrent&timeout=200ms", ["ROLLBACK"])
+                return status == 503 and "leadership transfer" in text
 
-            assert "database is locked" in wait_for(refuses_new_writers, "new writers to be refused").message
+            wait_for(holds_new_ones, "new transactions to wait")
             plain.run(insert(plan + " 3"))
             plain.run("COMMIT")
             falls_back.run(insert(plan + " 4") + " RETURNING id")

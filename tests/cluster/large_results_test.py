@@ -217,7 +217,10 @@ def test_a_leader_that_dies_during_the_copy_causes_a_retry_or_an_error():
         large = text_rows(60)
         expected = digest(cluster.leader(), "/db/query", [large])
         assert kill_the_leader_during_the_copy(cluster, "/db/query", [large]) == expected
-        _, _, end = kill_the_leader_during_the_copy(cluster, "/db/request", ["REPLACE INTO t VALUES(1)", large])
+        write = ["REPLACE INTO t(rowid, v) VALUES(1, 1)", large]
+        expected = digest(cluster.leader(), "/db/request", write)
+        assert kill_the_leader_during_the_copy(cluster, "/db/request", write) == expected  # from the follower's log
+        _, _, end = kill_the_leader_during_the_copy(cluster, "/db/request?tx=begin", [*write, "COMMIT"])
         assert json.loads(end)["error"].startswith(LOST), end
         assert cluster.leader().rows("SELECT count(*) FROM t", "strong") == [[1]]
 

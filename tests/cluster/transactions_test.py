@@ -226,9 +226,8 @@ def test_a_hand_over_waits_for_who_writes():
         leader.execute("CREATE TABLE t(v)")
         t = Transaction(leader, "immediate", "INSERT INTO t VALUES(1)")
         assert leader.request("POST", "/leader")[0] == 200
-        late = Transaction(leader)
-        refused = late.run(leader, "INSERT INTO t VALUES(2)")[0]
-        assert "leadership transfer" in refused.get("error", ""), refused
+        late = leader.request("POST", "/db/request?tx=begin&timeout=500ms", ["INSERT INTO t VALUES(2)"])
+        assert late[0] == 503 and "leadership transfer" in late[1], late
         assert "error" not in t.run(leader, "COMMIT")[0]
         wait_for(lambda: leader.state() == "Follower" and cluster.leader() is not leader, "another one leads")
         assert cluster.leader().rows("SELECT v FROM t") == [[1]]

@@ -1,3 +1,4 @@
+#include "replica/holds.h"
 #include "scripts/stage.h"
 
 #include <algorithm>
@@ -146,6 +147,7 @@ void Actor::stop() {
 void Actor::run() {
   const auto run_driver = [this] {
     driver_->applied(applied_);
+    driver_->holds().applied(applied_, 0);
     driver_->run(clock.now());
   };
   run_driver();

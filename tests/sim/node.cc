@@ -205,6 +205,8 @@ Node::Boot Node::boot() {
   if (shared_.settings.unchained_units) options.apply_rules = executor::kChainedUnits - 1;
   options.readers = beside_executor_.get();
   options.listener = beside_executor_.get();
+  forwarded_ = std::make_shared<executor::ForwardedWrites>(std::uint64_t{slot_} << 56 | life_ << 32);
+  options.forwarded = forwarded_.get();
   auto executor = executor::Executor::open(options);
   if (!executor) return refused(executor.error());
   executor_ = *std::move(executor);
@@ -877,6 +879,8 @@ Result<> Node::apply_group(const raft::Entry& entry, const std::vector<std::shar
     answers.push_back(std::make_shared<HashedAnswer>(nullptr));
   }
   const std::vector<std::string> changed = forget_keys(entry, view.proposals);
+  // Each watch has a reference. The executor looks for watches only in an entry without waiters.
+  if (waiters.empty() && forwarded_.use_count() > 1) answers.clear();
   const raft::Group group{.index = entry.index,
                           .term = entry.term,
                           .wall_ms = view.wall_ms,
@@ -889,7 +893,7 @@ Result<> Node::apply_group(const raft::Entry& entry, const std::vector<std::shar
   RQ_CHECK(lethal ? apply_lethal(group) : executor_->apply(group));
   keys_begun_.clear();
   if (shared_.long_writes != nullptr) shared_.long_writes->applied(*this);
-  if (!judged(entry.index)) return {};
+  if (!judged(entry.index) || answers.size() != view.proposals.size()) return {};
   std::uint64_t hash = 14695981039346656037u;
   for (const auto& answer : answers) hash = (hash ^ static_cast<HashedAnswer&>(*answer).hash) * 1099511628211u;
   world_.trace(hash);

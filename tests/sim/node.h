@@ -110,6 +110,7 @@ class Call final : public executor::SqlWaiter {
  public:
   enum class Way : std::uint8_t { Log, Linearizable, Local } way = Way::Log;  // Log: writes and strong reads
   pb::Request request;
+  Term term;                                           // as SqlJob::term
   Instant parked_until{Instant::max()};                // it waits for a leader, at most until then
   bool open = false;                                   // an earlier try may have taken effect
   std::function<void(Result<command::Outcome>)> done;  // at most once
@@ -365,6 +366,10 @@ class Node final : public replica::Outputs {
   void decide(const std::shared_ptr<Call>& call, const database::NextStep& next);
   void park(const std::shared_ptr<Call>& call, const Error& last);
   void forward(const std::shared_ptr<Call>& call);
+  bool learns_outcomes() const;
+  using Watch = executor::ForwardedWrites::Watch;
+  void resolve(const std::shared_ptr<Call>& call, const std::shared_ptr<Watch>& watch);
+  void serve_barrier(const std::function<void(const executor::Barrier&)>& done);
   void watch_connection(Node& target, std::uint64_t life, const std::shared_ptr<bool>& answered,
                         const std::function<void()>& ended);
   void watch(const raft::Message& message);
@@ -385,6 +390,7 @@ class Node final : public replica::Outputs {
   std::unique_ptr<MutantDisk> seen_disk_;  // the same, as the product sees it
   std::unique_ptr<test::DiskVfs> vfs_;
   const std::unique_ptr<BesideExecutor> beside_executor_;
+  std::shared_ptr<executor::ForwardedWrites> forwarded_;  // of this life
   std::unique_ptr<executor::Executor> executor_;
   std::unique_ptr<sql::Reader> reader_;
   std::unique_ptr<wal::Log> log_;

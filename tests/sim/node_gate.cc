@@ -99,7 +99,7 @@ void Node::enter_log(const std::shared_ptr<Call>& call) {
     pb::Proposal proposal;
     *proposal.mutable_request() = call->request;
     if (shared_.is(Mutant::DecideEarly)) decide_early(*proposal.mutable_request());
-    driver_->propose({.bytes = proposal.SerializeAsString(), .waiter = call});
+    driver_->propose({.bytes = proposal.SerializeAsString(), .waiter = call, .term = call->term});
   });
 }
 

@@ -105,10 +105,9 @@ replica::ReadDone Node::while_leading(replica::ReadDone done) {
 }
 
 void Node::end_supervised(Index index) {
-  if (!supervision_) return;
-  supervision_->end();
+  if (supervision_) supervision_->end();
   driver_->holds().applied(index, executor_->stopped_entries());
-  shared_.long_writes->applied(*this);
+  if (supervision_) shared_.long_writes->applied(*this);
 }
 
 bool Node::unconfirmed() { return shared_.long_writes != nullptr && shared_.long_writes->is_unconfirmed(*this); }

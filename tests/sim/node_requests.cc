@@ -1,4 +1,5 @@
 // Requests of clients at a node: served here, parked or forwarded, as the server decides.
+#include "replica/holds.h"
 #include "sim/node.h"
 
 namespace rq::sim {
@@ -120,9 +121,12 @@ void Node::forward(const std::shared_ptr<Call>& call) {
   Node* target = shared_.at_address(address_of(leader));
   if (target == nullptr || target == this || !target->up()) return park(call, without_effect(Errc::Unreachable));
   const auto answered = std::make_shared<bool>(false);
-  const auto answer = [this, call, answered, life = life_](const Result<command::Outcome>& result) {
+  const bool watched = learns_outcomes() && call->way == Call::Way::Log && !call->request.has_once();
+  const std::shared_ptr<Watch> watch = watched ? forwarded_->watch(driver_->engine().term()) : nullptr;
+  const auto answer = [this, call, answered, watch, life = life_](const Result<command::Outcome>& result) {
     if (std::exchange(*answered, true) || life != life_) return;
     if (result) return call->finish(result);
+    if (watch && database::lost_response(result.error(), call->request)) return resolve(call, watch);
     const bool open_again = shared_.is(Mutant::ForwardOpenWrite) &&
                             (result.error().code == Errc::LeadershipLost || result.error().code == Errc::Closed);
     decide(call, open_again ? database::NextStep{database::NextStep::What::Park, result.error()}
@@ -131,6 +135,13 @@ void Node::forward(const std::shared_ptr<Call>& call) {
   auto there = std::make_shared<Call>();
   there->way = call->way;
   there->request = call->request;
+  if (watch) {
+    there->request.set_tag(watch->tag());
+    there->term = watch->term();
+    // The follower may give up on a leader that goes on to commit the write.
+    if (world_.one_in(16))
+      guard(world_.between(Instant{0}, milliseconds(20)), [answer] { answer(fail(Errc::Canceled)); });
+  }
   there->done = [this, target, answer](Result<command::Outcome> result) {
     auto kept = std::make_shared<Result<command::Outcome>>(std::move(result));
     shared_.network.send(target->slot(), slot_, [answer, kept] { answer(*kept); });
@@ -140,6 +151,58 @@ void Node::forward(const std::shared_ptr<Call>& call) {
     if (!std::exchange(*once, true) && target->up() && target->life_ == life) target->run(there);
   });
   watch_connection(*target, target->life_, answered, [answer] { answer(fail(Errc::Closed)); });
+}
+
+bool Node::learns_outcomes() const {
+  const std::uint64_t seed = world_.seed;
+  return shared_.mutant == Mutant::None && (seed >= kTenthGeneration || (seed >= kHoldSeeds && seed < kHoldSeedsEnd));
+}
+
+// As database::LostResponses. It asks again until the client has a response or has gone.
+void Node::resolve(const std::shared_ptr<Call>& call, const std::shared_ptr<Watch>& watch) {
+  if (!call->done) return;
+  if (call->parked_until == Instant::max())
+    call->parked_until = world_.now() + std::chrono::duration_cast<Instant>(database::kParkMax);
+  if (world_.now() >= call->parked_until) return call->failed({Errc::LeadershipLost, {}});
+  const auto over = std::make_shared<bool>(false);
+  guard(milliseconds(100), [this, call, watch, over] {
+    if (!std::exchange(*over, true)) resolve(call, watch);
+  });
+  const auto decide = [this, call, watch, over](const executor::Barrier& barrier) {
+    using Verdict = executor::ForwardedWrites::Verdict;
+    const Verdict verdict = watch->verdict(barrier);
+    if (verdict == Verdict::Pending || std::exchange(*over, true)) return;
+    world_.note(node_id_ + " has verdict " + std::to_string(static_cast<int>(verdict)) + " on a forwarded write");
+    if (verdict == Verdict::Applied) return call->finish(watch->take_outcome());
+    if (verdict == Verdict::Unknown) return call->failed({Errc::LeadershipLost, {}});
+    park(call, without_effect(Errc::LeaderNotFound));
+  };
+  const auto pass = [this, decide, life = life_](const executor::Barrier& barrier) {
+    if (life != life_ || !up()) return;
+    if (applied() >= barrier.commit) return decide(barrier);
+    reads_waiting_.emplace_back(barrier.commit, [decide, barrier](const Result<Index>& index) {
+      if (index) decide(barrier);
+    });
+  };
+  Node* const target = driver_->leader() == raft_id_ ? this : shared_.at_address(address_of(driver_->leader()));
+  if (target == nullptr) return;
+  if (target == this) return serve_barrier(pass);
+  shared_.network.send(slot_, target->slot(), [this, target, pass] {
+    if (!target->up()) return;
+    target->serve_barrier([this, target, pass](const executor::Barrier& barrier) {
+      shared_.network.send(target->slot(), slot_, [pass, barrier] { pass(barrier); });
+    });
+  });
+}
+
+void Node::serve_barrier(const std::function<void(const executor::Barrier&)>& done) {
+  input([this, done] {
+    const auto read = [this, done, term = driver_->holds().leader_term()](const Result<Index>& index) {
+      if (index && term && term == driver_->holds().leader_term())
+        done({term, *index, std::max(*index, driver_->holds().commit())});
+    };
+    driver_->read_index(read, clock_.now() + milliseconds(1000));
+  });
 }
 
 void Node::watch_connection(Node& target, std::uint64_t life, const std::shared_ptr<bool>& answered,

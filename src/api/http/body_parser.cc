@@ -8,8 +8,10 @@
 #include <cmath>
 #include <cstring>
 #include <map>
+#include <utility>
 #include <vector>
 
+#include "base/go_text.h"
 #include "command/packed_parameters.h"
 
 namespace rq::http {
@@ -115,6 +117,7 @@ class Handler {
     --depth_;
     if (in_bytes_) {
       in_bytes_ = false;
+      if (typed_ != Typed::No) return std::exchange(typed_, Typed::No) == Typed::Complete || type_defect_of_array();
       pb::Value* out = next_value();
       out->set_blob(std::move(bytes_));
       bytes_.clear();
@@ -195,11 +198,11 @@ class Handler {
     return true;
   }
 
-  // Before a string is copied. One that may be a BLOB in hexadecimal counts half, so that no valid request is refused.
+  // Before a string is copied. One that may be an encoded BLOB counts half, so that no valid request is refused.
   bool has_room_for(std::string_view text) {
     const std::size_t start = text.find_first_not_of(" \t\n\r\v\f");
     const bool hex = parameters_began_ && start != std::string_view::npos && text.substr(start + 1).starts_with('\'');
-    const std::size_t bytes = hex ? text.size() / 2 : text.size();
+    const std::size_t bytes = hex || typed_ == Typed::Blob ? text.size() / 2 : text.size();
     if (bytes > bytes_left_) defect_ = Defect::TooLarge;
     bytes_left_ -= bytes;
     return defect_ == Defect::None;
@@ -219,7 +222,7 @@ class Handler {
       sql_seen_ = parameters_began_ = true;
       return true;
     }
-    if (in_bytes_) return type_defect("string");
+    if (in_bytes_) return typed(text);
     std::string blob;
     if (blob_text(text, blob))
       next_value()->set_blob(std::move(blob));
@@ -228,8 +231,31 @@ class Handler {
     return true;
   }
 
+  // A string in an array: ["text", TEXT], ["blob", BASE64], or ["real", "Infinity" or "-Infinity"].
+  bool typed(std::string_view text) {
+    const Typed type = std::exchange(typed_, Typed::Complete);
+    if (type == Typed::No && bytes_.empty()) {
+      typed_ = text == "text" ? Typed::Text : text == "blob" ? Typed::Blob : text == "real" ? Typed::Real : Typed::No;
+      return typed_ != Typed::No || type_defect("string");
+    }
+    if (type == Typed::Text) {
+      next_value()->set_text(clean(text));
+    } else if (std::optional<std::string> blob = type == Typed::Blob ? decode_base64(text) : std::nullopt) {
+      next_value()->set_blob(*std::move(blob));
+    } else if (type == Typed::Real && (text == "Infinity" || text == "-Infinity")) {
+      next_value()->set_real(text == "Infinity" ? HUGE_VAL : -HUGE_VAL);
+    } else {
+      return type_defect("string");
+    }
+    return true;
+  }
+  bool type_defect_of_array() {
+    ++depth_;
+    return type_defect("string");
+  }
+
   bool number(std::string_view text) {
-    if (in_bytes_) return byte(text);
+    if (in_bytes_) return typed_ == Typed::No ? byte(text) : type_defect("string");
     if (!parameters_began_) return not_request();
     std::int64_t integer = 0;
     const auto whole = std::from_chars(text.data(), text.data() + text.size(), integer);
@@ -265,6 +291,7 @@ class Handler {
   const Packing packing_;
   std::size_t bytes_left_;
   pb::Statement* statement_ = nullptr;
+  enum class Typed : std::uint8_t { No, Text, Blob, Real, Complete } typed_ = Typed::No;  // the array being read
   std::size_t elements_ = 0;
   int depth_ = 0;
   bool sql_seen_ = false, parameters_began_ = false, in_object_ = false, in_bytes_ = false, done_ = false;

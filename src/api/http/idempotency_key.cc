@@ -139,6 +139,7 @@ pb::Once once_of(std::string_view user, std::string_view key, const pb::Request&
     what.add(std::string_view(statement.sql()));
     add(what, command::ParameterList(statement).get());
   }
+  if (request.has_session()) what.add(static_cast<std::uint64_t>(request.render()));  // its record is of another kind
   once.set_digest(what.value());
   return once;
 }

@@ -128,7 +128,7 @@ bool RequestReader::open_request() {
   auto exchange = std::make_shared<HttpExchange>();
   exchange->connection = connection_.shared_from_this();
   exchange->net_thread = owner_.number;
-  exchange->keep_alive = parser_->keep_alive() && !owner_.server.stopping();
+  exchange->keep_alive = parser_->keep_alive() && owner_.server.accepts();
   exchange->http10 = !parser_->http11();
   exchange->request = std::move(parser_->request());
   exchange->head = exchange->request.method == "HEAD";

@@ -114,6 +114,7 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
   RQ_CHECK(read_transaction(find(pairs, "tx"), out.tx));
   if (const std::string* token = find(pairs, "session")) out.session = *token;
   if (const std::string* action = find(pairs, "on_error")) out.on_error = lower_case(*action);
+  if (const std::string* id = find(pairs, "transaction_id")) out.transaction_id = lower_case(*id);
   out.close = flag("close");
   out.brief = flag("brief");
   out.vacuum = flag("vacuum");

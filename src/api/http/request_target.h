@@ -35,7 +35,7 @@ struct Parameters {
   std::string key, ver, fmt, tables, encoding, since;
   std::string tx;  // SqlTransaction::ticket; a word in lower case
   bool vacuum = false, compress = false;
-  std::optional<std::string> session, on_error;
+  std::optional<std::string> session, on_error, transaction_id;
   bool close = false, brief = false;
 };
 

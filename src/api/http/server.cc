@@ -76,6 +76,7 @@ std::string_view reason_of(int status) {
 namespace {
 constexpr std::size_t kOverLimit = 256;       // connections beyond the limit while idle ones are being closed
 constexpr std::size_t kAcceptedAtOnce = 128;  // below kOverLimit: idle connections are closed in between
+constexpr std::chrono::milliseconds kIdleGrace{200}, kLastRequests{1000};  // of stop_accepting()
 }  // namespace
 
 Result<> ServerImpl::bind(const std::string& addr) {
@@ -94,20 +95,20 @@ void ServerImpl::start(Service& service) {
 // One thread accepts and hands out in turn: a few busy connections spread evenly.
 void ServerImpl::open_doors() {
   for (auto& door : doors_)
-    if (!door->watched && !stopping()) watch(*door);
+    if (!door->watched && accepts()) watch(*door);
 }
 
 void ServerImpl::watch(Door& door) {
   door.acceptor.async_wait(Acceptor::wait_read, [this, &door](const error_code& error) {
     door.watched = false;
     threads_[0]->serve(nullptr);
-    if (error || stopping()) return;
+    if (error || !accepts()) return;
     if (accept(door)) return watch(door);
     // Out of descriptors: connections that end make room; a busy loop would not help.
     auto timer = std::make_shared<net::steady_timer>(threads_[0]->context, std::chrono::milliseconds(50));
     timer->async_wait([this, &door, timer](const error_code& canceled) {
       door.watched = false;
-      if (!canceled && !stopping()) watch(door);
+      if (!canceled && accepts()) watch(door);
     });
     door.watched = true;
   });
@@ -161,21 +162,58 @@ void ServerImpl::admit(NetThread& target, Socket&& socket) {
   net::post(target.context, [connection = std::move(connection)] { connection->start(); });
 }
 
-void ServerImpl::stop() {
-  if (std::exchange(stopped_, true)) return;
-  if (service_ == nullptr) return;
-  stopping_.store(true);
-  limits_.budget->expire(SteadyTime::max());
+void ServerImpl::close_doors() {
+  if (!accepts_.exchange(false)) return;
   std::promise<void> closed;
   const std::future<void> all_counted = closed.get_future();  // a connection may be just being accepted
   net::post(threads_[0]->context, [this, closed = std::move(closed)]() mutable {
     for (auto& door : doors_) {
+      if (!stopping()) accept(*door);  // closing would reset those that the system has already accepted
       error_code ignored;
       door->acceptor.close(ignored);
     }
     closed.set_value();
   });
   all_counted.wait();
+}
+
+// Returns the number of connections that remain, without WebSockets.
+std::size_t ServerImpl::close_idle_http(bool close) {
+  std::size_t remaining = 0;
+  for (auto& thread : threads_) {
+    std::promise<std::size_t> counted;
+    std::future<std::size_t> count = counted.get_future();
+    net::post(thread->context, [raw = thread.get(), close, counted = std::move(counted)]() mutable {
+      std::vector<std::shared_ptr<Http1Connection>> list;
+      for (Http1Connection* connection : raw->connections)
+        if (!connection->is_upgraded()) list.push_back(connection->shared_from_this());
+      std::erase_if(list, [close](const auto& connection) {
+        return close && connection->idle() && (connection->close(), true);
+      });
+      counted.set_value(list.size());
+    });
+    remaining += count.get();
+  }
+  return remaining;
+}
+
+// A request that crosses the closing of an idle connection is lost, so busy clients get time to close theirs first.
+void ServerImpl::stop_accepting() {
+  if (service_ == nullptr) return;
+  close_doors();
+  const auto begun = std::chrono::steady_clock::now();
+  for (auto now = begun; now - begun < kLastRequests; now = std::chrono::steady_clock::now()) {
+    if (close_idle_http(now - begun >= kIdleGrace) == 0) return;
+    std::this_thread::sleep_for(std::chrono::milliseconds(5));
+  }
+}
+
+void ServerImpl::stop() {
+  if (std::exchange(stopped_, true)) return;
+  if (service_ == nullptr) return;
+  stopping_.store(true);
+  limits_.budget->expire(SteadyTime::max());
+  close_doors();
   const auto close_idle = [this](NetThread& thread) {
     std::vector<std::shared_ptr<Http1Connection>> list;
     for (Http1Connection* connection : thread.connections) list.push_back(connection->shared_from_this());

@@ -176,6 +176,9 @@ class Server {
                                                 std::shared_ptr<tls::Config> tls = nullptr);
   virtual ~Server() = default;
   virtual void start(Service& service) = 0;
+  // Before stop(), so that a proxy moves to other nodes without losing a request. Refuses new connections, and ends
+  // each one after its next response or a short idle time, except WebSockets. Blocks for at most a second.
+  virtual void stop_accepting() = 0;
   virtual void stop() = 0;
   virtual unsigned net_threads() const = 0;
   virtual std::size_t connections() const = 0;

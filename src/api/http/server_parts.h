@@ -154,6 +154,7 @@ class Http1Connection final : public std::enable_shared_from_this<Http1Connectio
   void reset();
   bool closed() const { return closed_; }
   bool busy() const { return !exchanges_.empty() || writer_.writing() || writer_.streaming(); }
+  bool is_upgraded() const { return upgraded_ != nullptr; }
   bool idle() const { return upgraded_ ? upgraded_->idle() : parting_ || (!busy() && !reader_.in_request()); }
   SteadyTime last_read() const { return reader_.last_read(); }
   NetThread& owner() { return owner_; }
@@ -203,6 +204,7 @@ class ServerImpl final : public Server {
 
   Result<> bind(const std::string& addr);
   void start(Service& service) override;
+  void stop_accepting() override;
   void stop() override;
   std::size_t connections() const override { return connection_count.load(std::memory_order_relaxed); }
   unsigned net_threads() const override { return static_cast<unsigned>(threads_.size()); }
@@ -214,6 +216,7 @@ class ServerImpl final : public Server {
   Service& service() { return *service_; }
   const Limits& limits() const { return limits_; }
   bool stopping() const { return stopping_.load(std::memory_order_relaxed); }
+  bool accepts() const { return accepts_.load(std::memory_order_relaxed); }
   std::atomic<std::size_t> connection_count{0};
   std::atomic<std::size_t> collected{0};  // bytes of large requests that are coming in
   void open_doors();
@@ -228,7 +231,9 @@ class ServerImpl final : public Server {
   bool has_descriptor(Door& door);
   bool accept(Door& door);
   void admit(NetThread& target, Socket&& socket);
-  std::atomic<bool> stopping_{false};
+  void close_doors();
+  std::size_t close_idle_http(bool close);
+  std::atomic<bool> accepts_{true}, stopping_{false};
   const Limits limits_;
   const std::shared_ptr<tls::Config> tls_;
   std::vector<std::unique_ptr<NetThread>> threads_;

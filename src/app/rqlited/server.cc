@@ -27,6 +27,7 @@ namespace rq::app {
 namespace {
 
 constexpr std::chrono::minutes kMovesMax{5};  // that a node which removes itself waits for its databases to move
+constexpr std::chrono::seconds kLastTransactions{1};  // for those that began during the shutdown
 
 constexpr std::string_view kBanner =
     "            _ _ _\n"
@@ -299,6 +300,25 @@ bool Server::leave() {
   return false;
 }
 
+// Lets clients finish, or move to another node, while everything still works (docs/design/0027-failover.md).
+void Server::drain() {
+  const StopPause pause;
+  const auto for_all = [this](const std::function<void(hosting::Database&)>& step) {
+    auto others = std::async(std::launch::async, [&] {
+      databases_->stop_changes();
+      databases_->for_all_at_once(step);
+    });
+    step(main_);
+    others.get();
+  };
+  for_all([since = clock_.now()](hosting::Database& database) { database.drain(since); });
+  // No other node could serve the clients, and only this one can show and cancel what delays its shutdown.
+  if (main_.node().view().members().size() < 2 || !main_.node().view().leader()) return;
+  http_->stop_accepting();
+  for_all(
+      [until = clock_.now() + kLastTransactions](hosting::Database& database) { database.end_transactions(until); });
+}
+
 int Server::stop(Stop how) {
   if (phase_ < Phase::Edges) return 0;
   monitor_.announce_stop();
@@ -309,6 +329,7 @@ int Server::stop(Stop how) {
   // also without a majority.
   const auto flush_time = how == Stop::ForGood ? hosting::Database::kFlushBeforeExit : hosting::Database::kBriefFlush;
   const bool leaves = member && how == Stop::ForGood && options_.raft_cluster_remove_shutdown;
+  if (member && how == Stop::ForGood && !leaves) drain();
   // A node that leaves moves its databases first, so they must still run.
   auto others = std::async(leaves ? std::launch::deferred : std::launch::async, [this, flush_time] {
     router_->wind_down();

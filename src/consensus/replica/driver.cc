@@ -21,6 +21,8 @@ namespace {
 
 constexpr std::size_t kStartReadBytes = 1u << 20;
 constexpr std::chrono::nanoseconds kHandOverPauseMax = std::chrono::seconds(10);
+constexpr auto kWritesBeforeTransfer = std::chrono::seconds(1);
+constexpr auto kTransferPoll = std::chrono::milliseconds(2);
 constexpr auto kSyncHangs = std::chrono::seconds(3);
 // then a client hears that its write may yet take effect
 constexpr std::chrono::nanoseconds kCommitPatience = std::chrono::seconds(30);
@@ -137,13 +139,14 @@ void Driver::refuse(Proposal& proposal, const Error& error) {
 void Driver::propose(Proposal&& proposal) {
   if (broken_) return refuse(proposal, *broken_);
   if (!leads()) return refuse(proposal, {engine_->leader() ? Errc::NotLeader : Errc::LeaderNotFound, {}});
+  if (proposal.term && proposal.term != engine_->term()) return refuse(proposal, {Errc::NotLeader, {}});
   if (disk_full_) return refuse(proposal, {Errc::NoSpace, {}});
   if (machine_failed_) return refuse(proposal, unless_alone(*machine_failed_));
   if (proposal.bytes.size() > limits_.proposal_bytes)
     return refuse(
         proposal,
         {Errc::TooLarge, "the request exceeds the maximum size of a Raft log entry; split it into smaller requests"});
-  if (transfer_ && transfer_->started) return refuse(proposal, {Errc::TransferInProgress, {}});
+  if (transfer_) return refuse(proposal, {Errc::TransferInProgress, {}});
   if (queued_bytes_ > limits_.queue_bytes || waiting_.size() >= limits_.queue_requests)
     return refuse(proposal, {Errc::Busy, "too many writes are waiting for the Raft log; retry later"});
   queued_bytes_ += proposal.bytes.size();
@@ -189,6 +192,7 @@ void Driver::propose_group() {
   if (!index && index.error().code == Errc::Busy && !uncommitted_.empty()) return;  // tried again when some commit
   Uncommitted entry{.index = index ? *index : Index{}, .term = engine_->term(), .bytes = bytes, .proposed = now};
   if (index) {
+    newest_group_ = *index;
     pace_.formed(*index, count);
     stats_.groups.add();
     stats_.proposals.add(static_cast<std::int64_t>(count));
@@ -745,6 +749,7 @@ void Driver::on_role() {
   }
   if (lost) {
     pace_.forget();
+    newest_group_ = {};
     // What never entered the log may be tried elsewhere; the fate of what did is open.
     fail_waiting({Errc::NotLeader, {}}, {Errc::LeadershipLost, {}});
     reads_.fail_all({Errc::NotLeader, {}});
@@ -786,7 +791,7 @@ void Driver::check_lease(SteadyTime now) {
 void Driver::transfer(RaftId to, SteadyTime deadline, ConfDone done) {
   if (!leads()) return done(fail(leader() ? Errc::NotLeader : Errc::LeaderNotFound));
   if (transfer_) return done(fail(Errc::TransferInProgress));
-  transfer_ = Transfer{.to = to, .deadline = deadline, .done = std::move(done)};
+  transfer_ = Transfer{.to = to, .deadline = deadline, .done = std::move(done), .asked = clock_.now()};
 }
 
 // The voter that is heard and has most of the log; 0: none. (The engine's own note of who is active begins anew in each
@@ -817,6 +822,15 @@ void Driver::call_successor() {
   outputs_.send(std::move(call));
 }
 
+// The clients of a write that is not applied yet would lose its outcome. A long write is left to the successor, but
+// only with a committed hold, without which nobody could stop it any more.
+bool Driver::waits_for_writes(const Transfer& transfer) const {
+  if (transfer.asked == SteadyTime() || now_ >= transfer.deadline - (transfer.deadline - transfer.asked) / 4)
+    return false;
+  if (waiting_.empty() && holds_->is_applied(newest_group_)) return false;
+  return now_ - transfer.asked < kWritesBeforeTransfer || holds_->lacks_hold();
+}
+
 void Driver::advance_transfer(SteadyTime now) {
   if (!transfer_) return;
   const auto finish = [&](Result<> result) { std::exchange(transfer_, std::nullopt)->done(std::move(result)); };
@@ -824,6 +838,7 @@ void Driver::advance_transfer(SteadyTime now) {
   if (transfer_->started || !leads()) return;  // done when the successor is heard: on_role()
   const RaftId best = transfer_->to ? transfer_->to : best_successor();
   if (!best) return finish(fail(Errc::NotFound, "cannot find peer"));
+  if (waits_for_writes(*transfer_)) return;
   transfer_->started = true;
   if (const Result<> started = engine_->transfer_leader(best); !started) finish(started);
 }
@@ -944,7 +959,9 @@ raft::Status Driver::status() const {
 }
 
 SteadyTime Driver::next_deadline() const {
-  return std::min({next_tick_, campaign_at_.value_or(SteadyTime::max()), held_until_.value_or(SteadyTime::max()),
+  const bool polls = transfer_ && !transfer_->started && leads();  // the apply thread does not report its progress
+  return std::min({polls ? now_ + kTransferPoll : SteadyTime::max(), next_tick_,
+                   campaign_at_.value_or(SteadyTime::max()), held_until_.value_or(SteadyTime::max()),
                    deferral_.next_deadline()});
 }
 

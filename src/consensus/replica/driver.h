@@ -68,6 +68,7 @@ struct Proposal {
   bool alone = false;                    // must be an entry of its own
   std::shared_ptr<raft::Waiter> waiter;  // may be null
   SteadyTime begun;                      // when its client asked; the epoch: unknown
+  Term term;                             // it may enter the log only in this one; 0: in any
 };
 
 using ConfDone = std::function<void(Result<>)>;
@@ -271,9 +272,12 @@ class Driver {
     RaftId to;
     SteadyTime deadline;
     ConfDone done;
+    SteadyTime asked;  // the epoch: it does not wait for the writes in progress
     bool started = false;
   };
-  std::optional<Transfer> transfer_;
+  bool waits_for_writes(const Transfer& transfer) const;
+  std::optional<Transfer> transfer_;  // no proposal is accepted meanwhile
+  Index newest_group_;                // that this member has proposed as the present leader
 
   std::unordered_map<RaftId, SteadyTime> contacts_;  // leader: when each peer was heard last
   std::unordered_map<RaftId, SteadyTime> wrote_;     // leader: when each peer's disk was heard of last

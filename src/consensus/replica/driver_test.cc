@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "replica/group.h"
+#include "replica/holds.h"
 #include "replica/snapshot_data.h"
 #include "replica/test_rig.h"
 
@@ -538,6 +539,34 @@ TEST_F(DriverTest, ATransferGoesToTheVoterThatIsFurthest) {
   EXPECT_EQ(confs.size(), 1u) << "whoever is told of the end goes on to write: somebody has to lead";
   become(raft::Role::Follower, 2, 3);
   EXPECT_EQ(confs.at(1), std::nullopt);
+}
+
+TEST_F(DriverTest, ATransferWaitsForTheWritesInProgressButNotForever) {
+  for (const bool applies : {true, false}) {
+    applies ? lead() : void();
+    engine->transfers.clear();
+    propose("a");
+    run();
+    synced();
+    driver.transfer(RaftId{3}, clock.now() + 2s, note_conf());
+    run(1ms);
+    EXPECT_TRUE(engine->transfers.empty());
+    EXPECT_EQ(propose("b")->told, Told{Errc::TransferInProgress});
+    if (applies) driver.holds().applied(outputs.persisted.back().entries.back().index, 0);
+    have_peers({{.id = RaftId{3}, .match = Index{1}, .recent_active = true}});
+    run(applies ? 1ms : 1s);
+    EXPECT_EQ(engine->transfers, std::vector{RaftId{3}});
+    run(2s);
+  }
+}
+
+TEST_F(DriverTest, AProposalForAnotherTermIsRefused) {
+  lead();
+  const auto fate = std::make_shared<Fate>();
+  driver.propose({.bytes = "a", .waiter = fate, .term = engine->term()});
+  EXPECT_EQ(fate->told, Told{});
+  driver.propose({.bytes = "a", .waiter = fate, .term = Term{engine->term().value + 1}});
+  EXPECT_EQ(fate->told, Told{Errc::NotLeader});
 }
 
 TEST_F(DriverTest, ATransferThatTheEngineGaveUpIsTriedAgainUntilItsDeadline) {

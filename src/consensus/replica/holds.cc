@@ -186,6 +186,30 @@ bool Holds::in_doubt() const {
   return diverged() || std::ranges::any_of(records_, open);
 }
 
+Index Holds::commit() const {
+  const std::lock_guard lock(mutex_);
+  return committed_;
+}
+
+bool Holds::is_applied(Index index) const {
+  const std::lock_guard lock(mutex_);
+  return index <= applied_;
+}
+
+bool Holds::lacks_hold() const {
+  const std::lock_guard lock(mutex_);
+  if (!current_ || current_->kind != Kind::Stoppable) return false;
+  const Record* record = record_of(current_->index);
+  return record == nullptr || record->hold_at > committed_;
+}
+
+Holds::Held Holds::held() const {
+  const std::lock_guard lock(mutex_);
+  const auto open = std::ranges::find_if(records_, [](const auto& item) { return !item.second.release_at; });
+  if (open == records_.end() || open->second.for_skip) return Held::Nothing;
+  return open->first == applied_.next() && !diverged() ? Held::Next : Held::Other;
+}
+
 std::uint16_t Holds::stopped_entries() const {
   const std::lock_guard lock(mutex_);
   return stopped_entries_;

@@ -56,6 +56,10 @@ class Holds {
   std::vector<Report> reports() const;  // for the leader, at each tick
   void heard(RaftId member, const Report& report);
 
+  Index commit() const;  // at least the index of each release that the apply thread has acted on
+  bool is_applied(Index index) const;
+  bool lacks_hold() const;  // an entry is running that could be held, and no hold for it is committed
+
   // Whether decide() may have something to do before the next tick.
   bool busy() const { return busy_.load(std::memory_order_relaxed); }
   // The leader's decisions. `propose` appends the entry to the log and returns its index; it is called with the mutex
@@ -94,6 +98,14 @@ class Holds {
   // A read is linearizable only if this is the same nonzero term before and after it: as a follower, this member may
   // apply a write that is later stopped.
   Term leader_term() const { return Term{leader_term_.load()}; }
+
+  // For a new leader, whose own first entry waits for a held one. No entry from a held one on has been acknowledged.
+  enum class Held : std::uint8_t {
+    Nothing,
+    Next,   // the state is that just before a held entry, so it has every acknowledged write
+    Other,  // it soon will be, or the hold will be released
+  };
+  Held held() const;
 
   // This member applied an entry before it saw the hold, and no committed release has confirmed that.
   bool in_doubt() const;

@@ -90,6 +90,19 @@ TEST_F(HoldsTest, ALongEntryRunsOnceAndCommitsAfterItsRelease) {
   EXPECT_EQ(interrupts, 0);
 }
 
+TEST_F(HoldsTest, ANewLeaderMayReadOnlyTheStateJustBeforeAnOpenHold) {
+  EXPECT_EQ(holds.held(), Holds::Held::Nothing);
+  receive(hold);
+  EXPECT_EQ(holds.held(), Holds::Held::Next);
+  for (const Index applied : {Index{8}, kEntry}) {
+    holds.applied(applied, 0);
+    EXPECT_EQ(holds.held(), Holds::Held::Other);
+  }
+  holds.applied(Index{9}, 0);
+  receive(stop);
+  EXPECT_EQ(holds.held(), Holds::Held::Nothing) << "the last leader may have acknowledged later entries";
+}
+
 TEST_F(HoldsTest, ACancelNeedsAMajorityOfBothConfigurations) {
   conf.voters_outgoing = {RaftId{1}, RaftId{4}, RaftId{5}};
   lead();

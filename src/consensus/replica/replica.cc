@@ -330,6 +330,7 @@ void Replica::handle(RaftInput& input) {
 void Replica::publish() {
   const raft::RaftEngine& engine = driver_->engine();
   commit_.store(engine.commit().value, std::memory_order_release);
+  term_.store(driver_->broken() ? 0 : engine.term().value, std::memory_order_relaxed);
   if (const auto contact = driver_->last_leader_contact())
     leader_contact_.store(contact->time_since_epoch().count(), std::memory_order_release);
   log_needed_.store(driver_->log_needed().value, std::memory_order_release);

@@ -47,6 +47,11 @@ constexpr std::array kErrors = {
 
 constexpr std::array kEffects{WriteEffect::Unknown, WriteEffect::None, WriteEffect::Committed};  // numbered from 1
 
+// Numbered from 0. The other causes are not sent.
+constexpr std::array kCauses{Cause::Unspecified, Cause::IndexNotReached, Cause::Locked,
+                             Cause::Failover,    Cause::Disconnect,      Cause::Canceled,
+                             Cause::Revoked,     Cause::DiskFull,        Cause::Memory};
+
 // Releases 1 to 3 send only a code and a detail. They use these codes only before they have proposed anything.
 Error error_of_older_node(Errc code, std::string detail) {
   static constexpr std::array kRefusals{
@@ -275,7 +280,8 @@ std::string encode_response(const Result<std::string>& result) {
     out.set_detail(result.error().detail);
     const auto effect = std::ranges::find(kEffects, result.error().effect) - kEffects.begin();
     out.set_effect(static_cast<std::uint32_t>(effect) + 1);
-    out.set_cause(result.error().cause == Cause::IndexNotReached ? 1 : 0);
+    const auto* const cause = std::ranges::find(kCauses, result.error().cause);
+    out.set_cause(cause == kCauses.end() ? 0 : static_cast<std::uint32_t>(cause - kCauses.begin()));
   }
   return out.SerializeAsString();
 }
@@ -293,7 +299,7 @@ Result<std::string> decode_response(std::string_view bytes) {
   if (in.effect() == 0) return fail(error_of_older_node(code, std::move(*in.mutable_detail())));
   return fail({code, std::move(*in.mutable_detail()),
                in.effect() <= kEffects.size() ? kEffects[in.effect() - 1] : WriteEffect::Unknown,
-               in.cause() == 1 ? Cause::IndexNotReached : Cause::Unspecified});
+               in.cause() < kCauses.size() ? kCauses[in.cause()] : Cause::Unspecified});
 }
 
 }  // namespace rq::transport

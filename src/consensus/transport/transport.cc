@@ -33,12 +33,17 @@ constexpr auto kRaftSilence = std::chrono::seconds(5);
 constexpr auto kRaftConnectTimeout = Milliseconds(5000);
 constexpr int kCallLinksMax = 8;
 constexpr std::size_t kCallLinkBusy = 256 * 1024;
+constexpr auto kProbeEvery = std::chrono::seconds(1), kProbeTime = std::chrono::seconds(2);
 constexpr auto kCallerLook = Milliseconds(100);        // at whether the answer to a call is still waited for
 constexpr auto kIdleCloseAsking = std::chrono::seconds(45);
 
 bool leads(raft::MessageType type) {
   return type == raft::MessageType::Append || type == raft::MessageType::Heartbeat ||
          type == raft::MessageType::Snapshot;
+}
+
+bool is_for_leader(CallType type) {
+  return type == CallType::Sql || type == CallType::Transaction || type == CallType::Barrier;
 }
 
 class TransportImpl final : public Transport, public Endpoint {
@@ -92,6 +97,7 @@ class TransportImpl final : public Transport, public Endpoint {
     std::shared_ptr<Link> link;  // sent on
     bool retried = false;
     std::unique_ptr<Timer> timer;
+    SteadyTime probe_at = SteadyTime::max();
   };
   struct State {          // outlives this object
     bool closed = false;  // peer thread
@@ -138,6 +144,7 @@ class TransportImpl final : public Transport, public Endpoint {
   void begin_call(std::uint32_t id);
   void send_call(std::uint32_t id, const std::shared_ptr<Link>& link);
   void watch_call(std::uint32_t id);
+  void probe_receiver(std::uint32_t id);
   void finish_call(std::uint32_t id, Result<std::string> result);
   void tell_abandoned(std::uint32_t id);
   void abandon_call(std::uint32_t id, Error why);
@@ -581,6 +588,8 @@ void TransportImpl::call(const std::string& addr, CallType type, std::string pay
                 .patience = std::move(patience),
                 .done = std::move(done),
                 .timer = std::make_unique<Timer>(context_)};
+    // It may take minutes, and no election tells us that its receiver has stopped responding.
+    if (type == CallType::Hrana) call.probe_at = std::chrono::steady_clock::now() + kProbeEvery;
     watch_call(id);
     begin_call(id);
   });
@@ -601,8 +610,22 @@ void TransportImpl::watch_call(std::uint32_t id) {
       waits.patience.canceled = nullptr;
       tell_abandoned(id);
     }
+    if (std::chrono::steady_clock::now() >= waits.probe_at) probe_receiver(id);
     watch_call(id);
   }));
+}
+
+// Ends the call if its receiver does not respond to another one in time.
+void TransportImpl::probe_receiver(std::uint32_t id) {
+  Call& probed = calls_.at(id);
+  probed.probe_at = SteadyTime::max();
+  const auto responded = [this, state = state_, id](const Result<std::string>& response) {
+    if (state->closed || !calls_.contains(id)) return;
+    if (!response && response.error().code == Errc::Timeout) return abandon_call(id, {Errc::Timeout, "i/o timeout"});
+    calls_.at(id).probe_at = std::chrono::steady_clock::now() + kProbeEvery;
+  };
+  call(probed.addr, CallType::NodeMeta, {}, Patience{.deadline = std::chrono::steady_clock::now() + kProbeTime},
+       responded);
 }
 
 void TransportImpl::begin_call(std::uint32_t id) {
@@ -721,7 +744,7 @@ void TransportImpl::cancel_calls(const std::string& addr) {
   net::post(context_, while_open([this, addr] {
               std::vector<std::uint32_t> affected;
               for (const auto& [id, call] : calls_)
-                if (call.addr == addr && call.type == CallType::Sql) affected.push_back(id);
+                if (call.addr == addr && is_for_leader(call.type)) affected.push_back(id);
               for (const std::uint32_t id : affected) abandon_call(id, {Errc::Canceled, "leadership changed"});
             }));
 }

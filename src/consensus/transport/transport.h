@@ -73,6 +73,8 @@ enum class CallType : std::uint8_t {
   Databases = 41,
   Relay = 42,
   Health = 43,
+  Barrier = 44,
+  Drain = 45,
 };
 
 struct Options {
@@ -151,7 +153,7 @@ class Transport {
             std::function<void(Result<std::string>)> done) {
     call(addr, type, std::move(payload), Patience{.deadline = deadline, .canceled = {}}, std::move(done));
   }
-  // Ends calls under way to `addr` with Errc::Canceled (their leader is gone).
+  // Ends the calls to `addr` that only a leader can respond to with Errc::Canceled, because it no longer is one.
   virtual void cancel_calls(const std::string& addr) = 0;
 
   // The address at which this peer says it is, while it has raft connections to us; else empty. Of two processes with

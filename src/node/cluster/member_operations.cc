@@ -13,7 +13,6 @@ using transport::CallType;
 constexpr int kRemoveRetries = 100;  // 10 ms apart while there is no leader
 constexpr int kStepDownRetries = 1;
 constexpr std::chrono::seconds kLiveFor{5};           // after its last message; well within the default join attempts
-constexpr std::chrono::seconds kTransactionsWait{5};  // of a hand-over, for one that writes
 // An operator may be acting because the archive or the receiver is down.
 constexpr std::chrono::seconds kBacklogBeforeTransfer{2}, kBacklogBeforeRemoval{5};
 
@@ -185,10 +184,15 @@ void MemberOperations::joined(const replica::Member& member, bool known, bool re
 // ---- removal and hand-over, at the leader
 
 void MemberOperations::remove_here(const std::string& node_id, Done done) {
-  const auto remove = [this, node_id, done = std::move(done)](const Result<>& prepared) {
+  const auto change = [this, node_id, done](const std::shared_ptr<void>& pause) {
+    replica_.remove(node_id, clock_.now() + kMembershipTimeout,
+                    [pause, done](const Result<>& result) { done(result); });
+  };
+  const auto remove = [this, node_id, change, done = std::move(done)](const Result<>& prepared) {
     if (!prepared) return done(prepared);
+    const bool transfers = node_id == membership_.self().node_id;
     after_backlog(Handover::Membership, clock_.now() + kBacklogBeforeRemoval,
-                  [this, node_id, done] { replica_.remove(node_id, clock_.now() + kMembershipTimeout, done); });
+                  [this, change, transfers] { transfers ? transactions_.drain(change) : change(nullptr); });
   };
   before_removal_ ? before_removal_(node_id, remove) : remove({});
 }
@@ -221,11 +225,12 @@ void MemberOperations::step_down_here(const std::string& node_id, bool wait, Don
   const Result<RaftId> to = successor(node_id);
   if (!to) return done(fail(to.error()));
   const auto hand_over = [this, to = *to](replica::ConfDone handed_over) {
-    const auto transfer = [this, to, handed_over = std::move(handed_over)] {
-      replica_.transfer(to, clock_.now() + kMembershipTimeout, handed_over);
+    const auto transfer = [this, to, handed_over = std::move(handed_over)](const std::shared_ptr<void>& pause) {
+      replica_.transfer(to, clock_.now() + kMembershipTimeout,
+                        [pause, handed_over](const Result<>& result) { handed_over(result); });
     };
     after_backlog(Handover::Leadership, clock_.now() + kBacklogBeforeTransfer,
-                  [this, transfer] { transactions_.when_none_writes(kTransactionsWait, transfer); });
+                  [this, transfer] { transactions_.drain(transfer); });
   };
   if (!wait) {
     hand_over([](const Result<>& result) {

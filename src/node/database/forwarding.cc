@@ -27,10 +27,14 @@ NextStep after_local_failure(const Error& error, const pb::Request& request, boo
 }
 
 NextStep after_forwarding_failed(const Error& error, const pb::Request& request) {
-  if ((awaits_leader(error.code) || lost_the_leader(error.code)) &&
+  if ((awaits_leader(error.code) || lost_the_leader(error.code) || error.code == Errc::NotOpen) &&
       session::may_resend(error.effect, session::resend_of(request)))
     return {NextStep::What::Park, error};
   return {NextStep::What::Tell, error.code == Errc::Canceled ? Error{Errc::LeadershipLost, {}} : error};
+}
+
+bool lost_response(const Error& error, const pb::Request& request) {
+  return lost_the_leader(error.code) && !session::may_resend(error.effect, session::resend_of(request));
 }
 
 bool repeats_after_lost_result(const Error& error, const pb::Request& request) {

@@ -1,6 +1,6 @@
 // What becomes of a client's request that was not answered: the leader is asked, it is tried again when there is one,
-// or the client is told. A write whose fate is open must never be tried again, who asked for it decides; but one that
-// is done once (pb::Request::once) is tried again. Pure.
+// or the client is told. A write whose fate is open is never tried again, unless it is idempotent
+// (pb::Request::once). Pure.
 #pragma once
 
 #include <chrono>
@@ -23,6 +23,8 @@ struct NextStep {
 NextStep after_local_failure(const Error& error, const pb::Request& request, bool parked);
 // The leader, or the way to it, failed.
 NextStep after_forwarding_failed(const Error& error, const pb::Request& request);
+// Whether the log can tell what became of a write after this error (lost_responses.h).
+bool lost_response(const Error& error, const pb::Request& request);
 // The leader ran it, but its result could not be fetched.
 bool repeats_after_lost_result(const Error& error, const pb::Request& request);
 Error told_after_waiting(Error last);

@@ -12,6 +12,7 @@
 #include "database/parts.h"
 #include "database/sql_permission.h"
 #include "database/sql_response.h"
+#include "session/resend.h"
 #include "transaction/transactions.h"
 
 namespace rq::database {
@@ -107,8 +108,10 @@ class Node::LocalJob final : public store::SqlJob {
       if (reply.outcome.error.empty()) reply.served_by = node_.identity_.api_addr;
       return call_->finish(std::move(reply));
     }
+    // The store can find no leader a moment before the membership hears of that.
+    const bool had_leader = node_.membership_.has_leader() || node_.had_leader_within(kParkMax);
     NextStep next = after_local_failure(result.error(), call_->request,
-                                        parked_until_ != SteadyTime::max() || node_.leader_just_left());
+                                        parked_until_ != SteadyTime::max() || had_leader);
     switch (next.what) {
       case NextStep::What::Forward:
         return node_.forward(call_, parked_until_);
@@ -134,15 +137,20 @@ class Node::LocalJob final : public store::SqlJob {
 // A request that a peer forwarded to us.
 class Node::PeerJob final : public store::SqlJob {
  public:
-  explicit PeerJob(Requester requester) : requester_(std::move(requester)) {}
+  PeerJob(const Node& node, Requester requester) : node_(node), requester_(std::move(requester)) {}
 
   void finished(Result<command::Outcome>&& result) override {
+    // The shutdown may have interrupted it, and the next leader can run it again.
+    if (node_.leaving_ && result && result->failed != 0 && node_.membership_.has_leader() &&
+        !node_.membership_.leads() && session::resend_of(request) == session::Resend::Read)
+      result = fail_without_effect(Errc::NotLeader);
     if (!result) return requester_.responder->reply(fail(result.error()));
     send_outcome(requester_, request, *std::move(result), pb::SqlResponse());
   }
   bool canceled() const override { return requester_.responder->canceled(); }
 
  private:
+  const Node& node_;
   const Requester requester_;
 };
 
@@ -169,7 +177,7 @@ void Node::open(store::Store& store, const NodeOptions& options) {
                                    options);
   add_sql_calls(store);
   unready_ = options.unready;
-  bridges_transfers_ = options.bridges_transfers;
+  if (membership_.members().size() > 1) had_leader_at_ = clock_.now();
   open_.store(parts_.get(), std::memory_order_release);
   door_.open();
   wake();
@@ -280,6 +288,7 @@ void Node::add_sql_calls(store::Store& store) {
                                if (const Result<> room = reserve_for(message.request(), *responder); !room)
                                  return responder->reply(fail(room.error()));
                                auto job = std::make_shared<PeerJob>(
+                                   *this,
                                    Requester{std::move(responder), message.fetches() ? &relay_ : nullptr});
                                job->request.Swap(message.mutable_request());
                                job->linearizable_timeout = std::chrono::nanoseconds(message.linearizable_timeout_ns());
@@ -287,6 +296,7 @@ void Node::add_sql_calls(store::Store& store) {
                                job->min_index_timeout = std::chrono::nanoseconds(message.min_index_timeout_ns());
                                job->begun = clock_.now();
                                job->user = message.credentials().username();
+                               job->term = Term{message.term()};
                                store.run(job);
                              }});
 }
@@ -295,7 +305,7 @@ void Node::forward(const std::shared_ptr<session::SqlCall>& call, SteadyTime par
   const std::optional<cluster::View::Leader> leader = membership_.leader();
   if (!leader) {
     const Error error = without_effect(Errc::LeaderNotFound);
-    if (parked_until == SteadyTime::max() && !leader_just_left()) return fail_call(*call, error);
+    if (parked_until == SteadyTime::max() && !had_leader_within(kParkMax)) return fail_call(*call, error);
     return park(call, parked_until, error);
   }
   if (leader->self)  // just became it: once more, here
@@ -308,6 +318,12 @@ void Node::forward(const std::shared_ptr<session::SqlCall>& call, SteadyTime par
   cluster::fill(*message.mutable_credentials(), call->routing.credentials);
   message.set_linearizable_timeout_ns(call->linearizable_timeout.count());
   message.set_fetches(true);
+  Parts* const parts = parts_if_open();
+  const auto watch = parts != nullptr ? parts->lost_responses.watch(message.request()) : nullptr;
+  if (watch) {
+    message.mutable_request()->set_tag(watch->tag());
+    message.set_term(watch->term().value);
+  }
   if (call->min_index) {
     message.set_min_index(call->min_index.value);
     message.set_min_index_timeout_ns(call->routing.timeout.count());
@@ -315,37 +331,62 @@ void Node::forward(const std::shared_ptr<session::SqlCall>& call, SteadyTime par
   }
   std::string payload = message.SerializeAsString();
   message.mutable_request()->Swap(&call->request);
+  call->request.clear_tag();
   metrics_.counter("proxy", remote_counter(call->request, false)).add();
   transport_.call(leader->member.raft_addr, CallType::Sql, std::move(payload),
                   {.deadline = deadline, .canceled = [call] { return call->canceled(); }},
-                  [this, call, addr = leader->member.raft_addr, parked_until](Result<std::string> response) {
-                    forwarded(call, addr, parked_until, std::move(response));
+                  [this, call, addr = leader->member.raft_addr, parked_until, watch](Result<std::string> response) {
+                    if (response) return forwarded(call, addr, parked_until, watch, *response);
+                    const auto failed = [=, this] { forwarding_failed(call, parked_until, response.error()); };
+                    resolve(call, parked_until, lost_response(response.error(), call->request) ? watch : nullptr,
+                            failed);
                   });
 }
 
 void Node::forwarded(const std::shared_ptr<session::SqlCall>& call, const std::string& leader_addr,
-                     SteadyTime parked_until, Result<std::string>&& response) {
-  if (response) {
-    pb::SqlResponse message;
-    session::SqlReply reply;
-    if (!take_outcome(*response, message, reply))
-      return fail_call(*call, {Errc::Internal, "malformed response from the leader"});
-    if (!message.top_level_error()) reply.served_by = leader_addr;
-    if (!message.outcome().has_held()) return call->finish(std::move(reply));
-    return relay_.fetch(
-        leader_addr, message.outcome().held(), [call] { return call->canceled(); },
-        [this, call, parked_until, reply = std::move(reply)](Result<Rope> results) mutable {
-          if (!results && !call->canceled() && repeats_after_lost_result(results.error(), call->request))
-            return park(call, parked_until, results.error());
-          put_fetched(std::move(results), reply.outcome);
-          call->finish(std::move(reply));
-        });
-  }
-  NextStep next = after_forwarding_failed(response.error(), call->request);
+                     SteadyTime parked_until, const Watch& watch, const std::string& response) {
+  pb::SqlResponse message;
+  session::SqlReply reply;
+  if (!take_outcome(response, message, reply))
+    return fail_call(*call, {Errc::Internal, "malformed response from the leader"});
+  if (!message.top_level_error()) reply.served_by = leader_addr;
+  if (!message.outcome().has_held()) return call->finish(std::move(reply));
+  relay_.fetch(leader_addr, message.outcome().held(), [call] { return call->canceled(); },
+               [this, call, parked_until, watch, reply = std::move(reply)](Result<Rope> results) mutable {
+                 if (!results && !call->canceled() && repeats_after_lost_result(results.error(), call->request))
+                   return park(call, parked_until, results.error());
+                 const bool lost = !results && (results.error().code == Errc::Unreachable ||
+                                                lost_response(results.error(), call->request));
+                 put_fetched(std::move(results), reply.outcome);
+                 resolve(call, parked_until, lost ? watch : nullptr,
+                         [call, reply = std::move(reply)]() mutable { call->finish(std::move(reply)); });
+               });
+}
+
+void Node::forwarding_failed(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until,
+                             const Error& error) {
+  NextStep next = after_forwarding_failed(error, call->request);
   if (next.what == NextStep::What::Park) return park(call, parked_until, std::move(next.error));
   metrics_.counter("proxy", remote_counter(call->request, true)).add();
   if (next.error.code == Errc::Unauthorized) next.error.detail = refused_text(call->request);
   fail_call(*call, std::move(next.error));
+}
+
+// Finishes or retries the call if this node's log tells its outcome.
+void Node::resolve(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until, const Watch& watch,
+                   std::function<void()> otherwise) {
+  if (!watch) return otherwise();
+  parts_->lost_responses.resolve(watch, call,
+                                 [=, this, otherwise = std::move(otherwise)](LostResponses::Verdict verdict) {
+                                   if (verdict == LostResponses::Verdict::Unknown) return otherwise();
+                                   metrics_.counter("proxy", "outcomes_from_log").add();
+                                   if (verdict == LostResponses::Verdict::NeverApplied)
+                                     return park(call, parked_until, without_effect(Errc::LeaderNotFound));
+                                   session::SqlReply reply{.outcome = watch->take_outcome()};
+                                   command::report_lost_results(reply.outcome);
+                                   if (reply.outcome.error.empty()) reply.served_by = identity_.api_addr;
+                                   call->finish(std::move(reply));
+                                 });
 }
 
 void Node::park(const std::shared_ptr<session::SqlCall>& call, SteadyTime until, Error last) {
@@ -416,8 +457,7 @@ void Node::membership_changed(const replica::MembershipRecord& record, const raf
 
 void Node::role_changed(const raft::Status& status) {
   // First, so that a request which finds no leader also finds the reason.
-  if (bridges_transfers_ && membership_.has_leader())
-    bridge_until_ = (clock_.now() + kTransferTime).time_since_epoch().count();
+  if (membership_.has_leader()) had_leader_at_ = clock_.now();
   const std::optional<cluster::Membership::LeaderChange> change = membership_.set_leader(status.leader);
   if (!change) return;
   if (store::Store* const store = store_if_open(); store != nullptr && status.leader != identity_.raft_id)
@@ -436,7 +476,7 @@ void Node::role_changed(const raft::Status& status) {
     log::info("store", "Leader is now unknown");
   // Whoever waits for the old leader would wait in vain, or for an answer that no longer counts.
   if (!change->before || change->before->raft_id == identity_.raft_id) return;
-  const store::Store* const store = bridges_transfers_ ? store_if_open() : nullptr;
+  const store::Store* const store = store_if_open();
   const std::optional<SteadyTime> contact = store != nullptr ? store->replica().leader_contact() : std::nullopt;
   const bool transferred = contact && clock_.now() - *contact < kTransferTime && !status.leader &&
                            !transport_.heard_at(change->before->raft_id).empty();
@@ -485,7 +525,10 @@ void Node::receive(std::vector<raft::Message>&& messages) {
 
 // ---- operations of clients
 
-bool Node::has_leader() const { return store_if_open() != nullptr && membership_.has_leader(); }
+// Queued writes are also accepted in the moment between two leaders.
+bool Node::has_leader() const {
+  return store_if_open() != nullptr && (membership_.has_leader() || had_leader_within(kTransferTime));
+}
 
 void Node::nodes(const http::NodesQuery& query, http::ReplyFn reply) {
   Parts* const parts = parts_if_open();
@@ -503,6 +546,11 @@ void Node::step_down(std::string node_id, bool wait, const session::Routing& rou
   Parts* const parts = parts_if_open();
   if (parts == nullptr) return reply(cluster::text_reply(503, "stepdown: store not open"));
   parts->operations.step_down(node_id, wait, routing, std::move(reply));
+}
+
+void Node::await_transactions(SteadyTime opened_by, SteadyTime deadline,
+                              transaction::Transactions::Leftovers leftovers) {
+  if (Parts* const parts = parts_if_open()) parts->transactions.await_clients(opened_by, deadline, leftovers);
 }
 
 void Node::await_backlog(SteadyTime deadline) {
@@ -553,6 +601,7 @@ std::optional<Obstacle> Node::obstacle() const {
     const std::lock_guard lock(mutex_);
     return std::pair(disk_failure_, recovery_obstacle_);
   }();
+  if (leaving_) return Obstacle{"the node is shutting down"};
   if (!recovery.empty()) return Obstacle{"recovery not complete: " + recovery, "\n[+]leader does not exist"};
   if (!disk_failure.empty()) return Obstacle{"disk not ok: " + disk_failure};
   if (parts_if_open() == nullptr || !membership_.leader()) return missing_leader();

@@ -3,7 +3,7 @@
 //
 // Forwarding: a request that had no effect (not sent, or answered "not leader") is parked and tried again when the
 // leadership settles, within its own timeout; a read, and a write that is done once, also when its leader went away in
-// the middle. Another write whose fate is unknown is never repeated.
+// the middle. Another write is repeated only if the log shows that it was never applied (lost_responses.h).
 //
 // Threads: public functions from any thread unless said otherwise. The loop `cluster`: parked requests, and whatever
 // the parts look after now and then. Lifetime: made before the store is open (HTTP answers "store not open" until
@@ -35,6 +35,7 @@
 #include "http/backend.h"
 #include "journal/journal.h"
 #include "store/store.h"
+#include "transaction/transactions.h"
 #include "transport/transport.h"
 
 namespace rq::database {
@@ -58,9 +59,6 @@ struct NodeOptions {
   bool shut_down_when_removed = false;
   bool foreign_keys = false;   // -fk: the cluster is to enforce them
   bool wants_changes = false;  // this node has a use for them: the cluster is to capture what changes
-  // For a database whose leadership is transferred without an operator's asking. Requests then wait for the next leader
-  // instead of failing, and those that were forwarded wait for the response of the last.
-  bool bridges_transfers = false;
   ImageOptions images;
   ProofOptions proof;
   // As whom this node announces itself where users must say who they are (-join-as); may be null.
@@ -88,6 +86,9 @@ class Node final : public http::Backend, public replica::Replica::Events {
   // The store is started; from now on requests are served. Once.
   void open(store::Store& store, const NodeOptions& options);
   void cancel_waits() { membership_.stop_waits(); }  // a stop signal: View::wait_until() ends
+  void announce_stop() { leaving_ = true; }          // /readyz fails from now on
+  // As TransactionRequests::await_clients().
+  void await_transactions(SteadyTime opened_by, SteadyTime deadline, transaction::Transactions::Leftovers leftovers);
   void await_backlog(SteadyTime deadline);  // of a leader that is about to stop; before stop_parking()
   void stop_parking();  // a stop has begun: who waits for a leader is told that there is none
   // As cluster::Departure::leave(); before close().
@@ -166,11 +167,15 @@ class Node final : public http::Backend, public replica::Replica::Events {
   std::optional<Obstacle> obstacle() const;
   void dispatch(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until);
   void forward(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until);
+  using Watch = std::shared_ptr<executor::ForwardedWrites::Watch>;  // may be null
   void forwarded(const std::shared_ptr<session::SqlCall>& call, const std::string& leader_addr, SteadyTime parked_until,
-                 Result<std::string>&& response);
+                 const Watch& watch, const std::string& response);
+  void forwarding_failed(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until, const Error& error);
+  void resolve(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until, const Watch& watch,
+               std::function<void()> otherwise);
   void park(const std::shared_ptr<session::SqlCall>& call, SteadyTime until, Error last);
   void try_later(std::function<void()> work);
-  bool leader_just_left() const { return clock_.now().time_since_epoch().count() < bridge_until_; }
+  bool had_leader_within(std::chrono::nanoseconds time) const { return clock_.now() < had_leader_at_.load() + time; }
   void wake();
   Pause pass();
   void receive(std::vector<raft::Message>&& messages);
@@ -181,8 +186,8 @@ class Node final : public http::Backend, public replica::Replica::Events {
   Clock& clock_;
   Metrics& metrics_;
   NetPoster net_poster_;
-  std::atomic<bool> bridges_transfers_{false};
-  std::atomic<SteadyTime::rep> bridge_until_{0};
+  std::atomic<SteadyTime> had_leader_at_{SteadyTime::min()};  // when it last lost one, or restarted in a cluster
+  std::atomic<bool> leaving_{false};
   std::function<void()> observer_;        // may be null
   std::function<std::string()> unready_;  // from open() on
   std::function<void(http::ReplyFn)> stop_check_;

@@ -34,6 +34,7 @@ Node::Parts::Parts(const PartsContext& c, const NodeOptions& options)
       journal(c.membership, c.store.journal(), c.transport, c.door, c.clock,
               [&replica = c.store.replica()] { return replica.holds().stopped_entries(); }),
       transactions(c.membership, c.store, c.transport, c.door, c.relay, c.clock, c.metrics, c.try_later),
+      lost_responses(c.membership, c.store, c.transport, c.door, c.clock, c.try_later),
       tidy_at(c.clock.now() + kTidyEvery) {}
 
 void Node::Parts::look() {

@@ -19,6 +19,7 @@
 #include "database/image_exchange.h"
 #include "database/journal_exchange.h"
 #include "database/leader_transfers.h"
+#include "database/lost_responses.h"
 #include "database/node.h"
 #include "database/proof.h"
 #include "database/readiness.h"
@@ -63,6 +64,7 @@ struct Node::Parts {
   CaptureSwitch capture_switch;
   JournalExchange journal;
   TransactionRequests transactions;
+  LostResponses lost_responses;
   SteadyTime tidy_at;  // cluster thread
 };
 

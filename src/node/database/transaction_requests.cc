@@ -1,6 +1,7 @@
 #include "database/transaction_requests.h"
 
 #include <algorithm>
+#include <thread>
 #include <utility>
 
 #include "auth/revocation.h"
@@ -20,6 +21,9 @@ using command::Transaction;
 using transaction::TransactionCall;
 using transport::CallType;
 using Opens = TransactionCall::Opens;
+
+constexpr auto kDrainCallTime = std::chrono::milliseconds(500);
+constexpr int kReopensMax = 3;
 
 constexpr std::string_view kNotYet =
     "interactive transactions are not supported until all nodes have been upgraded; the request was not executed";
@@ -89,6 +93,38 @@ TransactionRequests::TransactionRequests(const cluster::View& view, store::Store
                  const pb::TransactionRequest& message) { return may_run(caller, message.request().kind()); },
        .serve = [this](pb::TransactionRequest& message,
                        cluster::PeerDoor::Responder responder) { serve(message, std::move(responder)); }});
+  const auto count = [this](pb::DrainRequest& message, const cluster::PeerDoor::Responder& responder) {
+    pb::DrainResponse response;
+    response.set_open(store_.transactions().count_via(RaftId{message.reader().raft_id()},
+                                                      std::chrono::nanoseconds(message.min_age_ns()),
+                                                      message.roll_back() ? Leftovers::RollBack : Leftovers::Keep));
+    responder->reply(response.SerializeAsString());
+  };
+  door.add<pb::DrainRequest>({.type = CallType::Drain, .serve = count});
+}
+
+void TransactionRequests::await_clients(SteadyTime opened_by, SteadyTime deadline, Leftovers leftovers) {
+  while (count_clients(opened_by, Leftovers::Keep).value_or(0) != 0) {
+    if (clock_.now() >= deadline) return (void)count_clients(opened_by, leftovers);
+    std::this_thread::sleep_for(kParkedPause);
+  }
+}
+
+Result<std::uint64_t> TransactionRequests::count_clients(SteadyTime opened_by, Leftovers leftovers) {
+  const std::optional<cluster::View::Leader> leader = view_.leader();
+  if (!leader) return fail(Errc::LeaderNotFound);
+  const std::chrono::nanoseconds min_age = std::max(clock_.now(), opened_by) - opened_by;
+  if (leader->self) return store_.transactions().count_via(view_.self().raft_id, min_age, leftovers);
+  pb::DrainRequest request;
+  cluster::fill(*request.mutable_reader(), view_);
+  request.set_min_age_ns(min_age.count());
+  request.set_roll_back(leftovers == Leftovers::RollBack);
+  RQ_TRY(const std::string bytes,
+         cluster::ask(transport_, leader->member.raft_addr, CallType::Drain, request, clock_.now() + kDrainCallTime)
+             .get());
+  pb::DrainResponse response;
+  if (!response.ParseFromString(bytes)) return fail(Errc::Corrupt, "malformed RPC response");
+  return response.open();
 }
 
 std::function<bool()> TransactionRequests::revocation_check(const std::string& username, const std::string& password,
@@ -110,6 +146,7 @@ void TransactionRequests::serve(pb::TransactionRequest& message, cluster::PeerDo
   call->ticket = *ticket;
   call->opens = message.concurrent() ? Opens::Concurrent : static_cast<Opens>(message.opens());
   call->asks = message.asks();
+  call->via = RaftId{message.via()};
   call->user = message.credentials().username();
   call->revoked = revocation_check(call->user, message.credentials().password(), call->request.kind());
   call->begun = clock_.now();
@@ -142,6 +179,9 @@ class TransactionRequests::Attempt : public std::enable_shared_from_this<Attempt
   void done(session::SqlReply&& reply, bool open, std::uint64_t raft_index);
   void failed(const Error& error);
   void ended(const Error& how);
+  bool may_reopen(const Error& how) const;
+  void run_later();
+  void extend_wait();
   void give_up(const Error& last);
   void tell(session::SqlReply&& reply) { std::exchange(call_, nullptr)->done(std::move(reply)); }
   void abandon();
@@ -149,10 +189,11 @@ class TransactionRequests::Attempt : public std::enable_shared_from_this<Attempt
   TransactionRequests& all_;
   const NetPoster& net_poster_;
   std::shared_ptr<session::SqlCall> call_;  // null: answered
-  const command::Ticket ticket_;
+  command::Ticket ticket_;
   const Opens opens_;
   const SteadyTime begun_;
   SteadyTime until_;           // then it is given up
+  int reopened_ = 0;
   bool on_net_thread_ = true;  // at first
   bool asks_;                  // an answer was lost: what became of the transaction is all that is of interest
 };
@@ -164,6 +205,7 @@ class TransactionRequests::Attempt::Here final : public TransactionCall {
     ticket = attempt_->ticket_;
     opens = attempt_->opens_;
     asks = attempt_->asks_;
+    via = attempt_->all_.view_.self().raft_id;
     user = client_->routing.credentials.username;
     revoked = attempt_->all_.revocation_check(user, client_->routing.credentials.password, request.kind());
     begun = attempt_->begun_;
@@ -211,6 +253,7 @@ void TransactionRequests::Attempt::forward() {
   message.set_opens(static_cast<std::uint32_t>(message.concurrent() ? Opens::Deferred : opens_));
   message.set_knows_conflict(true);
   message.set_asks(asks_);
+  message.set_via(all_.view_.self().raft_id.value);
   message.set_fetches(true);
   message.set_linearizable_timeout_ns(call_->linearizable_timeout.count());
   command::put(call_->transaction.counters, *message.mutable_counters());
@@ -269,8 +312,30 @@ void TransactionRequests::Attempt::done(session::SqlReply&& reply, bool open, st
   tell(std::move(reply));
 }
 
+// The client has seen nothing of a transaction that this request opens, so another one can take its place.
+bool TransactionRequests::Attempt::may_reopen(const Error& how) const {
+  return opens_ != Opens::None && how.effect == WriteEffect::None && call_->transaction.secret.empty() &&
+         (how.cause == Cause::Failover || how.cause == Cause::Disconnect) && reopened_ < kReopensMax &&
+         !call_->canceled();
+}
+
+void TransactionRequests::Attempt::run_later() {
+  all_.try_later_([self = shared_from_this()] { self->run(); });
+}
+
+void TransactionRequests::Attempt::extend_wait() {
+  until_ = std::max(until_, all_.clock_.now() + std::min<std::chrono::nanoseconds>(kParkMax, call_->routing.timeout));
+}
+
 // Clients take a failure of their COMMIT for a rollback, so one that has happened is not reported as one.
 void TransactionRequests::Attempt::ended(const Error& how) {
+  if (may_reopen(how)) {
+    ++reopened_;
+    ticket_ = command::Ticket::make(all_.rng_, all_.store_.applied());
+    asks_ = false;
+    extend_wait();
+    return run_later();
+  }
   if (how.effect != WriteEffect::Committed || !transaction::has_commit(call_->request)) return tell({.failure = how});
   tell({.outcome = {.error = how.detail, .error_effect = WriteEffect::Committed}});
 }
@@ -279,10 +344,11 @@ void TransactionRequests::Attempt::failed(const Error& error) {
   if (error.code == Errc::NotLeader && !all_.view_.leads() && all_.view_.leader()) return forward();
   if (command::ends_transaction(error.code)) return ended(error);
   const SteadyTime now = all_.clock_.now();
-  if (error.effect != WriteEffect::None && !std::exchange(asks_, true))
-    until_ = std::max(until_, now + std::min<std::chrono::nanoseconds>(kParkMax, call_->routing.timeout));
-  if (now < until_ && (asks_ || awaits_leader(error.code)))
-    return all_.try_later_([self = shared_from_this()] { self->run(); });
+  const bool drains = error.code == Errc::TransferInProgress && now < begun_ + call_->routing.timeout;
+  const bool in_doubt = error.effect != WriteEffect::None && !std::exchange(asks_, true);
+  if (drains || in_doubt) extend_wait();
+  const bool restarts = error.code == Errc::NotOpen && !all_.view_.leads();
+  if (now < until_ && (asks_ || restarts || awaits_leader(error.code))) return run_later();
   give_up(told_after_waiting(error));
 }
 
@@ -291,7 +357,7 @@ void TransactionRequests::Attempt::give_up(const Error& last) {
   if (!asks_) return refuse(*std::exchange(call_, nullptr), last);
   const bool may_have_committed = transaction::has_commit(call_->request) || may_have_ended_before(*call_);
   tell({.failure = may_have_committed ? Error{Errc::LeadershipLost, {}}
-                                      : without_effect(Errc::TransactionLost, std::string(kNobodyKnows))});
+                                      : command::rolled_back(Cause::Disconnect, std::string(kNobodyKnows))});
 }
 
 void TransactionRequests::run(std::shared_ptr<session::SqlCall> call, const NetPoster& net_poster) {
@@ -303,6 +369,7 @@ void TransactionRequests::run(std::shared_ptr<session::SqlCall> call, const NetP
   std::optional<command::Ticket> ticket = opens ? command::Ticket::make(rng_, store_.applied())
                                                 : command::Ticket::parse(text);
   if (!ticket) return call->finish({.failure = without_effect(Errc::BadRequest, std::string(kNoTicket))});
+  if (opens && !call->transaction.secret.empty()) ticket->secret = call->transaction.secret;
   std::make_shared<Attempt>(*this, std::move(call), *std::move(ticket), opens.value_or(Opens::None), net_poster)->run();
 }
 

@@ -103,6 +103,7 @@ class Database::PinningServer final : public http::Server {
   PinningServer(http::Server& server, const Database& database) : server_(server), database_(database) {}
 
   void start(http::Service& /*service*/) override { RQ_ASSERT(!"only the process starts the server"); }
+  void stop_accepting() override { RQ_ASSERT(!"only the process stops the server"); }
   void stop() override { RQ_ASSERT(!"only the process stops the server"); }
   [[nodiscard]] unsigned net_threads() const override { return server_.net_threads(); }
   [[nodiscard]] std::size_t connections() const override { return server_.connections(); }
@@ -230,6 +231,7 @@ Result<> Database::open_store(Index blameless, const store::Store* main) {
                                   .statements = static_cast<std::size_t>(options_.tx_max_statements),
                                   .bytes = options_.tx_max_size},
                        .turn = options_.tx_turn_timeout,
+                       .drain = options_.tx_drain_timeout,
                        .changed_bytes = options_.tx_max_changes,
                        .open_max = static_cast<std::size_t>(options_.tx_max_open),
                        .write_timeout = options_.write_timeout},
@@ -294,6 +296,16 @@ bool Database::flush_queue(std::chrono::milliseconds within) {
 
 void Database::await_backlog() const { node_->await_backlog(process_.clock.now() + std::chrono::milliseconds(700)); }
 
+void Database::drain(SteadyTime since) {
+  node_->announce_stop();
+  step_down();
+  node_->await_transactions(since, since + options_.tx_drain_timeout, transaction::Transactions::Leftovers::Keep);
+}
+
+void Database::end_transactions(SteadyTime deadline) {
+  node_->await_transactions(SteadyTime::max(), deadline, transaction::Transactions::Leftovers::RollBack);
+}
+
 void Database::step_down() {
   if (!store_ || !options_.raft_shutdown_stepdown || !store_->is_leader() || node_->view().conf().voters.size() < 2)
     return;
@@ -301,10 +313,8 @@ void Database::step_down() {
   await_backlog();
   auto done = std::make_shared<std::promise<Result<>>>();
   auto future = done->get_future();
-  store_->transactions().when_none_writes(std::chrono::milliseconds(500), [this, done] {
-    store_->transfer_leadership(RaftId{}, process_.clock.now() + std::chrono::milliseconds(1500),
-                                [done](Result<> result) { done->set_value(std::move(result)); });
-  });
+  store_->transfer_leadership(RaftId{}, std::chrono::seconds(2),
+                              [done](Result<> result) { done->set_value(std::move(result)); });
   if (const Result<> moved = future.get(); !moved)
     log::warn("rqlited", "leadership transfer failed: " + moved.error().text());
 }

@@ -3,7 +3,8 @@
 //
 // Life cycle, each step at most once and one at a time:
 //   connect(), serve(), open_store(), before_cluster(), [found()], start()     any prefix of these, then
-//   flush_queue(), step_down(), interrupt(), close(), and the destructor once is_drained().
+//   drain(), end_transactions(), flush_queue(), step_down(), interrupt(), close(), and the destructor once
+//   is_drained().
 // `main` lives as long as the process. Any other is reached only through service() and pin(), whose references tell
 // when nothing on a shared thread can use it any more.
 //
@@ -73,9 +74,13 @@ class Database {
   bool flush_queue(std::chrono::milliseconds within);
   static constexpr std::chrono::milliseconds kBriefFlush{700}, kFlushBeforeExit = std::chrono::minutes(5);
   void await_backlog() const;  // of a leader that stops; takes less than a second
-  void step_down();            // if this node is the leader; takes less than three seconds
-  void interrupt();            // running requests fail soon
-  void close();                // ends all threads
+  void step_down();            // if this node is the leader; takes -tx-drain-timeout and three seconds at most
+  // Fails /readyz, steps down, and waits for the transactions that this node's clients opened before `since`.
+  void drain(SteadyTime since);
+  // Waits for the transactions whose last request came through this node, and rolls back those that remain.
+  void end_transactions(SteadyTime deadline);
+  void interrupt();  // running requests fail soon
+  void close();      // ends all threads
   [[nodiscard]] bool is_drained() const { return *drained_; }
   // At the end of the process: what may hold a client's connection must go before the HTTP server, the rest after it.
   void release_requests();

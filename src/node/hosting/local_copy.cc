@@ -97,7 +97,7 @@ Result<> LocalCopy::start(const catalog::Entry& entry, bool found) {
         database.open_store(blameless.contains(id_.value) ? blameless.at(id_.value) : Index{}, context_.main.store()));
     RQ_CHECK(database.before_cluster());
     if (found) RQ_CHECK(database.found(id_.value));
-    return database.start({.bridges_transfers = true});
+    return database.start({});
   };
   if (Result<> begun = start_store(); !begun) {
     RQ_CHECK(shut_down());

@@ -62,10 +62,16 @@ void Manager::for_all_at_once(const std::function<void(Database&)>& step) {
           std::async(std::launch::async, log::in_scope(database->log_scope(), [&step, database] { step(*database); })));
 }
 
+void Manager::stop_changes() {
+  std::call_once(changes_stopped_, [this] {
+    agent_.stop();
+    agent_.announce_shutdown();
+    copies_.stop();
+  });
+}
+
 bool Manager::wind_down(std::chrono::milliseconds flush_time) {
-  agent_.stop();
-  agent_.announce_shutdown();
-  copies_.stop();
+  stop_changes();
   std::atomic<bool> flushed{true};
   for_all_at_once([&flushed, flush_time](Database& database) {
     if (!database.flush_queue(flush_time)) flushed = false;

@@ -23,6 +23,8 @@ class Manager final : public Databases {
   ~Manager() override;
 
   Result<> start() { return agent_.start(); }
+  void stop_changes();  // no copy opens, closes or moves any more; may be called twice
+  void for_all_at_once(const std::function<void(Database&)>& step);  // after stop_changes()
   // Database::flush_queue(), step_down() and interrupt() of all at once. False: a flush was incomplete.
   bool wind_down(std::chrono::milliseconds flush_time);
   void close() { for_all_at_once(&Database::close); }
@@ -49,12 +51,12 @@ class Manager final : public Databases {
 
  private:
   void publish(Snapshot snapshot, const coordination::Agent::OpenCopies& open);
-  void for_all_at_once(const std::function<void(Database&)>& step);
 
   Database& main_;
   MainMember member_;
   DatabaseDirectory directory_;
   LocalCopies copies_;
+  std::once_flag changes_stopped_;
   mutable std::mutex mutex_;  // guards published_
   std::shared_ptr<const Published> published_;
   coordination::Agent agent_;  // uses all of the above

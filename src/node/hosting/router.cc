@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/uptime.h"
 #include "hosting/login_socket.h"
 #include "relay/relay.h"
 #include "relay/retry_rules.h"
@@ -36,6 +37,16 @@ bool is_console_shell(std::string_view path, const http::Request& request) {
   if (!path.starts_with("/console")) return path == "/" && !request.websocket;
   return !path.starts_with("/console/api/") || path == "/console/api/me" || path == "/console/api/login" ||
          path == "/console/api/logout";
+}
+
+constexpr auto kStartWait = std::chrono::seconds(3);
+constexpr auto kStartPoll = std::chrono::milliseconds(10);
+
+// A proxy without health checks sends SQL as soon as a restarted node listens, and must not retry it elsewhere.
+bool waits_for_start(const http::Request& request) {
+  const bool may_have_sql = request.method == "POST" || request.websocket ||
+                            request.target.find("/db/query") != std::string::npos;
+  return may_have_sql && uptime() < kStartWait;
 }
 
 Result<std::string> checked(std::string_view name) {
@@ -210,6 +221,8 @@ std::shared_ptr<http::BodySink> Router::open(const std::shared_ptr<http::Exchang
 
 void Router::handle(std::shared_ptr<http::Exchange> exchange) {
   const http::Request& request = exchange->request;
+  if (main_.node().store_if_open() == nullptr && waits_for_start(request))
+    return exchange->after(kStartPoll, [this, exchange] { handle(exchange); });
   if (is_plainly_for_main(request)) return api_.handle(std::move(exchange));
   if (request.websocket && request.method == "GET" && has_default_databases())
     if (const auto named = named_by(request); named && !*named) {

@@ -1,5 +1,7 @@
 // POST /db/session: a SQL session in the JSON of the HTTP API (docs/sessions.md). The shell and the console use it.
 // The client holds the session's state in a token, so the node keeps nothing between requests.
+#include "executor/settings.h"
+#include "http/idempotency_key.h"
 #include "services/services.h"
 #include "session/session.h"
 
@@ -27,6 +29,17 @@ using Progress = session::Session::Progress;
 
 constexpr std::string_view kNotYet =
     "sessions are not available until all nodes of the cluster are upgraded; nothing was executed";
+
+constexpr std::string_view kNoKeysYet =
+    "/db/session does not accept Idempotency-Key until all nodes of the cluster are upgraded; use /db/request";
+constexpr std::string_view kKeyNeedsOneStatement =
+    "/db/session accepts Idempotency-Key only for one statement outside of a transaction; use /db/request";
+
+// What the client has chosen so that it can recover from a lost response.
+struct Recovery {
+  std::optional<command::Ticket> transaction;
+  std::optional<std::string> idempotency_key;
+};
 
 // The statements of a request, with where each came from.
 struct Script {
@@ -87,10 +100,25 @@ Result<session::State> read_state(const http::Parameters& parameters) {
   return *std::move(state);
 }
 
-std::string_view code_of(const session::Outcome& outcome) {
+Result<Recovery> read_recovery(const http::Call& call, const store::Store& store) {
+  Recovery recovery;
+  if (const std::optional<std::string>& id = call.target.parameters.transaction_id) {
+    recovery.transaction = command::Ticket::parse(*id + "-" + std::to_string(store.applied().value));
+    if (!recovery.transaction) return fail(Errc::BadRequest, "transaction_id must be 32 random hexadecimal digits");
+  }
+  if (const std::optional<std::string>& header = call.exchange->request.idempotency_key) {
+    if (executor::apply_rules(store.settings()) < executor::kIdempotentSessions)
+      return fail(Errc::BadRequest, std::string(kNoKeysYet));
+    RQ_TRY(recovery.idempotency_key, http::parse_idempotency_key(*header));
+  }
+  return recovery;
+}
+
+std::string_view code_of(const session::Outcome& outcome, const Recovery& recovery) {
   if (!outcome.failure) {
     const int code = outcome.result.error.value_or(command::StatementError()).code;
     if (code == SQLITE_ABORT && !outcome.bytes) return "TRANSACTION_ABORTED";
+    if (code == command::kResultTooLarge && recovery.idempotency_key) return "RESPONSE_TOO_LARGE";
     return code == 0 ? "SQLITE_ERROR" : sql::code_name(code);
   }
   const Error& failure = *outcome.failure;
@@ -111,9 +139,11 @@ void append_result(Rope& out, const session::Outcome& outcome) {
 // One HTTP request: runs its statements, closes the session if asked to, and responds.
 class SessionCall : public std::enable_shared_from_this<SessionCall> {
  public:
-  SessionCall(const Surroundings& around, const http::Call& call, pb::Request::Kind permission, session::State state)
-      : around_(around), exchange_(call.exchange), parameters_(call.target.parameters), first_ticket_(state.ticket),
-        begun_(around.clock.now()), session_(around.node, client_of(call, permission), std::move(state)) {}
+  SessionCall(const Surroundings& around, const http::Call& call, pb::Request::Kind permission, session::State state,
+              Recovery recovery)
+      : around_(around), exchange_(call.exchange), parameters_(call.target.parameters), recovery_(std::move(recovery)),
+        first_ticket_(state.ticket), begun_(around.clock.now()),
+        session_(around.node, client_of(call, permission), std::move(state)) {}
 
   void start() {
     const Result<OnError> on_error = read_on_error(parameters_);
@@ -121,6 +151,14 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     const Result<> read = on_error ? read_script(exchange_->request, parameters_.transaction, script_)
                                    : fail(on_error.error());
     if (!read) return around_.api.respond_error(*exchange_, 400, read.error().text());
+    session::State& state = session_.state();
+    if (recovery_.idempotency_key && (script_.statements.size() != 1 || state.nesting.open()))
+      return around_.api.respond_error(*exchange_, 400, kKeyNeedsOneStatement);
+    // The client has not seen the response to its BEGIN, and the leader may not have seen the BEGIN yet.
+    if (recovery_.transaction && parameters_.close && script_.statements.empty() && !state.nesting.open()) {
+      state.ticket = recovery_.transaction->text();
+      state.nesting = session::Nesting(std::vector<std::string>());
+    }
     const auto ran = [self = shared_from_this()] { self->ran(); };
     const OnError action = parameters_.close && *on_error == OnError::Stop ? OnError::Rollback : *on_error;
     const Progress progress = script_.statements.empty() && !parameters_.close
@@ -140,10 +178,19 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
             .linearizable_timeout = parameters_.linearizable_timeout,
             .db_timeout = std::max(parameters_.db_timeout, std::chrono::nanoseconds(0)),
             .may_resend = true,
+            .transaction_secret = recovery_.transaction ? recovery_.transaction->secret : "",
+            .once_of = once_of(call),
             .net_thread = thread,
             .on_net_thread = [&server = around_.server,
                               thread](std::function<void()> work) { server.on_net_thread(thread, std::move(work)); },
             .gone = [exchange = exchange_] { return exchange->client_gone(); }};
+  }
+
+  [[nodiscard]] decltype(session::Client::once_of) once_of(const http::Call& call) const {
+    if (!recovery_.idempotency_key) return nullptr;
+    return [user = call.credentials.username, key = *recovery_.idempotency_key](const pb::Request& request) {
+      return http::once_of(user, key, request);
+    };
   }
 
   void ran() {
@@ -152,7 +199,9 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     const bool orphaned = exchange_->client_gone() && session_.state().ticket != first_ticket_;
     if (!parameters_.close && !orphaned) return respond();
     const auto closed = [self = shared_from_this()] {
-      self->report_.rolled_back |= self->session_.take_report().rolled_back;
+      const session::Report report = self->session_.take_report();
+      self->report_.rolled_back |= report.rolled_back;
+      if (report.before_rollback) self->report_.before_rollback = report.before_rollback;
       self->respond();
     };
     if (session_.close(closed) == Progress::Finished) closed();
@@ -180,8 +229,10 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
       const std::optional<Error>& failure = report_.outcomes.front().failure;
       if (const int status = failure ? refusal_status(*failure) : 0; status != 0) {
         exchange_->effect = failure->effect;
-        if (may_lack_memory(*failure)) return around_.api.respond_busy(*exchange_, failure->text());
-        return around_.api.respond_error(*exchange_, status, failure->text());
+        if (status != 503) return around_.api.respond_error(*exchange_, status, failure->text());
+        std::string headers = "X-Rqlite-Cause: " + std::string(command::cause_name(*failure)) + "\r\n";
+        if (may_lack_memory(*failure)) headers += http::kRetryAfter;
+        return around_.api.respond(*exchange_, status, http::kText, failure->text() + "\n", headers);
       }
     }
     if (session_.lost_results()) std::ranges::for_each(report_.outcomes, session::report_if_lost);
@@ -212,10 +263,23 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     out.append(R"(,"offset":)").append(std::to_string(origin.offset));
     out.append(R"(,"length":)").append(std::to_string(script_.statements[i].facts.text.size()));
     if (const session::Outcome& outcome = report_.outcomes[i]; outcome.failed()) {
-      out.append(R"(,"code":")").append(code_of(outcome));
+      out.append(R"(,"code":")").append(code_of(outcome, recovery_));
       out.append(R"(","effect":")").append(effect_name(outcome.effect())).append("\"");
+    } else if (outcome.result.columns.size != 0) {  // RETURNING: the result has only the rows
+      if (outcome.result.affected != 0)
+        out.append(R"(,"rows_affected":)").append(std::to_string(outcome.result.affected));
+      if (outcome.result.rowid) out.append(R"(,"last_insert_id":)").append(std::to_string(*outcome.result.rowid));
     }
     out += '}';
+  }
+
+  // Of a transaction that has ended or could not begin, other than by the client's own statement.
+  [[nodiscard]] std::optional<Error> cause() const {
+    if (report_.lost) return report_.lost->effect == WriteEffect::None ? report_.lost : std::nullopt;
+    if (report_.before_rollback || report_.outcomes.empty()) return report_.before_rollback;
+    const std::optional<Error>& failure = report_.outcomes.back().failure;
+    return failure && command::ends_transaction(failure->code) && failure->effect == WriteEffect::None ? failure
+                                                                                                       : std::nullopt;
   }
 
   void append_state(std::string& out) {
@@ -228,6 +292,8 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
       append_json_string(out, state.aborted);
     }
     if (report_.rolled_back) out += R"(,"rolled_back":true)";
+    if (const std::optional<Error> why = cause())
+      out.append(R"(,"cause":")").append(command::cause_name(*why)).append("\"");
     if (parameters_.timings) {
       out += R"(,"time":)";
       append_json_double(out, std::chrono::duration<double>(around_.clock.now() - begun_).count());
@@ -240,6 +306,7 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
   const Surroundings& around_;
   const std::shared_ptr<http::Exchange> exchange_;
   const http::Parameters parameters_;
+  const Recovery recovery_;
   const std::string first_ticket_;
   const SteadyTime begun_;
   session::Session session_;
@@ -265,24 +332,24 @@ class SessionRoute final : public Part {
  private:
   static void handle(const Surroundings& around, http::Call& call) {
     call.exchange->effect = WriteEffect::None;
-    if (around.node.store_if_open() == nullptr) {
+    const store::Store* const store = around.node.store_if_open();
+    if (store == nullptr) {
       call.exchange->effect = relay::effect_of_refusal(call.exchange->request);
       return around.api.respond_error(*call.exchange, 503, "store not open");
     }
     if (!around.node.supports_sessions()) return around.api.respond_error(*call.exchange, 501, kNotYet);
-    if (call.exchange->request.idempotency_key)
-      return around.api.respond_error(*call.exchange, 400,
-                                      "/db/session does not accept Idempotency-Key; use /db/request");
     if (const std::optional<std::string>& header = call.exchange->request.min_index) {
       const Result<Index> index = http::parse_index(http::kMinIndex, *header);
       if (!index) return around.api.respond_error(*call.exchange, 400, index.error().text());
       call.target.parameters.min_index = std::max(*index, call.target.parameters.min_index);
     }
-    around.api.identify(call, [&around, call](const http::May& may) {
-      call.exchange->on_net_thread([&around, call, permission = session::widest_kind(may)] {
+    const Result<Recovery> read = read_recovery(call, *store);
+    if (!read) return around.api.respond_error(*call.exchange, 400, read.error().text());
+    around.api.identify(call, [&around, call, recovery = *read](const http::May& may) {
+      call.exchange->on_net_thread([&around, call, recovery, permission = session::widest_kind(may)] {
         Result<session::State> state = read_state(call.target.parameters);
         if (!state) return around.api.respond_error(*call.exchange, 400, state.error().text());
-        std::make_shared<SessionCall>(around, call, permission, *std::move(state))->start();
+        std::make_shared<SessionCall>(around, call, permission, *std::move(state), recovery)->start();
       });
     });
   }

@@ -63,6 +63,14 @@ enum class Cause : std::uint8_t {
   ConnectionRefused,  // Unreachable: nothing listens at the address
   NotApplied,         // Timeout: leadership was confirmed, but the node has not applied the entries before the read
   NoDescriptors,      // NoSpace: the process or the system has too many open files
+  Locked,             // Busy: other transactions have held the write lock for too long
+  // Why a transaction was rolled back, with TransactionLost.
+  Failover,    // its leader has changed or stopped
+  Disconnect,  // a request or a response was lost
+  Canceled,    // by an operator
+  Revoked,     // its user has lost access
+  DiskFull,
+  Memory,
 };
 
 struct Error {

@@ -142,6 +142,8 @@ void declare_database(FlagSet& flags, Options& o) {
   flags.duration("tx-timeout", o.tx_timeout, "Roll back a transaction that has been open for this long");
   flags.duration("tx-turn-timeout", o.tx_turn_timeout,
                  "Roll back a transaction that has held the write lock for this long, if another write is waiting");
+  flags.duration("tx-drain-timeout", o.tx_drain_timeout,
+                 "How long a leadership transfer or a shutdown waits for open transactions");
   flags.integer("tx-max-open", o.tx_max_open, "Maximum number of open transactions");
   flags.integer("tx-max-statements", o.tx_max_statements, "Maximum number of statements in a transaction");
   flags.unsigned_integer("tx-max-size", o.tx_max_size, "Maximum size of a transaction's statements, in bytes");

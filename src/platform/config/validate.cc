@@ -157,12 +157,13 @@ Problem check_limits(const Options& o) {
         std::pair("-bootstrap-expect-timeout", o.bootstrap_expect_timeout),
         std::pair("-cluster-connect-timeout", o.cluster_connect_timeout),
         std::pair("-write-queue-timeout", o.write_queue_timeout), std::pair("-tx-timeout", o.tx_timeout),
-        std::pair("-tx-turn-timeout", o.tx_turn_timeout), std::pair("-write-timeout", o.write_timeout),
-        std::pair("-raft-heartbeat-timeout", o.raft_heartbeat_timeout),
+        std::pair("-tx-turn-timeout", o.tx_turn_timeout), std::pair("-tx-drain-timeout", o.tx_drain_timeout),
+        std::pair("-write-timeout", o.write_timeout), std::pair("-raft-heartbeat-timeout", o.raft_heartbeat_timeout),
         std::pair("-raft-election-timeout", o.raft_election_timeout)})
     if (value > kLongest) return std::string(name) + " must be at most " + go_duration_text(kLongest);
   if (o.tx_timeout.count() <= 0) return "-tx-timeout must be positive";
   if (o.tx_turn_timeout.count() <= 0) return "-tx-turn-timeout must be positive";
+  if (o.tx_drain_timeout.count() < 0) return "-tx-drain-timeout must not be negative";
   if (o.memory_limit != 0 && o.memory_limit < 64u << 20)
     return "-memory-limit must be at least 64MiB; a number without a unit means bytes";
   if (o.tx_max_size == 0) return "-tx-max-size must be positive";

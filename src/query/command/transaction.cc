@@ -13,6 +13,36 @@ constexpr std::string_view kDigits = "0123456789abcdef";
 
 }  // namespace
 
+Cause rollback_cause(const Error& error) {
+  if (ends_transaction(error.code)) return error.cause;
+  if (error.code == Errc::NoSpace && error.cause != Cause::NoDescriptors) return Cause::DiskFull;
+  const bool lost_leader = awaits_leader(error.code) || error.code == Errc::LeadershipLost ||
+                           error.code == Errc::NotOpen || error.code == Errc::Closed;
+  return lost_leader ? Cause::Failover : Cause::Unspecified;
+}
+
+std::string_view cause_name(const Error& error) {
+  if (error.code == Errc::TransactionTimeout) return "timeout";
+  if (error.code == Errc::TransactionConflict) return "conflict";
+  if (error.code != Errc::TransactionLost) return error.cause == Cause::Locked ? "locked" : "unavailable";
+  switch (error.cause) {
+    case Cause::Failover:
+      return "failover";
+    case Cause::Disconnect:
+      return "disconnect";
+    case Cause::Canceled:
+      return "canceled";
+    case Cause::Revoked:
+      return "revoked";
+    case Cause::DiskFull:
+      return "disk_full";
+    case Cause::Memory:
+      return "memory";
+    default:
+      return "other";
+  }
+}
+
 Ticket Ticket::make(Rng& rng, Index applied) { return {.secret = random_bytes16(rng), .since = applied}; }
 
 std::string Ticket::text() const { return hex_of(secret) + "-" + std::to_string(since.value); }

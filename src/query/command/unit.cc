@@ -5,7 +5,7 @@ namespace rq::command {
 Fate fate_of(const Outcome& outcome) {
   if (outcome.error.empty() && !outcome.other_request) return Fate::Done;
   if (outcome.error == kRefused) return Fate::Refused;
-  if (outcome.error == kNeverDone) return Fate::NeverDone;
+  if (outcome.error == kNeverDone || outcome.error == kWasCanceled) return Fate::NeverDone;
   if (outcome.error == kForgotten) return Fate::Forgotten;
   return Fate::Failed;
 }

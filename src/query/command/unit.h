@@ -20,6 +20,7 @@ Fate fate_of(const Outcome& outcome);
 inline constexpr const char* kRefused =
     "the transaction met another state than it had seen: nothing was done, run it again";
 inline constexpr const char* kNeverDone = "the transaction was not committed: nothing was done, run it again";
+inline constexpr const char* kWasCanceled = "the transaction was canceled and rolled back";  // Fate::NeverDone
 inline constexpr const char* kForgotten =
     "whether the transaction was committed is not known any more: it was asked too late";
 

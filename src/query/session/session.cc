@@ -117,7 +117,7 @@ class Session::Call final : public SqlCall {
 
 Session::Session(Backend& backend, Client client, State state)
     : backend_(backend), client_(std::move(client)), state_(std::move(state)),
-      resent_ticket_(client_.may_resend ? state_.ticket : std::string()) {}
+      unused_secret_(client_.transaction_secret), resent_ticket_(client_.may_resend ? state_.ticket : std::string()) {}
 
 // ---- from step to step
 
@@ -218,6 +218,11 @@ Session::Progress Session::send() {
   call->linearizable_timeout = client_.linearizable_timeout;
   call->net_thread = client_.net_thread;
   call->transaction = {.ticket = step_.ticket, .counters = state_.counters};
+  if (step_.mode == Mode::Begin) call->transaction.secret = std::exchange(unused_secret_, {});
+  // A second VACUUM does no harm, and it cannot share a transaction with its record.
+  if (client_.once_of && call->request.session().writes() && step_.mode == Mode::Autocommit &&
+      rest().front().facts.verb != Verb::Vacuum)
+    *call->request.mutable_once() = client_.once_of(call->request);
   call->open = may_have_ended_before();
   call->asks = step_.asks;
   meeting_.arrange();
@@ -322,6 +327,7 @@ void Session::take_reply() {
   }
   if (step_.count == 0) {  // nobody else has the ticket: at worst it times out
     if (reply.failure && reply.failure->effect != WriteEffect::None) report_.rolled_back = false;
+    report_.before_rollback = std::move(reply.failure);
     return state_.end_transaction();
   }
   if (reply.failure) return take_failure(*reply.failure);
@@ -354,7 +360,10 @@ void Session::take_failure(const Error& error) {
   }
   if (error.effect != WriteEffect::None) return take_doubt(error);
   // Even if it has not reached the leader, nobody will commit the transaction. After Busy another request still may.
-  if (step_.mode == Mode::End && rest().front().kind == Kind::Rollback && error.code != Errc::Busy) return record({});
+  if (step_.mode == Mode::End && rest().front().kind == Kind::Rollback && error.code != Errc::Busy) {
+    report_.before_rollback = error;
+    return record({});
+  }
   if (!command::ends_transaction(error.code)) return record({.failure = error});
   if (error.code == Errc::TransactionConflict) return take_conflict(error);
   lose(step_.asks && state_.aborted != kInDoubt ? without_effect(error.code, state_.aborted) : error);

@@ -41,7 +41,10 @@ struct Client {
   bool sees_autocommit = true;
   // The client may have sent these statements before, with the same state, and so have committed its transaction.
   bool may_resend = false;
-  bool ends_later = false;  // a later call for the same request ends the transaction
+  bool ends_later = false;         // a later call for the same request ends the transaction
+  std::string transaction_secret;  // SqlTransaction::secret of the first interactive transaction that is opened
+  // Makes a write outside of a transaction idempotent. May be null; only for a call with one statement.
+  std::function<pb::Once(const pb::Request&)> once_of;
   unsigned net_thread = 0;
   std::function<void(std::function<void()>)> on_net_thread;
   std::function<bool()> gone;  // may be null
@@ -76,7 +79,8 @@ struct Report {
   bool rolled_back = false;       // a transaction was rolled back, and not by a ROLLBACK among the statements
   // The node reported that the transaction is gone, or that it may have been committed.
   std::optional<Error> lost;
-  std::uint64_t raft_index = 0;  // of the last write
+  std::uint64_t raft_index = 0;          // of the last write
+  std::optional<Error> before_rollback;  // why a rollback found no open transaction
 };
 
 enum class OnError : std::uint8_t {
@@ -146,6 +150,7 @@ class Session {
   Backend& backend_;
   const Client client_;
   State state_;
+  std::string unused_secret_;  // Client::transaction_secret
   std::string resent_ticket_;  // Client::may_resend: until the node has shown that this transaction is still open
 
   // The results of all requests. In one rope, many of them need no more memory or files than a single large one.

@@ -48,7 +48,9 @@ Additions::Additions(Connection& connection)
       alter_([&connection](const AlterColumn& alter) { return alter_column(connection, alter); }),
       function_sql_(connection) {
   for (const std::span<const Function> functions : {text_functions(), vector_functions()})
-    for (const Function& function : functions) registrations_.push_back({&function, this});
+    for (const Function& function : functions)
+      registrations_.push_back({&function, this, Offer::WithoutHashesAndStatistics});
+  for (const Function& function : hash_functions()) registrations_.push_back({&function, this, Offer::All});
 }
 
 Result<> Additions::load_extensions(const ExtensionSet& set) {
@@ -62,22 +64,24 @@ Result<> Additions::load_extensions(const ExtensionSet& set) {
   return loaded;
 }
 
-void Additions::offer(bool on) {
+void Additions::offer(Offer offer) {
   // SQLite resolves the functions of a schema while it reads it.
   constexpr const char* kForgetSchema = "PRAGMA writable_schema=RESET";
-  offered_ = on;
+  const bool on = offer != Offer::Nothing;
+  offered_ = offer;
+  withholds_ = false;
   connection_.clear_cache();
-  register_functions(on, on);
+  register_functions();
   if (!extension_top_k_) offer_top_k(connection_, on);
   (void)connection_.run(kForgetSchema);
   const Result<> read = on ? connection_.run("SELECT 1 FROM sqlite_schema WHERE 0") : Result<>();
   withholds_ = !read && read.error().code == Errc::Corrupt;  // other errors are met again by the next statement
-  if (withholds_) register_functions(true, false);
+  if (withholds_) register_functions();
 }
 
 Result<std::optional<Additions::Replacement>> Additions::replacement(std::string_view sql, bool accepted) {
   advice_ = accepted ? std::string_view() : advice_for(sql, sqlite3_error_offset(connection_.handle()));
-  if (!offered_) return std::nullopt;
+  if (offered_ == Offer::Nothing) return std::nullopt;
   if (!accepted) {
     const std::optional<AlterColumn> alter = parse_alter_column(sql);
     if (!alter) return std::nullopt;
@@ -102,25 +106,33 @@ int Additions::step_alter(const AlterColumn& alter) {
 
 // Of SQLite's own functions only FTS4's optimize() writes.
 bool Additions::may_run_sql(std::string_view function) const {
-  return offered_ && (function == "optimize" || extension_functions_.contains(function));
+  return offered_ != Offer::Nothing && (function == "optimize" || extension_functions_.contains(function));
 }
 
 // Each takes any number of arguments and counts them when it is called: SQLite cannot read a schema that calls a known
 // function with another number, and a database from elsewhere may mean another function by the name.
-void Additions::register_functions(bool deterministic, bool others) {
+void Additions::register_functions() {
   for (Registration& registration : registrations_) {
     const Function& function = *registration.function;
     if (extension_functions_.contains(function.name)) continue;
     const int flags = SQLITE_UTF8 | SQLITE_INNOCUOUS | (function.deterministic ? SQLITE_DETERMINISTIC : 0);
-    const bool on = function.deterministic ? deterministic : others;
+    const bool on = offered_ >= registration.needs && (function.deterministic || !withholds_);
     sqlite3_create_function_v2(connection_.handle(), function.name, -1, flags, &registration, on ? call : nullptr,
                                nullptr, nullptr, nullptr);
     rq_own_functions(connection_.handle(), &registration);
   }
+  for (const Aggregate& aggregate : statistics_functions()) {
+    if (extension_functions_.contains(aggregate.name)) continue;
+    const Aggregate callbacks = offered_ == Offer::All ? aggregate : Aggregate();
+    sqlite3_create_window_function(connection_.handle(), aggregate.name, 1,
+                                   SQLITE_UTF8 | SQLITE_INNOCUOUS | SQLITE_DETERMINISTIC, &offered_, callbacks.add,
+                                   callbacks.result, callbacks.result, callbacks.remove, nullptr);
+  }
+  rq_own_functions(connection_.handle(), &offered_);
 }
 
 void Additions::call(sqlite3_context* context, int count, sqlite3_value** values) {
-  const auto& [function, additions] = *static_cast<const Registration*>(sqlite3_user_data(context));
+  const auto& [function, additions, needs] = *static_cast<const Registration*>(sqlite3_user_data(context));
   const FunctionCall call{context, {values, static_cast<std::size_t>(count)}, additions->random_};
   if (call.arguments.size() < function->arguments_min || call.arguments.size() > function->arguments_max)
     return call.return_error(std::string("wrong number of arguments to function ") + function->name + "()");

@@ -7,6 +7,7 @@
 // Threads: the connection's.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <optional>
 #include <set>
@@ -29,9 +30,10 @@ class Additions {
 
   // load_extensions() of sql/extensions.h, noting which names they define. Before offer().
   Result<> load_extensions(const ExtensionSet& set);
+  enum class Offer : std::uint8_t { Nothing, WithoutHashesAndStatistics, All };
   // While no statement is running. Empties the statement cache and reloads the schema.
-  void offer(bool on);
-  bool offered() const { return offered_; }
+  void offer(Offer offer);
+  Offer offered() const { return offered_; }
   // A schema from elsewhere may call a function named like one of our non-deterministic ones where SQLite forbids
   // those, and could not be read with it. Then offer() has left these functions out, and should be called again after
   // the schema has changed.
@@ -61,10 +63,11 @@ class Additions {
   struct Registration {
     const Function* function;
     Additions* additions;
+    Offer needs;
   };
   static void call(sqlite3_context* context, int count, sqlite3_value** values);
   int step_alter(const AlterColumn& alter);
-  void register_functions(bool deterministic, bool others);
+  void register_functions();
 
   Connection& connection_;
   RandomBytes random_;
@@ -74,7 +77,8 @@ class Additions {
   std::vector<Registration> registrations_;  // SQLite points at them
   std::set<std::string, std::less<>> extension_functions_;
   bool extension_top_k_ = false;
-  bool offered_ = false, withholds_ = false;
+  Offer offered_ = Offer::Nothing;
+  bool withholds_ = false;
 };
 
 }  // namespace rq::sql

@@ -84,10 +84,39 @@ TEST(Functions, OnlyDeterministicOnesMayStandInAnIndex) {
             "error: non-deterministic functions prohibited in index expressions");
 }
 
+// The digests are those of RFC 1321 and of NIST's examples for FIPS 180.
+TEST(Functions, Hashes) {
+  expect_values({
+      {"md5('abc'), md5(x'616263') = md5('abc'), md5(NULL)", "'900150983cd24fb0d6963f7d28e17f72',1,NULL"},
+      {"md5(''), md5(x'') = md5(''), md5(12) = md5('12')", "'d41d8cd98f00b204e9800998ecf8427e',1,1"},
+      {"sha1('abc')", "'a9993e364706816aba3e25717850c26c9cd0d89d'"},
+      {"sha224('abc')", "'23097d223405d8228642a477bda255b32aadbce4bda0b3f7e36c9da7'"},
+      {"sha256('abc')", "'ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad'"},
+      {"substr(sha384('abc'), 1, 16), length(sha384('abc'))", "'cb00753f45a35e8b',96"},
+      {"substr(sha512('abc'), 1, 16), length(sha512('abc'))", "'ddaf35a193617aba',128"},
+  });
+}
+
+TEST(Functions, Statistics) {
+  const std::string all = "var_pop(column1), var_samp(column1), stddev_samp(column1), stddev_pop(column1) > 0.8 FROM ";
+  expect_values({
+      {all + "(VALUES (1), (NULL), ('2'), (3.0))", "0.66666666666666663,1.0,1.0,1"},
+      {all + "(VALUES (9223372036854775807), (9223372036854775806), (9223372036854775805))",
+       "0.66666666666666663,1.0,1.0,1"},
+      {all + "(VALUES (7))", "0.0,NULL,NULL,0"},
+      {all + "(VALUES (7)) WHERE 0", "NULL,NULL,NULL,NULL"},
+      {"var_samp(column1) OVER (ROWS 1 PRECEDING) FROM (VALUES (1e15), (9e999), (1), (3), (7))",
+       "NULL\nNULL\nNULL\n2.0\n8.0"},
+      {"stddev_pop(column1) OVER (ROWS 1 PRECEDING) = column2 FROM "
+       "(VALUES (1e300, 0), (-1e300, 1e300), (10, 5e299), (-20.5, 15.25), (5e-324, 10.25))",
+       "1\n1\n1\n1\n1"},
+  });
+}
+
 TEST(Additions, CanBeWithdrawn) {
   test::Database db;
   EXPECT_EQ(db.rows("SELECT soundex('a')"), "'A000'");
-  db->additions().offer(false);
+  db->additions().offer(Additions::Offer::Nothing);
   EXPECT_EQ(db.rows("SELECT soundex('a')"), "error: no such function: soundex");
 }
 

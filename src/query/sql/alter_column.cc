@@ -182,7 +182,7 @@ Step<Shape> try_definition(Connection& like, const std::string& create_table, co
   sqlite3_db_config(like.handle(), SQLITE_DBCONFIG_TRUSTED_SCHEMA, -1, &trusted);
   sqlite3_db_config(trial.handle(), SQLITE_DBCONFIG_TRUSTED_SCHEMA, trusted, nullptr);
   rq_trust_functions(trial.handle());
-  trial.additions().offer(true);
+  trial.additions().offer(Additions::Offer::All);
   trial.set_authorizer(&authorizer);
   RQ_CHECK(query(trial, create_table));
   return shape_of(trial, alter);

@@ -219,7 +219,7 @@ Result<> Connection::configure(Purpose purpose, const OpenOptions& options) {
       static std::atomic<bool> told{false};
       if (!told.exchange(true)) log::warn("store", loaded.error().detail + " (on a read-only connection)");
     }
-    additions_->offer(true);
+    additions_->offer(Additions::Offer::All);
     return run(pragmas.c_str());
   }
   if (extensions_->files.empty()) return {};

@@ -44,5 +44,16 @@ struct Function {
 
 std::span<const Function> text_functions();    // regular expressions, soundex, UUIDs
 std::span<const Function> vector_functions();  // sql/vectors.h
+std::span<const Function> hash_functions();    // MD5 and SHA
+
+// An aggregate function of one argument, which is also a window function.
+struct Aggregate {
+  const char* name = nullptr;
+  void (*add)(sqlite3_context*, int, sqlite3_value**) = nullptr;
+  void (*remove)(sqlite3_context*, int, sqlite3_value**) = nullptr;
+  void (*result)(sqlite3_context*) = nullptr;
+};
+
+std::span<const Aggregate> statistics_functions();  // variance and standard deviation
 
 }  // namespace rq::sql

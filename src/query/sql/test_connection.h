@@ -13,7 +13,7 @@ namespace rq::sql::test {
 class Database {
  public:
   Database() : connection_(*Connection::open(Purpose::Writer, {.path = ":memory:"})) {
-    connection_->additions().offer(true);
+    connection_->additions().offer(Additions::Offer::All);
   }
   Connection* operator->() const { return connection_.get(); }
   Connection& operator*() const { return *connection_; }

@@ -124,8 +124,7 @@ void Procedure::let_another_copy_try() const {
   for (const RaftId voter : node.view().conf().voters)
     if (voter != node.identity().raft_id) others.push_back(voter);
   if (others.empty()) return;
-  context_.store.transfer_leadership(others[SystemRng().next() % others.size()],
-                                     node.clock().now() + std::chrono::seconds(2),
+  context_.store.transfer_leadership(others[SystemRng().next() % others.size()], std::chrono::seconds(2),
                                      [](const Result<>& /*transferred*/) {});
 }
 

@@ -44,6 +44,19 @@ TEST(Additions, EarlierApplyRulesHaveTheErrorsOfSqlite) {
   for (const auto& [sql, text] : refused) EXPECT_EQ(rig.run(execute({sql})).find("error"), std::string::npos) << sql;
 }
 
+TEST(Additions, HashesAndStatisticsNeedTheirFeatureVersion) {
+  test::Rig rig;
+  rig.options().apply_rules = kHashesAndStatistics - 1;
+  rig.open();
+  rig.apply({execute({"CREATE TABLE t(v)"})});
+  const auto call = [&rig](const std::string& name) {
+    return rig.run(execute({"INSERT INTO t SELECT " + name + "(1)"}));
+  };
+  for (const std::string name : {"sha256", "var_pop"}) EXPECT_EQ(call(name), error("no such function: " + name));
+  raise_rules(rig, kHashesAndStatistics);
+  for (const std::string name : {"sha256", "var_pop"}) EXPECT_EQ(call(name).find("error"), std::string::npos);
+}
+
 TEST(Additions, UuidsComeFromTheSeedAndTheTimeOfTheEntry) {
   test::Rig one, other;
   for (test::Rig* rig : {&one, &other}) {

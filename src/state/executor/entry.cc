@@ -18,6 +18,9 @@ namespace {
 constexpr std::size_t kRefusedMax = 16;  // proposals whose end fails: each runs the entry once more
 // statements of a request that roll back the transaction: each runs the entry once more
 constexpr int kUndoneMax = 1000;
+constexpr const char* kResponseNotStored =
+    "the response is too large to be stored for an Idempotency-Key, so the statement was rolled back; run it in a "
+    "transaction";
 
 }  // namespace
 
@@ -160,8 +163,14 @@ Result<bool> SqlExecutor::run_requests(const raft::Group& group, EntryRun& run) 
     RQ_TRY(const bool whole, run_request(group, run, i));
     space_.in_request = false;
     if (!whole) return false;
+    const pb::Request& request = proposals_[i]->request();
+    // A retry could not get the response, so the request must not take effect.
+    if (once && stores_session(request, position_.registers) && once_->is_too_long(outcome)) {
+      run.refused[static_cast<std::uint32_t>(i)] = {.code = command::kResultTooLarge, .message = kResponseNotStored};
+      return false;
+    }
     RQ_CHECK(check_space(*run.supervised));
-    if (once) once_->add(proposals_[i]->request().once(), outcome);
+    if (once) once_->add(request, outcome);
   }
   return true;
 }
@@ -217,7 +226,8 @@ Result<RequestRun::End> SqlExecutor::run_unit(const raft::Group& group, EntryRun
   const pb::Unit& unit = request.unit();
   if (unit.term() != group.term.value || !request.transaction() || unit.steps_size() != request.statements_size()) {
     const bool forgotten = unit.term() == 0 && once_ && !once_->reaches_back_to(Index{unit.since()});
-    outcome.error = forgotten ? command::kForgotten : command::kNeverDone;
+    const bool canceled = unit.canceled() && apply_rules(position_.registers) >= kRecordedCancels;
+    outcome.error = canceled ? command::kWasCanceled : forgotten ? command::kForgotten : command::kNeverDone;
     return RequestRun::End::Done;
   }
   if (!unit.previous().empty() && apply_rules(position_.registers) >= kChainedUnits) {
@@ -338,7 +348,7 @@ Result<> SqlExecutor::remember_refusal(const raft::Group& group, Position& next)
       if (known)
         outcomes_[i] = *std::move(known);
       else
-        once_->add(once, outcomes_[i]);
+        once_->add(proposals_[i]->request(), outcomes_[i]);
     }
     RQ_CHECK(once_->write());
     return commit(next);

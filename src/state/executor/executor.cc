@@ -188,16 +188,39 @@ Result<bool> SqlExecutor::holds(Index index) {
   return false;
 }
 
+// Waiters for the writes that this member has forwarded; empty if the entry has none.
+std::vector<std::shared_ptr<raft::Waiter>> SqlExecutor::watchers() const {
+  std::vector<std::shared_ptr<raft::Waiter>> found;
+  for (std::size_t i = 0; options_.forwarded != nullptr && i < proposals_.size(); ++i) {
+    const pb::Request& request = proposals_[i]->request();
+    if (request.tag() == 0 || request.read_only()) continue;
+    if (std::shared_ptr<raft::Waiter> watch = options_.forwarded->find(request.tag())) {
+      found.resize(proposals_.size());
+      found[i] = std::move(watch);
+    }
+  }
+  return found;
+}
+
 Result<> SqlExecutor::apply(const raft::Group& group) {
   RQ_ASSERT(group.waiters.empty() || group.waiters.size() == group.proposals.size());
   if (interruption_.canceled()) return fail(Errc::Canceled);
   RQ_TRY(const bool there, holds(group.index));
+  if (options_.forwarded != nullptr && (there || skips_.contains(group.index))) options_.forwarded->note_gap();
   if (there) {
     for (const auto& waiter : group.waiters)
       if (waiter) waiter->failed({Errc::LeadershipLost, {}});
     return {};
   }
   RQ_CHECK(decode(group));
+  if (!group.waiters.empty()) return apply_decoded(group);
+  const std::vector<std::shared_ptr<raft::Waiter>> waiters = watchers();
+  raft::Group watched = group;
+  watched.waiters = waiters;
+  return apply_decoded(watched);
+}
+
+Result<> SqlExecutor::apply_decoded(const raft::Group& group) {
   bool passed_over = skips_.erase(group.index) != 0;
   const Work todo = work();
   SupervisedRun supervised(group.supervisor, proposals_, interruption_);

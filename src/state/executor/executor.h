@@ -38,6 +38,7 @@
 #include "base/clock.h"
 #include "base/result.h"
 #include "base/types.h"
+#include "executor/forwarded_writes.h"
 #include "executor/listener.h"
 #include "executor/space.h"
 #include "io/disk.h"
@@ -85,6 +86,7 @@ struct Options {
   OnceLimits once;                           // others than these: for tests
   Readers* readers = nullptr;                // who else reads the database; null: nobody
   Space* space = nullptr;                    // null: writes are not checked against the free space
+  ForwardedWrites* forwarded = nullptr;      // null: this member forwards no writes
   Listener* listener = nullptr;              // who hears what entries did; null: nobody
   sql::EncoderChoice encoders = nullptr;     // for responses only: stored ones are always JSON
 };

@@ -24,12 +24,6 @@ std::string_view bytes_of(sqlite3_stmt* statement, int column) {
   return {static_cast<const char*>(bytes), static_cast<std::size_t>(sqlite3_column_bytes(statement, column))};
 }
 
-bool is_too_long(const command::Outcome& outcome, std::size_t bytes_max) {
-  for (std::size_t i = 0; outcome.failed != 0 && i < outcome.tallies.size(); ++i)
-    if (outcome.tallies[i].too_long) return true;
-  return command::results_size(outcome) + outcome.error.size() > bytes_max;
-}
-
 }  // namespace
 
 // The name is one of SQLite's own, which nobody else may write to; and foreign keys that clients point at the table
@@ -166,6 +160,7 @@ command::Outcome OnceTable::answer(const OnceRecord& record, const pb::Once& onc
   } else {
     outcome.results = record.results;
     outcome.error = record.error;
+    if (record.kind == OnceRecord::Kind::Session) take_session_details(record.details, outcome);
     // The record does not say whether its SQL string had committed something before BEGIN.
     if (record.error != fixed_text(Errc::OpenTransaction)) outcome.error_effect = WriteEffect::None;
   }
@@ -221,18 +216,34 @@ Result<std::optional<command::Outcome>> OnceTable::find_in(std::int64_t row, con
   return known;
 }
 
-void OnceTable::add(const pb::Once& once, const command::Outcome& outcome) {
+bool stores_session(const pb::Request& request, const ledger::Registers& registers) {
+  return request.has_session() && !request.has_unit() && apply_rules(registers) >= kIdempotentSessions;
+}
+
+bool OnceTable::is_too_long(const command::Outcome& outcome) const {
+  for (std::size_t i = 0; outcome.failed != 0 && i < outcome.tallies.size(); ++i)
+    if (outcome.tallies[i].too_long) return true;
+  return command::results_size(outcome) + outcome.error.size() > limits_.answer_bytes;
+}
+
+void OnceTable::add(const pb::Request& request, const command::Outcome& outcome) {
+  const pb::Once& once = request.once();
+  std::string details;
   OnceRecord record{.key = OnceHash::of(once.key()), .digest = OnceHash::of(once.digest())};
   if (once.batch() != 0) {
     record.kind = OnceRecord::Kind::Batch;
     record.batch = once.batch();
     record.age_ms = new_age_ms_;
-  } else if (is_too_long(outcome, limits_.answer_bytes)) {
+  } else if (is_too_long(outcome)) {
     record.kind = OnceRecord::Kind::Done;
   } else {
     RQ_ASSERT(outcome.spilled.empty());
     record.results = outcome.results;
     record.error = outcome.error;
+    if (stores_session(request, writer_.settings())) {
+      record.kind = OnceRecord::Kind::Session;
+      record.details = details = session_details(outcome);
+    }
     shorten(record);
   }
   new_.add(record.key.first, row_.size());

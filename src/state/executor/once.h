@@ -33,6 +33,9 @@
 
 namespace rq::executor {
 
+// Whether the record of this idempotent request has all that a session needs: error codes, row counts and counters.
+bool stores_session(const pb::Request& request, const ledger::Registers& registers);
+
 class OnceTable {
  public:
   // `writer` must outlive it.
@@ -46,7 +49,8 @@ class OnceTable {
   // nullopt: it is new.
   Result<std::optional<command::Outcome>> find(const pb::Once& once);
   // Results that are too long, or say so (command::Tally), are stored as "done". Others must not be spilled.
-  void add(const pb::Once& once, const command::Outcome& outcome);
+  void add(const pb::Request& request, const command::Outcome& outcome);
+  bool is_too_long(const command::Outcome& outcome) const;
   // Whether nothing was forgotten yet of what entries behind this one did.
   bool reaches_back_to(Index entry) const;
   // Writes the entry's row, within its transaction. The registers stay as they are.

@@ -74,6 +74,8 @@ bool take_rest(std::string_view& in, OnceRecord& record) {
   switch (record.kind) {
     case OnceRecord::Kind::Answer:
       return take(in, record.digest) && take(in, record.results) && take(in, record.error);
+    case OnceRecord::Kind::Session:
+      return take(in, record.digest) && take(in, record.results) && take(in, record.error) && take(in, record.details);
     case OnceRecord::Kind::Done:
       return take(in, record.digest);
     case OnceRecord::Kind::Batch:
@@ -84,7 +86,65 @@ bool take_rest(std::string_view& in, OnceRecord& record) {
   return false;
 }
 
+enum StatementFlag : std::uint8_t { HasRows = 1, HasRowid = 2, Failed = 4, TookEffect = 8 };
+
+void put_statement(std::string& out, const command::StatementResult& statement) {
+  const int flags = (statement.columns.size != 0 ? HasRows : 0) | (statement.rowid ? HasRowid : 0) |
+                    (statement.error ? Failed : 0) | (statement.error && statement.error->took_effect ? TookEffect : 0);
+  put(out, static_cast<std::uint8_t>(flags));
+  put_short(out, static_cast<std::int64_t>(statement.encoded.size));
+  put_short(out, statement.affected);
+  if (statement.rowid) put_short(out, *statement.rowid);
+  if (statement.error) put_short(out, statement.error->code);
+}
+
+// `rest`: the results from this statement's on. The message of an error is only in them.
+std::optional<command::StatementResult> take_statement(std::string_view& in, command::Span rest) {
+  std::uint8_t flags = 0;
+  std::int64_t size = 0, rowid = 0, code = 0;
+  command::StatementResult statement;
+  if (!take(in, flags) || !take_short(in, size) || static_cast<std::uint64_t>(size) > rest.size ||
+      !take_short(in, statement.affected) || ((flags & HasRowid) != 0 && !take_short(in, rowid)) ||
+      ((flags & Failed) != 0 && !take_short(in, code)))
+    return std::nullopt;
+  statement.encoded = {rest.begin, static_cast<std::size_t>(size)};
+  if ((flags & HasRows) != 0) statement.columns = statement.encoded;
+  if ((flags & HasRowid) != 0) statement.rowid = rowid;
+  if ((flags & Failed) != 0)
+    statement.error = {.code = static_cast<int>(code), .took_effect = (flags & TookEffect) != 0};
+  return statement;
+}
+
 }  // namespace
+
+std::string session_details(const command::Outcome& outcome) {
+  std::string out;
+  put_short(out, outcome.error_code);
+  put(out, static_cast<std::uint8_t>(outcome.counters ? 1 : 0));
+  if (const std::optional<command::Counters>& counters = outcome.counters)
+    for (const std::int64_t counter : {counters->last_insert_rowid, counters->changes, counters->total_changes})
+      put_short(out, counter);
+  for (const command::StatementResult& statement : outcome.statements) put_statement(out, statement);
+  return out;
+}
+
+void take_session_details(std::string_view details, command::Outcome& outcome) {
+  std::int64_t code = 0;
+  std::uint8_t has_counters = 0;
+  if (!take_short(details, code) || !take(details, has_counters)) return;
+  outcome.error_code = static_cast<int>(code);
+  if (has_counters != 0) {
+    command::Counters& counters = outcome.counters.emplace();
+    for (std::int64_t* const counter : {&counters.last_insert_rowid, &counters.changes, &counters.total_changes})
+      if (!take_short(details, *counter)) return;
+  }
+  for (std::size_t at = 0; at < outcome.results.size();) {
+    std::optional<command::StatementResult> statement = take_statement(details, {at, outcome.results.size() - at});
+    if (!statement) return;
+    at += statement->encoded.size + 1;  // and a comma
+    command::add_description(outcome, *std::move(statement));
+  }
+}
 
 std::string changes_text(std::int64_t last_insert_id, std::int64_t rows_affected) {
   std::string text(kId);
@@ -110,6 +170,11 @@ void append(std::string& row, const OnceRecord& record) {
       put(row, record.digest);
       put(row, record.results);
       return put(row, record.error);
+    case OnceRecord::Kind::Session:
+      put(row, record.digest);
+      put(row, record.results);
+      put(row, record.error);
+      return put(row, record.details);
     case OnceRecord::Kind::Done:
       return put(row, record.digest);
     case OnceRecord::Kind::Batch:

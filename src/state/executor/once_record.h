@@ -8,6 +8,8 @@
 #include <string>
 #include <string_view>
 
+#include "command/outcome.h"
+
 namespace rq::executor {
 
 // 16 bytes, a hash: of whose key it is, or of what was asked for.
@@ -30,10 +32,12 @@ struct OnceRecord {
     Done = 2,     // its answer was too long
     Batch = 3,    // the last one of a queue
     Changes = 4,  // an answer that most writes have: it takes a tenth of the room
+    Session = 5,  // an Answer with `details`
   } kind = Kind::Answer;
   OnceHash key;
   OnceHash digest;                                     // Answer, Done: of the request
   std::string_view results, error;                     // Answer: as in command::Outcome
+  std::string_view details;                            // Session: session_details()
   std::int64_t last_insert_id = 0, rows_affected = 0;  // Changes
   std::uint64_t batch = 0;                             // Batch: its number,
   std::int64_t age_ms = 0;                             // and when it was applied, as OnceTable counts time
@@ -43,6 +47,11 @@ struct OnceRecord {
 std::string changes_text(std::int64_t last_insert_id, std::int64_t rows_affected);
 // Makes an Answer without an error, whose results are such a text, Changes.
 void shorten(OnceRecord& record);
+
+// The fields of an outcome that only a session reads.
+std::string session_details(const command::Outcome& outcome);
+// Adds them to an outcome that has its results. It stops at anything that does not fit these.
+void take_session_details(std::string_view details, command::Outcome& outcome);
 
 void append(std::string& row, const OnceRecord& record);
 // Takes the first record off `row`, into which its texts point. nullopt: that is none.

@@ -16,6 +16,7 @@
 #include "command/counters.h"
 #include "command/render.h"
 #include "command/unit.h"
+#include "executor/once.h"
 #include "executor/settings.h"
 #include "executor/supervised_run.h"
 #include "sql/additions.h"
@@ -38,7 +39,8 @@ constexpr const char* kOptimize = "PRAGMA optimize(0x10012)";
 
 // A stored response must be the same on all nodes, whichever encoders they have.
 sql::Format stored_format(const EntryRun& entry, const pb::Request& request, RequestRun::Answer answer) {
-  sql::Format format{.render = request.render() & ~static_cast<std::uint32_t>(command::kTimings)};
+  sql::Format format{.render = request.render() & ~static_cast<std::uint32_t>(command::kTimings),
+                     .describes = stores_session(request, entry.writer.settings())};
   // Under older rules, the error for a result above 1 GiB or for a late value that cannot be encoded is stored. So
   // every node has to encode and count all rows, whatever its disk can take.
   const bool bounded = apply_rules(entry.writer.settings()) >= kBoundedResponses;

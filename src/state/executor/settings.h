@@ -65,7 +65,8 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //   9: a VACUUM among other statements is deferred; pb::Request.keep_rowids; pb::Statement.packed_parameters.
 //  10: a stopped statement ends the user's transaction; a table rebuild must not change child rows (rebuild.h).
 //  11: a write that does not fit on the disks is stopped; idempotency records do not count toward the quota.
-inline constexpr std::uint32_t kNewestApplyRules = 11;
+//  12: hash and statistics functions; idempotent requests of sessions; pb::Unit.canceled; pb::SqlRequest.term.
+inline constexpr std::uint32_t kNewestApplyRules = 12;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
 
@@ -92,6 +93,10 @@ inline constexpr std::uint32_t kStopEndsTransaction = 10;  // the first where no
 inline constexpr std::uint32_t kGuardedRebuilds = 10;      // the first with rebuild.h
 inline constexpr std::uint32_t kDiskStops = 11;            // the first that knows raft::Stop::Reason::Disk
 inline constexpr std::uint32_t kRecordsBeyondQuota = 11;   // the first where sqlite_rq_once extends the quota
+inline constexpr std::uint32_t kHashesAndStatistics = 12;  // the first with these functions
+inline constexpr std::uint32_t kIdempotentSessions = 12;   // the first that stores the outcome of a session's request
+inline constexpr std::uint32_t kRecordedCancels = 12;      // the first that knows pb::Unit.canceled
+inline constexpr std::uint32_t kWritesBoundToTerm = 12;    // the first whose leaders all honor pb::SqlRequest.term
 
 // The size in bytes beyond which the database does not grow; 0: no limit. Only pb::Proposal.quota changes it. It is
 // independent of PRAGMA max_page_count, and the lower of the two limits applies.

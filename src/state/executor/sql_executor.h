@@ -109,6 +109,8 @@ class SqlExecutor final : public Executor {
   void learn_poison();
   Result<bool> holds(Index index);
   Result<> decode(const raft::Group& group);
+  std::vector<std::shared_ptr<raft::Waiter>> watchers() const;
+  Result<> apply_decoded(const raft::Group& group);
   Work work() const;
   raft::Run::Kind kind_of(Work work, bool passed_over) const;
   Result<> await_retry(Index index, const sql::Cancellation& cancellation);

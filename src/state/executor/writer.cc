@@ -266,8 +266,11 @@ void Writer::apply_settings(const ledger::Registers& to) {
   capture_.set_rules(apply_rules(to));
   rq_limit_compile_memory(connection_->handle(),
                           apply_rules(to) >= kCompileMemoryLimit ? compile_limit_ : RQ_COMPILE_UNLIMITED);
-  if (const bool on = apply_rules(to) >= kSessions; on != connection_->additions().offered())
-    connection_->additions().offer(on);
+  using Offer = sql::Additions::Offer;
+  const Offer offer = apply_rules(to) >= kHashesAndStatistics ? Offer::All
+                      : apply_rules(to) >= kSessions          ? Offer::WithoutHashesAndStatistics
+                                                              : Offer::Nothing;
+  if (offer != connection_->additions().offered()) connection_->additions().offer(offer);
   if (capture_.switch_to(is_captured(to))) connection_->clear_cache();
 }
 
@@ -341,7 +344,7 @@ Result<> Writer::note_schema_version() {
 void Writer::reload_schema() {
   if (connection_->additions().withholds_functions()) {
     const Guard::Trusted trusted(guard_);
-    connection_->additions().offer(true);
+    connection_->additions().offer(connection_->additions().offered());
   }
   Result<> done = run_trusted("PRAGMA writable_schema=RESET");
   if (done && !in_transaction()) done = note_schema_version();

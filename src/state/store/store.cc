@@ -213,6 +213,7 @@ executor::Options Store::executor_options() {
   options.wal_bytes_hard = std::max(options.wal_bytes_hard, 4 * options.wal_bytes_soft);
   options.readers = connections_.get();
   options.space = disk_share_.get();
+  options.forwarded = forwarded_.get();
   options.listener = listener_.get();
   options.encoders = options_.encoders;
   return options;
@@ -223,6 +224,7 @@ Result<std::unique_ptr<Store>> Store::open(const Options& options, io::Disk& dis
   std::unique_ptr<Store> store(new Store(options, disk, clock, metrics));
   RQ_CHECK(disk.make_dirs(store->staging_dir()));
   if (options.disk_budget != nullptr) store->disk_share_ = std::make_unique<DiskShare>(*options.disk_budget);
+  store->forwarded_ = std::make_shared<executor::ForwardedWrites>(rng.next());
   RQ_CHECK(store->open_executor());
   store->integrity_ = std::make_unique<Integrity>(
       options.data_dir, disk, clock, metrics, *store->executor_,
@@ -505,9 +507,11 @@ void Store::propose_setting(const std::string& pragma, std::function<void(Result
 }
 
 // The state at index 1 may be a new node's own, which has the newest feature version whatever cluster it is joining.
-bool Store::supports_packed_parameters() const {
-  return applied() > Index{1} && executor::apply_rules(settings()) >= executor::kPackedParameters;
+bool Store::has_feature_version(std::uint32_t version) const {
+  return applied() > Index{1} && executor::apply_rules(settings()) >= version;
 }
+
+bool Store::supports_packed_parameters() const { return has_feature_version(executor::kPackedParameters); }
 
 Result<> Store::can_capture() const {
   if (executor_->status().apply_rules >= executor::kCapturingRules) return {};
@@ -763,7 +767,8 @@ void Store::hand_over(const std::shared_ptr<SqlJob>& job, std::chrono::nanosecon
   const bool alone = job->alone && !job->request.read_only();
   std::string bytes = proposal_bytes(job->request);
   if (const Result<> admitted = admit(bytes.size()); !admitted) return job->failed(admitted.error());
-  replica_->propose({.bytes = std::move(bytes), .alone = alone, .waiter = job, .begun = job->begun + held_back});
+  replica_->propose(
+      {.bytes = std::move(bytes), .alone = alone, .waiter = job, .begun = job->begun + held_back, .term = job->term});
 }
 
 // Whether the request fits its time is decided once, here, on the writer between two entries, before the log.
@@ -897,6 +902,10 @@ void Store::read_local(const std::shared_ptr<SqlJob>& job) {
 void Store::read_weak(const std::shared_ptr<SqlJob>& job) {
   if (!replica_->is_leader()) return job->finish(fail(no_leader_here()));
   if (replica_->may_serve_weak()) return read_now(job);
+  // A long write of the last leader must not block reads. The caller retries after NotReady.
+  const replica::Holds::Held held = replica_->holds().held();
+  if (held == replica::Holds::Held::Next) return read_now(job);
+  if (held == replica::Holds::Held::Other) return job->finish(fail(Errc::NotReady));
   // Just elected: what was acknowledged before is shown only when the own term's first entry is applied (ReadIndex
   // waits for it).
   read_linearizable(job);

@@ -67,6 +67,7 @@ class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<S
   // A read waits so long until this node has applied that index; 0: it doesn't. Errc::Busy: it hasn't.
   Index min_index;
   std::chrono::nanoseconds min_index_timeout = std::chrono::seconds(30);
+  Term term;               // a write may enter the log only in this one; 0: in any
   bool alone = false;      // the store's note: must be an entry of its own
   bool only_rows = false;  // and it changes nothing but rows
   transaction::Gate::Pass pass;         // of a write on its way
@@ -150,6 +151,8 @@ class Store {
   // The same for pb::Request::session.
   bool supports_sessions() const { return supports_sessions_.load(std::memory_order_acquire); }
   bool supports_packed_parameters() const;
+  bool has_feature_version(std::uint32_t version) const;  // or a later one
+  executor::ForwardedWrites& forwarded_writes() { return *forwarded_; }
   // The cluster's settings, as applied here; the counters in it mean nothing.
   ledger::Registers settings() const {
     const std::lock_guard lock(settings_mutex_);
@@ -190,9 +193,8 @@ class Store {
   void on_apply_thread(std::function<void()> work, std::function<void(const Error&)> refuse) {
     replica_->on_apply_thread(std::move(work), std::move(refuse));
   }
-  void transfer_leadership(RaftId to, SteadyTime deadline, replica::ConfDone done) {
-    replica_->transfer(to, deadline, std::move(done));
-  }
+  // First lets the open transactions finish (Transactions::drain()). `timeout` begins after that.
+  void transfer_leadership(RaftId to, std::chrono::nanoseconds timeout, replica::ConfDone done);
   // Only for `database` and hosting::Database, which connect the Raft member to its group; tools/tidy.py checks this.
   replica::Replica& replica() { return *replica_; }
   const replica::Replica& replica() const { return *replica_; }
@@ -352,6 +354,7 @@ class Store {
   Clock& clock_;
   const std::unique_ptr<Listener> listener_;
   std::unique_ptr<DiskShare> disk_share_;
+  std::shared_ptr<executor::ForwardedWrites> forwarded_;
   std::unique_ptr<executor::Executor> executor_;
   std::unique_ptr<Integrity> integrity_;
   std::unique_ptr<ObservedExecutor> machine_;

@@ -9,6 +9,12 @@
 
 namespace rq::store {
 
+void Store::transfer_leadership(RaftId to, std::chrono::nanoseconds timeout, replica::ConfDone done) {
+  transactions_->drain([this, to, timeout, done = std::move(done)](const std::shared_ptr<void>& pause) {
+    replica_->transfer(to, clock_.now() + timeout, [pause, done](const Result<>& result) { done(result); });
+  });
+}
+
 void Store::open_transactions() {
   const auto propose = [this](const pb::Request& request, SteadyTime begun,
                               std::shared_ptr<executor::SqlWaiter> waiter) {

@@ -194,7 +194,9 @@ void Gate::State::end_overdue(Gate& gate, Calls& calls) {
     queue.erase(first);
     party.at = Party::At::Over;
     calls.push_back([taken = std::move(party.taken)] {
-      taken(fail(Errc::Busy, "timed out waiting for the write lock, which other transactions hold; retry later"));
+      taken(fail({.code = Errc::Busy,
+                  .detail = "timed out waiting for the write lock, which other transactions hold; retry later",
+                  .cause = Cause::Locked}));
     });
   }
 }

@@ -61,17 +61,18 @@ bool asks_for_concurrent(const pb::Request& request) {
 }
 
 Error not_committed(const Error& why) {
-  return without_effect(Errc::TransactionLost, "the transaction was not committed: " + why.text());
+  return command::rolled_back(command::rollback_cause(why), "the transaction was not committed: " + why.text());
 }
 
 Error lack_of_memory(std::size_t statement_bytes) {
   MemoryBudget& budget = process_budget();
   if (budget.refuse(request_cost(statement_bytes)).code == Errc::Busy)
-    return {Errc::TransactionLost,
-            "the transaction was rolled back: other large transactions are using the memory that it needs; retry it"};
-  return {Errc::TransactionLost, "the transaction was rolled back: its statements exceed the " +
+    return command::rolled_back(
+        Cause::Memory,
+        "the transaction was rolled back: other large transactions are using the memory that it needs; retry it");
+  return command::rolled_back(Cause::Memory, "the transaction was rolled back: its statements exceed the " +
                                      std::to_string(budget.largest() / request_cost(1) >> 20) +
-                                     " MiB that the leader's -memory-limit allows; split it, or raise the limit"};
+                                     " MiB that the leader's -memory-limit allows; split it, or raise the limit");
 }
 
 // Whether something stands behind the end of the transaction.
@@ -93,6 +94,15 @@ bool is_only(sql::Verb verb, const pb::Request& request) {
 }
 
 }  // namespace
+
+Error never_done(const command::Outcome& outcome) {
+  const bool canceled = outcome.error == command::kWasCanceled || outcome.error_code == SQLITE_INTERRUPT;
+  const Cause cause = outcome.error == command::kNeverDone ? Cause::Failover
+                      : canceled                           ? Cause::Canceled
+                      : outcome.error_code == SQLITE_FULL  ? Cause::DiskFull
+                                                           : Cause::Unspecified;
+  return command::rolled_back(cause, outcome.error);
+}
 
 bool is_commit(const pb::Request& request) { return is_only(sql::Verb::Commit, request); }
 
@@ -231,6 +241,7 @@ void OpenTransaction::run(std::shared_ptr<TransactionCall> call) {
     call->open = refusal->code == Errc::Busy;
     return call->finished(fail(without_effect(*std::move(refusal))));
   }
+  via_ = call->via;
   outcome_ = {};
   at_ = 0;
   view_is_old_ = static_cast<bool>(view_);
@@ -499,12 +510,9 @@ bool OpenTransaction::find_uses() {
   return take_turn();
 }
 
-// A leadership transfer waits for those that have begun to write, and lets no others begin.
 bool OpenTransaction::write_concurrently() {
-  if (writes_concurrently_.exchange(true)) return then(&OpenTransaction::execute);
-  const std::optional<Error> refusal = ground_.refuses_turns();
+  const std::optional<Error> refusal = ground_.refuses_writes();
   if (!refusal) return then(&OpenTransaction::execute);
-  writes_concurrently_ = false;
   return fail_statement("database is locked: " + refusal->text(), SQLITE_BUSY);
 }
 
@@ -529,12 +537,12 @@ sql::TableUse OpenTransaction::uses_of_statement() {
 std::shared_ptr<Gate::Turn> OpenTransaction::new_turn() {
   return ground_.gate.turn([weak = weak_from_this()](const Error& why) {
     const Errc code = command::ends_transaction(why.code) ? why.code : Errc::TransactionTimeout;
-    if (const auto self = weak.lock()) self->end({code, why.detail});
+    if (const auto self = weak.lock()) self->end({.code = code, .detail = why.detail, .cause = why.cause});
   });
 }
 
 bool OpenTransaction::take_turn() {
-  if (std::optional<Error> refusal = writes_concurrently_ ? ground_.refuses_writes() : ground_.refuses_turns()) {
+  if (std::optional<Error> refusal = ground_.refuses_writes()) {
     if (!turn_for_this_) return give_up(*std::move(refusal));
     turn_for_this_ = false;
     // Clients retry SQLITE_BUSY, which would never help on a read-only node.
@@ -659,9 +667,9 @@ bool OpenTransaction::execute_in_pool() {
   // SQLite rolls back after an interrupted write. As a mere error of the statement, that would let the client's next
   // statements run outside the transaction.
   if (lost && is_over()) return give_up({});
-  if (lost && call_->canceled()) return give_up({Errc::TransactionLost, std::string(kClientGone)});
+  if (lost && call_->canceled()) return give_up(command::rolled_back(Cause::Disconnect, std::string(kClientGone)));
   if (call_->progress.canceled() && !use_.written.empty())  // also if it has finished meanwhile
-    return give_up({Errc::TransactionLost, std::string(kCanceled)});
+    return give_up(command::rolled_back(Cause::Canceled, std::string(kCanceled)));
   if (ran && lost && view_->connection().stopped() == sql::Stop::Steps)
     return give_up({Errc::TransactionTimeout, std::string(kTooManySteps)});
   return executed(std::move(ran));
@@ -744,7 +752,7 @@ void OpenTransaction::committed(const command::Outcome& outcome) {
     command::append(outcome_, commit_element_);
   } else if (fate == command::Fate::NeverDone) {
     ++ground_.counts.lost;
-    return answer_failure(without_effect(Errc::TransactionLost, outcome.error));
+    return answer_failure(never_done(outcome));
   } else {
     ++(fate == command::Fate::Refused ? ground_.counts.refused : ground_.counts.lost);
     const int code = fate == command::Fate::Refused ? SQLITE_BUSY : SQLITE_FULL;
@@ -808,7 +816,7 @@ void OpenTransaction::answer_failure(Error why) {
 
 // The request is answered, and the transaction goes on.
 bool OpenTransaction::finish() {
-  if (call_->canceled()) return give_up({Errc::TransactionLost, std::string(kClientGone)});
+  if (call_->canceled()) return give_up(command::rolled_back(Cause::Disconnect, std::string(kClientGone)));
   std::shared_ptr<TransactionCall> call;
   command::Outcome outcome = std::move(outcome_);
   const command::Counters counters = counters_;
@@ -838,7 +846,7 @@ bool OpenTransaction::give_up(Error why) {
     over_now_ = true;
   }
   if (reads_ && !command::ends_transaction(why.code))
-    why = {Errc::TransactionLost, "the transaction was rolled back: " + why.text()};
+    why = command::rolled_back(command::rollback_cause(why), "the transaction was rolled back: " + why.text());
   count_failure(why.code);
   leave_turn();
   answer_failure(without_effect(std::move(why)));
@@ -896,7 +904,7 @@ void OpenTransaction::end_if_revoked() {
     checks = revoked_;
   }
   if (std::ranges::any_of(checks, [](const auto& revoked) { return revoked && revoked(); }))
-    end({Errc::TransactionLost, std::string(kRevoked)});
+    end(command::rolled_back(Cause::Revoked, std::string(kRevoked)));
 }
 
 void OpenTransaction::leave_turn() {

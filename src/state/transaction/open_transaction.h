@@ -63,6 +63,7 @@ class TransactionCall {
   // An answer was lost on its way. If the transaction is open it ends here; the outcome is that of its COMMIT.
   bool asks = false;
   bool reads_here = false;  // short statements may run on the thread that calls run()
+  RaftId via;               // the member that the client has sent it to; 0: unknown
   std::string user;
   std::function<bool()> revoked;  // true once the caller has lost the access that this request needs; may be null
   SteadyTime begun;
@@ -73,6 +74,9 @@ class TransactionCall {
 };
 
 inline constexpr const char* kTooLong = "the transaction was open for too long and was rolled back";
+
+// The error for a transaction that the log has not committed, from the outcome of its unit or of a question.
+Error never_done(const command::Outcome& outcome);
 
 // COMMIT (or END), and nothing else.
 bool is_commit(const pb::Request& request);
@@ -114,8 +118,7 @@ struct TransactionGround {
   std::chrono::nanoseconds write_timeout;
   std::function<ledger::Registers()> settings;
   std::function<std::optional<Error>()> refuses;         // why nothing is served here
-  std::function<std::optional<Error>()> refuses_turns;   // why nobody may begin to write now
-  std::function<std::optional<Error>()> refuses_writes;  // or put anything into the log
+  std::function<std::optional<Error>()> refuses_writes;  // why nothing may be put into the log
   std::function<void(std::function<void()>)> soon;       // runs it on a thread that may be held up for a moment
   std::function<void(pb::Request unit, SteadyTime begun, std::shared_ptr<executor::SqlWaiter> waiter)> propose;
   std::function<void(const TransactionCall& call, const command::Outcome& outcome)> ran;
@@ -137,17 +140,13 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   TransactionFacts facts() const;
   // Ends it if its owner has lost the access that one of its requests needed. run() checks this, too.
   void end_if_revoked();
-  bool is_committing() const {
-    const std::lock_guard lock(mutex_);
-    return committing_;
-  }
 
   SteadyTime opened() const { return opened_; }
   SteadyTime until() const {  // then its time is over
     return SteadyTime(SteadyTime::duration(begun_anew_.load(std::memory_order_relaxed))) + ground_.limits.total;
   }
   bool reads() const { return reads_.load(std::memory_order_relaxed); }  // holds a state of the database fast
-  bool writes_concurrently() const { return writes_concurrently_.load(std::memory_order_relaxed); }
+  RaftId via() const { return via_.load(std::memory_order_relaxed); }  // of its last request
   bool has_turn() const { return has_turn_.load(std::memory_order_relaxed); }
 
  private:
@@ -237,7 +236,8 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   std::array<std::function<bool()>, pb::Request::Kind_ARRAYSIZE> revoked_;
 
   std::atomic<bool> over_now_{false};  // over_ is set: for those who hold no lock
-  std::atomic<bool> reads_{false}, has_turn_{false}, writes_concurrently_{false};
+  std::atomic<bool> reads_{false}, has_turn_{false};
+  std::atomic<RaftId> via_;
   std::atomic<SteadyTime::rep> begun_anew_;  // with each piece of rows
 
   // Of whoever is on it.

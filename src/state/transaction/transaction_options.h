@@ -16,6 +16,7 @@ struct TransactionLimits {
 struct TransactionOptions {
   TransactionLimits limits;
   std::chrono::nanoseconds turn = std::chrono::seconds(5);  // that one may keep others from writing, once they wait
+  std::chrono::nanoseconds drain = std::chrono::seconds(5);  // for which a leadership transfer waits for open ones
   std::uint64_t changed_bytes = std::uint64_t{1} << 30;     // that one may have changed
   std::size_t open_max = 128;                               // each takes a read connection while it has read something
   std::uint64_t wal_bytes = 256u << 20;                     // beyond it new readers wait for a restart (wal_limit.h)

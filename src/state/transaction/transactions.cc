@@ -16,8 +16,6 @@ namespace {
 constexpr auto kEndedKept = std::chrono::minutes(5);
 constexpr std::size_t kEndedMax = 20'000;
 constexpr std::chrono::milliseconds kViewsKept{10'000};
-constexpr std::chrono::seconds kHandOverLasts{1};    // without others that write
-constexpr std::chrono::milliseconds kQuietLook{10};  // while a hand-over waits for the end of a turn
 
 constexpr std::string_view kUnknown =
     "unknown transaction: it has ended, the leader has changed, or it belongs to another user; this request was not "
@@ -46,8 +44,11 @@ class Question final : public executor::SqlWaiter {
     const command::Fate fate = command::fate_of(outcome);
     const bool asked = call_->asks || is_commit(call_->request);
     if (fate == command::Fate::Forgotten) return call_->finished(fail(Errc::TransactionLost, outcome.error));
-    if (fate != command::Fate::Done)
-      return refuse(*call_, {Errc::TransactionLost, asked ? outcome.error : std::string(kUnknown)});
+    if (fate != command::Fate::Done) {
+      Error why = never_done(outcome);
+      if (!asked && why.cause != Cause::Canceled) why.detail = kUnknown;
+      return refuse(*call_, std::move(why));
+    }
     if (asked) return acknowledge(*call_, encoders_, outcome.raft_index);
     call_->finished(fail({Errc::TransactionLost,
                           "done at index " + std::to_string(outcome.raft_index) +
@@ -102,7 +103,6 @@ Transactions::Transactions(const TransactionOptions& options, Surroundings aroun
               .write_timeout = options_.write_timeout,
               .settings = around_.settings,
               .refuses = around_.refuses,
-              .refuses_turns = [this] { return refuses_turns(); },
               .refuses_writes = around_.refuses_writes,
               .soon = [this](std::function<void()> work) { do_soon(std::move(work)); },
               .propose = around_.propose,
@@ -131,7 +131,7 @@ void Transactions::run(std::shared_ptr<TransactionCall> call) {
   if (!transaction) return ask(std::move(call), key);
   // A client that has given up on a request must still be able to roll back.
   if (is_rollback(call->request) && transaction->facts().state != TransactionFacts::State::Idle &&
-      transaction->end({Errc::TransactionLost, std::string(kRolledBack)}))
+      transaction->end(command::rolled_back(Cause::Disconnect, std::string(kRolledBack))))
     return acknowledge(*call, around_.encoders);
   transaction->run(std::move(call));
 }
@@ -141,9 +141,12 @@ void Transactions::ask(std::shared_ptr<TransactionCall> call, const std::string&
   std::shared_ptr<OpenTransaction> transaction;
   {
     const std::lock_guard lock(mutex_);
-    if (const auto found = open_.find(key); found != open_.end()) transaction = found->second;
+    if (const auto found = open_.find(key); found != open_.end())
+      transaction = found->second;
+    else if (!ended_.contains(key))
+      remember(key, std::nullopt);  // the request that opens it may still arrive
   }
-  if (transaction) transaction->end({Errc::TransactionLost, std::string(kAnswerLost)});
+  if (transaction) transaction->end(command::rolled_back(Cause::Disconnect, std::string(kAnswerLost)));
   const Index since = call->ticket.since;
   const SteadyTime begun = call->begun;
   around_.propose(executor::PrivateView::question(key, since), begun,
@@ -152,33 +155,46 @@ void Transactions::ask(std::shared_ptr<TransactionCall> call, const std::string&
 
 void Transactions::open(const std::shared_ptr<TransactionCall>& call, const std::string& key) {
   const auto transaction = std::make_shared<OpenTransaction>(
-      ground_, *call, [this, key](const std::optional<Error>& why) { over(key, why); });
+      ground_, *call,
+      [this, key, since = call->ticket.since](const std::optional<Error>& why) { over(key, since, why); });
   std::optional<Error> refusal;
   {
     const std::lock_guard lock(mutex_);
     if (stopping_)
       refusal = Error{Errc::NotOpen, {}};
+    else if (!pause_.expired())
+      refusal = Error{Errc::TransferInProgress, {}};
     else if (open_.size() >= options_.open_max)
       refusal = Error{Errc::Busy, "too many transactions are open; retry later"};
     else if (ended_.contains(key) || !open_.emplace(key, transaction).second)
-      refusal = Error{Errc::TransactionLost, std::string(kUnknown)};  // it came twice
+      refusal = command::rolled_back(Cause::Disconnect, std::string(kUnknown));  // it came twice, or too late
   }
   if (refusal) return refuse(*call, *std::move(refusal));
   ++counts_.opened;
   transaction->run(call);
 }
 
-void Transactions::over(const std::string& key, const std::optional<Error>& why) {
-  const SteadyTime now = around_.clock.now();
+void Transactions::over(const std::string& key, Index since, const std::optional<Error>& why) {
+  // Otherwise the next leader would report a failover, and a driver would replay the transaction.
+  if (why && why->cause == Cause::Canceled) {
+    pb::Request record = executor::PrivateView::question(key, since);
+    record.mutable_unit()->set_canceled(true);
+    around_.propose(std::move(record), around_.clock.now(), nullptr);
+  }
   std::shared_ptr<OpenTransaction> gone;
   const std::lock_guard lock(mutex_);
   const auto found = open_.find(key);
   if (found == open_.end()) return;
   gone = std::move(found->second);
   open_.erase(found);
+  if (open_.empty() && !drains_.empty()) loop_.wake();
   // Else nothing has happened, and the same request may come again.
-  if (why && !command::ends_transaction(why->code)) return;
-  ended_[key] = {now, why};
+  if (!why || command::ends_transaction(why->code)) remember(key, why);
+}
+
+void Transactions::remember(const std::string& key, std::optional<Error> why) {
+  const SteadyTime now = around_.clock.now();
+  ended_[key] = {now, std::move(why)};
   ended_order_.emplace_back(now, key);
   while (ended_order_.size() > kEndedMax || ended_order_.front().first + kEndedKept < now) {
     ended_.erase(ended_order_.front().second);
@@ -199,51 +215,48 @@ void Transactions::end_all(const Error& why) {
 }
 
 void Transactions::leadership_ended() {
-  {
-    const std::lock_guard lock(mutex_);
-    no_turns_until_ = {};
-  }
-  end_all(
-      {Errc::TransactionLost, "the transaction was rolled back because the leader has changed; retry the transaction"});
+  end_all(command::rolled_back(
+      Cause::Failover, "the transaction was rolled back because the leader has changed; retry the transaction"));
 }
 
-void Transactions::when_none_writes(std::chrono::nanoseconds within, std::function<void()> then) {
+void Transactions::drain(Drained then) {
+  const bool can_finish = !around_.refuses();
   const SteadyTime now = around_.clock.now();
-  std::function<void()> earlier;
   {
     const std::lock_guard lock(mutex_);
-    earlier = std::exchange(hand_over_, std::move(then));
-    hand_over_at_ = now + within;
-    no_turns_until_ = now + within + kHandOverLasts;
+    std::shared_ptr<void> pause = pause_.lock();
+    if (!pause) pause_ = pause = std::make_shared<bool>();
+    if (drains_.empty()) drain_until_ = now + options_.drain;
+    if (!can_finish) drain_until_ = now;
+    drains_.emplace_back([then = std::move(then), pause = std::move(pause)] { then(pause); });
   }
-  if (earlier) earlier();
-  look_at_hand_over(now);
+  end_drains(now);
   tick_soon();
 }
 
-std::optional<Error> Transactions::refuses_turns() {
-  if (std::optional<Error> refusal = around_.refuses_writes()) return refusal;
-  const std::lock_guard lock(mutex_);
-  if (no_turns_until_ == SteadyTime() || around_.clock.now() >= no_turns_until_) return std::nullopt;
-  return Error{Errc::Busy, "a leadership transfer is in progress; retry the transaction"};
-}
-
-void Transactions::look_at_hand_over(SteadyTime now) {
-  const Gate::Stats gate = around_.gate.stats();
-  const bool quiet = !gate.taken && gate.waiting_turns == 0;
-  std::function<void()> due;
+void Transactions::end_drains(SteadyTime now) {
+  std::vector<std::function<void()>> due;
   {
     const std::lock_guard lock(mutex_);
-    if (!hand_over_) return;
-    // A COMMIT has left the gate while it still waits for its place in the log, which a transfer would refuse it.
-    const bool writers = std::ranges::any_of(
-        open_, [](const auto& entry) { return entry.second->is_committing() || entry.second->writes_concurrently(); });
-    if ((quiet && !writers) || now >= hand_over_at_) {
-      due = std::exchange(hand_over_, nullptr);
-      no_turns_until_ = now + kHandOverLasts;
-    }
+    if (open_.empty() || stopping_ || now >= drain_until_) due.swap(drains_);
   }
-  if (due) due();
+  for (const auto& then : due) then();
+}
+
+std::size_t Transactions::count_via(RaftId member, std::chrono::nanoseconds min_age, Leftovers leftovers) {
+  const SteadyTime opened_by = around_.clock.now() - min_age;
+  std::vector<std::shared_ptr<OpenTransaction>> found;
+  {
+    const std::lock_guard lock(mutex_);
+    for (const auto& [key, transaction] : open_)
+      if (transaction->via() == member && transaction->opened() <= opened_by) found.push_back(transaction);
+  }
+  if (leftovers == Leftovers::RollBack)
+    for (const auto& transaction : found)
+      transaction->end(command::rolled_back(
+          Cause::Disconnect,
+          "the transaction was rolled back because its client's node has shut down; retry the transaction"));
+  return found.size();
 }
 
 void Transactions::stop() {
@@ -252,8 +265,8 @@ void Transactions::stop() {
     if (std::exchange(stopping_, true)) return;
   }
   loop_.request_stop();
-  const Error why{Errc::TransactionLost,
-                  "the transaction was rolled back because the leader is shutting down; retry the transaction"};
+  const Error why = command::rolled_back(
+      Cause::Failover, "the transaction was rolled back because the leader is shutting down; retry the transaction");
   committer_->stop(why);
   end_all(why);
   committer_host_.stop();
@@ -264,9 +277,9 @@ void Transactions::stop() {
   {
     const std::lock_guard lock(mutex_);
     rest.swap(soon_);
-    if (hand_over_) rest.push_back(std::exchange(hand_over_, nullptr));
   }
   for (const auto& work : rest) work();
+  end_drains(around_.clock.now());
 }
 
 // ---- the loop
@@ -300,10 +313,9 @@ SteadyTime Transactions::look() {
   const SteadyTime now = around_.clock.now();
   SteadyTime next = around_.gate.next_deadline();
   std::vector<std::shared_ptr<OpenTransaction>> late, in_time;
-  bool handing_over = false;
   {
     const std::lock_guard lock(mutex_);
-    handing_over = hand_over_ != nullptr;
+    if (!drains_.empty()) next = std::min(next, drain_until_);
     for (const auto& [key, transaction] : open_) {
       const SteadyTime end = transaction->until();
       (end <= now ? late : in_time).push_back(transaction);
@@ -313,10 +325,10 @@ SteadyTime Transactions::look() {
   for (const auto& transaction : late) transaction->end({Errc::TransactionTimeout, kTooLong});
   for (const auto& transaction : in_time) transaction->end_if_revoked();
   next = std::min(next, now + look_at_wal(now, in_time));
-  look_at_hand_over(now);
+  end_drains(now);
   views_.drop_unused(now - kViewsKept);
   around_.pool.drop_unused(now - kViewsKept);
-  return handing_over ? std::min(next, now + kQuietLook) : next;
+  return next;
 }
 
 // ---- the WAL
@@ -355,7 +367,7 @@ bool Transactions::cancel(const std::string& key) {
     const std::lock_guard lock(mutex_);
     if (const auto found = open_.find(key); found != open_.end()) transaction = found->second;
   }
-  return transaction && transaction->end({Errc::TransactionLost, "the transaction was canceled and rolled back"});
+  return transaction && transaction->end(command::rolled_back(Cause::Canceled, command::kWasCanceled));
 }
 
 Transactions::Stats Transactions::stats() const {

@@ -55,9 +55,13 @@ class Transactions {
   WalLimit& wal_limit() { return wal_limit_; }  // for readers other than transactions, on any node
 
   void leadership_ended();  // ends all
-  // Before this node hands its leadership over: runs `then` as soon as no transaction writes, or that long from now.
-  // Until then, and for a second more, none gets the turn to write.
-  void when_none_writes(std::chrono::nanoseconds within, std::function<void()> then);
+  // Before a leadership transfer: calls `then` when no transaction is open, or after TransactionOptions::drain. New
+  // ones fail with Errc::TransferInProgress from now until the last copy of `pause` is gone.
+  using Drained = std::function<void(std::shared_ptr<void> pause)>;
+  void drain(Drained then);
+  // For a member that is stopping: counts the transactions whose last request came through it.
+  enum class Leftovers : std::uint8_t { Keep, RollBack };
+  std::size_t count_via(RaftId member, std::chrono::nanoseconds min_age, Leftovers leftovers);
   void tick_soon();  // the gate has a nearer deadline
   void stop();       // fails what is open; may be called twice
 
@@ -83,14 +87,14 @@ class Transactions {
 
   void open(const std::shared_ptr<TransactionCall>& call, const std::string& key);
   void ask(std::shared_ptr<TransactionCall> call, const std::string& key);
-  void over(const std::string& key, const std::optional<Error>& why);
+  void over(const std::string& key, Index since, const std::optional<Error>& why);
   void end_all(const Error& why);
   void do_soon(std::function<void()> work);
   Pause pass();
   SteadyTime look();  // does what is due; the value: when it has to look again
   std::chrono::nanoseconds look_at_wal(SteadyTime now, const std::vector<std::shared_ptr<OpenTransaction>>& open);
-  std::optional<Error> refuses_turns();
-  void look_at_hand_over(SteadyTime now);
+  void end_drains(SteadyTime now);
+  void remember(const std::string& key, std::optional<Error> why);  // with the mutex held
 
   const TransactionOptions options_;
   const Surroundings around_;
@@ -108,9 +112,9 @@ class Transactions {
   std::unordered_map<std::string, Ended> ended_;
   std::deque<std::pair<SteadyTime, std::string>> ended_order_;
   std::vector<std::function<void()>> soon_;
-  // A hand-over of leadership that waits, and until when no turn is given.
-  std::function<void()> hand_over_;
-  SteadyTime hand_over_at_{}, no_turns_until_{};
+  std::weak_ptr<void> pause_;  // while it exists, no transaction is opened
+  std::vector<std::function<void()>> drains_;
+  SteadyTime drain_until_;  // if there are any
   bool stopping_ = false;
   Loop loop_{{"transactions"}, [this] { return pass(); }};
 };

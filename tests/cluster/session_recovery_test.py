@@ -1,0 +1,144 @@
+#!/usr/bin/env python3
+"""What /db/session offers to drivers that recover from lost responses: keys, transaction IDs, causes and types."""
+
+import base64
+import contextlib
+import http.client
+import json
+import os
+import tarfile
+import uuid
+from pathlib import Path
+
+from failover_test import session, with_table
+from harness import Cluster, assert_equal_databases, run_tests, wait_for
+
+
+def with_key(node, key, *statements, token=None):
+    path = "/db/session?exact" + (f"&session={token}" if token else "")
+    status, text = node.request("POST", path, list(statements), headers={"Idempotency-Key": key})
+    return json.loads(text) if status == 200 else (status, text)
+
+
+def test_a_retry_with_a_key_gets_the_response_that_a_request_without_one_would():
+    statements = [
+        "INSERT INTO t(v) VALUES(1.0), (x'00ff'), ('text')",
+        "INSERT INTO t(v) VALUES(9e999), (x'') RETURNING id, v",
+        "UPDATE t SET v = v WHERE id > 100",
+        "INSERT INTO t VALUES(1, 'duplicate')",
+        "INSERT INTO nowhere VALUES(1)",
+        "INSERT INTO child VALUES(77)",
+        "CREATE TABLE more(v)",
+        "DELETE FROM t WHERE id = 2 RETURNING v",
+        "VACUUM",
+        "SELECT last_insert_rowid(), changes(), total_changes()",
+    ]
+    with Cluster(3) as cluster, Cluster(1) as plain:
+        leader, reference = with_table(cluster), with_table(plain)
+        for node in (leader, reference):
+            node.execute("CREATE TABLE child(parent REFERENCES t)")
+        token = session(reference, None, "PRAGMA foreign_keys=ON")["session"]
+        for number, statement in enumerate(statements):
+            expected = session(reference, token, statement, query="&exact")
+            for node in cluster.nodes:
+                assert with_key(node, f"key-{number}", statement, token=token) == expected, statement
+            token = expected["session"]
+        assert leader.rows("SELECT * FROM t") == reference.rows("SELECT * FROM t")
+        assert_equal_databases(cluster)
+
+
+def test_a_response_that_cannot_be_stored_rolls_its_statement_back():
+    with Cluster(3) as cluster:
+        leader = with_table(cluster)
+        for node in cluster.nodes:
+            [failed] = with_key(node, "large", "INSERT INTO t(v) VALUES(zeroblob(20000)) RETURNING v")["statements"]
+            assert (failed["code"], failed["effect"]) == ("RESPONSE_TOO_LARGE", "none"), failed
+        assert leader.rows("SELECT count(*) FROM t", "strong") == [[0]]
+        assert "another request" in with_key(leader, "large", "DELETE FROM t")["results"][0]["error"]
+        assert with_key(leader, "two", "DELETE FROM t; DELETE FROM t")[0] == 400
+        assert with_key(leader, "inside", "DELETE FROM t", token=session(leader, None, "BEGIN")["session"])[0] == 400
+        assert_equal_databases(cluster)
+
+
+def test_a_transaction_id_rolls_back_a_begin_before_or_after_it_arrives():
+    with Cluster(3, ["-tx-turn-timeout", "1h"]) as cluster:
+        leader = with_table(cluster)
+        first, second = cluster.followers()
+        early, late = ("&transaction_id=" + uuid.uuid4().hex for _ in range(2))
+        assert session(first, None, "BEGIN IMMEDIATE", query=early)["transaction"] == "open"
+        assert "cause" not in session(second, None, query=early + "&close")
+        assert session(second, None, query=late + "&close")["transaction"] == "none"
+        assert session(first, None, "BEGIN IMMEDIATE", query=late)["transaction"] == "none"
+        assert leader.json("GET", "/activity")["transactions"] == []
+        assert first.request("POST", "/db/session?transaction_id=17", ["BEGIN"])[0] == 400
+
+
+def test_the_cause_tells_a_cancellation_from_a_failover():
+    with Cluster(3, ["-tx-turn-timeout", "1h"]) as cluster:
+        leader = with_table(cluster)
+        node = cluster.followers()[0]
+        canceled = session(node, None, "BEGIN", "SELECT 1")["session"]
+        [listed] = node.json("GET", "/activity")["transactions"]
+        node.json("POST", "/activity/cancel", {"id": listed["id"]})
+        assert session(node, canceled, "SELECT 1")["cause"] == "canceled"
+        lost = session(node, None, "BEGIN IMMEDIATE")["session"]
+        assert cause_of_refusal(node, "BEGIN IMMEDIATE") == (503, "locked")
+        leader.kill()
+        for statement in ("SELECT 1", "ROLLBACK", "COMMIT"):
+            assert [session(node, token, statement)["cause"] for token in (canceled, lost)] == ["canceled", "failover"]
+
+
+def cause_of_refusal(node, statement):
+    connection = http.client.HTTPConnection(node.host, node.http, timeout=30)
+    with contextlib.closing(connection):
+        connection.request("POST", "/db/session", json.dumps([statement]))
+        response = connection.getresponse()
+        return response.status, response.getheader("X-Rqlite-Cause")
+
+
+def test_typed_parameters_keep_their_type():
+    with Cluster(1) as cluster:
+        node = with_table(cluster)
+        blob = base64.b64encode(bytes(range(256))).decode()
+        values = [
+            ["text", "x'41'"],
+            ["text", ""],
+            ["blob", blob],
+            ["blob", ""],
+            ["real", "Infinity"],
+            ["real", "-Infinity"],
+        ]
+        expected = ["x'41'", "", {"blob": blob}, {"blob": ""}, float("inf"), float("-inf")]
+        for value, stored in zip(values, expected, strict=True):
+            for statement in (["SELECT ?, ?", value, 7], ["SELECT :a, :b", {"a": value, "b": 7}]):
+                assert session(node, None, statement, query="&exact")["results"][0]["values"] == [[stored, 7]]
+        for value in (
+            ["text"],
+            ["text", 1],
+            ["text", "a", "b"],
+            [1, "text"],
+            ["blob", "?"],
+            ["real", "1"],
+            ["date", ""],
+        ):
+            assert node.request("POST", "/db/session", [["SELECT ?", value]]) == (400, "unsupported type string\n"), (
+                value
+            )
+
+
+def test_a_log_of_feature_version_11_is_replayed_without_the_later_functions():
+    with Cluster(1) as cluster, tarfile.open(Path(__file__).parent / "data/755a087.tar.gz") as fixture:
+        fixture.extractall(cluster.base)
+        node = cluster.nodes[0]
+        Path(cluster.base, "data").rename(node.dir)
+        os.truncate(Path(node.dir, "db.sqlite-wal"), 32)  # all entries are applied again
+        node.start().wait_ready()
+        wait_for(lambda: node.json("GET", "/db/proof")["apply_rules"] > 11, "the current feature version")
+        retry = node.request("POST", "/db/execute", ["INSERT INTO t VALUES('once')"], headers={"Idempotency-Key": "k"})
+        assert retry == (200, '{"results":[{"last_insert_id":1,"rows_affected":1}]}'), retry
+        assert "error" not in json.dumps(with_key(node, "new", "INSERT INTO t SELECT var_pop(1) || length(md5(1))"))
+        assert node.rows("SELECT v FROM t") == [["once"], ["0.032"]]
+
+
+if __name__ == "__main__":
+    run_tests("session recovery", globals())
