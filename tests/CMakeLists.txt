@@ -35,6 +35,7 @@ rq_test(NAME conformance_shell COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOU
 set_tests_properties(conformance_vectors conformance_beyond conformance_shell PROPERTIES LABELS conformance TIMEOUT 1200
                      ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 add_subdirectory(cluster)
+add_subdirectory(drivers)
 add_subdirectory(oracle)
 add_subdirectory(torture)
 add_subdirectory(shell)

@@ -1,4 +1,4 @@
-"""Extracts the retry functions from docs/concurrent-transactions.md, so that the tests run what readers copy."""
+"""Extracts examples from the manual, so that the tests run what readers copy."""
 
 import re
 from collections.abc import Callable
@@ -12,6 +12,12 @@ PAGES = ("docs/concurrent-transactions.md", "examples/retry/README.md")
 def example(heading: str) -> str:
     """The first code block after the heading."""
     _, section = "".join((TOP / page).read_text(encoding="utf-8") for page in PAGES).split(f"\n### {heading}\n")
+    return str(re.findall(r"^```\w+\n(.*?)^```$", section, re.M | re.S)[0])
+
+
+def driver_example(heading: str) -> str:
+    """The code of that section of docs/clients.md."""
+    _, section = (TOP / "docs/clients.md").read_text(encoding="utf-8").split(f"\n## {heading}\n")
     return str(re.findall(r"^```\w+\n(.*?)^```$", section, re.M | re.S)[0])
 
 

@@ -70,6 +70,25 @@ class Python:
         return [python, os.path.join(HERE, self.program)], versions.get(name, "?")
 
 
+class PythonDriver(Python):
+    """clients/python, built and installed anew outside the checkout. `source`: a package whose tests are needed."""
+
+    def __init__(self, program: str, *packages: str, source: str = "") -> None:
+        super().__init__(program, *packages)
+        self.source = source
+
+    def install(self, folder: str) -> tuple[list[str], str]:
+        command, version = super().install(folder)
+        pip = [command[0], "-m", "pip"]
+        with tempfile.TemporaryDirectory() as copy:
+            shutil.copytree(os.path.join(HERE, "../../clients/python"), copy, dirs_exist_ok=True)
+            build([*pip, "install", "-q", "--force-reinstall", "--no-deps", copy], folder)
+        if self.source and not os.path.exists(os.path.join(folder, f"{self.source}-{version}.tar.gz")):
+            sources = ["--no-deps", "--no-binary", self.source, f"{self.source}=={version}"]
+            call("pip download", [*pip, "download", "-q", *sources], folder)
+        return command, version
+
+
 class StandardLibrary:
     """A Python program that needs no package."""
 
@@ -173,6 +192,9 @@ def build(command, folder):
 
 CLIENTS = {
     "urllib": StandardLibrary("http_test.py"),
+    "rqlitepp-sqlalchemy": PythonDriver("driver_sqlalchemy_test.py", "sqlalchemy", "greenlet", "alembic", "pytest"),
+    "rqlitepp-django": PythonDriver("driver_django_test.py", "django", source="django"),
+    "rqlitepp-workers": PythonDriver("driver_workers_test.py", "django"),
     "pyrqlite": Python("pyrqlite_test.py", "pyrqlite"),
     "rqdb": Python("rqdb_test.py", "rqdb"),
     "sqlalchemy-rqlite": Python("sqlalchemy_test.py", "sqlalchemy-rqlite"),
@@ -233,7 +255,7 @@ def run_program(name: str, command: list[str], record: bool) -> int:
         recorder = Recorder(addresses["RQ_SINGLE"]) if record else None
         if recorder:
             addresses = {**addresses, "RQ_SINGLE": recorder.address, "RQ_RECORDS": "1"}
-        code = subprocess.call(command, cwd=os.path.join(FOLDER, name), env={**environment, **addresses}, timeout=300)
+        code = subprocess.call(command, cwd=os.path.join(FOLDER, name), env={**environment, **addresses}, timeout=1800)
         if recorder:
             recorder.write(os.path.join(HERE, "recorded", name.replace("@", "npm-").replace("/", "-") + ".json"))
     return code

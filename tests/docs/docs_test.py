@@ -196,6 +196,7 @@ def run_page(path):
             PATH=tools + ":" + os.environ["PATH"],
             RQLITE_HOST="http://%s" % node.http_addr,
             HOME=folder,
+            PYTHONPATH=os.path.join(TOP, "clients", "python"),  # in place of the installed wheel
             GOCACHE=os.path.expanduser("~/.cache/go-build"),  # or Go compiles its own library first
         )
         values, past_port = ExampleValues(text), str(harness.free_port())

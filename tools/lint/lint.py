@@ -94,7 +94,10 @@ def mypy(files: list[str]) -> list[str]:
     options = ["--strict", "--follow-imports=silent", "--allow-untyped-calls", "--cache-dir=build/mypy"]
     problems = []
     for directory in sorted({os.path.dirname(name) for name in sources}):
-        problems += run("mypy", *options, *(name for name in sources if os.path.dirname(name) == directory))
+        # The frameworks that the driver extends are not installed.
+        more = ["--ignore-missing-imports", "--allow-subclassing-any", "--allow-untyped-decorators"]
+        more = more if directory.startswith("clients/") else []
+        problems += run("mypy", *options, *more, *(name for name in sources if os.path.dirname(name) == directory))
     return problems
 
 

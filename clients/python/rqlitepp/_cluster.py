@@ -1,0 +1,117 @@
+"""Sends a request to some node of the list, until one has taken it. It does no I/O of its own (_http.py)."""
+
+import ssl
+import time
+
+from ._errors import Error, OperationalError, error_named
+from ._http import PROBE_SECONDS, Exchange, Interrupted, Lost, NotSent, Response, Steps
+from ._url import Node, Settings
+
+# The node that each list of hosts last chose, so that a new connection need not search for the leader again.
+_chosen: dict[tuple[tuple[Node, ...], str], Node] = {}
+
+
+class Unavailable(OperationalError):
+    """The time for a failover has passed."""
+
+
+class Patience:
+    """The time that one operation may spend on failures. It begins with the first of them."""
+
+    def __init__(self, seconds: float) -> None:
+        self._seconds = seconds
+        self._deadline: float | None = None
+        self._pause = 0.0
+
+    def next_pause(self) -> float | None:
+        """None: the time is over."""
+        now = time.monotonic()
+        if self._deadline is None:
+            self._deadline = now + self._seconds
+        pause, self._pause = self._pause, min(2 * self._pause + 0.01, 0.25)
+        return pause if now < self._deadline else None
+
+    def wait(self, failure: object) -> Steps[None]:
+        if (pause := self.next_pause()) is None:
+            raise Unavailable(f"the cluster was unavailable for {self._seconds:g} s: {failure}", "SQLITE_CANTOPEN")
+        yield pause
+
+
+class Cluster:
+    def __init__(self, settings: Settings) -> None:
+        self.settings = settings
+        self.prefix = f"/d/{settings.database}" if settings.database else ""
+        self._key = (settings.nodes, settings.database)
+        self._node = _chosen.get(self._key)
+        self._failed: Node | None = None
+
+    def send(self, method: str, target: str, body: bytes, headers: str, patience: Patience) -> Steps[Response]:
+        """Returns a successful response. Raises Lost or Interrupted if the request may have run; after any Error, it
+        has not."""
+        failures: dict[Node, str] = {}
+        untrusted = set()
+        while True:
+            node = self._node or (yield from self._choose())
+            request = self._request(node, method, target, body, headers)
+            try:
+                response: Response = yield Exchange(node, request, self.settings.statement_timeout)
+            except NotSent as error:
+                failures[node] = str(error)
+                if isinstance(error.__cause__, ssl.SSLCertVerificationError):
+                    untrusted.add(node)
+            except Lost as error:
+                self._leave(node)
+                raise Lost(f"{node}: {error}") from error
+            else:
+                if response.status < 300:
+                    return response
+                failures[node] = self._failure(node, response)
+            self._leave(node)
+            summary = "; ".join(f"{where}: {why}" for where, why in failures.items())
+            if len(untrusted) == len(self.settings.nodes):
+                raise OperationalError(summary + "; the option ca names a certificate authority", "SQLITE_CANTOPEN")
+            yield from patience.wait(summary)
+
+    def _failure(self, node: Node, response: Response) -> str:
+        """Raises unless the request can be sent again."""
+        text = response.body.decode(errors="replace").strip()[:500] or f"status {response.status}"
+        if response.status == 503 and response.headers.get("x-rqlite-cause") != "locked":
+            return text
+        if response.status >= 500 and response.status not in (501, 503):
+            self._leave(node)
+            raise Lost(f"{node}: {text}")
+        raise _refusal(response.status, text)
+
+    def _leave(self, node: Node) -> None:
+        self._node, self._failed = None, node
+        if _chosen.get(self._key) == node:
+            _chosen.pop(self._key, None)
+
+    def _choose(self) -> Steps[Node]:
+        """The leader, or else the first node that responds, beginning after the one that has failed."""
+        nodes = self.settings.nodes
+        first = nodes.index(self._failed) + 1 if self._failed else 0
+        others = [node for node in nodes[first:] + nodes[:first] if node != self._failed] or list(nodes)
+        statuses: dict[Node, int] = {}
+        for node in others if len(others) > 1 else ():
+            request = self._request(node, "GET", self.prefix + "/db/query?redirect&q=SELECT+1", b"", "")
+            try:
+                statuses[node] = (yield Exchange(node, request, PROBE_SECONDS)).status
+            except (NotSent, Lost, Interrupted):
+                continue
+            if statuses[node] == 200:
+                break
+        self._node = _chosen[self._key] = min(statuses, key=statuses.__getitem__, default=others[0])
+        return self._node
+
+    def _request(self, node: Node, method: str, target: str, body: bytes, headers: str) -> bytes:
+        head = f"{method} {target} HTTP/1.1\r\nHost: {node}\r\n{self.settings.authorization}{headers}"
+        return f"{head}Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
+
+
+def _refusal(status: int, text: str) -> Error:
+    if status == 401:
+        return error_named("SQLITE_AUTH", "unauthorized: check the user, the password and the user's permissions")
+    return error_named(
+        {404: "SQLITE_CANTOPEN", 413: "SQLITE_TOOBIG", 503: "SQLITE_BUSY"}.get(status, "SQLITE_ERROR"), text
+    )

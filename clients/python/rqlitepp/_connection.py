@@ -1,0 +1,304 @@
+"""Connections and cursors: what `sqlite3` adds to a session. The base classes do no I/O, and asyncio shares them."""
+
+import contextlib
+import itertools
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from types import TracebackType
+from typing import Any, Protocol, Self, TypeVar
+
+from ._cluster import Patience
+from ._errors import Error, ProgrammingError
+from ._http import Steps
+from ._session import Reply, Session
+from ._statement import Parameters, Statement, examine, split
+
+LEGACY_TRANSACTION_CONTROL = -1
+_MODES = ("", "DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT")
+_ELEMENTS_PER_REQUEST = 1000
+
+T = TypeVar("T")
+Row = tuple[Any, ...]
+Converters = Mapping[str, Callable[[Any], Any]]  # by the first word of a column's declared type, in lower case
+
+
+class Transport(Protocol):
+    def run(self, steps: Steps[T], clean_up: Callable[[], Steps[None]]) -> T:
+        """Also runs `clean_up` if it has to leave the steps unfinished."""
+
+    def interrupt(self) -> None: ...
+
+    def close(self) -> None: ...
+
+
+class BaseConnection:
+    def __init__(self, session: Session, isolation_level: str | None, autocommit: int, converters: Converters) -> None:
+        self._session = session
+        self._isolation_level = _checked_mode(isolation_level)
+        self._autocommit = autocommit
+        self._converters = converters
+        self._closed = False
+
+    @property
+    def in_transaction(self) -> bool:
+        return self._session.in_transaction
+
+    def _check_open(self) -> None:
+        if self._closed:
+            raise ProgrammingError("Cannot operate on a closed database.")
+
+    def _begins_before(self, statement: Statement) -> bool:
+        if self.in_transaction or statement.verb in ("BEGIN", "COMMIT", "ROLLBACK", "VACUUM"):
+            return False
+        if self._autocommit == LEGACY_TRANSACTION_CONTROL:
+            return self._isolation_level is not None and statement.changes_rows
+        # In a transaction, SQLite would ignore it.
+        return not self._autocommit and (statement.verb, statement.subject) != ("PRAGMA", "FOREIGN_KEYS")
+
+    def _execute(self, statement: Statement, elements: list[bytes]) -> Steps[Reply | None]:
+        if self._begins_before(statement):
+            yield from self._session.run(f"BEGIN {self._isolation_level or ''}")
+        return (yield from self._session.execute(statement, elements))
+
+    def _end(self, sql: str) -> Steps[None]:
+        self._check_open()
+        if self.in_transaction:
+            yield from self._session.run(sql)
+
+    def _exit(self, failed: bool) -> Steps[None]:
+        try:
+            yield from self._end("ROLLBACK" if failed else "COMMIT")
+        except Error:
+            yield from self._end("ROLLBACK")
+            raise
+
+    def _begin_own(self) -> Steps[None]:
+        self._check_open()
+        if self.in_transaction:
+            raise ProgrammingError("run_transaction() cannot run inside a transaction")
+        yield from self._session.run("BEGIN IMMEDIATE")
+
+
+class BaseCursor:
+    def __init__(self, connection: BaseConnection) -> None:
+        connection._check_open()
+        self._connection = connection
+        self._rows: Iterator[Row] = iter(())
+        self._insert: Reply | None = None
+        self._closed = False
+        self.description: tuple[tuple[str, None, None, None, None, None, None], ...] | None = None
+        self.rowcount = -1
+        self.arraysize = 1
+
+    @property
+    def lastrowid(self) -> int | None:
+        """Once it has been read, a replay of the transaction must produce the same value."""
+        return self._insert.read_insert_id() or 0 if self._insert else None
+
+    def setinputsizes(self, sizes: object) -> None:
+        pass
+
+    def setoutputsize(self, size: object, column: object = None) -> None:
+        pass
+
+    def _check_open(self) -> None:
+        self._connection._check_open()
+        if self._closed:
+            raise ProgrammingError("Cannot operate on a closed cursor.")
+
+    def _start(self, sql: str) -> Statement:
+        self._check_open()
+        self._rows, self.description, self.rowcount = iter(()), None, -1
+        return examine(sql)
+
+    def _execute(self, sql: str, parameters: Parameters) -> Steps[None]:
+        statement = self._start(sql)
+        element = statement.element(parameters)
+        reply = (yield from self._connection._execute(statement, [element])) if statement.verb else None
+        if reply is None:
+            return
+        if statement.changes_rows:
+            self.rowcount = reply.rows_affected()
+        if statement.verb in ("INSERT", "REPLACE"):
+            self._insert = reply
+        if reply.columns:
+            self.description = tuple((name, None, None, None, None, None, None) for name in reply.columns)
+            self._rows = iter(_converted(reply, self._connection._converters))
+
+    def _execute_many(self, sql: str, all_parameters: Iterable[Parameters]) -> Steps[None]:
+        statement = self._start(sql)
+        if statement.only_reads or statement.controls_transaction or not statement.verb:
+            raise ProgrammingError("executemany() takes only statements that write")
+        connection, elements, count = self._connection, map(statement.element, all_parameters), 0
+        size = _ELEMENTS_PER_REQUEST if connection.in_transaction or connection._begins_before(statement) else 1
+        while batch := list(itertools.islice(elements, size)):
+            if reply := (yield from connection._execute(statement, batch)):
+                count += reply.rows_affected()
+        self.rowcount = count if statement.changes_rows else -1
+
+    def _execute_script(self, script: str) -> Steps[None]:
+        self._start("")
+        connection = self._connection
+        if connection._autocommit == LEGACY_TRANSACTION_CONTROL:
+            yield from connection._end("COMMIT")
+        for statement in map(examine, split(script)):
+            elements = [statement.element([None] * len(statement.names))]
+            if statement.verb and connection._autocommit:
+                yield from connection._session.execute(statement, elements)
+            elif statement.verb:
+                yield from connection._execute(statement, elements)
+
+    def _fetch(self, count: int | None) -> list[Row]:
+        self._check_open()
+        return list(itertools.islice(self._rows, count))
+
+
+class Cursor(BaseCursor):
+    def __init__(self, connection: "Connection") -> None:
+        super().__init__(connection)
+        self.connection = connection
+
+    def execute(self, sql: str, parameters: Parameters = (), /) -> Self:
+        self.connection._run(self._execute(sql, parameters))
+        return self
+
+    def executemany(self, sql: str, parameters: Iterable[Parameters], /) -> Self:
+        self.connection._run(self._execute_many(sql, parameters))
+        return self
+
+    def executescript(self, script: str, /) -> Self:
+        self.connection._run(self._execute_script(script))
+        return self
+
+    def fetchone(self) -> Row | None:
+        self._check_open()
+        return next(self._rows, None)
+
+    def fetchmany(self, size: int | None = None) -> list[Row]:
+        return self._fetch(self.arraysize if size is None else size)
+
+    def fetchall(self) -> list[Row]:
+        return self._fetch(None)
+
+    def close(self) -> None:
+        self._rows, self._closed = iter(()), True
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Row:
+        self._check_open()
+        return next(self._rows)
+
+
+class Connection(BaseConnection):
+    """Threads may share it, but then also share its transaction."""
+
+    def __init__(
+        self,
+        transport: Transport,
+        session: Session,
+        isolation_level: str | None,
+        autocommit: int,
+        converters: Converters,
+    ) -> None:
+        super().__init__(session, isolation_level, autocommit, converters)
+        self._transport = transport
+        try:
+            self._run(session.check())
+        except BaseException:
+            transport.close()
+            raise
+
+    @property
+    def isolation_level(self) -> str | None:
+        return self._isolation_level
+
+    @isolation_level.setter
+    def isolation_level(self, mode: str | None) -> None:
+        if mode is None and self._autocommit == LEGACY_TRANSACTION_CONTROL:
+            self.commit()
+        self._isolation_level = _checked_mode(mode)
+
+    @property
+    def autocommit(self) -> int:
+        return self._autocommit
+
+    @autocommit.setter
+    def autocommit(self, value: int) -> None:
+        if value is True:
+            self.commit()
+        self._autocommit = value
+
+    def cursor(self) -> Cursor:
+        return Cursor(self)
+
+    def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
+        return self.cursor().execute(sql, parameters)
+
+    def executemany(self, sql: str, parameters: Iterable[Parameters], /) -> Cursor:
+        return self.cursor().executemany(sql, parameters)
+
+    def executescript(self, script: str, /) -> Cursor:
+        return self.cursor().executescript(script)
+
+    def commit(self) -> None:
+        self._run(self._end("COMMIT"))
+
+    def rollback(self) -> None:
+        self._run(self._end("ROLLBACK"))
+
+    def run_transaction(self, function: Callable[[Self], T]) -> T:
+        """Calls `function` in a transaction and commits it. After a retryable error it does so again, until
+        failover_timeout has passed."""
+        patience = Patience(self._session.settings.failover_timeout)
+        while True:
+            try:
+                self._run(self._begin_own())
+                with self:
+                    return function(self)
+            except Error as error:
+                if not error.retryable or (pause := patience.next_pause()) is None:
+                    raise
+                time.sleep(pause)
+
+    def interrupt(self) -> None:
+        """From another thread: ends the statement that is running, as statement_timeout would."""
+        self._transport.interrupt()
+
+    def close(self) -> None:
+        """Rolls back an open transaction."""
+        with contextlib.closing(self._transport):
+            if self.in_transaction and not self._closed:
+                self.rollback()
+            self._closed = True
+
+    def __enter__(self) -> Self:
+        self._check_open()
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
+        self._run(self._exit(failed=kind is not None))
+
+    def _run(self, steps: Steps[T]) -> T:
+        return self._transport.run(steps, self._session.abandon)
+
+
+def _checked_mode(mode: str | None) -> str | None:
+    if mode is not None and mode.upper() not in _MODES:
+        raise ValueError("isolation_level must be None, '', " + ", ".join(_MODES[1:]))
+    return mode and mode.upper()
+
+
+def _converted(reply: Reply, converters: Converters) -> list[Row]:
+    rows = reply.rows()
+    chosen = [converters.get(name.replace("(", " ").partition(" ")[0]) for name in reply.types] if converters else []
+    if not any(chosen):
+        return rows
+    return [
+        tuple(
+            value if not convert or value is None else convert(value)
+            for convert, value in zip(chosen, row, strict=True)
+        )
+        for row in rows
+    ]

@@ -1,0 +1,115 @@
+"""The effects that the protocol asks a transport for, and the part of HTTP/1.1 that both transports need. Pure.
+
+The protocol is a generator. It yields an Exchange or a number of seconds to pause. The transport sends the response of
+an Exchange back in, or throws one of the exceptions below.
+"""
+
+from collections.abc import Generator
+from dataclasses import dataclass
+from typing import Any, NamedTuple, TypeVar
+
+from ._url import Node
+
+CONNECT_SECONDS = 2.0
+SILENCE_SECONDS = 0.5  # of a node, after which the transport checks on another connection that it is alive
+PROBE_SECONDS = 1.0
+PROBE = b"GET /readyz?noleader HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n"
+_HEAD_MAX = 1 << 20
+
+
+class NotSent(Exception):
+    """There was no connection."""
+
+
+class Lost(Exception):
+    """The node may have received the request, but there is no complete response."""
+
+
+class Interrupted(Exception):
+    """As Lost, because Exchange.seconds has passed or the application has asked for it."""
+
+
+class Exchange(NamedTuple):
+    node: Node
+    request: bytes
+    seconds: float  # may be infinite
+
+
+@dataclass
+class Response:
+    status: int
+    headers: dict[str, str]  # names in lower case
+    body: bytes = b""
+
+    @property
+    def closes(self) -> bool:
+        framed = "content-length" in self.headers or "transfer-encoding" in self.headers
+        return not framed or self.headers.get("connection", "").lower() == "close"
+
+
+T = TypeVar("T")
+Steps = Generator[Exchange | float, Any, T]
+
+
+class ResponseReader:
+    """Reads one response."""
+
+    def __init__(self) -> None:
+        self._buffer = bytearray()
+        self._ended = False
+        self._parser = self._parse()
+
+    def feed(self, data: bytes) -> Response | None:
+        """Empty data is the end of the connection. None: more is needed. Raises Lost."""
+        self._buffer += data
+        self._ended = not data
+        try:
+            next(self._parser)
+        except StopIteration as stop:
+            response: Response = stop.value
+            return response
+        except (ValueError, IndexError) as error:
+            raise Lost("the response is not HTTP; check the port, and rqlite:// or rqlites://") from error
+        if self._ended:
+            raise Lost("the connection was closed before the end of the response")
+        return None
+
+    def _parse(self) -> Generator[None, None, Response]:
+        first, *lines = (yield from self._until(b"\r\n\r\n")).decode("latin-1").split("\r\n")
+        if not first.startswith("HTTP/1."):
+            raise ValueError(first)
+        fields = (line.partition(":") for line in lines)
+        response = Response(int(first.split(" ")[1]), {name.lower(): value.strip() for name, _, value in fields})
+        if response.headers.get("transfer-encoding", "").lower() == "chunked":
+            chunks = []
+            while size := int((yield from self._until(b"\r\n")).partition(b";")[0], 16):
+                chunks.append((yield from self._take(size)))
+                yield from self._until(b"\r\n")
+            while (yield from self._until(b"\r\n")):  # trailers
+                pass
+            response.body = b"".join(chunks)
+        elif "content-length" in response.headers:
+            response.body = yield from self._take(int(response.headers["content-length"]))
+        elif response.status != 204:
+            while not self._ended:
+                yield
+            response.body = bytes(self._buffer)
+        return response
+
+    def _until(self, separator: bytes) -> Generator[None, None, bytes]:
+        while (at := self._buffer.find(separator)) < 0:
+            if len(self._buffer) > _HEAD_MAX:
+                raise ValueError("too long")
+            yield
+        line = bytes(self._buffer[:at])
+        del self._buffer[: at + len(separator)]
+        return line
+
+    def _take(self, size: int) -> Generator[None, None, bytes]:
+        if size < 0:
+            raise ValueError(size)
+        while len(self._buffer) < size:
+            yield
+        taken = bytes(self._buffer[:size])
+        del self._buffer[:size]
+        return taken

@@ -1,0 +1,375 @@
+"""One SQL session over POST /db/session, with the retries and replays of docs/design/0028-drivers.md.
+
+It does no I/O of its own (_http.py). Invariants:
+  1. A statement of a transaction is never sent twice with the same transaction ID, except COMMIT.
+  2. A transaction is replayed only if its earlier copy can no longer commit.
+  3. While `_aborted` is set, no statement reaches the server.
+"""
+
+import base64
+import contextlib
+import json
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from ._cluster import Cluster, Patience, Unavailable
+from ._errors import Error, OperationalError, OutcomeUnknown, TransactionAborted, error_named
+from ._http import Interrupted, Lost, Steps
+from ._statement import Statement, examine
+from ._url import Settings
+
+_RECORDED_BYTES_MAX = 16 << 20
+_CLEANUP_SECONDS = 2.0
+_REPLAYED_CAUSES = ("failover", "disconnect")
+
+
+class Reply:
+    """The response to one request, whose elements are executions of the same statement."""
+
+    def __init__(self, body: bytes) -> None:
+        self.size = len(body)
+        try:
+            self._json = json.loads(body)
+            self._results: list[dict[str, Any]] = self._json["results"]
+            self._facts: list[dict[str, Any]] = self._json["statements"]
+            self.token: str = self._json["session"]
+            self.state: str = self._json["transaction"]
+        except (ValueError, KeyError, TypeError) as error:
+            raise Lost("the response is not from rqlite++") from error
+        self.cause: str | None = self._json.get("cause")
+        self.was_logged = "raft_index" in self._json
+        self._last = self._results[-1] | self._facts[-1] if self._results else {}
+        self.code: str | None = self._last.get("code")
+        self.message: str = self._last.get("error", "")
+        self.columns: list[str] = self._last.get("columns") or []
+        self.types: list[str] = self._last.get("types") or []
+        self._has_blobs = b'{"blob":' in body
+        self._insert_id_was_read = False
+
+    @property
+    def had_no_effect(self) -> bool:
+        return self._last.get("effect") == "none"
+
+    def rows(self) -> list[tuple[Any, ...]]:
+        rows = self._last.get("values") or ()
+        if not self._has_blobs:
+            return list(map(tuple, rows))
+        return [tuple(base64.b64decode(one["blob"]) if type(one) is dict else one for one in row) for row in rows]
+
+    def rows_affected(self) -> int:
+        return sum(part.get("rows_affected", 0) for part in self._results + self._facts)
+
+    def read_insert_id(self) -> int | None:
+        self._insert_id_was_read = True
+        return self._insert_id()
+
+    def adopt(self, replayed: "Reply", counts_rows: bool) -> bool:
+        """Whether the application could not tell the two apart. It then gets the new insert ID."""
+        if self._seen(counts_rows) != replayed._seen(counts_rows):
+            return False
+        if self._insert_id_was_read:
+            return self._insert_id() == replayed._insert_id()
+        self._last = replayed._last
+        return True
+
+    def _insert_id(self) -> int | None:
+        return self._last.get("last_insert_id")
+
+    def _seen(self, counts_rows: bool) -> tuple[object, ...]:
+        values = repr(self._last.get("values"))  # which tells 1 from 1.0
+        count = self.rows_affected() if counts_rows else None
+        return self.state, len(self._results), self.code, self.message, self.columns, values, count
+
+
+@dataclass
+class _Transaction:
+    token_before: str
+    savepoints: list[str] | None  # None: it began with BEGIN, so no RELEASE commits it
+    id: str = field(default_factory=lambda: os.urandom(16).hex())
+    history: list[tuple[Statement, bytes, Reply]] | None = field(default_factory=list[Any])  # None: no replay
+    recorded_bytes: int = 0
+    has_begun: bool = False
+    may_have_written: bool = False
+
+    def is_committed_by(self, statement: Statement) -> bool:
+        if statement.verb == "RELEASE" and self.savepoints:
+            return self.savepoints[0] == statement.subject and statement.subject not in self.savepoints[1:]
+        return statement.verb == "COMMIT"
+
+    def record(self, statement: Statement, body: bytes, reply: Reply, replay: bool) -> None:
+        self.has_begun = True
+        self.may_have_written |= not statement.only_reads and not statement.controls_transaction
+        self.recorded_bytes += len(body) + reply.size
+        if self.history is None or not replay or self.recorded_bytes > _RECORDED_BYTES_MAX:
+            self.history = None
+        else:
+            self.history.append((statement, body, reply))
+        if self.savepoints is None or reply.code:
+            return
+        if statement.verb == "SAVEPOINT":
+            self.savepoints.append(statement.subject)
+        elif statement.verb in ("RELEASE", "ROLLBACK TO") and statement.subject in self.savepoints:
+            newest = len(self.savepoints) - self.savepoints[::-1].index(statement.subject)
+            del self.savepoints[newest - (statement.verb == "RELEASE") :]
+
+
+class Session:
+    def __init__(self, settings: Settings) -> None:
+        self.settings = settings
+        self._cluster = Cluster(settings)
+        self._target = f"{self._cluster.prefix}/db/session?exact&raft_index&timeout=24h&level={settings.level}"
+        self._token = ""
+        self._transaction: _Transaction | None = None
+        self._aborted: TransactionAborted | None = None
+
+    @property
+    def in_transaction(self) -> bool:
+        return self._transaction is not None or self._aborted is not None
+
+    def check(self) -> Steps[None]:
+        """Fails unless some node accepts the user and the database."""
+        patience = Patience(self.settings.failover_timeout)
+        while True:
+            try:
+                yield from self._send(b"", patience, token="")
+                return
+            except (Lost, Interrupted) as error:
+                yield from patience.wait(error)
+
+    def execute(self, statement: Statement, elements: Sequence[bytes]) -> Steps[Reply | None]:
+        """More than one element only in a transaction. None: there is no result."""
+        body = b"[" + b",".join(elements) + b"]"
+        patience = Patience(self.settings.failover_timeout)
+        if self._aborted:
+            return self._execute_after_abort(statement, self._aborted)
+        if self._transaction is None and statement.verb in ("BEGIN", "SAVEPOINT"):
+            self._transaction = _Transaction(self._token, [] if statement.verb == "SAVEPOINT" else None)
+        transaction = self._transaction
+        if transaction is None:
+            return (yield from self._autocommit(statement, body, patience))
+        if statement.verb == "ROLLBACK":
+            return (yield from self._roll_back(transaction, body))
+        if transaction.is_committed_by(statement):
+            return (yield from self._commit(transaction, body, patience))
+        return (yield from self._inside(transaction, statement, body, patience))
+
+    def abandon(self) -> Steps[None]:
+        """After an operation was left unfinished, as by KeyboardInterrupt or the cancellation of a task."""
+        if transaction := self._transaction:
+            error = TransactionAborted("the transaction was interrupted", "canceled")
+            yield from self._abort(transaction, error)
+
+    def _send(self, body: bytes, patience: Patience, token: str, query: str = "", headers: str = "") -> Steps[Reply]:
+        target = f"{self._target}{query}&session={token}" if token else self._target + query
+        reply = Reply((yield from self._cluster.send("POST", target, body, headers, patience)).body)
+        if reply.code == "OUTCOME_UNKNOWN":
+            raise Lost(reply.message)
+        return reply
+
+    def _accept(self, reply: Reply) -> Reply:
+        self._token = reply.token
+        if reply.state == "none":
+            self._transaction = None
+        if reply.code:
+            raise error_named(reply.code, reply.message)
+        return reply
+
+    # ---- outside of a transaction
+
+    def _autocommit(self, statement: Statement, body: bytes, patience: Patience) -> Steps[Reply | None]:
+        key = f"Idempotency-Key: {os.urandom(16).hex()}\r\n"
+        in_doubt = False
+        try:
+            while True:
+                try:
+                    reply = yield from self._send(body, patience, self._token, headers=key)
+                    break
+                except Lost as error:
+                    in_doubt = not statement.only_reads
+                    yield from patience.wait(error)
+            # Only an error from the log is the outcome of the earlier attempt, too.
+            if in_doubt and reply.code and not reply.was_logged:
+                raise error_named(reply.code, reply.message)
+        except Interrupted as error:
+            if statement.only_reads:
+                raise OperationalError(str(error), "SQLITE_INTERRUPT") from None
+            raise OutcomeUnknown(f"the outcome of the statement is unknown: {error}") from None
+        except Error as error:
+            if in_doubt:
+                raise OutcomeUnknown(f"the outcome of the statement is unknown: {error}") from error
+            raise
+        if reply.code == "RESPONSE_TOO_LARGE" and reply.had_no_effect and reply.was_logged:
+            return (yield from self._in_own_transaction(statement, body[1:-1], patience))
+        return self._accept(reply)
+
+    def _in_own_transaction(self, statement: Statement, element: bytes, patience: Patience) -> Steps[Reply | None]:
+        """For a write whose response is too large to be stored with its key."""
+        while True:
+            try:
+                yield from self.run("BEGIN IMMEDIATE")
+                reply = yield from self.execute(statement, [element])
+                yield from self.run("COMMIT")
+                return reply
+            except Error as error:
+                if self.in_transaction:
+                    yield from self.run("ROLLBACK")
+                if not isinstance(error, TransactionAborted) or not error.retryable:
+                    raise
+                yield from patience.wait(error)
+
+    def run(self, sql: str) -> Steps[None]:
+        statement = examine(sql)
+        yield from self.execute(statement, [statement.element(())])
+
+    # ---- in a transaction
+
+    def _inside(self, transaction: _Transaction, statement: Statement, body: bytes, patience: Patience) -> Steps[Reply]:
+        try:
+            while True:
+                query = "" if transaction.has_begun else "&transaction_id=" + transaction.id
+                try:
+                    reply = yield from self._send(body, patience, self._token, query)
+                except Lost as error:
+                    yield from self._replay(transaction, None, str(error), patience)
+                    continue
+                if reply.code != "TRANSACTION_ABORTED":
+                    break
+                yield from self._replay(transaction, reply.cause or "other", reply.message, patience)
+        except (TransactionAborted, Unavailable, Interrupted) as error:
+            aborted = yield from self._abort(transaction, error)
+            raise aborted from None
+        except Error:
+            if not transaction.has_begun:
+                self._transaction = None
+            raise
+        if reply.state == "aborted":  # a concurrent transaction has conflicted
+            yield from self._abort(transaction, TransactionAborted(reply.message, reply.cause or "conflict"))
+            raise error_named(reply.code or "SQLITE_ERROR", reply.message)
+        transaction.record(statement, body, reply, self.settings.replay)
+        return self._accept(reply)
+
+    def _commit(self, transaction: _Transaction, body: bytes, patience: Patience) -> Steps[Reply | None]:
+        in_doubt = False
+        try:
+            while True:
+                try:
+                    reply = yield from self._send(body, patience, self._token)
+                except Lost as error:
+                    in_doubt = True
+                    yield from patience.wait(error)
+                    continue
+                except Interrupted:
+                    in_doubt = True
+                    raise
+                if reply.code == "TRANSACTION_COMMITTED":
+                    reply.code = None
+                if reply.code != "TRANSACTION_ABORTED" and not (in_doubt and reply.state == "open"):
+                    break
+                # If it is still open, the first COMMIT could arrive after the application has changed it.
+                cause = None if reply.state == "open" else reply.cause or "other"
+                if cause in _REPLAYED_CAUSES and not transaction.may_have_written:
+                    self._transaction, self._token = None, transaction.token_before
+                    return None
+                in_doubt = in_doubt and cause is None
+                if in_doubt:
+                    cause = yield from self._discard(transaction, patience)
+                    in_doubt = False
+                yield from self._replay(transaction, cause, reply.message, patience)
+        except (Error, Interrupted) as error:
+            if not in_doubt and not isinstance(error, TransactionAborted | Unavailable | Interrupted):
+                raise
+            aborted = yield from self._abort(transaction, error)
+            self._aborted = None
+            if not in_doubt:
+                raise aborted from None
+            if transaction.may_have_written:
+                raise OutcomeUnknown(f"the outcome of COMMIT is unknown: {error}") from None
+            return None
+        return self._accept(reply)
+
+    def _roll_back(self, transaction: _Transaction, body: bytes) -> Steps[Reply | None]:
+        """No COMMIT was sent, so the transaction is over for the application even if no node hears of it."""
+        try:
+            reply = yield from self._send(body, Patience(_CLEANUP_SECONDS), self._token)
+        except (Lost, Interrupted, Error) as error:
+            yield from self._abort(transaction, error)
+            self._aborted = None
+            return None
+        return self._accept(reply)
+
+    def _execute_after_abort(self, statement: Statement, aborted: TransactionAborted) -> Reply | None:
+        if statement.verb in ("ROLLBACK", "COMMIT"):
+            self._aborted = None
+        if statement.verb == "ROLLBACK":
+            return None
+        raise TransactionAborted(str(aborted), aborted.cause)
+
+    # ---- recovery
+
+    def _abort(self, transaction: _Transaction, error: Exception) -> Steps[Error]:
+        """Ends the transaction, and returns the error for the application."""
+        if isinstance(error, TransactionAborted):
+            aborted = error
+        else:
+            cause = "canceled" if isinstance(error, Interrupted) else "unavailable"
+            aborted = TransactionAborted(f"the transaction was rolled back: {error}", cause)
+        self._transaction, self._token = None, transaction.token_before
+        self._aborted = aborted if transaction.has_begun else None
+        with contextlib.suppress(Error, Interrupted):  # the leader also ends it when another write waits
+            yield from self._discard(transaction, Patience(min(_CLEANUP_SECONDS, self.settings.failover_timeout)))
+        return aborted
+
+    def _discard(self, transaction: _Transaction, patience: Patience) -> Steps[str]:
+        """Rolls the transaction back, even if its BEGIN has not arrived yet. Returns why it had ended."""
+        query = f"&close&transaction_id={transaction.id}"
+        while True:
+            try:
+                reply = yield from self._send(b"", patience, transaction.token_before, query)
+                if reply.cause not in ("unavailable", "locked"):
+                    return reply.cause or "disconnect"
+                yield from patience.wait("there is no leader")
+            except Lost as error:
+                yield from patience.wait(error)
+
+    def _replay(self, transaction: _Transaction, cause: str | None, why: str, patience: Patience) -> Steps[None]:
+        """Opens the transaction again with all that it has done. `cause` is None if it may still be open."""
+        while True:
+            try:
+                cause = cause or (yield from self._discard(transaction, patience))
+            except Unavailable:
+                raise
+            except Error as error:  # the lost statement may have run, so the transaction must not continue
+                raise TransactionAborted(f"the transaction was lost: {error}") from None
+            if cause not in _REPLAYED_CAUSES:
+                raise TransactionAborted(
+                    why if "rolled back" in why else f"the transaction was aborted: {cause}", cause
+                )
+            if transaction.history is None:
+                raise TransactionAborted(f"the transaction was lost and cannot be replayed; retry it ({why})", cause)
+            yield from patience.wait(why)
+            transaction.id, self._token = os.urandom(16).hex(), transaction.token_before
+            query = "&transaction_id=" + transaction.id
+            for statement, body, seen in transaction.history:
+                try:
+                    reply = yield from self._send(body, patience, self._token, query)
+                except Lost as error:
+                    cause, why = None, str(error)
+                    break
+                except Unavailable:
+                    raise
+                except Error as error:
+                    raise TransactionAborted(
+                        f"the transaction was lost, and its replay failed: {error}", cause
+                    ) from None
+                if reply.code == "TRANSACTION_ABORTED":
+                    cause, why = reply.cause or "other", reply.message
+                    break
+                if not seen.adopt(reply, statement.changes_rows):
+                    raise TransactionAborted(
+                        "the transaction was lost, and its replay gave other results; retry it", cause
+                    )
+                self._token, query = reply.token, ""
+            else:
+                return

@@ -1,0 +1,160 @@
+"""What the driver has to know about SQL before it sends it, and the JSON of parameters. Pure."""
+
+import base64
+import functools
+import json
+import math
+import re
+import sqlite3
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from ._errors import ProgrammingError
+
+Parameters = Sequence[Any] | Mapping[str, Any]
+
+_TOKEN = re.compile(
+    r"""--[^\n]*|/\*.*?(?:\*/|\Z)|"""
+    r"""((?:'[^']*')+|(?:"[^"]*")+|(?:`[^`]*`)+|\[[^\]]*\]|\?[0-9]*|[:@$]?[\w\x80-\U0010ffff][\w$\x80-\U0010ffff]*|\S)""",
+    re.DOTALL | re.ASCII,
+)
+_CHANGES = ("INSERT", "REPLACE", "UPDATE", "DELETE")
+_CONTROL = ("BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "ROLLBACK TO")
+_PARAMETERS_MAX = 250_000  # above SQLite's limit
+_CACHED_BYTES = 4096
+_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), check_circular=False).encode
+
+
+@dataclass(frozen=True)
+class Statement:
+    sql: str
+    verb: str  # the keyword after any WITH clause, "COMMIT" for END, or "ROLLBACK TO"; empty: there is no statement
+    subject: str  # the savepoint or the PRAGMA, in upper case
+    names: tuple[str | None, ...]  # of its parameters by position, with their prefixes
+
+    @property
+    def only_reads(self) -> bool:
+        return self.verb in ("SELECT", "VALUES", "EXPLAIN")
+
+    @property
+    def changes_rows(self) -> bool:
+        return self.verb in _CHANGES
+
+    @property
+    def controls_transaction(self) -> bool:
+        return self.verb in _CONTROL
+
+    def element(self, parameters: Parameters) -> bytes:
+        """This statement as an element of a request's body."""
+        values = self._by_name(parameters) if isinstance(parameters, Mapping) else self._by_position(parameters)
+        return _json([self.sql, *map(_encode, values)]).encode()
+
+    def _by_position(self, parameters: Sequence[Any]) -> Sequence[Any]:
+        if not hasattr(parameters, "__len__") or not hasattr(parameters, "__getitem__"):
+            raise ProgrammingError("parameters must be a sequence or a mapping")
+        if len(parameters) != len(self.names):
+            raise ProgrammingError(
+                f"the statement has {len(self.names)} parameters, but {len(parameters)} were supplied"
+            )
+        return parameters
+
+    def _by_name(self, parameters: Mapping[str, Any]) -> Iterator[Any]:
+        for name in self.names:
+            if name is None:
+                raise ProgrammingError("the statement has a parameter without a name, but a mapping was supplied")
+            try:
+                yield parameters[name[1:]]
+            except KeyError:
+                raise ProgrammingError(f"no value was supplied for the parameter {name}") from None
+
+
+def examine(sql: str) -> Statement:
+    if not isinstance(sql, str):
+        raise TypeError(f"SQL must be a str, not {type(sql).__name__}")
+    return _examine_cached(sql) if len(sql) <= _CACHED_BYTES else _examine(sql)
+
+
+def split(script: str) -> Iterator[str]:
+    begin = 0
+    for token in _TOKEN.finditer(script):
+        # SQLite knows which semicolons belong to the body of a trigger.
+        if token[1] == ";" and sqlite3.complete_statement(script[begin : token.end()]):
+            yield script[begin : token.end()]
+            begin = token.end()
+    yield script[begin:]
+
+
+def _examine(sql: str) -> Statement:
+    if "\0" in sql:
+        raise ProgrammingError("the SQL contains a null character")
+    parts = [tokens for part in (split(sql) if ";" in sql else [sql]) if (tokens := _tokens(part))]
+    if len(parts) > 1:
+        raise ProgrammingError("execute() takes one statement at a time; use executescript()")
+    tokens = parts[0] if parts else [""]
+    verb = _verb(tokens)
+    named = tokens[1] if verb == "PRAGMA" and len(tokens) > 1 else tokens[-1]
+    return Statement(sql, verb, _unquoted(named), _parameter_names(tokens))
+
+
+_examine_cached = functools.lru_cache(maxsize=512)(_examine)
+
+
+def _tokens(sql: str) -> list[str]:
+    return [token for token in _TOKEN.findall(sql) if token not in ("", ";")]
+
+
+def _verb(tokens: list[str]) -> str:
+    verb = tokens[0].upper()
+    if verb == "ROLLBACK" and "TO" in map(str.upper, tokens[1:4]):
+        return "ROLLBACK TO"
+    depth = 0
+    for before, token in zip(tokens, tokens[1:] if verb == "WITH" else (), strict=False):
+        if depth == 0 and before == ")" and token.upper() in ("SELECT", "VALUES", *_CHANGES):
+            return token.upper()
+        depth += (token == "(") - (token == ")")
+    return "COMMIT" if verb == "END" else verb
+
+
+def _unquoted(name: str) -> str:
+    if name[:1] in ("'", '"', "`", "["):
+        name = name[1:-1].replace(name[0] * 2, name[0]) if name[0] != "[" else name[1:-1]
+    return name.encode(errors="replace").upper().decode()  # SQLite folds only ASCII
+
+
+def _parameter_names(tokens: list[str]) -> tuple[str | None, ...]:
+    names: list[str | None] = []
+    seen = set()
+    for token in tokens:
+        if token == "?":
+            names.append(None)
+        elif token[:1] == "?" and 0 < (number := int(token[1:])) <= _PARAMETERS_MAX:
+            names += [None] * (number - len(names))
+            names[number - 1] = names[number - 1] or token
+        elif token[:1] in (":", "@", "$") and len(token) > 1 and token not in seen:
+            seen.add(token)
+            names.append(token)
+    return tuple(names)
+
+
+def _encode(value: Any) -> Any:
+    if value is None:
+        return None
+    if type(value) not in (int, float, str):
+        value = sqlite3.adapt(value, sqlite3.PrepareProtocol, value)
+    if isinstance(value, str):
+        return ["text", value] if "'" in value else value  # the server would take x'41' for a BLOB
+    if isinstance(value, int):
+        if not -(2**63) <= value < 2**63:
+            raise OverflowError("the integer does not fit in SQLite's 64 bits")
+        return value
+    if isinstance(value, float):
+        if math.isfinite(value):
+            return value
+        return None if math.isnan(value) else ["real", "Infinity" if value > 0 else "-Infinity"]
+    if value is None:  # from an adapter
+        return None
+    try:
+        return ["blob", base64.b64encode(memoryview(value)).decode()]
+    except TypeError:
+        raise ProgrammingError(f"a parameter of type {type(value).__name__} is not supported") from None

@@ -1,0 +1,115 @@
+"""The transport with the streams of asyncio."""
+
+import asyncio
+import contextlib
+import ssl
+from collections.abc import Callable
+from typing import TypeVar
+
+from ._http import (
+    CONNECT_SECONDS,
+    PROBE,
+    PROBE_SECONDS,
+    SILENCE_SECONDS,
+    Exchange,
+    Interrupted,
+    Lost,
+    NotSent,
+    Response,
+    ResponseReader,
+    Steps,
+)
+from ._url import Node
+
+T = TypeVar("T")
+Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+
+
+class StreamTransport:
+    """Keeps one connection, to the node that it used last."""
+
+    def __init__(self, tls: ssl.SSLContext | None) -> None:
+        self._tls = tls
+        self._lock = asyncio.Lock()
+        self._streams: Streams | None = None
+        self._node: Node | None = None
+
+    async def run(self, steps: Steps[T], clean_up: Callable[[], Steps[None]]) -> T:
+        async with self._lock:
+            try:
+                return await self._drive(steps)
+            except asyncio.CancelledError:
+                await self._drive(clean_up())
+                raise
+
+    def close(self) -> None:
+        streams, self._streams, self._node = self._streams, None, None
+        if streams:
+            with contextlib.suppress(RuntimeError):  # its event loop is closed
+                streams[1].transport.abort()
+
+    async def _drive(self, steps: Steps[T]) -> T:
+        try:
+            effect = next(steps)
+            while True:
+                try:
+                    response = await (self._exchange(effect) if isinstance(effect, Exchange) else asyncio.sleep(effect))
+                except (NotSent, Lost, Interrupted) as error:
+                    self.close()
+                    effect = steps.throw(error)
+                except asyncio.CancelledError:
+                    self.close()
+                    raise
+                else:
+                    effect = steps.send(response)
+        except StopIteration as stop:
+            value: T = stop.value
+            return value
+
+    async def _exchange(self, exchange: Exchange) -> Response:
+        if not self._streams or self._node != exchange.node or _is_closed(self._streams):
+            self.close()
+            try:
+                async with asyncio.timeout(CONNECT_SECONDS):
+                    self._streams, self._node = await self._connect(exchange.node), exchange.node
+            except OSError as error:
+                raise NotSent(str(error) or "timed out") from error
+        (incoming, outgoing), reader, now = self._streams, ResponseReader(), asyncio.get_running_loop().time
+        deadline = now() + exchange.seconds
+        outgoing.write(exchange.request)
+        while True:
+            try:
+                async with asyncio.timeout(min(SILENCE_SECONDS, deadline - now())):
+                    data = await incoming.read(1 << 16)
+            except TimeoutError:
+                if now() >= deadline:
+                    raise Interrupted("statement_timeout has passed") from None
+                await self._probe(exchange.node)
+                continue
+            except OSError as error:
+                raise Lost(error) from error
+            if response := reader.feed(data):
+                if response.closes:
+                    self.close()
+                return response
+
+    async def _probe(self, node: Node) -> None:
+        try:
+            async with asyncio.timeout(PROBE_SECONDS):
+                incoming, outgoing = await self._connect(node)
+                try:
+                    outgoing.write(PROBE % str(node).encode())
+                    await incoming.read(1)
+                finally:
+                    outgoing.transport.abort()
+        except ConnectionError:
+            pass  # a node that is shutting down still finishes its requests; one that has exited has closed ours
+        except OSError as error:
+            raise Lost("the node does not respond") from error
+
+    async def _connect(self, node: Node) -> Streams:
+        return await asyncio.open_connection(node.host, node.port, ssl=self._tls)
+
+
+def _is_closed(streams: Streams) -> bool:
+    return streams[0].at_eof() or streams[1].is_closing()

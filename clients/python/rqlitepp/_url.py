@@ -1,0 +1,122 @@
+"""rqlite://[USER:PASSWORD@]HOST[:PORT],.../[DATABASE][?OPTION=VALUE&...], or rqlites:// for TLS."""
+
+import base64
+import functools
+import math
+import re
+import ssl
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+from urllib.parse import parse_qsl, quote, unquote
+
+from ._errors import InterfaceError
+
+_URL = re.compile(r"(rqlites?)://(?:([^/?#]*)@)?([^/?#@]+)(?:/([^/?#@]*)/?)?(?:\?([^#]*))?", re.IGNORECASE)
+_HOST = re.compile(r"(?:\[([0-9a-fA-F:.]+)\]|([\w.-]+))(?::(\d{1,5}))?", re.ASCII)
+_LEVELS = ("linearizable", "strong", "weak", "none", "auto")
+_SWITCHES = {"on": True, "true": True, "1": True, "yes": True, "off": False, "false": False, "0": False, "no": False}
+_OPTIONS = ("failover_timeout", "statement_timeout", "level", "replay", "ca", "cert", "key")
+
+
+class Node(NamedTuple):
+    host: str
+    port: int
+
+    def __str__(self) -> str:
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+
+@dataclass(frozen=True)
+class Settings:
+    nodes: tuple[Node, ...]
+    database: str  # percent-encoded; empty: the user's default database
+    authorization: str = field(repr=False)  # a header line, or empty
+    tls: ssl.SSLContext | None
+    failover_timeout: float
+    statement_timeout: float  # may be infinite
+    level: str
+    replay: bool
+
+
+def join(hosts: str, database: str | None, user: str | None, password: str | None, tls: object) -> str:
+    """The URL for the separate settings of a framework."""
+    credentials = f"{quote(user, safe='')}:{quote(password or '', safe='')}@" if user else ""
+    scheme = "rqlites" if _switch("tls", str(tls)) else "rqlite"
+    return f"{scheme}://{credentials}{hosts}/{quote(database or '', safe='')}"
+
+
+def parse(url: str, overrides: Mapping[str, object]) -> Settings:
+    """No message repeats the URL, which may contain a password."""
+    match = _URL.fullmatch(url.strip())
+    if not match:
+        raise InterfaceError(
+            "the URL must look like rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001/DATABASE, or begin with rqlites:// "
+            "for TLS; percent-encode / ? and # in a password"
+        )
+    scheme, credentials, hosts, database, query = match.groups("")
+    pairs = parse_qsl(query, keep_blank_values=True)
+    if len(dict(pairs)) != len(pairs):
+        raise InterfaceError("the URL has an option twice")
+    options = dict(pairs) | {name: str(value) for name, value in overrides.items() if value is not None}
+    if unknown := sorted(options.keys() - _OPTIONS):
+        raise InterfaceError(f"unknown option {unknown[0]}; the options are {', '.join(_OPTIONS)}")
+    level = options.get("level", "linearizable").lower()
+    if level not in _LEVELS:
+        raise InterfaceError(f"level must be one of {', '.join(_LEVELS)}")
+    files = [options.get(name) for name in ("ca", "cert", "key")]
+    uses_tls = scheme.lower() == "rqlites"
+    if any(files) and not uses_tls:
+        raise InterfaceError("ca, cert and key need TLS, which rqlites:// enables")
+    user, _, password = credentials.partition(":")
+    login = base64.b64encode(f"{unquote(user)}:{unquote(password)}".encode()).decode()
+    return Settings(
+        nodes=tuple(dict.fromkeys(_node(text.strip()) for text in hosts.split(","))),
+        database=quote(unquote(database), safe=""),
+        authorization=f"Authorization: Basic {login}\r\n" if credentials else "",
+        tls=_tls_context(*files) if uses_tls else None,
+        failover_timeout=_seconds("failover_timeout", options.get("failover_timeout", "30")),
+        statement_timeout=_seconds("statement_timeout", options.get("statement_timeout", "0")) or math.inf,
+        level=level,
+        replay=_switch("replay", options.get("replay", "on")),
+    )
+
+
+def _node(text: str) -> Node:
+    match = _HOST.fullmatch(text)
+    if not match or not 0 < int(match[3] or 4001) < 65536:
+        raise InterfaceError("each host in the URL must be NAME, NAME:PORT or [IPV6]:PORT, separated by commas")
+    return Node(match[1] or match[2], int(match[3] or 4001))
+
+
+def _seconds(name: str, text: str) -> float:
+    match = re.fullmatch(r"(\d+(?:\.\d*)?|\.\d+)(ms|s|m|h)?", text)
+    if not match:
+        raise InterfaceError(f"{name} must be a number of seconds, or a duration such as 500ms, 30s or 5m")
+    return float(match[1]) * {"ms": 0.001, "s": 1, "m": 60, "h": 3600}[match[2] or "s"]
+
+
+def _switch(name: str, text: str) -> bool:
+    if text.lower() not in _SWITCHES:
+        raise InterfaceError(f"{name} must be on or off")
+    return _SWITCHES[text.lower()]
+
+
+def _tls_context(ca: str | None, cert: str | None, key: str | None) -> ssl.SSLContext:
+    if key and not cert:
+        raise InterfaceError("key needs cert")
+    if not ca and not cert:
+        return _system_tls_context()
+    try:
+        context = ssl.create_default_context(cafile=ca)
+        if cert:
+            context.load_cert_chain(cert, key)
+    except OSError as error:
+        raise InterfaceError(f"cannot load {', '.join(filter(None, (ca, cert, key)))}: {error}") from error
+    return context
+
+
+@functools.cache
+def _system_tls_context() -> ssl.SSLContext:
+    """Loading the system's authorities takes much longer than connecting."""
+    return ssl.create_default_context()

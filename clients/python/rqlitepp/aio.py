@@ -1,0 +1,132 @@
+"""The driver for asyncio. A task that is canceled during a statement rolls its transaction back."""
+
+import asyncio
+import contextlib
+from collections.abc import Awaitable, Callable, Iterable
+from types import TracebackType
+from typing import Self, TypeVar
+
+from . import _url
+from ._cluster import Patience
+from ._connection import LEGACY_TRANSACTION_CONTROL, BaseConnection, BaseCursor, Converters, Row
+from ._errors import Error
+from ._http import Steps
+from ._session import Session
+from ._statement import Parameters
+from ._streams import StreamTransport
+
+T = TypeVar("T")
+
+
+async def connect(
+    url: str,
+    *,
+    isolation_level: str | None = "",
+    autocommit: int = LEGACY_TRANSACTION_CONTROL,
+    converters: Converters | None = None,
+    **options: object,
+) -> "Connection":
+    """Takes the arguments of rqlitepp.connect()."""
+    session = Session(_url.parse(url, options))
+    connection = Connection(session, isolation_level, autocommit, converters or {})
+    try:
+        await connection._run(session.check())
+    except BaseException:
+        connection._transport.close()
+        raise
+    return connection
+
+
+class Cursor(BaseCursor):
+    def __init__(self, connection: "Connection") -> None:
+        super().__init__(connection)
+        self.connection = connection
+
+    async def execute(self, sql: str, parameters: Parameters = (), /) -> Self:
+        await self.connection._run(self._execute(sql, parameters))
+        return self
+
+    async def executemany(self, sql: str, parameters: Iterable[Parameters], /) -> Self:
+        await self.connection._run(self._execute_many(sql, parameters))
+        return self
+
+    async def executescript(self, script: str, /) -> Self:
+        await self.connection._run(self._execute_script(script))
+        return self
+
+    async def fetchone(self) -> Row | None:
+        return next(iter(self._fetch(1)), None)
+
+    async def fetchmany(self, size: int | None = None) -> list[Row]:
+        return self._fetch(self.arraysize if size is None else size)
+
+    async def fetchall(self) -> list[Row]:
+        return self._fetch(None)
+
+    async def close(self) -> None:
+        self._rows, self._closed = iter(()), True
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Row:
+        if (row := await self.fetchone()) is None:
+            raise StopAsyncIteration
+        return row
+
+
+class Connection(BaseConnection):
+    """Tasks may share it, but then also share its transaction."""
+
+    def __init__(self, session: Session, isolation_level: str | None, autocommit: int, converters: Converters) -> None:
+        super().__init__(session, isolation_level, autocommit, converters)
+        self._transport = StreamTransport(session.settings.tls)
+
+    def cursor(self) -> Cursor:
+        return Cursor(self)
+
+    async def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
+        return await self.cursor().execute(sql, parameters)
+
+    async def executemany(self, sql: str, parameters: Iterable[Parameters], /) -> Cursor:
+        return await self.cursor().executemany(sql, parameters)
+
+    async def executescript(self, script: str, /) -> Cursor:
+        return await self.cursor().executescript(script)
+
+    async def commit(self) -> None:
+        await self._run(self._end("COMMIT"))
+
+    async def rollback(self) -> None:
+        await self._run(self._end("ROLLBACK"))
+
+    async def run_transaction(self, function: Callable[[Self], Awaitable[T]]) -> T:
+        """As rqlitepp.Connection.run_transaction()."""
+        patience = Patience(self._session.settings.failover_timeout)
+        while True:
+            try:
+                await self._run(self._begin_own())
+                async with self:
+                    return await function(self)
+            except Error as error:
+                if not error.retryable or (pause := patience.next_pause()) is None:
+                    raise
+                await asyncio.sleep(pause)
+
+    async def close(self) -> None:
+        """Rolls back an open transaction."""
+        with contextlib.closing(self._transport):
+            if not self._closed:
+                await self.rollback()
+            self._closed = True
+
+    async def __aenter__(self) -> Self:
+        self._check_open()
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, error: object, _: TracebackType | None) -> None:
+        """Commits, or rolls back after an exception. As in `sqlite3`, the connection stays open."""
+        await self._run(self._exit(failed=kind is not None))
+
+    async def _run(self, steps: Steps[T]) -> T:
+        return await self._transport.run(steps, self._session.abandon)

@@ -1,0 +1,151 @@
+"""What Django loads as the backend."""
+
+import contextlib
+import os
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any, Self
+
+from django.core.exceptions import ImproperlyConfigured
+from django.db.backends.base.client import BaseDatabaseClient
+from django.db.backends.sqlite3 import base, features, introspection
+from django.utils.asyncio import async_unsafe
+from django.utils.dateparse import parse_date, parse_datetime, parse_time
+
+import rqlitepp
+
+from .. import _url
+from .._statement import Parameters
+from .creation import DatabaseCreation
+from .operations import DatabaseOperations
+
+_PLACEHOLDER = re.compile(r"%(?:s|%|\((\w+)\)s)")
+
+
+def _of_text(parse: Callable[[str], Any]) -> Callable[[Any], Any]:
+    return lambda value: parse(str(value))
+
+
+_CONVERTERS: Mapping[str, Callable[[Any], Any]] = {
+    "bool": lambda value: str(value) == "1",
+    "date": _of_text(parse_date),
+    "time": _of_text(parse_time),
+    "datetime": _of_text(parse_datetime),
+    "timestamp": _of_text(parse_datetime),
+}
+
+
+class Cursor(rqlitepp.Cursor):
+    """Takes Django's placeholders, %s and %(name)s."""
+
+    def execute(self, sql: str, parameters: Parameters | None = None, /) -> Self:
+        return super().execute(sql) if parameters is None else super().execute(_for_sqlite(sql), parameters)
+
+    def executemany(self, sql: str, parameters: Iterable[Parameters], /) -> Self:
+        return super().executemany(_for_sqlite(sql), parameters)
+
+
+def _for_sqlite(sql: str) -> str:
+    return _PLACEHOLDER.sub(lambda match: f":{match[1]}" if match[1] else "?" if match[0] == "%s" else "%", sql)
+
+
+class DatabaseFeatures(features.DatabaseFeatures):
+    """Django derives some of these from the SQLite library of this process."""
+
+    can_alter_table_drop_column = True
+    can_return_columns_from_insert = True
+    can_clone_databases = False
+    supports_json_field = True
+    test_db_allows_multiple_connections = True
+
+
+class DatabaseIntrospection(introspection.DatabaseIntrospection):
+    def get_table_list(self, cursor: Cursor) -> list[Any]:
+        return [table for table in super().get_table_list(cursor) if not table.name.startswith("sqlite_")]
+
+
+class DatabaseClient(BaseDatabaseClient):
+    executable_name = "rqlite"
+
+    @classmethod
+    def settings_to_cmd_args_env(cls, settings: dict[str, Any], more: list[str]) -> tuple[list[str], dict[str, str]]:
+        options = settings["OPTIONS"]
+        parsed = _url.parse(url_of(settings), {})
+        first, *others = parsed.nodes
+        flags = {
+            "-H": first.host,
+            "-p": first.port,
+            "-a": ",".join(map(str, others)),
+            "-s": parsed.tls and "https",
+            "-c": options.get("ca"),
+            "-u": settings["USER"],
+            "--database": settings["NAME"],
+        }
+        arguments = [str(part) for flag, value in flags.items() if value for part in (flag, value)]
+        return [cls.executable_name, *arguments, *more], {"RQLITE_PASSWORD": settings["PASSWORD"] or ""}
+
+
+def url_of(settings: Mapping[str, Any]) -> str:
+    hosts = settings["HOST"] or "localhost"
+    hosts = [host.strip() for host in (hosts.split(",") if isinstance(hosts, str) else hosts)]
+    if port := settings["PORT"]:
+        hosts = [host if re.search(r":\d+$", host) else f"{host}:{port}" for host in hosts]
+    name = os.fspath(settings["NAME"] or "")
+    return _url.join(
+        ",".join(hosts), name, settings["USER"], settings["PASSWORD"], settings["OPTIONS"].get("tls", False)
+    )
+
+
+class DatabaseWrapper(base.DatabaseWrapper):
+    display_name = "rqlite++"
+    Database = rqlitepp
+    client_class = DatabaseClient
+    creation_class = DatabaseCreation
+    features_class = DatabaseFeatures
+    introspection_class = DatabaseIntrospection
+    ops_class = DatabaseOperations
+    transaction_modes = frozenset(["DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT"])
+    transaction_mode: str | None
+
+    def get_connection_params(self) -> dict[str, Any]:
+        options = dict(self.settings_dict["OPTIONS"])
+        mode = options.pop("transaction_mode", None)
+        if mode is not None and mode.upper() not in self.transaction_modes:
+            raise ImproperlyConfigured("transaction_mode must be one of " + ", ".join(sorted(self.transaction_modes)))
+        self.transaction_mode = mode and mode.upper()
+        options.pop("tls", None)
+        options.pop("init_command", None)
+        return {"url": url_of(self.settings_dict), **options}
+
+    @async_unsafe
+    def get_new_connection(self, parameters: dict[str, Any]) -> rqlitepp.Connection:
+        connection = rqlitepp.connect(**parameters, converters=_CONVERTERS)
+        connection.executescript("PRAGMA foreign_keys = ON;" + self.settings_dict["OPTIONS"].get("init_command", ""))
+        return connection
+
+    def create_cursor(self, name: str | None = None) -> Cursor:
+        return Cursor(self.connection)
+
+    def is_in_memory_db(self) -> bool:
+        return False
+
+    def is_usable(self) -> bool:
+        """A connection finds another node by itself, but must not carry a transaction over to the next request."""
+        try:
+            self.connection.cursor()
+        except rqlitepp.Error:
+            return False
+        return self.in_atomic_block or not self.autocommit or not self.connection.in_transaction
+
+    def failover_timeout(self) -> float:
+        timeout = self.settings_dict["OPTIONS"].get("failover_timeout")
+        return _url.parse("rqlite://localhost", {"failover_timeout": timeout}).failover_timeout
+
+    @contextlib.contextmanager
+    def immediate_transactions(self) -> Iterator[None]:
+        self.ensure_connection()
+        before, self.transaction_mode = self.transaction_mode, "IMMEDIATE"
+        try:
+            yield
+        finally:
+            self.transaction_mode = before

@@ -1,0 +1,116 @@
+"""The SQLAlchemy dialect, for create_engine() and create_async_engine():
+
+sqlite+rqlitepp://USER:PASSWORD@HOST1:4001/DATABASE?host=HOST2:4001&host=HOST3:4001&tls=on&OPTION=VALUE
+"""
+
+from collections.abc import Callable
+from types import SimpleNamespace
+from typing import Any, TypeVar
+
+from sqlalchemy import pool
+from sqlalchemy.dialects.sqlite.base import SQLiteDialect
+from sqlalchemy.engine import URL
+from sqlalchemy.util import await_only
+
+import rqlitepp
+
+from . import _url
+from ._http import Steps
+from ._session import Session
+from ._streams import StreamTransport
+
+T = TypeVar("T")
+
+
+class Dialect(SQLiteDialect):
+    driver = "rqlitepp"
+    default_paramstyle = "qmark"
+    supports_statement_cache = True
+    returns_native_bytes = True
+
+    @classmethod
+    def import_dbapi(cls) -> Any:
+        return rqlitepp
+
+    @classmethod
+    def get_async_dialect_cls(cls, url: URL) -> type["AsyncDialect"]:
+        return AsyncDialect
+
+    def create_connect_args(self, url: URL) -> tuple[list[str], dict[str, Any]]:
+        options = dict(url.query)
+        options.pop("host", None)
+        first = [str(_url.Node(url.host, url.port or 4001))] if url.host else []
+        hosts = ",".join([*first, *url.normalized_query.get("host", ())]) or "localhost"
+        address = _url.join(hosts, url.database, url.username, url.password, options.pop("tls", False))
+        return [address], {"autocommit": False, **options}
+
+    def _get_server_version_info(self, connection: Any) -> tuple[int, ...]:
+        return tuple(map(int, connection.exec_driver_sql("SELECT sqlite_version()").scalar().split(".")))
+
+    def get_isolation_level_values(self, dbapi_connection: rqlitepp.Connection) -> list[str]:
+        return ["SERIALIZABLE", "AUTOCOMMIT"]
+
+    def get_isolation_level(self, dbapi_connection: rqlitepp.Connection) -> str:
+        return "SERIALIZABLE"
+
+    def set_isolation_level(self, dbapi_connection: rqlitepp.Connection, level: str) -> None:
+        dbapi_connection.autocommit = level == "AUTOCOMMIT"
+
+    def detect_autocommit_setting(self, dbapi_connection: rqlitepp.Connection) -> bool:
+        return dbapi_connection.autocommit is True
+
+    def do_ping(self, dbapi_connection: rqlitepp.Connection) -> bool:
+        """A connection finds another node by itself."""
+        dbapi_connection.cursor()
+        return True
+
+    def is_disconnect(self, error: Exception, connection: object, cursor: object) -> bool:
+        return isinstance(error, rqlitepp.ProgrammingError) and "closed database" in str(error)
+
+
+class _GreenletTransport:
+    """Looks blocking to SQLAlchemy, which runs it in a greenlet."""
+
+    def __init__(self, streams: StreamTransport) -> None:
+        self._streams = streams
+
+    def run(self, steps: Steps[T], clean_up: Callable[[], Steps[None]]) -> T:
+        value: T = await_only(self._streams.run(steps, clean_up))
+        return value
+
+    def interrupt(self) -> None:
+        raise rqlitepp.NotSupportedError("cancel the task instead")
+
+    def close(self) -> None:
+        self._streams.close()
+
+
+class _AsyncCursor(rqlitepp.Cursor):
+    async def _async_soft_close(self) -> None:
+        """SQLAlchemy calls it to free what a cursor holds on the server, which is nothing."""
+
+
+class _AsyncConnection(rqlitepp.Connection):
+    def cursor(self) -> rqlitepp.Cursor:
+        return _AsyncCursor(self)
+
+
+def _connect_async(url: str, *, isolation_level: str = "", autocommit: int, **options: object) -> rqlitepp.Connection:
+    settings = _url.parse(url, options)
+    transport = _GreenletTransport(StreamTransport(settings.tls))
+    return _AsyncConnection(transport, Session(settings), isolation_level, autocommit, {})
+
+
+class AsyncDialect(Dialect):
+    is_async = True
+    supports_statement_cache = True
+
+    @classmethod
+    def import_dbapi(cls) -> Any:
+        return SimpleNamespace(
+            **{name: getattr(rqlitepp, name) for name in rqlitepp.__all__} | {"connect": _connect_async}
+        )
+
+    @classmethod
+    def get_pool_class(cls, url: URL) -> Any:
+        return pool.AsyncAdaptedQueuePool

@@ -1,0 +1,122 @@
+"""The Python driver under Django's own tests, compared with a SQLite file, and in a new project."""
+
+import datetime
+import os
+import random
+import re
+import subprocess
+import sys
+import tarfile
+import tempfile
+import zoneinfo
+from pathlib import Path
+
+import django
+import rqlitepp
+from flows import FOLLOWER, SINGLE, main
+from manual import driver_example
+from rqlitepp.django.time_zones import offset_template
+
+LABELS = "schema migrations transactions lookup aggregation aggregation_regress db_functions expressions".split()
+# Each passes on a file. docs/python.md has the reasons.
+EXPECTED_FAILURES = {"lookup.tests.LookupTests.test_regex_backreferencing"} | {
+    f"db_functions.datetime.test_extract_trunc.{case}.test_extract_year_{lookup}_lookup"
+    for case in ("DateFunctionTests", "DateFunctionWithTimeZoneTests")
+    for lookup in ("exact", "greaterthan", "lessthan")
+}
+SETTINGS = """
+DATABASES = {alias: %s for alias in ("default", "other")}
+SECRET_KEY = "test"
+PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
+DEFAULT_AUTO_FIELD = "django.db.models.AutoField"
+USE_TZ = False
+"""
+PROJECT_TESTS = """
+from django.contrib.auth.models import User
+from django.db import connection
+from django.test import TestCase, TransactionTestCase
+from rqlitepp.django import run_transaction
+
+class Users(TestCase):
+    def test_login(self):
+        self.client.force_login(User.objects.create_superuser("ada"))
+        self.assertContains(self.client.get("/admin/auth/user/"), "ada")
+        self.assertEqual(connection.settings_dict["NAME"], "test-main")
+
+class Commits(TransactionTestCase):
+    def test_run_transaction(self):
+        self.assertEqual(run_transaction(lambda: User.objects.create_user("bob")), User.objects.get())
+"""
+
+
+def run_suite(source, database):
+    """The number of tests, and the messages of those that failed."""
+    (source / "tests/our_settings.py").write_text(SETTINGS % database)
+    command = [sys.executable, "runtests.py", "--settings=our_settings", "--parallel=1", "--noinput", *LABELS]
+    output = subprocess.run(command, cwd=source / "tests", capture_output=True, text=True, check=False).stderr
+    count = re.search(r"^Ran (\d+) tests", output, re.M)
+    assert count, output[-3000:]
+    reports = [part.split("\n" + "-" * 70 + "\nRan ")[0].strip() for part in output.split("=" * 70 + "\n")[1:]]
+    print("    ", count[0] + ":", re.findall(r"^(?:OK|FAILED).*", output, re.M)[-1])
+    return int(count[1]), {re.search(r"\(([\w.]+)\)", report)[1]: report[-600:] for report in reports}
+
+
+def own_tests_of_django():
+    with tempfile.TemporaryDirectory() as folder, tarfile.open(f"django-{django.__version__}.tar.gz") as archive:
+        archive.extractall(folder)
+        [source] = Path(folder).iterdir()
+        total, on_file = run_suite(source, '{"ENGINE": "django.db.backends.sqlite3", "TEST": {"NAME": alias + ".db"}}')
+        count, failed = run_suite(source, f'{{"ENGINE": "rqlitepp.django", "HOST": "{SINGLE}", "NAME": alias}}')
+    only_here = failed.keys() - on_file.keys()
+    for name in sorted(only_here - EXPECTED_FAILURES):
+        print("    ", name, failed[name], sep="\n")
+    assert count == total and only_here == EXPECTED_FAILURES, only_here ^ EXPECTED_FAILURES
+
+
+def a_new_project_migrates_and_tests():
+    with tempfile.TemporaryDirectory() as folder:
+
+        def python(*arguments, **options):
+            done = subprocess.run([sys.executable, *arguments], cwd=folder, capture_output=True, text=True, **options)
+            assert done.returncode == 0, done.stderr[-2000:]
+            return done.stdout + done.stderr
+
+        python("-m", "django", "startproject", "site1", ".")
+        with Path(folder, "site1/settings.py").open("a") as settings:
+            settings.write(driver_example("Django").replace("localhost:4001", FOLLOWER))
+        Path(folder, "site1/tests.py").write_text(PROJECT_TESTS)
+        python("manage.py", "migrate")
+        python("manage.py", "createsuperuser", "--noinput", "--username=real", "--email=real@example.com")
+        assert "Ran 2 tests" in python("manage.py", "test")
+        assert "auth_user" in python("manage.py", "inspectdb")
+        path = os.path.dirname(os.environ["RQLITED_PATH"]) + os.pathsep + os.environ["PATH"]
+        shell = ["manage.py", "dbshell", "--", "-m", "csv", "-e", "SELECT username FROM auth_user"]
+        assert python(*shell, env={**os.environ, "PATH": path}).split() == ["username", "real"]
+
+
+def time_zones_agree_with_zoneinfo():
+    dice, connection = random.Random(1), rqlitepp.connect(f"rqlite://{SINGLE}")
+    names = "America/New_York America/Santiago Europe/London Australia/Lord_Howe Africa/Casablanca Africa/Cairo"
+    for name in f"{names} Asia/Gaza Asia/Kathmandu Pacific/Apia Etc/GMT-3".split():
+        zone = zoneinfo.ZoneInfo(name)
+        years = [2, 1847, 1883, 1945, 1970, 2010, 2011, 2026, 2037, 2099, 2100, 2101, 2400, 9998]
+        years.append(dice.randrange(2, 9998))
+        hours = [
+            datetime.datetime(year, 1, 1, tzinfo=datetime.UTC) + datetime.timedelta(hours=hour)
+            for year in years
+            for hour in range(8784)
+        ]
+        changes = [
+            b
+            for a, b in zip(hours, hours[1:], strict=False)
+            if a.astimezone(zone).utcoffset() != b.astimezone(zone).utcoffset()
+        ]
+        steps = [datetime.timedelta(seconds=seconds) for seconds in (-3601, -3600, -1801, -1800, -0.000001, 0)]
+        instants = [instant + step for instant in changes + dice.sample(hours, 50) for step in steps]
+        values = ", ".join(f"('{instant.replace(tzinfo=None)}')" for instant in instants)
+        rows = connection.execute(f"SELECT {offset_template(name).format(t='column1')} FROM (VALUES {values})")
+        for instant, (offset,) in zip(instants, rows, strict=True):
+            assert offset == instant.astimezone(zone).utcoffset().total_seconds(), (name, instant, offset)
+
+
+main([], [a_new_project_migrates_and_tests, time_zones_agree_with_zoneinfo, own_tests_of_django])

@@ -1,0 +1,11 @@
+# The drivers of clients/ with real processes. Their frameworks' test suites belong to ./dev clients.
+set(environment RQLITED=$<TARGET_FILE:rqlited> PYTHONDONTWRITEBYTECODE=1)
+function(driver_test name script)
+  rq_test(NAME driver_${name} COMMAND ${isolated} ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${script})
+  set_tests_properties(driver_${name} PROPERTIES LABELS driver TIMEOUT 900 ENVIRONMENT "${environment};${ARGN}")
+endfunction()
+
+driver_test(python python_test.py)
+foreach(driver python python_asyncio)
+  driver_test(${driver}_faults scenarios_test.py RQ_DRIVER=${driver})
+endforeach()

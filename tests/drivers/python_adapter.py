@@ -1,0 +1,38 @@
+"""Serves the commands of scenarios_test.py with the Python driver. usage: python_adapter.py blocking|asyncio URL"""
+
+import asyncio
+import inspect
+import json
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "clients/python"))
+import rqlitepp  # noqa: E402
+import rqlitepp.aio  # noqa: E402
+
+
+async def result_of(value):
+    return await value if inspect.isawaitable(value) else value
+
+
+async def main(mode, url):
+    connect = rqlitepp.aio.connect if mode == "asyncio" else rqlitepp.connect
+    connection = await result_of(connect(url, autocommit=True))
+    cursors = []
+    print(json.dumps({}), flush=True)
+    while line := await asyncio.to_thread(sys.stdin.readline):
+        command = json.loads(line)
+        try:
+            if "insert_id_of" in command:
+                response = {"insert_id": cursors[command["insert_id_of"]].lastrowid}
+            else:
+                cursor = await result_of(connection.execute(command["sql"], command["parameters"]))
+                cursors.append(cursor)
+                rows = await result_of(cursor.fetchall())
+                response = {"rows": rows, "affected": cursor.rowcount, "result": len(cursors) - 1}
+        except rqlitepp.Error as error:
+            response = {"error": error.sqlite_errorname, "retryable": error.retryable, "message": str(error)}
+        print(json.dumps(response), flush=True)
+
+
+asyncio.run(main(*sys.argv[1:]))

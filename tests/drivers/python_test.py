@@ -1,0 +1,302 @@
+#!/usr/bin/env python3
+"""The Python driver compared with the module sqlite3, and what it has beyond that."""
+
+import asyncio
+import contextlib
+import datetime
+import decimal
+import functools
+import itertools
+import json
+import os
+import random
+import signal
+import sqlite3
+import sys
+import threading
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+sys.path += [str(HERE.parent / "cluster"), str(HERE.parents[1] / "clients/python")]
+import rqlitepp.aio  # noqa: E402
+from harness import Cluster, run_tests, wait_for  # noqa: E402
+from rqlitepp import _http, _statement  # noqa: E402
+from secure_nodes import Authority  # noqa: E402
+
+ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
+VALUES = [None, 0, -(2**63), 2**63 - 1, 2**63, True, 1.0, -0.0, 1e22, 5e-324, 0.1 + 0.2, float("inf"), -float("inf")]
+VALUES += [
+    float("nan"),
+    "",
+    "x'41'",
+    " X'' ",
+    "é\0\U0001f600\u2028",
+    '{"blob":"AA=="}',
+    "\ud800",
+    b"",
+    bytes(range(256)),
+]
+VALUES += [bytearray(b"a"), memoryview(b"b"), datetime.date(2024, 2, 29), decimal.Decimal(1), [1], "x" * 300_000]
+resources = contextlib.ExitStack()
+numbers = itertools.count()
+
+
+@functools.cache
+def node():
+    return resources.enter_context(Cluster(1, ["-tx-turn-timeout", "1h"])).start().leader()
+
+
+def new_database():
+    url = f"rqlite://{node().http_addr}/d{next(numbers)}"
+    rqlitepp.create_database(url)
+    return url
+
+
+def raised(kind, function, *arguments, **options):
+    try:
+        function(*arguments, **options)
+    except kind as error:
+        return error
+    raise AssertionError(f"no {kind.__name__}")
+
+
+def observe(connection, method, *arguments):
+    """All that an application can see of a call."""
+    try:
+        cursor = getattr(connection, method)(*arguments)
+        seen = cursor and (repr(cursor.fetchall()), cursor.rowcount, cursor.description)
+        if method == "execute" and arguments[0].startswith(("INSERT", "REPLACE")):
+            seen += (cursor.lastrowid,)
+    except (sqlite3.Error, rqlitepp.Error, OverflowError, UnicodeError) as error:
+        from_sqlite = type(error).__name__ in ("IntegrityError", "OperationalError")
+        seen = (type(error).__name__, from_sqlite and (error.sqlite_errorname, error.sqlite_errorcode, str(error)))
+    return seen, connection.in_transaction
+
+
+def compare(calls, **options):
+    with contextlib.closing(rqlitepp.connect(new_database(), **options)) as ours:
+        theirs = sqlite3.connect(":memory:", **options)
+        for number, call in enumerate(calls):
+            got, expected = observe(ours, *call), observe(theirs, *call)
+            assert got == expected, str((calls[max(number - 8, 0) : number + 1], got, expected))[-1500:]
+
+
+def test_values_round_trip_as_in_sqlite3():
+    calls = [("execute", "CREATE TABLE t(v)")]
+    for value in VALUES:
+        calls += [("execute", "SELECT ?1, typeof(?1)", [value]), ("execute", "INSERT INTO t VALUES(:v)", {"v": value})]
+    compare([*calls, ("commit",), ("execute", "SELECT v, typeof(v) FROM t")])
+    compare([*calls, ("execute", "SELECT v, typeof(v) FROM t")], isolation_level=None)
+
+
+def test_parameters_are_counted_as_in_sqlite3():
+    texts = [
+        "?",
+        "?, ?",
+        "?2",
+        "?3, ?",
+        ":a, :a",
+        ":a, @b, $a",
+        "'?', ?",
+        '1 AS "?:a"',
+        "1 AS [?], ? -- ?",
+        "/* :a */ 1",
+        ":é",
+    ]
+    texts += ["1; SELECT 2", "1; -- done", "1 AS a$b", "';' || ?;"]
+    supplied = [(), (1,), [1, 2], (1, 2, 3, 4), {}, {"a": 1, "b": 2, "é": 3}, {"2": 1}]
+    calls = [("execute", "SELECT " + text, parameters) for text in texts for parameters in supplied]
+    compare([*calls, ("execute", ""), ("execute", " -- nothing"), ("execute", "SELECT 1", 7)])
+
+
+def test_random_programs_behave_as_in_sqlite3():
+    schema = """
+        PRAGMA foreign_keys = ON;
+        CREATE TABLE t(id INTEGER PRIMARY KEY, v UNIQUE CHECK (v <> 9));
+        CREATE TABLE child(parent REFERENCES t DEFERRABLE INITIALLY DEFERRED); -- a comment; with a semicolon
+        CREATE TABLE log(v);
+        CREATE TRIGGER logs AFTER DELETE ON t BEGIN INSERT INTO log VALUES('a;b'); INSERT INTO log VALUES(old.v); END
+    """
+    with_value = [
+        "INSERT INTO t(v) VALUES(?)",
+        "INSERT INTO t(v) VALUES(?) RETURNING id, v",
+        "INSERT OR ROLLBACK INTO t(v) VALUES(?)",
+        "REPLACE INTO t(v) VALUES(?)",
+        "INSERT INTO child VALUES(?)",
+        "UPDATE t SET v = v + 1 WHERE id > ?",
+        "DELETE FROM t WHERE v = ? RETURNING id",
+        "DELETE FROM child WHERE parent <> ?",
+        "SELECT * FROM t WHERE v < ? ORDER BY id",
+    ]
+    plain = [
+        "BEGIN",
+        "BEGIN IMMEDIATE",
+        "COMMIT",
+        "END",
+        "ROLLBACK",
+        "SAVEPOINT a",
+        "SAVEPOINT b",
+        "RELEASE A",
+        "RELEASE b",
+    ]
+    plain += ["ROLLBACK TO a", "SELECT count(*) FROM log", "SELECT nothing", "CREATE TABLE IF NOT EXISTS u(v)"]
+    for seed, level in enumerate((None, "", "IMMEDIATE") * 2):
+        dice = random.Random(seed)
+        calls = [("executescript", schema)]
+        for _ in range(250):
+            value = [dice.randrange(12)]
+            choices = [
+                ("execute", dice.choice(with_value), value),
+                ("execute", dice.choice(plain)),
+                ("commit",),
+                ("rollback",),
+            ]
+            choices.append(("executemany", with_value[0], [value, [dice.randrange(30)]]))
+            calls += dice.choices(choices, [12, 7, 1, 1, 1])
+        compare([*calls, ("execute", "SELECT * FROM t ORDER BY id")], isolation_level=level)
+
+
+def test_a_common_table_expression_does_not_hide_a_write():
+    for sql, verb in [
+        ("WITH a(x) AS (SELECT 1), b AS (VALUES(2)) DELETE FROM t", "DELETE"),
+        ("with replace(x) as (select replace('a', 'b', 'c')) select * from replace", "SELECT"),
+        ("/* SELECT */ rollback transaction to savepoint s", "ROLLBACK TO"),
+    ]:
+        assert _statement.examine(sql).verb == verb, sql
+
+
+def test_the_parsers_accept_any_split_and_survive_any_input():
+    dice = random.Random(1)
+    responses = [
+        b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello",
+        b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2;x=y\r\nhe\r\n3\r\nllo\r\n0\r\nTrailer: 1\r\n\r\n",
+    ]
+
+    def read(data):
+        reader, cuts = _http.ResponseReader(), sorted({0, len(data), *dice.choices(range(len(data) + 1), k=5)})
+        for piece in [data[begin:end] for begin, end in itertools.pairwise(cuts)] + [b""]:
+            if response := reader.feed(piece):
+                return response.body
+
+    for _ in range(3000):
+        response = dice.choice(responses)
+        assert read(response) == b"hello"
+        raised(_http.Lost, read, response[: dice.randrange(len(response))])
+        damaged = bytearray(response)
+        damaged[dice.randrange(len(damaged))] = dice.choice(b"\r\n-0f: \xff")
+        with contextlib.suppress(_http.Lost):
+            read(bytes(damaged))
+        with contextlib.suppress(rqlitepp.ProgrammingError):
+            _statement.examine("".join(dice.choices([*"'\"`[]?:$;()-/*\n 9é", "WITH", "PRAGMA", "RELEASE"], k=8)))
+
+
+def test_a_bad_url_names_its_fault_but_not_its_password():
+    for url, words in [
+        ("http://a:secret@h", "must look like"),
+        ("rqlite://a:sec/ret@h", "percent-encode"),
+        ("rqlite://a:secret@h:99999", "each host"),
+        ("rqlite://a:secret@h,", "each host"),
+        ("rqlite://h?failover_timout=1", "unknown option failover_timout"),
+        ("rqlite://h?level=strog", "level must be"),
+        ("rqlite://h?failover_timeout=soon", "number of seconds"),
+        ("rqlite://h?ca=x.pem", "need TLS"),
+        ("rqlites://h?ca=/nowhere.pem", "cannot load /nowhere.pem"),
+    ]:
+        message = str(raised(rqlitepp.InterfaceError, rqlitepp.connect, url))
+        assert words in message and "sec" not in message.replace("seconds", ""), message
+    assert "no such database" in str(
+        raised(rqlitepp.OperationalError, rqlitepp.connect, f"rqlite://{node().http_addr}/x")
+    )
+
+
+def test_tls_and_users():
+    with Cluster(1) as cluster:
+        server, authority, users = cluster.nodes[0], Authority(cluster.base, "ca"), Path(cluster.base, "users.json")
+        certificate, key = authority.issue("node")
+        users.write_text(json.dumps([{"username": "app", "password": "p@ss/w:rd", "perms": ["query", "execute"]}]))
+        server.start(extra=["-http-cert", certificate, "-http-key", key, "-auth", str(users)])
+        url = f"rqlites://app:p%40ss%2Fw:rd@{server.http_addr}"
+        with contextlib.closing(rqlitepp.connect(url, ca=authority.ca)) as connection:
+            connection.execute("CREATE TABLE t(v)")
+            assert connection.execute("SELECT ?", [b"x" * 3_000_000]).fetchone() == (b"x" * 3_000_000,)
+
+        async def count():
+            async with contextlib.AsyncExitStack() as stack:
+                connection = await rqlitepp.aio.connect(f"{url}?ca={authority.ca}")
+                stack.push_async_callback(connection.close)
+                return [row async for row in await connection.execute("SELECT count(*) FROM t")]
+
+        assert asyncio.run(count()) == [(0,)]
+        assert "certificate" in str(raised(rqlitepp.OperationalError, rqlitepp.connect, url))
+        wrong = raised(rqlitepp.DatabaseError, rqlitepp.connect, url.replace("p%40", "x"), ca=authority.ca)
+        assert wrong.sqlite_errorname == "SQLITE_AUTH"
+
+
+def is_running(url):
+    statements = node().json("GET", f"/d/{url.rpartition('/')[2]}/activity")["statements"]
+    return any("RECURSIVE" in one["sql"] for one in statements)
+
+
+def assert_rolled_back(url):
+    with contextlib.closing(rqlitepp.connect(url)) as other:
+        assert other.run_transaction(lambda _: other.execute("SELECT count(*) FROM t").fetchone()) == (0,)
+
+
+def test_an_interrupt_or_a_signal_rolls_the_transaction_back():
+    url = new_database()
+    connection = rqlitepp.connect(url)
+    connection.execute("CREATE TABLE t(v)")
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    ways = [
+        (connection.interrupt, rqlitepp.TransactionAborted),
+        (lambda: os.kill(os.getpid(), signal.SIGINT), KeyboardInterrupt),
+    ]
+    for stop, error in ways:
+        connection.execute("INSERT INTO t VALUES(1)")
+        threading.Thread(target=lambda stop=stop: (wait_for(lambda: is_running(url), "the query"), stop())).start()
+        raised(error, connection.execute, ENDLESS)
+        assert_rolled_back(url)
+        raised(rqlitepp.TransactionAborted, connection.commit)
+        assert not connection.in_transaction
+
+
+def test_a_canceled_task_rolls_its_transaction_back():
+    url = new_database()
+
+    async def work(connection):
+        await connection.execute("INSERT INTO t VALUES(1)")
+        await connection.execute(ENDLESS)
+
+    async def main():
+        connection = await rqlitepp.aio.connect(url)
+        await connection.execute("CREATE TABLE t(v)")
+        task = asyncio.create_task(connection.run_transaction(work))
+        await asyncio.to_thread(wait_for, lambda: is_running(url), "the query")
+        task.cancel()
+        await asyncio.wait([task])
+        assert task.cancelled() and not connection.in_transaction
+        assert await (await connection.execute("SELECT 1")).fetchall() == [(1,)]
+        await connection.close()
+
+    asyncio.run(main())
+    assert_rolled_back(url)
+
+
+def test_run_transaction_repeats_only_after_a_retryable_error():
+    connection, calls = rqlitepp.connect(new_database()), []
+    connection.execute("CREATE TABLE t(v UNIQUE)")
+
+    def work(_):
+        calls.append(connection.execute("INSERT INTO t VALUES(1)").lastrowid)
+        if len(calls) < 3:
+            raise rqlitepp.TransactionAborted("lost", "failover")
+        return "done"
+
+    assert connection.run_transaction(work) == "done" and calls == [1, 1, 1]
+    raised(rqlitepp.IntegrityError, connection.run_transaction, work)
+    assert not connection.in_transaction and connection.execute("SELECT * FROM t").fetchall() == [(1,)]
+
+
+if __name__ == "__main__":
+    with resources:
+        run_tests("python driver", globals())

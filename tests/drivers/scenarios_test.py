@@ -1,0 +1,278 @@
+#!/usr/bin/env python3
+"""The faults that every driver must survive (docs/design/0028-drivers.md). RQ_DRIVER names the driver.
+
+A driver takes part through a program that gets a URL as its last argument, connects in autocommit mode and prints {}.
+It then responds to each line of JSON with another:
+
+  {"sql": TEXT, "parameters": [...]}  ->  {"rows": [[...]], "affected": COUNT, "result": HANDLE}
+  {"insert_id_of": HANDLE}            ->  {"insert_id": ID}
+  either                              ->  {"error": CODE_NAME, "retryable": BOOLEAN, "message": TEXT}
+"""
+
+import contextlib
+import functools
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from fault_proxy import FaultProxy
+
+HERE = Path(__file__).resolve().parent
+sys.path.append(str(HERE.parent / "cluster"))
+from harness import Cluster, run_tests, wait_for  # noqa: E402
+
+ADAPTERS = {
+    "python": [sys.executable, HERE / "python_adapter.py", "blocking"],
+    "python_asyncio": [sys.executable, HERE / "python_adapter.py", "asyncio"],
+}
+LOSSES = ("lose_request", "lose_response", "bad_gateway")
+INSERT = "INSERT INTO t(v) VALUES(?)"
+resources = contextlib.ExitStack()
+
+
+class Driver:
+    def __init__(self, hosts, options=""):
+        command = [*ADAPTERS[os.environ.get("RQ_DRIVER", "python")], f"rqlite://{hosts}/?{options}"]
+        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        assert self.process.stdout.readline() == "{}\n"
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        with self.process:
+            self.process.kill()
+
+    def ask(self, command):
+        print(json.dumps(command), file=self.process.stdin, flush=True)
+        return json.loads(self.process.stdout.readline())
+
+    def run(self, sql, *parameters):
+        response = self.ask({"sql": sql, "parameters": parameters})
+        assert "error" not in response, (sql, response)
+        return response
+
+    def error(self, sql, *parameters):
+        response = self.ask({"sql": sql, "parameters": parameters})
+        assert "error" in response, (sql, response)
+        return response["error"], response["retryable"]
+
+    def insert_id(self, response):
+        return self.ask({"insert_id_of": response["result"]})["insert_id"]
+
+
+@functools.cache
+def shared_cluster():
+    return resources.enter_context(Cluster(3, ["-tx-turn-timeout", "1h"])).start()
+
+
+@contextlib.contextmanager
+def scenario(options="", proxied=True):
+    """An empty table t in a healthy cluster. No transaction may be left open."""
+    cluster = shared_cluster()
+    revive(cluster)
+    for transaction in cluster.leader().json("GET", "/activity")["transactions"]:  # of a scenario that has failed
+        cluster.leader().request("POST", "/activity/cancel", {"id": transaction["id"]})
+    cluster.leader().execute("DROP TABLE IF EXISTS t", "CREATE TABLE t(id INTEGER PRIMARY KEY, v UNIQUE)")
+    with FaultProxy(cluster.nodes) as proxy:
+        with Driver(proxy.hosts if proxied else ",".join(node.http_addr for node in cluster.nodes), options) as driver:
+            yield cluster, proxy, driver
+            revive(cluster)
+            wait_for(lambda: cluster.leader().json("GET", "/activity")["transactions"] == [], "no open transaction", 5)
+
+
+def revive(cluster):
+    for node in cluster.nodes:
+        node.process.send_signal(signal.SIGCONT) if node.alive() else node.start()
+    wait_for(lambda: all(node.ready("?stop") for node in cluster.nodes), "a healthy cluster")
+
+
+def stored(cluster):
+    return [value for [value] in cluster.leader().rows("SELECT v FROM t ORDER BY id", "strong")]
+
+
+def crash_leader(cluster):
+    cluster.leader().kill()
+
+
+def test_an_autocommit_statement_runs_once_whatever_is_lost():
+    with scenario() as (cluster, proxy, driver):
+        for number, fault in enumerate((*LOSSES, "delay"), 1):
+            proxy.inject("INSERT", fault)
+            response = driver.run(INSERT + " RETURNING v, 1.0", fault)
+            assert (response["rows"], response["affected"], driver.insert_id(response)) == ([[fault, 1]], 1, number)
+            proxy.inject("INSERT", fault)
+            assert driver.error(INSERT, fault) == ("SQLITE_CONSTRAINT_UNIQUE", False)
+            proxy.inject("SELECT", fault)
+            assert driver.run("SELECT last_insert_rowid(), total_changes()")["rows"] == [[number, number]]
+        cluster.leader().execute("DELETE FROM t WHERE v = 'delay'")
+        proxy.deliver_delayed()
+        assert stored(cluster) == list(LOSSES)
+
+
+def test_a_write_with_a_large_response_runs_once():
+    with scenario() as (cluster, proxy, driver):
+        proxy.inject("INSERT", "lose_response")
+        proxy.inject("COMMIT", "lose_response")
+        assert driver.run(INSERT + " RETURNING hex(zeroblob(20000))", "large")["rows"] == [["00" * 20000]]
+        assert stored(cluster) == ["large"]
+
+
+def test_a_transaction_commits_once_whichever_request_or_response_is_lost():
+    with scenario() as (cluster, proxy, driver):
+        expected = []
+        for fault in (*LOSSES, "delay"):
+            for lost in ("BEGIN", "INSERT", "SELECT", "COMMIT"):
+                proxy.inject(lost, fault)
+                expected.append(f"{fault} {lost.lower()}")
+                driver.run("BEGIN IMMEDIATE")
+                driver.run(INSERT, expected[-1])
+                assert driver.run("SELECT count(*) FROM t")["rows"] == [[len(expected)]]
+                driver.run("COMMIT")
+        proxy.deliver_delayed()
+        assert stored(cluster) == expected
+
+
+def test_a_replay_includes_savepoints_and_failed_statements():
+    with scenario() as (cluster, proxy, driver):
+        driver.run("SAVEPOINT outer_one")
+        driver.run(INSERT, "kept")
+        assert driver.error(INSERT, "kept")[0] == "SQLITE_CONSTRAINT_UNIQUE"
+        driver.run('SAVEPOINT "Outer_One"')
+        driver.run(INSERT, "undone")
+        proxy.inject("ROLLBACK TO", "lose_response")
+        driver.run("ROLLBACK TO outer_one")
+        proxy.inject("RELEASE", "lose_response")
+        driver.run("RELEASE outer_one")
+        assert stored(cluster) == []
+        proxy.inject("RELEASE", "lose_response", lambda: crash_leader(cluster))
+        driver.run("RELEASE outer_one")
+        assert stored(cluster) == ["kept"]
+
+
+def test_a_replay_with_other_results_aborts_until_the_rollback():
+    with scenario() as (cluster, _, driver):
+        cluster.leader().execute([INSERT, 1])
+        driver.run("BEGIN")
+        assert driver.run("SELECT v FROM t")["rows"] == [[1]]
+        crash_leader(cluster)
+        cluster.leader().execute("UPDATE t SET v = 1.0")
+        for statement in ("DELETE FROM t", "SELECT 1", "BEGIN"):
+            assert driver.error(statement) == ("TRANSACTION_ABORTED", True)
+        driver.run("ROLLBACK")
+        driver.run(INSERT, "after")
+        assert stored(cluster) == [1, "after"]
+
+
+def test_an_insert_id_must_match_only_if_the_application_has_read_it():
+    for reads in (False, True):
+        with scenario() as (cluster, _, driver):
+            driver.run("BEGIN")
+            response = driver.run(INSERT, "mine")
+            assert not reads or driver.insert_id(response) == 1
+            crash_leader(cluster)
+            cluster.leader().execute([INSERT, "other"])
+            if reads:
+                assert driver.error("COMMIT") == ("TRANSACTION_ABORTED", True)
+            else:
+                driver.run("COMMIT")
+                assert driver.insert_id(response) == 2
+            assert driver.run("SELECT v FROM t ORDER BY id")["rows"] == [["other"]] + [["mine"]] * (not reads)
+
+
+def test_a_canceled_transaction_is_not_replayed_even_after_a_failover():
+    with scenario() as (cluster, proxy, driver):
+        driver.run("BEGIN")
+        driver.run(INSERT, "canceled")
+        leader = cluster.leader()
+        leader.json("POST", "/activity/cancel", {"id": leader.json("GET", "/activity")["transactions"][0]["id"]})
+        leader.execute([INSERT, "later"])
+        proxy.inject("SELECT", "lose_request", lambda: crash_leader(cluster))
+        assert driver.error("SELECT 1") == ("TRANSACTION_ABORTED", False)
+        assert driver.error("COMMIT") == ("TRANSACTION_ABORTED", False)
+        assert driver.run("SELECT v FROM t")["rows"] == [["later"]]
+
+
+def test_replay_can_be_turned_off():
+    with scenario("replay=off") as (cluster, proxy, driver):
+        proxy.inject("BEGIN", "lose_response")
+        driver.run("BEGIN IMMEDIATE")
+        proxy.inject("INSERT", "lose_response")
+        assert driver.error(INSERT, "lost") == ("TRANSACTION_ABORTED", True)
+        driver.run("ROLLBACK")
+        assert stored(cluster) == []
+
+
+def test_a_commit_that_fails_and_stays_open_cannot_succeed_later():
+    with scenario() as (cluster, proxy, driver):
+        driver.run("CREATE TABLE child(parent REFERENCES t DEFERRABLE INITIALLY DEFERRED)")
+        driver.run("PRAGMA foreign_keys = ON")
+        driver.run("BEGIN")
+        driver.run("INSERT INTO child VALUES(1)")
+        proxy.inject("COMMIT", "delay")
+        assert driver.error("COMMIT")[0] == "SQLITE_CONSTRAINT_FOREIGNKEY"
+        driver.run(INSERT, "parent")
+        proxy.deliver_delayed()
+        driver.run("ROLLBACK")
+        assert stored(cluster) == []
+        driver.run("DROP TABLE child")
+
+
+def test_a_transaction_continues_when_its_leader_stops_crashes_or_freezes():
+    with scenario(proxied=False) as (cluster, _, driver):
+        faults = {"crash": lambda node: node.kill(), "freeze": lambda node: node.freeze()}
+        faults["stop"] = lambda node: node.process.terminate()
+        for name, fault in faults.items():
+            driver.run("BEGIN IMMEDIATE")
+            driver.run(INSERT, name + " 1")
+            fault(leader := cluster.leader())
+            driver.run(INSERT, name + " 2")
+            driver.run("COMMIT")
+            driver.run(INSERT, name + " 3")
+            assert name != "stop" or leader.process.wait(30) == 0
+            revive(cluster)
+        assert stored(cluster) == [f"{name} {number}" for name in faults for number in (1, 2, 3)]
+
+
+def test_a_slow_statement_is_no_failure_unless_it_exceeds_the_timeout():
+    endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
+    with scenario("statement_timeout=2s", proxied=False) as (cluster, _, driver):
+        assert driver.error(endless) == ("SQLITE_INTERRUPT", False)
+        driver.run("BEGIN")
+        driver.run(INSERT, "timed out")
+        begun = time.monotonic()
+        assert driver.error(endless) == ("TRANSACTION_ABORTED", False)
+        assert time.monotonic() - begun >= 2
+        driver.run("ROLLBACK")
+        wait_for(lambda: cluster.leader().json("GET", "/activity")["statements"] == [], "the queries to end")
+        assert stored(cluster) == []
+
+
+def test_only_what_may_have_committed_has_an_unknown_outcome():
+    def kill_all():
+        for node in cluster.nodes:
+            node.kill()
+
+    cases = [
+        ([], "SELECT 1", ("SQLITE_CANTOPEN", False), []),
+        ([], "INSERT INTO t(v) VALUES(1)", ("OUTCOME_UNKNOWN", False), [1]),
+        (["BEGIN"], "INSERT INTO t(v) VALUES(1)", ("TRANSACTION_ABORTED", True), []),
+        (["BEGIN", "INSERT INTO t(v) VALUES(1)"], "COMMIT", ("OUTCOME_UNKNOWN", False), [1]),
+    ]
+    for before, statement, error, rows in cases:
+        with scenario("failover_timeout=0.3") as (cluster, proxy, driver):
+            for sql in before:
+                driver.run(sql)
+            proxy.inject(statement, "lose_response", kill_all)
+            assert driver.error(statement) == error
+            revive(cluster)
+            assert stored(cluster) == rows
+
+
+if __name__ == "__main__":
+    with resources:
+        run_tests("driver scenarios", globals())
