@@ -11,16 +11,18 @@ import argparse
 import contextlib
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
 import tempfile
 import time
+from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "../cluster"))
 from harness import BINARY, Cluster, Node  # noqa: E402
-from manual import write_examples  # noqa: E402
+from manual import driver_example, write_examples  # noqa: E402
 from recorder import Recorder  # noqa: E402
 
 ISOLATED = os.path.join(HERE, "../../tools/isolated")
@@ -160,6 +162,41 @@ class Go:
         return [os.path.join(folder, "program")], version
 
 
+class GoDriver:
+    """clients/go, copied out of the checkout, under a program that also runs on a SQLite file."""
+
+    def install(self, folder: str) -> tuple[list[str], str]:
+        go = tool("go")
+        shutil.copytree(os.path.join(HERE, "../../clients/go"), os.path.join(folder, "driver"), dirs_exist_ok=True)
+        shutil.copy(os.path.join(HERE, "driver-go/main.go"), folder)
+        os.makedirs(os.path.join(folder, "example"), exist_ok=True)
+        Path(folder, "example/main.go").write_text(driver_example("Go"))
+        if not os.path.exists(os.path.join(folder, "go.sum")):
+            Path(folder, "go.mod").write_text("module clients.test\n\nreplace rqlitepp => ./driver\n")
+            call("go mod tidy", [go, "mod", "tidy"], folder)
+        for name, package in (("flows", "."), ("manual", "./example")):
+            build([go, "build", "-buildvcs=false", "-o", name, package], folder)
+        modules = ["gorm.io/gorm", "github.com/pressly/goose/v3"]
+        versions = call("go list", [go, "list", "-m", "-f", "{{.Version}}", *modules], folder).split()
+        return [sys.executable, os.path.join(HERE, "driver_compare_test.py"), "go"], "GORM {}, goose {}".format(*versions)
+
+
+class JavaDriver:
+    """clients/java, installed with Maven, under a program that also runs on a SQLite file."""
+
+    def install(self, folder: str) -> tuple[list[str], str]:
+        maven = [tool("mvn"), "-q", "-B", "-Dmaven.repo.local=" + os.path.join(folder, "repository")]
+        shutil.copytree(os.path.join(HERE, "driver-java"), folder, dirs_exist_ok=True)
+        Path(folder, "Example.java").write_text(driver_example("Java"))
+        build([os.path.join(HERE, "../../clients/java/build"), "driver.jar"], folder)
+        install = "org.apache.maven.plugins:maven-install-plugin:3.1.3:install-file"
+        call("mvn", [*maven, install, "-Dfile=driver.jar", "dependency:build-classpath", "-Dmdep.outputFile=path"], folder)
+        path = Path(folder, "path").read_text()
+        build(["javac", "-encoding", "UTF-8", "-cp", path, "-d", "classes", "Flows.java", "Example.java"], folder)
+        versions = re.findall(r"/((?:hibernate|flyway)-core-[\d.]+\d)", path)
+        return [sys.executable, os.path.join(HERE, "driver_compare_test.py"), "java"], " ".join(versions).replace("-core", "")
+
+
 class Cargo:
     def __init__(self, source, crate):
         self.source, self.crate = source, crate
@@ -195,6 +232,8 @@ CLIENTS = {
     "rqlitepp-sqlalchemy": PythonDriver("driver_sqlalchemy_test.py", "sqlalchemy", "greenlet", "alembic", "pytest"),
     "rqlitepp-django": PythonDriver("driver_django_test.py", "django", source="django"),
     "rqlitepp-workers": PythonDriver("driver_workers_test.py", "django"),
+    "rqlitepp-go": GoDriver(),
+    "rqlitepp-java": JavaDriver(),
     "pyrqlite": Python("pyrqlite_test.py", "pyrqlite"),
     "rqdb": Python("rqdb_test.py", "rqdb"),
     "sqlalchemy-rqlite": Python("sqlalchemy_test.py", "sqlalchemy-rqlite"),

@@ -6,6 +6,7 @@ function(driver_test name script)
 endfunction()
 
 driver_test(python python_test.py)
-foreach(driver python python_asyncio)
+driver_test(go_and_java compiled_test.py)
+foreach(driver python python_asyncio go java)
   driver_test(${driver}_faults scenarios_test.py RQ_DRIVER=${driver})
 endforeach()

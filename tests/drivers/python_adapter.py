@@ -15,9 +15,17 @@ async def result_of(value):
     return await value if inspect.isawaitable(value) else value
 
 
+def described(error):
+    return {"error": error.sqlite_errorname, "retryable": error.retryable, "message": str(error)}
+
+
 async def main(mode, url):
     connect = rqlitepp.aio.connect if mode == "asyncio" else rqlitepp.connect
-    connection = await result_of(connect(url, autocommit=True))
+    try:
+        connection = await result_of(connect(url, autocommit=True))
+    except rqlitepp.Error as error:
+        print(json.dumps(described(error)), flush=True)
+        return
     cursors = []
     print(json.dumps({}), flush=True)
     while line := await asyncio.to_thread(sys.stdin.readline):
@@ -31,7 +39,7 @@ async def main(mode, url):
                 rows = await result_of(cursor.fetchall())
                 response = {"rows": rows, "affected": cursor.rowcount, "result": len(cursors) - 1}
         except rqlitepp.Error as error:
-            response = {"error": error.sqlite_errorname, "retryable": error.retryable, "message": str(error)}
+            response = described(error)
         print(json.dumps(response), flush=True)
 
 

@@ -7,7 +7,6 @@ import datetime
 import decimal
 import functools
 import itertools
-import json
 import os
 import random
 import signal
@@ -21,7 +20,6 @@ sys.path += [str(HERE.parent / "cluster"), str(HERE.parents[1] / "clients/python
 import rqlitepp.aio  # noqa: E402
 from harness import Cluster, run_tests, wait_for  # noqa: E402
 from rqlitepp import _http, _statement  # noqa: E402
-from secure_nodes import Authority  # noqa: E402
 
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
 VALUES = [None, 0, -(2**63), 2**63 - 1, 2**63, True, 1.0, -0.0, 1e22, 5e-324, 0.1 + 0.2, float("inf"), -float("inf")]
@@ -188,48 +186,6 @@ def test_the_parsers_accept_any_split_and_survive_any_input():
             read(bytes(damaged))
         with contextlib.suppress(rqlitepp.ProgrammingError):
             _statement.examine("".join(dice.choices([*"'\"`[]?:$;()-/*\n 9é", "WITH", "PRAGMA", "RELEASE"], k=8)))
-
-
-def test_a_bad_url_names_its_fault_but_not_its_password():
-    for url, words in [
-        ("http://a:secret@h", "must look like"),
-        ("rqlite://a:sec/ret@h", "percent-encode"),
-        ("rqlite://a:secret@h:99999", "each host"),
-        ("rqlite://a:secret@h,", "each host"),
-        ("rqlite://h?failover_timout=1", "unknown option failover_timout"),
-        ("rqlite://h?level=strog", "level must be"),
-        ("rqlite://h?failover_timeout=soon", "number of seconds"),
-        ("rqlite://h?ca=x.pem", "need TLS"),
-        ("rqlites://h?ca=/nowhere.pem", "cannot load /nowhere.pem"),
-    ]:
-        message = str(raised(rqlitepp.InterfaceError, rqlitepp.connect, url))
-        assert words in message and "sec" not in message.replace("seconds", ""), message
-    assert "no such database" in str(
-        raised(rqlitepp.OperationalError, rqlitepp.connect, f"rqlite://{node().http_addr}/x")
-    )
-
-
-def test_tls_and_users():
-    with Cluster(1) as cluster:
-        server, authority, users = cluster.nodes[0], Authority(cluster.base, "ca"), Path(cluster.base, "users.json")
-        certificate, key = authority.issue("node")
-        users.write_text(json.dumps([{"username": "app", "password": "p@ss/w:rd", "perms": ["query", "execute"]}]))
-        server.start(extra=["-http-cert", certificate, "-http-key", key, "-auth", str(users)])
-        url = f"rqlites://app:p%40ss%2Fw:rd@{server.http_addr}"
-        with contextlib.closing(rqlitepp.connect(url, ca=authority.ca)) as connection:
-            connection.execute("CREATE TABLE t(v)")
-            assert connection.execute("SELECT ?", [b"x" * 3_000_000]).fetchone() == (b"x" * 3_000_000,)
-
-        async def count():
-            async with contextlib.AsyncExitStack() as stack:
-                connection = await rqlitepp.aio.connect(f"{url}?ca={authority.ca}")
-                stack.push_async_callback(connection.close)
-                return [row async for row in await connection.execute("SELECT count(*) FROM t")]
-
-        assert asyncio.run(count()) == [(0,)]
-        assert "certificate" in str(raised(rqlitepp.OperationalError, rqlitepp.connect, url))
-        wrong = raised(rqlitepp.DatabaseError, rqlitepp.connect, url.replace("p%40", "x"), ca=authority.ca)
-        assert wrong.sqlite_errorname == "SQLITE_AUTH"
 
 
 def is_running(url):

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """The faults that every driver must survive (docs/design/0028-drivers.md). RQ_DRIVER names the driver.
 
-A driver takes part through a program that gets a URL as its last argument, connects in autocommit mode and prints {}.
-It then responds to each line of JSON with another:
+A driver takes part through a program that gets a URL as its last argument, connects in autocommit mode and prints {} or
+an error. It then responds to each line of JSON with another:
 
   {"sql": TEXT, "parameters": [...]}  ->  {"rows": [[...]], "affected": COUNT, "result": HANDLE}
   {"insert_id_of": HANDLE}            ->  {"insert_id": ID}
@@ -19,26 +19,24 @@ import sys
 import time
 from pathlib import Path
 
+from adapters import command_of
 from fault_proxy import FaultProxy
 
 HERE = Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent / "cluster"))
 from harness import Cluster, run_tests, wait_for  # noqa: E402
+from secure_nodes import Authority  # noqa: E402
 
-ADAPTERS = {
-    "python": [sys.executable, HERE / "python_adapter.py", "blocking"],
-    "python_asyncio": [sys.executable, HERE / "python_adapter.py", "asyncio"],
-}
 LOSSES = ("lose_request", "lose_response", "bad_gateway")
 INSERT = "INSERT INTO t(v) VALUES(?)"
 resources = contextlib.ExitStack()
 
 
 class Driver:
-    def __init__(self, hosts, options=""):
-        command = [*ADAPTERS[os.environ.get("RQ_DRIVER", "python")], f"rqlite://{hosts}/?{options}"]
-        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        assert self.process.stdout.readline() == "{}\n"
+    def __init__(self, url):
+        command = [*command_of(os.environ.get("RQ_DRIVER", "python")), url]
+        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, encoding="utf-8")
+        self.failure = json.loads(self.process.stdout.readline())
 
     def __enter__(self):
         return self
@@ -79,7 +77,9 @@ def scenario(options="", proxied=True):
         cluster.leader().request("POST", "/activity/cancel", {"id": transaction["id"]})
     cluster.leader().execute("DROP TABLE IF EXISTS t", "CREATE TABLE t(id INTEGER PRIMARY KEY, v UNIQUE)")
     with FaultProxy(cluster.nodes) as proxy:
-        with Driver(proxy.hosts if proxied else ",".join(node.http_addr for node in cluster.nodes), options) as driver:
+        hosts = proxy.hosts if proxied else ",".join(node.http_addr for node in cluster.nodes)
+        with Driver(f"rqlite://{hosts}/?{options}") as driver:
+            assert not driver.failure, driver.failure
             yield cluster, proxy, driver
             revive(cluster)
             wait_for(lambda: cluster.leader().json("GET", "/activity")["transactions"] == [], "no open transaction", 5)
@@ -97,6 +97,46 @@ def stored(cluster):
 
 def crash_leader(cluster):
     cluster.leader().kill()
+
+
+def failure_of(url):
+    with Driver(url) as driver:
+        return driver.failure
+
+
+def test_a_bad_url_names_its_fault_but_not_its_password():
+    for url, words in [
+        ("rqlite://a:secret/@h", "percent-encode"),
+        ("rqlite://a:secret@h:99999", "each host"),
+        ("rqlite://a:secret@h,", "each host"),
+        ("rqlite://h?failover_timout=1", "unknown option failover_timout"),
+        ("rqlite://h?level=strog", "level must be"),
+        ("rqlite://h?failover_timeout=soon", "number of seconds"),
+        ("rqlite://h?ca=x.pem", "need TLS"),
+        ("rqlites://h?ca=/nowhere.pem", "cannot load /nowhere.pem"),
+        (f"rqlite://{shared_cluster().live()[0].http_addr}/missing", "no such database"),
+    ]:
+        message = failure_of(url)["message"]
+        assert words in message and "secret" not in message, message
+
+
+def test_tls_users_and_named_databases():
+    with Cluster(1) as cluster:
+        node, authority, users = cluster.start().leader(), Authority(cluster.base, "ca"), Path(cluster.base, "users")
+        assert node.request("PUT", "/databases/shop")[0] == 201
+        node.stop()
+        users.write_text(json.dumps([{"username": "app", "password": "p@ss/w:r+d", "perms": ["all", "all@shop"]}]))
+        server, client = authority.issue("node"), authority.issue("client")
+        flags = ["-http-cert", server[0], "-http-key", server[1], "-auth", str(users)]
+        node.start(extra=[*flags, "-http-ca-cert", authority.ca, "-http-verify-client"])
+        url = f"rqlites://app:p%40ss%2Fw:r+d@{node.http_addr}/shop?cert={client[0]}&key={client[1]}"
+        trusting = f"{url}&ca={authority.ca}"
+        with Driver(trusting) as shop, Driver(trusting.replace("/shop", "")) as main:
+            shop.run("CREATE TABLE t(v)")
+            assert shop.run("SELECT ?", "x" * 3_000_000)["rows"] == [["x" * 3_000_000]]
+            assert main.error("SELECT * FROM t") == ("SQLITE_ERROR", False)
+        assert "the option ca" in failure_of(url)["message"]
+        assert failure_of(trusting.replace("p%40", "x"))["error"] == "SQLITE_AUTH"
 
 
 def test_an_autocommit_statement_runs_once_whatever_is_lost():

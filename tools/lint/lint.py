@@ -2,7 +2,8 @@
 """Runs the usual linters on every source file that exempt.txt does not list.
 
 C++: clang-format and clang-tidy. Rust: rustfmt and clippy. Python: ruff, and mypy unless it is a test. Shell:
-shellcheck. A linter that is missing is a failure. The tree is walked, because a bare machine has no git.
+shellcheck. Go: gofmt and go vet. Java: checkstyle. A linter that is missing is a failure. The tree is walked, because a
+bare machine has no git.
 """
 
 import argparse
@@ -23,6 +24,7 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "rqli
 SKIPPED_DIRECTORIES = {".git", ".cache", "__pycache__", "node_modules"}
 SKIPPED_AT_TOP = {"build", "target"}
 LANGUAGES = {".cc": "c++", ".h": "c++", ".c": "c++", ".rs": "rust", ".py": "python", ".sh": "shell", ".bash": "shell"}
+LANGUAGES |= {".go": "go", ".java": "java"}
 
 Check = Callable[[list[str]], list[str]]  # files -> problems
 
@@ -101,6 +103,21 @@ def mypy(files: list[str]) -> list[str]:
     return problems
 
 
+def gofmt(files: list[str], fix: bool) -> list[str]:
+    done = subprocess.run(
+        ["gofmt", "-w" if fix else "-d", *files], cwd=TOP, capture_output=True, text=True, check=False
+    )
+    return [output] if (output := (done.stdout + done.stderr).strip()) else []
+
+
+def go_vet(files: list[str]) -> list[str]:
+    """Only modules: the programs of ./dev clients need packages from the network."""
+    directories = sorted({TOP / os.path.dirname(name) for name in files})
+    modules = [directory for directory in directories if (directory / "go.mod").exists()]
+    found = [(module, run("env", "-C", module, "CGO_ENABLED=0", "go", "vet", ".")) for module in modules]
+    return [problem.replace("./", f"{module.relative_to(TOP)}/") for module, problems in found for problem in problems]
+
+
 def linters(build: Path, fix: bool) -> dict[str, tuple[str, Check]]:
     """By name: the language and the check."""
     clang_format = ["-i"] if fix else ["--dry-run", "--Werror"]
@@ -112,6 +129,9 @@ def linters(build: Path, fix: bool) -> dict[str, tuple[str, Check]]:
         "ruff": ("python", lambda files: run(ruff(), "check", "--no-cache", "--fix" if fix else "--no-fix", *files)),
         "ruff-format": ("python", lambda files: run(ruff(), "format", "--no-cache", *["--diff"][fix:], *files)),
         "mypy": ("python", mypy),
+        "gofmt": ("go", lambda files: gofmt(files, fix)),
+        "go-vet": ("go", go_vet),
+        "checkstyle": ("java", lambda files: run("checkstyle", "-c", HERE / "checkstyle.xml", *files)),
         "shellcheck": ("shell", lambda files: run("shellcheck", *files)),
     }
 

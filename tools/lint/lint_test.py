@@ -20,6 +20,9 @@ CLEAN = {
     "tools/a.py": "def one() -> int:\n    return 1\n",
     "tests/untyped.py": "def one():\n    return 1\n",
     "tools/a": '#!/bin/sh\necho "$1"\n',
+    "clients/a/go.mod": "module a\n\ngo 1.19\n",
+    "clients/a/a.go": "package a\n",
+    "clients/a/A.java": "class A {\n}\n",
 }
 FAULTS = [
     ("clang-format", "src/a.cc", "int  one();\n"),
@@ -33,6 +36,9 @@ FAULTS = [
     ("ruff", "tests/untyped.py", "import os\n"),
     ("ruff-format", "tools/a.py", "A = 'a'\n"),
     ("mypy", "tools/a.py", "def one():\n    return 1\n"),
+    ("gofmt", "clients/a/a.go", "package  a\n"),
+    ("go-vet", "clients/a/a.go", "package a\n\nfunc A(n int) { n = n }\n"),
+    ("checkstyle", "clients/a/A.java", "import java.util.List;\n\nclass A {\n}\n"),
     ("shellcheck", "tools/a", "#!/bin/sh\necho $1\n"),
 ]
 
@@ -75,7 +81,7 @@ class LintTest(unittest.TestCase):
 
     def test_faults(self):
         code, output = self.lint()
-        self.assertEqual((code, output.splitlines()[-1]), (0, "lint: 9 passed, 0 failed"), output)
+        self.assertEqual((code, output.splitlines()[-1]), (0, "lint: 12 passed, 0 failed"), output)
         for linter, name, text in FAULTS:
             with self.subTest(linter=linter, name=name):
                 self.write({**CLEAN, name: text})

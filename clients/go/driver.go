@@ -1,0 +1,174 @@
+// Package rqlitepp is a database/sql driver for rqlite++ that continues when a node fails.
+//
+//	db, err := sql.Open("rqlitepp", "rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001,HOST3:4001/DATABASE")
+//
+// Nothing is lost or applied twice. A statement outside of a transaction succeeds. An open transaction is replayed on
+// another node, or fails with an error for which IsRetryable is true. The options of the URL are in docs/drivers.md.
+package rqlitepp
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"fmt"
+)
+
+func init() { sql.Register("rqlitepp", Driver{}) }
+
+// Driver is registered as "rqlitepp".
+type Driver struct{}
+
+// OpenConnector checks the URL, but does not contact a node.
+func (Driver) OpenConnector(url string) (driver.Connector, error) {
+	settings, err := parseURL(url)
+	if err != nil {
+		return nil, err
+	}
+	return connector{newCluster(settings)}, nil
+}
+
+// Open is for wrappers of drivers. database/sql calls OpenConnector.
+func (d Driver) Open(url string) (driver.Conn, error) {
+	connector, err := d.OpenConnector(url)
+	if err != nil {
+		return nil, err
+	}
+	return connector.Connect(context.Background())
+}
+
+type connector struct{ cluster *cluster }
+
+func (c connector) Connect(context.Context) (driver.Conn, error) {
+	return &conn{session{cluster: c.cluster}}, nil
+}
+
+func (connector) Driver() driver.Driver { return Driver{} }
+
+func (c connector) Close() error {
+	c.cluster.requests.CloseIdleConnections()
+	return nil
+}
+
+// conn never returns driver.ErrBadConn, after which database/sql would repeat the statement.
+type conn struct{ session }
+
+func (c *conn) Ping(ctx context.Context) error { return c.check(ctx) }
+
+func (c *conn) Close() error { return c.Rollback() }
+
+func (c *conn) Prepare(query string) (driver.Stmt, error) { return c.prepare(query) }
+
+func (c *conn) prepare(query string) (*stmt, error) {
+	statements, err := parseScript(query)
+	return &stmt{c, statements}, err
+}
+
+func (c *conn) Begin() (driver.Tx, error) { return c.BeginTx(context.Background(), driver.TxOptions{}) }
+
+// BeginTx accepts every isolation level, because a serializable transaction satisfies all.
+func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
+	mode := c.transactionMode
+	if retries, ok := ctx.Value(retriesKey{}).(*patience); ok {
+		retries.timeout = c.failoverTimeout
+		if mode == "deferred" {
+			mode = "immediate"
+		}
+	}
+	if options.ReadOnly {
+		mode = "transaction readonly"
+	}
+	return c, c.run(ctx, "BEGIN "+upper(mode))
+}
+
+// Commit rolls back after a failure, because database/sql takes the transaction for ended.
+func (c *conn) Commit() error {
+	err := c.run(context.Background(), "COMMIT")
+	if err != nil {
+		_ = c.Rollback()
+	}
+	return err
+}
+
+func (c *conn) Rollback() error {
+	if !c.inTransaction() {
+		return nil
+	}
+	return c.run(context.Background(), "ROLLBACK")
+}
+
+// stmt may have several statements. They run in turn until one fails, and the result is that of the last.
+type stmt struct {
+	conn       *conn
+	statements []*statement
+}
+
+func (s *stmt) Close() error { return nil }
+
+func (s *stmt) NumInput() int { return -1 }
+
+func (s *stmt) ExecContext(ctx context.Context, arguments []driver.NamedValue) (driver.Result, error) {
+	return s.run(ctx, arguments)
+}
+
+func (s *stmt) QueryContext(ctx context.Context, arguments []driver.NamedValue) (driver.Rows, error) {
+	last, err := s.run(ctx, arguments)
+	if err != nil {
+		return nil, err
+	}
+	return &rows{last.Columns, last.Types, last.Values}, nil
+}
+
+func (s *stmt) Exec(values []driver.Value) (driver.Result, error) {
+	return s.ExecContext(context.Background(), unnamed(values))
+}
+
+func (s *stmt) Query(values []driver.Value) (driver.Rows, error) {
+	return s.QueryContext(context.Background(), unnamed(values))
+}
+
+func (s *stmt) run(ctx context.Context, arguments []driver.NamedValue) (*reply, error) {
+	bodies, err := bind(s.statements, arguments)
+	last := &reply{}
+	for i := 0; err == nil && i < len(bodies); i++ {
+		last, err = s.conn.execute(ctx, s.statements[i], bodies[i])
+	}
+	return last, err
+}
+
+func unnamed(values []driver.Value) []driver.NamedValue {
+	arguments := make([]driver.NamedValue, len(values))
+	for i, value := range values {
+		arguments[i].Value = value
+	}
+	return arguments
+}
+
+// retriesKey marks the context of RunTransaction. Its value gets the connection's failover_timeout.
+type retriesKey struct{}
+
+// RunTransaction calls the function in a transaction and commits it. It takes the write lock first, unless
+// transaction_mode is concurrent. After a retryable error it starts again, until failover_timeout has passed. The
+// function must therefore have no effect outside of the database.
+func RunTransaction(ctx context.Context, db *sql.DB, function func(*sql.Tx) error) error {
+	retries := &patience{ctx: ctx}
+	attempt := func() error {
+		tx, err := db.BeginTx(context.WithValue(ctx, retriesKey{}, retries), nil)
+		if err != nil {
+			return err
+		}
+		defer tx.Rollback()
+		if err := function(tx); err != nil {
+			return err
+		}
+		return tx.Commit()
+	}
+	for {
+		err := attempt()
+		if !IsRetryable(err) {
+			return err
+		}
+		if retries.wait("") != nil {
+			return fmt.Errorf("no time is left to retry the transaction: %w", err)
+		}
+	}
+}

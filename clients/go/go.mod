@@ -1,0 +1,3 @@
+module rqlitepp
+
+go 1.19

@@ -1,0 +1,108 @@
+package rqlitepp
+
+import (
+	"bytes"
+	"database/sql/driver"
+	"encoding/json"
+	"io"
+	"reflect"
+)
+
+// result is that of one statement: its element of "results" together with that of "statements".
+type result struct {
+	Columns  []string
+	Types    []string
+	Values   [][]any
+	Error    string
+	Code     string
+	Effect   string
+	Affected int64 `json:"rows_affected"`
+	InsertID int64 `json:"last_insert_id"`
+}
+
+// reply is the response to a request with at most one statement. It is the driver.Result of that statement.
+type reply struct {
+	result
+	token, state, cause string
+	wasLogged           bool
+	size                int
+	insertIDWasRead     bool
+}
+
+func parseReply(body []byte) (*reply, error) {
+	r := &reply{size: len(body)}
+	response := struct {
+		Results, Statements         [1]*result
+		Session, Transaction, Cause string
+		RaftIndex                   uint64 `json:"raft_index"`
+	}{Results: [1]*result{&r.result}, Statements: [1]*result{&r.result}}
+	decoder := json.NewDecoder(bytes.NewReader(body))
+	decoder.UseNumber()
+	if decoder.Decode(&response) != nil || response.Transaction == "" {
+		return nil, lostError("the response is not from rqlite++")
+	}
+	r.token, r.state, r.cause, r.wasLogged = response.Session, response.Transaction, response.Cause, response.RaftIndex > 0
+	return r, nil
+}
+
+func (r *reply) err() error {
+	if r.Code == "" {
+		return nil
+	}
+	return newError(r.Code, r.Error)
+}
+
+func (r *reply) causeOr(fallback string) string {
+	if r.cause == "" {
+		return fallback
+	}
+	return r.cause
+}
+
+// adopt reports whether the application could not tell the two apart. It then gets the new insert ID.
+func (r *reply) adopt(replayed *reply, countsRows bool) bool {
+	same := r.state == replayed.state && r.Code == replayed.Code && r.Error == replayed.Error &&
+		reflect.DeepEqual(r.Columns, replayed.Columns) && reflect.DeepEqual(r.Values, replayed.Values) &&
+		(!countsRows || r.Affected == replayed.Affected) && (!r.insertIDWasRead || r.InsertID == replayed.InsertID)
+	if same {
+		r.InsertID = replayed.InsertID
+	}
+	return same
+}
+
+// LastInsertId binds a replay of the transaction to produce the same ID.
+func (r *reply) LastInsertId() (int64, error) {
+	r.insertIDWasRead = true
+	return r.InsertID, nil
+}
+
+func (r *reply) RowsAffected() (int64, error) { return r.Affected, nil }
+
+type rows struct {
+	columns, types []string
+	remaining      [][]any
+}
+
+func (r *rows) Columns() []string { return r.columns }
+
+func (r *rows) ColumnTypeDatabaseTypeName(column int) string { return upper(r.declaredType(column)) }
+
+func (r *rows) Close() error { return nil }
+
+func (r *rows) Next(row []driver.Value) (err error) {
+	if len(r.remaining) == 0 {
+		return io.EOF
+	}
+	for i := 0; i < len(row) && i < len(r.remaining[0]) && err == nil; i++ {
+		row[i], err = decode(r.remaining[0][i], r.declaredType(i))
+	}
+	r.remaining = r.remaining[1:]
+	return err
+}
+
+func (r *rows) declaredType(column int) string {
+	if column < len(r.types) {
+		return r.types[column]
+	}
+	return ""
+}

@@ -1,0 +1,146 @@
+package rqlitepp
+
+import (
+	"errors"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+)
+
+const parametersMax = 250_000 // above SQLite's limit
+
+var tokenPattern = regexp.MustCompile(`(?s)--[^\n]*|/\*.*?(?:\*/|\z)|(?:'[^']*')+|(?:"[^"]*")+|(?:` + "`[^`]*`" +
+	`)+|\[[^\]]*\]|\?[0-9]*|[:@$]?[\w[:^ascii:]][\w$[:^ascii:]]*|\S`)
+
+// statement is what the driver has to know about SQL before it sends it.
+type statement struct {
+	sql        string
+	verb       string   // the keyword after any WITH clause, "COMMIT" for END, or "ROLLBACK TO"
+	savepoint  string   // if the verb takes one; in upper case
+	parameters []string // by position, as written; empty where ?NNN has left a gap
+}
+
+func (s *statement) onlyReads() bool { return oneOf(s.verb, "SELECT", "VALUES", "EXPLAIN") }
+
+func (s *statement) changesRows() bool { return oneOf(s.verb, "INSERT", "REPLACE", "UPDATE", "DELETE") }
+
+func (s *statement) controlsTransaction() bool {
+	return oneOf(s.verb, "BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "ROLLBACK TO")
+}
+
+// parseScript returns the statements of the text, without empty ones.
+func parseScript(text string) ([]*statement, error) {
+	if strings.ContainsRune(text, 0) || !utf8.ValidString(text) {
+		return nil, errors.New("the SQL must be UTF-8 without null characters")
+	}
+	var statements []*statement
+	var tokens []string
+	begin := 0
+	finish := func(end int) {
+		if len(tokens) > 0 {
+			statements = append(statements, examine(text[begin:end], tokens))
+		}
+		tokens, begin = nil, end
+	}
+	for _, span := range tokenPattern.FindAllStringIndex(text, -1) {
+		switch token := text[span[0]:span[1]]; {
+		case strings.HasPrefix(token, "--") || strings.HasPrefix(token, "/*"):
+		case token == ";" && !isInTrigger(tokens):
+			finish(span[1])
+		default:
+			tokens = append(tokens, token)
+		}
+	}
+	finish(len(text))
+	return statements, nil
+}
+
+// isInTrigger reports whether a semicolon after these tokens belongs to the body of a trigger.
+func isInTrigger(tokens []string) bool {
+	rest := tokens
+	skip := func(words ...string) bool {
+		found := len(rest) > 0 && oneOf(upper(rest[0]), words...)
+		if found {
+			rest = rest[1:]
+		}
+		return found
+	}
+	for skip("EXPLAIN", "QUERY", "PLAN") {
+	}
+	if !skip("CREATE") {
+		return false
+	}
+	skip("TEMP", "TEMPORARY")
+	return skip("TRIGGER") && (tokens[len(tokens)-2] != ";" || upper(tokens[len(tokens)-1]) != "END")
+}
+
+func examine(sql string, tokens []string) *statement {
+	savepoint := upper(unquote(tokens[len(tokens)-1]))
+	return &statement{sql: sql, verb: verbOf(tokens), savepoint: savepoint, parameters: parametersOf(tokens)}
+}
+
+func verbOf(tokens []string) string {
+	verb, depth := upper(tokens[0]), 0
+	for i := 1; i < len(tokens) && (verb == "ROLLBACK" || verb == "WITH"); i++ {
+		word := upper(tokens[i])
+		switch {
+		case verb == "ROLLBACK" && word == "TO":
+			return "ROLLBACK TO"
+		case word == "(":
+			depth++
+		case word == ")":
+			depth--
+		case depth == 0 && tokens[i-1] == ")" && oneOf(word, "SELECT", "VALUES", "INSERT", "REPLACE", "UPDATE", "DELETE"):
+			return word
+		}
+	}
+	if verb == "END" {
+		return "COMMIT"
+	}
+	return verb
+}
+
+func parametersOf(tokens []string) []string {
+	var names []string
+	seen := map[string]bool{}
+	for _, token := range tokens {
+		switch {
+		case token == "?":
+			names = append(names, token)
+		case token[0] == '?':
+			if number, err := strconv.Atoi(token[1:]); err == nil && number > 0 && number <= parametersMax {
+				for len(names) < number {
+					names = append(names, "")
+				}
+				if names[number-1] == "" {
+					names[number-1] = token
+				}
+			}
+		case len(token) > 1 && oneOf(token[:1], ":", "@", "$") && !seen[token]:
+			seen[token] = true
+			names = append(names, token)
+		}
+	}
+	return names
+}
+
+func unquote(name string) string {
+	if len(name) < 2 || !oneOf(name[:1], "'", `"`, "`", "[") {
+		return name
+	}
+	if name[0] == '[' {
+		return name[1 : len(name)-1]
+	}
+	return strings.ReplaceAll(name[1:len(name)-1], name[:1]+name[:1], name[:1])
+}
+
+// upper folds only ASCII, as SQLite does.
+func upper(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r >= 'a' && r <= 'z' {
+			return r - 'a' + 'A'
+		}
+		return r
+	}, text)
+}

@@ -1,0 +1,72 @@
+package rqlitepp
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+)
+
+const recordedBytesMax = 16 << 20
+
+// transaction is what a session remembers in order to replay it.
+type transaction struct {
+	id          string // new for each replay
+	tokenBefore string
+	savepoints  []string // the open ones, if the first of them has begun the transaction
+	bySavepoint bool
+
+	history       []step // complete if canReplay
+	canReplay     bool
+	recordedBytes int
+
+	hasBegun, mayHaveWritten bool
+}
+
+type step struct {
+	statement *statement
+	body      []byte
+	seen      *reply
+}
+
+func (t *transaction) isCommittedBy(s *statement) bool {
+	return s.verb == "COMMIT" || s.verb == "RELEASE" && t.newest(s.savepoint) == 0
+}
+
+// newest returns -1 if there is no such savepoint.
+func (t *transaction) newest(savepoint string) int {
+	at := len(t.savepoints) - 1
+	for at >= 0 && t.savepoints[at] != savepoint {
+		at--
+	}
+	return at
+}
+
+func (t *transaction) record(s *statement, body []byte, r *reply, replay bool) {
+	t.canReplay = t.canReplay && replay
+	t.hasBegun = true
+	t.mayHaveWritten = t.mayHaveWritten || !s.onlyReads() && !s.controlsTransaction()
+	t.history = append(t.history, step{s, body, r})
+	if t.recordedBytes += len(body) + r.size; !t.canReplay || t.recordedBytes > recordedBytesMax {
+		t.history, t.canReplay = nil, false
+	}
+	if !t.bySavepoint || r.Code != "" {
+		return
+	}
+	switch at := t.newest(s.savepoint); {
+	case s.verb == "SAVEPOINT":
+		t.savepoints = append(t.savepoints, s.savepoint)
+	case s.verb == "RELEASE" && at >= 0:
+		t.savepoints = t.savepoints[:at]
+	case s.verb == "ROLLBACK TO" && at >= 0:
+		t.savepoints = t.savepoints[:at+1]
+	}
+}
+
+func isReplayed(cause string) bool { return oneOf(cause, "failover", "disconnect") }
+
+func randomID() string {
+	var id [16]byte
+	if _, err := rand.Read(id[:]); err != nil {
+		panic(err) // a repeated ID would make one write pass for another
+	}
+	return hex.EncodeToString(id[:])
+}

@@ -1,0 +1,162 @@
+package rqlitepp
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+var (
+	urlPattern  = regexp.MustCompile(`^(?i:rqlite(s?))://(?:([^/?#]*)@)?([^/?#@]+)(?:/([^/?#@]*)/?)?(?:\?([^#]*))?$`)
+	hostPattern = regexp.MustCompile(`^(?:\[([0-9a-fA-F:.]+)\]|([\w.-]+))(?::(\d{1,5}))?$`)
+)
+
+const optionNames = "failover_timeout, statement_timeout, level, replay, transaction_mode, ca, cert, key"
+
+type settings struct {
+	nodes            []string // HOST:PORT
+	prefix           string   // of every path; it selects the database
+	user             *url.Userinfo
+	tls              *tls.Config // nil: plain HTTP
+	failoverTimeout  time.Duration
+	statementTimeout time.Duration // 0: none
+	level            string
+	replay           bool
+	transactionMode  string
+}
+
+// parseURL never repeats the URL in an error, because it may contain a password.
+func parseURL(text string) (*settings, error) {
+	match := urlPattern.FindStringSubmatch(strings.TrimSpace(text))
+	if match == nil {
+		return nil, errors.New("the URL must look like rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001/DATABASE, " +
+			"or begin with rqlites:// for TLS; percent-encode / ? and # in a password")
+	}
+	s := &settings{failoverTimeout: 30 * time.Second, level: "linearizable", replay: true, transactionMode: "deferred"}
+	for _, host := range strings.Split(match[3], ",") {
+		node, err := parseNode(strings.TrimSpace(host))
+		if err != nil {
+			return nil, err
+		}
+		if !oneOf(node, s.nodes...) {
+			s.nodes = append(s.nodes, node)
+		}
+	}
+	rawUser, rawPassword, _ := strings.Cut(match[2], ":")
+	user, userErr := url.PathUnescape(rawUser)
+	password, passwordErr := url.PathUnescape(rawPassword)
+	database, databaseErr := url.PathUnescape(match[4])
+	options, optionsErr := url.ParseQuery(match[5])
+	if userErr != nil || passwordErr != nil || databaseErr != nil || optionsErr != nil {
+		return nil, errors.New("the URL is malformed; write % as %25, and separate options with &")
+	}
+	if match[2] != "" {
+		s.user = url.UserPassword(user, password)
+	}
+	if database != "" {
+		s.prefix = "/d/" + url.PathEscape(database)
+	}
+	for name, values := range options {
+		if len(values) > 1 {
+			return nil, fmt.Errorf("the URL has the option %s twice", name)
+		}
+		if err := s.set(name, strings.ToLower(values[0])); err != nil {
+			return nil, err
+		}
+	}
+	ca, cert, key := options.Get("ca"), options.Get("cert"), options.Get("key")
+	var err error
+	if match[1] != "" {
+		s.tls, err = loadTLS(ca, cert, key)
+	} else if ca+cert+key != "" {
+		err = errors.New("ca, cert and key need TLS, which rqlites:// enables")
+	}
+	return s, err
+}
+
+func parseNode(text string) (string, error) {
+	if match := hostPattern.FindStringSubmatch(text); match != nil {
+		port := 4001
+		if match[3] != "" {
+			port, _ = strconv.Atoi(match[3])
+		}
+		if port > 0 && port < 65536 {
+			return net.JoinHostPort(match[1]+match[2], strconv.Itoa(port)), nil
+		}
+	}
+	return "", errors.New("each host in the URL must be NAME, NAME:PORT or [IPV6]:PORT, separated by commas")
+}
+
+func (s *settings) set(name, value string) (err error) {
+	switch name {
+	case "failover_timeout":
+		s.failoverTimeout, err = parseDuration(name, value)
+	case "statement_timeout":
+		s.statementTimeout, err = parseDuration(name, value)
+	case "level":
+		s.level, err = value, checkChoice(name, value, "linearizable", "strong", "weak", "none", "auto")
+	case "transaction_mode":
+		s.transactionMode, err = value, checkChoice(name, value, "deferred", "immediate", "exclusive", "concurrent")
+	case "replay":
+		s.replay = oneOf(value, "on", "true", "1", "yes")
+		if !s.replay && !oneOf(value, "off", "false", "0", "no") {
+			err = errors.New("replay must be on or off")
+		}
+	case "ca", "cert", "key":
+	default:
+		err = fmt.Errorf("unknown option %s; the options are %s", name, optionNames)
+	}
+	return err
+}
+
+func checkChoice(name, value string, choices ...string) error {
+	if oneOf(value, choices...) {
+		return nil
+	}
+	return fmt.Errorf("%s must be one of %s", name, strings.Join(choices, ", "))
+}
+
+func parseDuration(name, text string) (time.Duration, error) {
+	for _, unit := range []string{"", "s"} {
+		if duration, err := time.ParseDuration(text + unit); err == nil && duration >= 0 {
+			return duration, nil
+		}
+	}
+	return 0, fmt.Errorf("%s must be a number of seconds, or a duration such as 500ms, 30s or 5m", name)
+}
+
+func loadTLS(ca, cert, key string) (*tls.Config, error) {
+	config := &tls.Config{MinVersion: tls.VersionTLS12}
+	if ca != "" {
+		pem, err := os.ReadFile(ca)
+		if err != nil {
+			return nil, fmt.Errorf("cannot load %s: %w", ca, err)
+		}
+		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("cannot load %s: it has no certificate in PEM format", ca)
+		}
+	}
+	if cert == "" {
+		if key != "" {
+			return nil, errors.New("key needs cert")
+		}
+		return config, nil
+	}
+	if key == "" {
+		key = cert
+	}
+	pair, err := tls.LoadX509KeyPair(cert, key)
+	if err != nil {
+		return nil, fmt.Errorf("cannot load %s with %s: %w", cert, key, err)
+	}
+	config.Certificates = []tls.Certificate{pair}
+	return config, nil
+}

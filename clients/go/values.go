@@ -1,0 +1,132 @@
+package rqlitepp
+
+import (
+	"database/sql/driver"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+// Times are stored as mattn/go-sqlite3 stores them, so that its databases can be loaded. The first format is written.
+var timeFormats = []string{
+	"2006-01-02 15:04:05.999999999-07:00",
+	"2006-01-02T15:04:05.999999999-07:00",
+	"2006-01-02 15:04:05.999999999",
+	"2006-01-02T15:04:05.999999999",
+	"2006-01-02 15:04",
+	"2006-01-02T15:04",
+	"2006-01-02",
+}
+
+// bind returns the body of a request for each statement. The statements take the arguments without names in turn.
+func bind(statements []*statement, arguments []driver.NamedValue) ([][]byte, error) {
+	var unnamed []driver.Value
+	named := map[string]driver.Value{}
+	for _, argument := range arguments {
+		if argument.Name == "" {
+			unnamed = append(unnamed, argument.Value)
+		} else {
+			named[argument.Name] = argument.Value
+		}
+	}
+	bodies := make([][]byte, len(statements))
+	for i, statement := range statements {
+		element, next, taken := []any{statement.sql}, 0, 0
+		for _, name := range statement.parameters {
+			value, found := named[strings.TrimLeft(name, ":@$")]
+			if !found {
+				at := next
+				if number, err := strconv.Atoi(strings.TrimPrefix(name, "$")); err == nil && number > 0 {
+					at = number - 1
+				}
+				if next++; at >= len(unnamed) {
+					return nil, fmt.Errorf("there is no argument for parameter %d (%s)", len(element), name)
+				}
+				if value = unnamed[at]; at >= taken {
+					taken = at + 1
+				}
+			}
+			encoded, err := encode(value)
+			if err != nil {
+				return nil, fmt.Errorf("parameter %d: %w", len(element), err)
+			}
+			element = append(element, encoded)
+		}
+		unnamed = unnamed[taken:]
+		var err error
+		if bodies[i], err = json.Marshal([]any{element}); err != nil {
+			return nil, err
+		}
+	}
+	if len(unnamed) > 0 {
+		return nil, fmt.Errorf("there are %d more arguments than parameters", len(unnamed))
+	}
+	return bodies, nil
+}
+
+func encode(value driver.Value) (any, error) {
+	switch v := value.(type) {
+	case string:
+		if !utf8.ValidString(v) {
+			return nil, errors.New("the string is not valid UTF-8; pass it as []byte")
+		}
+		if strings.Contains(v, "'") { // the server would take x'41' for a BLOB
+			return []any{"text", v}, nil
+		}
+	case []byte:
+		if v == nil {
+			return nil, nil
+		}
+		return []any{"blob", v}, nil
+	case float64:
+		switch {
+		case math.IsNaN(v):
+			return nil, nil
+		case math.IsInf(v, 1):
+			return []any{"real", "Infinity"}, nil
+		case math.IsInf(v, -1):
+			return []any{"real", "-Infinity"}, nil
+		}
+		return json.Number(strconv.FormatFloat(v, 'e', -1, 64)), nil
+	case time.Time:
+		return v.Format(timeFormats[0]), nil
+	}
+	return value, nil
+}
+
+// decode takes a value of a response, and the declared type of its column in lower case.
+func decode(value any, declared string) (driver.Value, error) {
+	isTime := oneOf(declared, "date", "datetime", "timestamp")
+	switch v := value.(type) {
+	case json.Number:
+		integer, err := v.Int64()
+		switch {
+		case err != nil:
+			real, _ := v.Float64() // 1e999 is out of range, and gives infinity
+			return real, nil
+		case isTime && (integer > 1e12 || integer < -1e12):
+			return time.UnixMilli(integer).UTC(), nil
+		case isTime:
+			return time.Unix(integer, 0).UTC(), nil
+		case declared == "boolean" && (integer == 0 || integer == 1):
+			return integer == 1, nil
+		}
+		return integer, nil
+	case string:
+		for i := 0; isTime && i < len(timeFormats); i++ {
+			if parsed, err := time.ParseInLocation(timeFormats[i], strings.TrimSuffix(v, "Z"), time.UTC); err == nil {
+				return parsed, nil
+			}
+		}
+	case map[string]any:
+		text, _ := v["blob"].(string)
+		return base64.StdEncoding.DecodeString(text)
+	}
+	return value, nil
+}

@@ -1,0 +1,64 @@
+package rqlitepp;
+
+import java.sql.Connection;
+import java.sql.DriverManager;
+import java.sql.DriverPropertyInfo;
+import java.sql.SQLException;
+import java.sql.SQLFeatureNotSupportedException;
+import java.util.Properties;
+import java.util.logging.Logger;
+
+/**
+ * The JDBC driver for {@code jdbc:rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001,HOST3:4001/DATABASE}.
+ *
+ * <p>When a node fails, nothing is lost or applied twice, and a statement in auto-commit mode succeeds. An open
+ * transaction is replayed on another node, or fails with SQLSTATE 40001; see {@link Transactions}.
+ */
+public final class Driver implements java.sql.Driver {
+    static {
+        try {
+            DriverManager.registerDriver(new Driver());
+        } catch (SQLException e) {
+            throw new ExceptionInInitializerError(e);
+        }
+    }
+
+    @Override
+    public Connection connect(String url, Properties properties) throws SQLException {
+        if (!acceptsURL(url)) {
+            return null;
+        }
+        return new JdbcConnection(new Settings(url, properties == null ? new Properties() : properties));
+    }
+
+    @Override
+    public boolean acceptsURL(String url) {
+        return url != null && url.strip().matches("(?is)jdbc:rqlites?:.*");
+    }
+
+    @Override
+    public DriverPropertyInfo[] getPropertyInfo(String url, Properties properties) {
+        return Settings.OPTIONS.stream().map(name -> new DriverPropertyInfo(name, null))
+                .toArray(DriverPropertyInfo[]::new);
+    }
+
+    @Override
+    public int getMajorVersion() {
+        return 0;
+    }
+
+    @Override
+    public int getMinorVersion() {
+        return 1;
+    }
+
+    @Override
+    public boolean jdbcCompliant() {
+        return false;
+    }
+
+    @Override
+    public Logger getParentLogger() throws SQLFeatureNotSupportedException {
+        throw new SQLFeatureNotSupportedException("the driver does not log");
+    }
+}

@@ -1,0 +1,88 @@
+package rqlitepp;
+
+import com.google.gson.JsonArray;
+import com.google.gson.JsonElement;
+import java.sql.ResultSet;
+import java.sql.ResultSetMetaData;
+import java.sql.SQLException;
+import java.util.Arrays;
+import java.util.List;
+
+/** The server compiles the statement when it is executed, so that is also when a syntax error is reported. */
+final class JdbcPreparedStatement extends JdbcStatement implements ParameterSetters {
+    private final List<Call> unbound;
+    private final JsonElement[] parameters;
+
+    JdbcPreparedStatement(JdbcConnection connection, String sql, String[] keyColumns) throws SQLException {
+        super(connection);
+        unbound = Call.of(sql, keyColumns);
+        parameters = new JsonElement[unbound.stream().mapToInt(call -> call.sql().parameterCount()).sum()];
+    }
+
+    @Override
+    public void setObject(int index, Object value) throws SQLException {
+        if (index < 1 || index > parameters.length) {
+            throw new SQLException("there is no parameter " + index + "; the statement has " + parameters.length,
+                    "07009");
+        }
+        parameters[index - 1] = Values.toJson(value);
+    }
+
+    @Override
+    public void clearParameters() {
+        Arrays.fill(parameters, null);
+    }
+
+    private List<Call> bound() throws SQLException {
+        Call[] calls = new Call[unbound.size()];
+        for (int i = 0, next = 0; i < calls.length; i++) {
+            Call call = unbound.get(i);
+            JsonArray element = call.element().deepCopy();
+            for (int end = next + call.sql().parameterCount(); next < end; next++) {
+                if (parameters[next] == null) {
+                    throw new SQLException("parameter " + (next + 1) + " has no value", "07001");
+                }
+                element.add(parameters[next]);
+            }
+            calls[i] = new Call(call.sql(), element, call.returnsKeys());
+        }
+        return List.of(calls);
+    }
+
+    /** For {@link JdbcDatabaseMetaData}, whose queries must not begin a transaction. */
+    ResultSet executeQueryWithoutBegin() throws SQLException {
+        run(bound(), false);
+        return getResultSet();
+    }
+
+    @Override
+    public boolean execute() throws SQLException {
+        return run(bound(), true);
+    }
+
+    @Override
+    public ResultSet executeQuery() throws SQLException {
+        return query(bound());
+    }
+
+    @Override
+    public int executeUpdate() throws SQLException {
+        return Math.toIntExact(executeLargeUpdate());
+    }
+
+    @Override
+    public long executeLargeUpdate() throws SQLException {
+        return update(bound());
+    }
+
+    @Override
+    public void addBatch() throws SQLException {
+        batch.addAll(bound());
+    }
+
+    /** Null before the statement has been executed, as JDBC permits. */
+    @Override
+    public ResultSetMetaData getMetaData() throws SQLException {
+        return getResultSet() == null ? null : getResultSet().getMetaData();
+    }
+}

@@ -1,0 +1,293 @@
+package rqlitepp;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.ByteArrayInputStream;
+import java.io.InputStream;
+import java.io.Reader;
+import java.io.StringReader;
+import java.math.BigDecimal;
+import java.math.BigInteger;
+import java.sql.Blob;
+import java.sql.Clob;
+import java.sql.Date;
+import java.sql.ResultSetMetaData;
+import java.sql.SQLDataException;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.sql.Time;
+import java.sql.Timestamp;
+import java.time.Instant;
+import java.time.LocalDate;
+import java.time.LocalDateTime;
+import java.time.LocalTime;
+import java.time.OffsetDateTime;
+import java.time.ZoneId;
+import java.time.ZoneOffset;
+import java.util.Calendar;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import javax.sql.rowset.serial.SerialBlob;
+import javax.sql.rowset.serial.SerialClob;
+
+/** All rows are in memory, so it is scrollable and outlasts its transaction. */
+final class JdbcResultSet extends ResultSetDefaults {
+    private interface Getter {
+        Object get(JdbcResultSet set, int column) throws SQLException;
+    }
+
+    private static final Map<Class<?>, Getter> GETTERS = Map.ofEntries(
+            Map.entry(Object.class, JdbcResultSet::getObject),
+            Map.entry(String.class, JdbcResultSet::getString),
+            Map.entry(Boolean.class, JdbcResultSet::getBoolean),
+            Map.entry(Byte.class, JdbcResultSet::getByte),
+            Map.entry(Short.class, JdbcResultSet::getShort),
+            Map.entry(Integer.class, JdbcResultSet::getInt),
+            Map.entry(Long.class, JdbcResultSet::getLong),
+            Map.entry(Float.class, JdbcResultSet::getFloat),
+            Map.entry(Double.class, JdbcResultSet::getDouble),
+            Map.entry(BigDecimal.class, (set, column) -> set.getBigDecimal(column)),
+            Map.entry(BigInteger.class, (set, column) -> set.getBigDecimal(column).toBigInteger()),
+            Map.entry(byte[].class, JdbcResultSet::getBytes),
+            Map.entry(UUID.class, (set, column) -> UUID.fromString(set.getString(column))),
+            Map.entry(Date.class, (set, column) -> set.getDate(column)),
+            Map.entry(Time.class, (set, column) -> set.getTime(column)),
+            Map.entry(Timestamp.class, (set, column) -> set.getTimestamp(column)),
+            Map.entry(Instant.class, (set, column) -> set.getTimestamp(column).toInstant()),
+            Map.entry(LocalDateTime.class, JdbcResultSet::getLocal),
+            Map.entry(LocalDate.class, (set, column) -> set.getLocal(column).toLocalDate()),
+            Map.entry(LocalTime.class, (set, column) -> set.getLocal(column).toLocalTime()),
+            Map.entry(OffsetDateTime.class, JdbcResultSet::getWithOffset));
+
+    private final Statement statement;
+    private final List<String> columns;
+    private final List<Object[]> rows;
+    private final JdbcResultSetMetaData metaData;
+    /** From 0, before the first row, to one after the last. */
+    private int position;
+    private boolean wasNull;
+    private boolean closed;
+
+    /** `maxRows` is 0 for all. */
+    JdbcResultSet(Statement statement, Result result, int maxRows) {
+        this.statement = statement;
+        columns = result.columns;
+        rows = maxRows > 0 && maxRows < result.rows.size() ? result.rows.subList(0, maxRows) : result.rows;
+        metaData = new JdbcResultSetMetaData(result);
+    }
+
+    private Object value(int column) throws SQLException {
+        if (closed || getRow() == 0) {
+            throw new SQLException(closed ? "the result set is closed" : "the result set is not on a row", "24000");
+        }
+        Object value = rows.get(position - 1)[metaData.indexOf(column)];
+        wasNull = value == null;
+        return value;
+    }
+
+    /** For the driver's own queries: changes the present row. */
+    void replace(String label, Object value) throws SQLException {
+        rows.get(position - 1)[findColumn(label) - 1] = value;
+    }
+
+    private long integer(int column, int bits) throws SQLException {
+        return value(column) == null ? 0 : Values.integer(value(column), bits);
+    }
+
+    private LocalDateTime getLocal(int column) throws SQLException {
+        Object value = value(column);
+        if (value instanceof String text && !text.matches("-?\\d+|.*[T ].*[Z+-].*")) {
+            return Values.local(text);
+        }
+        return LocalDateTime.ofInstant(Values.instant(value, null), ZoneId.systemDefault());
+    }
+
+    private OffsetDateTime getWithOffset(int column) throws SQLException {
+        if (value(column) instanceof String text && text.matches(".*[T ].*[Z+-].*")) {
+            return OffsetDateTime.parse(text.replace(' ', 'T'));
+        }
+        return Values.instant(value(column), null).atOffset(ZoneOffset.UTC);
+    }
+
+    @Override
+    public int findColumn(String label) throws SQLException {
+        for (int i = 0; i < columns.size(); i++) {
+            if (columns.get(i).equalsIgnoreCase(label)) {
+                return i + 1;
+            }
+        }
+        throw new SQLException("the result has no column " + label, "42S22");
+    }
+
+    @Override
+    public Object getObject(int column) throws SQLException {
+        Object value = value(column);
+        if (value instanceof Long number && number == number.intValue()) {
+            return number.intValue();
+        }
+        return value instanceof byte[] bytes ? bytes.clone() : value;
+    }
+
+    @Override
+    public <T> T getObject(int column, Class<T> type) throws SQLException {
+        if (!GETTERS.containsKey(type)) {
+            throw Failure.unsupported("a conversion to " + type);
+        }
+        try {
+            return value(column) == null ? null : type.cast(GETTERS.get(type).get(this, column));
+        } catch (RuntimeException e) {
+            throw new SQLDataException("the value cannot be converted to " + type, "22018", e);
+        }
+    }
+
+    @Override
+    public String getString(int column) throws SQLException {
+        return value(column) == null ? null : Values.text(value(column));
+    }
+
+    @Override
+    public boolean getBoolean(int column) throws SQLException {
+        return value(column) != null && !"false".equalsIgnoreCase(getString(column))
+                && ("true".equalsIgnoreCase(getString(column)) || getDouble(column) != 0);
+    }
+
+    @Override
+    public byte getByte(int column) throws SQLException {
+        return (byte) integer(column, Byte.SIZE);
+    }
+
+    @Override
+    public short getShort(int column) throws SQLException {
+        return (short) integer(column, Short.SIZE);
+    }
+
+    @Override
+    public int getInt(int column) throws SQLException {
+        return (int) integer(column, Integer.SIZE);
+    }
+
+    @Override
+    public long getLong(int column) throws SQLException {
+        return integer(column, Long.SIZE);
+    }
+
+    @Override
+    public float getFloat(int column) throws SQLException {
+        return (float) getDouble(column);
+    }
+
+    @Override
+    public double getDouble(int column) throws SQLException {
+        return value(column) instanceof Number number ? number.doubleValue()
+                : wasNull ? 0 : getBigDecimal(column).doubleValue();
+    }
+
+    @Override
+    public BigDecimal getBigDecimal(int column) throws SQLException {
+        return value(column) == null ? null : Values.decimal(value(column));
+    }
+
+    @Override
+    public byte[] getBytes(int column) throws SQLException {
+        return value(column) instanceof byte[] bytes ? bytes.clone()
+                : wasNull ? null : getString(column).getBytes(UTF_8);
+    }
+
+    @Override
+    public Timestamp getTimestamp(int column, Calendar calendar) throws SQLException {
+        return value(column) == null ? null : Timestamp.from(Values.instant(value(column), calendar));
+    }
+
+    @Override
+    public Date getDate(int column, Calendar calendar) throws SQLException {
+        return value(column) == null ? null : new Date(getTimestamp(column, calendar).getTime());
+    }
+
+    @Override
+    public Time getTime(int column, Calendar calendar) throws SQLException {
+        return value(column) == null ? null : new Time(getTimestamp(column, calendar).getTime());
+    }
+
+    @Override
+    public InputStream getBinaryStream(int column) throws SQLException {
+        return value(column) == null ? null : new ByteArrayInputStream(getBytes(column));
+    }
+
+    @Override
+    public Reader getCharacterStream(int column) throws SQLException {
+        return value(column) == null ? null : new StringReader(getString(column));
+    }
+
+    @Override
+    public Blob getBlob(int column) throws SQLException {
+        return value(column) == null ? null : new SerialBlob(getBytes(column));
+    }
+
+    @Override
+    public Clob getClob(int column) throws SQLException {
+        return value(column) == null ? null : new SerialClob(getString(column).toCharArray());
+    }
+
+    @Override
+    public boolean wasNull() {
+        return wasNull;
+    }
+
+    @Override
+    public boolean relative(int count) {
+        position = (int) Math.max(0, Math.min((long) position + count, rows.size() + 1));
+        return getRow() != 0;
+    }
+
+    @Override
+    public boolean absolute(int row) {
+        position = row < 0 ? rows.size() + 1 : 0;
+        return relative(row);
+    }
+
+    @Override
+    public void afterLast() {
+        position = rows.size() + 1;
+    }
+
+    @Override
+    public int getRow() {
+        return position <= rows.size() ? position : 0;
+    }
+
+    @Override
+    public boolean isBeforeFirst() {
+        return position == 0 && !rows.isEmpty();
+    }
+
+    @Override
+    public boolean isAfterLast() {
+        return position > rows.size() && !rows.isEmpty();
+    }
+
+    @Override
+    public boolean isLast() {
+        return position == rows.size() && !rows.isEmpty();
+    }
+
+    @Override
+    public ResultSetMetaData getMetaData() {
+        return metaData;
+    }
+
+    @Override
+    public Statement getStatement() {
+        return statement;
+    }
+
+    @Override
+    public void close() {
+        closed = true;
+    }
+
+    @Override
+    public boolean isClosed() {
+        return closed;
+    }
+}

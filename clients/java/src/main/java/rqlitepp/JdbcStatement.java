@@ -1,0 +1,299 @@
+package rqlitepp;
+
+import com.google.gson.JsonArray;
+import java.sql.BatchUpdateException;
+import java.sql.Connection;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.time.Duration;
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Deque;
+import java.util.List;
+import java.util.stream.Collectors;
+
+/** A string may have several statements. They run in turn until one fails, and each has a result. */
+class JdbcStatement extends StatementDefaults {
+    private static final int ELEMENTS_PER_REQUEST = 1000;
+
+    final JdbcConnection connection;
+    final List<Call> batch = new ArrayList<>();
+
+    private final Deque<Outcome> outcomes = new ArrayDeque<>();
+    private final List<Outcome> withKeys = new ArrayList<>();
+    private JdbcResultSet resultSet;
+    private Duration timeout = Duration.ZERO;
+    private int maxRows;
+    private boolean closed;
+    private volatile Patience running;
+
+    /** A statement with its parameters. With `returnsKeys`, the driver has added a RETURNING clause. */
+    record Call(Sql sql, JsonArray element, boolean returnsKeys) {
+        /** Without parameters. */
+        static List<Call> of(String script, String[] keyColumns) throws SQLException {
+            List<Call> calls = new ArrayList<>();
+            for (Sql sql : Sql.split(Values.checkedText(script))) {
+                boolean returnsKeys = keyColumns != null && keyColumns.length > 0 && sql.changesRows();
+                JsonArray element = new JsonArray();
+                element.add(!returnsKeys ? sql.text() : sql.text() + " RETURNING "
+                        + Arrays.stream(keyColumns).map(Call::column).collect(Collectors.joining(", ")));
+                calls.add(new Call(sql, element, returnsKeys));
+            }
+            return calls;
+        }
+
+        /** In double quotes, the name of a missing column could be taken for a string. */
+        private static String column(String name) {
+            return '`' + name.replace("`", "``") + '`';
+        }
+    }
+
+    private record Outcome(Call call, Result result) {
+        boolean hasRows() {
+            return !result.columns.isEmpty() && !call.returnsKeys();
+        }
+
+        long count() {
+            return call.sql().changesRows() ? result.affected : 0;
+        }
+    }
+
+    JdbcStatement(JdbcConnection connection) {
+        this.connection = connection;
+    }
+
+    /** Adds an outcome for each call that succeeds. */
+    final boolean run(List<Call> calls, boolean mayBegin) throws SQLException {
+        checkOpen();
+        closeResultSet();
+        outcomes.clear();
+        withKeys.clear();
+        running = connection.patience(timeout);
+        for (int begin = 0, end = 0; begin < calls.size(); begin = end) {
+            Call first = calls.get(begin);
+            if (first.element().size() - 1 != first.sql().parameterCount()) {
+                throw new SQLException("a statement with parameters needs prepareStatement()", "07001");
+            }
+            int most = first.sql().changesRows() && connection.isTransactional(first.sql()) ? ELEMENTS_PER_REQUEST : 1;
+            JsonArray body = new JsonArray();
+            for (; end < calls.size() && end - begin < most && calls.get(end).sql() == first.sql(); end++) {
+                body.add(calls.get(end).element());
+            }
+            take(first, connection.execute(running, first.sql(), body.toString(), mayBegin));
+        }
+        return !outcomes.isEmpty() && outcomes.peek().hasRows();
+    }
+
+    private void take(Call call, Reply reply) throws SQLException {
+        for (Result result : reply.results().isEmpty() ? List.of(new Result()) : reply.results()) {
+            if (!result.code.isEmpty()) {
+                throw Failure.named(result.code, result.error).toSqlException();
+            }
+            outcomes.add(new Outcome(call, result));
+            boolean inserts = call.sql().verb().equals("INSERT") || call.sql().verb().equals("REPLACE");
+            if (call.returnsKeys() || inserts && result.affected > 0) {
+                withKeys.add(outcomes.getLast());
+            }
+        }
+    }
+
+    final ResultSet query(List<Call> calls) throws SQLException {
+        if (!run(calls, true)) {
+            throw new SQLException("the statement was executed, but has returned no result set", "02000");
+        }
+        return getResultSet();
+    }
+
+    final long update(List<Call> calls) throws SQLException {
+        run(calls, true);
+        return outcomes.stream().mapToLong(Outcome::count).sum();
+    }
+
+    final void checkOpen() throws SQLException {
+        connection.checkOpen();
+        if (closed) {
+            throw new SQLException("the statement is closed", "HY010");
+        }
+    }
+
+    @Override
+    public boolean execute(String sql) throws SQLException {
+        return execute(sql, (String[]) null);
+    }
+
+    @Override
+    public boolean execute(String sql, int autoGeneratedKeys) throws SQLException {
+        return execute(sql);
+    }
+
+    @Override
+    public boolean execute(String sql, String[] keyColumns) throws SQLException {
+        return run(Call.of(sql, keyColumns), true);
+    }
+
+    @Override
+    public ResultSet executeQuery(String sql) throws SQLException {
+        return query(Call.of(sql, null));
+    }
+
+    @Override
+    public int executeUpdate(String sql) throws SQLException {
+        return Math.toIntExact(executeLargeUpdate(sql));
+    }
+
+    @Override
+    public int executeUpdate(String sql, int autoGeneratedKeys) throws SQLException {
+        return executeUpdate(sql);
+    }
+
+    @Override
+    public int executeUpdate(String sql, String[] keyColumns) throws SQLException {
+        return Math.toIntExact(update(Call.of(sql, keyColumns)));
+    }
+
+    @Override
+    public long executeLargeUpdate(String sql) throws SQLException {
+        return update(Call.of(sql, null));
+    }
+
+    @Override
+    public void addBatch(String sql) throws SQLException {
+        batch.addAll(Call.of(sql, null));
+    }
+
+    @Override
+    public void clearBatch() {
+        batch.clear();
+    }
+
+    @Override
+    public int[] executeBatch() throws SQLException {
+        return Arrays.stream(executeLargeBatch()).mapToInt(Math::toIntExact).toArray();
+    }
+
+    @Override
+    public long[] executeLargeBatch() throws SQLException {
+        try {
+            run(batch, true);
+            return counts();
+        } catch (SQLException e) {
+            throw new BatchUpdateException(e.getMessage(), e.getSQLState(), e.getErrorCode(), counts(), e);
+        } finally {
+            batch.clear();
+            outcomes.clear();
+        }
+    }
+
+    private long[] counts() {
+        return outcomes.stream().mapToLong(Outcome::count).toArray();
+    }
+
+    /** The columns that were asked for by name, or else the last rowid of each INSERT. */
+    @Override
+    public ResultSet getGeneratedKeys() {
+        Result keys = new Result();
+        boolean byName = !withKeys.isEmpty() && withKeys.get(0).call().returnsKeys();
+        keys.columns.addAll(byName ? withKeys.get(0).result().columns : List.of("last_insert_rowid()"));
+        keys.types.addAll(byName ? withKeys.get(0).result().types : List.of("bigint"));
+        for (Outcome outcome : withKeys) {
+            if (byName) {
+                keys.rows.addAll(outcome.result().rows);
+            } else {
+                keys.rows.add(new Object[] {outcome.result().readInsertId()});
+            }
+        }
+        return new JdbcResultSet(this, keys, 0);
+    }
+
+    @Override
+    public ResultSet getResultSet() {
+        if (resultSet == null && !outcomes.isEmpty() && outcomes.peek().hasRows()) {
+            resultSet = new JdbcResultSet(this, outcomes.peek().result(), maxRows);
+        }
+        return resultSet;
+    }
+
+    @Override
+    public int getUpdateCount() {
+        return Math.toIntExact(getLargeUpdateCount());
+    }
+
+    @Override
+    public long getLargeUpdateCount() {
+        return outcomes.isEmpty() || outcomes.peek().hasRows() ? -1 : outcomes.peek().count();
+    }
+
+    @Override
+    public boolean getMoreResults() {
+        return getMoreResults(CLOSE_CURRENT_RESULT);
+    }
+
+    @Override
+    public boolean getMoreResults(int current) {
+        resultSet = current == KEEP_CURRENT_RESULT ? null : resultSet;
+        closeResultSet();
+        outcomes.poll();
+        return getResultSet() != null;
+    }
+
+    private void closeResultSet() {
+        if (resultSet != null) {
+            resultSet.close();
+            resultSet = null;
+        }
+    }
+
+    /** From another thread: ends the statement as its timeout would. */
+    @Override
+    public void cancel() {
+        Patience patience = running;
+        if (patience != null) {
+            patience.cancel();
+        }
+    }
+
+    @Override
+    public void setQueryTimeout(int seconds) throws SQLException {
+        timeout = Duration.ofSeconds(notNegative(seconds));
+    }
+
+    @Override
+    public int getQueryTimeout() {
+        return (int) timeout.toSeconds();
+    }
+
+    @Override
+    public void setMaxRows(int rows) throws SQLException {
+        maxRows = notNegative(rows);
+    }
+
+    @Override
+    public int getMaxRows() {
+        return maxRows;
+    }
+
+    private static int notNegative(int limit) throws SQLException {
+        if (limit < 0) {
+            throw new SQLException("the limit must not be negative", "HY024");
+        }
+        return limit;
+    }
+
+    @Override
+    public Connection getConnection() {
+        return connection;
+    }
+
+    @Override
+    public void close() {
+        closeResultSet();
+        outcomes.clear();
+        closed = true;
+    }
+
+    @Override
+    public boolean isClosed() {
+        return closed;
+    }
+}

@@ -1,0 +1,67 @@
+package rqlitepp;
+
+import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+
+/** The time of one operation: in all, and for failures from the first one on. Any thread may cancel it. */
+final class Patience {
+    private static final long PAUSE_MILLIS_MAX = 250;
+    private static final long SLICE_MILLIS = 50;
+
+    private final Duration forFailures;
+    private final Duration inAll;
+    private final long begun = System.nanoTime();
+    private Long firstFailure;
+    private long pauseMillis;
+    private volatile boolean canceled;
+
+    /** A zero `inAll` means no limit. */
+    Patience(Duration forFailures, Duration inAll) {
+        this.forFailures = forFailures;
+        this.inAll = inAll;
+    }
+
+    void cancel() {
+        canceled = true;
+    }
+
+    boolean isInterrupted() {
+        return canceled || Thread.currentThread().isInterrupted()
+                || !inAll.isZero() && System.nanoTime() - begun >= inAll.toNanos();
+    }
+
+    /** Pauses before the next attempt, or throws why there is none. */
+    void waitAfter(String failure) throws Failure {
+        firstFailure = firstFailure == null ? System.nanoTime() : firstFailure;
+        if (!isInterrupted() && System.nanoTime() - firstFailure >= forFailures.toNanos()) {
+            throw Failure.gaveUp(Failure.UNAVAILABLE,
+                    "the cluster was unavailable for " + forFailures.toMillis() / 1000.0 + " s: " + failure);
+        }
+        await(new CompletableFuture<>(), pauseMillis);
+        pauseMillis = Math.min(2 * pauseMillis + 10, PAUSE_MILLIS_MAX);
+        if (isInterrupted()) {
+            throw Failure.gaveUp(Failure.INTERRUPTED, "canceled or timed out: " + failure);
+        }
+    }
+
+    /** Returns whether the future is done. It also returns when the operation is interrupted. */
+    boolean await(Future<?> future, long millis) {
+        for (long left = millis; left > 0 && !isInterrupted(); left -= SLICE_MILLIS) {
+            try {
+                future.get(Math.min(left, SLICE_MILLIS), TimeUnit.MILLISECONDS);
+                return true;
+            } catch (InterruptedException e) {
+                Thread.currentThread().interrupt();
+            } catch (ExecutionException | TimeoutException e) {
+                if (future.isDone()) {
+                    return true;
+                }
+            }
+        }
+        return future.isDone();
+    }
+}

@@ -1,0 +1,325 @@
+package rqlitepp;
+
+import java.sql.SQLException;
+import java.time.Duration;
+import rqlitepp.Failure.Kind;
+
+/**
+ * One SQL session over POST /db/session, with the retries and replays of docs/design/0028-drivers.md. One thread uses
+ * it at a time. Invariants:
+ * <ol>
+ * <li>A statement of a transaction is never sent twice with the same transaction ID, except COMMIT.
+ * <li>A transaction is replayed only if its earlier copy can no longer commit.
+ * <li>While {@code aborted} is set, no statement reaches the server.
+ * </ol>
+ */
+final class Session {
+    private static final Duration CLEANUP_TIME = Duration.ofSeconds(2);
+
+    private final Settings settings;
+    private final Cluster cluster;
+    private String token = "";
+    private Transaction transaction;
+    private Failure aborted;
+
+    Session(Settings settings) throws SQLException {
+        this.settings = settings;
+        cluster = new Cluster(settings);
+    }
+
+    boolean inTransaction() {
+        return transaction != null || aborted != null;
+    }
+
+    /** Fails unless some node accepts the user and the database. */
+    void check(Patience patience) throws Failure {
+        while (true) {
+            try {
+                request(patience, "", "", "", null);
+                return;
+            } catch (Failure e) {
+                waitIfLost(patience, e);
+            }
+        }
+    }
+
+    /** For a statement of the driver's own. */
+    void run(Patience patience, String text) throws Failure {
+        execute(patience, Sql.split(text).get(0), "[\"" + text + "\"]").check();
+    }
+
+    /** The body has more than one element only in a transaction. An error of SQLite is in the reply. */
+    Reply execute(Patience patience, Sql sql, String body) throws Failure {
+        if (aborted != null) {
+            return executeAfterAbort(sql);
+        }
+        if (transaction == null && (sql.verb().equals("BEGIN") || sql.verb().equals("SAVEPOINT"))) {
+            transaction = new Transaction(token, sql);
+        }
+        if (transaction == null) {
+            return autocommit(patience, sql, body);
+        }
+        if (sql.verb().equals("ROLLBACK")) {
+            return rollBack(body);
+        }
+        return transaction.isCommittedBy(sql) ? commit(patience, body) : inside(patience, sql, body);
+    }
+
+    private Reply request(Patience patience, String body, String session, String query, String key) throws Failure {
+        String target = settings.prefix + "/db/session?exact&raft_index&timeout=24h&level=" + settings.level + query;
+        Reply reply = Reply.parse(
+                cluster.send(patience, session.isEmpty() ? target : target + "&session=" + session, body, key));
+        if (reply.last().code.equals(Failure.UNKNOWN)) {
+            throw Failure.lost(reply.last().error);
+        }
+        return reply;
+    }
+
+    private static void waitIfLost(Patience patience, Failure failure) throws Failure {
+        if (failure.kind != Kind.LOST) {
+            throw failure;
+        }
+        patience.waitAfter(failure.getMessage());
+    }
+
+    private Reply accept(Reply reply) {
+        token = reply.token();
+        transaction = reply.state().equals("none") ? null : transaction;
+        return reply;
+    }
+
+    private Reply autocommit(Patience patience, Sql sql, String body) throws Failure {
+        String key = Transaction.randomId();
+        boolean inDoubt = false;
+        Reply reply = null;
+        try {
+            while (reply == null) {
+                try {
+                    reply = request(patience, body, token, "", key);
+                } catch (Failure e) {
+                    inDoubt |= e.kind == Kind.LOST && !sql.onlyReads();
+                    waitIfLost(patience, e);
+                }
+            }
+            if (inDoubt && !reply.wasLogged()) { // only an error from the log is that of the earlier attempt, too
+                reply.check();
+            }
+        } catch (Failure e) {
+            throw inDoubt ? unknownOutcome("the statement", e) : e;
+        }
+        boolean notStored = reply.last().code.equals("RESPONSE_TOO_LARGE") && reply.last().hadNoEffect;
+        return notStored && reply.wasLogged() ? inOwnTransaction(patience, sql, body) : accept(reply);
+    }
+
+    /** For a write whose response is too large to be stored with its key. */
+    private Reply inOwnTransaction(Patience patience, Sql sql, String body) throws Failure {
+        while (true) {
+            try {
+                run(patience, "BEGIN IMMEDIATE");
+                Reply reply = execute(patience, sql, body);
+                reply.check();
+                run(patience, "COMMIT");
+                return reply;
+            } catch (Failure e) {
+                if (inTransaction()) {
+                    run(patience, "ROLLBACK");
+                }
+                if (!e.isRetryableAbort()) {
+                    throw e;
+                }
+                patience.waitAfter(e.getMessage());
+            }
+        }
+    }
+
+    private Reply inside(Patience patience, Sql sql, String body) throws Failure {
+        while (true) {
+            String cause = null;
+            String why;
+            try {
+                String query = transaction.hasBegun ? "" : "&transaction_id=" + transaction.id;
+                Reply reply = request(patience, body, token, query, null);
+                why = reply.last().error;
+                if (reply.last().code.equals(Failure.ABORTED)) {
+                    cause = reply.causeOr("other");
+                } else if (reply.state().equals("aborted")) { // a concurrent transaction has conflicted
+                    abort(Failure.aborted(reply.causeOr("conflict"), why));
+                    return reply;
+                } else {
+                    transaction.remember(sql, body, reply, settings.replay);
+                    return accept(reply);
+                }
+            } catch (Failure e) {
+                if (e.kind == Kind.GAVE_UP) {
+                    throw abort(e);
+                }
+                if (e.kind == Kind.REPORTED) {
+                    transaction = transaction.hasBegun ? transaction : null;
+                    throw e;
+                }
+                why = e.getMessage();
+            }
+            try {
+                replay(patience, cause, why);
+            } catch (Failure e) {
+                throw abort(e);
+            }
+        }
+    }
+
+    private Reply commit(Patience patience, String body) throws Failure {
+        Transaction ending = transaction;
+        boolean inDoubt = false;
+        try {
+            while (true) {
+                Reply reply;
+                try {
+                    reply = request(patience, body, token, "", null);
+                } catch (Failure e) {
+                    inDoubt |= e.kind == Kind.LOST;
+                    waitIfLost(patience, e);
+                    continue;
+                }
+                if (reply.last().code.equals("TRANSACTION_COMMITTED")) {
+                    reply.last().code = "";
+                }
+                boolean wasAborted = reply.last().code.equals(Failure.ABORTED);
+                if (!wasAborted && !(inDoubt && reply.state().equals("open"))) {
+                    return accept(reply);
+                }
+                if (wasAborted && Failure.isReplayed(reply.cause()) && !ending.mayHaveWritten) {
+                    transaction = null;
+                    token = ending.tokenBefore;
+                    return Reply.NONE;
+                }
+                // If it is still open, the first COMMIT could arrive after the application has changed it.
+                String cause = wasAborted ? reply.causeOr("other") : discard(patience, ending);
+                inDoubt = false;
+                replay(patience, cause, reply.last().error);
+            }
+        } catch (Failure e) {
+            if (!inDoubt && e.kind == Kind.REPORTED && !e.name.equals(Failure.ABORTED)) {
+                throw e;
+            }
+            Failure failure = abort(e);
+            aborted = null;
+            if (inDoubt && !ending.mayHaveWritten) {
+                return Reply.NONE;
+            }
+            throw inDoubt ? unknownOutcome("COMMIT", e) : failure;
+        }
+    }
+
+    /** It succeeds even if no node hears of it, because no COMMIT was sent. */
+    private Reply rollBack(String body) {
+        try {
+            return accept(request(briefPatience(), body, token, "", null));
+        } catch (Failure e) {
+            abort(e);
+            aborted = null;
+            return Reply.NONE;
+        }
+    }
+
+    private Reply executeAfterAbort(Sql sql) throws Failure {
+        Failure failure = aborted;
+        aborted = sql.verb().equals("ROLLBACK") || sql.verb().equals("COMMIT") ? null : failure;
+        if (sql.verb().equals("ROLLBACK")) {
+            return Reply.NONE;
+        }
+        throw failure;
+    }
+
+    private Patience briefPatience() {
+        return new Patience(settings.failoverTimeout, CLEANUP_TIME);
+    }
+
+    private static Failure unknownOutcome(String of, Failure why) {
+        return Failure.named(Failure.UNKNOWN, "the outcome of " + of + " is unknown: " + why.getMessage());
+    }
+
+    /** Ends the transaction, and returns the error for the application. */
+    private Failure abort(Failure why) {
+        String cause = why.name.equals(Failure.INTERRUPTED) ? "canceled" : "unavailable";
+        Failure failure = why.name.equals(Failure.ABORTED) ? why
+                : Failure.aborted(cause, "the transaction was rolled back: " + why.getMessage());
+        Transaction ending = transaction;
+        transaction = null;
+        token = ending.tokenBefore;
+        aborted = ending.hasBegun ? failure : null;
+        boolean interrupted = Thread.interrupted();
+        try {
+            discard(briefPatience(), ending);
+        } catch (Failure ignored) {
+            // The leader also ends it when another write waits.
+        }
+        if (interrupted) {
+            Thread.currentThread().interrupt();
+        }
+        return failure;
+    }
+
+    /** Rolls the transaction back, even if its BEGIN has not arrived yet. Returns why it had ended. */
+    private String discard(Patience patience, Transaction ending) throws Failure {
+        while (true) {
+            try {
+                Reply reply = request(patience, "", ending.tokenBefore, "&close&transaction_id=" + ending.id, null);
+                if (!reply.cause().equals("unavailable") && !reply.cause().equals("locked")) {
+                    return reply.causeOr("disconnect");
+                }
+                patience.waitAfter("there is no leader");
+            } catch (Failure e) {
+                if (e.kind == Kind.REPORTED) {
+                    throw Failure.aborted("other", "the transaction was lost: " + e.getMessage());
+                }
+                waitIfLost(patience, e);
+            }
+        }
+    }
+
+    /** Opens the transaction again with all that it has done. The cause is null if it may still be open. */
+    private void replay(Patience patience, String firstCause, String firstWhy) throws Failure {
+        String cause = firstCause;
+        String why = firstWhy;
+        attempts:
+        while (true) {
+            cause = cause == null ? discard(patience, transaction) : cause;
+            if (!Failure.isReplayed(cause)) {
+                throw Failure.aborted(cause, "the transaction was aborted (" + cause + "): " + why);
+            }
+            if (transaction.history == null) {
+                throw Failure.aborted(cause, "the transaction was lost and cannot be replayed; retry it (" + why + ")");
+            }
+            patience.waitAfter(why);
+            transaction.id = Transaction.randomId();
+            token = transaction.tokenBefore;
+            String query = "&transaction_id=" + transaction.id;
+            for (Transaction.Step step : transaction.history) {
+                Reply reply;
+                try {
+                    reply = request(patience, step.body(), token, query, null);
+                } catch (Failure e) {
+                    if (e.kind != Kind.LOST) {
+                        throw e.kind == Kind.GAVE_UP ? e : Failure.aborted(cause,
+                                "the transaction was lost, and its replay failed: " + e.getMessage());
+                    }
+                    cause = null;
+                    why = e.getMessage();
+                    continue attempts;
+                }
+                if (reply.last().code.equals(Failure.ABORTED)) {
+                    cause = reply.causeOr("other");
+                    why = reply.last().error;
+                    continue attempts;
+                }
+                if (!step.seen().adopt(reply, step.sql().changesRows())) {
+                    throw Failure.aborted(cause,
+                            "the transaction was lost, and its replay gave other results; retry it");
+                }
+                token = reply.token();
+                query = "";
+            }
+            return;
+        }
+    }
+}

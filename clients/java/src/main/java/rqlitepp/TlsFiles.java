@@ -1,0 +1,90 @@
+package rqlitepp;
+
+import java.io.IOException;
+import java.io.InputStream;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.security.GeneralSecurityException;
+import java.security.KeyFactory;
+import java.security.KeyStore;
+import java.security.PrivateKey;
+import java.security.cert.Certificate;
+import java.security.cert.CertificateFactory;
+import java.security.spec.PKCS8EncodedKeySpec;
+import java.sql.SQLException;
+import java.util.Base64;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import javax.net.ssl.KeyManager;
+import javax.net.ssl.KeyManagerFactory;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.TrustManager;
+import javax.net.ssl.TrustManagerFactory;
+
+/** The PEM files of a URL. Each may be null. */
+record TlsFiles(String ca, String cert, String key) {
+    static final TlsFiles NONE = new TlsFiles(null, null, null);
+
+    private static final Pattern PRIVATE_KEY = Pattern.compile("-----BEGIN PRIVATE KEY-----([^-]*)-----END");
+
+    SSLContext load() throws SQLException {
+        if ((cert == null) != (key == null)) {
+            throw Settings.invalid("cert and key need each other");
+        }
+        String file = ca;
+        try {
+            if (equals(NONE)) {
+                return SSLContext.getDefault();
+            }
+            TrustManager[] authorities = ca == null ? null : authorities();
+            file = cert + " with " + key;
+            SSLContext context = SSLContext.getInstance("TLS");
+            context.init(cert == null ? null : identity(), authorities, null);
+            return context;
+        } catch (IOException | GeneralSecurityException e) {
+            throw Settings.invalid("cannot load " + file + ": " + e);
+        }
+    }
+
+    private TrustManager[] authorities() throws IOException, GeneralSecurityException {
+        KeyStore store = emptyStore();
+        for (Certificate certificate : certificates(ca)) {
+            store.setCertificateEntry("authority " + store.size(), certificate);
+        }
+        TrustManagerFactory factory = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
+        factory.init(store);
+        return factory.getTrustManagers();
+    }
+
+    private KeyManager[] identity() throws IOException, GeneralSecurityException {
+        Matcher pem = PRIVATE_KEY.matcher(Files.readString(Path.of(key)));
+        if (!pem.find()) {
+            throw new IOException("the key is not unencrypted PKCS #8; convert it with openssl pkey");
+        }
+        Certificate[] chain = certificates(cert);
+        PrivateKey secret = KeyFactory.getInstance(chain[0].getPublicKey().getAlgorithm())
+                .generatePrivate(new PKCS8EncodedKeySpec(Base64.getMimeDecoder().decode(pem.group(1))));
+        KeyStore store = emptyStore();
+        store.setKeyEntry("client", secret, new char[0], chain);
+        KeyManagerFactory factory = KeyManagerFactory.getInstance(KeyManagerFactory.getDefaultAlgorithm());
+        factory.init(store, new char[0]);
+        return factory.getKeyManagers();
+    }
+
+    private static Certificate[] certificates(String file) throws IOException, GeneralSecurityException {
+        try (InputStream in = Files.newInputStream(Path.of(file))) {
+            Certificate[] all = CertificateFactory.getInstance("X.509").generateCertificates(in)
+                    .toArray(new Certificate[0]);
+            if (all.length == 0) {
+                throw new IOException("it has no certificate");
+            }
+            return all;
+        }
+    }
+
+    private static KeyStore emptyStore() throws IOException, GeneralSecurityException {
+        KeyStore store = KeyStore.getInstance("PKCS12");
+        store.load(null, null);
+        return store;
+    }
+}

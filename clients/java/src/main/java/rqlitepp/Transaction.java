@@ -1,0 +1,63 @@
+package rqlitepp;
+
+import java.security.SecureRandom;
+import java.util.ArrayList;
+import java.util.HexFormat;
+import java.util.List;
+
+/** What a session remembers of its transaction in order to replay it. */
+final class Transaction {
+    private static final long RECORDED_BYTES_MAX = 16 << 20;
+    private static final SecureRandom RANDOM = new SecureRandom();
+
+    final String tokenBefore;
+    /** New for each replay. */
+    String id = randomId();
+    /** Null: it cannot be replayed. */
+    List<Step> history = new ArrayList<>();
+    boolean hasBegun;
+    boolean mayHaveWritten;
+
+    /** Null: it began with BEGIN, so no RELEASE commits it. */
+    private final List<String> savepoints;
+    private long recordedBytes;
+
+    record Step(Sql sql, String body, Reply seen) {
+    }
+
+    Transaction(String tokenBefore, Sql first) {
+        this.tokenBefore = tokenBefore;
+        savepoints = first.verb().equals("SAVEPOINT") ? new ArrayList<>() : null;
+    }
+
+    static String randomId() {
+        byte[] id = new byte[16];
+        RANDOM.nextBytes(id);
+        return HexFormat.of().formatHex(id);
+    }
+
+    boolean isCommittedBy(Sql sql) {
+        return sql.verb().equals("COMMIT")
+                || sql.verb().equals("RELEASE") && savepoints != null && savepoints.lastIndexOf(sql.subject()) == 0;
+    }
+
+    void remember(Sql sql, String body, Reply reply, boolean replay) {
+        hasBegun = true;
+        mayHaveWritten |= !sql.onlyReads() && !sql.controlsTransaction();
+        recordedBytes += body.length() + reply.size();
+        if (history == null || !replay || recordedBytes > RECORDED_BYTES_MAX) {
+            history = null;
+        } else {
+            history.add(new Step(sql, body, reply));
+        }
+        if (savepoints == null || !reply.last().code.isEmpty()) {
+            return;
+        }
+        int newest = savepoints.lastIndexOf(sql.subject());
+        if (sql.verb().equals("SAVEPOINT")) {
+            savepoints.add(sql.subject());
+        } else if (newest >= 0 && (sql.verb().equals("RELEASE") || sql.verb().equals("ROLLBACK TO"))) {
+            savepoints.subList(sql.verb().equals("RELEASE") ? newest : newest + 1, savepoints.size()).clear();
+        }
+    }
+}

@@ -1,0 +1,166 @@
+package rqlitepp;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.google.gson.JsonArray;
+import com.google.gson.JsonElement;
+import com.google.gson.JsonNull;
+import com.google.gson.JsonPrimitive;
+import java.math.BigDecimal;
+import java.math.BigInteger;
+import java.sql.Blob;
+import java.sql.Clob;
+import java.sql.SQLDataException;
+import java.sql.SQLException;
+import java.sql.Types;
+import java.time.Instant;
+import java.time.LocalDate;
+import java.time.LocalDateTime;
+import java.time.LocalTime;
+import java.time.OffsetDateTime;
+import java.time.ZoneId;
+import java.time.format.DateTimeParseException;
+import java.time.temporal.Temporal;
+import java.util.Base64;
+import java.util.Calendar;
+import java.util.Date;
+import java.util.Locale;
+import java.util.UUID;
+
+/** Converts between Java's types, SQLite's and JSON. Types that SQLite lacks are stored as sqlite-jdbc stores them. */
+final class Values {
+    private static final double JULIAN_DAY_OF_1970 = 2440587.5;
+
+    private Values() {
+    }
+
+    static JsonElement toJson(Object value) throws SQLException {
+        if (value == null) {
+            return JsonNull.INSTANCE;
+        } else if (value instanceof Long || value instanceof Integer || value instanceof Short
+                || value instanceof Byte) {
+            return new JsonPrimitive((Number) value);
+        } else if (value instanceof Boolean flag) {
+            return new JsonPrimitive(flag ? 1 : 0);
+        } else if (value instanceof Double || value instanceof Float) {
+            double real = ((Number) value).doubleValue();
+            return Double.isFinite(real) ? new JsonPrimitive(real)
+                    : Double.isNaN(real) ? JsonNull.INSTANCE : typed("real", Double.toString(real));
+        } else if (value instanceof byte[] bytes) {
+            return typed("blob", Base64.getEncoder().encodeToString(bytes));
+        } else if (value instanceof Blob blob) {
+            return toJson(blob.length() == 0 ? new byte[0] : blob.getBytes(1, Math.toIntExact(blob.length())));
+        } else if (value instanceof Clob clob) {
+            return toJson(clob.length() == 0 ? "" : clob.getSubString(1, Math.toIntExact(clob.length())));
+        } else if (value instanceof Date date) {
+            return new JsonPrimitive(date.getTime());
+        } else if (value instanceof CharSequence || value instanceof Character || value instanceof BigDecimal
+                || value instanceof BigInteger || value instanceof Temporal || value instanceof UUID) {
+            String text = checkedText(value.toString());
+            return text.contains("'") ? typed("text", text) : new JsonPrimitive(text); // or x'41' would be a BLOB
+        }
+        throw Failure.unsupported("a parameter of " + value.getClass());
+    }
+
+    /** UTF-8 would silently replace half of a surrogate pair. */
+    static String checkedText(String text) throws SQLException {
+        if (text.codePoints().anyMatch(point -> Character.getType(point) == Character.SURROGATE)) {
+            throw new SQLDataException("the text has an unpaired surrogate", "22021");
+        }
+        return text;
+    }
+
+    private static JsonArray typed(String type, String text) {
+        JsonArray array = new JsonArray();
+        array.add(type);
+        array.add(text);
+        return array;
+    }
+
+    static Object fromJson(JsonElement json) {
+        if (json.isJsonNull()) {
+            return null;
+        } else if (json.isJsonObject()) {
+            return Base64.getDecoder().decode(json.getAsJsonObject().get("blob").getAsString());
+        }
+        String text = json.getAsString();
+        if (json.getAsJsonPrimitive().isString()) {
+            return text;
+        } else if (text.contains(".") || text.contains("e")) {
+            return Double.valueOf(text);
+        }
+        return Long.valueOf(text);
+    }
+
+    // The value is not null in the following.
+
+    static String text(Object value) {
+        return value instanceof byte[] bytes ? new String(bytes, UTF_8) : value.toString();
+    }
+
+    static BigDecimal decimal(Object value) throws SQLException {
+        try {
+            return new BigDecimal(text(value).strip());
+        } catch (NumberFormatException e) {
+            throw new SQLDataException("the value is not a finite number", "22018");
+        }
+    }
+
+    /** Drops a fraction, but never the high bits. */
+    static long integer(Object value, int bits) throws SQLException {
+        BigInteger whole = value instanceof Long number ? BigInteger.valueOf(number) : decimal(value).toBigInteger();
+        if (whole.bitLength() >= bits) {
+            throw new SQLDataException("the value " + whole + " does not fit in " + bits + " bits", "22003");
+        }
+        return whole.longValue();
+    }
+
+    /** An integer has milliseconds since 1970, and a real a Julian day. Text without an offset is in the zone. */
+    static Instant instant(Object value, Calendar calendar) throws SQLException {
+        if (value instanceof Long millis) {
+            return Instant.ofEpochMilli(millis);
+        } else if (value instanceof Double day) {
+            return Instant.ofEpochMilli(Math.round((day - JULIAN_DAY_OF_1970) * 86_400_000));
+        }
+        ZoneId zone = calendar == null ? ZoneId.systemDefault() : calendar.getTimeZone().toZoneId();
+        String text = text(value).strip().replace(' ', 'T');
+        if (text.matches("-?\\d{1,18}")) { // a column with TEXT affinity has converted the integer
+            return Instant.ofEpochMilli(Long.parseLong(text));
+        }
+        try {
+            return text.matches(".*T.*[Z+-].*") ? OffsetDateTime.parse(text).toInstant()
+                    : local(text).atZone(zone).toInstant();
+        } catch (DateTimeParseException e) {
+            throw new SQLDataException("the value is not a date or a time in ISO 8601 format", "22007");
+        }
+    }
+
+    static LocalDateTime local(String value) {
+        String text = value.strip().replace(' ', 'T');
+        return text.contains("T") ? LocalDateTime.parse(text)
+                : text.contains(":") ? LocalTime.parse(text).atDate(LocalDate.EPOCH)
+                : LocalDate.parse(text).atStartOfDay();
+    }
+
+    /** The constant of {@link Types} for a declared type, after SQLite's rules of affinity. */
+    static int jdbcType(String declared) {
+        String type = declared.toUpperCase(Locale.ROOT).replaceAll("\\s*\\(.*", "");
+        return switch (type) {
+            case "BIGINT" -> Types.BIGINT;
+            case "SMALLINT" -> Types.SMALLINT;
+            case "TINYINT" -> Types.TINYINT;
+            case "BOOL", "BOOLEAN" -> Types.BOOLEAN;
+            case "DATE" -> Types.DATE;
+            case "TIME" -> Types.TIME;
+            case "DATETIME", "TIMESTAMP" -> Types.TIMESTAMP;
+            case "DECIMAL" -> Types.DECIMAL;
+            case "FLOAT" -> Types.FLOAT;
+            case "CLOB" -> Types.CLOB;
+            case "" -> Types.OTHER;
+            default -> type.contains("INT") ? Types.INTEGER
+                    : type.matches(".*(CHAR|CLOB|TEXT).*") ? Types.VARCHAR
+                    : type.matches(".*(BLOB|BINARY).*") ? Types.BLOB
+                    : type.matches(".*(REAL|FLOA|DOUB).*") ? Types.DOUBLE : Types.NUMERIC;
+        };
+    }
+}

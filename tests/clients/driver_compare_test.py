@@ -1,0 +1,52 @@
+"""The frameworks of Go or Java print the same with our driver as on a SQLite file. usage: go|java
+
+Each program prints what it has observed, and ends with "done".
+"""
+
+import difflib
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from flows import main, own_cluster
+from manual import driver_example
+
+LANGUAGE = sys.argv[1]
+# From what a file shows to what we show. docs/drivers.md has the reasons.
+DIFFERENCES = {"drop column: <nil> 0": "drop column: violates foreign key constraint 2"}
+
+
+def command(program):
+    if LANGUAGE == "go":
+        return [f"./{program}"]
+    return ["java", "-cp", "classes:" + Path("path").read_text(), {"flows": "Flows", "manual": "Example"}[program]]
+
+
+def output_of(*arguments):
+    done = subprocess.run(arguments, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, (done.stdout + done.stderr)[-4000:]
+    return done.stdout
+
+
+def frameworks_behave_as_on_a_file():
+    with tempfile.TemporaryDirectory() as folder, own_cluster(3, "-fk") as cluster:
+        on_file = output_of(*command("flows"), folder + "/file.db").splitlines()
+        expected = [DIFFERENCES.get(line, line) for line in on_file]
+        url = "rqlite://" + ",".join(node.http_addr for node in cluster.followers())
+        actual = output_of(*command("flows"), url).splitlines()
+    print(f"     {len(expected)} observations")
+    print(*difflib.unified_diff(expected, actual, n=0), sep="\n")
+    assert expected[-1] == "done" and actual == expected
+
+
+def example_of_the_manual():
+    with own_cluster(1) as cluster:
+        node = cluster.nodes[0]
+        node.stop()
+        node.http = 4001
+        node.start().wait_ready()
+        assert "prints " + output_of(*command("manual")) in driver_example(LANGUAGE.title())
+
+
+main([], [frameworks_behave_as_on_a_file, example_of_the_manual])

@@ -1,0 +1,74 @@
+// Serves the commands of scenarios_test.py with the Go driver. usage: adapter URL
+package main
+
+import (
+	"context"
+	"database/sql/driver"
+	"encoding/json"
+	"errors"
+	"os"
+
+	"rqlitepp"
+)
+
+type object = map[string]any
+
+type command struct {
+	SQL        string
+	Parameters []any
+	InsertIDOf *int `json:"insert_id_of"`
+}
+
+// adapter uses the interface of drivers, because database/sql gives either the rows of a statement or its counts.
+type adapter struct {
+	conn    driver.Conn
+	results []driver.Result
+}
+
+func (a *adapter) serve(c command) (object, error) {
+	if c.InsertIDOf != nil {
+		id, err := a.results[*c.InsertIDOf].LastInsertId()
+		return object{"insert_id": id}, err
+	}
+	var arguments []driver.NamedValue
+	for _, value := range c.Parameters {
+		arguments = append(arguments, driver.NamedValue{Value: value})
+	}
+	statement, err := a.conn.Prepare(c.SQL)
+	if err != nil {
+		return nil, err
+	}
+	result, err := statement.(driver.StmtExecContext).ExecContext(context.Background(), arguments)
+	if err != nil {
+		return nil, err
+	}
+	a.results = append(a.results, result)
+	affected, _ := result.RowsAffected()
+	var fields struct{ Values json.RawMessage }
+	encoded, _ := json.Marshal(result)
+	err = json.Unmarshal(encoded, &fields)
+	return object{"rows": fields.Values, "affected": affected, "result": len(a.results) - 1}, err
+}
+
+func respond(response object, err error) {
+	if err != nil {
+		named := &rqlitepp.Error{}
+		errors.As(err, &named)
+		response = object{"error": named.Name, "retryable": rqlitepp.IsRetryable(err), "message": err.Error()}
+	}
+	if err := json.NewEncoder(os.Stdout).Encode(response); err != nil {
+		panic(err)
+	}
+}
+
+func main() {
+	conn, err := rqlitepp.Driver{}.Open(os.Args[1])
+	if err == nil {
+		err = conn.(driver.Pinger).Ping(context.Background())
+	}
+	respond(object{}, err)
+	a, input := adapter{conn: conn}, json.NewDecoder(os.Stdin)
+	for c := (command{}); input.Decode(&c) == nil; c = (command{}) {
+		respond(a.serve(c))
+	}
+}

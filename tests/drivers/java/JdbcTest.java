@@ -1,0 +1,197 @@
+import java.math.BigDecimal;
+import java.sql.BatchUpdateException;
+import java.sql.Connection;
+import java.sql.DriverManager;
+import java.sql.PreparedStatement;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.Savepoint;
+import java.sql.Statement;
+import java.sql.Timestamp;
+import java.time.LocalDateTime;
+import java.time.OffsetDateTime;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Objects;
+import java.util.Random;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
+import rqlitepp.Transactions;
+
+/** The JDBC interface of the driver. usage: JdbcTest URL, of an empty database that enforces foreign keys */
+public final class JdbcTest {
+    private static final String ENDLESS =
+            "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n";
+    private static Connection db;
+    private static Connection other;
+
+    private interface Action {
+        void run() throws SQLException;
+    }
+
+    public static void main(String[] arguments) throws SQLException {
+        db = DriverManager.getConnection(arguments[0]);
+        other = DriverManager.getConnection(arguments[0]);
+        for (Action test : List.<Action>of(JdbcTest::valuesKeepTheirType, JdbcTest::scripts, JdbcTest::batchesAndKeys,
+                JdbcTest::transactions, JdbcTest::cancellation, JdbcTest::retries, JdbcTest::anyTextCanBePrepared)) {
+            db.setAutoCommit(true);
+            run("DROP TABLE IF EXISTS t; CREATE TABLE t(id INTEGER PRIMARY KEY, v UNIQUE)");
+            test.run();
+        }
+    }
+
+    private static void run(String sql) throws SQLException {
+        db.createStatement().execute(sql);
+    }
+
+    private static void equal(Object actual, Object expected) {
+        if (!Objects.deepEquals(actual, expected)) {
+            throw new AssertionError(Arrays.deepToString(new Object[] {actual, "instead of", expected}));
+        }
+    }
+
+    private static SQLException fails(String state, Action action) {
+        try {
+            action.run();
+        } catch (SQLException e) {
+            equal(e.getSQLState(), state);
+            return e;
+        }
+        throw new AssertionError("it has succeeded");
+    }
+
+    private static List<Object> column(ResultSet rows) throws SQLException {
+        List<Object> values = new ArrayList<>();
+        while (rows.next()) {
+            values.add(rows.getObject(1));
+        }
+        return values;
+    }
+
+    private static List<Object> committed() throws SQLException {
+        return column(other.createStatement().executeQuery("SELECT v FROM t ORDER BY id"));
+    }
+
+    private static ResultSet echo(Object value) throws SQLException {
+        PreparedStatement statement = db.prepareStatement("SELECT :v, typeof(:v), '?' /* ? */");
+        statement.setObject(1, value);
+        ResultSet row = statement.executeQuery();
+        row.next();
+        return row;
+    }
+
+    private static void valuesKeepTheirType() throws SQLException {
+        for (Object value : Arrays.asList(null, 1, Long.MIN_VALUE, Long.MAX_VALUE, 1.0, -0.0, 1e22, Double.MIN_VALUE,
+                Double.NEGATIVE_INFINITY, "", "x'41'", "ž\0🦀\\\"", new byte[0], new byte[] {0, -1})) {
+            equal(echo(value).getObject(1), value);
+        }
+        for (Object value : List.of(true, new BigDecimal("12345678901234567890.10"), UUID.randomUUID(),
+                LocalDateTime.parse("2026-03-29T02:30:00.123456789"), OffsetDateTime.parse("2026-01-02T03:04+05:45"),
+                new Timestamp(1_700_000_000_123L))) {
+            equal(echo(value).getObject(1, value.getClass()), value);
+        }
+        equal(echo(1.0).getString(2), "real");
+        fails("22003", () -> echo(1L << 31).getInt(1));
+        fails("22018", () -> echo("one").getLong(1));
+        fails("22021", () -> echo("\ud83e"));
+        fails("07001", () -> db.prepareStatement("SELECT ?").executeQuery());
+    }
+
+    private static void scripts() throws SQLException {
+        Statement statement = db.createStatement();
+        equal(statement.execute("""
+                CREATE TRIGGER twice AFTER INSERT ON t WHEN new.v = ';' BEGIN
+                    INSERT INTO t(v) VALUES(CASE WHEN 1 THEN 'end' END); -- a comment; with a semicolon
+                END;;
+                INSERT INTO t(v) VALUES(';'); SELECT v FROM t ORDER BY id; -- the end"""), false);
+        equal(List.of(statement.getMoreResults(), statement.getUpdateCount()), List.of(false, 1));
+        equal(statement.getMoreResults(), true);
+        equal(column(statement.getResultSet()), List.of(";", "end"));
+        equal(List.of(statement.getMoreResults(), statement.getUpdateCount()), List.of(false, -1));
+    }
+
+    private static void batchesAndKeys() throws SQLException {
+        db.setAutoCommit(false);
+        PreparedStatement insert = db.prepareStatement("INSERT INTO t(v) VALUES(?); -- one row", new String[] {"id"});
+        for (int value = 0; value < 2500; value++) {
+            insert.setInt(1, value);
+            insert.addBatch();
+        }
+        equal(Arrays.stream(insert.executeBatch()).sum(), 2500);
+        equal(column(insert.getGeneratedKeys()).subList(2498, 2500), List.of(2499, 2500));
+        for (int value : new int[] {-1, 7, -2}) {
+            insert.setInt(1, value);
+            insert.addBatch();
+        }
+        equal(((BatchUpdateException) fails("23505", insert::executeBatch)).getUpdateCounts(), new int[] {1});
+        db.commit();
+        equal(committed().subList(2499, committed().size()), List.of(2499, -1));
+    }
+
+    private static void transactions() throws SQLException {
+        db.setAutoCommit(false);
+        run("INSERT INTO t(v) VALUES('kept')");
+        Savepoint savepoint = db.setSavepoint("a \"name\"");
+        run("INSERT INTO t(v) VALUES('undone')");
+        db.rollback(savepoint);
+        db.releaseSavepoint(savepoint);
+        equal(committed(), List.of());
+        db.setAutoCommit(true);
+        equal(committed(), List.of("kept"));
+        db.setAutoCommit(false);
+        db.setReadOnly(true);
+        equal(fails("HY000", () -> run("DELETE FROM t")).getErrorCode(), 8);
+        db.rollback();
+        db.setReadOnly(false);
+    }
+
+    private static void cancellation() throws SQLException {
+        Statement statement = db.createStatement();
+        statement.setQueryTimeout(1);
+        fails("57014", () -> statement.executeQuery(ENDLESS));
+        statement.setQueryTimeout(0);
+        db.setAutoCommit(false);
+        for (Runnable stop : List.<Runnable>of(() -> cancel(statement), Thread.currentThread()::interrupt)) {
+            run("INSERT INTO t(v) VALUES('canceled')");
+            CompletableFuture.delayedExecutor(500, TimeUnit.MILLISECONDS).execute(stop);
+            fails("40000", () -> statement.executeQuery(ENDLESS));
+            Thread.interrupted();
+            fails("40000", db::commit);
+        }
+        other.createStatement().execute("INSERT INTO t(v) VALUES('later')");
+        equal(committed(), List.of("later"));
+    }
+
+    private static void cancel(Statement statement) {
+        try {
+            statement.cancel();
+        } catch (SQLException e) {
+            throw new AssertionError(e);
+        }
+    }
+
+    private static void retries() throws SQLException {
+        List<String> states = new ArrayList<>(List.of("40001", "40001", "08007"));
+        Transactions.Work<Integer> work = connection -> {
+            run("INSERT INTO t(v) VALUES(" + states.size() + ")");
+            if (!states.isEmpty()) {
+                throw new SQLException("planted", states.remove(0));
+            }
+            return 7;
+        };
+        fails("08007", () -> Transactions.run(db, work));
+        equal(List.of(states, Transactions.run(db, work), db.getAutoCommit()), List.of(List.of(), 7, true));
+        equal(committed(), List.of(0));
+    }
+
+    private static void anyTextCanBePrepared() throws SQLException {
+        String[] parts = "'|\"|`|[|]|?|:|$|;|(|)|-|/|*|\n| |9|é|WITH |RELEASE |CREATE TRIGGER |END".split("\\|");
+        Random dice = new Random(1);
+        for (int i = 0; i < 20_000; i++) {
+            db.prepareStatement(String.join("", dice.ints(8, 0, parts.length).mapToObj(at -> parts[at]).toList()));
+        }
+        db.prepareStatement("SELECT '" + "''".repeat(200_000) + "' /*" + " ".repeat(200_000));
+    }
+}
