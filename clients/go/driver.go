@@ -128,9 +128,12 @@ func (s *stmt) Query(values []driver.Value) (driver.Rows, error) {
 
 func (s *stmt) run(ctx context.Context, arguments []driver.NamedValue) (*reply, error) {
 	bodies, err := bind(s.statements, arguments)
-	last := &reply{}
+	last, wasInTransaction := &reply{}, s.conn.inTransaction()
 	for i := 0; err == nil && i < len(bodies); i++ {
 		last, err = s.conn.execute(ctx, s.statements[i], bodies[i])
+	}
+	if err != nil && !wasInTransaction { // or the pool's next user would continue a transaction that the script began
+		_ = s.conn.Rollback()
 	}
 	return last, err
 }

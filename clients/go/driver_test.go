@@ -76,13 +76,16 @@ func TestParameters(t *testing.T) {
 	expect(t, db, int64(1), "SELECT count(*) FROM t")
 }
 
-func TestAFailedCommitLeavesNoTransactionInThePool(t *testing.T) {
+func TestAFailedCommitOrScriptLeavesNoTransactionInThePool(t *testing.T) {
 	db := open(t)
 	tx, err := db.Begin()
 	check(t, err)
 	_, err = tx.Exec("INSERT INTO t(parent) VALUES(99)")
 	check(t, err)
 	if err := tx.Commit(); !isNamed(err, "SQLITE_CONSTRAINT_FOREIGNKEY") {
+		t.Fatal(err)
+	}
+	if _, err := db.Exec("BEGIN; INSERT INTO t(v) VALUES(1); DELETE FROM typo; COMMIT"); !isNamed(err, "SQLITE_ERROR") {
 		t.Fatal(err)
 	}
 	expect(t, db, int64(0), "SELECT count(*) FROM t")

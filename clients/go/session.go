@@ -158,6 +158,9 @@ func (s *session) inside(p *patience, statement *statement, body []byte) (*reply
 			return nil, newError(r.Code, r.Error)
 		default:
 			s.tx.record(statement, body, r, s.replay)
+			if r.state == "none" && s.tx.mayHaveWritten { // its later statements must not commit without the earlier ones
+				s.aborted = aborted("other", "the transaction was rolled back: "+r.Error)
+			}
 			return s.accept(r)
 		}
 		if err != nil {

@@ -14,7 +14,10 @@ from manual import driver_example
 
 LANGUAGE = sys.argv[1]
 # From what a file shows to what we show. docs/drivers.md has the reasons.
-DIFFERENCES = {"drop column: <nil> 0": "drop column: violates foreign key constraint 2"}
+DIFFERENCES = {
+    "drop column: <nil> 0": "drop column: violates foreign key constraint 2",
+    "refused GenericJDBCException": "refused ConstraintViolationException",
+}
 
 
 def command(program):

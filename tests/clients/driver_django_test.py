@@ -51,7 +51,7 @@ class Commits(TransactionTestCase):
 
 def run_suite(source, database):
     """The number of tests, and the messages of those that failed."""
-    (source / "tests/our_settings.py").write_text(SETTINGS % database)
+    (source / "tests" / "our_settings.py").write_text(SETTINGS % database)
     command = [sys.executable, "runtests.py", "--settings=our_settings", "--parallel=1", "--noinput", *LABELS]
     output = subprocess.run(command, cwd=source / "tests", capture_output=True, text=True, check=False).stderr
     count = re.search(r"^Ran (\d+) tests", output, re.M)
@@ -82,9 +82,9 @@ def a_new_project_migrates_and_tests():
             return done.stdout + done.stderr
 
         python("-m", "django", "startproject", "site1", ".")
-        with Path(folder, "site1/settings.py").open("a") as settings:
+        with Path(folder, "site1", "settings.py").open("a") as settings:
             settings.write(driver_example("Django").replace("localhost:4001", FOLLOWER))
-        Path(folder, "site1/tests.py").write_text(PROJECT_TESTS)
+        Path(folder, "site1", "tests.py").write_text(PROJECT_TESTS)
         python("manage.py", "migrate")
         python("manage.py", "createsuperuser", "--noinput", "--username=real", "--email=real@example.com")
         assert "Ran 2 tests" in python("manage.py", "test")

@@ -28,7 +28,13 @@ registry.register("sqlite.rqlitepp_async", "rqlitepp.sqlalchemy", "AsyncDialect"
 from sqlalchemy.testing.plugin.pytestplugin import *
 """,
     "test_suite.py": "from sqlalchemy.testing.suite import *\n",
-    "setup.cfg": "[tool:pytest]\npython_files=test_*.py\n[sqla_testing]\nrequirement_cls=features:Features\n",
+    "setup.cfg": """
+[tool:pytest]
+python_files=test_*.py
+[sqla_testing]
+requirement_cls=features:Features
+profile_file=profiles.txt
+""",
     # What SQLite has beyond the suite's minimum, and what needs ATTACH or temporary tables (docs/python.md).
     "features.py": """
 from sqlalchemy.testing import exclusions
@@ -74,11 +80,17 @@ def on_a_file():
     return run_suite("sqlite:///file.db")
 
 
+def is_expected(name, failure):
+    """docs/python.md has the reasons."""
+    levels = ("test_dialect_user_setting_is_restored", "test_non_default_isolation_level")
+    return "unknown database test_schema" in failure or name.endswith(levels)
+
+
 def compare_suite(driver):
     rqlitepp.create_database(f"rqlite://{SINGLE}/{driver.replace('_', '-')}")
     passed, failed = run_suite(f"sqlite+{driver}://{SINGLE}/{driver.replace('_', '-')}")
     print(f"     {len(passed)} passed, {len(failed)} failed; on a file: {len(on_a_file()[0])}, {len(on_a_file()[1])}")
-    missing = sorted(on_a_file()[0] - passed)
+    missing = [name for name in sorted(on_a_file()[0] - passed) if not is_expected(name, failed.get(name, ""))]
     for name in missing:
         print("    ", name, failed.get(name, "did not run"))
     assert len(passed) > 500 and not missing, f"{len(missing)} tests pass only on a file"

@@ -178,7 +178,9 @@ class GoDriver:
             build([go, "build", "-buildvcs=false", "-o", name, package], folder)
         modules = ["gorm.io/gorm", "github.com/pressly/goose/v3"]
         versions = call("go list", [go, "list", "-m", "-f", "{{.Version}}", *modules], folder).split()
-        return [sys.executable, os.path.join(HERE, "driver_compare_test.py"), "go"], "GORM {}, goose {}".format(*versions)
+        return [sys.executable, os.path.join(HERE, "driver_compare_test.py"), "go"], "GORM {}, goose {}".format(
+            *versions
+        )
 
 
 class JavaDriver:
@@ -190,11 +192,17 @@ class JavaDriver:
         Path(folder, "Example.java").write_text(driver_example("Java"))
         build([os.path.join(HERE, "../../clients/java/build"), "driver.jar"], folder)
         install = "org.apache.maven.plugins:maven-install-plugin:3.1.3:install-file"
-        call("mvn", [*maven, install, "-Dfile=driver.jar", "dependency:build-classpath", "-Dmdep.outputFile=path"], folder)
+        call(
+            "mvn",
+            [*maven, install, "-Dfile=driver.jar", "dependency:build-classpath", "-Dmdep.outputFile=path"],
+            folder,
+        )
         path = Path(folder, "path").read_text()
         build(["javac", "-encoding", "UTF-8", "-cp", path, "-d", "classes", "Flows.java", "Example.java"], folder)
         versions = re.findall(r"/((?:hibernate|flyway)-core-[\d.]+\d)", path)
-        return [sys.executable, os.path.join(HERE, "driver_compare_test.py"), "java"], " ".join(versions).replace("-core", "")
+        return [sys.executable, os.path.join(HERE, "driver_compare_test.py"), "java"], " ".join(versions).replace(
+            "-core", ""
+        )
 
 
 class Cargo:

@@ -15,6 +15,8 @@ import sys
 import threading
 from pathlib import Path
 
+from fault_proxy import FaultProxy
+
 HERE = Path(__file__).resolve().parent
 sys.path += [str(HERE.parent / "cluster"), str(HERE.parents[1] / "clients/python")]
 import rqlitepp.aio  # noqa: E402
@@ -236,6 +238,26 @@ def test_a_canceled_task_rolls_its_transaction_back():
 
     asyncio.run(main())
     assert_rolled_back(url)
+
+
+def test_a_canceled_commit_has_an_unknown_outcome():
+    async def main(proxy, name):
+        connection = await rqlitepp.aio.connect(f"rqlite://{proxy.hosts}/{name}")
+        await connection.execute("CREATE TABLE t(v)")
+        await connection.execute("INSERT INTO t VALUES(1)")
+        committed, canceled = threading.Event(), threading.Event()
+        proxy.inject("COMMIT", "lose_response", lambda: (committed.set(), canceled.wait(30)))
+        task = asyncio.create_task(connection.commit())
+        await asyncio.to_thread(committed.wait, 30)
+        task.cancel()
+        await asyncio.wait([task])
+        canceled.set()
+        [error] = await asyncio.gather(connection.rollback(), return_exceptions=True)
+        assert isinstance(error, rqlitepp.OutcomeUnknown), error
+        assert await (await connection.execute("SELECT * FROM t")).fetchall() == [(1,)]
+
+    with FaultProxy([node()]) as proxy:
+        asyncio.run(main(proxy, new_database().rpartition("/")[2]))
 
 
 def test_run_transaction_repeats_only_after_a_retryable_error():

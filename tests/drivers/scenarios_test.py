@@ -237,6 +237,19 @@ def test_a_canceled_transaction_is_not_replayed_even_after_a_failover():
         assert driver.run("SELECT v FROM t")["rows"] == [["later"]]
 
 
+def test_nothing_commits_after_an_error_has_ended_the_transaction():
+    with scenario() as (cluster, _, driver):
+        assert cluster.leader().request("PUT", "/databases/small", {"max_bytes": 1 << 20})[0] == 201
+        with Driver(f"rqlite://{cluster.leader().http_addr}/small") as small:
+            small.run("CREATE TABLE t(v)")
+            small.run("BEGIN")
+            small.run(INSERT, "debit")
+            assert small.error("INSERT INTO t VALUES(zeroblob(2000000))") == ("SQLITE_FULL", False)
+            assert small.error(INSERT, "credit") == small.error("COMMIT") == ("TRANSACTION_ABORTED", False)
+            assert small.run("SELECT count(*) FROM t")["rows"] == [[0]]
+        assert cluster.leader().request("DELETE", "/databases/small")[0] < 300
+
+
 def test_replay_can_be_turned_off():
     with scenario("replay=off") as (cluster, proxy, driver):
         proxy.inject("BEGIN", "lose_response")

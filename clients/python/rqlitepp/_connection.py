@@ -8,7 +8,7 @@ from types import TracebackType
 from typing import Any, Protocol, Self, TypeVar
 
 from ._cluster import Patience
-from ._errors import Error, ProgrammingError
+from ._errors import Error, OutcomeUnknown, ProgrammingError
 from ._http import Steps
 from ._session import Reply, Session
 from ._statement import Parameters, Statement, examine, split
@@ -270,7 +270,8 @@ class Connection(BaseConnection):
         """Rolls back an open transaction."""
         with contextlib.closing(self._transport):
             if self.in_transaction and not self._closed:
-                self.rollback()
+                with contextlib.suppress(OutcomeUnknown):  # of an interrupted commit()
+                    self.rollback()
             self._closed = True
 
     def __enter__(self) -> Self:

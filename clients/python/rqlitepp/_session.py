@@ -52,6 +52,10 @@ class Reply:
     def had_no_effect(self) -> bool:
         return self._last.get("effect") == "none"
 
+    @property
+    def violates_constraint(self) -> bool:
+        return (self.code or "").startswith("SQLITE_CONSTRAINT")
+
     def rows(self) -> list[tuple[Any, ...]]:
         rows = self._last.get("values") or ()
         if not self._has_blobs:
@@ -92,6 +96,7 @@ class _Transaction:
     recorded_bytes: int = 0
     has_begun: bool = False
     may_have_written: bool = False
+    is_committing: bool = False
 
     def is_committed_by(self, statement: Statement) -> bool:
         if statement.verb == "RELEASE" and self.savepoints:
@@ -122,7 +127,7 @@ class Session:
         self._target = f"{self._cluster.prefix}/db/session?exact&raft_index&timeout=24h&level={settings.level}"
         self._token = ""
         self._transaction: _Transaction | None = None
-        self._aborted: TransactionAborted | None = None
+        self._aborted: TransactionAborted | OutcomeUnknown | None = None
 
     @property
     def in_transaction(self) -> bool:
@@ -152,14 +157,23 @@ class Session:
         if statement.verb == "ROLLBACK":
             return (yield from self._roll_back(transaction, body))
         if transaction.is_committed_by(statement):
-            return (yield from self._commit(transaction, body, patience))
+            transaction.is_committing = True
+            try:
+                return (yield from self._commit(transaction, body, patience))
+            except Error:
+                transaction.is_committing = False
+                raise
         return (yield from self._inside(transaction, statement, body, patience))
 
     def abandon(self) -> Steps[None]:
         """After an operation was left unfinished, as by KeyboardInterrupt or the cancellation of a task."""
         if transaction := self._transaction:
             error = TransactionAborted("the transaction was interrupted", "canceled")
-            yield from self._abort(transaction, error)
+            try:
+                yield from self._abort(transaction, error)
+            finally:
+                if transaction.is_committing and transaction.may_have_written:
+                    self._aborted = OutcomeUnknown("the outcome of COMMIT is unknown, because it was interrupted")
 
     def _send(self, body: bytes, patience: Patience, token: str, query: str = "", headers: str = "") -> Steps[Reply]:
         target = f"{self._target}{query}&session={token}" if token else self._target + query
@@ -248,6 +262,9 @@ class Session:
             yield from self._abort(transaction, TransactionAborted(reply.message, reply.cause or "conflict"))
             raise error_named(reply.code or "SQLITE_ERROR", reply.message)
         transaction.record(statement, body, reply, self.settings.replay)
+        # Its later statements must not commit without the earlier ones, unless a conflict clause has asked for that.
+        if reply.state == "none" and transaction.may_have_written and not reply.violates_constraint:
+            self._aborted = TransactionAborted(f"the transaction was rolled back: {reply.message}")
         return self._accept(reply)
 
     def _commit(self, transaction: _Transaction, body: bytes, patience: Patience) -> Steps[Reply | None]:
@@ -299,9 +316,11 @@ class Session:
             return None
         return self._accept(reply)
 
-    def _execute_after_abort(self, statement: Statement, aborted: TransactionAborted) -> Reply | None:
+    def _execute_after_abort(self, statement: Statement, aborted: TransactionAborted | OutcomeUnknown) -> Reply | None:
         if statement.verb in ("ROLLBACK", "COMMIT"):
             self._aborted = None
+        if isinstance(aborted, OutcomeUnknown):
+            raise OutcomeUnknown(str(aborted))
         if statement.verb == "ROLLBACK":
             return None
         raise TransactionAborted(str(aborted), aborted.cause)
@@ -343,9 +362,7 @@ class Session:
             except Error as error:  # the lost statement may have run, so the transaction must not continue
                 raise TransactionAborted(f"the transaction was lost: {error}") from None
             if cause not in _REPLAYED_CAUSES:
-                raise TransactionAborted(
-                    why if "rolled back" in why else f"the transaction was aborted: {cause}", cause
-                )
+                raise TransactionAborted(f"the transaction was aborted ({cause}): {why}", cause)
             if transaction.history is None:
                 raise TransactionAborted(f"the transaction was lost and cannot be replayed; retry it ({why})", cause)
             yield from patience.wait(why)

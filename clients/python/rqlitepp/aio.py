@@ -9,7 +9,7 @@ from typing import Self, TypeVar
 from . import _url
 from ._cluster import Patience
 from ._connection import LEGACY_TRANSACTION_CONTROL, BaseConnection, BaseCursor, Converters, Row
-from ._errors import Error
+from ._errors import Error, OutcomeUnknown
 from ._http import Steps
 from ._session import Session
 from ._statement import Parameters
@@ -117,7 +117,8 @@ class Connection(BaseConnection):
         """Rolls back an open transaction."""
         with contextlib.closing(self._transport):
             if not self._closed:
-                await self.rollback()
+                with contextlib.suppress(OutcomeUnknown):  # of a canceled commit()
+                    await self.rollback()
             self._closed = True
 
     async def __aenter__(self) -> Self:

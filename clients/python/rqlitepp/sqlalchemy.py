@@ -8,7 +8,7 @@ from types import SimpleNamespace
 from typing import Any, TypeVar
 
 from sqlalchemy import pool
-from sqlalchemy.dialects.sqlite.base import SQLiteDialect
+from sqlalchemy.dialects.sqlite.base import SQLiteCompiler, SQLiteDialect
 from sqlalchemy.engine import URL
 from sqlalchemy.util import await_only
 
@@ -22,7 +22,20 @@ from ._streams import StreamTransport
 T = TypeVar("T")
 
 
+class _Compiler(SQLiteCompiler):
+    """The server's REGEXP does not return NULL, so its negation would match rows that have none."""
+
+    def visit_regexp_match_op_binary(self, binary: Any, operator: Any, **options: Any) -> str:
+        text, pattern = (self.process(side, **options) for side in (binary.left, binary.right))
+        match = super().visit_regexp_match_op_binary(binary, operator, **options)
+        return f"CASE WHEN ({text}) IS NOT NULL AND ({pattern}) IS NOT NULL THEN {match} END"
+
+    def visit_not_regexp_match_op_binary(self, binary: Any, operator: Any, **options: Any) -> str:
+        return f"(NOT {self.visit_regexp_match_op_binary(binary, operator, **options)})"
+
+
 class Dialect(SQLiteDialect):
+    statement_compiler = _Compiler
     driver = "rqlitepp"
     default_paramstyle = "qmark"
     supports_statement_cache = True

@@ -141,7 +141,8 @@ public final class Flows {
 
     private static SessionFactory factory(String schemaAction) {
         Configuration configuration = new Configuration().addAnnotatedClasses(Author.class, Book.class)
-                .setProperty("hibernate.hbm2ddl.auto", schemaAction).setProperty("hibernate.hbm2ddl.halt_on_error", true)
+                .setProperty("hibernate.hbm2ddl.auto", schemaAction)
+                .setProperty("hibernate.hbm2ddl.halt_on_error", true)
                 .setProperty("hibernate.hbm2ddl.schema_update.unique_constraint_strategy", "SKIP")
                 .setProperty("hibernate.jdbc.batch_size", 50);
         configuration.getProperties().put("jakarta.persistence.nonJtaDataSource", POOL);

@@ -110,6 +110,10 @@ public final class JdbcTest {
         equal(statement.getMoreResults(), true);
         equal(column(statement.getResultSet()), List.of(";", "end"));
         equal(List.of(statement.getMoreResults(), statement.getUpdateCount()), List.of(false, -1));
+        fails("HY000", () -> run("BEGIN; DELETE FROM t; DELETE FROM typo; COMMIT"));
+        statement.execute("INSERT INTO t VALUES(1, 'upserted') ON CONFLICT(id) DO UPDATE SET v = excluded.v");
+        fails("0A000", statement::getGeneratedKeys);
+        equal(committed(), List.of("upserted", "end"));
     }
 
     private static void batchesAndKeys() throws SQLException {

@@ -74,7 +74,7 @@ final class Cluster {
         Set<String> untrusted = new HashSet<>();
         while (true) {
             if (patience.isInterrupted()) {
-                patience.waitAfter("the request was not sent");
+                patience.waitAfter("the statement has not completed");
             }
             String chosen = choose(patience);
             HttpRequest.Builder request = request(chosen, target).header("Content-Type", "application/json")

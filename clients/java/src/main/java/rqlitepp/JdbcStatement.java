@@ -70,6 +70,19 @@ class JdbcStatement extends StatementDefaults {
         outcomes.clear();
         withKeys.clear();
         running = connection.patience(timeout);
+        boolean isOutside = connection.getAutoCommit() && !connection.inTransaction();
+        try {
+            send(calls, mayBegin);
+        } catch (SQLException e) {
+            if (isOutside) { // or a pool's next user would continue a transaction that the script began
+                connection.end("ROLLBACK");
+            }
+            throw e;
+        }
+        return !outcomes.isEmpty() && outcomes.peek().hasRows();
+    }
+
+    private void send(List<Call> calls, boolean mayBegin) throws SQLException {
         for (int begin = 0, end = 0; begin < calls.size(); begin = end) {
             Call first = calls.get(begin);
             if (first.element().size() - 1 != first.sql().parameterCount()) {
@@ -82,7 +95,6 @@ class JdbcStatement extends StatementDefaults {
             }
             take(first, connection.execute(running, first.sql(), body.toString(), mayBegin));
         }
-        return !outcomes.isEmpty() && outcomes.peek().hasRows();
     }
 
     private void take(Call call, Reply reply) throws SQLException {
@@ -191,7 +203,7 @@ class JdbcStatement extends StatementDefaults {
 
     /** The columns that were asked for by name, or else the last rowid of each INSERT. */
     @Override
-    public ResultSet getGeneratedKeys() {
+    public ResultSet getGeneratedKeys() throws SQLException {
         Result keys = new Result();
         boolean byName = !withKeys.isEmpty() && withKeys.get(0).call().returnsKeys();
         keys.columns.addAll(byName ? withKeys.get(0).result().columns : List.of("last_insert_rowid()"));
@@ -199,6 +211,8 @@ class JdbcStatement extends StatementDefaults {
         for (Outcome outcome : withKeys) {
             if (byName) {
                 keys.rows.addAll(outcome.result().rows);
+            } else if (outcome.call().sql().isUpsert()) { // SQLite would report the rowid of an earlier INSERT
+                throw Failure.unsupported("getGeneratedKeys() of an upsert without column names");
             } else {
                 keys.rows.add(new Object[] {outcome.result().readInsertId()});
             }

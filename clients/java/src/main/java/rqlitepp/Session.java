@@ -147,6 +147,10 @@ final class Session {
                     return reply;
                 } else {
                     transaction.remember(sql, body, reply, settings.replay);
+                    if (reply.state().equals("none") && transaction.mayHaveWritten) {
+                        // Its later statements must not commit without the earlier ones.
+                        aborted = Failure.aborted("other", "the transaction was rolled back: " + why);
+                    }
                     return accept(reply);
                 }
             } catch (Failure e) {

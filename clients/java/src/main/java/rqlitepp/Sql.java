@@ -1,6 +1,7 @@
 package rqlitepp;
 
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
@@ -14,7 +15,7 @@ import java.util.regex.Pattern;
  * @param verb the keyword after any WITH clause, "COMMIT" for END, or "ROLLBACK TO"
  * @param subject the savepoint or the PRAGMA, in upper case
  */
-record Sql(String text, String verb, String subject, int parameterCount) {
+record Sql(String text, String verb, String subject, int parameterCount, boolean isUpsert) {
     private static final Pattern TOKEN = Pattern.compile(
             "--[^\\n]*+|/\\*.*?(?:\\*/|\\z)|((?:'[^']*+')++|(?:\"[^\"]*+\")++|(?:`[^`]*+`)++|\\[[^\\]]*+]|\\?[0-9]*+"
                     + "|[:@$]?[\\w\\P{ASCII}][\\w$\\P{ASCII}]*+|\\S)", Pattern.DOTALL);
@@ -76,7 +77,8 @@ record Sql(String text, String verb, String subject, int parameterCount) {
     private static Sql examine(String text, List<String> tokens) {
         String verb = verbOf(tokens);
         String subject = tokens.get(verb.equals("PRAGMA") && tokens.size() > 1 ? 1 : tokens.size() - 1);
-        return new Sql(text, verb, unquote(subject), countParameters(tokens));
+        boolean isUpsert = Collections.indexOfSubList(tokens, List.of("DO", "UPDATE")) >= 0;
+        return new Sql(text, verb, unquote(subject), countParameters(tokens), isUpsert);
     }
 
     private static String verbOf(List<String> tokens) {
