@@ -326,7 +326,7 @@ int Server::stop(Stop how) {
   const bool member = main_.store() && main_.node().view().conf().contains(identity_.raft_id);
   log::info("http", "closing HTTP service on " + options_.http_addr);
   // Queued writes that were acknowledged are written first. The other limits below add up to less than five seconds,
-  // also without a majority.
+  // also without a majority, plus -tx-drain-timeout if transactions are open.
   const auto flush_time = how == Stop::ForGood ? hosting::Database::kFlushBeforeExit : hosting::Database::kBriefFlush;
   const bool leaves = member && how == Stop::ForGood && options_.raft_cluster_remove_shutdown;
   if (member && how == Stop::ForGood && !leaves) drain();
