@@ -115,7 +115,8 @@ def go_vet(files: list[str]) -> list[str]:
     directories = sorted({TOP / os.path.dirname(name) for name in files})
     modules = [directory for directory in directories if (directory / "go.mod").exists()]
     found = [(module, run("env", "-C", module, "CGO_ENABLED=0", "go", "vet", ".")) for module in modules]
-    return [problem.replace("./", f"{module.relative_to(TOP)}/") for module, problems in found for problem in problems]
+    file_name = re.compile(r"(?:\./)?(\w+\.go:)")
+    return [file_name.sub(rf"{module.relative_to(TOP)}/\1", one) for module, problems in found for one in problems]
 
 
 def linters(build: Path, fix: bool) -> dict[str, tuple[str, Check]]:
