@@ -9,6 +9,7 @@ steps of a phase into ones that every route is requested in.
 
 import collections
 import contextlib
+import ctypes
 import http.client
 import json
 import os
@@ -309,7 +310,9 @@ def test_a_crash_logs_a_stack_trace():
     with Cluster(1) as cluster:
         node = cluster.nodes[0]
         node.start(prefix=["prlimit", "--core=0"]).wait_ready()
-        assert node.stop(signal.SIGABRT) == -signal.SIGABRT
+        # To the main thread. Any thread may get a signal for the process, also one that is not in our code yet.
+        assert ctypes.CDLL(None).tgkill(node.process.pid, node.process.pid, signal.SIGABRT) == 0
+        assert node.process.wait(30) == -signal.SIGABRT
         assert re.search(r"fatal signal SIGABRT in thread .*\nstack offsets: .*\n(    .*\n)*    rq::", node.log())
 
 
