@@ -147,7 +147,6 @@ void Actor::stop() {
 void Actor::run() {
   const auto run_driver = [this] {
     driver_->applied(applied_);
-    driver_->holds().applied(applied_, 0);
     driver_->run(clock.now());
   };
   run_driver();

@@ -827,7 +827,7 @@ void Driver::call_successor() {
 bool Driver::waits_for_writes(const Transfer& transfer) const {
   if (transfer.asked == SteadyTime() || now_ >= transfer.deadline - (transfer.deadline - transfer.asked) / 4)
     return false;
-  if (waiting_.empty() && holds_->is_applied(newest_group_)) return false;
+  if (waiting_.empty() && newest_group_ <= applied_) return false;
   return now_ - transfer.asked < kWritesBeforeTransfer || holds_->lacks_hold();
 }
 

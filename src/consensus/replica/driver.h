@@ -146,7 +146,7 @@ class Driver {
   static bool is_routine(const Proposal& proposal);
 
   // The state machine stands at `index`, and has answered all up to there. To be said before run().
-  void applied(Index index) { pace_.applied(index, clock_.now()); }
+  void applied(Index index) { pace_.applied(applied_ = index, clock_.now()); }
   // Runs the clock and everything that waits; call after any batch of inputs and at next_deadline().
   void run(SteadyTime now);
   SteadyTime next_deadline() const;
@@ -278,6 +278,7 @@ class Driver {
   bool waits_for_writes(const Transfer& transfer) const;
   std::optional<Transfer> transfer_;  // no proposal is accepted meanwhile
   Index newest_group_;                // that this member has proposed as the present leader
+  Index applied_;                     // by the state machine, as of the last applied()
 
   std::unordered_map<RaftId, SteadyTime> contacts_;  // leader: when each peer was heard last
   std::unordered_map<RaftId, SteadyTime> wrote_;     // leader: when each peer's disk was heard of last

@@ -552,7 +552,7 @@ TEST_F(DriverTest, ATransferWaitsForTheWritesInProgressButNotForever) {
     run(1ms);
     EXPECT_TRUE(engine->transfers.empty());
     EXPECT_EQ(propose("b")->told, Told{Errc::TransferInProgress});
-    if (applies) driver.holds().applied(outputs.persisted.back().entries.back().index, 0);
+    if (applies) driver.applied(outputs.persisted.back().entries.back().index);
     have_peers({{.id = RaftId{3}, .match = Index{1}, .recent_active = true}});
     run(applies ? 1ms : 1s);
     EXPECT_EQ(engine->transfers, std::vector{RaftId{3}});

@@ -191,11 +191,6 @@ Index Holds::commit() const {
   return committed_;
 }
 
-bool Holds::is_applied(Index index) const {
-  const std::lock_guard lock(mutex_);
-  return index <= applied_;
-}
-
 bool Holds::lacks_hold() const {
   const std::lock_guard lock(mutex_);
   if (!current_ || current_->kind != Kind::Stoppable) return false;

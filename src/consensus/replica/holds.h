@@ -56,8 +56,7 @@ class Holds {
   std::vector<Report> reports() const;  // for the leader, at each tick
   void heard(RaftId member, const Report& report);
 
-  Index commit() const;  // at least the index of each release that the apply thread has acted on
-  bool is_applied(Index index) const;
+  Index commit() const;     // at least the index of each release that the apply thread has acted on
   bool lacks_hold() const;  // an entry is running that could be held, and no hold for it is committed
 
   // Whether decide() may have something to do before the next tick.

@@ -175,7 +175,8 @@ class Replica {
   RaftId leader() const { return RaftId{leader_id_.load(std::memory_order_acquire)}; }
   Index applied() const { return Index{applied_.load(std::memory_order_acquire)}; }
   Term applied_term() const { return Term{applied_term_.load(std::memory_order_relaxed)}; }
-  Term term() const { return Term{term_.load(std::memory_order_relaxed)}; }  // as of the raft thread's last step
+  // As of the raft thread's last step; 0 after the log has failed.
+  Term term() const { return Term{term_.load(std::memory_order_relaxed)}; }
   Index commit() const { return Index{commit_.load(std::memory_order_acquire)}; }
   // The log that was here at start is applied.
   bool caught_up_with_start() const {
