@@ -151,7 +151,7 @@ def test_random_programs_behave_as_in_sqlite3():
                 ("commit",),
                 ("rollback",),
             ]
-            choices.append(("executemany", with_value[0], [value, [dice.randrange(30)]]))
+            choices.append(("executemany", with_value[0], [value, dice.choice([[dice.randrange(30)], []])]))
             calls += dice.choices(choices, [12, 7, 1, 1, 1])
         compare([*calls, ("execute", "SELECT * FROM t ORDER BY id")], isolation_level=level)
 

@@ -22,6 +22,23 @@ Row = tuple[Any, ...]
 Converters = Mapping[str, Callable[[Any], Any]]  # by the first word of a column's declared type, in lower case
 
 
+def _batches(elements: Iterator[bytes], size: int) -> Iterator[list[bytes]]:
+    """As in sqlite3, the elements before one that cannot be produced are still executed."""
+    batch: list[bytes] = []
+    try:
+        for element in elements:
+            batch.append(element)
+            if len(batch) == size:
+                yield batch
+                batch = []
+    except Exception:
+        if batch:
+            yield batch
+        raise
+    if batch:
+        yield batch
+
+
 class Transport(Protocol):
     def run(self, steps: Steps[T], clean_up: Callable[[], Steps[None]]) -> T:
         """Also runs `clean_up` if it has to leave the steps unfinished."""
@@ -131,7 +148,7 @@ class BaseCursor:
             raise ProgrammingError("executemany() takes only statements that write")
         connection, elements, count = self._connection, map(statement.element, all_parameters), 0
         size = _ELEMENTS_PER_REQUEST if connection.in_transaction or connection._begins_before(statement) else 1
-        while batch := list(itertools.islice(elements, size)):
+        for batch in _batches(elements, size):
             if reply := (yield from connection._execute(statement, batch)):
                 count += reply.rows_affected()
         self.rowcount = count if statement.changes_rows else -1
