@@ -222,6 +222,10 @@ paths:
           in: query
           description: Identifies the transaction that this request begins. With `close` and no statements, rolls it back.
           schema: {type: string, pattern: "^[0-9a-fA-F]{32}$"}
+        - name: repeat
+          in: query
+          description: The request is a resend, or part of the replay of a transaction.
+          schema: {$ref: "#/components/schemas/Switch"}
         - $ref: "#/components/parameters/IdempotencyKey"
         - name: brief
           in: query
@@ -236,6 +240,10 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "409":
+          description: With `repeat`, the database was replaced after the token was issued.
+          content:
+            text/plain: {schema: {type: string}}
         "413": {$ref: "#/components/responses/TooLarge"}
         "501": {$ref: "#/components/responses/NotImplemented"}
         "503": {$ref: "#/components/responses/Unavailable"}

@@ -220,7 +220,7 @@ func (c *cluster) post(ctx context.Context, node, target string, body []byte, ke
 	return response, err
 }
 
-// exchange relies on net/http never to repeat a POST that it has begun to send, unless it has an Idempotency-Key.
+// exchange relies on net/http never to repeat a POST that it has begun to send.
 func (c *cluster) exchange(ctx context.Context, over *http.Transport, method, node, target string, body []byte,
 	key string) (response, error) {
 	scheme := "http://"
@@ -237,6 +237,7 @@ func (c *cluster) exchange(ctx context.Context, over *http.Transport, method, no
 	}
 	if key != "" {
 		request.Header.Set("Idempotency-Key", key)
+		request.GetBody = nil // with this header it would, and the session would not know that the outcome is in doubt
 	}
 	head, err := over.RoundTrip(request)
 	if err != nil {

@@ -38,8 +38,12 @@ func (d Driver) Open(url string) (driver.Conn, error) {
 
 type connector struct{ cluster *cluster }
 
-func (c connector) Connect(context.Context) (driver.Conn, error) {
-	return &conn{session{cluster: c.cluster}}, nil
+func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
+	connection := &conn{session{cluster: c.cluster}}
+	if err := connection.check(ctx); err != nil {
+		return nil, err
+	}
+	return connection, nil
 }
 
 func (connector) Driver() driver.Driver { return Driver{} }

@@ -7,7 +7,17 @@ import (
 	"time"
 )
 
-const cleanupTime = 2 * time.Second
+const (
+	cleanupTime = 2 * time.Second
+	repeat      = "&repeat" // marks a resend or a replay
+)
+
+func repeatIf(inDoubt bool) string {
+	if inDoubt {
+		return repeat
+	}
+	return ""
+}
 
 // session is one SQL session over POST /db/session, with the retries and replays of docs/design/0028-drivers.md.
 // One goroutine uses it at a time. Invariants:
@@ -27,7 +37,10 @@ func (s *session) inTransaction() bool { return s.tx != nil || s.aborted != nil 
 func (s *session) check(ctx context.Context) error {
 	p := &patience{ctx: ctx, timeout: s.failoverTimeout}
 	for {
-		_, err := s.request(p, nil, "", "", "")
+		r, err := s.request(p, nil, "", "", "")
+		if err == nil && s.token == "" {
+			s.token = r.token // it binds even the first statement to this database
+		}
 		if !isLost(err) {
 			return err
 		}
@@ -97,7 +110,7 @@ func (s *session) autocommit(p *patience, statement *statement, body []byte) (*r
 	for isLost(err) {
 		inDoubt = !statement.onlyReads()
 		if err = p.wait(err.Error()); err == nil {
-			r, err = s.request(p, body, s.token, "", key)
+			r, err = s.request(p, body, s.token, repeatIf(inDoubt), key)
 		}
 	}
 	if err == nil && inDoubt && !r.wasLogged { // only an error from the log is that of the earlier attempt, too
@@ -172,7 +185,7 @@ func (s *session) inside(p *patience, statement *statement, body []byte) (*reply
 func (s *session) commit(p *patience, body []byte) (*reply, error) {
 	tx, inDoubt := s.tx, false
 	for {
-		r, err := s.request(p, body, s.token, "", "")
+		r, err := s.request(p, body, s.token, repeatIf(inDoubt), "")
 		switch {
 		case isLost(err):
 			inDoubt, err = true, p.wait(err.Error())
@@ -302,7 +315,7 @@ attempts:
 		tx.id, s.token = randomID(), tx.tokenBefore
 		query := "&transaction_id=" + tx.id
 		for _, step := range tx.history {
-			r, err := s.request(p, step.body, s.token, query, "")
+			r, err := s.request(p, step.body, s.token, query+repeat, "")
 			switch {
 			case isLost(err):
 				cause, why = "", err.Error()

@@ -6,6 +6,8 @@ import concurrent.futures
 import http.client
 import itertools
 import json
+import re
+import secrets
 import signal
 import ssl
 import sys
@@ -13,7 +15,7 @@ import threading
 import time
 from pathlib import Path
 
-from harness import LONG, Cluster, assert_equal_databases, raft_timeouts, run_tests, wait_for
+from harness import LONG, Cluster, Node, assert_equal_databases, raft_timeouts, run_tests, wait_for
 from web_socket import Hrana
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "console"))
@@ -154,8 +156,13 @@ def leader_other_than(cluster, node):
     return cluster.leader()
 
 
-def session(node, token, *statements, query=""):
-    return node.json("POST", "/db/session?" + (f"session={token}" if token else "") + query, list(statements))
+def session(node, token, *statements, query="", prefix=""):
+    return node.json("POST", prefix + "/db/session?" + (f"session={token}" if token else "") + query, list(statements))
+
+
+def begin_stopping(node):
+    node.process.terminate()
+    wait_for(lambda: "shutting down" in node.request("GET", "/readyz")[1], "/readyz to fail")
 
 
 def test_no_client_notices_a_leadership_transfer():
@@ -267,28 +274,67 @@ def test_a_transfer_waits_for_open_transactions_and_new_ones_wait_for_it():
 
 
 def test_a_stopping_node_lets_its_transactions_finish_and_leaves_no_lock():
-    with Cluster(3, ["-tx-drain-timeout", "3s", "-tx-turn-timeout", "1h", *raft_timeouts(5)]) as cluster:
-        leader = with_table(cluster)
-        node = cluster.followers()[0]
-        finished = session(node, None, "BEGIN", "INSERT INTO t(v) VALUES('finished')")["session"]
-        abandoned = session(node, None, "BEGIN")["session"]
-        with Hrana(node.host, node.http) as socket:
+    for prefix in ("", "/d/relayed"):
+        with Cluster(3, ["-tx-drain-timeout", "3s", "-tx-turn-timeout", "1h", *raft_timeouts(5)]) as cluster:
+            leader, node = cluster.start().leader(), cluster.followers()[0]
+            assert leader.request("PUT", "/databases/relayed", {"nodes": [leader.id]})[0] == 201
+            node.json("POST", prefix + "/db/execute", [TABLE])
+            finish_transactions_while_stopping(node, prefix)
+            assert leader.json("GET", prefix + "/activity")["transactions"] == []
+            [result] = leader.json("POST", prefix + "/db/query", ["SELECT v FROM t"])["results"]
+            assert result["values"] == [["finished"], ["socket"]]
 
-            def execute(sql):
-                assert socket.request("execute", stream_id=1, stmt={"sql": sql})["type"] == "response_ok", sql
 
-            socket.hello()
-            socket.request("open_stream", stream_id=1)
-            execute("BEGIN")
-            node.process.terminate()
-            wait_for(lambda: "shutting down" in node.request("GET", "/readyz")[1], "/readyz to fail")
-            assert "error" not in json.dumps(session(node, finished, "COMMIT"))
-            execute("INSERT INTO t(v) VALUES('socket')")
-            execute("COMMIT")
-            assert session(node, abandoned, "INSERT INTO t(v) VALUES('abandoned')")["transaction"] == "open"
-            assert node.process.wait(30) == 0
-        assert leader.json("GET", "/activity")["transactions"] == []
-        assert leader.rows("SELECT v FROM t") == [["finished"], ["socket"]]
+def finish_transactions_while_stopping(node, prefix):
+    def execute(sql):
+        assert socket.request("execute", stream_id=1, stmt={"sql": sql})["type"] == "response_ok", sql
+
+    finished = session(node, None, "BEGIN", "INSERT INTO t(v) VALUES('finished')", prefix=prefix)["session"]
+    abandoned = session(node, None, "BEGIN", prefix=prefix)["session"]
+    with Hrana(node.host, node.http, path=prefix + "/") as socket:
+        socket.hello()
+        socket.request("open_stream", stream_id=1)
+        execute("BEGIN")
+        begin_stopping(node)
+        assert "error" not in json.dumps(session(node, finished, "COMMIT", prefix=prefix))
+        execute("INSERT INTO t(v) VALUES('socket')")
+        execute("COMMIT")
+        assert session(node, abandoned, "INSERT INTO t(v) VALUES('abandoned')", prefix=prefix)["transaction"] == "open"
+        assert node.process.wait(30) == 0
+
+
+def test_a_node_that_removes_itself_lets_its_transactions_finish():
+    with Cluster(3, ["-raft-cluster-remove-shutdown", "-tx-drain-timeout", "1m", *raft_timeouts(5)]) as cluster:
+        leader, node = with_table(cluster), cluster.followers()[0]
+        token = session(node, None, "BEGIN", "INSERT INTO t(v) VALUES('finished')")["session"]
+        begin_stopping(node)
+        assert not concurrent.futures.wait([background.submit(node.process.wait)], 1).done
+        assert "error" not in json.dumps(session(node, token, "COMMIT"))
+        assert node.process.wait(30) == 0
+        assert leader.rows("SELECT v FROM t") == [["finished"]] and node.id not in leader.json("GET", "/nodes")
+
+
+def test_only_a_crash_in_a_cluster_with_drivers_reserves_the_write_lock():
+    def held_back_after(change, query):
+        leader, node = cluster.leader(), cluster.followers()[0]
+        token = session(node, None, "BEGIN", "INSERT INTO t(v) VALUES(1)", query=query)["session"]
+        session(node, token, "COMMIT")
+        wait_for(lambda: len({str(one.rows("SELECT count(*) FROM t", "none")) for one in cluster.nodes}) == 1, "it")
+        change(leader)
+        node.execute("INSERT INTO t(v) VALUES(2)")
+        page = cluster.leader().request("GET", "/metrics")[1]
+        if not leader.alive():
+            leader.start().wait_ready()
+        return int(re.search(r"^rqlite_writes_held_back_total\S* (\d+)", page, re.MULTILINE)[1])
+
+    def of_driver():
+        return "&transaction_id=" + secrets.token_hex(16)
+
+    with Cluster(3, raft_timeouts(5)) as cluster:
+        with_table(cluster)
+        assert held_back_after(Node.kill, "") == 0
+        assert held_back_after(lambda leader: leader.request("POST", "/leader?wait"), of_driver()) == 0
+        assert any(held_back_after(Node.kill, of_driver()) for _ in range(5))
 
 
 def test_reads_continue_and_a_long_write_can_be_stopped_after_the_leader_changes():

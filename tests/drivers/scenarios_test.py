@@ -14,9 +14,11 @@ import functools
 import json
 import os
 import signal
+import sqlite3
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from adapters import command_of
@@ -222,6 +224,61 @@ def test_an_insert_id_must_match_only_if_the_application_has_read_it():
                 driver.run("COMMIT")
                 assert driver.insert_id(response) == 2
             assert driver.run("SELECT v FROM t ORDER BY id")["rows"] == [["other"]] + [["mine"]] * (not reads)
+
+
+def test_a_replay_gets_the_write_lock_before_a_write_that_came_earlier():
+    def has_arrived():
+        return other.done() or cluster.leader().json("GET", "/activity")["statements"]
+
+    for _ in range(5):  # the leader waits only briefly
+        with scenario(proxied=False) as (cluster, _, driver), ThreadPoolExecutor() as pool:
+            for sql in ("BEGIN", "INSERT INTO t(v) VALUES('earlier')", "COMMIT", "BEGIN"):
+                driver.run(sql)
+            assert driver.insert_id(driver.run(INSERT, "mine")) == 2
+            survivor = cluster.followers()[0]
+            crash_leader(cluster)
+            other = pool.submit(survivor.execute, [INSERT, "other"])
+            wait_for(has_arrived, "the other write", 10, 0.01)
+            committed = "error" not in driver.ask({"sql": "COMMIT", "parameters": []})
+            other.result()
+            assert stored(cluster) == ["earlier", *["mine"] * committed, "other"]
+            if committed:
+                return
+    raise AssertionError("the other write always came first")
+
+
+def test_nothing_is_repeated_in_a_database_that_was_replaced():
+    def recreate(script):
+        node.request("DELETE", "/databases/shop")
+        assert node.request("PUT", "/databases/shop", {"nodes": [node.id]})[0] == 201
+        node.json("POST", "/d/shop/db/execute", [script])
+
+    def load():
+        assert node.request("POST", "/d/shop/db/load", image)[0] == 200
+
+    table, paid = "CREATE TABLE t(v)", "INSERT INTO t VALUES('paid')"
+    with scenario() as (cluster, proxy, _), contextlib.closing(sqlite3.connect(":memory:")) as file:
+        node = cluster.leader()
+        file.executescript(f"{table}; {paid}")  # as from a dump, which has no idempotency records
+        image = file.serialize()
+        recreate(table)
+        for replace in (load, lambda: recreate(f"{table}; {paid}")):
+            for before, statement in (([], paid), (["BEGIN", paid], "COMMIT")):
+                with Driver(f"rqlite://{proxy.hosts}/shop") as shop:
+                    for sql in before:
+                        shop.run(sql)
+                    proxy.inject(statement, "lose_response", replace)
+                    assert shop.error(statement) == ("OUTCOME_UNKNOWN", False)
+                    shop.run("INSERT INTO t VALUES('later')")
+                    assert shop.run("SELECT v FROM t")["rows"] == [["paid"], ["later"]]
+        with Driver(f"rqlite://{proxy.hosts}/shop") as shop:
+            shop.run("BEGIN")
+            shop.run(paid)
+            proxy.inject("SELECT", "lose_request", lambda: recreate(table))
+            assert shop.error("SELECT 1")[0] == "TRANSACTION_ABORTED"
+            shop.run("ROLLBACK")
+            assert shop.run("SELECT v FROM t")["rows"] == []
+        node.request("DELETE", "/databases/shop")
 
 
 def test_a_canceled_transaction_is_not_replayed_even_after_a_failover():

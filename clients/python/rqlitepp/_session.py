@@ -23,6 +23,7 @@ from ._url import Settings
 _RECORDED_BYTES_MAX = 16 << 20
 _CLEANUP_SECONDS = 2.0
 _REPLAYED_CAUSES = ("failover", "disconnect")
+_REPEAT = "&repeat"  # marks a resend or a replay
 
 
 class Reply:
@@ -138,7 +139,8 @@ class Session:
         patience = Patience(self.settings.failover_timeout)
         while True:
             try:
-                yield from self._send(b"", patience, token="")
+                reply = yield from self._send(b"", patience, token="")
+                self._token = self._token or reply.token  # it binds even the first statement to this database
                 return
             except (Lost, Interrupted) as error:
                 yield from patience.wait(error)
@@ -198,7 +200,7 @@ class Session:
         try:
             while True:
                 try:
-                    reply = yield from self._send(body, patience, self._token, headers=key)
+                    reply = yield from self._send(body, patience, self._token, _REPEAT if in_doubt else "", key)
                     break
                 except Lost as error:
                     in_doubt = not statement.only_reads
@@ -272,7 +274,7 @@ class Session:
         try:
             while True:
                 try:
-                    reply = yield from self._send(body, patience, self._token)
+                    reply = yield from self._send(body, patience, self._token, _REPEAT if in_doubt else "")
                 except Lost as error:
                     in_doubt = True
                     yield from patience.wait(error)
@@ -370,7 +372,7 @@ class Session:
             query = "&transaction_id=" + transaction.id
             for statement, body, seen in transaction.history:
                 try:
-                    reply = yield from self._send(body, patience, self._token, query)
+                    reply = yield from self._send(body, patience, self._token, query + _REPEAT)
                 except Lost as error:
                     cause, why = None, str(error)
                     break

@@ -282,6 +282,7 @@ Caller Connection::caller_for(const Job& job) const {
   caller.on_net_thread = [socket = socket_](std::function<void()> work) { socket->post(std::move(work)); };
   if (job.message.type != Type::CloseStream) caller.gone = [closed = closed_] { return closed->load(); };
   caller.version = context_.version;
+  caller.relay = context_.relay;
   caller.takes_pieces = job.message.type == Type::OpenCursor;
   return caller;
 }

@@ -67,6 +67,7 @@ class Connection final : public http::WebSocketHandler, public std::enable_share
     SocketBudget& budget;
     int version = 3;
     unsigned net_thread = 0;
+    RaftId relay;  // session::Routing
     // Checks the token of a hello message. `done` is called once, on any thread. Errc::Unauthorized, Errc::Busy.
     std::function<void(const std::string& token, std::function<void(Result<Identity>)> done)> authenticate;
   };

@@ -68,7 +68,7 @@ void append_statement_result(Rope& out, const Outcome& outcome) {
 
 session::Client client_of(Caller&& caller) {
   return {.permission = caller.kind,
-          .routing = {.timeout = kPatience, .credentials = std::move(caller.credentials)},
+          .routing = {.timeout = kPatience, .credentials = std::move(caller.credentials), .relay = caller.relay},
           .sees_autocommit = caller.version >= 3,
           .may_resend = caller.may_resend,
           .ends_later = caller.ends_later,

@@ -43,6 +43,7 @@ struct Caller {
   bool may_resend = false;    // session::Client
   bool ends_later = false;    // session::Client
   std::chrono::milliseconds uptime{0};  // of the node that the client is connected to; 0: not known
+  RaftId relay;                         // session::Routing
 };
 
 // Why the node didn't run something, as clients read it.

@@ -80,7 +80,7 @@ class Rows final : public ByteSource {
     call->request = std::move(request);
     call->request.set_kind(state->read.kind());
     *call->request.mutable_session() = state->read.session();
-    call->routing = {.timeout = kPatience, .credentials = state->caller.credentials};
+    call->routing = {.timeout = kPatience, .credentials = state->caller.credentials, .relay = state->caller.relay};
     call->net_thread = state->caller.net_thread;
     call->transaction = {.ticket = std::move(ticket),
                          .counters = command::counters_in(state->read.session().counters())};

@@ -277,7 +277,8 @@ Routing Api::routing(const Call& call) const {
   return {.timeout = parameters.timeout,
           .retries = parameters.retries,
           .redirect = parameters.redirect,
-          .credentials = call.credentials};
+          .credentials = call.credentials,
+          .relay = call.exchange->request.rare().relay};
 }
 
 // ---- dispatch, with the checks in rqlite v10's order

@@ -117,6 +117,7 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
   if (const std::string* id = find(pairs, "transaction_id")) out.transaction_id = lower_case(*id);
   out.close = flag("close");
   out.brief = flag("brief");
+  out.repeat = flag("repeat");
   out.vacuum = flag("vacuum");
   out.compress = flag("compress");
   return {};

@@ -36,7 +36,7 @@ struct Parameters {
   std::string tx;  // SqlTransaction::ticket; a word in lower case
   bool vacuum = false, compress = false;
   std::optional<std::string> session, on_error, transaction_id;
-  bool close = false, brief = false;
+  bool close = false, brief = false, repeat = false;
 };
 
 // All parameters of a query string, decoded and in order. Errc::BadRequest.

@@ -23,6 +23,7 @@
 #include "base/byte_source.h"
 #include "base/memory_budget.h"
 #include "base/result.h"
+#include "base/types.h"
 #include "http/outlet.h"
 #include "http/reactor.h"
 #include "http/stats.h"
@@ -62,6 +63,7 @@ struct RareHeaders {
   std::string websocket_key, websocket_version, websocket_protocols;
   std::string libsql_namespace;  // x-namespace
   std::chrono::milliseconds relay_uptime{0};  // of the node that has relayed the request; 0: none, or an older one
+  RaftId relay;                               // that node, as a member of `main`
 };
 
 struct Request {

@@ -212,7 +212,7 @@ void Server::listen_to_clients() {
   main_.serve(*http_, *databases_, [this](JsonTree& tree) {
     if (discovery_) discovery_->status(tree["disco"]);
   });
-  router_ = std::make_unique<hosting::Router>(main_, *databases_, monitor_, *http_, rng_);
+  router_ = std::make_unique<hosting::Router>(main_, *databases_, monitor_, *http_, clock_, rng_);
   monitor_.start(process_, main_, *databases_, authority_.get());
   http_->start(*router_);
   log::info("http", "execute queue processing started with capacity " + std::to_string(options_.write_queue_capacity) +
@@ -301,22 +301,30 @@ bool Server::leave() {
 }
 
 // Lets clients finish, or move to another node, while everything still works (docs/design/0027-failover.md).
-void Server::drain() {
+void Server::drain(bool leaves) {
+  using Leftovers = database::Draining::Leftovers;
   const StopPause pause;
-  const auto for_all = [this](const std::function<void(hosting::Database&)>& step) {
+  const auto for_all = [this, leaves](const std::function<void(hosting::Database&)>& step) {
     auto others = std::async(std::launch::async, [&] {
+      if (leaves) {  // its copies have yet to move
+        for (const std::shared_ptr<hosting::Database>& database : databases_->open_here()) step(*database);
+        return;
+      }
       databases_->stop_changes();
       databases_->for_all_at_once(step);
     });
     step(main_);
     others.get();
   };
-  for_all([since = clock_.now()](hosting::Database& database) { database.drain(since); });
+  const SteadyTime since = clock_.now();
+  for_all([since](hosting::Database& database) { database.drain(since); });
+  router_->draining().await(since, since + options_.tx_drain_timeout, Leftovers::Keep);
   // No other node could serve the clients, and only this one can show and cancel what delays its shutdown.
-  if (main_.node().view().members().size() < 2 || !main_.node().view().leader()) return;
+  if (leaves || main_.node().view().members().size() < 2 || !main_.node().view().leader()) return;
   http_->stop_accepting();
-  for_all(
-      [until = clock_.now() + kLastTransactions](hosting::Database& database) { database.end_transactions(until); });
+  const SteadyTime until = clock_.now() + kLastTransactions;
+  for_all([until](hosting::Database& database) { database.end_transactions(until); });
+  router_->draining().await(SteadyTime::max(), until, Leftovers::RollBack);
 }
 
 int Server::stop(Stop how) {
@@ -329,7 +337,7 @@ int Server::stop(Stop how) {
   // also without a majority, plus -tx-drain-timeout if transactions are open.
   const auto flush_time = how == Stop::ForGood ? hosting::Database::kFlushBeforeExit : hosting::Database::kBriefFlush;
   const bool leaves = member && how == Stop::ForGood && options_.raft_cluster_remove_shutdown;
-  if (member && how == Stop::ForGood && !leaves) drain();
+  if (member && how == Stop::ForGood) drain(leaves);
   // A node that leaves moves its databases first, so they must still run.
   auto others = std::async(leaves ? std::launch::deferred : std::launch::async, [this, flush_time] {
     router_->wind_down();

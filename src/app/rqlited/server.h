@@ -90,7 +90,7 @@ class Server {
   Legacy next_legacy();
   enum class Stop : std::uint8_t { ForGood, ForAMoment };
   bool leave();
-  void drain();
+  void drain(bool leaves);
   int stop(Stop how = Stop::ForGood);
   bool wait_for_stop(std::chrono::milliseconds time) {
     std::unique_lock lock(mutex_);

@@ -588,8 +588,8 @@ void TransportImpl::call(const std::string& addr, CallType type, std::string pay
                 .patience = std::move(patience),
                 .done = std::move(done),
                 .timer = std::make_unique<Timer>(context_)};
-    // It may take minutes, and no election tells us that its receiver has stopped responding.
-    if (type == CallType::Hrana) call.probe_at = std::chrono::steady_clock::now() + kProbeEvery;
+    // No election tells us that the receiver of these has stopped responding.
+    if (type == CallType::Hrana || type == CallType::Relay) call.probe_at = std::chrono::steady_clock::now() + kProbeEvery;
     watch_call(id);
     begin_call(id);
   });

@@ -75,6 +75,7 @@ enum class CallType : std::uint8_t {
   Health = 43,
   Barrier = 44,
   Drain = 45,
+  DrainRelayed = 46,
 };
 
 struct Options {

@@ -24,6 +24,8 @@ using transport::CallType;
 constexpr std::string_view kNotYetOnce =
     "Idempotency-Key is not supported until all nodes have been upgraded; the request was not executed";
 constexpr auto kTransferTime = std::chrono::milliseconds(500);  // of leadership; also more than a heartbeat interval
+// Drivers notice at once that a node has exited, but need 1.5 s to give up on a silent one.
+constexpr auto kReplayAfterExit = std::chrono::milliseconds(500), kReplayAfterSilence = std::chrono::milliseconds(1200);
 constexpr auto kAnswerTime = std::chrono::milliseconds(500);
 
 replica::Member member_of(const Identity& identity) {
@@ -455,7 +457,17 @@ void Node::membership_changed(const replica::MembershipRecord& record, const raf
   if (observer_) observer_();
 }
 
+// Only a leadership transfer skips the pre-vote, and it leaves no transaction to replay.
+void Node::note_election(raft::Role role) {
+  store::Store* const store = store_if_open();
+  if (std::exchange(role_, role) != raft::Role::PreCandidate || role != raft::Role::Candidate || store == nullptr)
+    return;
+  const std::optional<SteadyTime> contact = store->replica().leader_contact();
+  if (contact) store->expect_replay(clock_.now() - *contact < kTransferTime ? kReplayAfterExit : kReplayAfterSilence);
+}
+
 void Node::role_changed(const raft::Status& status) {
+  note_election(status.role);
   // First, so that a request which finds no leader also finds the reason.
   if (membership_.has_leader()) had_leader_at_ = clock_.now();
   const std::optional<cluster::Membership::LeaderChange> change = membership_.set_leader(status.leader);
@@ -550,7 +562,7 @@ void Node::step_down(std::string node_id, bool wait, const session::Routing& rou
 
 void Node::await_transactions(SteadyTime opened_by, SteadyTime deadline,
                               transaction::Transactions::Leftovers leftovers) {
-  if (Parts* const parts = parts_if_open()) parts->transactions.await_clients(opened_by, deadline, leftovers);
+  if (Parts* const parts = parts_if_open()) parts->draining.await(opened_by, deadline, leftovers);
 }
 
 void Node::await_backlog(SteadyTime deadline) {

@@ -87,7 +87,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   void open(store::Store& store, const NodeOptions& options);
   void cancel_waits() { membership_.stop_waits(); }  // a stop signal: View::wait_until() ends
   void announce_stop() { leaving_ = true; }          // /readyz fails from now on
-  // As TransactionRequests::await_clients().
+  // As Draining::await().
   void await_transactions(SteadyTime opened_by, SteadyTime deadline, transaction::Transactions::Leftovers leftovers);
   void await_backlog(SteadyTime deadline);  // of a leader that is about to stop; before stop_parking()
   void stop_parking();  // a stop has begun: who waits for a leader is told that there is none
@@ -175,6 +175,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
                std::function<void()> otherwise);
   void park(const std::shared_ptr<session::SqlCall>& call, SteadyTime until, Error last);
   void try_later(std::function<void()> work);
+  void note_election(raft::Role role);
   bool had_leader_within(std::chrono::nanoseconds time) const { return clock_.now() < had_leader_at_.load() + time; }
   void wake();
   Pause pass();
@@ -187,6 +188,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   Metrics& metrics_;
   NetPoster net_poster_;
   std::atomic<SteadyTime> had_leader_at_{SteadyTime::min()};  // when it last lost one, or restarted in a cluster
+  raft::Role role_ = raft::Role::Follower;                    // of the raft thread
   std::atomic<bool> leaving_{false};
   std::function<void()> observer_;        // may be null
   std::function<std::string()> unready_;  // from open() on

@@ -9,6 +9,12 @@ namespace {
 
 constexpr auto kTidyEvery = std::chrono::seconds(5);
 
+std::vector<std::string> other_leader(const cluster::View& view) {
+  const std::optional<cluster::View::Leader> leader = view.leader();
+  if (!leader || leader->self) return {};
+  return {leader->member.raft_addr};
+}
+
 }  // namespace
 
 Node::Parts::Parts(const PartsContext& c, const NodeOptions& options)
@@ -34,6 +40,9 @@ Node::Parts::Parts(const PartsContext& c, const NodeOptions& options)
       journal(c.membership, c.store.journal(), c.transport, c.door, c.clock,
               [&replica = c.store.replica()] { return replica.holds().stopped_entries(); }),
       transactions(c.membership, c.store, c.transport, c.door, c.relay, c.clock, c.metrics, c.try_later),
+      draining(c.membership, c.transport, c.door, c.clock, transport::CallType::Drain,
+               std::bind_front(&transaction::Transactions::count_via, &c.store.transactions()),
+               std::bind_front(other_leader, std::cref(c.membership))),
       lost_responses(c.membership, c.store, c.transport, c.door, c.clock, c.try_later),
       tidy_at(c.clock.now() + kTidyEvery) {}
 

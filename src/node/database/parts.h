@@ -13,6 +13,7 @@
 #include "cluster/secret_rollout.h"
 #include "database/capture_switch.h"
 #include "database/client_transfers.h"
+#include "database/draining.h"
 #include "database/entry_skip.h"
 #include "database/extension_change.h"
 #include "database/foreign_keys.h"
@@ -64,6 +65,7 @@ struct Node::Parts {
   CaptureSwitch capture_switch;
   JournalExchange journal;
   TransactionRequests transactions;
+  Draining draining;
   LostResponses lost_responses;
   SteadyTime tidy_at;  // cluster thread
 };

@@ -1,7 +1,6 @@
 #include "database/transaction_requests.h"
 
 #include <algorithm>
-#include <thread>
 #include <utility>
 
 #include "auth/revocation.h"
@@ -22,7 +21,6 @@ using transaction::TransactionCall;
 using transport::CallType;
 using Opens = TransactionCall::Opens;
 
-constexpr auto kDrainCallTime = std::chrono::milliseconds(500);
 constexpr int kReopensMax = 3;
 
 constexpr std::string_view kNotYet =
@@ -93,38 +91,6 @@ TransactionRequests::TransactionRequests(const cluster::View& view, store::Store
                  const pb::TransactionRequest& message) { return may_run(caller, message.request().kind()); },
        .serve = [this](pb::TransactionRequest& message,
                        cluster::PeerDoor::Responder responder) { serve(message, std::move(responder)); }});
-  const auto count = [this](pb::DrainRequest& message, const cluster::PeerDoor::Responder& responder) {
-    pb::DrainResponse response;
-    response.set_open(store_.transactions().count_via(RaftId{message.reader().raft_id()},
-                                                      std::chrono::nanoseconds(message.min_age_ns()),
-                                                      message.roll_back() ? Leftovers::RollBack : Leftovers::Keep));
-    responder->reply(response.SerializeAsString());
-  };
-  door.add<pb::DrainRequest>({.type = CallType::Drain, .serve = count});
-}
-
-void TransactionRequests::await_clients(SteadyTime opened_by, SteadyTime deadline, Leftovers leftovers) {
-  while (count_clients(opened_by, Leftovers::Keep).value_or(0) != 0) {
-    if (clock_.now() >= deadline) return (void)count_clients(opened_by, leftovers);
-    std::this_thread::sleep_for(kParkedPause);
-  }
-}
-
-Result<std::uint64_t> TransactionRequests::count_clients(SteadyTime opened_by, Leftovers leftovers) {
-  const std::optional<cluster::View::Leader> leader = view_.leader();
-  if (!leader) return fail(Errc::LeaderNotFound);
-  const std::chrono::nanoseconds min_age = std::max(clock_.now(), opened_by) - opened_by;
-  if (leader->self) return store_.transactions().count_via(view_.self().raft_id, min_age, leftovers);
-  pb::DrainRequest request;
-  cluster::fill(*request.mutable_reader(), view_);
-  request.set_min_age_ns(min_age.count());
-  request.set_roll_back(leftovers == Leftovers::RollBack);
-  RQ_TRY(const std::string bytes,
-         cluster::ask(transport_, leader->member.raft_addr, CallType::Drain, request, clock_.now() + kDrainCallTime)
-             .get());
-  pb::DrainResponse response;
-  if (!response.ParseFromString(bytes)) return fail(Errc::Corrupt, "malformed RPC response");
-  return response.open();
 }
 
 std::function<bool()> TransactionRequests::revocation_check(const std::string& username, const std::string& password,
@@ -147,6 +113,7 @@ void TransactionRequests::serve(pb::TransactionRequest& message, cluster::PeerDo
   call->opens = message.concurrent() ? Opens::Concurrent : static_cast<Opens>(message.opens());
   call->asks = message.asks();
   call->via = RaftId{message.via()};
+  call->relay = RaftId{message.relay()};
   call->user = message.credentials().username();
   call->revoked = revocation_check(call->user, message.credentials().password(), call->request.kind());
   call->begun = clock_.now();
@@ -206,6 +173,7 @@ class TransactionRequests::Attempt::Here final : public TransactionCall {
     opens = attempt_->opens_;
     asks = attempt_->asks_;
     via = attempt_->all_.view_.self().raft_id;
+    relay = client_->routing.relay;
     user = client_->routing.credentials.username;
     revoked = attempt_->all_.revocation_check(user, client_->routing.credentials.password, request.kind());
     begun = attempt_->begun_;
@@ -254,6 +222,7 @@ void TransactionRequests::Attempt::forward() {
   message.set_knows_conflict(true);
   message.set_asks(asks_);
   message.set_via(all_.view_.self().raft_id.value);
+  message.set_relay(call_->routing.relay.value);
   message.set_fetches(true);
   message.set_linearizable_timeout_ns(call_->linearizable_timeout.count());
   command::put(call_->transaction.counters, *message.mutable_counters());

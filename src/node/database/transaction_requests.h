@@ -35,16 +35,11 @@ class TransactionRequests {
   void run(std::shared_ptr<session::SqlCall> call, const NetPoster& net_poster);
   // Fails a request that was not executed. If it ends its transaction, an earlier copy may have been.
   static void refuse(session::SqlCall& call, Error why);
-  // For a node that is stopping. Blocks until the transactions that were opened by that time have ended or continue
-  // through another node, the leader cannot be asked, or the deadline passes. `leftovers` applies to the last case.
-  using Leftovers = transaction::Transactions::Leftovers;
-  void await_clients(SteadyTime opened_by, SteadyTime deadline, Leftovers leftovers);
 
  private:
   class Attempt;
   class Served;
 
-  Result<std::uint64_t> count_clients(SteadyTime opened_by, Leftovers leftovers);
   void serve(pb::TransactionRequest& message, cluster::PeerDoor::Responder responder);
   std::function<bool()> revocation_check(const std::string& username, const std::string& password,
                                          pb::Request::Kind kind) const;

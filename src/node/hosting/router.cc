@@ -1,6 +1,7 @@
 #include "hosting/router.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "base/uptime.h"
 #include "hosting/login_socket.h"
@@ -58,15 +59,30 @@ Result<std::string> checked(std::string_view name) {
   return std::string(name);
 }
 
+// It may release the last reference to a database, which the peer thread must not do.
+std::size_t count_in_copies(const Manager& manager, RaftId node, std::chrono::nanoseconds min_age,
+                            database::Draining::Leftovers leftovers) {
+  std::size_t open = 0;
+  for (const std::shared_ptr<Database>& copy : manager.open_here())
+    if (store::Store* const store = copy->node().store_if_open())
+      open += store->transactions().count_via(node, min_age, leftovers);
+  return open;
+}
+
 }  // namespace
 
-Router::Router(Database& main, Manager& manager, const Monitor& monitor, http::Server& server, Rng& rng)
+Router::Router(Database& main, Manager& manager, const Monitor& monitor, http::Server& server, const Clock& clock,
+               Rng& rng)
     : main_(main), api_(main.api()), manager_(manager), monitor_(monitor),
       relay_(std::make_unique<relay::Relay>(
           relay::Relay::Peers{main.node().door(), main.node().view(), main.transport()}, server, rng,
           [this](std::uint64_t id, bool last_resort) {
             return copy_here(*manager_.published(), catalog::DatabaseId{id}, last_resort);
-          })) {}
+          })),
+      draining_(
+          main.node().view(), main.transport(), main.node().door(), clock, transport::CallType::DrainRelayed,
+          std::bind_front(count_in_copies, std::cref(manager)), [this] { return relay_receivers(); },
+          [this](std::function<void()> work) { relay_->thread(0).post(std::move(work)); }) {}
 
 Router::~Router() = default;
 
@@ -178,6 +194,15 @@ std::optional<std::vector<std::string>> Router::addresses_of(catalog::DatabaseId
   return out;
 }
 
+// Any node may lead a database whose requests were relayed to another.
+std::vector<std::string> Router::relay_receivers() const {
+  std::vector<std::string> addresses;
+  if (!has_relayed_) return addresses;
+  for (const replica::Member& member : main_.node().view().members())
+    if (member.node_id != main_.options().node_id) addresses.push_back(member.raft_addr);
+  return addresses;
+}
+
 relay::Destination Router::prepare_relay(http::Request& request, const std::string& name,
                                          catalog::DatabaseId id) const {
   // The other node does not know this node's addresses, and would take a page that was loaded here for a foreign one.
@@ -263,6 +288,7 @@ bool Router::pass_on(const std::string& name, const std::shared_ptr<http::Exchan
     exchange->bind(found.here);
     found.here->handle(exchange);
   } else {
+    has_relayed_ = true;
     relay_->send(exchange, prepare_relay(exchange->request, name, found.id));
   }
   return true;

@@ -8,9 +8,11 @@
 // Threads: net threads. Must outlive the HTTP server. wind_down() and stop() are those of relay::Relay.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <string>
 
+#include "database/draining.h"
 #include "hosting/manager.h"
 #include "hosting/monitor.h"
 
@@ -23,7 +25,7 @@ namespace rq::hosting {
 
 class Router final : public http::Service {
  public:
-  Router(Database& main, Manager& manager, const Monitor& monitor, http::Server& server, Rng& rng);
+  Router(Database& main, Manager& manager, const Monitor& monitor, http::Server& server, const Clock& clock, Rng& rng);
   ~Router() override;
   Router(const Router&) = delete;
   Router& operator=(const Router&) = delete;
@@ -32,6 +34,8 @@ class Router final : public http::Service {
   void handle(std::shared_ptr<http::Exchange> exchange) override;
   void reject(const std::shared_ptr<http::Exchange>& exchange, const Error& why) override;
 
+  // For the transactions of requests that this node has relayed.
+  [[nodiscard]] const database::Draining& draining() const { return draining_; }
   void wind_down();
   void stop();
 
@@ -56,6 +60,7 @@ class Router final : public http::Service {
   [[nodiscard]] std::optional<std::vector<std::string>> addresses_of(catalog::DatabaseId id) const;
   [[nodiscard]] relay::Destination prepare_relay(http::Request& request, const std::string& name,
                                                  catalog::DatabaseId id) const;
+  [[nodiscard]] std::vector<std::string> relay_receivers() const;
   void handle_in(const std::string& name, std::shared_ptr<http::Exchange> exchange);
   bool pass_on(const std::string& name, const std::shared_ptr<http::Exchange>& exchange);
   void respond_unavailable(http::Exchange& exchange, const std::string& name, const Result<>& refreshed,
@@ -66,6 +71,8 @@ class Router final : public http::Service {
   Manager& manager_;
   const Monitor& monitor_;
   const std::unique_ptr<relay::Relay> relay_;
+  std::atomic<bool> has_relayed_{false};
+  const database::Draining draining_;
 };
 
 }  // namespace rq::hosting

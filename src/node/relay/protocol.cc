@@ -30,7 +30,7 @@ void fill(wire::RequestHead& out, const http::Request& request) {
   out.set_uptime_ms(static_cast<std::uint64_t>(uptime().count()));
   if (!rare_headers) return;
   const auto& [if_none_match, range, wanted_headers, websocket_key, websocket_version, websocket_protocols,
-               libsql_namespace, relay_uptime] = *rare_headers;
+               libsql_namespace, relay_uptime, relay] = *rare_headers;
   wire::RareHeaders& rare = *out.mutable_rare();
   rare.set_if_none_match(if_none_match);
   rare.set_range(range);

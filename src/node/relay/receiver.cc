@@ -55,7 +55,7 @@ void Receiver::open(unsigned thread, wire::Call& call, const Responder& responde
                                                  });
   own.sessions.emplace(call.session(), session);
   if (!std::exchange(own.ticking, true)) net_threads_[thread].after(kTick, [this, thread] { tick(thread); });
-  session->open(*call.mutable_open(), responder);
+  session->open(*call.mutable_open(), RaftId{call.reader().raft_id()}, responder);
 }
 
 std::vector<std::shared_ptr<Session>> Receiver::sessions_of(unsigned thread) const {

@@ -4,9 +4,10 @@
 
 namespace rq::relay {
 
-void Session::open(wire::Open& call, Responder responder) {
+void Session::open(wire::Open& call, RaftId sender, Responder responder) {
   const auto exchange = std::make_shared<InnerExchange>(thread_, request_of(call.head()),
                                                         if_alive(weak_from_this(), &Session::take_response));
+  exchange->request.mutable_rare().relay = sender;
   exchange_ = exchange;
   exchange->bind(service_);
   reader_ = std::move(responder);

@@ -28,7 +28,7 @@ class Session final : public std::enable_shared_from_this<Session> {
       : service_(std::move(service)), thread_(thread), ended_(std::move(ended)) {}
 
   // The caller holds a reference during each of these.
-  void open(wire::Open& call, Responder responder);
+  void open(wire::Open& call, RaftId sender, Responder responder);
   void write(wire::Write& call, Responder responder);
   void read(Responder responder);
   void ping(const Responder& responder);

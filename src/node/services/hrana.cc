@@ -185,6 +185,7 @@ void Hrana::upgrade(http::Exchange& exchange) {
       .budget = sockets_,
       .version = protocol->version,
       .net_thread = exchange.net_thread,
+      .relay = exchange.request.rare().relay,
       .authenticate = [this, cross_site = around_->api.is_cross_site(exchange.request)](
                           const std::string& token, auto done) { authenticate(token, cross_site, std::move(done)); }};
   around_->api.accept_web_socket(exchange, {.subprotocol = std::string(protocol->name), .open = [context](auto socket) {
@@ -234,7 +235,8 @@ void Hrana::ask_as(const http::Call& call, const Path& path, pb::Request::Kind k
                        .gone = [exchange] { return exchange->client_gone(); },
                        .version = path.version,
                        .takes_pieces = path.form == Form::Cursor,
-                       .uptime = relay_uptime.count() != 0 ? relay_uptime : uptime()};
+                       .uptime = relay_uptime.count() != 0 ? relay_uptime : uptime(),
+                       .relay = exchange->request.rare().relay};
   service_->answer({.form = path.form, .body = std::move(exchange->request.body), .caller = std::move(caller)},
                    [this, exchange](hrana::Reply&& reply) { respond(exchange, std::move(reply)); });
 }
@@ -252,6 +254,7 @@ void Hrana::pass_on(RaftId node, const hrana::Question& question, std::function<
   message.set_body(question.body);
   message.set_fetches(true);
   message.set_uptime_ms(static_cast<std::uint64_t>(question.caller.uptime.count()));
+  message.set_relay(question.caller.relay.value);
   around_->node.transport().call(
       address, CallType::Hrana, message.SerializeAsString(),
       {.deadline = around_->clock.now() + hrana::kPatience, .canceled = question.caller.gone},
@@ -287,7 +290,8 @@ void Hrana::serve(pb::HranaRequest& message, const cluster::PeerDoor::Responder&
                                       .on_net_thread = on_net_thread,
                                       .gone = [responder] { return responder->canceled(); },
                                       .version = static_cast<int>(message.version()),
-                                      .uptime = std::chrono::milliseconds(message.uptime_ms())}};
+                                      .uptime = std::chrono::milliseconds(message.uptime_ms()),
+                                      .relay = RaftId{message.relay()}}};
   on_net_thread([this, question = std::move(question), responder, fetches = message.fetches()]() mutable {
     service_->answer_here(std::move(question), [this, responder, fetches](hrana::Reply&& reply) {
       reply_to_peer(responder, fetches, std::move(reply));

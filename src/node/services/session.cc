@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "base/go_text.h"
+#include "command/unit.h"
 #include "http/body_parser.h"
 #include "relay/retry_rules.h"
 #include "session/permission.h"
@@ -34,12 +35,32 @@ constexpr std::string_view kNoKeysYet =
     "/db/session does not accept Idempotency-Key until all nodes of the cluster are upgraded; use /db/request";
 constexpr std::string_view kKeyNeedsOneStatement =
     "/db/session accepts Idempotency-Key only for one statement outside of a transaction; use /db/request";
+constexpr std::string_view kNoReplay = "the database was replaced after the transaction began; nothing was executed";
 
 // What the client has chosen so that it can recover from a lost response.
 struct Recovery {
   std::optional<command::Ticket> transaction;
   std::optional<std::string> idempotency_key;
 };
+
+using Origin = session::State::Origin;
+
+Origin origin_of(const database::Node& node, const store::Store& store) {
+  const ledger::Registers registers = store.settings();
+  if (executor::apply_rules(registers) < executor::kCountedLoads) return {};
+  return {replica::history_of_cluster(node.view().cluster_id()), executor::load_count(registers)};
+}
+
+// pb::Session::load_count. For a token of another Raft group, it is one that no database has.
+std::optional<std::uint32_t> load_count_of(const Origin& token, const Origin& here) {
+  if (token.group == 0 || here.group == 0) return std::nullopt;
+  return token.group == here.group ? token.load_count : executor::kLoadCounts;
+}
+
+bool spans_replacement(const session::Outcome& outcome) {
+  if (outcome.failure) return outcome.failure->detail == command::kReplaced;
+  return !outcome.bytes && outcome.result.error && outcome.result.error->message == command::kReplaced;
+}
 
 // The statements of a request, with where each came from.
 struct Script {
@@ -140,9 +161,9 @@ void append_result(Rope& out, const session::Outcome& outcome) {
 class SessionCall : public std::enable_shared_from_this<SessionCall> {
  public:
   SessionCall(const Surroundings& around, const http::Call& call, pb::Request::Kind permission, session::State state,
-              Recovery recovery)
+              Recovery recovery, Origin origin)
       : around_(around), exchange_(call.exchange), parameters_(call.target.parameters), recovery_(std::move(recovery)),
-        first_ticket_(state.ticket), begun_(around.clock.now()),
+        first_ticket_(state.ticket), first_origin_(state.origin), origin_(origin), begun_(around.clock.now()),
         session_(around.node, client_of(call, permission), std::move(state)) {}
 
   void start() {
@@ -154,6 +175,9 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     session::State& state = session_.state();
     if (recovery_.idempotency_key && (script_.statements.size() != 1 || state.nesting.open()))
       return around_.api.respond_error(*exchange_, 400, kKeyNeedsOneStatement);
+    const bool begins_replay = parameters_.repeat && recovery_.transaction && !parameters_.close;
+    if (begins_replay && load_count_of(first_origin_, origin_).value_or(origin_.load_count) != origin_.load_count)
+      return around_.api.respond_error(*exchange_, 409, kNoReplay);
     // The client has not seen the response to its BEGIN, and the leader may not have seen the BEGIN yet.
     if (recovery_.transaction && parameters_.close && script_.statements.empty() && !state.nesting.open()) {
       state.ticket = recovery_.transaction->text();
@@ -170,8 +194,11 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
  private:
   [[nodiscard]] session::Client client_of(const http::Call& call, pb::Request::Kind permission) const {
     const unsigned thread = exchange_->net_thread;
+    const bool may_be_resent = parameters_.repeat || !first_ticket_.empty();
     return {.permission = permission,
-            .routing = {.timeout = parameters_.timeout, .credentials = call.credentials},
+            .routing = {.timeout = parameters_.timeout,
+                        .credentials = call.credentials,
+                        .relay = exchange_->request.rare().relay},
             .level = parameters_.level,
             .freshness = {parameters_.freshness, parameters_.freshness_strict},
             .min_index = parameters_.min_index,
@@ -179,6 +206,8 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
             .db_timeout = std::max(parameters_.db_timeout, std::chrono::nanoseconds(0)),
             .may_resend = true,
             .transaction_secret = recovery_.transaction ? recovery_.transaction->secret : "",
+            .replays = parameters_.repeat,
+            .load_count = may_be_resent ? load_count_of(first_origin_, origin_) : std::nullopt,
             .once_of = once_of(call),
             .net_thread = thread,
             .on_net_thread = [&server = around_.server,
@@ -226,6 +255,10 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
 
   void respond() {
     if (!report_.outcomes.empty()) {
+      if (parameters_.repeat && spans_replacement(report_.outcomes.front())) {
+        exchange_->effect = WriteEffect::Unknown;
+        return around_.api.respond_error(*exchange_, 409, command::kReplaced);
+      }
       const std::optional<Error>& failure = report_.outcomes.front().failure;
       if (const int status = failure ? refusal_status(*failure) : 0; status != 0) {
         exchange_->effect = failure->effect;
@@ -283,7 +316,9 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
   }
 
   void append_state(std::string& out) {
-    const session::State& state = session_.state();
+    session::State& state = session_.state();
+    // A transaction keeps its origin, because the client may already have sent its COMMIT.
+    if (state.ticket.empty() || state.ticket != first_ticket_) state.origin = origin_;
     out.append(R"(,"session":")").append(session::token_of(state)).append(R"(","transaction":)");
     if (state.aborted.empty()) {
       out += state.nesting.open() ? R"("open")" : R"("none")";
@@ -308,6 +343,7 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
   const http::Parameters parameters_;
   const Recovery recovery_;
   const std::string first_ticket_;
+  const Origin first_origin_, origin_;  // of the request's token, and of this node when the request arrived
   const SteadyTime begun_;
   session::Session session_;
   Script script_;
@@ -345,13 +381,14 @@ class SessionRoute final : public Part {
     }
     const Result<Recovery> read = read_recovery(call, *store);
     if (!read) return around.api.respond_error(*call.exchange, 400, read.error().text());
-    around.api.identify(call, [&around, call, recovery = *read](const http::May& may) {
-      call.exchange->on_net_thread([&around, call, recovery, permission = session::widest_kind(may)] {
-        Result<session::State> state = read_state(call.target.parameters);
-        if (!state) return around.api.respond_error(*call.exchange, 400, state.error().text());
-        std::make_shared<SessionCall>(around, call, permission, *std::move(state), recovery)->start();
-      });
-    });
+    around.api.identify(
+        call, [&around, call, recovery = *read, origin = origin_of(around.node, *store)](const http::May& may) {
+          call.exchange->on_net_thread([&around, call, recovery, origin, permission = session::widest_kind(may)] {
+            Result<session::State> state = read_state(call.target.parameters);
+            if (!state) return around.api.respond_error(*call.exchange, 400, state.error().text());
+            std::make_shared<SessionCall>(around, call, permission, *std::move(state), recovery, origin)->start();
+          });
+        });
   }
 
   std::optional<Surroundings> around_;

@@ -23,5 +23,8 @@ inline constexpr const char* kNeverDone = "the transaction was not committed: no
 inline constexpr const char* kWasCanceled = "the transaction was canceled and rolled back";  // Fate::NeverDone
 inline constexpr const char* kForgotten =
     "whether the transaction was committed is not known any more: it was asked too late";
+// Also for an idempotent request (pb::Session::load_count).
+inline constexpr const char* kReplaced =
+    "the database was replaced after the previous response, so the outcome of an earlier attempt is unknown";
 
 }  // namespace rq::command

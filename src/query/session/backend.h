@@ -29,6 +29,7 @@ struct Routing {
   std::int64_t retries = 0;
   bool redirect = false;  // don't forward: answer Errc::NotLeader with `redirect_to`
   Credentials credentials;
+  RaftId relay;  // the node without a copy that has passed the request to this one; 0: none
 };
 
 struct Freshness {

@@ -219,6 +219,10 @@ Session::Progress Session::send() {
   call->net_thread = client_.net_thread;
   call->transaction = {.ticket = step_.ticket, .counters = state_.counters};
   if (step_.mode == Mode::Begin) call->transaction.secret = std::exchange(unused_secret_, {});
+  pb::Session& session = *call->request.mutable_session();
+  session.set_replayable(!call->transaction.secret.empty());
+  session.set_replay(client_.replays);
+  if (client_.load_count) session.set_load_count(*client_.load_count);
   // A second VACUUM does no harm, and it cannot share a transaction with its record.
   if (client_.once_of && call->request.session().writes() && step_.mode == Mode::Autocommit &&
       rest().front().facts.verb != Verb::Vacuum)

@@ -43,6 +43,8 @@ struct Client {
   bool may_resend = false;
   bool ends_later = false;         // a later call for the same request ends the transaction
   std::string transaction_secret;  // SqlTransaction::secret of the first interactive transaction that is opened
+  bool replays = false;            // pb::Session::replay
+  std::optional<std::uint32_t> load_count;  // pb::Session::load_count
   // Makes a write outside of a transaction idempotent. May be null; only for a call with one statement.
   std::function<pb::Once(const pb::Request&)> once_of;
   unsigned net_thread = 0;

@@ -50,6 +50,8 @@ void State::end_transaction() {
 std::string token_of(const State& state) {
   pb::SessionToken token;
   save(state, token);
+  token.set_group(state.origin.group);
+  token.set_load_count(state.origin.load_count);
   const std::string bytes = token.SerializeAsString();
   return base64url(checksum(bytes) + bytes);
 }
@@ -60,7 +62,9 @@ std::optional<State> state_of(std::string_view token) {
   const std::string content = bytes->substr(kChecksumBytes);
   pb::SessionToken message;
   if (!bytes->starts_with(checksum(content)) || !message.ParseFromString(content)) return std::nullopt;
-  return load(message);
+  State state = load(message);
+  state.origin = {message.group(), message.load_count()};
+  return state;
 }
 
 }  // namespace rq::session

@@ -4,6 +4,7 @@
 // token) and continue on another node.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -21,6 +22,14 @@ struct Setting {
 };
 
 struct State {
+  // The data that a token was issued for. After a load, or in a database that was created again, the idempotency
+  // records no longer show what became of a request.
+  struct Origin {
+    std::uint32_t group = 0;       // identifies the Raft group; 0: not known
+    std::uint32_t load_count = 0;  // executor::load_count()
+    bool operator==(const Origin&) const = default;
+  };
+
   std::vector<Setting> settings;  // without query_only
   bool query_only = false;
   command::Counters counters;
@@ -32,6 +41,7 @@ struct State {
   // The last statement was a COMMIT that conflicted. The transaction has ended, but a ROLLBACK succeeds: in SQLite it
   // would still be open, and some clients rely on that.
   bool conflicted = false;
+  Origin origin;  // only in tokens: save() and load() omit it
 
   // `statement` is a Kind::Setting.
   void set(const Statement& statement);

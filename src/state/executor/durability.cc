@@ -2,6 +2,7 @@
 
 #include "base/log.h"
 #include "executor/image_digest.h"
+#include "executor/settings.h"
 #include "executor/sql_executor.h"
 #include "executor/staged_image.h"
 #include "ledger/effect.h"
@@ -214,6 +215,7 @@ Result<> SqlExecutor::run_load(Position& next, std::int64_t wall_ms) {
   if (*digest != load.digest())
     return fail(Errc::NotFound, path + " is not the file that entry " + std::to_string(next.index.value) + " loads");
   next.registers.last_insert_rowid = next.registers.changes = next.registers.total_changes = 0;
+  if (apply_rules(next.registers) >= kCountedLoads) count_load(next.registers);
   next.chain = ledger::chain_of_replacement(next, load.digest());
   if (journal_.on()) {
     journal_.open_record(next.index, wall_ms);

@@ -159,11 +159,15 @@ Result<bool> SqlExecutor::run_requests(const raft::Group& group, EntryRun& run) 
       outcome.error = once_refused_;
       continue;
     }
+    const pb::Request& request = proposals_[i]->request();
+    if (once && spans_load(request, position_.registers)) {
+      outcome.error = command::kReplaced;
+      continue;
+    }
     space_.in_request = space_.room.has_value();
     RQ_TRY(const bool whole, run_request(group, run, i));
     space_.in_request = false;
     if (!whole) return false;
-    const pb::Request& request = proposals_[i]->request();
     // A retry could not get the response, so the request must not take effect.
     if (once && stores_session(request, position_.registers) && once_->is_too_long(outcome)) {
       run.refused[static_cast<std::uint32_t>(i)] = {.code = command::kResultTooLarge, .message = kResponseNotStored};
@@ -224,6 +228,7 @@ Result<RequestRun::End> SqlExecutor::run_unit(const raft::Group& group, EntryRun
   command::Outcome& outcome = outcomes_[place];
   const pb::Request& request = proposals_[place]->request();
   const pb::Unit& unit = request.unit();
+  if (unit.replayable()) replayable_unit_at_.store(options_.clock->now(), std::memory_order_relaxed);
   if (unit.term() != group.term.value || !request.transaction() || unit.steps_size() != request.statements_size()) {
     const bool forgotten = unit.term() == 0 && once_ && !once_->reaches_back_to(Index{unit.since()});
     const bool canceled = unit.canceled() && apply_rules(position_.registers) >= kRecordedCancels;

@@ -146,6 +146,7 @@ class Executor : public raft::StateMachine {
   virtual void release_caches() = 0;        // between entries: frees cached pages and statements
   virtual Index durable_index() const = 0;  // the log may be cut up to here (less the trailing entries)
   virtual Status status() const = 0;
+  virtual SteadyTime replayable_unit_at() const = 0;  // when pb::Unit::replayable was last applied; never blocks
   // The last entry whose waiters have been given their results; it is set before the first of them runs. Any thread.
   virtual Index acknowledged_index() const = 0;
   // A sync of the database's files failed: what is read may be old, nothing is applied, and only another open goes on.

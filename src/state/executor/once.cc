@@ -220,6 +220,11 @@ bool stores_session(const pb::Request& request, const ledger::Registers& registe
   return request.has_session() && !request.has_unit() && apply_rules(registers) >= kIdempotentSessions;
 }
 
+bool spans_load(const pb::Request& request, const ledger::Registers& registers) {
+  return request.session().has_load_count() && apply_rules(registers) >= kCountedLoads &&
+         request.session().load_count() != load_count(registers);
+}
+
 bool OnceTable::is_too_long(const command::Outcome& outcome) const {
   for (std::size_t i = 0; outcome.failed != 0 && i < outcome.tallies.size(); ++i)
     if (outcome.tallies[i].too_long) return true;

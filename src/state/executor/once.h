@@ -35,6 +35,8 @@ namespace rq::executor {
 
 // Whether the record of this idempotent request has all that a session needs: error codes, row counts and counters.
 bool stores_session(const pb::Request& request, const ledger::Registers& registers);
+// Whether a load may have removed the record of an earlier attempt of this request.
+bool spans_load(const pb::Request& request, const ledger::Registers& registers);
 
 class OnceTable {
  public:

@@ -94,6 +94,8 @@ constexpr Switch kSwitches[] = {
 constexpr std::size_t kCaseSensitiveLikeAt = 5;
 static_assert(kSwitches[kCaseSensitiveLikeAt].name == kCaseSensitiveLike);
 constexpr std::uint64_t kSecureDeleteBit = 32;  // two bits: 0, 1, 2 (fast)
+constexpr std::uint64_t kLoadCountBit = 34, kLoadCountMask = std::uint64_t{kLoadCounts - 1} << kLoadCountBit;
+static_assert(kLoadCountMask < std::uint64_t{1} << ledger::kApplyRulesBit);
 // Eight bits: the level of the apply rules, less one.
 constexpr std::uint64_t kApplyRulesBit = ledger::kApplyRulesBit,
                         kApplyRulesMask = std::uint64_t{0xff} << kApplyRulesBit;
@@ -161,6 +163,15 @@ void set_apply_rules(Registers& registers, std::uint32_t level) {
 void set_captured(Registers& registers, bool on) {
   constexpr std::uint64_t kBit = std::uint64_t{1} << ledger::kCaptureBit;
   registers.settings = on ? registers.settings | kBit : registers.settings & ~kBit;
+}
+
+std::uint32_t load_count(const Registers& registers) {
+  return static_cast<std::uint32_t>((registers.settings & kLoadCountMask) >> kLoadCountBit);
+}
+
+void count_load(Registers& registers) {
+  const std::uint64_t count = (load_count(registers) + 1) % kLoadCounts;
+  registers.settings = (registers.settings & ~kLoadCountMask) | count << kLoadCountBit;
 }
 
 std::uint64_t quota(const Registers& registers) {

@@ -65,7 +65,8 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //   9: a VACUUM among other statements is deferred; pb::Request.keep_rowids; pb::Statement.packed_parameters.
 //  10: a stopped statement ends the user's transaction; a table rebuild must not change child rows (rebuild.h).
 //  11: a write that does not fit on the disks is stopped; idempotency records do not count toward the quota.
-//  12: hash and statistics functions; idempotent requests of sessions; pb::Unit.canceled; pb::SqlRequest.term.
+//  12: hash and statistics functions; idempotent requests of sessions; pb::Unit.canceled; pb::SqlRequest.term;
+//      loads are counted.
 inline constexpr std::uint32_t kNewestApplyRules = 12;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
@@ -97,6 +98,12 @@ inline constexpr std::uint32_t kHashesAndStatistics = 12;  // the first with the
 inline constexpr std::uint32_t kIdempotentSessions = 12;   // the first that stores the outcome of a session's request
 inline constexpr std::uint32_t kRecordedCancels = 12;      // the first that knows pb::Unit.canceled
 inline constexpr std::uint32_t kWritesBoundToTerm = 12;    // the first whose leaders all honor pb::SqlRequest.term
+inline constexpr std::uint32_t kCountedLoads = 12;         // the first with load_count()
+
+// How often an image has replaced the database, as by a load or a rewind, modulo kLoadCounts.
+inline constexpr std::uint32_t kLoadCounts = 64;
+std::uint32_t load_count(const ledger::Registers& registers);
+void count_load(ledger::Registers& registers);
 
 // The size in bytes beyond which the database does not grow; 0: no limit. Only pb::Proposal.quota changes it. It is
 // independent of PRAGMA max_page_count, and the lower of the two limits applies.

@@ -84,6 +84,7 @@ class SqlExecutor final : public Executor {
   Index durable_index() const override;
   Status status() const override;
   bool stopped() const override { return stopped_; }
+  SteadyTime replayable_unit_at() const override { return replayable_unit_at_.load(std::memory_order_relaxed); }
   std::optional<Poison> poisoned() const override;
   void allow_skip(Index poison) override { skips_.insert(poison); }
   journal::Journal& journal() override { return journal_; }
@@ -196,6 +197,7 @@ class SqlExecutor final : public Executor {
   std::atomic<std::uint64_t> poison_index_{0};
   std::atomic<std::uint32_t> poison_attempts_{0};
   std::atomic<std::uint64_t> checkpoints_{0}, commits_{0}, units_refused_{0};
+  std::atomic<SteadyTime> replayable_unit_at_{SteadyTime::min()};
   Position position_;
   SteadyTime next_pass_{}, drain_again_{};
   std::chrono::milliseconds pass_gap_{0};

@@ -195,6 +195,9 @@ class Store {
   }
   // First lets the open transactions finish (Transactions::drain()). `timeout` begins after that.
   void transfer_leadership(RaftId to, std::chrono::nanoseconds timeout, replica::ConfDone done);
+  // Before this node replaces a leader that has failed. If drivers have recently committed transactions, the one that
+  // held the write lock gets this time to take it again before anything else is written.
+  void expect_replay(std::chrono::nanoseconds time);
   // Only for `database` and hosting::Database, which connect the Raft member to its group; tools/tidy.py checks this.
   replica::Replica& replica() { return *replica_; }
   const replica::Replica& replica() const { return *replica_; }

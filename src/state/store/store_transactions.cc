@@ -15,6 +15,11 @@ void Store::transfer_leadership(RaftId to, std::chrono::nanoseconds timeout, rep
   });
 }
 
+void Store::expect_replay(std::chrono::nanoseconds time) {
+  constexpr auto kRecently = std::chrono::seconds(10);
+  if (clock_.now() < executor_->replayable_unit_at() + kRecently) gate_.reserve(time);
+}
+
 void Store::open_transactions() {
   const auto propose = [this](const pb::Request& request, SteadyTime begun,
                               std::shared_ptr<executor::SqlWaiter> waiter) {

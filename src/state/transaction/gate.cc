@@ -2,6 +2,7 @@
 //   1. kTaken is set exactly while `holder` is.
 //   2. What the holder holds meets no write under way that entered after hold() was called.
 //   3. Nobody is held back, and no transaction waits for the turn, while nobody has it.
+//   4. While `reserved_until` is set, the holder is a party without a Turn.
 #include "transaction/gate.h"
 
 #include <algorithm>
@@ -61,6 +62,7 @@ struct Gate::State {
   std::unordered_map<std::uint64_t, Party> parties;
   std::uint64_t holder = 0;  // 0: nobody has the turn
   SteadyTime held_since;
+  std::optional<SteadyTime> reserved_until;
   std::deque<std::uint64_t> queue;
   std::deque<HeldBack> held_back;
 
@@ -125,6 +127,7 @@ struct Gate::State {
     SteadyTime next = SteadyTime::max();
     if (const auto first = first_to_expire(); first != queue.end()) next = parties.at(*first).until;
     if (holder == 0) return next;
+    if (reserved_until) return std::min(next, *reserved_until);
     const Party& party = parties.at(holder);
     if (party.at == Party::At::Has && anybody_waits()) next = std::min(next, held_since + limits.turn);
     if (party.hold && !open.empty()) next = std::min(next, clock.now() + kLookAgain);
@@ -155,6 +158,10 @@ struct Gate::State {
   void end_overdue(Gate& gate, Calls& calls);
   void lose(Gate& gate, const Error& why, Calls& calls);
   void pass_on(Gate& gate, Calls& calls);
+  void give_turn(std::uint64_t id, Calls& calls);
+  void end_reservation() {
+    if (std::exchange(reserved_until, std::nullopt)) parties.erase(holder);
+  }
 };
 
 // The holder's question is answered when nothing is under way to what it holds.
@@ -180,6 +187,7 @@ void Gate::State::settle_hold(std::uint64_t counted, Calls& calls) {
 // First the holder: those who have waited as long as its turn may have theirs now.
 void Gate::State::end_overdue(Gate& gate, Calls& calls) {
   const SteadyTime now = clock.now();
+  if (reserved_until && now >= *reserved_until) pass_on(gate, calls);
   if (holder != 0 && anybody_waits() && parties.at(holder).at == Party::At::Has &&
       (now - held_since >= limits.turn || held_back.size() > limits.held_back_max)) {
     ++stats.turns_lost;
@@ -212,6 +220,7 @@ void Gate::State::lose(Gate& gate, const Error& why, Calls& calls) {
 
 // The turn is over: first the writes that it held back, then the next transaction.
 void Gate::State::pass_on(Gate& gate, Calls& calls) {
+  end_reservation();
   holder = 0;
   for (HeldBack& one : held_back) {
     doubt(one.written, one.compiled);
@@ -223,8 +232,12 @@ void Gate::State::pass_on(Gate& gate, Calls& calls) {
     gate.counted_.fetch_and(~kTaken);
     return;
   }
-  holder = queue.front();
+  give_turn(queue.front(), calls);
   queue.pop_front();
+}
+
+void Gate::State::give_turn(std::uint64_t id, Calls& calls) {
+  holder = id;
   held_since = clock.now();
   ++stats.turns;
   Party& party = parties.at(holder);
@@ -332,6 +345,17 @@ void Gate::end_all(const Error& why) {
   });
 }
 
+void Gate::reserve(std::chrono::nanoseconds time) {
+  with_state([&](State& state, Calls&) {
+    if (state.holder != 0) return;
+    counted_.fetch_or(kTaken);
+    state.holder = ++state.newest_id;
+    state.parties[state.holder] = {.at = Party::At::Has, .held = sql::TableUse::everything()};
+    state.held_since = state.clock.now();
+    state.reserved_until = state.held_since + time;
+  });
+}
+
 SteadyTime Gate::next_deadline() const {
   const std::lock_guard lock(state_->mutex);
   return state_->next_deadline();
@@ -386,6 +410,9 @@ Gate::Turn::~Turn() {
 
 void Gate::Turn::take(std::function<void(const Result<>&)> told) { queue_up(Place::Last, std::move(told)); }
 void Gate::Turn::take_next(std::function<void(const Result<>&)> told) { queue_up(Place::First, std::move(told)); }
+void Gate::Turn::take_reserved(std::function<void(const Result<>&)> told) {
+  queue_up(Place::Reserved, std::move(told));
+}
 
 void Gate::Turn::queue_up(Place place, std::function<void(const Result<>&)> told) {
   gate_.with_state([&](State& state, Calls& calls) {
@@ -393,6 +420,11 @@ void Gate::Turn::queue_up(Place place, std::function<void(const Result<>&)> told
     RQ_ASSERT(party.at == Party::At::Idle);
     party.at = Party::At::Waits;
     party.taken = std::move(told);
+    if (place == Place::Reserved && state.reserved_until) {
+      state.end_reservation();
+      party.held.used.add_all();
+      return state.give_turn(id_, calls);
+    }
     party.until = place == Place::First ? SteadyTime::max() : state.clock.now() + state.limits.wait;
     state.queue.insert(place == Place::First ? state.queue.begin() : state.queue.end(), id_);
     if (state.holder != 0) return state.end_overdue(gate_, calls);

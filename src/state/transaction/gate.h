@@ -109,6 +109,9 @@ class Gate {
   // `lost`: the turn ended before end() or commit(); never called while the transaction only waits for it. May be null.
   std::shared_ptr<Turn> turn(std::function<void(const Error&)> lost);
   void end_all(const Error& why);
+  // Keeps the turn and all tables for the first Turn::take_reserved(), for this time at most. Does nothing if somebody
+  // has the turn.
+  void reserve(std::chrono::nanoseconds time);
 
   // ---- time
   SteadyTime next_deadline() const;  // max: nothing waits for a time
@@ -150,6 +153,8 @@ class Gate::Turn {
   // The same for the committer of concurrent transactions: it goes before the transactions that wait, and waits without
   // a limit. It ends one turn before it asks for the next, so the two kinds alternate.
   void take_next(std::function<void(const Result<>&)> told);
+  // As take(), but if the turn is reserved it gets it at once. The writes that were held back then wait for its end.
+  void take_reserved(std::function<void(const Result<>&)> told);
   // From now on nobody changes `uses` (and what was held before). Told when the writes to them that were under way are
   // applied: whether the view of that mark shows them as they are. The third Move of a view holds all tables, so that
   // it is the last. Errc::Timeout: the turn is lost, what was done in it is to be forgotten.
@@ -162,7 +167,7 @@ class Gate::Turn {
  private:
   friend class Gate;
   Turn(Gate& gate, std::uint64_t id) : gate_(gate), id_(id) {}
-  enum class Place : std::uint8_t { First, Last };
+  enum class Place : std::uint8_t { First, Last, Reserved };
   void queue_up(Place place, std::function<void(const Result<>&)> told);
   Gate& gate_;
   const std::uint64_t id_;

@@ -97,6 +97,41 @@ TEST_F(GateTest, WritesAreOnlyCountedWhileNobodyHasTheTurn) {
   EXPECT_TRUE(gate_.enter());
 }
 
+TEST_F(GateTest, AReservedTurnGoesBeforeAllWhoWaitedForIt) {
+  gate_.reserve(milliseconds(500));
+  EXPECT_FALSE(gate_.enter());
+  write("a", writes("a"));
+  Transaction early(gate_), replay(gate_), second_replay(gate_);
+  early.take();
+  replay.turn->take_reserved(replay.note_taken());
+  second_replay.turn->take_reserved(second_replay.note_taken());
+  write("b", writes("b"));
+  pass_time(seconds(1));
+  EXPECT_EQ(replay.taken, "yes");
+  EXPECT_EQ(early.taken + second_replay.taken + order_, "");
+  replay.turn->end();
+  EXPECT_EQ(order_, "a b ");
+  EXPECT_EQ(early.taken + second_replay.taken, "yes");
+  early.turn->end();
+  EXPECT_EQ(second_replay.taken, "yes");
+}
+
+TEST_F(GateTest, AReservationEndsWithItsTimeOrTheLeadership) {
+  gate_.reserve(milliseconds(500));
+  EXPECT_EQ(gate_.next_deadline(), clock_.now_ + milliseconds(500));
+  EXPECT_EQ(sooner_, 1);
+  write("a", writes("a"));
+  pass_time(milliseconds(499));
+  EXPECT_EQ(order_, "");
+  pass_time(milliseconds(1));
+  EXPECT_EQ(order_, "a ");
+  gate_.reserve(milliseconds(500));
+  write("b", writes("b"));
+  gate_.end_all({Errc::NotLeader, {}});
+  EXPECT_EQ(order_, "a b ");
+  EXPECT_TRUE(gate_.enter());
+}
+
 TEST_F(GateTest, AViewIsPinnedOnlyWhenWhatWasUnderWayIsApplied) {
   auto counted = gate_.enter();
   Transaction transaction(gate_);

@@ -171,7 +171,7 @@ OpenTransaction::OpenTransaction(const TransactionGround& ground, const Transact
                                  std::function<void(const std::optional<Error>&)> over)
     : ground_(ground), key_(first.ticket.key(first.user)), user_(first.user), opened_(first.begun),
       leadership_timeout_(first.leadership_timeout), told_over_(std::move(over)), begun_with_(first.counters),
-      begun_anew_(opened_.time_since_epoch().count()),
+      replayable_(first.request.session().replayable()), begun_anew_(opened_.time_since_epoch().count()),
       kind_(first.opens == Opens::Immediate && asks_for_concurrent(first.request) ? Opens::Concurrent : first.opens),
       counters_(first.counters) {}
 
@@ -242,6 +242,7 @@ void OpenTransaction::run(std::shared_ptr<TransactionCall> call) {
     return call->finished(fail(without_effect(*std::move(refusal))));
   }
   via_ = call->via;
+  relay_ = call->relay;
   outcome_ = {};
   at_ = 0;
   view_is_old_ = static_cast<bool>(view_);
@@ -551,10 +552,11 @@ bool OpenTransaction::take_turn() {
   }
   turn_ = new_turn();
   return wait(&OpenTransaction::turn_taken, [this] {
-    turn_->take([self = shared_from_this()](const Result<>& taken) {
+    auto told = [self = shared_from_this()](const Result<>& taken) {
       self->asked_ = taken;
       self->answered();
-    });
+    };
+    call_->request.session().replay() ? turn_->take_reserved(std::move(told)) : turn_->take(std::move(told));
   });
 }
 
@@ -715,6 +717,7 @@ bool OpenTransaction::commit() {
   Result<Gate::Pass> pass = turn_->commit();
   if (!pass) return give_up({Errc::TransactionTimeout, pass.error().detail});
   pb::Request unit = view_->unit(term_, key_);
+  unit.mutable_unit()->set_replayable(replayable_);
   {
     const std::lock_guard lock(mutex_);
     committing_ = !over_;

@@ -64,6 +64,7 @@ class TransactionCall {
   bool asks = false;
   bool reads_here = false;  // short statements may run on the thread that calls run()
   RaftId via;               // the member that the client has sent it to; 0: unknown
+  RaftId relay;             // the node without a copy that has passed it to `via`; 0: none
   std::string user;
   std::function<bool()> revoked;  // true once the caller has lost the access that this request needs; may be null
   SteadyTime begun;
@@ -146,7 +147,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
     return SteadyTime(SteadyTime::duration(begun_anew_.load(std::memory_order_relaxed))) + ground_.limits.total;
   }
   bool reads() const { return reads_.load(std::memory_order_relaxed); }  // holds a state of the database fast
-  RaftId via() const { return via_.load(std::memory_order_relaxed); }  // of its last request
+  bool came_through(RaftId node) const { return via_.load() == node || relay_.load() == node; }  // its last request
   bool has_turn() const { return has_turn_.load(std::memory_order_relaxed); }
 
  private:
@@ -221,6 +222,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   const std::chrono::nanoseconds leadership_timeout_;
   std::function<void(const std::optional<Error>&)> told_over_;
   const command::Counters begun_with_;
+  const bool replayable_;
 
   // Whether this node led at a moment since the transaction began.
   enum class Leadership : std::uint8_t { Open, Asked, Awaited, Known };
@@ -237,7 +239,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
 
   std::atomic<bool> over_now_{false};  // over_ is set: for those who hold no lock
   std::atomic<bool> reads_{false}, has_turn_{false};
-  std::atomic<RaftId> via_;
+  std::atomic<RaftId> via_, relay_;
   std::atomic<SteadyTime::rep> begun_anew_;  // with each piece of rows
 
   // Of whoever is on it.

@@ -7,6 +7,7 @@
 
 #include "base/memory_budget.h"
 #include "command/unit.h"
+#include "executor/once.h"
 #include "sql/result_writer.h"
 #include "sql/statement_facts.h"
 
@@ -26,6 +27,9 @@ constexpr std::string_view kAnswerLost =
 
 constexpr std::string_view kRolledBack = "the transaction was rolled back by another request";
 
+constexpr std::string_view kDatabaseReplaced =
+    "the transaction has ended, and its database was replaced; this request was not executed";
+
 void refuse(TransactionCall& call, Error why) { call.finished(fail(without_effect(std::move(why)))); }
 
 // The response to a COMMIT or ROLLBACK that did not have to run.
@@ -38,18 +42,23 @@ void acknowledge(TransactionCall& call, sql::EncoderChoice encoders, std::uint64
 // What became of a transaction, asked in the log.
 class Question final : public executor::SqlWaiter {
  public:
-  Question(std::shared_ptr<TransactionCall> call, sql::EncoderChoice encoders)
-      : call_(std::move(call)), encoders_(encoders) {}
+  Question(std::shared_ptr<TransactionCall> call, const Transactions::Surroundings& around)
+      : call_(std::move(call)), around_(around) {}
   void applied(command::Outcome&& outcome) override {
     const command::Fate fate = command::fate_of(outcome);
     const bool asked = call_->asks || is_commit(call_->request);
     if (fate == command::Fate::Forgotten) return call_->finished(fail(Errc::TransactionLost, outcome.error));
+    if (fate != command::Fate::Done && executor::spans_load(call_->request, around_.settings())) {
+      if (!asked && !has_commit(call_->request))
+        return refuse(*call_, command::rolled_back(Cause::Unspecified, std::string(kDatabaseReplaced)));
+      return call_->finished(fail(Errc::TransactionLost, command::kReplaced));
+    }
     if (fate != command::Fate::Done) {
       Error why = never_done(outcome);
       if (!asked && why.cause != Cause::Canceled) why.detail = kUnknown;
       return refuse(*call_, std::move(why));
     }
-    if (asked) return acknowledge(*call_, encoders_, outcome.raft_index);
+    if (asked) return acknowledge(*call_, around_.encoders, outcome.raft_index);
     call_->finished(fail({Errc::TransactionLost,
                           "done at index " + std::to_string(outcome.raft_index) +
                               "; the transaction had already been committed, and this request was not executed",
@@ -59,7 +68,7 @@ class Question final : public executor::SqlWaiter {
 
  private:
   const std::shared_ptr<TransactionCall> call_;
-  const sql::EncoderChoice encoders_;
+  const Transactions::Surroundings& around_;
 };
 
 }  // namespace
@@ -150,7 +159,7 @@ void Transactions::ask(std::shared_ptr<TransactionCall> call, const std::string&
   const Index since = call->ticket.since;
   const SteadyTime begun = call->begun;
   around_.propose(executor::PrivateView::question(key, since), begun,
-                  std::make_shared<Question>(std::move(call), around_.encoders));
+                  std::make_shared<Question>(std::move(call), around_));
 }
 
 void Transactions::open(const std::shared_ptr<TransactionCall>& call, const std::string& key) {
@@ -249,7 +258,7 @@ std::size_t Transactions::count_via(RaftId member, std::chrono::nanoseconds min_
   {
     const std::lock_guard lock(mutex_);
     for (const auto& [key, transaction] : open_)
-      if (transaction->via() == member && transaction->opened() <= opened_by) found.push_back(transaction);
+      if (transaction->came_through(member) && transaction->opened() <= opened_by) found.push_back(transaction);
   }
   if (leftovers == Leftovers::RollBack)
     for (const auto& transaction : found)

@@ -15,6 +15,8 @@ import rqlitepp.Failure.Kind;
  */
 final class Session {
     private static final Duration CLEANUP_TIME = Duration.ofSeconds(2);
+    /** Marks a resend or a replay. */
+    private static final String REPEAT = "&repeat";
 
     private final Settings settings;
     private final Cluster cluster;
@@ -35,7 +37,8 @@ final class Session {
     void check(Patience patience) throws Failure {
         while (true) {
             try {
-                request(patience, "", "", "", null);
+                Reply reply = request(patience, "", "", "", null);
+                token = token.isEmpty() ? reply.token() : token; // it binds even the first statement to this database
                 return;
             } catch (Failure e) {
                 waitIfLost(patience, e);
@@ -95,7 +98,7 @@ final class Session {
         try {
             while (reply == null) {
                 try {
-                    reply = request(patience, body, token, "", key);
+                    reply = request(patience, body, token, inDoubt ? REPEAT : "", key);
                 } catch (Failure e) {
                     inDoubt |= e.kind == Kind.LOST && !sql.onlyReads();
                     waitIfLost(patience, e);
@@ -178,7 +181,7 @@ final class Session {
             while (true) {
                 Reply reply;
                 try {
-                    reply = request(patience, body, token, "", null);
+                    reply = request(patience, body, token, inDoubt ? REPEAT : "", null);
                 } catch (Failure e) {
                     inDoubt |= e.kind == Kind.LOST;
                     waitIfLost(patience, e);
@@ -301,7 +304,7 @@ final class Session {
             for (Transaction.Step step : transaction.history) {
                 Reply reply;
                 try {
-                    reply = request(patience, step.body(), token, query, null);
+                    reply = request(patience, step.body(), token, query + REPEAT, null);
                 } catch (Failure e) {
                     if (e.kind != Kind.LOST) {
                         throw e.kind == Kind.GAVE_UP ? e : Failure.aborted(cause,
