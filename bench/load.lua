@@ -1,11 +1,12 @@
 -- What wrk sends: the lines of a file in turn, each PATH, a tab, and the body to POST (none: GET). At the end a line of
 -- JSON with what bench/load.py wants to know.
 function init(args)
-  local requests, next_one = {}, 0
+  local requests, next_one, headers = {}, 0, {["Content-Type"] = "application/json"}
+  for name, value in pairs(wrk.headers) do headers[name] = value end
   for line in io.lines(args[1]) do
     local path, body = line:match("^([^\t]*)\t(.*)$")
     requests[#requests + 1] = body == "" and wrk.format("GET", path)
-      or wrk.format("POST", path, {["Content-Type"] = "application/json"}, body)
+      or wrk.format("POST", path, headers, body)
   end
   request = function()
     next_one = next_one % #requests + 1

@@ -54,7 +54,8 @@ def wrk(*requests: tuple[str, str]) -> Load:
             f.writelines("%s\t%s\n" % request for request in requests)
             f.flush()
             command = ["wrk", "-t1", "-c%d" % connections, "-d%ds" % seconds, "--timeout", "60s", "-s", script]
-            command += ["http://127.0.0.1:%d" % node.http, "--", f.name]
+            command += ["--header=%s: %s" % header for header in node.headers.items()]
+            command += ["%s://127.0.0.1:%d" % ("https" if node.security else "http", node.http), "--", f.name]
             done = subprocess.run(command, capture_output=True, text=True, check=True)
         told = json.loads(done.stdout.strip().rsplit("\n", 1)[-1])
         if told["refused"] or told["broken"] or not told["requests"]:

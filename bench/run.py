@@ -20,12 +20,13 @@ from databases import DATABASES
 from history import HISTORY
 from large import LARGE
 from load import Outcome
+from paths import PATHS
 from postgres_rows import POSTGRES
 from rows import ROWS, Row
 from servers import BIN, TOP
 from stand import Stand, sqlite_rates, sync_ms
 
-DEFAULT = ROWS + POSTGRES
+DEFAULT = ROWS + PATHS + POSTGRES
 ALL = DEFAULT + DATABASES + HISTORY + LARGE
 FLOORS = os.path.join(TOP, "tests/perf/floors.txt")
 

@@ -13,6 +13,8 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from security import Security
+
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BIN = os.path.join(TOP, "build/release/bin")
 TICKS = os.sysconf("SC_CLK_TCK")
@@ -50,8 +52,10 @@ def wait_until_idle(cpu_seconds: Callable[[], float]) -> None:
 
 
 class Node:
-    def __init__(self, binary: str, folder: str, *flags: str) -> None:
-        self.binary, self.folder, self.flags = binary, folder, flags
+    def __init__(self, binary: str, folder: str, *flags: str, security: Security | None = None) -> None:
+        self.binary, self.folder, self.security = binary, folder, security
+        self.flags = (*flags, *security.flags()) if security else flags
+        self.headers = {"Authorization": security.authorization} if security else {}
         self.http, self.raft = free_port(), free_port()
         self.process: subprocess.Popen[bytes] | None = None
 
@@ -81,8 +85,11 @@ class Node:
 
     def ask(self, method: str, path: str, body: str | None = None, seconds: float = 600) -> tuple[int, bytes]:
         connection = http.client.HTTPConnection("127.0.0.1", self.http, timeout=seconds)
+        if self.security:
+            context = self.security.context
+            connection = http.client.HTTPSConnection("127.0.0.1", self.http, timeout=seconds, context=context)
         try:
-            connection.request(method, path, body, {"Content-Type": "application/json"} if body else {})
+            connection.request(method, path, body, self.headers | ({"Content-Type": "application/json"} if body else {}))
             answer = connection.getresponse()
             return answer.status, answer.read()
         finally:
@@ -130,10 +137,11 @@ class Node:
 class Cluster:
     """Nodes that replicate to each other; the first one leads."""
 
-    def __init__(self, binary: str, folder: str, size: int = 1, *flags: str) -> None:
+    def __init__(self, binary: str, folder: str, size: int = 1, *flags: str, secure: bool = False) -> None:
         os.makedirs(folder)
         self.folder = folder
-        self.nodes = [Node(binary, os.path.join(folder, "n%d" % i), *flags) for i in range(size)]
+        security = Security(folder) if secure else None
+        self.nodes = [Node(binary, os.path.join(folder, "n%d" % i), *flags, security=security) for i in range(size)]
         self.leader, self.follower = self.nodes[0], self.nodes[-1]
         self.leader.start()
         for node in self.nodes[1:]:

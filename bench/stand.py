@@ -14,6 +14,9 @@ KINDS: dict[str, tuple[int, list[str]]] = {
     "capture": (1, ["-watch"]),
     "three": (3, []),
     "compared": (3, []),
+    "paths": (3, []),
+    "spread": (3, []),
+    "secure": (3, []),
 }
 BARE = wrk(("/readyz?noleader", ""))  # the HTTP server with next to nothing behind it
 
@@ -34,7 +37,7 @@ class Stand:
     def cluster(self, kind: str) -> Cluster:
         if kind not in self.clusters:
             size, flags = KINDS[kind]
-            made = self.clusters[kind] = Cluster(self.binary, self.new_folder(), size, *flags)
+            made = self.clusters[kind] = Cluster(self.binary, self.new_folder(), size, *flags, secure=kind == "secure")
             made.leader.sql(
                 "CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT)",
                 "WITH r(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM r LIMIT 1000) "
