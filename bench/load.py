@@ -109,12 +109,16 @@ def children_seconds() -> float:
 
 
 def measured(load: Load, cluster: Cluster, node: Node, connections: int, seconds: int) -> Outcome:
-    """The load, with what it cost the nodes, the load generator, and how still the machine stood."""
+    return with_costs(lambda: load(node, connections, seconds), cluster.cpu_seconds)
+
+
+def with_costs(run: Callable[[], Outcome], cpu_seconds: Callable[[], float]) -> Outcome:
+    """The load, with what it cost the servers, the load generator, and how still the machine stood."""
     with watch_stalls() as stalls:
-        cpu, client, begun = cluster.cpu_seconds(), children_seconds(), time.monotonic()
-        outcome = load(node, connections, seconds)
+        cpu, client, begun = cpu_seconds(), children_seconds(), time.monotonic()
+        outcome = run()
         took = time.monotonic() - begun
-        outcome.cpu_us = (cluster.cpu_seconds() - cpu) * 1e6 / (outcome.requests or max(1.0, outcome.value * took))
+        outcome.cpu_us = (cpu_seconds() - cpu) * 1e6 / (outcome.requests or max(1.0, outcome.value * took))
         outcome.client = (children_seconds() - client) / took
     outcome.still_ms = stalls.ms / took
     return outcome

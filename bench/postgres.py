@@ -20,6 +20,7 @@ import tempfile
 import time
 
 from load import WARMUP_SECONDS, Outcome, children_seconds, watch_stalls
+from security import Security
 from servers import TICKS, TOP, free_port, wait_for, wait_until_idle
 
 PROGRAMS = "usr/lib/postgresql/15/bin"
@@ -42,8 +43,8 @@ jit = off
 class Postgres:
     """Call stop() even if start() fails. The servers run as `nobody` if the caller is root."""
 
-    def __init__(self, folder: str) -> None:
-        self.folder = folder
+    def __init__(self, folder: str, tls: bool = False) -> None:
+        self.folder, self.tls = folder, tls
         self.programs = os.path.join("/", PROGRAMS)
         self.account = pwd.getpwnam("nobody") if os.geteuid() == 0 else None
         self.servers: dict[int, subprocess.Popen[bytes]] = {}  # by port; the primary is first
@@ -64,12 +65,22 @@ class Postgres:
             file.write(password)
         self.run("initdb", "--no-sync", "--no-locale", "-U", "postgres", "-A", "md5", "--pwfile=password", "primary")
         with open(os.path.join(self.folder, "primary/postgresql.conf"), "a") as file:
-            file.write(SETTINGS)
+            file.write(SETTINGS + (self._tls_settings() if self.tls else ""))
         self._start_server("primary", self.port)
         for name in STANDBYS:
             self.run("pg_basebackup", "--no-sync", "--checkpoint=fast", "-R", "-C", "--slot", name, "-D", name)
             self._start_server(name, free_port())
         wait_for(lambda: self._count_standbys("true") == len(STANDBYS), "for the synchronous standbys")
+
+    def _tls_settings(self) -> str:
+        """The standbys prefer TLS, so they use it too."""
+        security = Security(self.folder)
+        shutil.chown(security.key, os.stat(self.folder).st_uid)
+        return f"ssl = on\nssl_cert_file = '{security.certificate}'\nssl_key_file = '{security.key}'\n"
+
+    def url(self) -> str:
+        mode = "require" if self.tls else "disable"
+        return f"postgres://postgres:{self.environment['PGPASSWORD']}@127.0.0.1:{self.port}/postgres?sslmode={mode}"
 
     def _prepare_folder(self) -> None:
         os.mkdir(self.folder, 0o700)

@@ -17,6 +17,7 @@ from dataclasses import asdict
 
 import report
 from databases import DATABASES
+from drivers import DRIVERS
 from history import HISTORY
 from large import LARGE
 from load import Outcome
@@ -26,7 +27,7 @@ from rows import ROWS, Row
 from servers import BIN, TOP
 from stand import Stand, sqlite_rates, sync_ms
 
-DEFAULT = ROWS + PATHS + POSTGRES
+DEFAULT = ROWS + PATHS + POSTGRES + DRIVERS
 ALL = DEFAULT + DATABASES + HISTORY + LARGE
 FLOORS = os.path.join(TOP, "tests/perf/floors.txt")
 

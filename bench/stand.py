@@ -17,6 +17,7 @@ KINDS: dict[str, tuple[int, list[str]]] = {
     "paths": (3, []),
     "spread": (3, []),
     "secure": (3, []),
+    "compared-secure": (3, []),
 }
 BARE = wrk(("/readyz?noleader", ""))  # the HTTP server with next to nothing behind it
 
@@ -28,7 +29,7 @@ class Stand:
         self.clusters: dict[str, Cluster] = {}
         self.bare: dict[tuple[Node, int], tuple[float, float]] = {}
         self.number = 0
-        self._postgres: Postgres | None = None
+        self._postgres: dict[bool, Postgres] = {}  # by whether it has TLS
 
     def new_folder(self) -> str:
         self.number += 1
@@ -37,7 +38,7 @@ class Stand:
     def cluster(self, kind: str) -> Cluster:
         if kind not in self.clusters:
             size, flags = KINDS[kind]
-            made = self.clusters[kind] = Cluster(self.binary, self.new_folder(), size, *flags, secure=kind == "secure")
+            made = self.clusters[kind] = Cluster(self.binary, self.new_folder(), size, *flags, secure=kind.endswith("secure"))
             made.leader.sql(
                 "CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT)",
                 "WITH r(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM r LIMIT 1000) "
@@ -45,13 +46,13 @@ class Stand:
             )
         return self.clusters[kind]
 
-    def postgres(self) -> Postgres:
-        if self._postgres is None:
+    def postgres(self, tls: bool = False) -> Postgres:
+        if tls not in self._postgres:
             for folder in (os.path.dirname(self.folder), self.folder):
                 os.chmod(folder, 0o711)  # PostgreSQL may run as another user
-            self._postgres = Postgres(self.new_folder())
-            self._postgres.start()
-        return self._postgres
+            self._postgres[tls] = Postgres(self.new_folder(), tls)
+            self._postgres[tls].start()
+        return self._postgres[tls]
 
     def bare_rate(self, node: Node, connections: int) -> float:
         """Of a handler that does nothing, on that node, at most ten seconds ago."""
@@ -72,8 +73,8 @@ class Stand:
         return outcome
 
     def stop(self) -> None:
-        if self._postgres:
-            self._postgres.stop()
+        for postgres in self._postgres.values():
+            postgres.stop()
         for cluster in self.clusters.values():
             cluster.stop()
 

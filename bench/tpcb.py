@@ -3,9 +3,10 @@
 import json
 import os
 import subprocess
-from typing import NamedTuple
+from collections.abc import Callable
+from typing import Any, NamedTuple
 
-from load import WARMUP_SECONDS, Outcome, measured
+from load import WARMUP_SECONDS, Outcome, with_costs
 from postgres import Postgres
 from servers import BIN, Cluster, Node, wait_for
 
@@ -81,28 +82,40 @@ def supports(leader: Node, mode: str) -> bool:
     return status == 200
 
 
+class Generator:
+    """tpcb.cc or go/tpcb.go, which take the same arguments after those of `command`."""
+
+    def __init__(self, command: list[str], pause_ms: int) -> None:
+        self.command, self.pause_ms = command, pause_ms
+        self.result: dict[str, Any] = {}  # of the last run
+
+    def run(self, clients: int, seconds: int) -> Outcome:
+        arguments = map(str, (clients, SCALE, self.pause_ms * 1000, WARMUP_SECONDS, seconds))
+        self.result = json.loads(subprocess.run([*self.command, *arguments], stdout=subprocess.PIPE, check=True).stdout)
+        latencies = {name: self.result[name] for name in ("p50_ms", "p99_ms", "longest_ms")}
+        return Outcome(self.result["rate"], requests=self.result["committed"], **latencies)
+
+
 def on_cluster(cluster: Cluster, mode: str, clients: int, pause_ms: int, seconds: int) -> Outcome:
+    used_mode = mode if supports(cluster.leader, mode) else "immediate"
+    generator = Generator([os.path.join(BIN, "tpcb"), str(cluster.leader.http), used_mode], pause_ms)
+    outcome = verified_on_cluster(cluster, generator, clients, seconds, conflicts=used_mode == "concurrent")
+    if used_mode != mode:
+        outcome.note = f"tx={mode} is not supported, measured with tx={used_mode}"
+    return outcome
+
+
+def verified_on_cluster(cluster: Cluster, generator: Generator, clients: int, seconds: int, conflicts: bool) -> Outcome:
     leader = cluster.leader
     if query(leader, "SELECT count(*) FROM sqlite_schema WHERE name = 'pgbench_history'", "strong") == [0]:
         create_tables(leader)
         for node in cluster.nodes:
             wait_for_rows(node, "pgbench_accounts", 100_000 * SCALE)
         cluster.settle()
-    used_mode = mode if supports(leader, mode) else "immediate"
     before = Totals(*query(leader, TOTALS, "strong"))
-    result = {}
-
-    def generate(node: Node, clients: int, seconds: int) -> Outcome:
-        arguments = (node.http, used_mode, clients, SCALE, pause_ms * 1000, WARMUP_SECONDS, seconds)
-        command = [os.path.join(BIN, "tpcb"), *map(str, arguments)]
-        result.update(json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout))
-        latencies = {name: result[name] for name in ("p50_ms", "p99_ms", "longest_ms")}
-        return Outcome(result["rate"], requests=result["committed"], **latencies)
-
-    outcome = measured(generate, cluster, leader, clients, seconds)
-    if used_mode != mode:
-        outcome.note = f"tx={mode} is not supported, measured with tx={used_mode}"
-    elif mode == "concurrent":
+    outcome = with_costs(lambda: generator.run(clients, seconds), cluster.cpu_seconds)
+    result = generator.result
+    if conflicts:
         outcome.beside[CONFLICTS] = 100 * result["conflicts"] / result["committed"]
     balance, history_rows = before.history + result["delta_sum"], before.history_rows + result["committed"]
     verify("the leader", Totals(*query(leader, TOTALS, "strong")), balance, history_rows)
@@ -114,12 +127,18 @@ def on_cluster(cluster: Cluster, mode: str, clients: int, pause_ms: int, seconds
 
 
 def on_postgres(postgres: Postgres, clients: int, pause_ms: int, seconds: int) -> Outcome:
+    separator = f";\n\\sleep {pause_ms} ms\n" if pause_ms else ";\n"
+    script = VARIABLES + separator.join(STATEMENTS) + ";\n"
+    return verified_on_postgres(postgres, lambda: postgres.pgbench(script, clients, seconds))
+
+
+def verified_on_postgres(postgres: Postgres, run: Callable[[], tuple[Outcome, int]]) -> Outcome:
+    """`run` also returns the number of commits."""
     if postgres.sql("SELECT to_regclass('pgbench_history') IS NULL") == ["t"]:
         postgres.run("pgbench", "--initialize", "--quiet", "--scale", str(SCALE))
         postgres.settle()
     before = Totals(*map(int, postgres.sql(TOTALS)))
-    separator = f";\n\\sleep {pause_ms} ms\n" if pause_ms else ";\n"
-    outcome, commits = postgres.pgbench(VARIABLES + separator.join(STATEMENTS) + ";\n", clients, seconds)
+    outcome, commits = run()
     totals = {port: Totals(*map(int, postgres.sql(TOTALS, port))) for port in postgres.servers}
     for port, found in totals.items():
         verify(f"PostgreSQL (port {port})", found, totals[postgres.port].history, before.history_rows + commits)
