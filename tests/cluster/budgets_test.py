@@ -117,6 +117,18 @@ def test_a_full_cluster_still_deletes_and_loses_no_queued_write():
         wait_healthy([node])
 
 
+def test_a_commit_that_does_not_fit_has_the_cause_disk_full_also_when_it_is_resent():
+    with on_small_disks(1, 32) as (cluster, _):
+        node = cluster.start().leader()
+        node.execute(TABLE)
+        token = node.json("POST", "/db/session", ["BEGIN", insert_rows(300)])["session"]
+        fill_disk(node)
+        first, resent = (node.json("POST", "/db/session?session=" + token, ["COMMIT"]) for _ in range(2))
+        assert first["statements"][0]["code"] == "SQLITE_FULL" or first["cause"] == "disk_full", first
+        assert resent["cause"] == "disk_full", resent
+        assert node.rows("SELECT count(*) FROM t") == [[0]]
+
+
 def test_a_program_that_keeps_filling_the_disk_does_not_get_the_reserve():
     with on_small_disks(1, 64) as (cluster, _):
         node = cluster.start().leader()

@@ -51,6 +51,7 @@ std::size_t Draining::count_everywhere(SteadyTime opened_by, Leftovers leftovers
   std::size_t open = count_(view_.self().raft_id, min_age, leftovers);
   for (auto& call : calls) {
     const Result<std::string> bytes = call.get();
+    if (!bytes && bytes.error().code == Errc::Timeout) ++open;  // it may only have stalled
     if (pb::DrainResponse response; bytes && response.ParseFromString(*bytes)) open += response.open();
   }
   return open;

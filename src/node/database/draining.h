@@ -33,7 +33,7 @@ class Draining {
   Draining& operator=(const Draining&) = delete;
 
   // Blocks until the transactions that were opened by that time have ended or continue through another node, their
-  // leader cannot be asked, or the deadline passes. `leftovers` applies to the last case.
+  // leader is gone, or the deadline passes. `leftovers` applies to the last case.
   void await(SteadyTime opened_by, SteadyTime deadline, Leftovers leftovers) const;
 
  private:

@@ -35,7 +35,7 @@ constexpr std::string_view kNoKeysYet =
     "/db/session does not accept Idempotency-Key until all nodes of the cluster are upgraded; use /db/request";
 constexpr std::string_view kKeyNeedsOneStatement =
     "/db/session accepts Idempotency-Key only for one statement outside of a transaction; use /db/request";
-constexpr std::string_view kNoReplay = "the database was replaced after the transaction began; nothing was executed";
+constexpr std::string_view kNoReplay = "the database was replaced after the token was issued; nothing was executed";
 
 // What the client has chosen so that it can recover from a lost response.
 struct Recovery {

@@ -97,9 +97,11 @@ bool is_only(sql::Verb verb, const pb::Request& request) {
 
 Error never_done(const command::Outcome& outcome) {
   const bool canceled = outcome.error == command::kWasCanceled || outcome.error_code == SQLITE_INTERRUPT;
+  // An idempotency record keeps only the text of the error.
+  const bool is_full = outcome.error_code == SQLITE_FULL || outcome.error.starts_with(sqlite3_errstr(SQLITE_FULL));
   const Cause cause = outcome.error == command::kNeverDone ? Cause::Failover
                       : canceled                           ? Cause::Canceled
-                      : outcome.error_code == SQLITE_FULL  ? Cause::DiskFull
+                      : is_full                            ? Cause::DiskFull
                                                            : Cause::Unspecified;
   return command::rolled_back(cause, outcome.error);
 }
