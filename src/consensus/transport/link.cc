@@ -154,7 +154,7 @@ bool Link::hold(std::size_t bytes) {
 }
 
 std::size_t Link::framed(const std::lock_guard<std::mutex>&) const {
-  std::size_t bytes = out_.size() - out_at_ + before_handshake_.size();
+  std::size_t bytes = out_.size() - out_at_ + before_handshake_.size() + unflushed_.size();
   for (const Later& later : later_) bytes += later.frames.size();
   return bytes;
 }
@@ -201,11 +201,29 @@ bool Link::write_some(const std::lock_guard<std::mutex>& lock) {
   return true;
 }
 
-bool Link::send(std::string&& bytes, std::size_t limit) {
+bool Link::send(std::string&& bytes, std::size_t limit, When when) {
   const std::lock_guard lock(mutex_);
   const std::size_t waiting = framed(lock);
   const std::size_t most = waiting == 0 ? kMessageMax : limit;  // one message always fits
   if (closed_ || waiting + bytes.size() > most + kFramePayloadMax) return false;
+  if (unflushed_.empty())
+    unflushed_ = std::move(bytes);
+  else
+    unflushed_ += bytes;
+  if (when == When::Now || unflushed_.size() >= kReadBytes) return flush(lock);
+  if (!std::exchange(flush_posted_, true))
+    net::post(owner_.context(), [self = shared_from_this()] {
+      const std::lock_guard posted_lock(self->mutex_);
+      self->flush_posted_ = false;
+      if (!self->closed_) (void)self->flush(posted_lock);
+    });
+  return true;
+}
+
+// False: the TLS session has failed. Earlier senders were told that their frames are on the way, so the link ends.
+bool Link::flush(const std::lock_guard<std::mutex>& lock) {
+  if (unflushed_.empty()) return true;
+  std::string bytes = std::exchange(unflushed_, {});
   if (!later_.empty()) {
     later_.back().frames += bytes;
   } else if (!session_) {
@@ -214,7 +232,10 @@ bool Link::send(std::string&& bytes, std::size_t limit) {
     before_handshake_ += bytes;
     if (!session_->out().empty()) queue(std::exchange(session_->out(), {}), lock);
   } else {
-    if (!session_->send(bytes)) return false;
+    if (!session_->send(bytes)) {
+      ::shutdown(socket_.native_handle(), SHUT_RDWR);  // the reader ends the link
+      return false;
+    }
     queue(std::exchange(session_->out(), {}), lock);
   }
   return true;
@@ -223,7 +244,7 @@ bool Link::send(std::string&& bytes, std::size_t limit) {
 bool Link::send(LargeMessage&& message, std::size_t limit) {
   const std::lock_guard lock(mutex_);
   const std::size_t waiting = later_.empty() ? 0 : unframed(lock) - later_.front().message.left();
-  if (closed_ || waiting > limit || message.left() > kMessageMax) return false;
+  if (closed_ || waiting > limit || message.left() > kMessageMax || !flush(lock)) return false;
   if (session_ && !session_->established()) {
     while (message.left() != 0) before_handshake_ += message.next_frame();
     return true;
@@ -262,6 +283,7 @@ void Link::close() {
   {
     const std::lock_guard lock(mutex_);
     if (closed_) return;
+    (void)flush(lock);
     closed_ = true;
     later_.clear();
     if (session_ && session_->established() && out_.empty()) {
@@ -287,20 +309,20 @@ void Link::end(const error_code& error, const std::string& why) {
   if (told) told(error, why);
 }
 
-bool send_request(Link& link, std::uint32_t stream, CallRequest&& request) {
+bool send_request(Link& link, std::uint32_t stream, CallRequest&& request, Link::When when) {
   if (request.payload.size() > kFramePayloadMax)
     return link.send(LargeMessage(FrameType::Request, stream, encode_parts(std::move(request))), kMessageMax);
   std::string bytes;
   append_frames(bytes, FrameType::Request, stream, encode(std::move(request)));
-  return link.send(std::move(bytes), kMessageMax);
+  return link.send(std::move(bytes), kMessageMax, when);
 }
 
-bool send_response(Link& link, std::uint32_t stream, Result<std::string>&& result, std::size_t limit) {
+bool send_response(Link& link, std::uint32_t stream, Result<std::string>&& result, std::size_t limit, Link::When when) {
   if (result && result->size() > kFramePayloadMax)
     return link.send(LargeMessage(FrameType::Response, stream, encode_response_parts(*std::move(result))), limit);
   std::string bytes;
   append_frames(bytes, FrameType::Response, stream, encode_response(result));
-  return link.send(std::move(bytes), limit);
+  return link.send(std::move(bytes), limit, when);
 }
 
 }  // namespace rq::transport

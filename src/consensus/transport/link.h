@@ -60,7 +60,9 @@ class Link : public std::enable_shared_from_this<Link> {
   void end_when_silent(std::chrono::seconds after);
   // Any thread. Sends at once where nothing waits; false: closed, or more than `limit` bytes would wait
   // behind others.
-  bool send(std::string&& bytes, std::size_t limit);
+  // When::Soon: after the work that the peer thread has now, in one write with what is sent until then.
+  enum class When : std::uint8_t { Now, Soon };
+  bool send(std::string&& bytes, std::size_t limit, When when = When::Now);
   // The same; only large messages that are not being sent yet count toward `limit`, without this one.
   bool send(LargeMessage&& message, std::size_t limit);
   void close();  // peer thread; the owner hears nothing of it
@@ -93,6 +95,7 @@ class Link : public std::enable_shared_from_this<Link> {
   void on_read(const error_code& error, std::size_t size);
   bool decrypt(std::string_view bytes, std::string& plain, std::string& why);
   void queue(std::string&& bytes, const std::lock_guard<std::mutex>& lock);
+  bool flush(const std::lock_guard<std::mutex>& lock);
   void wait_writable();
   void end(const error_code& error, const std::string& why);
   bool hold(std::size_t bytes);
@@ -111,6 +114,7 @@ class Link : public std::enable_shared_from_this<Link> {
   std::unique_ptr<tls::Session> session_;
   std::function<void()> established_;
   std::string before_handshake_;  // plain text that waits for the end of the handshake
+  std::string unflushed_;         // frames that follow all others, not encrypted yet
   std::string out_;
   std::size_t out_at_ = 0;
   struct Later {
@@ -118,12 +122,14 @@ class Link : public std::enable_shared_from_this<Link> {
     std::string frames;  // of the messages that follow it, not encrypted yet
   };
   std::deque<Later> later_;  // follows out_
+  bool flush_posted_ = false;
   bool waiting_writable_ = false;
   bool closed_ = false;
 };
 
 // Link::send() for the two halves of a call. A large payload is not copied.
-bool send_request(Link& link, std::uint32_t stream, CallRequest&& request);
-bool send_response(Link& link, std::uint32_t stream, Result<std::string>&& result, std::size_t limit);
+bool send_request(Link& link, std::uint32_t stream, CallRequest&& request, Link::When when);
+bool send_response(Link& link, std::uint32_t stream, Result<std::string>&& result, std::size_t limit,
+                   Link::When when = Link::When::Now);
 
 }  // namespace rq::transport

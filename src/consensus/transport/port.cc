@@ -276,10 +276,10 @@ class Port::CallResponder final : public Responder {
   void reply(Result<std::string> result) override {
     if (std::exchange(answered_, true)) return;
     served_->fetch_sub(1);
-    serving_->fetch_sub(1);
+    const Link::When when = serving_->fetch_sub(1) == 1 ? Link::When::Now : Link::When::Soon;
     const std::shared_ptr<Link> link = link_.lock();
     memory_.release();  // first: the caller may send its next large request as soon as it has the response
-    if (!link || send_response(*link, stream_, std::move(result), kMessageMax)) return;
+    if (!link || send_response(*link, stream_, std::move(result), kMessageMax, when)) return;
     send_response(*link, stream_,
                   fail(Errc::TooLarge, "the response is too large to forward; send the request directly to the leader"),
                   2 * kMessageMax);
