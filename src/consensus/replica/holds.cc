@@ -180,6 +180,12 @@ void Holds::applied(Index index, std::uint16_t stopped_entries) {
   reconcile();
 }
 
+Holds::Position Holds::position() const {
+  const std::lock_guard lock(mutex_);
+  const bool commits = current_ && current_->commits && current_->kind != Kind::Trial;
+  return {applied_, commits ? current_->index : applied_, stopped_entries_};
+}
+
 bool Holds::in_doubt() const {
   const std::lock_guard lock(mutex_);
   const auto open = [this](const auto& item) { return item.first <= applied_ && !released(item.second); };

@@ -106,6 +106,15 @@ class Holds {
   };
   Held held() const;
 
+  // What a read of this member's state sees now. Two members have the same state at an index that both have applied,
+  // if their counts of stopped entries are equal.
+  struct Position {
+    Index applied;                      // at least this
+    Index visible;                      // at most this: it may be committing the next entry
+    std::uint16_t stopped_entries = 0;  // up to `applied`
+  };
+  Position position() const;
+
   // This member applied an entry before it saw the hold, and no committed release has confirmed that.
   bool in_doubt() const;
   std::uint16_t stopped_entries() const;  // as of the last applied()

@@ -43,7 +43,8 @@ bool leads(raft::MessageType type) {
 }
 
 bool is_for_leader(CallType type) {
-  return type == CallType::Sql || type == CallType::Transaction || type == CallType::Barrier;
+  return type == CallType::Sql || type == CallType::Transaction || type == CallType::Barrier ||
+         type == CallType::ReadRound;
 }
 
 class TransportImpl final : public Transport, public Endpoint {
@@ -96,7 +97,6 @@ class TransportImpl final : public Transport, public Endpoint {
     std::function<void(Result<std::string>)> done;
     std::shared_ptr<Link> link;  // sent on
     bool retried = false;
-    std::unique_ptr<Timer> timer;
     SteadyTime probe_at = SteadyTime::max();
   };
   struct State {          // outlives this object
@@ -143,7 +143,8 @@ class TransportImpl final : public Transport, public Endpoint {
 
   void begin_call(std::uint32_t id);
   void send_call(std::uint32_t id, const std::shared_ptr<Link>& link);
-  void watch_call(std::uint32_t id);
+  void watch(const Call& call, SteadyTime now);
+  void check_calls();
   void probe_receiver(std::uint32_t id);
   void finish_call(std::uint32_t id, Result<std::string> result);
   void tell_abandoned(std::uint32_t id);
@@ -167,6 +168,8 @@ class TransportImpl final : public Transport, public Endpoint {
   std::vector<raft::Message> received_;                         // of the read under way
   std::map<std::string, Pool> pools_;
   std::map<std::uint32_t, Call> calls_;
+  std::optional<Timer> call_timer_{context_};  // until close()
+  SteadyTime check_at_ = SteadyTime::max();    // when it expires
   std::uint32_t next_call_ = 0;
   mutable std::mutex mutex_;      // guards peers_ and stats_
   std::map<RaftId, Peer> peers_;  // the table's, and those that said hello and aren't in it yet (empty table_addr)
@@ -193,6 +196,7 @@ void TransportImpl::stop() {
 void TransportImpl::close() {
   if (std::exchange(state_->closed, true)) return;
   port_->detach(database_);
+  call_timer_.reset();
   for (const auto& [id, links] : std::exchange(incoming_, {}))
     for (const auto& link : links) {
       port_->forget(link);
@@ -586,33 +590,44 @@ void TransportImpl::call(const std::string& addr, CallType type, std::string pay
                 .type = type,
                 .payload = std::move(payload),
                 .patience = std::move(patience),
-                .done = std::move(done),
-                .timer = std::make_unique<Timer>(context_)};
+                .done = std::move(done)};
     // No election tells us that the receiver of these has stopped responding.
     if (type == CallType::Hrana || type == CallType::Relay) call.probe_at = std::chrono::steady_clock::now() + kProbeEvery;
-    watch_call(id);
+    watch(call, std::chrono::steady_clock::now());
     begin_call(id);
   });
 }
 
-void TransportImpl::watch_call(std::uint32_t id) {
-  const Call& call = calls_.at(id);
-  SteadyTime look = call.patience.deadline;
-  if (call.patience.canceled) look = std::min(look, std::chrono::steady_clock::now() + kCallerLook);
-  call.timer->expires_at(look);
-  call.timer->async_wait(while_open([this, id](const error_code& error) {
+// One timer serves all calls, because nearly all of them end long before anything is due.
+void TransportImpl::watch(const Call& call, SteadyTime now) {
+  const SteadyTime due = std::min(call.patience.deadline, call.patience.canceled ? now + kCallerLook : SteadyTime::max());
+  if (due >= check_at_) return;
+  call_timer_->expires_at(check_at_ = due);
+  call_timer_->async_wait(while_open([this](const error_code& error) {
+    if (!error) check_calls();
+  }));
+}
+
+void TransportImpl::check_calls() {
+  check_at_ = SteadyTime::max();
+  const SteadyTime now = std::chrono::steady_clock::now();
+  std::vector<std::uint32_t> ids;  // ending a call changes calls_
+  for (const auto& [id, call] : calls_) ids.push_back(id);
+  for (const std::uint32_t id : ids) {
     const auto found = calls_.find(id);
-    if (error || found == calls_.end()) return;
-    Call& waits = found->second;
-    if (std::chrono::steady_clock::now() >= waits.patience.deadline)
-      return abandon_call(id, {Errc::Timeout, "i/o timeout"});
-    if (waits.link && waits.patience.canceled && waits.patience.canceled()) {
-      waits.patience.canceled = nullptr;
+    if (found == calls_.end()) continue;
+    Call& call = found->second;
+    if (now >= call.patience.deadline) {
+      abandon_call(id, {Errc::Timeout, "i/o timeout"});
+      continue;
+    }
+    if (call.link && call.patience.canceled && call.patience.canceled()) {
+      call.patience.canceled = nullptr;
       tell_abandoned(id);
     }
-    if (std::chrono::steady_clock::now() >= waits.probe_at) probe_receiver(id);
-    watch_call(id);
-  }));
+    if (now >= call.probe_at) probe_receiver(id);
+    watch(call, now);
+  }
 }
 
 // Ends the call if its receiver does not respond to another one in time.
@@ -688,7 +703,7 @@ void TransportImpl::send_call(std::uint32_t id, const std::shared_ptr<Link>& lin
   const bool keep = call.type == CallType::NodeMeta;  // may be sent again on a fresh connection
   CallRequest request{call.type, static_cast<std::uint64_t>(left), keep ? call.payload : std::move(call.payload)};
   call.link = link;
-  if (!send_request(*link, id, std::move(request)))
+  if (!send_request(*link, id, std::move(request), state_->posted_calls == 0 ? Link::When::Now : Link::When::Soon))
     finish_call(id, fail_without_effect(Errc::Busy, "too many requests are queued for " + call.addr));
 }
 
@@ -722,7 +737,6 @@ void TransportImpl::finish_call(std::uint32_t id, Result<std::string> result) {
   if (found == calls_.end()) return;  // too late: timed out or canceled
   if (!result && !found->second.link) result.error().effect = WriteEffect::None;  // it was never sent
   auto done = std::move(found->second.done);
-  found->second.timer->cancel();
   calls_.erase(found);
   const log::InScope entered(scope_);
   done(std::move(result));
@@ -732,7 +746,7 @@ void TransportImpl::finish_call(std::uint32_t id, Result<std::string> result) {
 void TransportImpl::tell_abandoned(std::uint32_t id) {
   const std::shared_ptr<Link> link = calls_.at(id).link;
   if (!link) return;  // not sent yet
-  send_request(*link, id, {CallType::Abandon, 1, {}});
+  send_request(*link, id, {CallType::Abandon, 1, {}}, Link::When::Now);
 }
 
 void TransportImpl::abandon_call(std::uint32_t id, Error why) {

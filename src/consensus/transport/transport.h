@@ -76,6 +76,7 @@ enum class CallType : std::uint8_t {
   Barrier = 44,
   Drain = 45,
   DrainRelayed = 46,
+  ReadRound = 47,
 };
 
 struct Options {

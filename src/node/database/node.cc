@@ -116,6 +116,7 @@ class Node::LocalJob final : public store::SqlJob {
                                         parked_until_ != SteadyTime::max() || had_leader);
     switch (next.what) {
       case NextStep::What::Forward:
+        if (needs_leader && parked_until_ == SteadyTime::max() && node_.read_as_follower(call_)) return;
         return node_.forward(call_, parked_until_);
       case NextStep::What::Park:
         return node_.park(call_, parked_until_, std::move(next.error));
@@ -125,9 +126,7 @@ class Node::LocalJob final : public store::SqlJob {
   }
   bool canceled() const override { return call_->canceled(); }
   bool on_net_thread(std::function<void()> work) override {
-    if (!node_.net_poster_) return false;
-    node_.net_poster_(call_->net_thread, std::move(work));
-    return true;
+    return node_.on_net_thread(call_->net_thread, std::move(work));
   }
 
  private:
@@ -167,6 +166,8 @@ Node::Node(Identity identity, transport::Transport& transport, auth::Authority* 
 Node::~Node() { close(); }
 
 void Node::open(store::Store& store, const NodeOptions& options) {
+  const FollowerReads::Node for_reads{.forward = [this](const auto& call) { forward(call, SteadyTime::max()); },
+                                      .on_net_thread = std::bind_front(&Node::on_net_thread, this)};
   parts_ = std::make_unique<Parts>(PartsContext{.membership = membership_,
                                                 .store = store,
                                                 .transport = transport_,
@@ -175,7 +176,8 @@ void Node::open(store::Store& store, const NodeOptions& options) {
                                                 .clock = clock_,
                                                 .metrics = metrics_,
                                                 .version = identity_.version,
-                                                .try_later = [this](auto work) { try_later(std::move(work)); }},
+                                                .try_later = [this](auto work) { try_later(std::move(work)); },
+                                                .for_reads = for_reads},
                                    options);
   add_sql_calls(store);
   unready_ = options.unready;
@@ -280,6 +282,16 @@ void Node::dispatch(const std::shared_ptr<session::SqlCall>& call, SteadyTime pa
     call->request.clear_once();
   }
   store->run(std::make_shared<LocalJob>(*this, call, parked_until));
+}
+
+bool Node::on_net_thread(unsigned thread, std::function<void()> work) const {
+  if (net_poster_) net_poster_(thread, std::move(work));
+  return net_poster_ != nullptr;
+}
+
+bool Node::read_as_follower(const std::shared_ptr<session::SqlCall>& call) {
+  Parts* const parts = parts_if_open();
+  return parts != nullptr && !leaving_ && parts->follower_reads.try_read(call);
 }
 
 void Node::add_sql_calls(store::Store& store) {

@@ -175,6 +175,8 @@ class Node final : public http::Backend, public replica::Replica::Events {
                std::function<void()> otherwise);
   void park(const std::shared_ptr<session::SqlCall>& call, SteadyTime until, Error last);
   void try_later(std::function<void()> work);
+  bool on_net_thread(unsigned thread, std::function<void()> work) const;  // false: there is none
+  bool read_as_follower(const std::shared_ptr<session::SqlCall>& call);
   void note_election(raft::Role role);
   bool had_leader_within(std::chrono::nanoseconds time) const { return clock_.now() < had_leader_at_.load() + time; }
   void wake();

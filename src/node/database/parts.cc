@@ -44,6 +44,7 @@ Node::Parts::Parts(const PartsContext& c, const NodeOptions& options)
                std::bind_front(&transaction::Transactions::count_via, &c.store.transactions()),
                std::bind_front(other_leader, std::cref(c.membership))),
       lost_responses(c.membership, c.store, c.transport, c.door, c.clock, c.try_later),
+      follower_reads(c.membership, c.store, c.transport, c.door, c.clock, c.metrics, c.for_reads),
       tidy_at(c.clock.now() + kTidyEvery) {}
 
 void Node::Parts::look() {

@@ -16,6 +16,7 @@
 #include "database/draining.h"
 #include "database/entry_skip.h"
 #include "database/extension_change.h"
+#include "database/follower_reads.h"
 #include "database/foreign_keys.h"
 #include "database/image_exchange.h"
 #include "database/journal_exchange.h"
@@ -38,6 +39,7 @@ struct PartsContext {
   Metrics& metrics;
   std::string version;
   cluster::LeaderCall::TryLater try_later;
+  FollowerReads::Node for_reads;
 };
 
 struct Node::Parts {
@@ -67,6 +69,7 @@ struct Node::Parts {
   TransactionRequests transactions;
   Draining draining;
   LostResponses lost_responses;
+  FollowerReads follower_reads;
   SteadyTime tidy_at;  // cluster thread
 };
 

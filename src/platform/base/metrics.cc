@@ -123,7 +123,7 @@ const std::vector<Names>& names_of_the_reference() {
       {"proof",
        {"num_comparisons", "num_contradictions", "num_divergences", "num_heals", "num_quarantines", "num_scrubs"}},
       {"proxy",
-       {"outcomes_from_log", "remote_backups", "remote_executions", "remote_executions_failed", "remote_loads",
+       {"follower_reads", "outcomes_from_log", "remote_backups", "remote_executions", "remote_executions_failed", "remote_loads",
         "remote_queries", "remote_queries_failed", "remote_remove_node", "remote_requests", "remote_requests_failed",
         "remote_stepdowns"}},
       {"queue", {"num_flush", "num_timeout", "objects_rx", "objects_tx"}},

@@ -337,6 +337,7 @@ void Store::release_unused() {
 }
 
 void Store::interrupt() {
+  interrupted_ = true;
   if (transactions_) transactions_->stop();
   if (executor_) executor_->interrupt();
   connections_->interrupt();
@@ -899,8 +900,21 @@ void Store::read_local(const std::shared_ptr<SqlJob>& job) {
   read_now(job);
 }
 
+void Store::read_here(const std::shared_ptr<SqlJob>& job) {
+  if (std::optional<Error> refusal = serves_nothing()) return job->finish(fail(*std::move(refusal)));
+  job->store = this;
+  job->counters = command::counters_in(job->request.session().counters());
+  read_now(job);
+}
+
+Result<> Store::check_weak_reads() {
+  if (std::optional<Error> refusal = serves_nothing()) return fail(*std::move(refusal));
+  return replica_->may_serve_weak() ? Result<>() : fail(Errc::NotReady);
+}
+
 void Store::read_weak(const std::shared_ptr<SqlJob>& job) {
-  if (!replica_->is_leader()) return job->finish(fail(no_leader_here()));
+  job->needs_leader = !replica_->is_leader();
+  if (job->needs_leader) return job->finish(fail(no_leader_here()));
   if (replica_->may_serve_weak()) return read_now(job);
   // A long write of the last leader must not block reads. The caller retries after NotReady.
   const replica::Holds::Held held = replica_->holds().held();
@@ -912,7 +926,8 @@ void Store::read_weak(const std::shared_ptr<SqlJob>& job) {
 }
 
 void Store::read_linearizable(const std::shared_ptr<SqlJob>& job) {
-  if (!replica_->is_leader()) return job->finish(fail(no_leader_here()));
+  job->needs_leader = !replica_->is_leader();
+  if (job->needs_leader) return job->finish(fail(no_leader_here()));
   const SteadyTime deadline = clock_.now() + job->linearizable_timeout;
   job->read_term = read_term_of(*replica_);
   list(*job, Waits::Apply);

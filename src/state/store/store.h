@@ -73,6 +73,7 @@ class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<S
   transaction::Gate::Pass pass;         // of a write on its way
   Index read_index;        // the store's notes of a strong read: the entry that it took its place with,
   sql::Counters counters;  // and what the counters were there
+  bool needs_leader = false;  // the store's note: it only reads, and was refused because this node does not lead
   Term read_term;          // the store's note: the read counts only if this node is still the leader of that term
   int net_thread = -1;     // on whose inline reader short reads may run; -1: none
   SteadyTime begun;
@@ -142,6 +143,7 @@ class Store {
   ~Store();
   Result<> start();  // threads; after replica().bootstrap() where a cluster is founded
   void interrupt();  // running statements end soon with an error; before stop()
+  bool interrupted() const { return interrupted_; }
   void stop();       // interrupts what runs; open jobs are failed; may be called twice
 
   // Whether pb::Request::once counts: all members know it. Once true it stays so. Whoever takes a request in asks.
@@ -160,6 +162,10 @@ class Store {
   }
   // Runs the job by its kind and level, or ends it with NotLeader/LeaderNotFound.
   void run(const std::shared_ptr<SqlJob>& job);
+  // Runs a job that only reads on the present state, whatever its level. For a caller that consults the leader itself.
+  void read_here(const std::shared_ptr<SqlJob>& job);
+  // Fails unless this node could serve a weak read now.
+  Result<> check_weak_reads();
 
   // Those that clients hold open over several requests, once does_transactions().
   transaction::Transactions& transactions() { return *transactions_; }
@@ -364,6 +370,7 @@ class Store {
   const std::unique_ptr<ReadConnections> connections_;
   std::atomic<bool> database_failed_{false};  // and the replica was told
   std::atomic<bool> held_{false}, long_hold_{false}, read_only_{false};
+  std::atomic<bool> interrupted_{false};
   std::atomic<bool> does_once_{false}, does_transactions_{false}, supports_sessions_{false};
   mutable std::mutex settings_mutex_;  // guards settings_
   ledger::Registers settings_;

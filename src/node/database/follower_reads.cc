@@ -1,0 +1,225 @@
+// Invariants: a result is delivered only if the state that it was read from
+//   1. has every entry that the leader could show when a round began after the read had arrived, and
+//   2. has no entry that the leader has not applied in the same way. A follower may commit a write before the leader
+//      does, and the leader may still stop it (replica/holds.h).
+#include "database/follower_reads.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "cluster/peer_call.h"
+#include "database/sql_permission.h"
+#include "replica/holds.h"
+
+namespace rq::database {
+namespace {
+
+using Position = replica::Holds::Position;
+
+constexpr auto kRoundTime = std::chrono::milliseconds(250);
+constexpr auto kApplyTime = std::chrono::milliseconds(20);  // after that, the leader is quicker
+constexpr auto kPauseAfterFailure = std::chrono::seconds(1);
+constexpr auto kTimeoutMin = std::chrono::seconds(2);  // of a read: a failed attempt here does not count toward it
+constexpr int kClientsMax = 64;                        // of a round
+
+// Returns its place among the clients, or -1 if there are too many.
+int add_client(pb::ReadRoundRequest& request, const session::Credentials& credentials, pb::Request::Kind kind) {
+  for (int i = 0; i < request.clients_size(); ++i) {
+    const pb::ReadRoundRequest::Client& client = request.clients(i);
+    if (client.kind() == kind && client.credentials().username() == credentials.username &&
+        client.credentials().password() == credentials.password)
+      return i;
+  }
+  if (request.clients_size() == kClientsMax) return -1;
+  pb::ReadRoundRequest::Client& client = *request.add_clients();
+  cluster::fill(*client.mutable_credentials(), credentials);
+  client.set_kind(kind);
+  return request.clients_size() - 1;
+}
+
+}  // namespace
+
+struct FollowerReads::Round {
+  std::string leader_address;
+  std::vector<std::pair<std::shared_ptr<Read>, int>> reads;  // with their places among the clients
+  Position leader;                                           // from the response
+};
+
+// It owns the call's request until it finishes or forwards the call.
+class FollowerReads::Read final : public store::SqlJob {
+ public:
+  Read(FollowerReads& all, Call call) : all_(all), call_(std::move(call)) {
+    request.Swap(&call_->request);
+    net_thread = static_cast<int>(call_->net_thread);
+    user = call_->routing.credentials.username;
+  }
+
+  [[nodiscard]] const session::SqlCall& call() const { return *call_; }
+  [[nodiscard]] bool has_run() const { return round_ != nullptr; }
+  [[nodiscard]] bool canceled() const override { return call_->canceled(); }
+
+  void run(std::shared_ptr<const Round> round) {
+    round_ = std::move(round);
+    const auto read = [self = shared()] {
+      self->begun = self->all_.clock_.now();
+      self->all_.store_.read_here(self);
+    };
+    if (all_.node_.on_net_thread(call_->net_thread, read)) return;
+    net_thread = -1;
+    read();
+  }
+
+  void confirm(const Position& leader) {
+    const bool agrees = seen_ <= leader.applied && leader.stopped_entries == round_->leader.stopped_entries;
+    agrees ? deliver() : forward();
+  }
+
+  void forward() {
+    call_->request.Swap(&request);
+    all_.node_.forward(call_);
+  }
+
+ private:
+  std::shared_ptr<Read> shared() { return std::static_pointer_cast<Read>(shared_from_this()); }
+
+  void finished(Result<command::Outcome>&& result) override {
+    if (!result || (result->failed != 0 && all_.store_.interrupted())) return forward();
+    outcome_ = *std::move(result);
+    seen_ = all_.store_.replica().holds().position().visible;
+    if (seen_ <= round_->leader.applied) return deliver();
+    all_.enqueue(Level::Weak, shared());
+  }
+
+  void deliver() {
+    call_->request.Swap(&request);
+    all_.served_.add();
+    command::report_lost_results(outcome_);
+    session::SqlReply reply{.outcome = std::move(outcome_)};
+    if (reply.outcome.error.empty()) reply.served_by = round_->leader_address;  // as if it had been forwarded
+    call_->finish(std::move(reply));
+  }
+
+  FollowerReads& all_;
+  const Call call_;
+  std::shared_ptr<const Round> round_;  // after which it runs
+  command::Outcome outcome_;
+  Index seen_;  // the result has nothing of a later entry
+};
+
+FollowerReads::FollowerReads(const cluster::View& view, store::Store& store, transport::Transport& transport,
+                             cluster::PeerDoor& door, const Clock& clock, Metrics& metrics, Node node)
+    : view_(view), store_(store), transport_(transport), authority_(door.authority()), clock_(clock),
+      served_(metrics.counter("proxy", "follower_reads")), node_(std::move(node)) {
+  door.add<pb::ReadRoundRequest>(
+      {.type = transport::CallType::ReadRound, .serve = std::bind_front(&FollowerReads::serve, this)});
+}
+
+// ---- on the leader
+
+void FollowerReads::serve(const pb::ReadRoundRequest& request, const cluster::PeerDoor::Responder& responder) {
+  const auto permits = [this](const pb::ReadRoundRequest::Client& client) {
+    if (authority_ == nullptr) return true;
+    const auto caller = authority_->identify(client.credentials().username(), client.credentials().password());
+    return caller && may_run(*caller, client.kind());
+  };
+  pb::ReadRoundResponse response;
+  for (const pb::ReadRoundRequest::Client& client : request.clients()) response.add_permitted(permits(client));
+  auto respond = [this, term = store_.leader_term(), response = std::move(response),
+                  responder](const Result<Index>& confirmed) mutable {
+    if (!confirmed) return responder->reply(fail(confirmed.error()));
+    if (const Result<> serves = store_.check_weak_reads(); !serves) return responder->reply(fail(serves.error()));
+    const Position position = store_.replica().holds().position();
+    if (!term || term != store_.leader_term()) return responder->reply(fail(Errc::NotLeader));
+    response.set_term(term.value);
+    response.set_applied(position.applied.value);
+    response.set_visible(position.visible.value);
+    response.set_stopped_entries(position.stopped_entries);
+    responder->reply(response.SerializeAsString());
+  };
+  if (!request.linearizable()) return respond(Index{});
+  store_.read_index(std::move(respond), clock_.now() + kRoundTime);
+}
+
+// ---- on a follower
+
+bool FollowerReads::try_read(const Call& call) {
+  const bool linearizable = call->request.level() == pb::Request::LINEARIZABLE;
+  const bool has_time = call->routing.timeout >= kTimeoutMin && call->linearizable_timeout >= kTimeoutMin;
+  if (call->routing.redirect || !has_time || call->begun < paused_until_.load() || store_.applied() < missed_.load())
+    return false;
+  enqueue(linearizable ? Level::Linearizable : Level::Weak, std::make_shared<Read>(*this, call));
+  return true;
+}
+
+void FollowerReads::enqueue(Level level, std::shared_ptr<Read> read) {
+  {
+    const std::lock_guard lock(mutex_);
+    Queue& queue = queues_.at(static_cast<std::size_t>(level));
+    queue.waiting.push_back(std::move(read));
+    if (std::exchange(queue.asking, true)) return;
+  }
+  begin_round(level);
+}
+
+void FollowerReads::begin_round(Level level) {
+  for (;;) {
+    Reads reads;
+    {
+      const std::lock_guard lock(mutex_);
+      Queue& queue = queues_.at(static_cast<std::size_t>(level));
+      reads.swap(queue.waiting);
+      queue.asking = !reads.empty();
+    }
+    if (reads.empty()) return;
+    const std::optional<cluster::View::Leader> leader = view_.leader();
+    if (!leader || leader->self || clock_.now() < paused_until_.load()) {
+      for (const std::shared_ptr<Read>& read : reads) read->forward();
+      continue;
+    }
+    const auto round = std::make_shared<Round>(Round{.leader_address = leader->member.raft_addr});
+    pb::ReadRoundRequest request;
+    cluster::fill(*request.mutable_reader(), view_);
+    request.set_linearizable(level == Level::Linearizable);
+    for (std::shared_ptr<Read>& read : reads) {
+      const int client = add_client(request, read->call().routing.credentials, read->request.kind());
+      round->reads.emplace_back(std::move(read), client);
+    }
+    return transport_.call(round->leader_address, transport::CallType::ReadRound, request.SerializeAsString(),
+                           clock_.now() + kRoundTime, [this, level, round](const Result<std::string>& bytes) {
+                             end_round(round, bytes);
+                             begin_round(level);
+                           });
+  }
+}
+
+void FollowerReads::end_round(const std::shared_ptr<Round>& round, const Result<std::string>& bytes) {
+  pb::ReadRoundResponse response;
+  if (!bytes || !response.ParseFromString(*bytes) || Term{response.term()} != store_.replica().term()) {
+    paused_until_ = clock_.now() + kPauseAfterFailure;
+    response.Clear();
+  }
+  round->leader = {Index{response.applied()}, Index{response.visible()},
+                   static_cast<std::uint16_t>(response.stopped_entries())};
+  Reads to_run;
+  for (auto& [read, client] : std::exchange(round->reads, {})) {
+    const bool permitted = client >= 0 && client < response.permitted_size() && response.permitted(client);
+    if (!permitted || read->call().min_index > round->leader.visible)
+      read->forward();
+    else if (read->has_run())
+      read->confirm(round->leader);
+    else
+      to_run.push_back(std::move(read));
+  }
+  if (!to_run.empty()) run_when_applied(std::move(to_run), round);
+}
+
+void FollowerReads::run_when_applied(Reads reads, const std::shared_ptr<const Round>& round) {
+  const auto applied = [this, reads = std::move(reads), round](const Result<Index>& index) {
+    if (!index) missed_ = round->leader.visible;
+    const bool current = index && store_.replica().holds().position().stopped_entries == round->leader.stopped_entries;
+    for (const std::shared_ptr<Read>& read : reads) current ? read->run(round) : read->forward();
+  };
+  store_.wait_applied(round->leader.visible, clock_.now() + kApplyTime, applied);
+}
+
+}  // namespace rq::database
