@@ -17,7 +17,7 @@ bool confirms_read(const raft::Message& message) {
 
 }  // namespace
 
-void Deferral::filter(std::vector<raft::Message>& messages, std::size_t needed, SteadyTime now) {
+void Deferral::filter(std::vector<raft::Message>& messages, std::size_t needed, bool more_writes, SteadyTime now) {
   std::vector<RaftId> asked;
   if (std::ranges::any_of(messages, confirms_read)) asked.swap(responders_);
   const bool enough = asked.size() >= needed;
@@ -25,17 +25,17 @@ void Deferral::filter(std::vector<raft::Message>& messages, std::size_t needed, 
   auto kept = messages.begin();
   for (raft::Message& message : messages) {
     const bool spare = confirms_read(message) && enough && std::ranges::find(asked, message.to) == asked.end();
-    if (defer(message, spare, now)) continue;
+    const bool only_commits = message.type == raft::MessageType::Append && message.entries.empty();
+    if (defer(message, spare || (only_commits && more_writes), now)) continue;
     if (&*kept != &message) *kept = std::move(message);
     ++kept;
   }
   messages.erase(kept, messages.end());
 }
 
-bool Deferral::defer(raft::Message& message, bool spare_heartbeat, SteadyTime now) {
+bool Deferral::defer(raft::Message& message, bool deferrable, SteadyTime now) {
   Peer& peer = peers_[message.to];
   const bool append = message.type == raft::MessageType::Append;
-  const bool deferrable = spare_heartbeat || (append && message.entries.empty());
   if (deferrable && now >= paused_until_ && peer.sent_before > now - kBusyWithin) {
     std::optional<Deferred>& slot = append ? peer.commit : peer.heartbeat;
     const SteadyTime since = slot ? slot->since : now;

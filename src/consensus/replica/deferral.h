@@ -1,7 +1,8 @@
 // Deferral: keeps back messages of a busy leader that the next moment will probably make unnecessary.
 //
-// There are two kinds. An Append without entries only announces a commit, which the next Append does as well. And the
-// heartbeats of a ReadIndex round need to reach only a quorum. Either costs both nodes as much as a small write does.
+// There are two kinds. An Append without entries only announces a commit, which the next Append does as well, if
+// another write is on its way. And the heartbeats of a ReadIndex round need to reach only a quorum. Either costs both
+// nodes as much as a small write does.
 //
 // A message that is still needed after 5 to 10 ms is sent, and then nothing is deferred for a while. Raft tolerates
 // late and lost messages, so safety does not depend on this class.
@@ -23,7 +24,7 @@ namespace rq::replica {
 class Deferral {
  public:
   // Removes the messages that are to wait. `needed`: how many other voters must confirm a read.
-  void filter(std::vector<raft::Message>& messages, std::size_t needed, SteadyTime now);
+  void filter(std::vector<raft::Message>& messages, std::size_t needed, bool more_writes, SteadyTime now);
   void responded(RaftId voter);  // to a heartbeat: the fastest ones are asked in the next round
   void read_confirmed();
 
@@ -39,7 +40,7 @@ class Deferral {
     std::optional<Deferred> commit, heartbeat;
     SteadyTime sent = SteadyTime::min(), sent_before = SteadyTime::min();  // the last two messages
   };
-  bool defer(raft::Message& message, bool spare_heartbeat, SteadyTime now);
+  bool defer(raft::Message& message, bool deferrable, SteadyTime now);
 
   std::map<RaftId, Peer> peers_;
   std::vector<RaftId> responders_;  // of the current round, fastest first

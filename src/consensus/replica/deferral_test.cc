@@ -28,7 +28,7 @@ class DeferralTest : public ::testing::Test {
     return ids;
   }
   std::string send(std::vector<Message> messages, std::size_t needed = 1) {
-    deferral.filter(messages, needed, now);
+    deferral.filter(messages, needed, more_writes, now);
     return recipients(messages);
   }
   void become_busy() {
@@ -48,7 +48,16 @@ class DeferralTest : public ::testing::Test {
 
   Deferral deferral;
   SteadyTime now{1h};
+  bool more_writes = true;
 };
+
+TEST_F(DeferralTest, TheCommitOfTheLastWriteIsAnnouncedAtOnce) {
+  become_busy();
+  EXPECT_EQ(send({commit(2, 1)}), "");
+  more_writes = false;
+  EXPECT_EQ(send({commit(2, 2)}), "2");
+  EXPECT_EQ(wait(30ms), "");
+}
 
 TEST_F(DeferralTest, TheCommitOfAnOccasionalWriteIsAnnouncedAtOnce) {
   for (std::uint64_t index = 1; index < 5; ++index) {

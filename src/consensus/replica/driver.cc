@@ -264,7 +264,9 @@ void Driver::take_waiters(ApplyItem& item) {
     uncommitted_.pop_front();
     queued_bytes_ -= group.bytes;
     if (group.index == item.entry.index && group.term == item.entry.term) {
-      stats_.commit.record(clock_.now() - group.proposed);
+      const SteadyTime now = clock_.now();
+      stats_.commit.record(now - group.proposed);
+      pace_.committed(now - group.proposed, now);
       item.waiters = std::move(group.waiters);
       continue;
     }
@@ -346,7 +348,7 @@ void Driver::send(std::vector<raft::Message>&& messages) {
   const std::vector<RaftId> delivered = feeding_.pass(messages, now_);
   // A member that is being removed must hear of the commit while it is still connected.
   if (last_role_ == raft::Role::Leader && !changes_membership())
-    deferral_.filter(messages, conf_.voters.size() / 2, now_);
+    deferral_.filter(messages, conf_.voters.size() / 2, !waiting_.empty() || newest_group_ > engine_->commit(), now_);
   if (!messages.empty()) outputs_.send(std::move(messages));
   for (const RaftId peer : delivered) engine_->report_snapshot(peer, true);
 }

@@ -47,6 +47,34 @@ TEST(Pace, WhoeverStaysAwayIsSoonForgotten) {
   EXPECT_FALSE(pace.hold_back(1, *again));
 }
 
+std::chrono::nanoseconds longest_wait(Pace pace) {
+  pace.formed(Index{7}, 50);
+  SteadyTime now = kNow;
+  while (const std::optional<SteadyTime> again = pace.hold_back(10, now)) now = *again;
+  return now - kNow;
+}
+
+TEST(Pace, OnlyCommitsThatStaySlowerThanTheyCanBeProlongTheWait) {
+  Pace pace;
+  const auto commit = [&pace](std::chrono::nanoseconds took, int times, SteadyTime at = kNow) {
+    for (int i = 0; i < times; ++i) pace.committed(took, at);
+  };
+  commit(50ms, 4);
+  EXPECT_EQ(longest_wait(pace), 2ms) << "a slow network is no overload";
+  commit(1ms, 4);
+  commit(1s, 1);
+  EXPECT_EQ(longest_wait(pace), 2ms) << "nor is one stall";
+  commit(3ms, 4);
+  EXPECT_EQ(longest_wait(pace), 6ms);
+  commit(50ms, 4);
+  EXPECT_EQ(longest_wait(pace), 22ms);
+  pace.arrived();
+  EXPECT_FALSE(pace.hold_back(1, kNow)) << "a lone client never waits";
+  commit(50ms, 1, kNow + 31s);
+  commit(50ms, 1, kNow + 62s);
+  EXPECT_EQ(longest_wait(pace), 2ms) << "the disks or the network have changed for good";
+}
+
 // A majority that takes long, or a long statement: what is here goes into the log meanwhile.
 TEST(Pace, WritesUnderWayAreNotWaitedForForLong) {
   Pace pace;
