@@ -518,7 +518,7 @@ std::shared_ptr<BodySink> Api::open(const std::shared_ptr<Exchange>& exchange) {
   const std::string_view path = text.substr(0, text.find('?'));
   const auto within = [path](const std::string& opened) { return path.find(opened) != std::string_view::npos; };
   const bool streams = path.find('%') != std::string_view::npos || std::ranges::any_of(opened_paths_, within);
-  if (!streams && options_.authority == nullptr) return nullptr;
+  if (!streams && (options_.authority == nullptr || exchange->body_has_arrived)) return nullptr;
   const Result<Target> target = target_of(exchange->request);
   const Entry* entry = target ? find(target->path) : nullptr;
   if (entry == nullptr || target->bad_parameters) return nullptr;

@@ -168,7 +168,13 @@ void Http1Connection::parse() {
 }
 
 void Http1Connection::answered() {
-  if (!parsing_) flush();
+  if (parsing_) return;
+  if (!owner_.has_more_work()) return flush();
+  // As in on_read(): the other requests go first.
+  net::post(owner_.context, [self = shared_from_this()] {
+    self->owner_.serve(self.get());
+    self->flush();
+  });
 }
 
 void Http1Connection::add_answers() {

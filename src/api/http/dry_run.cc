@@ -19,9 +19,15 @@ std::optional<bool> dry_run_parameter(std::string_view query) {
 }  // namespace
 
 bool mentions_dry_run(std::string_view text) {
-  std::string letters = lower_case(text);
-  std::erase_if(letters, [](char c) { return c == '_' || c == '-'; });
-  return letters.find("dryrun") != std::string::npos;
+  constexpr std::string_view kWord = "dryrun";
+  std::size_t matched = 0;
+  for (const char c : text) {
+    if (c == '_' || c == '-') continue;
+    const char letter = lower_letter(c);
+    matched = letter == kWord[matched] ? matched + 1 : letter == kWord.front() ? 1 : 0;
+    if (matched == kWord.size()) return true;
+  }
+  return false;
 }
 
 bool asks_for_dry_run(std::string_view query) { return dry_run_parameter(query).value_or(false); }

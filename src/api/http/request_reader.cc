@@ -135,6 +135,7 @@ bool RequestReader::open_request() {
   // What follows a WebSocket handshake is not HTTP.
   if (exchange->request.websocket && exchange->request.method == "GET") exchange->keep_alive = false;
   const bool waits = !parser_->is_done() && parser_->expects_continue();
+  exchange->body_has_arrived = parser_->content_length().value_or(UINT64_MAX) <= end_ - begin_;
   sink_ = owner_.server.service().open(exchange);
   if (const std::uint64_t length = parser_->content_length().value_or(0);
       length > kUnreservedBytes && length <= limits_.body_bytes && !sink_ && !exchange->responded)

@@ -145,6 +145,7 @@ class Exchange {
   MemoryBudget::Reservation memory;  // for the request; whoever keeps its data for longer takes it
   unsigned net_thread = 0;
   bool bound = false;
+  bool body_has_arrived = false;  // with its head, so that refusing it in Service::open() would save nothing
   // What a response with an error status says in X-Rqlite-Effect. The service clears it when a handler takes over.
   std::optional<WriteEffect> effect = WriteEffect::None;
   std::weak_ptr<Service> service;  // if bound

@@ -95,6 +95,7 @@ class NetThread final : public LateWaker, public Reactor {
   void post(std::shared_ptr<HttpExchange> exchange, std::function<void()> work);
   void post(std::function<void()> work);
   void drain();
+  bool has_more_work() const { return next_taken_ < taken_.size() && taken_[next_taken_].work; }  // within drain()
   void serve(Http1Connection* connection) {  // null: all of them
     served_ = connection;
     if (sleeper_ != nullptr && std::chrono::steady_clock::now() >= wake_by_) wake();

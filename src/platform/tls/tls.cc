@@ -164,13 +164,12 @@ bool SslSession::receive(std::string_view bytes, std::string& plain) {
   if (!error_.empty()) return false;
   in_ = bytes;
   if (!established_ && !handshake()) return false;
-  while (established_) {
-    const std::size_t before = plain.size();
-    plain.resize(before + kRecordBytes);
+  std::array<char, kRecordBytes> record;  // not initialized: that would take longer than decrypting a short one
+  while (established_ && (!in_.empty() || SSL_has_pending(ssl_.get()) == 1)) {
     std::size_t got = 0;
     ERR_clear_error();
-    const int result = SSL_read_ex(ssl_.get(), plain.data() + before, kRecordBytes, &got);
-    plain.resize(before + got);
+    const int result = SSL_read_ex(ssl_.get(), record.data(), record.size(), &got);
+    plain.append(record.data(), got);
     if (result == 1) continue;
     const int why = SSL_get_error(ssl_.get(), result);
     if (why == SSL_ERROR_WANT_READ) break;
