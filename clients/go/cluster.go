@@ -4,16 +4,14 @@ import (
 	"bytes"
 	"context"
 	"crypto/x509"
+	"encoding/base64"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
-	"net/http/httptrace"
 	"sort"
+	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -57,7 +55,8 @@ func (p *patience) wait(failure string) error {
 // cluster sends a request to some node of the list, until one has taken it. All connections of a pool share it.
 type cluster struct {
 	*settings
-	requests, probes *http.Transport
+	probes        *http.Transport
+	authorization string // empty without a user
 
 	mutex  sync.Mutex
 	chosen string // empty: the next request looks for the leader
@@ -65,17 +64,11 @@ type cluster struct {
 }
 
 func newCluster(s *settings) *cluster {
-	requests := &http.Transport{
-		DialContext:         (&net.Dialer{Timeout: connectTime}).DialContext,
-		TLSClientConfig:     s.tls,
-		TLSHandshakeTimeout: connectTime,
-		DisableCompression:  true,
-		MaxIdleConnsPerHost: 256,
-		IdleConnTimeout:     time.Minute,
+	c := &cluster{settings: s, probes: &http.Transport{TLSClientConfig: s.tls, DisableKeepAlives: true}}
+	if password, _ := s.user.Password(); s.user != nil {
+		c.authorization = "Basic " + base64.StdEncoding.EncodeToString([]byte(s.user.Username()+":"+password))
 	}
-	probes := requests.Clone()
-	probes.DisableKeepAlives = true
-	return &cluster{settings: s, requests: requests, probes: probes}
+	return c
 }
 
 type response struct {
@@ -85,11 +78,11 @@ type response struct {
 }
 
 // send returns the body of a successful response. After any error but a lostError, the request has not run.
-func (c *cluster) send(p *patience, target string, body []byte, key string) ([]byte, error) {
+func (c *cluster) send(p *patience, over *link, target string, body []byte, key string) ([]byte, error) {
 	failures, untrusted := map[string]string{}, map[string]bool{}
 	for {
 		node := c.choose(p.ctx)
-		response, err := c.post(p.ctx, node, target, body, key)
+		response, err := c.post(p.ctx, over, node, target, body, key)
 		if err == nil && response.status == http.StatusOK {
 			return response.body, nil
 		}
@@ -188,62 +181,51 @@ func (c *cluster) choose(ctx context.Context) string {
 func (c *cluster) probe(ctx context.Context, node, target string) (status int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
-	response, err := c.exchange(ctx, c.probes, http.MethodGet, node, target, nil, "")
-	return response.status, err
-}
-
-// post waits for as long as the node is alive.
-func (c *cluster) post(ctx context.Context, node, target string, body []byte, key string) (response, error) {
-	var connected, silent atomic.Bool
-	watched, cancel := context.WithCancel(ctx)
-	defer cancel()
-	watcher := time.AfterFunc(silenceTime, func() {
-		for watched.Err() == nil {
-			// A refusal is no failure: a node that is shutting down still finishes its requests.
-			if _, err := c.probe(watched, node, "/readyz?noleader"); errors.Is(err, context.DeadlineExceeded) {
-				silent.Store(ctx.Err() == nil)
-				cancel()
-				return
-			}
-			time.Sleep(silenceTime)
-		}
-	})
-	defer watcher.Stop()
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	response, err := c.exchange(httptrace.WithClientTrace(watched, trace), c.requests, http.MethodPost, node, target, body, key)
-	if err != nil && silent.Load() {
-		err = errors.New("the node does not respond")
-	}
-	if err != nil && connected.Load() {
-		err = lostError(err.Error())
-	}
-	return response, err
-}
-
-// exchange relies on net/http never to repeat a POST that it has begun to send.
-func (c *cluster) exchange(ctx context.Context, over *http.Transport, method, node, target string, body []byte,
-	key string) (response, error) {
 	scheme := "http://"
 	if c.tls != nil {
 		scheme = "https://"
 	}
-	request, err := http.NewRequestWithContext(ctx, method, scheme+node+target, bytes.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+node+target, nil)
 	if err != nil {
+		return 0, err
+	}
+	if c.authorization != "" {
+		request.Header.Set("Authorization", c.authorization)
+	}
+	response, err := c.probes.RoundTrip(request)
+	if err != nil {
+		return 0, err
+	}
+	response.Body.Close()
+	return response.StatusCode, nil
+}
+
+// post waits for as long as the node is alive.
+func (c *cluster) post(ctx context.Context, over *link, node, target string, body []byte, key string) (response, error) {
+	if err := over.connect(ctx, node, c.tls); err != nil {
 		return response{}, err
 	}
-	request.Header.Set("Content-Type", "application/json")
-	if password, _ := c.user.Password(); c.user != nil {
-		request.SetBasicAuth(c.user.Username(), password)
+	request := append(make([]byte, 0, 512+len(target)+len(body)), "POST "+target+" HTTP/1.1\r\n"...)
+	for _, header := range [][2]string{{"Host", node}, {"Authorization", c.authorization}, {"Idempotency-Key", key},
+		{"Content-Type", "application/json"}, {"Content-Length", strconv.Itoa(len(body))}} {
+		if header[1] != "" {
+			request = append(request, header[0]+": "+header[1]+"\r\n"...)
+		}
 	}
-	if key != "" {
-		request.Header.Set("Idempotency-Key", key)
-		request.GetBody = nil // with this header it would, and the session would not know that the outcome is in doubt
-	}
-	head, err := over.RoundTrip(request)
+	probeAt, isSilent := time.Now().Add(silenceTime), false
+	response, err := over.exchange(append(append(request, "\r\n"...), body...), func() error {
+		if isSilent { // nor has the response arrived during the probe
+			return errors.New("the node does not respond")
+		}
+		if ctx.Err() == nil && time.Now().After(probeAt) {
+			// A refusal is no failure: a node that is shutting down still finishes its requests.
+			_, err := c.probe(ctx, node, "/readyz?noleader")
+			probeAt, isSilent = time.Now().Add(silenceTime), errors.Is(err, context.DeadlineExceeded)
+		}
+		return ctx.Err()
+	})
 	if err != nil {
-		return response{}, err
+		err = lostError(err.Error())
 	}
-	defer head.Body.Close()
-	content, err := io.ReadAll(head.Body)
-	return response{head.StatusCode, head.Header.Get("X-Rqlite-Cause"), content}, err
+	return response, err
 }

@@ -41,6 +41,7 @@ type connector struct{ cluster *cluster }
 func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	connection := &conn{session{cluster: c.cluster}}
 	if err := connection.check(ctx); err != nil {
+		connection.link.close()
 		return nil, err
 	}
 	return connection, nil
@@ -48,17 +49,15 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 
 func (connector) Driver() driver.Driver { return Driver{} }
 
-func (c connector) Close() error {
-	c.cluster.requests.CloseIdleConnections()
-	return nil
-}
-
 // conn never returns driver.ErrBadConn, after which database/sql would repeat the statement.
 type conn struct{ session }
 
 func (c *conn) Ping(ctx context.Context) error { return c.check(ctx) }
 
-func (c *conn) Close() error { return c.Rollback() }
+func (c *conn) Close() error {
+	defer c.link.close()
+	return c.Rollback()
+}
 
 func (c *conn) Prepare(query string) (driver.Stmt, error) { return c.prepare(query) }
 

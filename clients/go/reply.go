@@ -20,28 +20,32 @@ type result struct {
 	InsertID int64 `json:"last_insert_id"`
 }
 
-// reply is the response to a request with at most one statement. It is the driver.Result of that statement.
+// reply is the response to a statement, which a BEGIN may precede. It is the driver.Result of that statement.
 type reply struct {
-	result
+	result              // the last one
 	token, state, cause string
 	wasLogged           bool
-	size                int
+	size, count         int // of bytes and of results
 	insertIDWasRead     bool
 }
 
 func parseReply(body []byte) (*reply, error) {
-	r := &reply{size: len(body)}
+	var results [2]result
 	response := struct {
-		Results, Statements         [1]*result
+		Results, Statements         [2]*result // nil where the response has none
 		Session, Transaction, Cause string
 		RaftIndex                   uint64 `json:"raft_index"`
-	}{Results: [1]*result{&r.result}, Statements: [1]*result{&r.result}}
+	}{Results: [2]*result{&results[0], &results[1]}, Statements: [2]*result{&results[0], &results[1]}}
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.UseNumber()
 	if decoder.Decode(&response) != nil || response.Transaction == "" {
 		return nil, lostError("the response is not from rqlite++")
 	}
-	r.token, r.state, r.cause, r.wasLogged = response.Session, response.Transaction, response.Cause, response.RaftIndex > 0
+	r := &reply{token: response.Session, state: response.Transaction, cause: response.Cause,
+		wasLogged: response.RaftIndex > 0, size: len(body)}
+	for ; r.count < len(results) && response.Results[r.count] != nil; r.count++ {
+		r.result = results[r.count]
+	}
 	return r, nil
 }
 

@@ -26,6 +26,7 @@ func repeatIf(inDoubt bool) string {
 //  3. While aborted is set, no statement reaches the server.
 type session struct {
 	*cluster
+	link    link
 	token   string
 	tx      *transaction
 	aborted *Error
@@ -62,6 +63,10 @@ func (s *session) execute(ctx context.Context, statement *statement, body []byte
 	}
 	if s.tx == nil && oneOf(statement.verb, "BEGIN", "SAVEPOINT") {
 		s.tx = &transaction{id: randomID(), tokenBefore: s.token, canReplay: true, bySavepoint: statement.verb != "BEGIN"}
+		if statement.isDeferredBegin {
+			s.tx.hasBegun, s.tx.unsentBegin = true, body
+			return &reply{}, nil
+		}
 	}
 	if s.statementTimeout > 0 {
 		var cancel context.CancelFunc
@@ -71,6 +76,9 @@ func (s *session) execute(ctx context.Context, statement *statement, body []byte
 	switch p := (&patience{ctx: ctx, timeout: s.failoverTimeout}); {
 	case s.tx == nil:
 		return s.autocommit(p, statement, body)
+	case s.tx.unsentBegin != nil && oneOf(statement.verb, "COMMIT", "ROLLBACK"):
+		s.tx = nil
+		return &reply{}, nil
 	case statement.verb == "ROLLBACK":
 		return s.rollBack(body)
 	case s.tx.isCommittedBy(statement):
@@ -85,7 +93,7 @@ func (s *session) request(p *patience, body []byte, token, query, key string) (*
 	if token != "" {
 		target += "&session=" + token
 	}
-	content, err := s.send(p, target, body, key)
+	content, err := s.send(p, &s.link, target, body, key)
 	if err != nil {
 		return nil, err
 	}
@@ -149,9 +157,13 @@ func (s *session) inOwnTransaction(p *patience, statement *statement, body []byt
 }
 
 func (s *session) inside(p *patience, statement *statement, body []byte) (*reply, error) {
+	begin := s.tx.unsentBegin
+	if begin != nil {
+		body = []byte(string(begin[:len(begin)-1]) + "," + string(body[1:]))
+	}
 	for {
 		query := ""
-		if !s.tx.hasBegun {
+		if !s.tx.hasBegun || begin != nil {
 			query = "&transaction_id=" + s.tx.id
 		}
 		r, err := s.request(p, body, s.token, query, "")
@@ -166,6 +178,8 @@ func (s *session) inside(p *patience, statement *statement, body []byte) (*reply
 		case err != nil:
 		case r.Code == TransactionAborted:
 			err = s.replayAfter(p, r.causeOr("other"), r.Error)
+		case begin != nil && r.count == 1:
+			err = aborted("other", "the transaction could not begin: "+r.Error)
 		case r.state == "aborted": // a concurrent transaction has conflicted
 			s.abort(aborted(r.causeOr("conflict"), r.Error))
 			return nil, newError(r.Code, r.Error)

@@ -19,6 +19,8 @@ type statement struct {
 	verb       string   // the keyword after any WITH clause, "COMMIT" for END, or "ROLLBACK TO"
 	savepoint  string   // if the verb takes one; in upper case
 	parameters []string // by position, as written; empty where ?NNN has left a gap
+
+	isDeferredBegin bool // it takes no lock and cannot fail, so it can wait for the first statement
 }
 
 func (s *statement) onlyReads() bool { return oneOf(s.verb, "SELECT", "VALUES", "EXPLAIN") }
@@ -77,7 +79,10 @@ func isInTrigger(tokens []string) bool {
 
 func examine(sql string, tokens []string) *statement {
 	savepoint := upper(unquote(tokens[len(tokens)-1]))
-	return &statement{sql: sql, verb: verbOf(tokens), savepoint: savepoint, parameters: parametersOf(tokens)}
+	s := &statement{sql: sql, verb: verbOf(tokens), savepoint: savepoint, parameters: parametersOf(tokens)}
+	s.isDeferredBegin = s.verb == "BEGIN" && oneOf(upper(strings.Join(tokens[1:], " ")),
+		"", "TRANSACTION", "DEFERRED", "CONCURRENT", "TRANSACTION READONLY")
+	return s
 }
 
 func verbOf(tokens []string) string {

@@ -13,6 +13,7 @@ type transaction struct {
 	tokenBefore string
 	savepoints  []string // the open ones, if the first of them has begun the transaction
 	bySavepoint bool
+	unsentBegin []byte // the body of a BEGIN that goes with the first statement
 
 	history       []step // complete if canReplay
 	canReplay     bool
@@ -42,7 +43,7 @@ func (t *transaction) newest(savepoint string) int {
 
 func (t *transaction) record(s *statement, body []byte, r *reply, replay bool) {
 	t.canReplay = t.canReplay && replay
-	t.hasBegun = true
+	t.hasBegun, t.unsentBegin = true, nil
 	t.mayHaveWritten = t.mayHaveWritten || !s.onlyReads() && !s.controlsTransaction()
 	t.history = append(t.history, step{s, body, r})
 	if t.recordedBytes += len(body) + r.size; !t.canReplay || t.recordedBytes > recordedBytesMax {

@@ -179,6 +179,24 @@ def test_a_transaction_commits_once_whichever_request_or_response_is_lost():
         assert stored(cluster) == expected
 
 
+def test_a_deferred_begin_goes_with_the_first_statement():
+    with scenario() as (cluster, proxy, driver):
+        for number, fault in enumerate((*LOSSES, "delay"), 1):
+            proxy.inject("BEGIN", fault)
+            for sql in ("BEGIN", "COMMIT", "BEGIN", "ROLLBACK", "BEGIN"):
+                driver.run(sql)
+            assert proxy.faults, "BEGIN was sent alone"
+            response = driver.run(INSERT, fault)
+            assert (response["affected"], driver.insert_id(response)) == (1, number) and not proxy.faults
+            driver.run("COMMIT")
+        proxy.deliver_delayed()
+        driver.run("BEGIN")
+        assert driver.error(INSERT, "delay")[0] == "SQLITE_CONSTRAINT_UNIQUE"
+        driver.run(INSERT, "undone")
+        driver.run("ROLLBACK")
+        assert stored(cluster) == [*LOSSES, "delay"]
+
+
 def test_a_replay_includes_savepoints_and_failed_statements():
     with scenario() as (cluster, proxy, driver):
         driver.run("SAVEPOINT outer_one")
@@ -277,7 +295,7 @@ def test_nothing_is_repeated_in_a_database_that_was_replaced():
             proxy.inject("SELECT", "lose_request", lambda: recreate(table))
             assert shop.error("SELECT 1")[0] == "TRANSACTION_ABORTED"
             shop.run("ROLLBACK")
-            assert shop.run("SELECT v FROM t")["rows"] == []
+            assert shop.run("SELECT count(*) FROM t")["rows"] == [[0]]
         node.request("DELETE", "/databases/shop")
 
 

@@ -27,7 +27,7 @@ _REPEAT = "&repeat"  # marks a resend or a replay
 
 
 class Reply:
-    """The response to one request, whose elements are executions of the same statement."""
+    """The response to one request, whose elements are executions of the same statement, perhaps after a BEGIN."""
 
     def __init__(self, body: bytes) -> None:
         self.size = len(body)
@@ -39,6 +39,7 @@ class Reply:
             self.state: str = self._json["transaction"]
         except (ValueError, KeyError, TypeError) as error:
             raise Lost("the response is not from rqlite++") from error
+        self.count = len(self._results)
         self.cause: str | None = self._json.get("cause")
         self.was_logged = "raft_index" in self._json
         self._last = self._results[-1] | self._facts[-1] if self._results else {}
@@ -85,7 +86,7 @@ class Reply:
     def _seen(self, counts_rows: bool) -> tuple[object, ...]:
         values = repr(self._last.get("values"))  # which tells 1 from 1.0
         count = self.rows_affected() if counts_rows else None
-        return self.state, len(self._results), self.code, self.message, self.columns, values, count
+        return self.state, self.count, self.code, self.message, self.columns, values, count
 
 
 @dataclass
@@ -96,6 +97,7 @@ class _Transaction:
     history: list[tuple[Statement, bytes, Reply]] | None = field(default_factory=list[Any])  # None: no replay
     recorded_bytes: int = 0
     has_begun: bool = False
+    unsent_begin: bytes = b""  # the element of a BEGIN that goes with the first statement
     may_have_written: bool = False
     is_committing: bool = False
 
@@ -105,7 +107,7 @@ class _Transaction:
         return statement.verb == "COMMIT"
 
     def record(self, statement: Statement, body: bytes, reply: Reply, replay: bool) -> None:
-        self.has_begun = True
+        self.has_begun, self.unsent_begin = True, b""
         self.may_have_written |= not statement.only_reads and not statement.controls_transaction
         self.recorded_bytes += len(body) + reply.size
         if self.history is None or not replay or self.recorded_bytes > _RECORDED_BYTES_MAX:
@@ -153,9 +155,15 @@ class Session:
             return self._execute_after_abort(statement, self._aborted)
         if self._transaction is None and statement.verb in ("BEGIN", "SAVEPOINT"):
             self._transaction = _Transaction(self._token, [] if statement.verb == "SAVEPOINT" else None)
+            if statement.is_deferred_begin:
+                self._transaction.has_begun, self._transaction.unsent_begin = True, elements[0]
+                return None
         transaction = self._transaction
         if transaction is None:
             return (yield from self._autocommit(statement, body, patience))
+        if transaction.unsent_begin and statement.verb in ("COMMIT", "ROLLBACK"):
+            self._transaction = None
+            return None
         if statement.verb == "ROLLBACK":
             return (yield from self._roll_back(transaction, body))
         if transaction.is_committed_by(statement):
@@ -242,9 +250,11 @@ class Session:
     # ---- in a transaction
 
     def _inside(self, transaction: _Transaction, statement: Statement, body: bytes, patience: Patience) -> Steps[Reply]:
+        if begin := transaction.unsent_begin:
+            body = b"[" + begin + b"," + body[1:]
         try:
             while True:
-                query = "" if transaction.has_begun else "&transaction_id=" + transaction.id
+                query = "" if transaction.has_begun and not begin else "&transaction_id=" + transaction.id
                 try:
                     reply = yield from self._send(body, patience, self._token, query)
                 except Lost as error:
@@ -253,6 +263,8 @@ class Session:
                 if reply.code != "TRANSACTION_ABORTED":
                     break
                 yield from self._replay(transaction, reply.cause or "other", reply.message, patience)
+            if begin and reply.count == 1:
+                raise TransactionAborted(f"the transaction could not begin: {reply.message}")
         except (TransactionAborted, Unavailable, Interrupted) as error:
             aborted = yield from self._abort(transaction, error)
             raise aborted from None

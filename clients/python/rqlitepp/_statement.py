@@ -21,6 +21,7 @@ _TOKEN = re.compile(
 )
 _CHANGES = ("INSERT", "REPLACE", "UPDATE", "DELETE")
 _CONTROL = ("BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "ROLLBACK TO")
+_DEFERRED_MODES = ("", "TRANSACTION", "DEFERRED", "CONCURRENT", "TRANSACTION READONLY")
 _PARAMETERS_MAX = 250_000  # above SQLite's limit
 _CACHED_BYTES = 4096
 _json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), check_circular=False).encode
@@ -32,6 +33,7 @@ class Statement:
     verb: str  # the keyword after any WITH clause, "COMMIT" for END, or "ROLLBACK TO"; empty: there is no statement
     subject: str  # the savepoint or the PRAGMA, in upper case
     names: tuple[str | None, ...]  # of its parameters by position, with their prefixes
+    is_deferred_begin: bool  # it takes no lock and cannot fail, so it can wait for the first statement
 
     @property
     def only_reads(self) -> bool:
@@ -94,7 +96,8 @@ def _examine(sql: str) -> Statement:
     tokens = parts[0] if parts else [""]
     verb = _verb(tokens)
     named = tokens[1] if verb == "PRAGMA" and len(tokens) > 1 else tokens[-1]
-    return Statement(sql, verb, _unquoted(named), _parameter_names(tokens))
+    is_deferred_begin = verb == "BEGIN" and " ".join(tokens[1:]).upper() in _DEFERRED_MODES
+    return Statement(sql, verb, _unquoted(named), _parameter_names(tokens), is_deferred_begin)
 
 
 _examine_cached = functools.lru_cache(maxsize=512)(_examine)

@@ -8,7 +8,7 @@ import java.util.List;
 
 /** The response to one request, whose elements are executions of the same statement. Only the last can have failed. */
 record Reply(List<Result> results, String token, String state, String cause, boolean wasLogged, int size) {
-    /** For a COMMIT or a ROLLBACK that has succeeded without a response. */
+    /** For a BEGIN, a COMMIT or a ROLLBACK that has succeeded without a response. */
     static final Reply NONE = new Reply(List.of(), "", "none", "", false, 0);
 
     static Reply parse(String body) throws Failure {
@@ -30,6 +30,11 @@ record Reply(List<Result> results, String token, String state, String cause, boo
 
     Result last() {
         return results.isEmpty() ? new Result() : results.get(results.size() - 1);
+    }
+
+    /** Without the result of a BEGIN that was sent first. It shares the others. */
+    Reply afterBegin() {
+        return new Reply(results.subList(1, results.size()), token, state, cause, wasLogged, size);
     }
 
     String causeOr(String fallback) {

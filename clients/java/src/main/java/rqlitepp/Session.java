@@ -58,9 +58,18 @@ final class Session {
         }
         if (transaction == null && (sql.verb().equals("BEGIN") || sql.verb().equals("SAVEPOINT"))) {
             transaction = new Transaction(token, sql);
+            if (sql.isDeferredBegin()) {
+                transaction.hasBegun = true;
+                transaction.unsentBegin = body;
+                return Reply.NONE;
+            }
         }
         if (transaction == null) {
             return autocommit(patience, sql, body);
+        }
+        if (transaction.unsentBegin != null && (sql.verb().equals("COMMIT") || sql.verb().equals("ROLLBACK"))) {
+            transaction = null;
+            return Reply.NONE;
         }
         if (sql.verb().equals("ROLLBACK")) {
             return rollBack(body);
@@ -135,26 +144,30 @@ final class Session {
         }
     }
 
-    private Reply inside(Patience patience, Sql sql, String body) throws Failure {
+    private Reply inside(Patience patience, Sql sql, String ownBody) throws Failure {
+        String begin = transaction.unsentBegin;
+        String body = begin == null ? ownBody : begin.substring(0, begin.length() - 1) + "," + ownBody.substring(1);
         while (true) {
             String cause = null;
             String why;
             try {
-                String query = transaction.hasBegun ? "" : "&transaction_id=" + transaction.id;
+                String query = transaction.hasBegun && begin == null ? "" : "&transaction_id=" + transaction.id;
                 Reply reply = request(patience, body, token, query, null);
                 why = reply.last().error;
                 if (reply.last().code.equals(Failure.ABORTED)) {
                     cause = reply.causeOr("other");
+                } else if (begin != null && reply.results().size() == 1) {
+                    cause = "other"; // BEGIN itself has failed
                 } else if (reply.state().equals("aborted")) { // a concurrent transaction has conflicted
                     abort(Failure.aborted(reply.causeOr("conflict"), why));
-                    return reply;
+                    return begin == null ? reply : reply.afterBegin();
                 } else {
                     transaction.remember(sql, body, reply, settings.replay);
                     if (reply.state().equals("none") && transaction.mayHaveWritten) {
                         // Its later statements must not commit without the earlier ones.
                         aborted = Failure.aborted("other", "the transaction was rolled back: " + why);
                     }
-                    return accept(reply);
+                    return accept(begin == null ? reply : reply.afterBegin());
                 }
             } catch (Failure e) {
                 if (e.kind == Kind.GAVE_UP) {

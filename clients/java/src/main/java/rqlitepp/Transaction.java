@@ -16,6 +16,8 @@ final class Transaction {
     /** Null: it cannot be replayed. */
     List<Step> history = new ArrayList<>();
     boolean hasBegun;
+    /** The body of a BEGIN that goes with the first statement, or null. */
+    String unsentBegin;
     boolean mayHaveWritten;
 
     /** Null: it began with BEGIN, so no RELEASE commits it. */
@@ -43,6 +45,7 @@ final class Transaction {
 
     void remember(Sql sql, String body, Reply reply, boolean replay) {
         hasBegun = true;
+        unsentBegin = null;
         mayHaveWritten |= !sql.onlyReads() && !sql.controlsTransaction();
         recordedBytes += body.length() + reply.size();
         if (history == null || !replay || recordedBytes > RECORDED_BYTES_MAX) {

@@ -1,0 +1,107 @@
+package rqlitepp
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"time"
+)
+
+const checkInterval = 20 * time.Millisecond
+
+// link is the HTTP connection of one session. Its goroutine writes and reads the socket itself: net/http's client hands
+// each request to two others, which takes longer than a statement does on the server.
+type link struct {
+	node   string // empty: it is closed
+	socket *watchedSocket
+	stream net.Conn // the socket, or TLS over it
+	reader *bufio.Reader
+}
+
+// watchedSocket calls check while it waits, and fails with its error.
+type watchedSocket struct {
+	*net.TCPConn
+	check func() error
+}
+
+func (s *watchedSocket) Read(buffer []byte) (int, error) {
+	for {
+		_ = s.SetReadDeadline(time.Now().Add(checkInterval))
+		count, err := s.TCPConn.Read(buffer)
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			return count, err
+		}
+		if err := s.check(); err != nil {
+			return 0, err
+		}
+	}
+}
+
+func (s *watchedSocket) Write(data []byte) (written int, err error) {
+	for {
+		_ = s.SetWriteDeadline(time.Now().Add(checkInterval))
+		count, err := s.TCPConn.Write(data[written:])
+		if written += count; !errors.Is(err, os.ErrDeadlineExceeded) {
+			return written, err
+		}
+		if err := s.check(); err != nil {
+			return written, err
+		}
+	}
+}
+
+// connect keeps the present connection if it leads to this node, and the node has not closed it.
+func (l *link) connect(ctx context.Context, node string, config *tls.Config) error {
+	if err := ctx.Err(); err != nil || l.node == node && isIdle(l.socket.TCPConn) {
+		return err
+	}
+	l.close()
+	ctx, cancel := context.WithTimeout(ctx, connectTime)
+	defer cancel()
+	dialed, err := new(net.Dialer).DialContext(ctx, "tcp", node)
+	if err != nil {
+		return err
+	}
+	l.node, l.socket = node, &watchedSocket{dialed.(*net.TCPConn), ctx.Err}
+	l.stream = l.socket
+	if config != nil {
+		config = config.Clone()
+		config.ServerName, _, _ = net.SplitHostPort(node)
+		secure := tls.Client(l.socket, config)
+		if err := secure.Handshake(); err != nil {
+			l.close()
+			return err
+		}
+		l.stream = secure
+	}
+	l.reader = bufio.NewReader(l.stream)
+	return nil
+}
+
+// exchange sends the request once. After an error, the node may have received it.
+func (l *link) exchange(request []byte, check func() error) (response, error) {
+	l.socket.check = check
+	_, writeError := l.stream.Write(request) // the node may have refused it before its end, and said why
+	head, err := http.ReadResponse(l.reader, nil)
+	if err != nil {
+		l.close()
+		return response{}, err
+	}
+	content, err := io.ReadAll(head.Body)
+	if err != nil || writeError != nil || head.Close || l.reader.Buffered() > 0 {
+		l.close()
+	}
+	return response{head.StatusCode, head.Header.Get("X-Rqlite-Cause"), content}, err
+}
+
+func (l *link) close() {
+	if l.node != "" {
+		l.socket.Close()
+	}
+	*l = link{}
+}
