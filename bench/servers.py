@@ -89,7 +89,8 @@ class Node:
             context = self.security.context
             connection = http.client.HTTPSConnection("127.0.0.1", self.http, timeout=seconds, context=context)
         try:
-            connection.request(method, path, body, self.headers | ({"Content-Type": "application/json"} if body else {}))
+            content_type = {"Content-Type": "application/json"} if body else {}
+            connection.request(method, path, body, self.headers | content_type)
             answer = connection.getresponse()
             return answer.status, answer.read()
         finally:

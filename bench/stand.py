@@ -38,7 +38,8 @@ class Stand:
     def cluster(self, kind: str) -> Cluster:
         if kind not in self.clusters:
             size, flags = KINDS[kind]
-            made = self.clusters[kind] = Cluster(self.binary, self.new_folder(), size, *flags, secure=kind.endswith("secure"))
+            secure = kind.endswith("secure")
+            made = self.clusters[kind] = Cluster(self.binary, self.new_folder(), size, *flags, secure=secure)
             made.leader.sql(
                 "CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT)",
                 "WITH r(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM r LIMIT 1000) "

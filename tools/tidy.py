@@ -68,7 +68,7 @@ BANNED = {
         "src/platform/io/posix_disk.cc",
         "src/consensus/replica/replica.cc",
         "src/api/http/server.cc",
-        "src/node/database/transaction_requests.cc",
+        "src/node/database/draining.cc",
         "src/state/executor/",
         "tests/",
         "src/state/ledger/",

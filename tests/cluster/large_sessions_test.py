@@ -116,6 +116,7 @@ def bodies(node, keeper, prefix="/"):
             continue
         with post(node, path, body) as response:
             found[name] = re.sub(rb'^{"baton":"[^"]*"', b'{"baton":null', response.read())
+            found[name] = re.sub(rb'"session": ?"[\w-]*"', b"", found[name])  # it names its cluster
     return found
 
 

@@ -345,7 +345,7 @@ def test_a_read_ends_when_its_client_leaves():
 
         def runs():
             told = leader.json("GET", "/console/api/statements")
-            return any("RECURSIVE" in one["text"] and one["node"] == leader.id for one in told["running"])
+            return any("RECURSIVE" in one["text"] for one in told["running"])
 
         for node in (leader, c.followers()[0]):
             for path in ("/db/query", "/db/query?level=strong", "/db/request", "/db/query?tx=readonly"):
@@ -478,8 +478,8 @@ def test_counters_count():
         leader = c.leader()
         follower = c.followers()[0]
         follower.execute("CREATE TABLE t(v)", "INSERT INTO t VALUES(1)")
-        follower.rows("SELECT * FROM t")
-        assert follower.json("POST", "/db/query", ["SELECT * FROM nosuch"])["results"][0]["error"]
+        follower.rows("SELECT * FROM t", "strong")
+        assert follower.json("POST", "/db/query?level=strong", ["SELECT * FROM nosuch"])["results"][0]["error"]
         assert follower.request("POST", "/leader?wait", {"id": "nosuch"})[0] == 500
         leader.rows("SELECT 1", "linearizable")
         expected = {

@@ -37,12 +37,12 @@ def test_a_retry_with_a_key_gets_the_response_that_a_request_without_one_would()
         leader, reference = with_table(cluster), with_table(plain)
         for node in (leader, reference):
             node.execute("CREATE TABLE child(parent REFERENCES t)")
-        token = session(reference, None, "PRAGMA foreign_keys=ON")["session"]
+        token, plain_token = (session(node, None, "PRAGMA foreign_keys=ON")["session"] for node in (leader, reference))
         for number, statement in enumerate(statements):
-            expected = session(reference, token, statement, query="&exact")
-            for node in cluster.nodes:
-                assert with_key(node, f"key-{number}", statement, token=token) == expected, statement
-            token = expected["session"]
+            expected = session(reference, plain_token, statement, query="&exact")
+            responses = [with_key(node, f"key-{number}", statement, token=token) for node in cluster.nodes]
+            plain_token, token = expected["session"], responses[0]["session"]
+            assert responses == [expected | {"session": token}] * 3, statement
         assert leader.rows("SELECT * FROM t") == reference.rows("SELECT * FROM t")
         assert_equal_databases(cluster)
 

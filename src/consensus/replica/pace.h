@@ -4,8 +4,8 @@
 // writes are under way mostly send the next one as soon as they are answered. So a group that could begin waits for
 // them, if they are many beside those that are here, and never for long: a lone client is never held back.
 //
-// While commits take much longer than they can, processors or disks are overloaded, as by many busy databases. Fewer and
-// larger groups then serve everybody sooner, so the wait grows with that delay.
+// While commits take much longer than they can, processors or disks are overloaded, as by many busy databases. Fewer
+// and larger groups then serve everybody sooner, so the wait grows with that delay.
 // Thread: that of the Driver. No clock: the time comes with each call.
 #pragma once
 

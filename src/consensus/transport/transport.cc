@@ -591,16 +591,18 @@ void TransportImpl::call(const std::string& addr, CallType type, std::string pay
                 .payload = std::move(payload),
                 .patience = std::move(patience),
                 .done = std::move(done)};
+    const SteadyTime now = std::chrono::steady_clock::now();
     // No election tells us that the receiver of these has stopped responding.
-    if (type == CallType::Hrana || type == CallType::Relay) call.probe_at = std::chrono::steady_clock::now() + kProbeEvery;
-    watch(call, std::chrono::steady_clock::now());
+    if (type == CallType::Hrana || type == CallType::Relay) call.probe_at = now + kProbeEvery;
+    watch(call, now);
     begin_call(id);
   });
 }
 
 // One timer serves all calls, because nearly all of them end long before anything is due.
 void TransportImpl::watch(const Call& call, SteadyTime now) {
-  const SteadyTime due = std::min(call.patience.deadline, call.patience.canceled ? now + kCallerLook : SteadyTime::max());
+  SteadyTime due = call.patience.deadline;
+  if (call.patience.canceled) due = std::min(due, now + kCallerLook);
   if (due >= check_at_) return;
   call_timer_->expires_at(check_at_ = due);
   call_timer_->async_wait(while_open([this](const error_code& error) {

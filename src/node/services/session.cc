@@ -57,9 +57,14 @@ std::optional<std::uint32_t> load_count_of(const Origin& token, const Origin& he
   return token.group == here.group ? token.load_count : executor::kLoadCounts;
 }
 
-bool spans_replacement(const session::Outcome& outcome) {
-  if (outcome.failure) return outcome.failure->detail == command::kReplaced;
-  return !outcome.bytes && outcome.result.error && outcome.result.error->message == command::kReplaced;
+// Why no retry can find out what an earlier attempt did: the database was replaced, or the record has expired.
+std::optional<std::string> why_unknowable(const session::Outcome& outcome) {
+  if (const std::optional<Error>& failure = outcome.failure) {
+    const bool unknowable = failure->code == Errc::TransactionLost && failure->effect == WriteEffect::Unknown;
+    return unknowable ? std::optional(failure->text()) : std::nullopt;
+  }
+  const std::optional<command::StatementError>& error = outcome.result.error;
+  return !outcome.bytes && error && error->message == command::kReplaced ? std::optional(error->message) : std::nullopt;
 }
 
 // The statements of a request, with where each came from.
@@ -255,9 +260,9 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
 
   void respond() {
     if (!report_.outcomes.empty()) {
-      if (parameters_.repeat && spans_replacement(report_.outcomes.front())) {
+      if (const auto why = parameters_.repeat ? why_unknowable(report_.outcomes.front()) : std::nullopt) {
         exchange_->effect = WriteEffect::Unknown;
-        return around_.api.respond_error(*exchange_, 409, command::kReplaced);
+        return around_.api.respond_error(*exchange_, 409, *why);
       }
       const std::optional<Error>& failure = report_.outcomes.front().failure;
       if (const int status = failure ? refusal_status(*failure) : 0; status != 0) {
