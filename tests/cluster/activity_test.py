@@ -77,7 +77,7 @@ def begin(node, sql):
 
 def test_an_id_cancels_its_own_statement_and_no_later_one():
     leader, (asked, watching) = shared_cluster().leader(), shared_cluster().followers()
-    for path, runs_on in (("/db/query?level=none", asked), ("/db/query?level=strong", leader), ("/db/request", asked)):
+    for path, runs_on in (("/db/query?level=none", asked), ("/db/query?level=strong", leader), ("/db/request", leader)):
         response = start(asked, path, "SELECT 1", endless("first"), endless("second"), "SELECT 4")
         first = find(watching, "first", state="running")
         assert (first["node"], first["position"], first["of"], first["can_cancel"]) == (runs_on.id, 2, 4, True), first

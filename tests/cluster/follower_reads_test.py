@@ -89,6 +89,14 @@ def test_a_follower_that_is_behind_or_ahead_returns_the_state_of_the_leader():
         assert follower.rows(READ) == [[2]]
 
 
+def test_long_reads_and_pragmas_still_run_on_the_leader():
+    endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
+    with Cluster(2, raft_timeouts(5)) as cluster:
+        leader, follower = with_counter(cluster)
+        assert follower.rows("PRAGMA database_list") == leader.rows("PRAGMA database_list")
+        assert follower.json("POST", "/db/query?timeout=2s&db_timeout=20s", [endless])["error"] == "i/o timeout"
+
+
 def test_the_leader_authorizes_each_read():
     def write_users(node, app_may):
         users = [{"username": "*", "perms": ["status", "ready", "join"]}]

@@ -216,7 +216,7 @@ def test_a_leader_that_dies_during_the_copy_causes_a_retry_or_an_error():
         cluster.start().leader().execute("CREATE TABLE t(v UNIQUE)")
         large = text_rows(60)
         expected = digest(cluster.leader(), "/db/query", [large])
-        assert kill_the_leader_during_the_copy(cluster, "/db/query?level=strong", [large]) == expected
+        assert kill_the_leader_during_the_copy(cluster, "/db/query", [large]) == expected
         write = ["REPLACE INTO t(rowid, v) VALUES(1, 1)", large]
         expected = digest(cluster.leader(), "/db/request", write)
         assert kill_the_leader_during_the_copy(cluster, "/db/request", write) == expected  # from the follower's log

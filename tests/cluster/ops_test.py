@@ -345,7 +345,7 @@ def test_a_read_ends_when_its_client_leaves():
 
         def runs():
             told = leader.json("GET", "/console/api/statements")
-            return any("RECURSIVE" in one["text"] for one in told["running"])
+            return any("RECURSIVE" in one["text"] and one["node"] == leader.id for one in told["running"])
 
         for node in (leader, c.followers()[0]):
             for path in ("/db/query", "/db/query?level=strong", "/db/request", "/db/query?tx=readonly"):

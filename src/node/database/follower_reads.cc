@@ -10,6 +10,7 @@
 #include "cluster/peer_call.h"
 #include "database/sql_permission.h"
 #include "replica/holds.h"
+#include "sql/statement_facts.h"
 
 namespace rq::database {
 namespace {
@@ -64,9 +65,7 @@ class FollowerReads::Read final : public store::SqlJob {
       self->begun = self->all_.clock_.now();
       self->all_.store_.read_here(self);
     };
-    if (all_.node_.on_net_thread(call_->net_thread, read)) return;
-    net_thread = -1;
-    read();
+    if (!all_.node_.on_net_thread(call_->net_thread, read)) forward();
   }
 
   void confirm(const Position& leader) {
@@ -147,6 +146,7 @@ bool FollowerReads::try_read(const Call& call) {
   const bool has_time = call->routing.timeout >= kTimeoutMin && call->linearizable_timeout >= kTimeoutMin;
   if (call->routing.redirect || !has_time || call->begun < paused_until_.load() || store_.applied() < missed_.load())
     return false;
+  if (sql::examine(call->request) != 0) return false;  // a PRAGMA may show something of the node itself
   enqueue(linearizable ? Level::Linearizable : Level::Weak, std::make_shared<Read>(*this, call));
   return true;
 }

@@ -73,7 +73,7 @@ class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<S
   transaction::Gate::Pass pass;         // of a write on its way
   Index read_index;        // the store's notes of a strong read: the entry that it took its place with,
   sql::Counters counters;  // and what the counters were there
-  bool needs_leader = false;  // the store's note: it only reads, and was refused because this node does not lead
+  bool needs_leader = false;  // the store's note: it only reads, and is refused because this node does not lead
   Term read_term;          // the store's note: the read counts only if this node is still the leader of that term
   int net_thread = -1;     // on whose inline reader short reads may run; -1: none
   SteadyTime begun;
@@ -162,7 +162,7 @@ class Store {
   }
   // Runs the job by its kind and level, or ends it with NotLeader/LeaderNotFound.
   void run(const std::shared_ptr<SqlJob>& job);
-  // Runs a job that only reads on the present state, whatever its level. For a caller that consults the leader itself.
+  // For a caller that consults the leader itself: runs a read on the present state if it is short, or else refuses it.
   void read_here(const std::shared_ptr<SqlJob>& job);
   // Fails unless this node could serve a weak read now.
   Result<> check_weak_reads();

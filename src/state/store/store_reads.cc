@@ -76,6 +76,7 @@ void Store::read_local(const std::shared_ptr<SqlJob>& job) {
 void Store::read_here(const std::shared_ptr<SqlJob>& job) {
   if (std::optional<Error> refusal = serves_nothing()) return job->finish(fail(*std::move(refusal)));
   job->store = this;
+  job->needs_leader = true;
   job->counters = command::counters_in(job->request.session().counters());
   read_now(job);
 }
@@ -169,6 +170,7 @@ void Store::run_read(SqlJob& job, sql::Reader& reader, bool pinned, Index index)
 }
 
 void Store::read_in_pool(const std::shared_ptr<SqlJob>& job) {
+  if (job->needs_leader) return job->finish(fail(no_leader_here()));
   list(*job, Waits::Connection);
   const auto submit = [this, job] {
     const Result<> queued = connections_->pool().submit([this, job](sql::Reader* reader, const Error* error) {
