@@ -63,7 +63,7 @@ func (s *session) execute(ctx context.Context, statement *statement, body []byte
 	}
 	if s.tx == nil && oneOf(statement.verb, "BEGIN", "SAVEPOINT") {
 		s.tx = &transaction{id: randomID(), tokenBefore: s.token, canReplay: true, bySavepoint: statement.verb != "BEGIN"}
-		if statement.isDeferredBegin {
+		if statement.isPlain {
 			s.tx.hasBegun, s.tx.unsentBegin = true, body
 			return &reply{}, nil
 		}
@@ -76,7 +76,9 @@ func (s *session) execute(ctx context.Context, statement *statement, body []byte
 	switch p := (&patience{ctx: ctx, timeout: s.failoverTimeout}); {
 	case s.tx == nil:
 		return s.autocommit(p, statement, body)
-	case s.tx.unsentBegin != nil && oneOf(statement.verb, "COMMIT", "ROLLBACK"):
+	case s.tx.unsentBegin != nil && (statement.verb == "BEGIN" || !statement.isPlain):
+		return s.inside(p, statement, body)
+	case s.tx.unsentBegin != nil:
 		s.tx = nil
 		return &reply{}, nil
 	case statement.verb == "ROLLBACK":

@@ -13,6 +13,9 @@ const parametersMax = 250_000 // above SQLite's limit
 var tokenPattern = regexp.MustCompile(`(?s)--[^\n]*|/\*.*?(?:\*/|\z)|(?:'[^']*')+|(?:"[^"]*")+|(?:` + "`[^`]*`" +
 	`)+|\[[^\]]*\]|\?[0-9]*|[:@$]?[\w[:^ascii:]][\w$[:^ascii:]]*|\S`)
 
+var plainPattern = regexp.MustCompile(
+	`^((BEGIN|COMMIT|END|ROLLBACK)( TRANSACTION)?|BEGIN (DEFERRED|CONCURRENT|TRANSACTION READONLY))$`)
+
 // statement is what the driver has to know about SQL before it sends it.
 type statement struct {
 	sql        string
@@ -20,7 +23,7 @@ type statement struct {
 	savepoint  string   // if the verb takes one; in upper case
 	parameters []string // by position, as written; empty where ?NNN has left a gap
 
-	isDeferredBegin bool // it takes no lock and cannot fail, so it can wait for the first statement
+	isPlain bool // a well-formed COMMIT, ROLLBACK, or BEGIN that takes no lock: it need not be sent at once
 }
 
 func (s *statement) onlyReads() bool { return oneOf(s.verb, "SELECT", "VALUES", "EXPLAIN") }
@@ -80,8 +83,7 @@ func isInTrigger(tokens []string) bool {
 func examine(sql string, tokens []string) *statement {
 	savepoint := upper(unquote(tokens[len(tokens)-1]))
 	s := &statement{sql: sql, verb: verbOf(tokens), savepoint: savepoint, parameters: parametersOf(tokens)}
-	s.isDeferredBegin = s.verb == "BEGIN" && oneOf(upper(strings.Join(tokens[1:], " ")),
-		"", "TRANSACTION", "DEFERRED", "CONCURRENT", "TRANSACTION READONLY")
+	s.isPlain = s.controlsTransaction() && plainPattern.MatchString(upper(strings.Join(tokens, " ")))
 	return s
 }
 

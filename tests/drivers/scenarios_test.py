@@ -190,10 +190,18 @@ def test_a_deferred_begin_goes_with_the_first_statement():
             assert (response["affected"], driver.insert_id(response)) == (1, number) and not proxy.faults
             driver.run("COMMIT")
         proxy.deliver_delayed()
-        driver.run("BEGIN")
-        assert driver.error(INSERT, "delay")[0] == "SQLITE_CONSTRAINT_UNIQUE"
-        driver.run(INSERT, "undone")
-        driver.run("ROLLBACK")
+        for failing in (
+            "INSERT INTO t(v) VALUES('delay')",
+            "BEGIN",
+            "COMMIT nonsense here",
+            "ROLLBACK TRANSACTION x y",
+        ):
+            driver.run("BEGIN")
+            assert driver.error(failing)[0].startswith("SQLITE_")
+            driver.run(INSERT, "undone")
+            driver.run("ROLLBACK")
+        for sql in ("BEGIN", "COMMIT TRANSACTION named", "BEGIN", "ROLLBACK"):
+            driver.run(sql)
         assert stored(cluster) == [*LOSSES, "delay"]
 
 

@@ -155,13 +155,15 @@ class Session:
             return self._execute_after_abort(statement, self._aborted)
         if self._transaction is None and statement.verb in ("BEGIN", "SAVEPOINT"):
             self._transaction = _Transaction(self._token, [] if statement.verb == "SAVEPOINT" else None)
-            if statement.is_deferred_begin:
+            if statement.is_plain:
                 self._transaction.has_begun, self._transaction.unsent_begin = True, elements[0]
                 return None
         transaction = self._transaction
         if transaction is None:
             return (yield from self._autocommit(statement, body, patience))
-        if transaction.unsent_begin and statement.verb in ("COMMIT", "ROLLBACK"):
+        if transaction.unsent_begin:
+            if statement.verb == "BEGIN" or not statement.is_plain:
+                return (yield from self._inside(transaction, statement, body, patience))
             self._transaction = None
             return None
         if statement.verb == "ROLLBACK":

@@ -21,7 +21,7 @@ _TOKEN = re.compile(
 )
 _CHANGES = ("INSERT", "REPLACE", "UPDATE", "DELETE")
 _CONTROL = ("BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "ROLLBACK TO")
-_DEFERRED_MODES = ("", "TRANSACTION", "DEFERRED", "CONCURRENT", "TRANSACTION READONLY")
+_PLAIN = re.compile(r"(?ai)(BEGIN|COMMIT|END|ROLLBACK)( TRANSACTION)?|BEGIN (DEFERRED|CONCURRENT|TRANSACTION READONLY)")
 _PARAMETERS_MAX = 250_000  # above SQLite's limit
 _CACHED_BYTES = 4096
 _json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), check_circular=False).encode
@@ -33,7 +33,7 @@ class Statement:
     verb: str  # the keyword after any WITH clause, "COMMIT" for END, or "ROLLBACK TO"; empty: there is no statement
     subject: str  # the savepoint or the PRAGMA, in upper case
     names: tuple[str | None, ...]  # of its parameters by position, with their prefixes
-    is_deferred_begin: bool  # it takes no lock and cannot fail, so it can wait for the first statement
+    is_plain: bool  # a well-formed COMMIT, ROLLBACK, or BEGIN that takes no lock: it need not be sent at once
 
     @property
     def only_reads(self) -> bool:
@@ -96,8 +96,8 @@ def _examine(sql: str) -> Statement:
     tokens = parts[0] if parts else [""]
     verb = _verb(tokens)
     named = tokens[1] if verb == "PRAGMA" and len(tokens) > 1 else tokens[-1]
-    is_deferred_begin = verb == "BEGIN" and " ".join(tokens[1:]).upper() in _DEFERRED_MODES
-    return Statement(sql, verb, _unquoted(named), _parameter_names(tokens), is_deferred_begin)
+    is_plain = verb in _CONTROL and _PLAIN.fullmatch(" ".join(tokens)) is not None
+    return Statement(sql, verb, _unquoted(named), _parameter_names(tokens), is_plain)
 
 
 _examine_cached = functools.lru_cache(maxsize=512)(_examine)

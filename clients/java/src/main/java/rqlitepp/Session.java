@@ -58,7 +58,7 @@ final class Session {
         }
         if (transaction == null && (sql.verb().equals("BEGIN") || sql.verb().equals("SAVEPOINT"))) {
             transaction = new Transaction(token, sql);
-            if (sql.isDeferredBegin()) {
+            if (sql.isPlain()) {
                 transaction.hasBegun = true;
                 transaction.unsentBegin = body;
                 return Reply.NONE;
@@ -67,7 +67,10 @@ final class Session {
         if (transaction == null) {
             return autocommit(patience, sql, body);
         }
-        if (transaction.unsentBegin != null && (sql.verb().equals("COMMIT") || sql.verb().equals("ROLLBACK"))) {
+        if (transaction.unsentBegin != null) {
+            if (sql.verb().equals("BEGIN") || !sql.isPlain()) {
+                return inside(patience, sql, body);
+            }
             transaction = null;
             return Reply.NONE;
         }

@@ -21,16 +21,16 @@ record Sql(String text, String verb, String subject, int parameterCount, boolean
                     + "|[:@$]?[\\w\\P{ASCII}][\\w$\\P{ASCII}]*+|\\S)", Pattern.DOTALL);
     private static final Pattern TRIGGER =
             Pattern.compile("(EXPLAIN (QUERY PLAN )?)?CREATE (TEMP |TEMPORARY )?TRIGGER ");
-    private static final Pattern DEFERRED_BEGIN =
-            Pattern.compile("(?i)\\s*BEGIN( TRANSACTION| DEFERRED| CONCURRENT| TRANSACTION READONLY)?");
+    private static final Pattern PLAIN = Pattern.compile(
+            "(?i)\\s*((BEGIN|COMMIT|END|ROLLBACK)( TRANSACTION)?|BEGIN (DEFERRED|CONCURRENT|TRANSACTION READONLY))");
     private static final Set<String> CHANGES = Set.of("INSERT", "REPLACE", "UPDATE", "DELETE");
     private static final Set<String> READS = Set.of("SELECT", "VALUES", "EXPLAIN");
     private static final Set<String> CONTROL =
             Set.of("BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "ROLLBACK TO");
 
-    /** It takes no lock and cannot fail, so it can wait for the first statement. */
-    boolean isDeferredBegin() {
-        return verb.equals("BEGIN") && DEFERRED_BEGIN.matcher(text).matches();
+    /** A well-formed COMMIT, ROLLBACK, or BEGIN that takes no lock: it need not be sent at once. */
+    boolean isPlain() {
+        return controlsTransaction() && PLAIN.matcher(text).matches();
     }
 
     boolean onlyReads() {
