@@ -186,6 +186,7 @@ def test_the_archive_of_a_release_restores_and_verifies():
         verified_after(cluster.leader(), 0)
         shop = Scoped(cluster.leader(), "shop")
         wait_for(lambda: shop.json("GET", "/db/proof")["apply_rules"] > 8, "the current feature version", PATIENCE)
+        sync(shop)  # or the first base of the new timeline may contain the write, and nothing is replayed
         eventually(lambda: shop.execute(insert("new")), "a write")
         sync(shop)
         sync(cluster.leader())
