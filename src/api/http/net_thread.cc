@@ -119,13 +119,22 @@ void NetThread::schedule_sweep() {
     schedule_sweep();
     update_date();
     drain();  // who handed in may have failed to post
-    const SteadyTime now = std::chrono::steady_clock::now();
-    if (number == 0) server.limits().budget->expire(now);
-    std::vector<std::shared_ptr<Http1Connection>> list;  // closing one changes the set
-    for (Http1Connection* connection : connections) list.push_back(connection->shared_from_this());
-    for (const auto& connection : list) connection->sweep(now, server.stopping());
+    if (number == 0) server.limits().budget->expire(std::chrono::steady_clock::now());
+    sweep_connections();
   });
   sweeping_ = true;
+}
+
+std::vector<std::shared_ptr<Http1Connection>> NetThread::held_connections() const {
+  std::vector<std::shared_ptr<Http1Connection>> held;
+  held.reserve(connections.size());
+  for (Http1Connection* connection : connections) held.push_back(connection->shared_from_this());
+  return held;
+}
+
+void NetThread::sweep_connections() {
+  const SteadyTime now = std::chrono::steady_clock::now();
+  for (const auto& connection : held_connections()) connection->sweep(now, server.stopping());
 }
 
 void NetThread::hand_in(Handed&& handed) {

@@ -184,13 +184,15 @@ std::size_t ServerImpl::close_idle_http(bool close) {
     std::promise<std::size_t> counted;
     std::future<std::size_t> count = counted.get_future();
     net::post(thread->context, [raw = thread.get(), close, counted = std::move(counted)]() mutable {
-      std::vector<std::shared_ptr<Http1Connection>> list;
-      for (Http1Connection* connection : raw->connections)
-        if (!connection->is_upgraded()) list.push_back(connection->shared_from_this());
-      std::erase_if(list, [close](const auto& connection) {
-        return close && connection->idle() && (connection->close(), true);
-      });
-      counted.set_value(list.size());
+      std::size_t open = 0;
+      for (const auto& connection : raw->held_connections()) {
+        if (connection->is_upgraded()) continue;
+        if (close && connection->idle())
+          connection->close();
+        else
+          ++open;
+      }
+      counted.set_value(open);
     });
     remaining += count.get();
   }
@@ -214,21 +216,14 @@ void ServerImpl::stop() {
   stopping_.store(true);
   limits_.budget->expire(SteadyTime::max());
   close_doors();
-  const auto close_idle = [this](NetThread& thread) {
-    std::vector<std::shared_ptr<Http1Connection>> list;
-    for (Http1Connection* connection : thread.connections) list.push_back(connection->shared_from_this());
-    for (const auto& connection : list) connection->sweep(std::chrono::steady_clock::now(), true);
-  };
   const auto deadline = std::chrono::steady_clock::now() + limits_.drain;
   while (connection_count.load() > 0 && std::chrono::steady_clock::now() < deadline) {
-    for (auto& thread : threads_) net::post(thread->context, [&close_idle, raw = thread.get()] { close_idle(*raw); });
+    for (auto& thread : threads_) net::post(thread->context, [raw = thread.get()] { raw->sweep_connections(); });
     std::this_thread::sleep_for(std::chrono::milliseconds(5));
   }
   for (auto& thread : threads_)
     net::post(thread->context, [raw = thread.get()] {
-      std::vector<std::shared_ptr<Http1Connection>> list;
-      for (Http1Connection* connection : raw->connections) list.push_back(connection->shared_from_this());
-      for (const auto& connection : list) connection->close();
+      for (const auto& connection : raw->held_connections()) connection->close();
       raw->drain();  // tells the handlers of WebSockets
       raw->sweep.cancel();
       raw->context.stop();

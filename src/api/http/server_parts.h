@@ -103,6 +103,8 @@ class NetThread final : public LateWaker, public Reactor {
   void wake_later(Sleeper& sleeper) override;  // mailbox.h
   void after(std::chrono::nanoseconds delay, std::function<void()> work) override;
   Watch when(int socket, Event event, std::function<void()> work) override;
+  std::vector<std::shared_ptr<Http1Connection>> held_connections() const;  // a copy, so that they can be closed
+  void sweep_connections();  // closes those that have timed out, and idle ones during a shutdown
   void close_longest_idle();
   void handshake_failed(const std::string& who, const std::string& why);
 
