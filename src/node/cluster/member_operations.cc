@@ -225,12 +225,10 @@ void MemberOperations::step_down_here(const std::string& node_id, bool wait, Don
   const Result<RaftId> to = successor(node_id);
   if (!to) return done(fail(to.error()));
   const auto hand_over = [this, to = *to](replica::ConfDone handed_over) {
-    const auto transfer = [this, to, handed_over = std::move(handed_over)](const std::shared_ptr<void>& pause) {
-      replica_.transfer(to, clock_.now() + kMembershipTimeout,
-                        [pause, handed_over](const Result<>& result) { handed_over(result); });
-    };
     after_backlog(Handover::Leadership, clock_.now() + kBacklogBeforeTransfer,
-                  [this, transfer] { transactions_.drain(transfer); });
+                  [this, to, handed_over = std::move(handed_over)] {
+                    transactions_.transfer_leadership(to, kMembershipTimeout, handed_over);
+                  });
   };
   if (!wait) {
     hand_over([](const Result<>& result) {

@@ -216,7 +216,7 @@ bool Proof::may_hand_over() {
 }
 
 void Proof::transfer(RaftId to) {
-  store_.transfer_leadership(to, kHandOverPause, [](const Result<>& result) {
+  store_.transactions().transfer_leadership(to, kHandOverPause, [](const Result<>& result) {
     if (!result) log::warn("proof", "leadership transfer failed: " + result.error().text());
   });
 }
@@ -421,7 +421,7 @@ void Proof::trust(const std::string& node_id, const pb::Credentials& credentials
           node_id +
               " is a read replica and cannot become the leader; stop all nodes, then run `rqlited recover -trust " +
               node_id + " DIR` on each"));
-    store_.transfer_leadership(
+    store_.transactions().transfer_leadership(
         member.raft_id, kCallTimeout,
         [this, member, credentials, done = std::move(done)](const Result<>& moved) {
           if (!moved) return done(fail(Errc::BadRequest, "leadership transfer failed: " + moved.error().text()));

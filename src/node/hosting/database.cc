@@ -313,8 +313,8 @@ void Database::step_down() {
   await_backlog();
   auto done = std::make_shared<std::promise<Result<>>>();
   auto future = done->get_future();
-  store_->transfer_leadership(RaftId{}, std::chrono::seconds(2),
-                              [done](Result<> result) { done->set_value(std::move(result)); });
+  store_->transactions().transfer_leadership(RaftId{}, std::chrono::seconds(2),
+                                             [done](Result<> result) { done->set_value(std::move(result)); });
   if (const Result<> moved = future.get(); !moved)
     log::warn("rqlited", "leadership transfer failed: " + moved.error().text());
 }

@@ -124,8 +124,8 @@ void Procedure::let_another_copy_try() const {
   for (const RaftId voter : node.view().conf().voters)
     if (voter != node.identity().raft_id) others.push_back(voter);
   if (others.empty()) return;
-  context_.store.transfer_leadership(others[SystemRng().next() % others.size()], std::chrono::seconds(2),
-                                     [](const Result<>& /*transferred*/) {});
+  context_.store.transactions().transfer_leadership(others[SystemRng().next() % others.size()], std::chrono::seconds(2),
+                                                    [](const Result<>& /*transferred*/) {});
 }
 
 }  // namespace rq::restore

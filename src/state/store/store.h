@@ -199,8 +199,6 @@ class Store {
   void on_apply_thread(std::function<void()> work, std::function<void(const Error&)> refuse) {
     replica_->on_apply_thread(std::move(work), std::move(refuse));
   }
-  // First lets the open transactions finish (Transactions::drain()). `timeout` begins after that.
-  void transfer_leadership(RaftId to, std::chrono::nanoseconds timeout, replica::ConfDone done);
   // Before this node replaces a leader that has failed. If drivers have recently committed transactions, the one that
   // held the write lock gets this time to take it again before anything else is written.
   void expect_replay(std::chrono::nanoseconds time);

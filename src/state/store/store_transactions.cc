@@ -9,12 +9,6 @@
 
 namespace rq::store {
 
-void Store::transfer_leadership(RaftId to, std::chrono::nanoseconds timeout, replica::ConfDone done) {
-  transactions_->drain([this, to, timeout, done = std::move(done)](const std::shared_ptr<void>& pause) {
-    replica_->transfer(to, clock_.now() + timeout, [pause, done](const Result<>& result) { done(result); });
-  });
-}
-
 void Store::expect_replay(std::chrono::nanoseconds time) {
   constexpr auto kRecently = std::chrono::seconds(10);
   if (clock_.now() < executor_->replayable_unit_at() + kRecently) gate_.reserve(time);

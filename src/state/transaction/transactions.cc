@@ -243,6 +243,13 @@ void Transactions::drain(Drained then) {
   tick_soon();
 }
 
+void Transactions::transfer_leadership(RaftId to, std::chrono::nanoseconds timeout, replica::ConfDone done) {
+  drain([this, to, timeout, done = std::move(done)](const std::shared_ptr<void>& pause) {
+    around_.replica.transfer(to, around_.clock.now() + timeout,
+                             [pause, done](const Result<>& result) { done(result); });
+  });
+}
+
 void Transactions::end_drains(SteadyTime now) {
   std::vector<std::function<void()>> due;
   {

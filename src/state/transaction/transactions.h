@@ -59,6 +59,7 @@ class Transactions {
   // ones fail with Errc::TransferInProgress from now until the last copy of `pause` is gone.
   using Drained = std::function<void(std::shared_ptr<void> pause)>;
   void drain(Drained then);
+  void transfer_leadership(RaftId to, std::chrono::nanoseconds timeout, replica::ConfDone done);  // after a drain()
   // For a member that is stopping: counts the transactions whose last request came through it.
   enum class Leftovers : std::uint8_t { Keep, RollBack };
   std::size_t count_via(RaftId member, std::chrono::nanoseconds min_age, Leftovers leftovers);
