@@ -92,10 +92,7 @@ class FollowerReads::Read final : public store::SqlJob {
   void deliver() {
     call_->request.Swap(&request);
     all_.served_.add();
-    command::report_lost_results(outcome_);
-    session::SqlReply reply{.outcome = std::move(outcome_)};
-    if (reply.outcome.error.empty()) reply.served_by = round_->leader_address;  // as if it had been forwarded
-    call_->finish(std::move(reply));
+    call_->finish(session::reply_with(std::move(outcome_), round_->leader_address));  // as if it had been forwarded
   }
 
   FollowerReads& all_;

@@ -104,12 +104,7 @@ class Node::LocalJob final : public store::SqlJob {
 
   void finished(Result<command::Outcome>&& result) override {
     call_->request.Swap(&request);
-    if (result) {
-      command::report_lost_results(*result);
-      session::SqlReply reply{.outcome = *std::move(result)};
-      if (reply.outcome.error.empty()) reply.served_by = node_.identity_.api_addr;
-      return call_->finish(std::move(reply));
-    }
+    if (result) return call_->finish(session::reply_with(*std::move(result), node_.identity_.api_addr));
     // The store can find no leader a moment before the membership hears of that.
     const bool had_leader = node_.membership_.has_leader() || node_.had_leader_within(kParkMax);
     NextStep next = after_local_failure(result.error(), call_->request,
@@ -396,10 +391,7 @@ void Node::resolve(const std::shared_ptr<session::SqlCall>& call, SteadyTime par
                                    metrics_.counter("proxy", "outcomes_from_log").add();
                                    if (verdict == LostResponses::Verdict::NeverApplied)
                                      return park(call, parked_until, without_effect(Errc::LeaderNotFound));
-                                   session::SqlReply reply{.outcome = watch->take_outcome()};
-                                   command::report_lost_results(reply.outcome);
-                                   if (reply.outcome.error.empty()) reply.served_by = identity_.api_addr;
-                                   call->finish(std::move(reply));
+                                   call->finish(session::reply_with(watch->take_outcome(), identity_.api_addr));
                                  });
 }
 

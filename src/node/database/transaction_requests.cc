@@ -183,9 +183,7 @@ class TransactionRequests::Attempt::Here final : public TransactionCall {
   void finished(Result<command::Outcome>&& result) override {
     client_->request.Swap(&request);
     if (!result) return attempt_->failed(result.error());
-    command::report_lost_results(*result);
-    session::SqlReply reply{.outcome = *std::move(result)};
-    if (reply.outcome.error.empty()) reply.served_by = attempt_->all_.view_.self().api_addr;
+    session::SqlReply reply = session::reply_with(*std::move(result), attempt_->all_.view_.self().api_addr);
     reply.transaction.counters = counters;
     const std::uint64_t index = reply.outcome.raft_index;
     attempt_->done(std::move(reply), open, index);

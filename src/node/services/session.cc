@@ -1,7 +1,5 @@
 // POST /db/session: a SQL session in the JSON of the HTTP API (docs/sessions.md). The shell and the console use it.
 // The client holds the session's state in a token, so the node keeps nothing between requests.
-#include "executor/settings.h"
-#include "http/idempotency_key.h"
 #include "services/services.h"
 #include "session/session.h"
 
@@ -17,7 +15,9 @@
 
 #include "base/go_text.h"
 #include "command/unit.h"
+#include "executor/settings.h"
 #include "http/body_parser.h"
+#include "http/idempotency_key.h"
 #include "relay/retry_rules.h"
 #include "session/permission.h"
 #include "sql/code_names.h"

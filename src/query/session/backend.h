@@ -80,6 +80,14 @@ struct SqlReply {
   bool rendered_error = false;   // `rendered` has a top-level error
 };
 
+// For a request that has run on the node `served_by`.
+inline SqlReply reply_with(command::Outcome&& outcome, const std::string& served_by) {
+  command::report_lost_results(outcome);
+  SqlReply reply{.outcome = std::move(outcome)};
+  if (reply.outcome.error.empty()) reply.served_by = served_by;
+  return reply;
+}
+
 // One SQL request under way. A front end derives from it; the backend keeps it alive until done() was called.
 class SqlCall {
  public:

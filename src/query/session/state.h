@@ -27,7 +27,6 @@ struct State {
   struct Origin {
     std::uint32_t group = 0;       // identifies the Raft group; 0: not known
     std::uint32_t load_count = 0;  // executor::load_count()
-    bool operator==(const Origin&) const = default;
   };
 
   std::vector<Setting> settings;  // without query_only
