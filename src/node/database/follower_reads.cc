@@ -10,7 +10,6 @@
 #include "cluster/peer_call.h"
 #include "database/sql_permission.h"
 #include "replica/holds.h"
-#include "sql/statement_facts.h"
 
 namespace rq::database {
 namespace {
@@ -82,7 +81,7 @@ class FollowerReads::Read final : public store::SqlJob {
   std::shared_ptr<Read> shared() { return std::static_pointer_cast<Read>(shared_from_this()); }
 
   void finished(Result<command::Outcome>&& result) override {
-    if (!result || (result->failed != 0 && all_.store_.interrupted())) return forward();
+    if (!result || result->failed != 0) return forward();
     outcome_ = *std::move(result);
     seen_ = all_.store_.replica().holds().position().visible;
     if (seen_ <= round_->leader.applied) return deliver();
@@ -143,7 +142,6 @@ bool FollowerReads::try_read(const Call& call) {
   const bool has_time = call->routing.timeout >= kTimeoutMin && call->linearizable_timeout >= kTimeoutMin;
   if (call->routing.redirect || !has_time || call->begun < paused_until_.load() || store_.applied() < missed_.load())
     return false;
-  if (sql::examine(call->request) != 0) return false;  // a PRAGMA may show something of the node itself
   enqueue(linearizable ? Level::Linearizable : Level::Weak, std::make_shared<Read>(*this, call));
   return true;
 }

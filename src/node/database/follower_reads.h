@@ -34,7 +34,8 @@ class FollowerReads {
   FollowerReads(const cluster::View& view, store::Store& store, transport::Transport& transport,
                 cluster::PeerDoor& door, const Clock& clock, Metrics& metrics, Node node);
 
-  // For a call that only reads, and that the store has refused as a follower. False: the caller must forward it.
+  // For plain queries that the store has refused as a follower; a PRAGMA may show something of the node itself.
+  // False: the caller must forward them.
   bool try_read(const Call& call);
 
  private:

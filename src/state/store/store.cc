@@ -331,7 +331,6 @@ void Store::release_unused() {
 }
 
 void Store::interrupt() {
-  interrupted_ = true;
   if (transactions_) transactions_->stop();
   if (executor_) executor_->interrupt();
   connections_->interrupt();
@@ -645,6 +644,7 @@ void Store::run(const std::shared_ptr<SqlJob>& job) {
   job->counters = command::counters_in(job->request.session().counters());
   count(job->request);
   job->only_rows = (facts & sql::kMoreThanRows) == 0 && !job->request.load();
+  job->plain = facts == 0;
   job->alone = (facts & kOnItsOwn) != 0;
   // A VACUUM among other statements is checked after them, because they may delete rows.
   const bool one_statement = job->request.statements_size() == 1 && (facts & sql::kMany) == 0;

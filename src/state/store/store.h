@@ -70,6 +70,7 @@ class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<S
   Term term;               // a write may enter the log only in this one; 0: in any
   bool alone = false;      // the store's note: must be an entry of its own
   bool only_rows = false;  // and it changes nothing but rows
+  bool plain = false;      // and sql::examine() finds nothing special in it
   transaction::Gate::Pass pass;         // of a write on its way
   Index read_index;        // the store's notes of a strong read: the entry that it took its place with,
   sql::Counters counters;  // and what the counters were there
@@ -143,7 +144,6 @@ class Store {
   ~Store();
   Result<> start();  // threads; after replica().bootstrap() where a cluster is founded
   void interrupt();  // running statements end soon with an error; before stop()
-  bool interrupted() const { return interrupted_; }
   void stop();       // interrupts what runs; open jobs are failed; may be called twice
 
   // Whether pb::Request::once counts: all members know it. Once true it stays so. Whoever takes a request in asks.
@@ -368,7 +368,6 @@ class Store {
   const std::unique_ptr<ReadConnections> connections_;
   std::atomic<bool> database_failed_{false};  // and the replica was told
   std::atomic<bool> held_{false}, long_hold_{false}, read_only_{false};
-  std::atomic<bool> interrupted_{false};
   std::atomic<bool> does_once_{false}, does_transactions_{false}, supports_sessions_{false};
   mutable std::mutex settings_mutex_;  // guards settings_
   ledger::Registers settings_;
