@@ -7,6 +7,7 @@
 #include "base/log_event.h"
 #include "cluster/peer_call.h"
 #include "database/gap_messages.h"
+#include "transaction/transactions.h"
 
 namespace rq::database {
 namespace {

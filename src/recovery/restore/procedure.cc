@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "restore/first_load.h"
 #include "store/store.h"
+#include "transaction/transactions.h"
 
 namespace rq::restore {
 namespace {
