@@ -253,13 +253,18 @@ Result<Hello> decode_hello(std::string_view bytes) {
 std::string encode(CallRequest&& request) {
   wire::CallRequest out;
   out.set_type(static_cast<std::uint32_t>(request.type));
+  if (request.database != 0) {  // a type of its own, because older versions would ignore the field
+    out.set_database(request.database);
+    out.set_database_type(out.type());
+    out.set_type(static_cast<std::uint32_t>(CallType::InDatabase));
+  }
   out.set_remaining_ms(request.remaining_ms);
   *out.mutable_payload() = std::move(request.payload);
   return out.SerializeAsString();
 }
 
 Parts encode_parts(CallRequest&& request) {
-  const std::string head = encode(CallRequest{request.type, request.remaining_ms, {}}) +
+  const std::string head = encode(CallRequest{request.type, request.remaining_ms, {}, request.database}) +
                            field_header(wire::CallRequest::kPayloadFieldNumber, request.payload.size());
   return {part(head), part(std::move(request.payload))};
 }
@@ -267,8 +272,11 @@ Parts encode_parts(CallRequest&& request) {
 Result<CallRequest> decode_request(std::string_view bytes) {
   wire::CallRequest in;
   if (!parse(in, bytes)) return fail(Errc::Corrupt, "malformed RPC request");
-  if (in.type() > UINT8_MAX) return fail(Errc::Unsupported, "call of type " + std::to_string(in.type()));
-  return CallRequest{static_cast<CallType>(in.type()), in.remaining_ms(), std::move(*in.mutable_payload())};
+  const bool wrapped = in.type() == static_cast<std::uint32_t>(CallType::InDatabase);
+  if (wrapped != (in.database() != 0)) return fail(Errc::Corrupt, "malformed RPC request");
+  const std::uint32_t type = wrapped ? in.database_type() : in.type();
+  if (type > UINT8_MAX) return fail(Errc::Unsupported, "call of type " + std::to_string(type));
+  return CallRequest{static_cast<CallType>(type), in.remaining_ms(), std::move(*in.mutable_payload()), in.database()};
 }
 
 std::string encode_response(const Result<std::string>& result) {

@@ -30,6 +30,7 @@ struct CallRequest {
   CallType type = CallType::NodeMeta;
   std::uint64_t remaining_ms = 0;
   std::string payload;
+  std::uint64_t database = 0;  // 0: that of the connection
 };
 std::string encode(CallRequest&& request);
 Result<CallRequest> decode_request(std::string_view bytes);

@@ -134,9 +134,11 @@ void Link::on_read(const error_code& error, std::size_t size) {
     }
     if (!*frame) break;
     heard = true;
+    more_frames.store(!bytes.empty(), std::memory_order_relaxed);
     going_on = on_frame && on_frame(std::move(**frame));
     if (next_on_frame) on_frame = std::exchange(next_on_frame, nullptr);
   }
+  more_frames.store(false, std::memory_order_relaxed);
   if (on_batch_end) on_batch_end();
   if (going_on && !hold(reader.held())) {
     owner_.complain(remote_, "too many large messages are being received");

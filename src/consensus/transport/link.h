@@ -81,6 +81,7 @@ class Link : public std::enable_shared_from_this<Link> {
   std::function<void(const error_code&, const std::string& why)> on_end;
   FrameReader reader;
   bool heard = false;         // a whole message came
+  std::atomic<bool> more_frames = false;  // have arrived after the one that is being handled
   bool may_idle_out = false;  // of calls: ends when nobody uses it
   // requests of it under way here
   const std::shared_ptr<std::atomic<int>> serving = std::make_shared<std::atomic<int>>(0);

@@ -276,8 +276,9 @@ class Port::CallResponder final : public Responder {
   void reply(Result<std::string> result) override {
     if (std::exchange(answered_, true)) return;
     served_->fetch_sub(1);
-    const Link::When when = serving_->fetch_sub(1) == 1 ? Link::When::Now : Link::When::Soon;
+    const bool others = serving_->fetch_sub(1) > 1;
     const std::shared_ptr<Link> link = link_.lock();
+    const Link::When when = others || (link && link->more_frames) ? Link::When::Soon : Link::When::Now;
     memory_.release();  // first: the caller may send its next large request as soon as it has the response
     if (!link || send_response(*link, stream_, std::move(result), kMessageMax, when)) return;
     send_response(*link, stream_,
@@ -332,7 +333,7 @@ bool Port::on_request(const std::shared_ptr<Link>& link, std::uint64_t database,
     if (const auto abandoned = found == link->abandoned.end() ? nullptr : found->second.lock()) *abandoned = true;
     return true;
   }
-  const auto found = endpoints_.find(database);
+  const auto found = endpoints_.find(request->database != 0 ? request->database : database);
   if (found == endpoints_.end())
     return refuse({Errc::NotReady, "the database is not open on " + options_.advertised_addr});
   Endpoint& endpoint = *found->second;

@@ -49,9 +49,10 @@ bool is_for_leader(CallType type) {
 
 class TransportImpl final : public Transport, public Endpoint {
  public:
-  TransportImpl(std::shared_ptr<Port> port, std::uint64_t database, RaftId self, Metrics& metrics)
-      : port_(std::move(port)), options_(port_->options()), database_(database), self_(self), metrics_(metrics),
-        context_(port_->context()) {}
+  // `main`: null for that database itself.
+  TransportImpl(std::shared_ptr<Port> port, TransportImpl* main, std::uint64_t database, RaftId self, Metrics& metrics)
+      : port_(std::move(port)), main_(main != nullptr ? *main : *this), options_(port_->options()), database_(database),
+        self_(self), metrics_(metrics), context_(port_->context()) {}
   ~TransportImpl() override { stop(); }
 
   const std::shared_ptr<Port>& port() const { return port_; }
@@ -90,6 +91,7 @@ class TransportImpl final : public Transport, public Endpoint {
     bool ended = false;                  // one of them has, since the last dial
   };
   struct Call {
+    TransportImpl* caller;  // it ends the call before it goes
     std::string addr;
     CallType type;
     std::string payload;  // kept while it may have to be sent again
@@ -141,6 +143,8 @@ class TransportImpl final : public Transport, public Endpoint {
   void unreachable(RaftId id);
   bool send_on(Link& link, const raft::Message& message);
 
+  void add_call(Call&& call);
+  std::vector<std::uint32_t> calls_of(const TransportImpl& caller) const;
   void begin_call(std::uint32_t id);
   void send_call(std::uint32_t id, const std::shared_ptr<Link>& link);
   void watch(const Call& call, SteadyTime now);
@@ -153,6 +157,7 @@ class TransportImpl final : public Transport, public Endpoint {
   void call_link_ended(const std::string& addr, const std::shared_ptr<Link>& link, const std::string& why);
 
   const std::shared_ptr<Port> port_;
+  TransportImpl& main_;
   const Options& options_;
   const std::uint64_t database_;
   const RaftId self_;
@@ -212,6 +217,7 @@ void TransportImpl::close() {
     peers_.clear();
   }
   while (!calls_.empty()) finish_call(calls_.begin()->first, fail(Errc::Closed, "node is stopping"));
+  for (const std::uint32_t id : main_.calls_of(*this)) main_.abandon_call(id, {Errc::Closed, "node is stopping"});
 }
 
 void TransportImpl::dial(const std::string& addr, Milliseconds timeout, Dialed done) {
@@ -583,20 +589,31 @@ void TransportImpl::call(const std::string& addr, CallType type, std::string pay
                        done = std::move(done)]() mutable {
     --state->posted_calls;
     if (state->closed) return done(fail_without_effect(Errc::Closed, "node is stopping"));
-    std::uint32_t id = ++next_call_;
-    while (id == 0 || calls_.contains(id)) id = ++next_call_;
-    Call& call = calls_[id];
-    call = Call{.addr = addr,
-                .type = type,
-                .payload = std::move(payload),
-                .patience = std::move(patience),
-                .done = std::move(done)};
-    const SteadyTime now = std::chrono::steady_clock::now();
-    // No election tells us that the receiver of these has stopped responding.
-    if (type == CallType::Hrana || type == CallType::Relay) call.probe_at = now + kProbeEvery;
-    watch(call, now);
-    begin_call(id);
+    TransportImpl& carrier = type == CallType::ReadRound ? main_ : *this;
+    carrier.add_call({.caller = this,
+                      .addr = addr,
+                      .type = type,
+                      .payload = std::move(payload),
+                      .patience = std::move(patience),
+                      .done = std::move(done)});
   });
+}
+
+void TransportImpl::add_call(Call&& call) {
+  std::uint32_t id = ++next_call_;
+  while (id == 0 || calls_.contains(id)) id = ++next_call_;
+  const SteadyTime now = std::chrono::steady_clock::now();
+  // No election tells us that the receiver of these has stopped responding.
+  if (call.type == CallType::Hrana || call.type == CallType::Relay) call.probe_at = now + kProbeEvery;
+  watch(calls_.emplace(id, std::move(call)).first->second, now);
+  begin_call(id);
+}
+
+std::vector<std::uint32_t> TransportImpl::calls_of(const TransportImpl& caller) const {
+  std::vector<std::uint32_t> ids;
+  for (const auto& [id, call] : calls_)
+    if (call.caller == &caller) ids.push_back(id);
+  return ids;
 }
 
 // One timer serves all calls, because nearly all of them end long before anything is due.
@@ -703,9 +720,12 @@ void TransportImpl::send_call(std::uint32_t id, const std::shared_ptr<Link>& lin
       std::chrono::duration_cast<Milliseconds>(call.patience.deadline - std::chrono::steady_clock::now()).count();
   if (left <= 0) return finish_call(id, fail(Errc::Timeout, "i/o timeout"));
   const bool keep = call.type == CallType::NodeMeta;  // may be sent again on a fresh connection
-  CallRequest request{call.type, static_cast<std::uint64_t>(left), keep ? call.payload : std::move(call.payload)};
+  const bool is_own = call.caller == this;
+  CallRequest request{call.type, static_cast<std::uint64_t>(left), keep ? call.payload : std::move(call.payload),
+                      is_own ? 0 : call.caller->database_};
   call.link = link;
-  if (!send_request(*link, id, std::move(request), state_->posted_calls == 0 ? Link::When::Now : Link::When::Soon))
+  const bool more_may_follow = !is_own || state_->posted_calls != 0;
+  if (!send_request(*link, id, std::move(request), more_may_follow ? Link::When::Soon : Link::When::Now))
     finish_call(id, fail_without_effect(Errc::Busy, "too many requests are queued for " + call.addr));
 }
 
@@ -739,8 +759,8 @@ void TransportImpl::finish_call(std::uint32_t id, Result<std::string> result) {
   if (found == calls_.end()) return;  // too late: timed out or canceled
   if (!result && !found->second.link) result.error().effect = WriteEffect::None;  // it was never sent
   auto done = std::move(found->second.done);
+  const log::InScope entered(found->second.caller->scope_);
   calls_.erase(found);
-  const log::InScope entered(scope_);
   done(std::move(result));
 }
 
@@ -758,10 +778,10 @@ void TransportImpl::abandon_call(std::uint32_t id, Error why) {
 
 void TransportImpl::cancel_calls(const std::string& addr) {
   net::post(context_, while_open([this, addr] {
-              std::vector<std::uint32_t> affected;
-              for (const auto& [id, call] : calls_)
-                if (call.addr == addr && is_for_leader(call.type)) affected.push_back(id);
-              for (const std::uint32_t id : affected) abandon_call(id, {Errc::Canceled, "leadership changed"});
+              for (TransportImpl* const carrier : {this, &main_})
+                for (const std::uint32_t id : carrier->calls_of(*this))
+                  if (const Call& call = carrier->calls_.at(id); call.addr == addr && is_for_leader(call.type))
+                    carrier->abandon_call(id, {Errc::Canceled, "leadership changed"});
             }));
 }
 
@@ -784,13 +804,14 @@ std::vector<Transport::PoolStats> TransportImpl::pool_stats() const {
 Result<std::unique_ptr<Transport>> Transport::listen(const Options& options, Metrics& metrics) {
   auto port = std::make_shared<Port>(options, metrics);
   RQ_CHECK(port->bind());
-  return std::unique_ptr<Transport>(std::make_unique<TransportImpl>(std::move(port), 0, options.self, metrics));
+  return std::unique_ptr<Transport>(std::make_unique<TransportImpl>(std::move(port), nullptr, 0, options.self, metrics));
 }
 
 std::unique_ptr<Transport> Transport::for_database(Transport& main, std::uint64_t database, RaftId self,
                                                    Metrics& metrics) {
   RQ_ASSERT(database != 0);
-  return std::make_unique<TransportImpl>(dynamic_cast<TransportImpl&>(main).port(), database, self, metrics);
+  auto& carrier = dynamic_cast<TransportImpl&>(main);
+  return std::make_unique<TransportImpl>(carrier.port(), &carrier, database, self, metrics);
 }
 
 }  // namespace rq::transport

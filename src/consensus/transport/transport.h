@@ -77,6 +77,7 @@ enum class CallType : std::uint8_t {
   Drain = 45,
   DrainRelayed = 46,
   ReadRound = 47,
+  InDatabase = 48,  // only on the wire: wraps a call that travels on a connection of `main`
 };
 
 struct Options {
@@ -121,9 +122,9 @@ class Transport {
 
   // Binds and listens; Errc::Io "failed to listen on ADDR: ...". No handler is called before start().
   static Result<std::unique_ptr<Transport>> listen(const Options& options, Metrics& metrics);
-  // The transport of another database, on the port and the thread of `main`, with connections of its own. Only one per
-  // ID may exist. Stop it before `main`. Each call of its stop() also waits for the `done` of calls made since the
-  // last.
+  // The transport of another database, on the port and the thread of `main`, with connections of its own. Only its
+  // CallType::ReadRound uses those of `main`, so that the rounds of all databases share system calls. Only one per ID
+  // may exist. Stop it before `main`. Each call of its stop() also waits for the `done` of calls made since the last.
   static std::unique_ptr<Transport> for_database(Transport& main, std::uint64_t database, RaftId self,
                                                  Metrics& metrics);
   virtual ~Transport() = default;

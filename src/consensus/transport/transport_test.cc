@@ -12,6 +12,7 @@
 #include <algorithm>
 #include <atomic>
 #include <condition_variable>
+#include <future>
 #include <mutex>
 #include <thread>
 
@@ -273,6 +274,32 @@ TEST_P(TransportTest, DatabasesShareThePortAndNothingElse) {
   EXPECT_EQ(call(a7, b.addr, "x").error().code, Errc::Closed);
   connect();
   EXPECT_TRUE(b.wait([&] { return std::ranges::count(b.messages, Term{5}, &raft::Message::term) == 0; }));
+}
+
+TEST_P(TransportTest, ReadRoundsShareTheConnectionOfMainAndBelongToTheirDatabase) {
+  const auto round = [&](Side& from, const std::string& payload) {
+    const auto response = std::make_shared<std::promise<Result<std::string>>>();
+    from.transport->call(b.addr, CallType::ReadRound, payload, std::chrono::steady_clock::now() + seconds(60),
+                         [response](Result<std::string> result) { response->set_value(std::move(result)); });
+    return response->get_future();
+  };
+  Side a7, b7, a8;
+  a7.start_beside(a, 7, 1, metrics);
+  b7.start_beside(b, 7, 2, metrics);
+  a8.start_beside(a, 8, 1, metrics);
+  EXPECT_EQ(round(a7, "x").get(), "echo x");
+  EXPECT_EQ(round(a8, "x").get().error().code, Errc::NotReady);
+  EXPECT_TRUE(a7.transport->pool_stats().empty());
+  auto of_main = round(a, "never"), canceled = round(a7, "never");
+  ASSERT_TRUE(b.wait([&] { return b.unanswered.size() == 1; }) && b7.wait([&] { return b7.unanswered.size() == 1; }));
+  a7.transport->cancel_calls(b.addr);
+  EXPECT_EQ(canceled.get().error().code, Errc::Canceled);
+  auto closed = round(a7, "never");
+  a7.transport.reset();
+  ASSERT_EQ(closed.wait_for(seconds(0)), std::future_status::ready);
+  EXPECT_EQ(closed.get().error().code, Errc::Closed);
+  b.unanswered.front()->reply("late");
+  EXPECT_EQ(of_main.get(), "late");
 }
 
 TEST_P(TransportTest, AMemberThatLacksThePeerKeyUsesTheOneItWasShown) {
