@@ -153,38 +153,47 @@ void FollowerReads::enqueue(Level level, std::shared_ptr<Read> read) {
     queue.waiting.push_back(std::move(read));
     if (std::exchange(queue.asking, true)) return;
   }
-  begin_round(level);
+  schedule_round(level);
+}
+
+// A round begins when the net thread has parsed the requests that it has now. Begun at once, it would serve only a few.
+void FollowerReads::schedule_round(Level level) {
+  unsigned thread = 0;
+  {
+    const std::lock_guard lock(mutex_);
+    Queue& queue = queues_.at(static_cast<std::size_t>(level));
+    queue.asking = !queue.waiting.empty();
+    if (!queue.asking) return;
+    thread = queue.waiting.front()->call().net_thread;
+  }
+  if (!node_.on_net_thread(thread, [this, level] { begin_round(level); })) begin_round(level);
 }
 
 void FollowerReads::begin_round(Level level) {
-  for (;;) {
-    Reads reads;
-    {
-      const std::lock_guard lock(mutex_);
-      Queue& queue = queues_.at(static_cast<std::size_t>(level));
-      reads.swap(queue.waiting);
-      queue.asking = !reads.empty();
-    }
-    if (reads.empty()) return;
-    const std::optional<cluster::View::Leader> leader = view_.leader();
-    if (!leader || leader->self || clock_.now() < paused_until_.load()) {
-      for (const std::shared_ptr<Read>& read : reads) read->forward();
-      continue;
-    }
-    const auto round = std::make_shared<Round>(Round{.leader_address = leader->member.raft_addr});
-    pb::ReadRoundRequest request;
-    cluster::fill(*request.mutable_reader(), view_);
-    request.set_linearizable(level == Level::Linearizable);
-    for (std::shared_ptr<Read>& read : reads) {
-      const int client = add_client(request, read->call().routing.credentials, read->request.kind());
-      round->reads.emplace_back(std::move(read), client);
-    }
-    return transport_.call(round->leader_address, transport::CallType::ReadRound, request.SerializeAsString(),
-                           clock_.now() + kRoundTime, [this, level, round](const Result<std::string>& bytes) {
-                             end_round(round, bytes);
-                             begin_round(level);
-                           });
+  Reads reads;
+  {
+    const std::lock_guard lock(mutex_);
+    reads.swap(queues_.at(static_cast<std::size_t>(level)).waiting);
   }
+  const std::optional<cluster::View::Leader> leader = view_.leader();
+  if (!leader || leader->self || clock_.now() < paused_until_.load()) {
+    schedule_round(level);
+    for (const std::shared_ptr<Read>& read : reads) read->forward();
+    return;
+  }
+  const auto round = std::make_shared<Round>(Round{.leader_address = leader->member.raft_addr});
+  pb::ReadRoundRequest request;
+  cluster::fill(*request.mutable_reader(), view_);
+  request.set_linearizable(level == Level::Linearizable);
+  for (std::shared_ptr<Read>& read : reads) {
+    const int client = add_client(request, read->call().routing.credentials, read->request.kind());
+    round->reads.emplace_back(std::move(read), client);
+  }
+  transport_.call(round->leader_address, transport::CallType::ReadRound, request.SerializeAsString(),
+                  clock_.now() + kRoundTime, [this, level, round](const Result<std::string>& bytes) {
+                    schedule_round(level);
+                    end_round(round, bytes);
+                  });
 }
 
 void FollowerReads::end_round(const std::shared_ptr<Round>& round, const Result<std::string>& bytes) {

@@ -50,6 +50,7 @@ class FollowerReads {
 
   void serve(const pb::ReadRoundRequest& request, const cluster::PeerDoor::Responder& responder);
   void enqueue(Level level, std::shared_ptr<Read> read);
+  void schedule_round(Level level);
   void begin_round(Level level);
   void end_round(const std::shared_ptr<Round>& round, const Result<std::string>& bytes);
   void run_when_applied(Reads reads, const std::shared_ptr<const Round>& round);
