@@ -36,7 +36,6 @@ using Socket = Stream::Socket;
 using rq::net::Acceptor;
 using SteadyTime = std::chrono::steady_clock::time_point;
 
-constexpr std::size_t kScratch = 64 * 1024;
 constexpr std::size_t kKeptBuffer = 16 * 1024;  // of an idle connection
 constexpr std::string_view kPlainText = "Content-Type: text/plain; charset=utf-8\r\n";
 
@@ -113,7 +112,7 @@ class NetThread final : public LateWaker, public Reactor {
   const std::string name;
   std::unordered_set<Http1Connection*> connections;  // outlives the context, whose handlers hold the connections
   std::list<Http1Connection*> handshaking;           // oldest first
-  std::string scratch = std::string(kScratch, '\0');
+  std::string scratch;
   net::io_context context;
   net::steady_timer sweep;
   std::string date;

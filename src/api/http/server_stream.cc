@@ -17,11 +17,9 @@ bool looks_like_http(std::string_view bytes) {
 }
 }  // namespace
 
-std::size_t Stream::decrypt(std::string& buffer, std::size_t end, error_code& error) {
-  const std::size_t size = socket_.read_some(net::buffer(scratch_), error);
-  if (error == net::error::would_block || error == net::error::try_again) error = {};
-  if (error || size == 0) return 0;
-  const std::string_view bytes(scratch_.data(), size);
+// Replaces `size` bytes after buffer[0, end) with their plain text, and returns its size.
+std::size_t Stream::decrypt(std::string& buffer, std::size_t end, std::size_t size, error_code& error) {
+  const std::string_view bytes = scratch_.assign(buffer, end, size);
   if (!std::exchange(begun_, true) && !tls::is_handshake(bytes) && looks_like_http(bytes)) {
     error_code ignored;
     (void)socket_.write_some(net::buffer(kPlainOnTls), ignored);

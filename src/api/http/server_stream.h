@@ -28,8 +28,7 @@ class Stream {
   using Socket = boost::asio::basic_stream_socket<Tcp, boost::asio::io_context::executor_type>;
   using error_code = boost::system::error_code;
 
-  // `session`: null without TLS. `scratch`: of the thread; what comes is decrypted from there, so that idle connections
-  // hold no buffers.
+  // `session`: null without TLS. `scratch`: of the thread; what comes is decrypted from there.
   Stream(Socket&& socket, std::unique_ptr<tls::Session> session, std::string& scratch)
       : socket_(std::move(socket)), session_(std::move(session)), scratch_(scratch) {}
 
@@ -43,22 +42,19 @@ class Stream {
   template <class Handler>
   void async_read(std::string& buffer, std::size_t end, std::size_t chunk, Handler handler) {
     namespace net = boost::asio;
-    if (!session_) {
-      if (buffer.size() < end + chunk) buffer.resize(end + chunk);
-      return socket_.async_read_some(net::buffer(buffer.data() + end, buffer.size() - end), std::move(handler));
-    }
+    if (buffer.size() < end + chunk) buffer.resize(end + chunk);
+    const net::mutable_buffer room = net::buffer(buffer) + end;
+    if (!session_) return socket_.async_read_some(room, std::move(handler));
     if (ended_)
       return net::post(socket_.get_executor(),
                        [handler = std::move(handler)]() mutable { handler(net::error::eof, 0); });
-    socket_.async_wait(Tcp::socket::wait_read,
-                       [this, &buffer, end, chunk, handler = std::move(handler)](error_code error) mutable {
-                         std::size_t size = 0;
-                         if (!error && !contained("net", [&] { size = decrypt(buffer, end, error); }))
-                           error = net::error::no_memory;
-                         if (!error && size == 0)
-                           return async_read(buffer, end, chunk, std::move(handler));  // a part of a record
-                         handler(error, size);
-                       });
+    socket_.async_read_some(
+        room, [this, &buffer, end, chunk, handler = std::move(handler)](error_code error, std::size_t size) mutable {
+          if (!error && !contained("net", [&] { size = decrypt(buffer, end, size, error); }))
+            error = net::error::no_memory;
+          if (!error && size == 0) return async_read(buffer, end, chunk, std::move(handler));  // a part of a record
+          handler(error, error ? 0 : size);
+        });
   }
 
   // As the socket's. With TLS a call that would block must be repeated with the same bytes.
@@ -85,7 +81,7 @@ class Stream {
   void reset();
 
  private:
-  std::size_t decrypt(std::string& buffer, std::size_t end, error_code& error);
+  std::size_t decrypt(std::string& buffer, std::size_t end, std::size_t size, error_code& error);
   std::size_t encrypt(std::string_view bytes, error_code& error);
   bool send_wire(error_code& error);
 

@@ -60,7 +60,7 @@ class Wire {
     };
     if (begin_ < end_) return net::post(get_executor(), [deliver = std::move(deliver)]() mutable { deliver({}); });
     const std::size_t chunk = std::clamp(net::buffer_size(buffers), kReadMin, kReadMax);
-    if (chunk == kReadMin && in_.size() > kKeptBuffer) std::string().swap(in_);
+    if (chunk == kReadMin && in_.capacity() > kKeptBuffer) std::string().swap(in_);
     begin_ = end_ = 0;
     stream_.async_read(in_, 0, chunk,
                        [this, deliver = std::move(deliver)](const error_code& error, std::size_t size) mutable {

@@ -160,6 +160,11 @@ void SslSession::begin() {
   if (client_) (void)handshake();
 }
 
+// ERR_clear_error() takes as long as encrypting a short record, even if there is no error.
+void clear_errors() {
+  if (ERR_peek_error() != 0) ERR_clear_error();
+}
+
 bool SslSession::receive(std::string_view bytes, std::string& plain) {
   if (!error_.empty()) return false;
   in_ = bytes;
@@ -167,7 +172,7 @@ bool SslSession::receive(std::string_view bytes, std::string& plain) {
   std::array<char, kRecordBytes> record;  // not initialized: that would take longer than decrypting a short one
   while (established_ && (!in_.empty() || SSL_has_pending(ssl_.get()) == 1)) {
     std::size_t got = 0;
-    ERR_clear_error();
+    clear_errors();
     const int result = SSL_read_ex(ssl_.get(), record.data(), record.size(), &got);
     plain.append(record.data(), got);
     if (result == 1) continue;
@@ -186,7 +191,7 @@ bool SslSession::send(std::string_view plain) {
   if (!error_.empty() || !established_) return false;
   while (!plain.empty()) {
     std::size_t taken = 0;
-    ERR_clear_error();
+    clear_errors();
     if (SSL_write_ex(ssl_.get(), plain.data(), plain.size(), &taken) != 1) return failed();
     plain.remove_prefix(taken);
   }
