@@ -42,8 +42,7 @@ void hrana_body(std::string_view input) {
   for (const char byte : input) filter({&byte, 1}, lines);
   RQ_ASSERT(lines == hrana::rows_to_lines(input));
   for (const auto form : {hrana::Form::Pipeline, hrana::Form::Cursor, hrana::Form::Execute, hrana::Form::Batch}) {
-    std::string text(input);
-    const Result<hrana::Body> body = hrana::parse(text, form);
+    const Result<hrana::Body> body = hrana::parse(input, form);
     if (!body) continue;
     for (const hrana::Request& request : body->requests) {
       std::vector<hrana::Outcome> before;

@@ -62,8 +62,8 @@ struct Body {
 // request.
 enum class Form : std::uint8_t { Pipeline, Cursor, Execute, Batch };
 
-// Errc::BadRequest with the text for the client: nothing of the body is to be run. `body` is changed.
-Result<Body> parse(std::string& body, Form form);
+// Errc::BadRequest with the text for the client: nothing of the body is to be run.
+Result<Body> parse(std::string_view body, Form form);
 
 // A message from a WebSocket client.
 struct Message {

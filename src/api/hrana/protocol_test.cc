@@ -5,13 +5,18 @@
 namespace rq::hrana {
 namespace {
 
-std::string error_of(std::string body, Form form = Form::Pipeline) {
+std::string error_of(std::string_view body, Form form = Form::Pipeline) {
   const Result<Body> read = parse(body, form);
   return read ? "" : read.error().text();
 }
 
 std::string with_value(const std::string& value) {
   return R"({"requests":[{"type":"execute","stmt":{"sql":"S","args":[)" + value + "]}}]}";
+}
+
+TEST(HranaProtocol, AcceptsAByteOrderMarkAndNamesTheCharacterThatWasSent) {
+  EXPECT_EQ(error_of("\xef\xbb\xbf{\"requests\":[]}"), "");
+  EXPECT_NE(error_of(R"({"a\n\u00e9":"b"x})").find("invalid character 'x'"), std::string::npos);
 }
 
 TEST(HranaProtocol, ReadsWhatClientsSend) {

@@ -118,10 +118,7 @@ Reply refusal(int status, std::string_view message, std::string_view code, Write
 }
 
 void Service::answer(Question question, Done done, Way way) {
-  Result<Body> body = [&question] {
-    std::string text = question.body;  // parsing changes it
-    return parse(text, question.form);
-  }();
+  Result<Body> body = parse(question.body, question.form);
   if (!body) return done(refusal(400, body.error().text(), kBadRequest));
   std::optional<pb::Baton> baton;
   if (!body->baton.empty()) {
