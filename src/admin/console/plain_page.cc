@@ -127,7 +127,7 @@ void add_plain_page(const hosting::Surroundings& around) {
       api.respond(*exchange, 200, "Content-Type: text/html; charset=utf-8\r\n",
                   page(node.view(), api.database(), node.identity().version, facts), extra);
     };
-    api.identify(call, [&node, show](const http::May& may) {
+    api.identify(call, [&node, show](http::Call& /*call*/, const http::May& may) {
       const bool shows_state = may("status");
       if (!may("ready")) return show({.shows_state = shows_state});
       node.ready({.timeout = kReadyTime}, [show, shows_state](const http::TextReply& reply) {

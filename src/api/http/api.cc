@@ -307,14 +307,17 @@ void Api::permitted_later(const Call& call, const Route& route, Identified done)
   options_.authority->identify(call.credentials.username, call.credentials.password, identified);
 }
 
-void Api::identify(const Call& call, std::function<void(const May&)> done) const {
+void Api::identify(Call& call, const std::function<void(Call&, const May&)>& done) const {
   auth::Authority* const authority = options_.authority;
-  if (authority == nullptr) return done([](std::string_view) { return true; });
-  authority->identify(call.credentials.username, call.credentials.password,
-                      [authority, done = std::move(done)](const Result<auth::Caller>& caller) {
-                        const auth::Caller who = caller ? *caller : authority->anybody();  // too many wait
-                        done([&who](std::string_view permission) { return who.may(permission); });
-                      });
+  if (authority == nullptr) return done(call, [](std::string_view) { return true; });
+  const auto may = [](const auth::Caller& who) { return [&who](std::string_view name) { return who.may(name); }; };
+  const Credentials& given = call.credentials;
+  if (const std::optional<auth::Caller> who = authority->identify(given.username, given.password))
+    return done(call, may(*who));
+  authority->identify(given.username, given.password, [=](const Result<auth::Caller>& caller) {
+    const auth::Caller who = caller ? *caller : authority->anybody();  // too many wait
+    call.exchange->on_net_thread([call = call, done, may, who]() mutable { done(call, may(who)); });
+  });
 }
 
 namespace {

@@ -77,8 +77,8 @@ class Api final : public Service {
   void accept_web_socket(Exchange& exchange, Upgrade upgrade) const;
   // Whether a page of another site, which -http-allow-origin does not name, has sent the request.
   bool is_cross_site(const Request& request) const;
-  // Tells what else the caller may do: at once, or from another thread where a password has to be hashed.
-  void identify(const Call& call, std::function<void(const May&)> done) const;
+  // Tells what else the caller may do, on the net thread: at once, unless a password has to be hashed.
+  void identify(Call& call, const std::function<void(Call&, const May&)>& done) const;
   // What GET `target` answers, for a part that passes it on: whoever calls this has checked who may see it. Any thread;
   // `done` is called once, on any.
   void show(const std::string& target, std::function<void(int status, std::string body)> done) const;

@@ -138,18 +138,8 @@ void Http1Connection::on_read(const error_code& error, std::size_t size) {
   }
   handshake_over();
   reader_.arrived(size);
-  parsing_ = true;
-  reader_.parse();
-  parsing_ = false;
-  const auto respond_and_read = [self = shared_from_this()] {
-    self->owner_.serve(self.get());
-    self->flush();
-    if (!self->closed_ && !self->parting_) self->reader_.read();
-  };
-  // A response that is ready waits until the other connections that are ready now have been served. Each send would
-  // otherwise wake its client and take the caches, or the processor, from the next request.
-  if (!exchanges_.empty() && exchanges_.front()->answer) return void(net::post(owner_.context, respond_and_read));
-  respond_and_read();
+  parse();
+  if (!closed_ && !parting_) reader_.read();
 }
 
 void Http1Connection::on_sink(bool lost) {
@@ -170,7 +160,7 @@ void Http1Connection::parse() {
 void Http1Connection::answered() {
   if (parsing_) return;
   if (!owner_.has_more_work()) return flush();
-  // As in on_read(): the other requests go first.
+  // The other requests go first. Each send would otherwise wake its client, and take the caches or the processor.
   net::post(owner_.context, [self = shared_from_this()] {
     self->owner_.serve(self.get());
     self->flush();

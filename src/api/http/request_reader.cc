@@ -135,7 +135,7 @@ bool RequestReader::open_request() {
   // What follows a WebSocket handshake is not HTTP.
   if (exchange->request.websocket && exchange->request.method == "GET") exchange->keep_alive = false;
   const bool waits = !parser_->is_done() && parser_->expects_continue();
-  exchange->body_has_arrived = parser_->content_length().value_or(UINT64_MAX) <= end_ - begin_;
+  exchange->body_has_arrived = parser_->is_done();
   sink_ = owner_.server.service().open(exchange);
   if (const std::uint64_t length = parser_->content_length().value_or(0);
       length > kUnreservedBytes && length <= limits_.body_bytes && !sink_ && !exchange->responded)
@@ -213,7 +213,8 @@ void RequestReader::finish_request() {
   next_request();
   if (!apart) {
     exchanges_.push_back(exchange);
-    return owner_.server.service().handle(exchange);
+    // After all sockets that are ready have been read: a system call between two requests would take their caches.
+    return owner_.post(exchange, [&service = owner_.server.service(), exchange] { service.handle(exchange); });
   }
   if (sink && !exchange->responded) sink->end();
 }

@@ -89,6 +89,7 @@ class Echo final : public Service {
   std::shared_ptr<BodySink> open(const std::shared_ptr<Exchange>& exchange) override {
     const std::string& target = exchange->request.target;
     if (target == "/refused") exchange->respond({.status = 401, .body = "refused"});
+    if (target == "/arrived") exchange->respond({.body = exchange->body_has_arrived ? "whole." : "part."});
     if (target == "/sink-lost") return std::make_shared<Forgetful>();
     if (!target.starts_with("/sink")) return nullptr;
     return std::make_shared<Collector>(exchange, pieces, sink_dropped, target == "/sink-refuses");
@@ -296,6 +297,16 @@ TEST_F(HttpServer, TakesARequestByteByByteAndChunks) {
        std::string("POST /x HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n1\r\nc\r\n0\r\n\r\n"))
     client.send({&c, 1});
   EXPECT_NE(client.read_until("POST/xabc").find("200 OK"), std::string::npos);
+}
+
+TEST_F(HttpServer, TellsWhetherABodyHasArrivedWithItsHead) {
+  start({});
+  Client client(port_);
+  const std::string head = "POST /arrived HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n";
+  client.send(head + "ab");
+  EXPECT_TRUE(client.read_until("whole.").ends_with("whole."));
+  client.send(head + "a");
+  EXPECT_TRUE(client.read_until("part.").ends_with("part."));
 }
 
 TEST_F(HttpServer, RefusesWhatIsNotHttp) {

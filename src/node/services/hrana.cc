@@ -138,7 +138,7 @@ class Hrana final : public Part {
   bool admit(http::Exchange& exchange);
   void upgrade(http::Exchange& exchange);
   void authenticate(const std::string& token, bool cross_site, std::function<void(Result<hrana::Identity>)> done) const;
-  void ask(const http::Call& call, const Path& path);
+  void ask(http::Call& call, const Path& path);
   void ask_as(const http::Call& call, const Path& path, pb::Request::Kind kind);
   void pass_on(RaftId node, const hrana::Question& question, std::function<void(hrana::PassedOn&&)> done);
   void serve(pb::HranaRequest& message, const cluster::PeerDoor::Responder& responder);
@@ -214,11 +214,10 @@ void Hrana::authenticate(const std::string& token, bool cross_site,
   authority->identify(credentials.username, credentials.password, identified);
 }
 
-void Hrana::ask(const http::Call& call, const Path& path) {
+void Hrana::ask(http::Call& call, const Path& path) {
   if (!admit(*call.exchange)) return;
-  around_->api.identify(call, [this, call, &path](const http::May& may) {
-    call.exchange->on_net_thread([this, call, &path, kind = session::widest_kind(may)] { ask_as(call, path, kind); });
-  });
+  around_->api.identify(
+      call, [this, &path](http::Call& known, const http::May& may) { ask_as(known, path, session::widest_kind(may)); });
 }
 
 void Hrana::ask_as(const http::Call& call, const Path& path, pb::Request::Kind kind) {

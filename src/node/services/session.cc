@@ -384,16 +384,15 @@ class SessionRoute final : public Part {
       if (!index) return around.api.respond_error(*call.exchange, 400, index.error().text());
       call.target.parameters.min_index = std::max(*index, call.target.parameters.min_index);
     }
-    const Result<Recovery> read = read_recovery(call, *store);
-    if (!read) return around.api.respond_error(*call.exchange, 400, read.error().text());
-    around.api.identify(
-        call, [&around, call, recovery = *read, origin = origin_of(around.node, *store)](const http::May& may) {
-          call.exchange->on_net_thread([&around, call, recovery, origin, permission = session::widest_kind(may)] {
-            Result<session::State> state = read_state(call.target.parameters);
-            if (!state) return around.api.respond_error(*call.exchange, 400, state.error().text());
-            std::make_shared<SessionCall>(around, call, permission, *std::move(state), recovery, origin)->start();
-          });
-        });
+    const Result<Recovery> recovery = read_recovery(call, *store);
+    if (!recovery) return around.api.respond_error(*call.exchange, 400, recovery.error().text());
+    const Origin origin = origin_of(around.node, *store);
+    around.api.identify(call, [&around, recovery = *recovery, origin](http::Call& known, const http::May& may) {
+      Result<session::State> state = read_state(known.target.parameters);
+      if (!state) return around.api.respond_error(*known.exchange, 400, state.error().text());
+      std::make_shared<SessionCall>(around, known, session::widest_kind(may), *std::move(state), recovery, origin)
+          ->start();
+    });
   }
 
   std::optional<Surroundings> around_;
