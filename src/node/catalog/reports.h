@@ -39,7 +39,7 @@ struct Report {
   bool hosts = false;  // -database-host
   std::uint32_t capacity = kDefaultCapacity;
   std::map<DatabaseId, Copy> copies;
-  bool degraded = false;  // its disk is full or slow, so it should lead nothing
+  bool degraded = false;  // it should lead nothing (health::is_poor_leader())
   bool operator==(const Report&) const = default;
 };
 

@@ -109,4 +109,28 @@ std::string roomier_leader(const Cluster& cluster, const Database& database) {
   return best != nullptr ? best->id : "";
 }
 
+bool is_poor_leader(const Node& node) {
+  return node.avoids_leading() || node.disk().room() < node.disk().reserve() || node.disk().slow_sync_ms() != 0;
+}
+
+std::string better_leader(const Cluster& cluster, const Database& database, const Node& before) {
+  const Database* const earlier = database_in(before, database.name());
+  if (!database.copy().leads() || earlier == nullptr) return {};
+  const Group group(cluster, database);
+  std::string best;
+  std::int64_t best_applied = -1;
+  for (const std::string& id : group.live) {
+    const Member& member = *cluster.find(id);
+    if (id == cluster.self().id || (member.status && is_poor_leader(*member.status)) ||
+        !is_current(member, group, database.name(), earlier->copy().commit_index()))
+      continue;
+    const Copy* const copy = member.copy(database.name());
+    if (const std::int64_t applied = copy != nullptr ? copy->applied_index() : 0; applied > best_applied) {
+      best = id;
+      best_applied = applied;
+    }
+  }
+  return best;
+}
+
 }  // namespace rq::health

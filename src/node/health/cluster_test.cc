@@ -62,6 +62,27 @@ TEST(RoomierLeader, IsChosenOnlyIfAQuorumHasSpace) {
   EXPECT_EQ(roomier_leader(test.cluster, test.shop(1)), "");
 }
 
+TEST(BetterLeader, IsCurrentHealthyAndWilling) {
+  TestCluster test;
+  for (const std::size_t number : {1U, 2U, 3U}) {
+    test.copy(number).set_leads(number == 1);
+    test.copy(number).set_leader("n1");
+  }
+  const auto chosen = [&test] { return better_leader(test.cluster, test.shop(1), test.node(1)); };
+  test.copy(3).set_applied_index(1);
+  EXPECT_EQ(chosen(), "n3");
+  test.node(3).set_avoids_leading(true);
+  EXPECT_EQ(chosen(), "n2");
+  test.copy(2).set_last_index(99);
+  EXPECT_EQ(chosen(), "");
+  test.copy(2).set_last_index(100);
+  test.copy(2).set_current(false);  // it is shutting down
+  EXPECT_EQ(chosen(), "");
+  test.copy(2).set_current(true);
+  test.node(2).mutable_disk()->set_room(0);
+  EXPECT_EQ(chosen(), "");
+}
+
 TEST(DefaultDatabases, ANodeDissentsIfItWouldServeTheUserElsewhere) {
   pb::health::Access access;
   access.add_users()->set_name("ada");

@@ -187,6 +187,7 @@ health::Node Collector::read(const Scope& scope) {
   if (const auto obstacle = main_.node().unready(); obstacle && !obstacle->is_missing_leader)
     out.set_unready(obstacle->reason);
   read_disk(*out.mutable_disk());
+  out.set_avoids_leading(process_.options.raft_avoid_leader);
   const Descriptors files = descriptors();
   out.set_descriptors(as_signed(files.open));
   out.set_descriptors_max(as_signed(files.limit));

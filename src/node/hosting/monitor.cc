@@ -50,7 +50,7 @@ SteadyTime Monitor::pass() {
   if (now() < next_pass_) return next_pass_;
   own_ = std::make_shared<const health::Node>(collector_->read({}));
   collector_->follow_trends(*own_);
-  degraded_ = own_->disk().room() < own_->disk().reserve() || own_->disk().slow_sync_ms() != 0;
+  degraded_ = health::is_poor_leader(*own_);
   const std::vector<replica::Member> members = others();
   {
     const std::lock_guard lock(mutex_);
@@ -63,6 +63,7 @@ SteadyTime Monitor::pass() {
     if (asking_.insert(member.raft_id).second) ask(member, false, [this, id = member.raft_id] { asking_.erase(id); });
   const health::Cluster cluster = with_peers(own_);
   share_disk_space(cluster);
+  if (own_->avoids_leading() && !stopping_) give_up_leadership();
   const bool is_member = !main_->node().view().members().empty();
   if (is_member) log_changes(diagnose(cluster));
   return next_pass_ = now() + (is_member ? kInterval : kJoiningInterval);
@@ -208,6 +209,29 @@ void Monitor::share_disk_space(const health::Cluster& cluster) {
   };
   share(*main_);
   for (const std::shared_ptr<Database>& database : databases_->open_here()) share(*database);
+}
+
+// The statuses must be fresh: the former leader may have transferred its leadership because it is shutting down.
+void Monitor::give_up_leadership() {
+  const auto leads = [](const health::Database& database) { return database.copy().leads(); };
+  if (!giving_up_.expired() || std::ranges::none_of(own_->databases(), leads)) return;
+  const auto attempt = std::make_shared<bool>();
+  giving_up_ = attempt;
+  survey([this, attempt, before = own_](const Result<health::Cluster>& cluster) {
+    if (!cluster) return;
+    const auto give_up = [&](Database& database) {
+      const health::Database* const status = cluster->self().database(database.info().name);
+      const std::string successor = status != nullptr ? better_leader(*cluster, *status, *before) : "";
+      if (successor.empty()) return;
+      database.if_open([&] {
+        const log::InScope entered(database.log_scope());
+        log::info("health", "transferring the leadership to node " + successor + ", because of -raft-avoid-leader");
+        database.node().step_down(successor, /*wait=*/true, {}, [attempt](http::TextReply&&) {});
+      });
+    };
+    give_up(*main_);
+    for (const std::shared_ptr<Database>& database : databases_->open_here()) give_up(*database);
+  });
 }
 
 void Monitor::log_changes(const health::Findings& findings) {

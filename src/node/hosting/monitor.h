@@ -59,6 +59,7 @@ class Monitor {
   [[nodiscard]] health::Cluster with_peers(std::shared_ptr<const health::Node> own) const;
   void check_stop(const std::shared_ptr<const health::Node>& before, SteadyTime until, const http::ReplyFn& reply);
   void share_disk_space(const health::Cluster& cluster);
+  void give_up_leadership();
   void log_changes(const health::Findings& findings);
   [[nodiscard]] SteadyTime now() const { return process_->clock.now(); }
 
@@ -75,6 +76,7 @@ class Monitor {
   std::shared_ptr<const health::Node> own_;
   SteadyTime next_pass_, transfer_at_;
   std::set<RaftId> asking_;
+  std::weak_ptr<void> giving_up_;           // exists until that attempt has ended
   std::map<std::string, int> passes_seen_;  // by the code of a finding
   Loop loop_{{.name = "health", .on_exception = Loop::OnException::Restart}, [this] { return pass() - now(); }};
 };

@@ -18,6 +18,7 @@ Usage: rqlited [flags] <data directory>
        rqlited COMMAND [flags] ...
 
 Commands ("rqlited COMMAND -h" describes each):
+  init     Write the configuration, certificates and users of a secure cluster
   doctor   Check a node's configuration, machine and network for problems
   import   Convert an rqlite data directory into a new one
   history  List, search, verify and restore the archive of -history (point-in-time recovery)
@@ -35,7 +36,7 @@ Check a node's clock, addresses, disk, ports, certificates, data directory and c
 what to do about each problem. The node may be running or stopped.
 
 Run it as the node's user, with the same flags, RQLITED_* environment variables and configuration file as the node.
-It accepts every flag that "rqlited -h" lists.
+It accepts every flag that "rqlited -h" lists. Given only the directory of a running node, it uses that node's settings.
 
 To check a running node, doctor uses the node's own certificates and a user of its -auth file. If those do not suffice:
   RQLITE_USER, RQLITE_PASSWORD            A user with the status and ready permissions
@@ -92,6 +93,8 @@ void declare_clustering(FlagSet& flags, Options& o) {
   flags.path("disco-config", o.disco_config, "Discovery configuration: a JSON file, or the JSON itself",
              is_discovery_file);
   flags.boolean("raft-non-voter", o.raft_non_voter, "Join as a non-voting node (read replica)");
+  flags.boolean("raft-avoid-leader", o.raft_avoid_leader,
+                "Vote, but transfer any leadership as soon as another voter can take it. For a small machine");
   flags.boolean("raft-remove-shutdown", o.raft_remove_shutdown,
                 "Stop Raft when this node learns that it was removed from the cluster");
   flags.boolean("raft-cluster-remove-shutdown", o.raft_cluster_remove_shutdown,

@@ -43,6 +43,7 @@ struct Options {
   Duration auto_vacuum_int{0}, auto_optimize_int = std::chrono::hours(24);
   std::string raft_log_level = "WARN";
   bool raft_non_voter = false;
+  bool raft_avoid_leader = false;
   std::uint64_t raft_snap = 8192, raft_snap_wal_size = 4194304;
   Duration raft_snap_int = std::chrono::seconds(10);
   Duration raft_leader_lease_timeout{0};

@@ -145,7 +145,7 @@ std::string unknown_key(const FlagSet& flags, const FileEntry& entry) {
     return problem + "; did you mean " + go_quoted(meant) + "?";
   if (const std::string flag = entry.flag(); flag.starts_with("rqlited-") && flags.all().contains(flag.substr(8)))
     return problem + "; did you mean " + go_quoted(flag.substr(8)) + "?";
-  return problem + "; the keys are the flag names that \"rqlited -h\" lists";
+  return problem + "; the keys are the flag names that \"" + flags.command() + " -h\" lists";
 }
 
 // Whether std::to_string() reproduces what the user wrote: true for 12, false for 0xc, +12 and 1_2.
