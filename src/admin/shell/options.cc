@@ -120,6 +120,11 @@ std::vector<Flag> flags_of(Options& o) {
        "Encoding of files and standard input, such as windows-1252 or gbk. Not needed for UTF-8 and UTF-16.", true,
        text(o.encoding)},
       {0, "timer", "false", "Show the execution time of each statement.", false, boolean(o.timer)},
+      {0, "profile", "", "TOML file with connection settings, such as the admin.toml of rqlited init.", true,
+       [&o](const std::string& path) {
+         o.profile = path;
+         return std::string();
+       }},
   };
 }
 

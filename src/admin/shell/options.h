@@ -37,6 +37,7 @@ struct Options {
   std::string consistency;
   std::string encoding;
   bool timer = false;
+  std::optional<std::string> profile;
 
   bool host_given = false;           // -H, -p or -s
   std::vector<std::string> ignored;  // words that belong to no flag

@@ -1,8 +1,8 @@
-add_executable(rqlite main.cc password.cc token.cc ../rqlited/version.cc)
+add_executable(rqlite main.cc password.cc profile.cc token.cc ../rqlited/version.cc)
 target_compile_options(rqlite PRIVATE ${RQ_WARNINGS})
 target_compile_definitions(rqlite PRIVATE RQ_COMPILER="gcc-${CMAKE_CXX_COMPILER_VERSION}")
 target_include_directories(rqlite PRIVATE ${CMAKE_BINARY_DIR}/generated)
-target_link_libraries(rqlite PRIVATE rq_shell rq_auth -static-libstdc++ -static-libgcc)
+target_link_libraries(rqlite PRIVATE rq_shell rq_auth rq_config -static-libstdc++ -static-libgcc)
 # The archive of Rust's crates has the consensus engine, too, which a shell doesn't need.
 target_link_options(rqlite PRIVATE -Wl,--gc-sections)
 add_dependencies(rqlite build_info)

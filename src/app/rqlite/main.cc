@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "app/rqlite/password.h"
+#include "app/rqlite/profile.h"
 #include "app/rqlite/token.h"
 #include "app/rqlited/version.h"
 #include "base/go_text.h"
@@ -215,6 +216,15 @@ int run(const Options& options) {
   return 0;
 }
 
+// Flags override the profile.
+Result<Options> read_options(const std::vector<std::string>& arguments) {
+  RQ_TRY(Options given, parse_options(arguments));
+  if (!given.profile) return given;
+  RQ_TRY(std::vector<std::string> all, app::profile_arguments(*given.profile));
+  all.insert(all.end(), arguments.begin(), arguments.end());
+  return parse_options(all);
+}
+
 // libedit and the widths of characters follow the locale; texts are UTF-8 whatever the user's says.
 void use_utf8() {
   if (std::setlocale(LC_CTYPE, "") == nullptr || std::strcmp(::nl_langinfo(CODESET), "UTF-8") != 0)
@@ -226,7 +236,7 @@ void use_utf8() {
 int main(int argc, char** argv) {
   use_utf8();
   if (argc > 1 && std::string_view(argv[1]) == "token") return app::run_token({argv + 2, argv + argc});
-  auto options = parse_options({argv + 1, argv + argc});
+  auto options = read_options({argv + 1, argv + argc});
   if (!options) {
     std::fputs(("ERR! " + options.error().text() + "\n").c_str(), stderr);
     return kUsageError;
