@@ -334,7 +334,7 @@ paths:
           schema: {type: string}
         - name: vacuum
           in: query
-          description: Omit free pages. Only with `fmt=binary`.
+          description: Omit free pages. Only with `fmt=binary`; as in rqlite, another format fails with 500.
           schema: {$ref: "#/components/schemas/Switch"}
         - name: compress
           in: query
@@ -392,6 +392,7 @@ paths:
     post:
       operationId: boot
       summary: Replace the database of a one-node cluster with a database file
+      description: As in rqlite, an empty body fails with 503. Do not retry it.
       tags: [backup]
       x-permissions: [[load]]
       requestBody: {$ref: "#/components/requestBodies/Upload"}
@@ -700,9 +701,11 @@ paths:
         "200": {$ref: "#/components/responses/Done"}
         "301": {$ref: "#/components/responses/Redirect"}
         "400":
-          description: The body is not an object with only `id`, or a parameter is invalid.
+          description: >-
+            A parameter is invalid (text), or the body is not an object with only `id` (an empty response of the JSON type).
           x-may-be-empty: true
           content:
+            application/json: {}
             text/plain: {schema: {type: string}}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}

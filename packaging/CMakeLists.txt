@@ -5,6 +5,7 @@ set(doc_dir ${CMAKE_INSTALL_DATADIR}/doc/rqlite)
 install(TARGETS rqlited rqlite rqbench RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 configure_file(${CMAKE_SOURCE_DIR}/tools/pg_import.py ${CMAKE_BINARY_DIR}/bin/rqlite-pg-import COPYONLY)
 install(PROGRAMS ${CMAKE_BINARY_DIR}/bin/rqlite-pg-import DESTINATION ${CMAKE_INSTALL_BINDIR})
+install(PROGRAMS rqlite-install DESTINATION ${CMAKE_INSTALL_BINDIR})
 install(FILES ${CMAKE_SOURCE_DIR}/README.md ${CMAKE_SOURCE_DIR}/CHANGELOG.md DESTINATION ${doc_dir})
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs DESTINATION ${doc_dir})
 # Ours, and of all that is linked in.
@@ -66,6 +67,9 @@ set(CPACK_DEBIAN_PACKAGE_DEPENDS adduser)
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS ca-certificates)      # for backups to object stores
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS python3)                # for rqlite-pg-import
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+if(CMAKE_SYSTEM_PROCESSOR STREQUAL aarch64)
+  set(CPACK_DEBIAN_PACKAGE_ARCHITECTURE arm64)
+endif()
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 set(debian ${CMAKE_CURRENT_SOURCE_DIR}/debian)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${debian}/postinst ${debian}/prerm ${debian}/postrm ${debian}/conffiles)

@@ -46,7 +46,12 @@ spec:
       labels: {app: rqlite}
     spec:
       terminationGracePeriodSeconds: 320      # seconds, unless queued writes are waiting
-      securityContext: {runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -81,6 +86,9 @@ spec:
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
             - {name: START_DELAY, value: "0"}   # DNS lookups are retried, so no delay is needed
+          resources:                    # the node sizes its caches and requests by the memory limit
+            requests: {cpu: "1", memory: 1Gi}
+            limits: {memory: 1Gi}
           ports:
             - {name: http, containerPort: 4001}
             - {name: raft, containerPort: 4002}
@@ -101,9 +109,11 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /rqlite/file}
+            - {name: tmp, mountPath: /var/tmp}      # for `rqlited history`
             - {name: users, mountPath: /etc/rqlite/users, readOnly: true}
             - {name: tls, mountPath: /etc/rqlite/tls, readOnly: true}
       volumes:
+        - {name: tmp, emptyDir: {}}
         - name: users
           secret: {secretName: rqlite-users, defaultMode: 0440}
         - name: tls

@@ -3,7 +3,7 @@ function __rqlite_flags
     set -l words (commandline -opc)
     set -l program $words[1]
     # doctor has the server's flags.
-    if string match -q -- '*rqlited' $words[1]; and contains -- "$words[2]" import recover
+    if string match -q -- '*rqlited' $words[1]; and contains -- "$words[2]" import init recover
         set program $words[1..2]
     end
     $program -h 2>&1 |
@@ -12,4 +12,4 @@ end
 for program in rqlited rqlite rqbench
     complete -c $program -n 'string match -q -- "-*" (commandline -ct)' -f -a '(__rqlite_flags)'
 end
-complete -c rqlited -n 'test (count (commandline -opc)) -eq 1' -a 'doctor import recover'
+complete -c rqlited -n 'test (count (commandline -opc)) -eq 1' -a 'doctor import init recover'

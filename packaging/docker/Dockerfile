@@ -1,5 +1,7 @@
 # docker build -f packaging/docker/Dockerfile -t rqlite .
 FROM debian:bookworm AS build
+# git tells the build its commit.
+RUN apt-get update && apt-get install -y --no-install-recommends git
 COPY . /src
 WORKDIR /src
 RUN ./dev build && cmake --install build/release --prefix /out
@@ -23,7 +25,8 @@ COPY --from=extensions /extensions/*.zip /opt/extensions/
 COPY packaging/docker/docker-entrypoint.sh /bin/
 VOLUME /rqlite/file
 EXPOSE 4001 4002
-USER rqlite
+# A number, because Kubernetes's runAsNonRoot cannot check a name.
+USER 1000:1000
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["docker-entrypoint.sh"]
 CMD ["run"]

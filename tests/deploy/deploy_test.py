@@ -509,6 +509,7 @@ class Installation(unittest.TestCase):
                     path = os.path.join(folder, name)
                     found[os.path.relpath(path, prefix)] = os.stat(path).st_mode & 0o777
             programs = {"usr/bin/rqlited", "usr/bin/rqlite", "usr/bin/rqbench", "usr/bin/rqlite-pg-import"}
+            programs.add("usr/bin/rqlite-install")
             self.assertLessEqual(
                 programs | {"usr/lib/systemd/system/rqlited.service", "usr/share/doc/rqlite/copyright"}, set(found)
             )

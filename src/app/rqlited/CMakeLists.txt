@@ -6,7 +6,7 @@ target_compile_options(rqlited_parts PRIVATE ${RQ_WARNINGS})
 target_compile_definitions(rqlited_parts PRIVATE RQ_COMPILER="gcc-${CMAKE_CXX_COMPILER_VERSION}")
 target_include_directories(rqlited_parts PRIVATE ${CMAKE_BINARY_DIR}/generated)
 target_link_libraries(rqlited_parts
-  PUBLIC rq_archive rq_catalog rq_changes rq_config rq_console rq_database rq_extensions rq_health rq_history rq_hosting rq_hrana rq_http rq_import rq_ops rq_relay rq_restore rq_services rq_store rq_transport rq_upgrade)
+  PUBLIC rq_archive rq_catalog rq_changes rq_config rq_console rq_database rq_extensions rq_health rq_history rq_hosting rq_hrana rq_http rq_import rq_ops rq_relay rq_restore rq_services rq_setup rq_store rq_transport rq_upgrade)
 rq_precompiled(rqlited_parts NODE)
 set_source_files_properties(new_delete.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # GCC would pair new with free
 rq_unity(rqlited_parts)

@@ -12,6 +12,7 @@ std::optional<int> run_command(int argc, char** argv);
 int doctor(int argc, char** argv);
 int history_command(int argc, char** argv);
 int import_command(int argc, char** argv);
+int init_command(int argc, char** argv);
 int recover(int argc, char** argv);
 
 }  // namespace rq::app

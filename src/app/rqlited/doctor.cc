@@ -5,6 +5,7 @@
 
 #include <cstdio>
 #include <cstdlib>
+#include <filesystem>
 
 #include "app/rqlited/commands.h"
 #include "app/rqlited/discovery.h"
@@ -13,6 +14,7 @@
 #include "config/flags.h"
 #include "io/posix_disk.h"
 #include "ops/directory_check.h"
+#include "ops/running_node.h"
 
 namespace rq::app {
 namespace {
@@ -28,6 +30,22 @@ ops::Access access_from_environment() {
   return {.user = user, .client_cert = value_of("RQLITE_CLIENT_CERT"), .client_key = value_of("RQLITE_CLIENT_KEY")};
 }
 
+// The settings of the node that runs on the directory, if there is one. Changes to its working directory.
+std::optional<config::Settings> settings_of_running_node(config::Invocation invocation, const std::string& data_dir) {
+  std::optional<ops::RunningNode> node = ops::find_running_node(data_dir);
+  std::error_code failed;
+  if (node) std::filesystem::current_path(node->working_directory, failed);
+  if (!node || failed) return std::nullopt;
+  node->environment.erase(config::kSavedFileVariable);
+  invocation.arguments = std::move(node->arguments);
+  invocation.environment.merge(node->environment);
+  auto parsed = config::parse(invocation);
+  config::Settings* const settings = std::get_if<config::Settings>(&parsed);
+  if (settings == nullptr) return std::nullopt;
+  settings->origins.insert(settings->origins.begin(), "settings of the running node, process " + node->pid);
+  return std::move(*settings);
+}
+
 }  // namespace
 
 int doctor(int argc, char** argv) {
@@ -35,11 +53,12 @@ int doctor(int argc, char** argv) {
   const auto declare = [&parts](config::FlagSet& flags) {
     for (const auto& part : parts) part->flags(flags);
   };
-  const auto parsed = config::parse({.command = config::Invocation::Command::Doctor,
-                                     .arguments = {argv + 1, argv + argc},
-                                     .environment = config::process_environment(),
-                                     .version_line = version_line(),
-                                     .more = declare});
+  const config::Invocation invocation{.command = config::Invocation::Command::Doctor,
+                                      .arguments = {argv + 1, argv + argc},
+                                      .environment = config::process_environment(),
+                                      .version_line = version_line(),
+                                      .more = declare};
+  const auto parsed = config::parse(invocation);
   if (const auto* exit = std::get_if<config::Exit>(&parsed)) {
     std::fputs(exit->text.c_str(), stderr);
     return exit->code;
@@ -56,7 +75,9 @@ int doctor(int argc, char** argv) {
     std::fflush(stdout);
   };
   log::set_level(log::Level::Warn);
-  const auto& settings = std::get<config::Settings>(parsed);
+  config::Settings settings = std::get<config::Settings>(parsed);
+  if (argc == 2 && argv[1][0] != '-' && !invocation.environment.contains("RQLITED_CONFIG"))
+    settings = settings_of_running_node(invocation, settings.options.data_dir).value_or(settings);
   const config::Options& options = settings.options;
   for (const std::string& line : settings.origins) tell({ops::Finding::Level::Ok, "configuration", line});
   for (const std::string& line : settings.warnings) tell({ops::Finding::Level::Warning, "configuration", line});

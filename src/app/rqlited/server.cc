@@ -10,6 +10,7 @@
 #include <set>
 
 #include "app/rqlited/import.h"
+#include "app/rqlited/service_manager.h"
 #include "app/rqlited/version.h"
 #include "base/address.h"
 #include "base/go_text.h"
@@ -227,6 +228,8 @@ Result<> Server::start() {
   start_edges(true);
   phase_ = Phase::Edges;
   if (stopping_) main_.node().cancel_waits();
+  // A start must not wait for other nodes, because scripts start them one after the other.
+  if (to_import_ || disk_.exists(store::peers_path(options_.data_dir)).value_or(false)) report_started();
   RQ_CHECK(import());
   if (upgraded_) return {};
   if (const Result<> awaited = await_recovery(); !awaited) return failed(kStoreFailed, awaited.error());
@@ -234,6 +237,7 @@ Result<> Server::start() {
   if (const Result<> opened = open_store(); !opened) return failed(kStoreFailed, opened.error());
   if (stopping_) return fail(Errc::Canceled);
   phase_ = Phase::Store;
+  report_started();
   RQ_CHECK(main_.before_cluster());
   if (const Result<> formed = form_cluster(); !formed) return failed("clustering failure: ", formed.error());
   report_leader();

@@ -12,6 +12,7 @@
 #include <array>
 #include <cerrno>
 #include <chrono>
+#include <cstdlib>
 #include <cstring>
 #include <thread>
 
@@ -26,7 +27,9 @@ constexpr std::uint64_t kWriteOutBytes = 8u << 20;
 bool is_out_of_descriptors(int number) { return number == EMFILE || number == ENFILE; }
 
 tl::unexpected<Error> failed(std::string_view call, const std::string& path, int number = errno) {
-  const std::string text = std::string(call) + " " + path + ": " + std::strerror(number);
+  std::string text = std::string(call) + " " + path + ": " + std::strerror(number);
+  if (number == EROFS && std::getenv("INVOCATION_ID") != nullptr)  // systemd sets it
+    text += " (to let the service write there, add ReadWritePaths= with `systemctl edit rqlited`)";
   if (is_out_of_descriptors(number))
     return fail(Error{Errc::NoSpace, text, WriteEffect::Unknown, Cause::NoDescriptors});
   const Errc code = number == ENOENT                                          ? Errc::NotFound

@@ -1,0 +1,1 @@
+component(setup COLD DEPS base text io tls config auth LIBS dep_crypt)

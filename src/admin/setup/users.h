@@ -1,0 +1,26 @@
+// Edits the text of a users file (docs/reference/files.md#users). The other entries keep all their keys.
+//
+// Errors: Errc::BadRequest; Errc::Internal if the system cannot make random bytes or a hash.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/result.h"
+
+namespace rq::setup {
+
+// 32 hexadecimal digits, which need no quoting in a URL, a shell or a file.
+Result<std::string> random_password();
+
+struct NewUser {
+  std::string name, password;
+  std::vector<std::string> permissions;
+  bool joins = false;  // -join-as also needs the password in plain text
+};
+// The name must also suit a file and a URL.
+Result<std::string> with_user(std::string_view file, const NewUser& user);
+Result<std::string> without_user(std::string_view file, const std::string& name);
+
+}  // namespace rq::setup
