@@ -1,5 +1,10 @@
 #include "base/crc32c.h"
 
+#if defined(__aarch64__)
+#include <arm_acle.h>
+#include <sys/auxv.h>
+#endif
+
 #include <array>
 #include <cstddef>
 #include <cstring>
@@ -37,6 +42,17 @@ __attribute__((target("sse4.2"))) std::uint32_t by_instruction(const unsigned ch
   for (; size > 0; --size, ++data) crc = __builtin_ia32_crc32qi(crc, *data);
   return crc;
 }
+#elif defined(__aarch64__)
+__attribute__((target("+crc"))) std::uint32_t by_instruction(const unsigned char* data, std::size_t size,
+                                                             std::uint32_t crc) noexcept {
+  for (; size >= 8; size -= 8, data += 8) {
+    std::uint64_t word = 0;
+    std::memcpy(&word, data, 8);
+    crc = __crc32cd(crc, word);
+  }
+  for (; size > 0; --size, ++data) crc = __crc32cb(crc, *data);
+  return crc;
+}
 #endif
 
 }  // namespace
@@ -46,6 +62,9 @@ std::uint32_t crc32c(std::string_view bytes, std::uint32_t previous) noexcept {
   const std::uint32_t crc = ~previous;
 #if defined(__x86_64__)
   static const bool has_instruction = __builtin_cpu_supports("sse4.2") != 0;
+  if (has_instruction) return ~by_instruction(data, bytes.size(), crc);
+#elif defined(__aarch64__)
+  static const bool has_instruction = (::getauxval(AT_HWCAP) & HWCAP_CRC32) != 0;
   if (has_instruction) return ~by_instruction(data, bytes.size(), crc);
 #endif
   return ~by_table(data, bytes.size(), crc);

@@ -23,8 +23,8 @@ constexpr std::string_view kNoDatabase =
 // characters.
 bool looks_encrypted(std::string_view head) {
   const auto control = std::ranges::count_if(
-      head, [](char c) { return c >= 0 && c < 32 && c != '\t' && c != '\n' && c != '\r'; });
-  const auto high = std::ranges::count_if(head, [](char c) { return c < 0; });
+      head, [](unsigned char c) { return c < 32 && c != '\t' && c != '\n' && c != '\r'; });
+  const auto high = std::ranges::count_if(head, [](unsigned char c) { return c >= 128; });
   return head.size() == kLooksBytes && control >= 8 && high >= 64;
 }
 

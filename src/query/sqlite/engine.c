@@ -47,6 +47,10 @@ RQ_MATH(rq_math_sinh) RQ_MATH(rq_math_sqrt) RQ_MATH(rq_math_tan)
 RQ_MATH(rq_math_tanh) RQ_MATH(rq_math_trunc) RQ_MATH2(rq_math_atan2) RQ_MATH2(rq_math_fmod) RQ_MATH2(rq_math_pow)
 static double machine_log(double x) { return log(x); }
 static double log_by_rules(double x);
+/* `result` was computed from `x` and `y`. A NaN that was among them keeps its sign on all processors. */
+static float with_nan_of_x86(float result, float x, float y) {
+  return isnan(result) && !isnan(x) && !isnan(y) ? copysignf(result, -1) : result;
+}
 #define acos rq_math_acos
 #define acosh rq_math_acosh
 #define asin rq_math_asin
