@@ -26,6 +26,12 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   add_compile_options(--param=ggc-min-heapsize=524288)  # KiB: the default, 128 MiB, makes GCC collect garbage often
 endif()
 
+# Replicas must compute the same bytes on every architecture, so the others follow x86-64.
+if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+  add_compile_options(-fsigned-char -ffp-contract=off -Wno-psabi)
+endif()
+
+include(Profile)
 include(Dependencies)
 include(Tests)
 include(Component)

@@ -16,7 +16,7 @@ from typing import Any
 from security import Security
 
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-BIN = os.path.join(TOP, "build/release/bin")
+BIN = os.environ.get("RQ_BIN") or os.path.join(TOP, "build/release/bin")
 TICKS = os.sysconf("SC_CLK_TCK")
 
 

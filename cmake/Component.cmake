@@ -6,7 +6,12 @@
 # targets. COLD: no SQL request runs its code, so a release compiles it with -O1, which takes a fifth less time.
 set(RQ_WARNINGS -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wnon-virtual-dtor
     -Woverloaded-virtual -Wno-missing-field-initializers)
-option(RQ_WERROR "warnings are errors" ON)
+# Only with the compiler that CI uses: another one's new warnings must not fail a user's build.
+set(is_known_compiler OFF)
+if("${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION} ${CMAKE_SYSTEM_PROCESSOR}" MATCHES "^GNU 12\\..* x86_64$")
+  set(is_known_compiler ON)
+endif()
+option(RQ_WERROR "warnings are errors" ${is_known_compiler})
 if(RQ_WERROR)
   list(APPEND RQ_WARNINGS -Werror)
 endif()

@@ -26,12 +26,19 @@ rq_static_library(dep_cares ares.h libcares.a)
 rq_static_library(dep_xxhash xxhash.h libxxhash.a)
 rq_static_library(dep_crypt crypt.h libcrypt.a)
 rq_static_library(dep_re2 re2/re2.h libre2.a)
+file(STRINGS ${dep_re2_INCLUDE}/re2/re2.h uses_abseil REGEX "#include .absl/")
+if(uses_abseil)  # since Debian 13
+  cmake_path(GET dep_re2_ARCHIVE PARENT_PATH directory)
+  file(GLOB abseil ${directory}/libabsl_*.a)
+  list(JOIN abseil , abseil)
+  target_link_libraries(dep_re2 INTERFACE $<LINK_GROUP:RESCAN,${abseil}>)
+endif()
 target_link_libraries(dep_protobuf INTERFACE Threads::Threads)
 
 add_library(dep_openssl INTERFACE)
 find_library(RQ_SSL_ARCHIVE libssl.a REQUIRED)
 find_library(RQ_CRYPTO_ARCHIVE libcrypto.a REQUIRED)
-target_link_libraries(dep_openssl INTERFACE ${RQ_SSL_ARCHIVE} ${RQ_CRYPTO_ARCHIVE} Threads::Threads dl)
+target_link_libraries(dep_openssl INTERFACE ${RQ_SSL_ARCHIVE} ${RQ_CRYPTO_ARCHIVE} dep_zlib dep_zstd Threads::Threads dl)
 
 add_library(dep_boost INTERFACE)
 target_compile_definitions(dep_boost INTERFACE
@@ -52,7 +59,7 @@ set(RQ_RUST_ARCHIVE ${CMAKE_BINARY_DIR}/librq_rust.a)
 file(GLOB rust_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/*/*/*/src/*.rs ${CMAKE_SOURCE_DIR}/src/*/*/*/Cargo.toml)
 add_custom_command(
   OUTPUT ${RQ_RUST_ARCHIVE}
-  COMMAND ${RQ_CARGO} library ${RQ_RUST_ARCHIVE}
+  COMMAND ${RQ_CARGO} library ${RQ_RUST_ARCHIVE} ${RQ_RUST_TARGET}
   DEPENDS ${rust_sources} ${CMAKE_SOURCE_DIR}/Cargo.toml ${CMAKE_SOURCE_DIR}/Cargo.lock
   COMMENT "Building the Rust crates (cargo)"
   VERBATIM)

@@ -7,11 +7,16 @@ set_tests_properties(lint_layers lint_tidy lint_references unit_unity_groups uni
 # All crates together: for a single one, cargo would select other features and compile the dependencies again.
 rq_test(NAME unit_rust COMMAND ${RQ_CARGO} test --release --workspace)
 set_tests_properties(unit_rust PROPERTIES LABELS unit TIMEOUT 1800 COST 600)
-rq_test(NAME lint_new_files
-         COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint.py --build ${CMAKE_BINARY_DIR})
-rq_test(NAME lint_finds_faults COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint_test.py)
-set_tests_properties(lint_new_files lint_finds_faults PROPERTIES LABELS lint TIMEOUT 3600)
-set_tests_properties(lint_new_files PROPERTIES COST 600)  # a long test starts first
+cmake_host_system_information(RESULT system QUERY DISTRIB_ID DISTRIB_VERSION_ID)
+if(system STREQUAL "debian;12")  # as has_linters in tools/system.bash
+  rq_test(NAME lint_new_files
+           COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint.py --build ${CMAKE_BINARY_DIR})
+  rq_test(NAME lint_finds_faults COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint_test.py)
+  set_tests_properties(lint_new_files lint_finds_faults PROPERTIES LABELS lint TIMEOUT 3600)
+  set_tests_properties(lint_new_files PROPERTIES COST 600)  # a long test starts first
+endif()
+rq_test(NAME unit_system_packages COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/system_test.py)
+set_tests_properties(unit_system_packages PROPERTIES LABELS unit)
 
 set(isolated ${CMAKE_SOURCE_DIR}/tools/isolated)  # runs a test with loopback as its only network
 

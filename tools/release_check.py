@@ -33,6 +33,8 @@ STEPS = {
     "operations": "./dev operations --minutes 2",
     "clients": "./dev clients",
     "mistakes": "./dev mistakes --minutes 2",
+    "shipped": "./dev shipped",
+    "arm64": "./dev arm64",
     "asan": "./dev asan -V -L 'unit|model' && ./dev cycles asan 500",
     "tsan": "./dev tsan -V -L unit && ./dev cycles tsan 500",
 }

@@ -24,7 +24,7 @@ from pathlib import Path
 from harness import BINARY, Cluster, run_tests, wait_for
 
 TOP = Path(__file__).resolve().parents[2]
-PROGRAMS = "usr/lib/postgresql/15/bin"
+PROGRAMS = "usr/lib/postgresql/*/bin"
 UNPACKED = TOP / "build/debian/postgresql"  # by ./dev test, if the package is not installed
 IMPORT = os.path.join(os.path.dirname(BINARY), "rqlite-pg-import")
 
@@ -46,12 +46,13 @@ def postgresql():
     folder = tempfile.mkdtemp(prefix="rq-pg-")
     atexit.register(shutil.rmtree, folder)
     prefix, account = unprivileged(folder)
-    programs = "/" + PROGRAMS
-    if not glob.glob(programs + "/postgres"):
-        assert UNPACKED.is_dir(), "PostgreSQL 15 was not found; ./dev test downloads it"
+    root = ""
+    if not glob.glob(f"/{PROGRAMS}/postgres"):
+        assert UNPACKED.is_dir(), "PostgreSQL was not found; ./dev test downloads it"
         # `nobody` may be unable to read the source tree.
         unused = shutil.ignore_patterns("bitcode", "locale", "man", "doc")
-        programs = shutil.copytree(UNPACKED, folder + "/package", symlinks=True, ignore=unused) + "/" + PROGRAMS
+        root = shutil.copytree(UNPACKED, folder + "/package", symlinks=True, ignore=unused)
+    programs = os.path.dirname(min(glob.glob(f"{root}/{PROGRAMS}/postgres")))
     path = os.pathsep.join([os.path.dirname(BINARY), programs, os.environ["PATH"]])
     env = {"PATH": path, "PGHOST": folder, "PGUSER": "postgres", "PGCLIENTENCODING": "UTF8"}
     how = {"cwd": folder, "env": env, "stdout": subprocess.DEVNULL, **account}

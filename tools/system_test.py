@@ -1,0 +1,71 @@
+#!/usr/bin/env python3
+"""What tools/system.bash installs and changes on systems that a stub of apt describes."""
+
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+TOP = Path(__file__).resolve().parent.parent
+# A line of `offered` is a package and its version; those of `security` are offered once its source exists.
+STUBS = r"""
+set -euo pipefail
+say() { :; }
+die() { echo "$*"; exit 1; }
+. tools/system.bash
+offers() { cat "$D/offered"; ! compgen -G "$D/sources/*" > /dev/null || cat "$D/security"; }
+as_root() { "$@"; }
+dpkg-query() { return 1; }
+apt-get() { echo http://mirror.invalid/debian/; }
+apt_get() { [ "$1" = update ] || echo "installed ${*:4}" >&3; }
+apt-cache() {
+  if [ "$1" = pkgnames ]; then offers | cut -d ' ' -f 1; else offers | sed -n "s/^$2 /  Candidate: /p"; fi
+}
+exec 3>&1
+install_packages "$@"
+"""
+
+
+def install(system, offered, security=""):
+    """Returns the output and the sources that were added."""
+    with tempfile.TemporaryDirectory() as name:
+        directory = Path(name)
+        (directory / "sources").mkdir()
+        (directory / "os-release").write_text("ID={}\nVERSION_CODENAME={}\n".format(*system.split()))
+        (directory / "offered").write_text(offered + "\n")
+        (directory / "security").write_text(security + "\n")
+        variables = [f"D={name}", f"RQ_OS_RELEASE={name}/os-release", f"RQ_APT_SOURCES={name}/sources"]
+        command = ["env", *variables, "bash", "-c", STUBS, "bash", "boost81 | boost83", "rustcRUST", "cargoRUST"]
+        done = subprocess.run(command, cwd=TOP, stdout=subprocess.PIPE, text=True, check=False)
+        return done.stdout.strip(), [file.read_text().strip() for file in (directory / "sources").iterdir()]
+
+
+class Packages(unittest.TestCase):
+    def test_debian_gets_the_security_updates_of_its_own_release(self):
+        self.assertEqual(
+            install("debian trixie", "boost83 1.83\nrustc 1.85.0", "rustc-web 1.96.0"),
+            (
+                "installed boost83 rustc-web cargo-web",
+                ["deb http://mirror.invalid/debian-security trixie-security main"],
+            ),
+        )
+
+    def test_ubuntu_gets_a_versioned_rust_and_no_source(self):
+        self.assertEqual(
+            install("ubuntu noble", "boost83 1.83\nrustc 1.75.0\nrustc-1.82 1.82.0\nrustc-1.89 1.89.0"),
+            ("installed boost83 rustc-1.89 cargo-1.89", []),
+        )
+
+    def test_nothing_changes_if_anything_is_not_offered(self):
+        for system, offered, security, needed in (
+            ("ubuntu jammy", "boost81 1.81\nrustc 1.75.0", "rustc-web 1.96.0", "rustc and cargo 1.88"),
+            ("debian bullseye", "boost81 1.81", "rustc-web 1.78.0", "rustc and cargo 1.88"),
+            ("debian bullseye", "", "rustc-web 1.96.0", "boost81 | boost83"),
+        ):
+            output, sources = install(system, offered, security)
+            self.assertTrue(output.startswith("nothing was installed") and needed in output, output)
+            self.assertEqual(sources, [])
+
+
+if __name__ == "__main__":
+    unittest.main()
