@@ -109,6 +109,8 @@ def test_a_cluster_is_created_changed_and_repaired_with_only_its_files():
 
         added, serial = init("-add-user", "reports", "-perms", "query"), certificate_at(hosts[0])
         init("-remove-user", "app")
+        init("-remove-user", "admin")
+        init("-add-user", "admin", "-perms", "all")
         init("-renew")
         for name in nodes:
             machines.install(name)
@@ -118,6 +120,7 @@ def test_a_cluster_is_created_changed_and_repaired_with_only_its_files():
         nodes["n1"].kill()
         nodes["n1"].wait()
         shutil.rmtree("data-n1")
+        shell("-H", "127.0.0.1", "-e", "SELECT 1", status=2)  # no other node responds in its place
         hosts[0] = new_host()
         init("-add-node", hosts[0], "-replace", "n1")
         machines.start("n1")
@@ -127,7 +130,7 @@ def test_a_cluster_is_created_changed_and_repaired_with_only_its_files():
         machines.start("n4")
         wait_healthy(4)
         for host in (hosts[0], hosts[3]):
-            read = ["-p", host.split(":")[1], "-a", "", "--consistency", "none", "-e", "SELECT v FROM t"]
+            read = ["-p", host.split(":")[1], "--consistency", "none", "-e", "SELECT v FROM t"]
             wait_for(lambda read=read: shell(*read, status=None).split() == ["v", "7"], "the data on a new node")
         [job] = yaml.safe_load(Path("cluster/prometheus.yml").read_text())["scrape_configs"]
         assert job["static_configs"] == [{"targets": hosts}]
@@ -159,6 +162,7 @@ def test_edits_are_kept():
         init("-hosts", "db1,db2,db3")
         settings = Path("cluster/n1/rqlited.toml")
         text = settings.read_text().replace("avoid-leader = false", "avoid-leader = true") + "watch = true\n"
+        text = text.replace("0.0.0.0:4002", "10.0.0.1:4002")
         settings.write_text(text, encoding="utf-16", newline="\r\n")
         for path in Path().glob("cluster/n?/users.json"):
             path.write_text(json.dumps([*json.loads(path.read_text()), {"Username": "zoë", "password": "x", "n": 1}]))
@@ -166,6 +170,7 @@ def test_edits_are_kept():
         init("-add-user", "bo")
         assert "avoid-leader = true" in settings.read_text() and "db4:4002" in settings.read_text()
         assert "watch = true" in (new := Path("cluster/n4/rqlited.toml").read_text()) and "leader = false" in new
+        assert 'raft-addr = "db4:4002"' in new and 'http-addr = "0.0.0.0:4001"' in new
         assert {"Username": "zoë", "password": "x", "n": 1} in json.loads(Path("cluster/n4/users.json").read_text())
 
 
@@ -181,6 +186,9 @@ def test_a_refusal_names_its_cause_and_changes_nothing():
         refused("-hosts db1, db2", "unexpected argument", 2)
         refused("-hosts db1 -history absent.json", "absent.json")
         assert not Path("cluster").exists()
+        init("-hosts", "db1")
+        refused("-add-node db2 -replace n1", "no quorum")
+        shutil.rmtree("cluster")
         init("-hosts", "db1,db2,db3")
         refused("-hosts db1,db2,db3", "not empty")
         refused("-add-node db2", "duplicate host")
@@ -190,6 +198,7 @@ def test_a_refusal_names_its_cause_and_changes_nothing():
         refused("-add-user bo -perms qeury", "qeury")
         refused("-remove-user nodes", "to join")
         refused("-remove-user bo", "no user")
+        refused("-add-node db4 -add-node db5", "twice", 2)
         refused("-renew -add-user bo", "one of", 2)
         Path("cluster/n2/users.json").write_text("[]")
         refused("-add-user bo", "differ")

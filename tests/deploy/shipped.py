@@ -153,8 +153,17 @@ def test_the_installer_and_the_unit_report_mistakes():
         assert "directory of one node" in install("cluster")
         assert "belongs to node n1, not to n2" in install("other/n2", "--force")
         assert "of another cluster" in install("other/n1")
-        site.type("cp -r cluster/n1 typo; echo 'wach = true' >> typo/rqlited.toml")
-        assert 'did you mean "watch"' in install("typo")
+        for mistake, cause in (
+            ("echo 'wach = true' >> rqlited.toml", 'did you mean "watch"'),
+            ("echo '[{' > users.json", "users file"),
+            ("rm node.pem", "node.pem"),
+            ("cp ../other/n1/node.key .", "node.key"),
+            ("sed -i s,rqlite/data,rqlite/dat, rqlited.toml", "to start without that data"),
+            ("sed -i s,/srv,/absent, service.conf", "/absent/history does not exist"),
+        ):
+            site.type(f"rm -rf wrong; cp -r cluster/n1 wrong; cd wrong; {mistake}")
+            assert cause in (output := install("wrong")), output
+        assert "cannot be examined" in machine.sh("sudo -u nobody rqlited doctor /var/lib/rqlite/data", 1)
         machine.sh("echo >> /etc/rqlite/users.json")
         assert "users.json was edited on this machine" in install("cluster/n1")
         install("cluster/n1", "--force", 0)

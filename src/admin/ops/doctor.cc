@@ -6,7 +6,9 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdio>
+#include <cstring>
 #include <optional>
 #include <set>
 
@@ -156,8 +158,11 @@ void Doctor::look_at_directory() {
   area_ = "directory";
   const std::string& dir = options_.data_dir;
   struct stat info {};
-  if (::stat(dir.c_str(), &info) != 0)
-    return tell(Level::Ok, dir + " does not exist yet; the node creates it at startup");
+  if (::stat(dir.c_str(), &info) != 0) {
+    if (errno == ENOENT) return tell(Level::Ok, dir + " does not exist yet; the node creates it at startup");
+    return tell(Level::Bad, dir + " cannot be examined: " + std::strerror(errno),
+                "run doctor as the user that runs the node; the results below may be wrong");
+  }
   if (!S_ISDIR(info.st_mode))
     return tell(Level::Bad, dir + " is not a directory", "specify a different data directory");
   if (::access(dir.c_str(), R_OK | W_OK | X_OK) != 0)

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <map>
 
+#include "base/json_writer.h"
 #include "base/strings.h"
 #include "config/flags.h"
 #include "io/posix_disk.h"
-#include "setup/templates.h"
 #include "setup/users.h"
 #include "text/decoder.h"
 
@@ -32,6 +32,11 @@ std::vector<Host> hosts_of(const Nodes& nodes) {
 
 Result<std::vector<std::string>> list(const std::filesystem::path& directory) {
   return io::PosixDisk().list(std::filesystem::absolute(directory));
+}
+
+bool listens_everywhere(const std::string& address) {
+  const std::string_view host = split_address(address).value_or(AddressParts()).host;
+  return host.empty() || host == "0.0.0.0" || host == "::";
 }
 
 Values joined_values(Values first, const Values& second) {
@@ -128,6 +133,12 @@ Result<> ClusterDirectory::update(const std::string& name, const std::string& so
   return {};
 }
 
+// For a file that may have been moved to where it is used.
+Result<> ClusterDirectory::update_if_present(const std::string& name, const Values& values) {
+  const Result<> updated = update(name, name, values);
+  return !updated && updated.error().code == Errc::NotFound ? Result<>() : updated;
+}
+
 Result<Change> ClusterDirectory::commit_users(const std::string& users, Change change) {
   for (const Node& node : change.nodes) files_.put(node.name + "/users.json", users);
   RQ_CHECK(files_.commit());
@@ -194,6 +205,9 @@ Result<Change> ClusterDirectory::add_node(const Host& host, const std::string& r
   if (!replaced.empty() && old == nodes.end())
     return fail(Errc::BadRequest,
                 "there is no node " + config::go_quoted(replaced) + "; give an ID, such as " + nodes.back().name);
+  if (!replaced.empty() && nodes.size() < 3)
+    return fail(Errc::BadRequest, "without " + replaced + " there is no quorum from which the new node could get the " +
+                                      "data; see docs/recovery.md");
   (replaced.empty() ? nodes.emplace_back() : *old) = added;
   const std::vector<Host> hosts = hosts_of(nodes);
   RQ_CHECK(check_hosts(hosts));
@@ -202,17 +216,17 @@ Result<Change> ClusterDirectory::add_node(const Host& host, const std::string& r
   RQ_CHECK(issue_certificate(issuer, added));
   RQ_TRY(const config::Options options, read_options(model));
   Values own = joined_values(node_values(added.name, host), cluster_values(hosts));
+  // If the model listens on one interface only, so does the new node.
+  if (!listens_everywhere(options.http_addr)) own["http-addr"] = own["http-adv-addr"];
+  if (!listens_everywhere(options.raft_addr)) own["raft-addr"] = own["raft-adv-addr"];
   if (replaced.empty() && options.raft_avoid_leader) own["raft-avoid-leader"] = "false";
   RQ_CHECK(update(added.name + "/rqlited.toml", model + "/rqlited.toml", own));
   for (const Node& node : nodes) {
     const std::string file = node.name + "/rqlited.toml";
     if (node.name != added.name) RQ_CHECK(update(file, file, cluster_values(hosts)));
   }
-  for (const auto& [file, values] :
-       {std::pair("admin.toml", admin_values(hosts)), std::pair("prometheus.yml", prometheus_values(hosts))}) {
-    const Result<> updated = update(file, file, values);
-    if (!updated && updated.error().code != Errc::NotFound) return fail(updated.error());  // it may have been moved
-  }
+  RQ_CHECK(update_if_present("admin.toml", admin_values(hosts)));
+  RQ_CHECK(update_if_present("prometheus.yml", prometheus_values(hosts)));
   return commit_users(users, {.nodes = std::move(nodes), .added = added.name});
 }
 
@@ -230,6 +244,7 @@ Result<Change> ClusterDirectory::add_user(const std::string& name, const std::ve
   RQ_TRY(std::string password, random_password());
   RQ_TRY(users, with_user(users, {.name = name, .password = password, .permissions = permissions}));
   files_.put("passwords/" + name, password + "\n");
+  if (name == "admin") RQ_CHECK(update_if_present("admin.toml", {{"password", json_string(password)}}));
   return commit_users(users, {.nodes = std::move(nodes), .password = std::move(password)});
 }
 

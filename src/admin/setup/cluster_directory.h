@@ -6,7 +6,6 @@
 
 #include <filesystem>
 #include <functional>
-#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -16,6 +15,7 @@
 #include "config/go_flags.h"
 #include "setup/file_set.h"
 #include "setup/hosts.h"
+#include "setup/templates.h"
 #include "tls/issuer.h"
 
 namespace rq::setup {
@@ -59,7 +59,8 @@ class ClusterDirectory {
   [[nodiscard]] Result<tls::Issuer> read_issuer() const;
   Result<> issue_certificate(const tls::Issuer& issuer, const Node& node);
   Result<> copy_files(const std::string& from, const std::string& to);
-  Result<> update(const std::string& name, const std::string& source, const std::map<std::string, std::string>& values);
+  Result<> update(const std::string& name, const std::string& source, const Values& values);
+  Result<> update_if_present(const std::string& name, const Values& values);
   Result<Change> commit_users(const std::string& users, Change change);
 
   const std::filesystem::path path_;

@@ -111,7 +111,8 @@ Result<std::string> with_values(std::string_view file, const Values& values) {
     out.append(line.substr(0, separator + 1)).append(" " + value->second) += line.ends_with('\r') ? "\r\n" : "\n";
   }
   for (const auto& [key, value] : values)
-    if (found[key] != 1) return fail(Errc::BadRequest, "it must set " + json_string(key) + " once, on a single line");
+    if (found[key] != 1)
+      return fail(Errc::BadRequest, "it must set " + json_string(key) + " once, on one line, not in a table");
   return out;
 }
 

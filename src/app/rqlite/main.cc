@@ -220,7 +220,7 @@ int run(const Options& options) {
 Result<Options> read_options(const std::vector<std::string>& arguments) {
   RQ_TRY(Options given, parse_options(arguments));
   if (!given.profile) return given;
-  RQ_TRY(std::vector<std::string> all, app::profile_arguments(*given.profile));
+  RQ_TRY(std::vector<std::string> all, app::profile_arguments(*given.profile, given));
   all.insert(all.end(), arguments.begin(), arguments.end());
   return parse_options(all);
 }

@@ -5,10 +5,11 @@
 #include <vector>
 
 #include "base/result.h"
+#include "shell/options.h"
 
 namespace rq::app {
 
-// Its settings as arguments of the shell. Errc::BadRequest, naming the line.
-Result<std::vector<std::string>> profile_arguments(const std::string& path);
+// Its settings as arguments of the shell, without those that would contradict the flags `given`. Errc::BadRequest.
+Result<std::vector<std::string>> profile_arguments(const std::string& path, const shell::Options& given);
 
 }  // namespace rq::app

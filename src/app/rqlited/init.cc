@@ -50,7 +50,13 @@ void declare_init(config::FlagSet& flags, InitFlags& out) {
 }
 
 // Empty if the flags ask for exactly one operation.
-std::string init_usage_error(const config::FlagSet& flags, const InitFlags& given) {
+std::string init_usage_error(const config::FlagSet& flags, const InitFlags& given,
+                             const std::vector<std::string>& arguments) {
+  std::set<std::string_view> seen;  // the last one would win
+  for (const std::string_view word : arguments)
+    if (const std::string_view name = trimmed(word.substr(0, word.find('=')), "-");
+        word.starts_with('-') && !seen.insert(name).second)
+      return "-" + std::string(name) + " is given twice";
   if (!flags.rest().empty())
     return "unexpected argument " + config::go_quoted(flags.rest()[0]) + "; separate a list by commas, without spaces";
   constexpr std::array kOperations = {"hosts", "add-node", "add-user", "remove-user"};
@@ -191,8 +197,9 @@ int init_command(int argc, char** argv) {
   InitFlags given;
   config::FlagSet flags("rqlited init", kInitUsage);
   declare_init(flags, given);
-  std::optional<config::Exit> exit = argc == 1 ? config::Exit{2, flags.usage()} : flags.parse({argv + 1, argv + argc});
-  if (const std::string problem = exit ? "" : init_usage_error(flags, given); !problem.empty())
+  const std::vector<std::string> arguments(argv + 1, argv + argc);
+  std::optional<config::Exit> exit = argc == 1 ? config::Exit{2, flags.usage()} : flags.parse(arguments);
+  if (const std::string problem = exit ? "" : init_usage_error(flags, given, arguments); !problem.empty())
     exit = flags.wrong(problem);
   if (exit) {
     (void)std::fputs(exit->text.c_str(), stderr);

@@ -779,9 +779,11 @@ void TransportImpl::abandon_call(std::uint32_t id, Error why) {
 void TransportImpl::cancel_calls(const std::string& addr) {
   net::post(context_, while_open([this, addr] {
               for (TransportImpl* const carrier : {this, &main_})
-                for (const std::uint32_t id : carrier->calls_of(*this))
-                  if (const Call& call = carrier->calls_.at(id); call.addr == addr && is_for_leader(call.type))
+                for (const std::uint32_t id : carrier->calls_of(*this)) {
+                  const Call& call = carrier->calls_.at(id);
+                  if (call.addr == addr && is_for_leader(call.type))
                     carrier->abandon_call(id, {Errc::Canceled, "leadership changed"});
+                }
             }));
 }
 
@@ -804,7 +806,8 @@ std::vector<Transport::PoolStats> TransportImpl::pool_stats() const {
 Result<std::unique_ptr<Transport>> Transport::listen(const Options& options, Metrics& metrics) {
   auto port = std::make_shared<Port>(options, metrics);
   RQ_CHECK(port->bind());
-  return std::unique_ptr<Transport>(std::make_unique<TransportImpl>(std::move(port), nullptr, 0, options.self, metrics));
+  return std::unique_ptr<Transport>(
+      std::make_unique<TransportImpl>(std::move(port), nullptr, 0, options.self, metrics));
 }
 
 std::unique_ptr<Transport> Transport::for_database(Transport& main, std::uint64_t database, RaftId self,

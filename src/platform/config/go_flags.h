@@ -58,7 +58,6 @@ class FlagSet {
   // Sets a declared flag as if it had been given. Returns what is wrong with the value, or nothing.
   std::string set(const std::string& name, const std::string& value);
 
-  std::string command() const { return command_.substr(0, command_.find(' ')); }  // without a subcommand
   const Flags& all() const { return flags_; }
   // The flag that an unknown name most likely means; empty if none is similar.
   std::string nearest(std::string_view name) const;

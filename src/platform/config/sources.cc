@@ -8,6 +8,7 @@
 #include <cstring>
 #include <filesystem>
 #include <memory>
+#include <ranges>
 
 #define TOML_EXCEPTIONS 0
 #define TOML_ENABLE_FORMATTERS 0
@@ -32,6 +33,7 @@ namespace {
 constexpr std::string_view kPrefix = "RQLITED_";
 // The text is saved in a variable (flags.h), which Linux limits to 128 KiB. Converting UTF-16 can add half.
 constexpr std::size_t kFileBytesMax = std::size_t{64} << 10;
+constexpr std::size_t kKeysListedMax = 20;
 
 tl::unexpected<Error> refuse(std::string problem) { return fail(Errc::BadRequest, std::move(problem)); }
 
@@ -145,7 +147,8 @@ std::string unknown_key(const FlagSet& flags, const FileEntry& entry) {
     return problem + "; did you mean " + go_quoted(meant) + "?";
   if (const std::string flag = entry.flag(); flag.starts_with("rqlited-") && flags.all().contains(flag.substr(8)))
     return problem + "; did you mean " + go_quoted(flag.substr(8)) + "?";
-  return problem + "; the keys are the flag names that \"" + flags.command() + " -h\" lists";
+  if (flags.all().size() <= kKeysListedMax) return problem + "; the keys are " + joined(std::views::keys(flags.all()));
+  return problem + "; the keys are the flag names that \"rqlited -h\" lists";
 }
 
 // Whether std::to_string() reproduces what the user wrote: true for 12, false for 0xc, +12 and 1_2.

@@ -12,7 +12,6 @@
 #include <array>
 #include <cerrno>
 #include <chrono>
-#include <cstdlib>
 #include <cstring>
 #include <thread>
 
@@ -28,8 +27,7 @@ bool is_out_of_descriptors(int number) { return number == EMFILE || number == EN
 
 tl::unexpected<Error> failed(std::string_view call, const std::string& path, int number = errno) {
   std::string text = std::string(call) + " " + path + ": " + std::strerror(number);
-  if (number == EROFS && std::getenv("INVOCATION_ID") != nullptr)  // systemd sets it
-    text += " (to let the service write there, add ReadWritePaths= with `systemctl edit rqlited`)";
+  if (number == EROFS) text += " (a systemd service can write only to the directories of ReadWritePaths=)";
   if (is_out_of_descriptors(number))
     return fail(Error{Errc::NoSpace, text, WriteEffect::Unknown, Cause::NoDescriptors});
   const Errc code = number == ENOENT                                          ? Errc::NotFound
