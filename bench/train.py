@@ -16,7 +16,7 @@ TRANSACTIONS = ("tpcb-concurrent@32", "tpcb-immediate@1")
 def main() -> None:
     by_name = {row.name: row for row in ALL}
     with tempfile.TemporaryDirectory(prefix="rq-train-") as folder:
-        stand = Stand(os.path.join(BIN, "rqlited"), os.path.join(folder, "nodes"), 1)
+        stand = Stand(os.path.join(BIN, "rqlited"), os.path.join(folder, "nodes"), 2)
         try:
             for row in [*PATHS, *(by_name[name] for name in OTHERS + TRANSACTIONS)]:
                 print(f"{row.name}: {row.measure(stand).value:.0f} per second", flush=True)

@@ -19,7 +19,7 @@ void append_doubled(std::string& out, std::string_view text, char quote) {
   out += text;
 }
 
-std::string quoted(std::string_view text, char quote) {
+std::string in_quotes(std::string_view text, char quote) {
   std::string out(1, quote);
   append_doubled(out, text, quote);
   return out + quote;
@@ -183,9 +183,9 @@ Result<> Dump::begin_table() {
   const Table& table = tables_[table_];
   if (table.is_virtual) {
     if (!std::exchange(writes_schema_, true)) out_ += "PRAGMA writable_schema=ON;\n";
-    const std::string name = quoted(table.name, '\'');
+    const std::string name = in_quotes(table.name, '\'');
     out_ += "INSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql)VALUES('table'," + name + "," + name + ",0," +
-            quoted(table.sql, '\'') + ");\n";
+            in_quotes(table.sql, '\'') + ");\n";
     ++table_;
     return {};
   }
@@ -198,10 +198,10 @@ Result<> Dump::begin_table() {
   RQ_TRY(const std::vector<std::string> columns, columns_of(table.name));
   if (columns.empty()) return fail(Errc::Corrupt, "table " + table.name + " has no columns");
   std::string select = "SELECT ";
-  for (const std::string& column : columns) select += (select.size() > 7 ? "," : "") + quoted(column, '"');
-  RQ_TRY(rows_, prepare(select + " FROM main." + quoted(table.name, '"') + " NOT INDEXED"));
+  for (const std::string& column : columns) select += (select.size() > 7 ? "," : "") + in_quotes(column, '"');
+  RQ_TRY(rows_, prepare(select + " FROM main." + in_quotes(table.name, '"') + " NOT INDEXED"));
   columns_ = static_cast<int>(columns.size());
-  insert_ = "INSERT INTO " + quoted(table.name, '"') + " VALUES(";
+  insert_ = "INSERT INTO " + in_quotes(table.name, '"') + " VALUES(";
   return {};
 }
 

@@ -40,7 +40,7 @@ Result<> bound(Statement& statement, int code) {
 }
 
 // As Go's %q shows ASCII; other bytes stay as they are.
-std::string quoted(std::string_view name) {
+std::string in_quotes(std::string_view name) {
   std::string out = "\"";
   for (const char c : name) {
     constexpr std::string_view kNamed = "\a\b\f\n\r\t\v\\\"";
@@ -66,7 +66,7 @@ Result<> ParameterFeed::check_names() const {
   if (source_.malformed()) return fail(Errc::BadRequest, "malformed parameters");
   for (const pb::Parameter& parameter : list_)
     if (!parameter.name().empty() && !begins_with_letter(parameter.name()))
-      return fail(Errc::BadRequest, "name " + quoted(parameter.name()) + " does not begin with a letter");
+      return fail(Errc::BadRequest, "name " + in_quotes(parameter.name()) + " does not begin with a letter");
   return {};
 }
 

@@ -1,4 +1,5 @@
 #include "sql/pattern_cache.h"
+#include "sql/pattern_compatibility.h"
 
 #include <algorithm>
 
@@ -12,7 +13,7 @@ std::shared_ptr<const RE2> PatternCache::compile(std::string_view pattern) {
     return recent_.front();
   }
   lock.unlock();
-  auto compiled = std::make_shared<const RE2>(pattern, RE2::Quiet);
+  auto compiled = std::make_shared<const RE2>(piece_of(pattern), RE2::Quiet);
   // Otherwise patterns from a column would displace the few that are worth keeping.
   constexpr int kInstructionsMin = 200;
   if (!compiled->ok() || compiled->ProgramSize() < kInstructionsMin) return compiled;

@@ -52,7 +52,8 @@ std::string observe(const Probe& probe, const RE2::Options& options) {
   std::string result = std::to_string(pattern.ProgramSize());
   const std::string_view subject = probe.subject;
   std::array<re2::StringPiece, 3> groups;
-  if (!pattern.Match(subject, 0, subject.size(), RE2::UNANCHORED, groups.data(), groups.size())) return result;
+  if (!pattern.Match(piece_of(subject), 0, subject.size(), RE2::UNANCHORED, groups.data(), groups.size()))
+    return result;
   for (const re2::StringPiece group : groups) {
     if (group.data() == nullptr) continue;
     result += " " + std::to_string(group.data() - subject.data()) + "+" + std::to_string(group.size());

@@ -8,8 +8,12 @@
 #include <re2/re2.h>
 
 #include <string>
+#include <string_view>
 
 namespace rq::sql {
+
+// On Debian 13 it is not std::string_view, and does not convert from one.
+inline re2::StringPiece piece_of(std::string_view text) { return {text.data(), text.size()}; }
 
 // The pattern's error code, except that a group written as (?<name>...) is an error, as it is on Debian 12.
 RE2::ErrorCode portable_error_code(const RE2& pattern);

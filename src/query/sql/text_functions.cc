@@ -65,14 +65,15 @@ void with_pattern(const FunctionCall& call, std::size_t argument, std::string_vi
 using Groups = std::vector<re2::StringPiece>;  // the first one is the whole match
 
 bool search(const RE2& pattern, std::string_view subject, std::size_t from, Groups& groups) {
-  return pattern.Match(subject, from, subject.size(), RE2::UNANCHORED, groups.data(), static_cast<int>(groups.size()));
+  return pattern.Match(piece_of(subject), from, subject.size(), RE2::UNANCHORED, groups.data(),
+                       static_cast<int>(groups.size()));
 }
 
 void matches(const FunctionCall& call, std::size_t subject_at, std::size_t pattern_at) {
   if (call.is_null(subject_at)) return sqlite3_result_int(call.context, 0);
   const std::string_view subject = call.text(subject_at);
   with_pattern(call, pattern_at, subject, [&](const RE2& pattern) {
-    sqlite3_result_int(call.context, RE2::PartialMatch(subject, pattern) ? 1 : 0);
+    sqlite3_result_int(call.context, RE2::PartialMatch(piece_of(subject), pattern) ? 1 : 0);
   });
 }
 

@@ -41,7 +41,7 @@ std::string_view level_of(const pb::Request& request) {
   }
 }
 
-std::string quoted(std::string_view text) {
+std::string in_quotes(std::string_view text) {
   std::string out = "\"";
   for (const char c : text) {
     if (c == '"' || c == '\\') out += '\\';
@@ -97,8 +97,8 @@ void SlowLog::tell(const pb::Request& request, const command::Progress& progress
     std::string line = head;
     for (const auto& [sql, cost] : slowest) {
       const Explained explained = explain ? explain(sql) : Explained{sql::without_values(sql, kStatementMax), {}};
-      line += " sql=" + quoted(explained.text);
-      if (!explained.plan.empty()) line += " plan=" + quoted(explained.plan);
+      line += " sql=" + in_quotes(explained.text);
+      if (!explained.plan.empty()) line += " plan=" + in_quotes(explained.plan);
       if (cost.ran) line += " ran=" + go_duration_text(cost.time);
     }
     log::warn("slow", line);
