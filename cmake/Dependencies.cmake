@@ -38,7 +38,9 @@ target_link_libraries(dep_protobuf INTERFACE Threads::Threads)
 add_library(dep_openssl INTERFACE)
 find_library(RQ_SSL_ARCHIVE libssl.a REQUIRED)
 find_library(RQ_CRYPTO_ARCHIVE libcrypto.a REQUIRED)
-target_link_libraries(dep_openssl INTERFACE ${RQ_SSL_ARCHIVE} ${RQ_CRYPTO_ARCHIVE} dep_zlib dep_zstd Threads::Threads dl)
+# Debian 13's can compress certificates.
+target_link_libraries(dep_openssl INTERFACE ${RQ_SSL_ARCHIVE} ${RQ_CRYPTO_ARCHIVE} ${dep_zlib_ARCHIVE} ${dep_zstd_ARCHIVE}
+  Threads::Threads dl)
 
 add_library(dep_boost INTERFACE)
 target_compile_definitions(dep_boost INTERFACE
