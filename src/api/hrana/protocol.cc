@@ -227,25 +227,13 @@ Result<Request> read_request(const Json& json) {
   return out;
 }
 
-// Parses a copy of the text in place, so that strings are not copied again and a short text needs no other memory.
-class Document {
- public:
-  Result<const Json*> parse(std::string_view text) {
-    constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
-    if (text.starts_with(kByteOrderMark)) text.remove_prefix(kByteOrderMark.size());
-    copy_ = text;
-    // Nesting takes no stack; numbers to the last bit.
-    json_.ParseInsitu<rapidjson::kParseIterativeFlag | rapidjson::kParseFullPrecisionFlag>(copy_.data());
-    if (!json_.HasParseError()) return &json_;
-    return wrong("invalid JSON: " + json_problem(text, json_.GetParseError(), json_.GetErrorOffset()));
-  }
-
- private:
-  std::string copy_;
-  alignas(Json) std::array<char, 2048> first_values_{};
-  Json::AllocatorType allocator_{first_values_.data(), first_values_.size()};
-  rapidjson::Document json_{&allocator_};
-};
+Result<> read_json(std::string_view text, rapidjson::Document& json) {
+  // Nesting takes no stack; numbers to the last bit.
+  json.Parse<rapidjson::kParseIterativeFlag | rapidjson::kParseFullPrecisionFlag>(text.data(), text.size());
+  if (json.HasParseError())
+    return wrong("invalid JSON: " + json_problem(text, json.GetParseError(), json.GetErrorOffset()));
+  return {};
+}
 
 Result<std::int32_t> required_id(const Json& object, const char* name) {
   const Json* const value = member(object, name);
@@ -290,9 +278,8 @@ Result<> read_socket_request(const Json* json, Message& out) {
 }  // namespace
 
 Result<Message> parse_message(std::string_view text) {
-  Document document;
-  RQ_TRY(const Json* const root, document.parse(text));
-  const Json& json = *root;
+  rapidjson::Document json;
+  RQ_CHECK(read_json(text, json));
   RQ_TRY(const std::string_view type, type_of(json, "the message"));
   if (type == "hello") {
     RQ_TRY(std::optional<std::string> token, text_in(json, "jwt"));
@@ -307,9 +294,8 @@ Result<Message> parse_message(std::string_view text) {
 }
 
 Result<Body> parse(std::string_view body, Form form) {
-  Document document;
-  RQ_TRY(const Json* const root, document.parse(body));
-  const Json& json = *root;
+  rapidjson::Document json;
+  RQ_CHECK(read_json(body, json));
   if (!json.IsObject()) return wrong("the body is not a JSON object");
   Body out;
   if (form == Form::Pipeline || form == Form::Cursor) {

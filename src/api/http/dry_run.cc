@@ -20,23 +20,17 @@ std::optional<bool> dry_run_parameter(std::string_view query) {
 
 bool mentions_dry_run(std::string_view text) {
   constexpr std::string_view kWord = "dryrun";
-  for (const char first : {'d', 'D'}) {
-    for (std::size_t at = text.find(first); at != std::string_view::npos; at = text.find(first, at + 1)) {
-      std::size_t matched = 0;
-      for (const char c : text.substr(at)) {
-        if (c == '_' || c == '-') continue;
-        if (lower_letter(c) != kWord[matched]) break;
-        if (++matched == kWord.size()) return true;
-      }
-    }
+  std::size_t matched = 0;
+  for (const char c : text) {
+    if (c == '_' || c == '-') continue;
+    const char letter = lower_letter(c);
+    matched = letter == kWord[matched] ? matched + 1 : letter == kWord.front() ? 1 : 0;
+    if (matched == kWord.size()) return true;
   }
   return false;
 }
 
-bool asks_for_dry_run(std::string_view query) {
-  const bool may_ask = query.find('%') != std::string_view::npos || mentions_dry_run(query);
-  return may_ask && dry_run_parameter(query).value_or(false);
-}
+bool asks_for_dry_run(std::string_view query) { return dry_run_parameter(query).value_or(false); }
 
 std::optional<bool> dry_run_field(std::string_view body) {
   constexpr std::size_t kBodyMax = 4096;

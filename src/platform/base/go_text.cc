@@ -351,8 +351,7 @@ std::optional<std::string> decode_base64(std::string_view text) {
     text.remove_suffix(1);
     ++padding;
   }
-  std::string out(text.size() * 3 / 4, '\0');
-  char* next = out.data();
+  std::string out;
   unsigned group = 0;
   int bits = 0;
   for (const char c : text) {
@@ -362,7 +361,7 @@ std::optional<std::string> decode_base64(std::string_view text) {
     bits += 6;
     if (bits < 8) continue;
     bits -= 8;
-    *next++ = static_cast<char>(group >> bits & 0xff);
+    out += static_cast<char>(group >> bits & 0xff);
   }
   return out;
 }
