@@ -185,8 +185,8 @@ unpack_postgresql() {
   compgen -G '/usr/lib/postgresql/*/bin/postgres' > /dev/null && return
   install_packages 'libicu72 | libicu74 | libicu76' libpq5 'libreadline8t64 | libreadline8' libxml2 tzdata
   [ ! -d build/debian/postgresql ] || return 0
-  local server
-  apt_get update
-  server=$(first_offered "$(printf 'postgresql-%s ' 15 16 17 18)") || cannot_install postgresql
+  local server versions='postgresql-15 | postgresql-16 | postgresql-17'
+  first_offered "$versions" > /dev/null || apt_get update
+  server=$(first_offered "$versions") || cannot_install "$versions"
   unpack_packages build/debian/postgresql "$server" "${server/-/-client-}"
 }
