@@ -42,7 +42,7 @@ struct Scripts {
   bool only_reads = false;
 };
 
-std::optional<Scripts> libsql_scripts(std::string body, hrana::Form form) {
+std::optional<Scripts> libsql_scripts(std::string_view body, hrana::Form form) {
   Result<hrana::Body> parsed = hrana::parse(body, form);
   if (!parsed) return std::nullopt;
   Scripts scripts{.scope = parsed->baton.empty() ? session::Scope::NewSession : session::Scope::Session,
