@@ -9,7 +9,6 @@ import random
 import signal
 import sqlite3
 import subprocess
-import tarfile
 from pathlib import Path
 
 import databases_harness as databases
@@ -250,10 +249,8 @@ def test_idempotency_records_do_not_use_up_a_quota_or_extend_it():
 
 
 def test_records_still_use_up_a_quota_in_a_log_of_feature_version_10():
-    with Cluster(1) as cluster, tarfile.open(Path(__file__).parent / "data/e613c4c.tar.gz") as fixture:
-        fixture.extractall(cluster.base)
-        node = cluster.nodes[0]
-        Path(cluster.base, "data").rename(node.dir)
+    with Cluster(1) as cluster:
+        node = cluster.unpack("e613c4c")
         os.truncate(databases.copies(node)["shop"] / "db.sqlite-wal", 32)  # all entries are applied again
         shop = databases.Scoped(node.start().wait_ready(), "shop")
         wait_for(lambda: shop.json("GET", "/db/proof")["apply_rules"] > 10, "the current feature version", PATIENCE)

@@ -51,9 +51,8 @@ def test_the_directories_of_all_releases_open():
     fixtures = sorted(DATA.glob("databases-*.tar.gz"))
     assert fixtures
     for fixture in fixtures:
-        with Cluster(1) as cluster, tarfile.open(fixture) as tar:
-            tar.extractall(cluster.base)
-            node = cluster.nodes[0].start().wait_ready(PATIENCE)
+        with Cluster(1) as cluster:
+            node = cluster.unpack(fixture.name.removesuffix(".tar.gz")).start().wait_ready(PATIENCE)
             assert_marked([node], ["main", "pinned", "shop"])
             found = {name: (e["max_bytes"], e["replicas"], e["pinned"]) for name, e in wait_settled(cluster).items()}
             assert found == {"pinned": (0, 1, True), "shop": (200_000, 0, False)}, found

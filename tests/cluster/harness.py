@@ -12,6 +12,7 @@ import signal
 import sqlite3
 import subprocess
 import sys
+import tarfile
 import tempfile
 import threading
 import time
@@ -180,6 +181,16 @@ class Cluster:
     def __init__(self, n=3, args=(), base=None):
         self.base = base or tempfile.mkdtemp(prefix="rq-cluster-", dir=os.environ.get("RQ_TEST_DIR"))
         self.nodes = [Node(self.base, "n%d" % (i + 1), args) for i in range(n)]
+
+    def unpack(self, fixture):
+        """Gives the nodes the directories of data/FIXTURE.tar.gz. Returns the first node, which is not started."""
+        with tarfile.open(os.path.join(os.path.dirname(__file__), "data", fixture + ".tar.gz")) as archive:
+            archive.extractall(self.base)
+        if os.path.isdir(os.path.join(self.base, "data")):
+            os.rename(os.path.join(self.base, "data"), self.nodes[0].dir)
+        for node in self.nodes:  # a day after the fixture was written, PRAGMA optimize would change it at the start
+            node.args += ["-auto-optimize-int", "0"]
+        return self.nodes[0]
 
     def __enter__(self):
         return self

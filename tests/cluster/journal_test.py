@@ -7,7 +7,6 @@ import http.client
 import json
 import os
 import shutil
-import tarfile
 
 import harness
 from harness import Cluster, Node, Writers, run_tests, wait_for
@@ -186,10 +185,7 @@ def test_a_recovery_begins_the_journal_anew():
 def test_a_directory_of_the_first_release():
     """Its entries know no capture: that begins once the cluster has gone over to the rules of this version."""
     with Cluster(1) as c:
-        node = c.nodes[0]
-        with tarfile.open(os.path.join(os.path.dirname(harness.__file__), "data/646ad61.tar.gz")) as old:
-            old.extractall(c.base)
-        os.rename(os.path.join(c.base, "data"), node.dir)
+        node = c.unpack("646ad61")
         node.start(extra=sends(node)).wait_ready()
         wait_for(lambda: resets(node), "changes to be captured")
         node.execute("INSERT INTO parent(name) VALUES('d')")
@@ -201,10 +197,7 @@ def test_a_directory_of_the_first_release():
 def test_a_journal_from_before_apply_rules_5():
     """Its records, position and IDs keep their meaning. DDL is reported from the upgrade on."""
     with Cluster(1) as c:
-        node = c.nodes[0]
-        with tarfile.open(os.path.join(os.path.dirname(harness.__file__), "data/74f27e6-journal.tar.gz")) as old:
-            old.extractall(c.base)
-        os.rename(os.path.join(c.base, "data"), node.dir)
+        node = c.unpack("74f27e6-journal")
         node.start(extra=sends(node)).wait_ready()
         wait_for(lambda: node.json("GET", "/db/proof")["apply_rules"] >= 5, "the new apply rules")
         node.execute("INSERT INTO t VALUES('new')", "INSERT INTO f VALUES('new')", "DROP TABLE t")

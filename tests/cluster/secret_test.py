@@ -6,7 +6,6 @@ import os
 import socket
 import struct
 import subprocess
-import tarfile
 
 from doors_test import field, frame
 from harness import BINARY, OLD_BINARY, Cluster, Node, Writers, assert_equal_databases, mixed, run_tests, wait_for
@@ -59,11 +58,6 @@ def wait_enabled(cluster):
     wait_for(lambda: any(ENABLED in node.log() for node in cluster.live()), "the secret")
 
 
-def unpack_old_cluster(cluster):
-    with tarfile.open(os.path.join(os.path.dirname(__file__), "data/74f27e6-cluster.tar.gz")) as archive:
-        archive.extractall(cluster.base)
-
-
 def write_peers(node):
     with open(node.dir + "/raft/peers.json", "w") as file:
         json.dump([{"id": node.id, "address": node.raft_addr}], file)
@@ -85,11 +79,11 @@ def test_the_id_opens_nothing_before_or_after_a_recovery():
 
 def test_an_old_cluster_gets_its_secret_when_the_last_member_is_upgraded():
     with Cluster(3) as cluster:
-        unpack_old_cluster(cluster)
+        cluster.unpack("74f27e6-cluster")
         first, second, last = cluster.nodes
         public_id = cluster_id(first)
         for node in cluster.nodes:  # they all have new addresses
-            node.args = ["-bootstrap-expect", "3", "-join", ",".join(n.raft_addr for n in cluster.nodes)]
+            node.args += ["-bootstrap-expect", "3", "-join", ",".join(n.raft_addr for n in cluster.nodes)]
         first.start()
         second.start().wait_ready()
         assert first.wait_ready().rows("SELECT v FROM kept") == [["written by 74f27e6"]]
@@ -115,7 +109,7 @@ def test_an_old_cluster_gets_its_secret_when_the_last_member_is_upgraded():
 
 def test_a_recovery_that_an_old_version_began_is_completed():
     with Cluster(1) as cluster:
-        unpack_old_cluster(cluster)
+        cluster.unpack("74f27e6-cluster")
         node = cluster.nodes[0]
         node.dir += "-recovered"
         public_id = cluster_id(node)

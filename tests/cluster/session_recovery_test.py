@@ -6,7 +6,6 @@ import contextlib
 import http.client
 import json
 import os
-import tarfile
 import uuid
 from pathlib import Path
 
@@ -127,10 +126,8 @@ def test_typed_parameters_keep_their_type():
 
 
 def test_a_log_of_feature_version_11_is_replayed_without_the_later_functions():
-    with Cluster(1) as cluster, tarfile.open(Path(__file__).parent / "data/755a087.tar.gz") as fixture:
-        fixture.extractall(cluster.base)
-        node = cluster.nodes[0]
-        Path(cluster.base, "data").rename(node.dir)
+    with Cluster(1) as cluster:
+        node = cluster.unpack("755a087")
         os.truncate(Path(node.dir, "db.sqlite-wal"), 32)  # all entries are applied again
         node.start().wait_ready()
         wait_for(lambda: node.json("GET", "/db/proof")["apply_rules"] > 11, "the current feature version")

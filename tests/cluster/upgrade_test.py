@@ -11,7 +11,6 @@ import json
 import os
 import random
 import shutil
-import tarfile
 import threading
 import time
 import urllib.request
@@ -226,23 +225,20 @@ def test_libsql_clients_go_on_while_nodes_are_exchanged():
         print("libSQL clients: %d transactions" % counted())
 
 
-def open_old(node, release, power_cut):
+def open_old(cluster, release, power_cut):
     """Its directory as it was left; or with what SQLite's WAL held lost to a power cut: the log's entries do what they
     did then."""
-    with tarfile.open(os.path.join(os.path.dirname(__file__), "data/%s.tar.gz" % release)) as old:
-        old.extractall(os.path.dirname(node.dir))
-    os.rename(os.path.join(os.path.dirname(node.dir), "data"), node.dir)
+    node = cluster.unpack(release)
     if power_cut:
         os.truncate(os.path.join(node.dir, "db.sqlite-wal"), 32)
-    node.start().wait_ready()
+    return node.start().wait_ready()
 
 
 def test_a_directory_with_a_journal_and_keys():
     """What was written once stays so, and listeners go on where they were."""
     for power_cut in (False, True):
         with Cluster(1, args=["-watch"]) as c:
-            node = c.nodes[0]
-            open_old(node, "d9b6523", power_cut)
+            node = open_old(c, "d9b6523", power_cut)
             again = ["INSERT INTO child(parent,r) VALUES(1, 7) RETURNING id, parent"]
             for key, status in (("second", 200), ("second", 200), ("first", 422)):
                 answer = node.request("POST", "/db/request", again, headers={"Idempotency-Key": key})
@@ -266,8 +262,7 @@ def test_a_directory_under_the_fifth_rules():
     """Statements that failed there fail again when the log is replayed, and succeed once the rules are raised."""
     for power_cut in (False, True):
         with Cluster(1) as c:
-            node = c.nodes[0]
-            open_old(node, "983d5cf", power_cut)
+            node = open_old(c, "983d5cf", power_cut)
             assert node.rows("SELECT id, v FROM t") == [[1, "first"], [2, "libsql"], [3, "2"]]
             assert node.rows("SELECT sql FROM sqlite_schema WHERE name='t'") == [
                 ["CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT)"]
@@ -281,8 +276,7 @@ def test_a_directory_of_feature_version_9():
     """In its log, a table rebuild still succeeds and deletes the child rows."""
     for power_cut in (False, True):
         with Cluster(1) as c:
-            node = c.nodes[0]
-            open_old(node, "06370e3", power_cut)
+            node = open_old(c, "06370e3", power_cut)
             wait_for(lambda: proof(c)["apply_rules"] > 9, "the current feature version")
             assert node.rows("SELECT name FROM sqlite_schema ORDER BY name") == [["pets"], ["users"]]
             assert node.rows("SELECT age, (SELECT count(*) FROM pets) FROM users") == [[30, 0]]
@@ -293,8 +287,7 @@ def test_a_directory_of_feature_version_8():
     script = ["INSERT INTO t VALUES('before'); VACUUM; INSERT INTO t VALUES('after')"]
     for power_cut in (False, True):
         with Cluster(1) as c:
-            node = c.nodes[0]
-            open_old(node, "32b65cf", power_cut)
+            node = open_old(c, "32b65cf", power_cut)
             wait_for(lambda: proof(c)["apply_rules"] > 8, "the current feature version")
             assert "cannot VACUUM" in node.request("POST", "/db/execute", script, headers={"Idempotency-Key": "k"})[1]
             assert node.rows("SELECT rowid, v FROM t") == [[1, "kept"], [2, "before"]]
@@ -305,8 +298,7 @@ def test_a_directory_of_feature_version_7():
     """Replay applies its batch of transactions and its max_page_count. Databases can be created after the upgrade."""
     for power_cut in (False, True):
         with Cluster(1) as c:
-            node = c.nodes[0]
-            open_old(node, "7f73701", power_cut)
+            node = open_old(c, "7f73701", power_cut)
             assert node.rows("SELECT id, v FROM t ORDER BY id") == [
                 [1, 2073610618612789063],
                 [2, 7097890147479751459],
@@ -323,8 +315,7 @@ def test_a_directory_of_feature_version_6():
     """Replay applies its interactive transactions, and BEGIN CONCURRENT in its log remains a syntax error."""
     for power_cut in (False, True):
         with Cluster(1) as c:
-            node = c.nodes[0]
-            open_old(node, "6efa11e", power_cut)
+            node = open_old(c, "6efa11e", power_cut)
             assert node.rows("SELECT id, v FROM t ORDER BY id") == [
                 [1, "deferred"],
                 [3, 1438791190100806693],
@@ -339,8 +330,7 @@ def test_a_directory_of_feature_version_6():
 def test_a_directory_under_the_second_rules():
     for power_cut in (False, True):
         with Cluster(1) as c:
-            node = c.nodes[0]
-            open_old(node, "0f7c120", power_cut)
+            node = open_old(c, "0f7c120", power_cut)
             assert node.rows("SELECT id, parent, r FROM child ORDER BY id") == [
                 [1, 1, 2708345651634945616],
                 [3, 3, 7468121927029603045],
@@ -359,8 +349,7 @@ def test_a_directory_under_the_second_rules():
 def test_a_directory_of_the_first_release():
     for power_cut in (False, True):
         with Cluster(1) as c:
-            node = c.nodes[0]
-            open_old(node, "646ad61", power_cut)
+            node = open_old(c, "646ad61", power_cut)
             assert node.rows("SELECT group_concat(name) FROM parent") == [["a,b,c"]]
             assert node.rows("SELECT id, parent, r FROM child ORDER BY id") == [
                 [1, 1, 827474555631925257],
