@@ -190,18 +190,16 @@ void FollowerReads::begin_round(Level level) {
     round->reads.emplace_back(std::move(read), client);
   }
   transport_.call(round->leader_address, transport::CallType::ReadRound, request.SerializeAsString(),
-                  clock_.now() + kRoundTime, [this, level, round](const Result<std::string>& bytes) {
-                    schedule_round(level);
-                    end_round(round, bytes);
-                  });
+                  clock_.now() + kRoundTime, std::bind_front(&FollowerReads::end_round, this, level, round));
 }
 
-void FollowerReads::end_round(const std::shared_ptr<Round>& round, const Result<std::string>& bytes) {
+void FollowerReads::end_round(Level level, const std::shared_ptr<Round>& round, const Result<std::string>& bytes) {
   pb::ReadRoundResponse response;
   if (!bytes || !response.ParseFromString(*bytes) || Term{response.term()} != store_.replica().term()) {
     paused_until_ = clock_.now() + kPauseAfterFailure;
     response.Clear();
   }
+  schedule_round(level);
   round->leader = {Index{response.applied()}, Index{response.visible()},
                    static_cast<std::uint16_t>(response.stopped_entries())};
   Reads to_run;

@@ -52,7 +52,7 @@ class FollowerReads {
   void enqueue(Level level, std::shared_ptr<Read> read);
   void schedule_round(Level level);
   void begin_round(Level level);
-  void end_round(const std::shared_ptr<Round>& round, const Result<std::string>& bytes);
+  void end_round(Level level, const std::shared_ptr<Round>& round, const Result<std::string>& bytes);
   void run_when_applied(Reads reads, const std::shared_ptr<const Round>& round);
 
   const cluster::View& view_;
