@@ -111,7 +111,7 @@ class Node::LocalJob final : public store::SqlJob {
                                         parked_until_ != SteadyTime::max() || had_leader);
     switch (next.what) {
       case NextStep::What::Forward:
-        if (needs_leader && plain && parked_until_ == SteadyTime::max() && node_.read_as_follower(call_)) return;
+        if (needs_leader && facts == 0 && parked_until_ == SteadyTime::max() && node_.read_as_follower(call_)) return;
         return node_.forward(call_, parked_until_);
       case NextStep::What::Park:
         return node_.park(call_, parked_until_, std::move(next.error));

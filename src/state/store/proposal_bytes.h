@@ -11,8 +11,10 @@
 
 namespace rq::store {
 
-// What has one of these needs an entry of its own.
-inline constexpr std::uint32_t kOnItsOwn = sql::kTransactionControl | sql::kVacuum | sql::kPragmaSetting;
+// By the result of sql::examine().
+inline bool needs_own_entry(std::uint32_t facts) {
+  return (facts & (sql::kTransactionControl | sql::kVacuum | sql::kPragmaSetting)) != 0;
+}
 
 // pb::Proposal{request} without copying the request into one.
 inline std::string proposal_bytes(const pb::Request& request) {

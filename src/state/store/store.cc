@@ -643,9 +643,7 @@ void Store::run(const std::shared_ptr<SqlJob>& job) {
   job->store = this;
   job->counters = command::counters_in(job->request.session().counters());
   count(job->request);
-  job->only_rows = (facts & sql::kMoreThanRows) == 0 && !job->request.load();
-  job->plain = facts == 0;
-  job->alone = (facts & kOnItsOwn) != 0;
+  job->facts = facts;
   // A VACUUM among other statements is checked after them, because they may delete rows.
   const bool one_statement = job->request.statements_size() == 1 && (facts & sql::kMany) == 0;
   if ((facts & sql::kVacuum) != 0 && one_statement && replica_->is_leader()) {
@@ -723,7 +721,8 @@ void Store::write(const std::shared_ptr<SqlJob>& job, bool read_only) {
 
 void Store::propose(const std::shared_ptr<SqlJob>& job) {
   if (job->request.read_only()) return hand_over(job, {});
-  if (!job->only_rows) return wait_at_gate(job, sql::TableUse::everything(), {});
+  if ((job->facts & sql::kMoreThanRows) != 0 || job->request.load())
+    return wait_at_gate(job, sql::TableUse::everything(), {});
   std::optional<transaction::Gate::Pass> pass = gate_.enter();
   if (!pass) return find_tables(job);
   job->pass = *std::move(pass);
@@ -759,7 +758,7 @@ void Store::wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse
 
 // The time that it was held back at the gate doesn't count as time in the queue.
 void Store::hand_over(const std::shared_ptr<SqlJob>& job, std::chrono::nanoseconds held_back) {
-  const bool alone = job->alone && !job->request.read_only();
+  const bool alone = needs_own_entry(job->facts) && !job->request.read_only();
   std::string bytes = proposal_bytes(job->request);
   if (const Result<> admitted = admit(bytes.size()); !admitted) return job->failed(admitted.error());
   replica_->propose(

@@ -68,9 +68,7 @@ class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<S
   Index min_index;
   std::chrono::nanoseconds min_index_timeout = std::chrono::seconds(30);
   Term term;               // a write may enter the log only in this one; 0: in any
-  bool alone = false;      // the store's note: must be an entry of its own
-  bool only_rows = false;  // and it changes nothing but rows
-  bool plain = false;      // and sql::examine() finds nothing special in it
+  std::uint32_t facts = 0;  // of sql::examine(), set by the store
   transaction::Gate::Pass pass;         // of a write on its way
   Index read_index;        // the store's notes of a strong read: the entry that it took its place with,
   sql::Counters counters;  // and what the counters were there

@@ -7,6 +7,7 @@
 #include "command/counters.h"
 #include "replica/holds.h"
 #include "sql/short_reads.h"
+#include "store/proposal_bytes.h"
 #include "store/store.h"
 #include "transaction/transactions.h"
 
@@ -34,8 +35,8 @@ class JobCancellation final : public sql::Cancellation {
 
 // Whether a /db/request is all reads is judged by compiling it: on the net thread's connection where there is one.
 void Store::classify_then_run(const std::shared_ptr<SqlJob>& job) {
-  if (job->request.has_once()) return write(job, false);  // its answer is to be remembered
-  if (job->alone) return write(job, false);               // not to be compiled here: a PRAGMA would stay in force
+  if (job->request.has_once()) return write(job, false);      // its answer is to be remembered
+  if (needs_own_entry(job->facts)) return write(job, false);  // not to be compiled here: a PRAGMA would stay in force
   if (job->request.session().writes()) return write(job, false);
   std::optional<sql::Access> access;
   {
@@ -210,7 +211,7 @@ void Store::strong_reads(Index index, std::span<executor::StrongRead> reads) {
       std::move(shared), [this, index, jobs](sql::Reader& reader) {
         for (const auto& job : jobs) {
           // A PRAGMA or a COMMIT would be felt by those behind it: it runs alone, on a state at least as new.
-          if (job->alone || reader.classify(job->request) == sql::Access::Writes) {
+          if (needs_own_entry(job->facts) || reader.classify(job->request) == sql::Access::Writes) {
             job->read_index = index;
             job->read_term = read_term_of(*replica_);
             read_in_pool(job);

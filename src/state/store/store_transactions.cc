@@ -17,7 +17,7 @@ void Store::expect_replay(std::chrono::nanoseconds time) {
 void Store::open_transactions() {
   const auto propose = [this](const pb::Request& request, SteadyTime begun,
                               std::shared_ptr<executor::SqlWaiter> waiter) {
-    const bool alone = (sql::examine(request) & kOnItsOwn) != 0;
+    const bool alone = needs_own_entry(sql::examine(request));
     replica_->propose({.bytes = proposal_bytes(request), .alone = alone, .waiter = std::move(waiter), .begun = begun});
   };
   // Their only PRAGMAs are settings, which end with the unit, so they can share an entry.
