@@ -778,12 +778,15 @@ void TransportImpl::abandon_call(std::uint32_t id, Error why) {
 
 void TransportImpl::cancel_calls(const std::string& addr) {
   net::post(context_, while_open([this, addr] {
-              for (TransportImpl* const carrier : {this, &main_})
-                for (const std::uint32_t id : carrier->calls_of(*this)) {
-                  const Call& call = carrier->calls_.at(id);
+              const auto cancel_in = [&](TransportImpl& carrier) {
+                for (const std::uint32_t id : carrier.calls_of(*this)) {
+                  const Call& call = carrier.calls_.at(id);
                   if (call.addr == addr && is_for_leader(call.type))
-                    carrier->abandon_call(id, {Errc::Canceled, "leadership changed"});
+                    carrier.abandon_call(id, {Errc::Canceled, "leadership changed"});
                 }
+              };
+              cancel_in(*this);
+              if (this != &main_) cancel_in(main_);
             }));
 }
 
