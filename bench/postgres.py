@@ -1,4 +1,4 @@
-"""Debian's PostgreSQL 15 as a baseline: a primary and two synchronous standbys on loopback TCP, driven by pgbench.
+"""Debian's PostgreSQL as a baseline: a primary and two synchronous standbys on loopback TCP, driven by pgbench.
 
 A commit is acknowledged when the primary and one standby have synced it (`ANY 1`, `synchronous_commit = on`,
 `fsync = on`). pgbench uses one thread, prepared statements and READ COMMITTED. Its first second is a warm-up, because
@@ -23,7 +23,7 @@ from load import WARMUP_SECONDS, Outcome, children_seconds, watch_stalls
 from security import Security
 from servers import TICKS, TOP, free_port, wait_for, wait_until_idle
 
-PROGRAMS = "usr/lib/postgresql/15/bin"
+PROGRAMS = "usr/lib/postgresql/*/bin"
 UNPACKED = os.path.join(TOP, "build/debian/postgresql")  # by ./dev bench, if the package is not installed
 STANDBYS = ("standby1", "standby2")
 SETTINGS = f"""
@@ -40,12 +40,17 @@ jit = off
 """
 
 
+def find_programs(root: str) -> str:
+    """The directory of the newest server under `root`; empty if there is none."""
+    return os.path.dirname(max(glob.glob(os.path.join(glob.escape(root), PROGRAMS, "postgres")), default=""))
+
+
 class Postgres:
     """Call stop() even if start() fails. The servers run as `nobody` if the caller is root."""
 
     def __init__(self, folder: str, tls: bool = False) -> None:
         self.folder, self.tls = folder, tls
-        self.programs = os.path.join("/", PROGRAMS)
+        self.programs = find_programs("/")
         self.account = pwd.getpwnam("nobody") if os.geteuid() == 0 else None
         self.servers: dict[int, subprocess.Popen[bytes]] = {}  # by port; the primary is first
         self.port = free_port()
@@ -86,13 +91,13 @@ class Postgres:
         os.mkdir(self.folder, 0o700)
         if self.account:
             os.chown(self.folder, self.account.pw_uid, self.account.pw_gid)
-        if os.path.exists(os.path.join(self.programs, "postgres")):
+        if self.programs:
             return
         if not os.path.isdir(UNPACKED):
-            raise RuntimeError("PostgreSQL 15 was not found; run ./dev bench, which downloads it")
+            raise RuntimeError("PostgreSQL was not found; run ./dev bench, which downloads it")
         # `nobody` may be unable to read the source tree.
         copy = shutil.copytree(UNPACKED, os.path.join(self.folder, "package"), symlinks=True)
-        self.programs = os.path.join(copy, PROGRAMS)
+        self.programs = find_programs(copy)
 
     def _spawn(self, program: str, *arguments: str, output: int) -> subprocess.Popen[bytes]:
         return subprocess.Popen(
