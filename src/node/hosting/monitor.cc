@@ -192,23 +192,29 @@ void Monitor::check_stop(const std::shared_ptr<const health::Node>& before, Stea
 
 // ---- consequences
 
-void Monitor::share_disk_space(const health::Cluster& cluster) {
-  const bool may_transfer = now() >= transfer_at_;
-  const auto share = [&](Database& database) {
+void Monitor::for_each_open(const health::Cluster& cluster, const Visit& visit) {
+  const auto visit_if_open = [&](Database& database) {
     const health::Database* const status = cluster.self().database(database.info().name);
     if (status == nullptr) return;
     database.if_open([&] {
-      database.store()->disk_share()->set_quorum_advantage(quorum_advantage(cluster, *status));
-      const std::string successor = may_transfer ? roomier_leader(cluster, *status) : "";
-      if (successor.empty()) return;
-      transfer_at_ = now() + kTransferAgain;
       const log::InScope entered(database.log_scope());
-      log::warn("health", "transferring the leadership to node " + successor + ", because this node's disk is full");
-      database.node().step_down(successor, /*wait=*/false, {}, [](http::TextReply&&) {});
+      visit(database, *status);
     });
   };
-  share(*main_);
-  for (const std::shared_ptr<Database>& database : databases_->open_here()) share(*database);
+  visit_if_open(*main_);
+  for (const std::shared_ptr<Database>& database : databases_->open_here()) visit_if_open(*database);
+}
+
+void Monitor::share_disk_space(const health::Cluster& cluster) {
+  const bool may_transfer = now() >= transfer_at_;
+  for_each_open(cluster, [&](Database& database, const health::Database& status) {
+    database.store()->disk_share()->set_quorum_advantage(quorum_advantage(cluster, status));
+    const std::string successor = may_transfer ? roomier_leader(cluster, status) : "";
+    if (successor.empty()) return;
+    transfer_at_ = now() + kTransferAgain;
+    log::warn("health", "transferring the leadership to node " + successor + ", because this node's disk is full");
+    database.node().step_down(successor, /*wait=*/false, {}, [](http::TextReply&&) {});
+  });
 }
 
 // The statuses must be fresh: the former leader may have transferred its leadership because it is shutting down.
@@ -219,18 +225,12 @@ void Monitor::give_up_leadership() {
   giving_up_ = attempt;
   survey([this, attempt, before = own_](const Result<health::Cluster>& cluster) {
     if (!cluster) return;
-    const auto give_up = [&](Database& database) {
-      const health::Database* const status = cluster->self().database(database.info().name);
-      const std::string successor = status != nullptr ? better_leader(*cluster, *status, *before) : "";
+    for_each_open(*cluster, [&](Database& database, const health::Database& status) {
+      const std::string successor = better_leader(*cluster, status, *before);
       if (successor.empty()) return;
-      database.if_open([&] {
-        const log::InScope entered(database.log_scope());
-        log::info("health", "transferring the leadership to node " + successor + ", because of -raft-avoid-leader");
-        database.node().step_down(successor, /*wait=*/true, {}, [attempt](http::TextReply&&) {});
-      });
-    };
-    give_up(*main_);
-    for (const std::shared_ptr<Database>& database : databases_->open_here()) give_up(*database);
+      log::info("health", "transferring the leadership to node " + successor + ", because of -raft-avoid-leader");
+      database.node().step_down(successor, /*wait=*/true, {}, [attempt](http::TextReply&&) {});
+    });
   });
 }
 

@@ -58,6 +58,8 @@ class Monitor {
   [[nodiscard]] std::vector<replica::Member> others() const;
   [[nodiscard]] health::Cluster with_peers(std::shared_ptr<const health::Node> own) const;
   void check_stop(const std::shared_ptr<const health::Node>& before, SteadyTime until, const http::ReplyFn& reply);
+  using Visit = std::function<void(Database&, const health::Database&)>;
+  void for_each_open(const health::Cluster& cluster, const Visit& visit);  // with its status on this node
   void share_disk_space(const health::Cluster& cluster);
   void give_up_leadership();
   void log_changes(const health::Findings& findings);
