@@ -104,8 +104,12 @@ def test_a_cluster_is_created_changed_and_repaired_with_only_its_files():
         assert shell("-e", "PRAGMA foreign_keys").split()[-1] == "1"
         report = run(BINARY, "doctor", "data-n2")
         assert "settings of the running node" in report and "the node is ready" in report, report
+        assert report.count("n2/node.pem (CN") == 1, report  # both ports use it
         of_this_machine = "clock|disk|names: other machines cannot reach"
         assert not re.search(rf"\[warn\] (?!{of_this_machine})", report), report
+
+        Path("cluster/shop.toml").write_text('prefix = "/d/shop"\n' + Path("cluster/admin.toml").read_text())
+        assert "7" in run(SHELL, "--profile", "cluster/shop.toml", "-D", "main", "-e", "SELECT v FROM t")
 
         added, serial = init("-add-user", "reports", "-perms", "query"), certificate_at(hosts[0])
         init("-remove-user", "app")

@@ -143,16 +143,6 @@ bool is_scheme(std::string_view text) {
          std::string_view::npos;
 }
 
-// Removes d/NAME or d/NAME/ from the end of a path, and returns NAME.
-std::optional<std::string> take_database(std::string& path) {
-  const std::size_t end = path.find_last_not_of('/') + 1;
-  const std::size_t slash = path.substr(0, end).rfind('/');
-  if (slash == std::string::npos || !path.substr(0, slash).ends_with("/d")) return std::nullopt;
-  std::string name = path.substr(slash + 1, end - slash - 1);
-  path.resize(slash - 1);
-  return name;
-}
-
 // Statements must not go to `main` because a database was named in a way that the shell does not read.
 Result<> settle_database(Options& options) {
   for (const std::string& word : options.ignored)
@@ -187,6 +177,15 @@ Result<> apply_host_path(std::string path, Options& options) {
 }
 
 }  // namespace
+
+std::optional<std::string> take_database(std::string& path) {
+  const std::size_t end = path.find_last_not_of('/') + 1;
+  const std::size_t slash = path.substr(0, end).rfind('/');
+  if (slash == std::string::npos || !path.substr(0, slash).ends_with("/d")) return std::nullopt;
+  std::string name = path.substr(slash + 1, end - slash - 1);
+  path.resize(slash - 1);
+  return name;
+}
 
 Result<> check_database_name(std::string_view name) {
   if (is_database_name(name)) return {};

@@ -55,6 +55,9 @@ Result<> apply_host_variable(std::string_view value, Options& options);
 // be empty. The flags override both.
 Result<> apply_database_variables(std::string_view database, std::string_view host, Options& options);
 
+// Removes d/NAME or d/NAME/ from the end of a path, and returns NAME.
+std::optional<std::string> take_database(std::string& path);
+
 // Errc::BadRequest unless a database can have this name.
 Result<> check_database_name(std::string_view name);
 

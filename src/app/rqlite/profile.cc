@@ -23,7 +23,10 @@ Result<std::vector<std::string>> profile_arguments(const std::string& path, cons
   RQ_CHECK(config::apply_file(keys, is_link ? std::filesystem::canonical(path, not_a_file).string() : path, text));
   if (values["host"].empty()) return fail(Errc::BadRequest, path + " must set host");
   if (given.host_given) values.erase("alternatives");  // the command is meant for that node
-  if (given.database) values.erase("database");
+  if (given.database) {
+    values.erase("database");
+    shell::take_database(values["prefix"]);
+  }
   if (keys.given("password")) {
     if (values["user"].empty() || values["user"].find(':') != std::string::npos)
       return fail(Errc::BadRequest, path + ": with password, set user to a name without a colon");

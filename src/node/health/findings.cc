@@ -5,6 +5,7 @@
 #include <chrono>
 #include <cstdlib>
 #include <map>
+#include <set>
 
 #include "base/go_text.h"
 #include "base/json_tree.h"
@@ -30,7 +31,9 @@ class NodeCheck {
       : out_(out), node_(node), is_self_(is_self), name_(is_self ? "this node" : "node " + node.id()) {}
 
   void files(WallTime now) {
-    for (const pb::health::Certificate& certificate : node_.certificates()) check_certificate(certificate, now);
+    std::set<std::string> paths;  // both ports may use one file
+    for (const pb::health::Certificate& certificate : node_.certificates())
+      if (!certificate.error().empty() || paths.insert(certificate.path()).second) check_certificate(certificate, now);
     const pb::health::Access& access = node_.access();
     if (!access.error().empty())
       add(Level::Bad, "users_file", "access", name_ + " cannot load its users file: " + access.error(),
