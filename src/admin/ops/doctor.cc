@@ -15,6 +15,7 @@
 #include "base/address.h"
 #include "base/go_text.h"
 #include "base/json_reader.h"
+#include "base/localhost.h"
 #include "base/strings.h"
 #include "io/posix_disk.h"
 #include "ops/certificates.h"

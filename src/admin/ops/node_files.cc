@@ -4,8 +4,8 @@
 
 #include "auth/credentials.h"
 #include "base/address.h"
+#include "base/localhost.h"
 #include "ops/certificates.h"
-#include "ops/probe.h"
 
 namespace rq::ops {
 namespace {

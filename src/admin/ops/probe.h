@@ -3,7 +3,6 @@
 
 #include <chrono>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "base/result.h"
@@ -16,9 +15,5 @@ Result<std::vector<std::string>> resolve(const std::string& host, std::chrono::m
 Result<> reach(const std::string& addr, std::chrono::milliseconds timeout);
 // Binds and lets go again. Errc::AlreadyExists: the port is taken; Io: other reasons.
 Result<> can_bind(const std::string& addr, std::chrono::milliseconds timeout);
-
-inline bool is_loopback_host(std::string_view host) {
-  return host == "localhost" || host.starts_with("127.") || host == "::1";
-}
 
 }  // namespace rq::ops

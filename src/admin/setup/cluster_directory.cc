@@ -53,13 +53,17 @@ Result<std::string> ClusterDirectory::read(const std::string& name) const {
   return io::read_file(disk, std::filesystem::absolute(path_ / name), kFileBytesMax);
 }
 
-Result<config::Options> ClusterDirectory::read_options(const std::string& node) const {
-  const auto parsed = config::parse({.command = config::Invocation::Command::Recover,
-                                     .arguments = {"-config", path_ / node / "rqlited.toml"},
-                                     .more = more_flags_});
+Result<Node> ClusterDirectory::read_node(const std::string& name) const {
+  const std::string file = path_ / name / "rqlited.toml";
+  const auto parsed = config::parse(
+      {.command = config::Invocation::Command::Recover, .arguments = {"-config", file}, .more = more_flags_});
   if (const auto* const exit = std::get_if<config::Exit>(&parsed))
     return fail(Errc::BadRequest, std::string(trimmed(exit->text)));
-  return std::get<config::Settings>(parsed).options;
+  const config::Options& options = std::get<config::Settings>(parsed).options;
+  const Result<Address> http = parse_address(options.http_adv_addr), raft = parse_address(options.raft_adv_addr);
+  if (!http || !raft || options.node_id != name)
+    return fail(Errc::BadRequest, file + " must set http-adv-addr, raft-adv-addr, and node-id to " + name);
+  return Node{name, {*http, *raft}, options};
 }
 
 Result<Nodes> ClusterDirectory::read_nodes() const {
@@ -69,12 +73,7 @@ Result<Nodes> ClusterDirectory::read_nodes() const {
   for (const std::string& name : names.value_or(std::vector<std::string>())) {
     const std::optional<unsigned> number = number_of(name);
     if (!number) continue;
-    RQ_TRY(const config::Options options, read_options(name));
-    const Result<Address> http = parse_address(options.http_adv_addr), raft = parse_address(options.raft_adv_addr);
-    if (!http || !raft || options.node_id != name)
-      return fail(Errc::BadRequest, (path_ / name / "rqlited.toml").string() +
-                                        " must set http-adv-addr, raft-adv-addr, and node-id to " + name);
-    found[*number] = {name, {*http, *raft}};
+    RQ_TRY(found[*number], read_node(name));
   }
   if (found.empty())
     return fail(Errc::BadRequest, path_.string() + " has no nodes; set -o to the directory of `rqlited init -hosts`");
@@ -208,13 +207,13 @@ Result<Change> ClusterDirectory::add_node(const Host& host, const std::string& r
   if (!replaced.empty() && nodes.size() < 3)
     return fail(Errc::BadRequest, "without " + replaced + " there is no quorum from which the new node could get the " +
                                       "data; see docs/recovery.md");
+  const config::Options options = (replaced.empty() ? nodes.front() : *old).options;  // of the model
   (replaced.empty() ? nodes.emplace_back() : *old) = added;
   const std::vector<Host> hosts = hosts_of(nodes);
   RQ_CHECK(check_hosts(hosts));
 
   RQ_CHECK(copy_files(model, added.name));
   RQ_CHECK(issue_certificate(issuer, added));
-  RQ_TRY(const config::Options options, read_options(model));
   Values own = joined_values(node_values(added.name, host), cluster_values(hosts));
   // If the model listens on one interface only, so does the new node.
   if (!listens_everywhere(options.http_addr)) own["http-addr"] = own["http-adv-addr"];
@@ -250,10 +249,8 @@ Result<Change> ClusterDirectory::add_user(const std::string& name, const std::ve
 
 Result<Change> ClusterDirectory::remove_user(const std::string& name) {
   RQ_TRY(Nodes nodes, read_nodes());
-  for (const Node& node : nodes) {
-    RQ_TRY(const config::Options options, read_options(node.name));
-    if (options.join_as == name) return fail(Errc::BadRequest, "the nodes need the user " + name + " to join");
-  }
+  for (const Node& node : nodes)
+    if (node.options.join_as == name) return fail(Errc::BadRequest, "the nodes need the user " + name + " to join");
   RQ_TRY(std::string users, read_users(nodes));
   RQ_TRY(users, without_user(users, name));
   RQ_TRY(Change change, commit_users(users, {.nodes = std::move(nodes)}));

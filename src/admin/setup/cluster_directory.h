@@ -23,6 +23,7 @@ namespace rq::setup {
 struct Node {
   std::string name;  // of its directory
   Host host;
+  config::Options options;  // from its file; the defaults if that is still to be written
 };
 using Nodes = std::vector<Node>;
 
@@ -53,7 +54,7 @@ class ClusterDirectory {
 
  private:
   [[nodiscard]] Result<std::string> read(const std::string& name) const;
-  [[nodiscard]] Result<config::Options> read_options(const std::string& node) const;
+  [[nodiscard]] Result<Node> read_node(const std::string& name) const;
   [[nodiscard]] Result<Nodes> read_nodes() const;
   [[nodiscard]] Result<std::string> read_users(const Nodes& nodes) const;
   [[nodiscard]] Result<tls::Issuer> read_issuer() const;

@@ -40,10 +40,6 @@ bool is_host_name(std::string_view name) {
   }
 }
 
-bool is_loopback(const std::string& host) {
-  return is_localhost(host) || host == "::1" || (host.starts_with("127.") && ip_address(host));
-}
-
 }  // namespace
 
 Result<Host> parse_host(std::string_view text) {
@@ -83,7 +79,8 @@ Result<> check_hosts(const std::vector<Host>& hosts) {
       if (!used.insert(to_string(address)).second)
         return fail(Errc::BadRequest, "duplicate host: two nodes would use " + to_string(address) +
                                           " (each needs its HTTP port and the next one)");
-    if (const std::string& first = hosts.front().http.host; is_loopback(host.http.host) != is_loopback(first))
+    const std::string& first = hosts.front().http.host;
+    if (is_loopback_host(host.http.host) != is_loopback_host(first))
       return fail(Errc::BadRequest, first + " and " + host.http.host +
                                         " cannot reach each other, because only one is a loopback address");
   }
@@ -92,7 +89,7 @@ Result<> check_hosts(const std::vector<Host>& hosts) {
 
 // On Debian a machine's own name is a loopback address, and behind NAT its address is not its own.
 Address listen_address(const Address& address) {
-  return is_loopback(address.host) ? address : Address{"0.0.0.0", address.port};
+  return is_loopback_host(address.host) ? address : Address{"0.0.0.0", address.port};
 }
 
 }  // namespace rq::setup

@@ -50,14 +50,11 @@ std::optional<config::Settings> settings_of_running_node(config::Invocation invo
 
 int doctor(int argc, char** argv) {
   const std::vector<std::unique_ptr<Part>> parts = make_parts();
-  const auto declare = [&parts](config::FlagSet& flags) {
-    for (const auto& part : parts) part->flags(flags);
-  };
   const config::Invocation invocation{.command = config::Invocation::Command::Doctor,
                                       .arguments = {argv + 1, argv + argc},
                                       .environment = config::process_environment(),
                                       .version_line = version_line(),
-                                      .more = declare};
+                                      .more = flags_of(parts)};
   const auto parsed = config::parse(invocation);
   if (const auto* exit = std::get_if<config::Exit>(&parsed)) {
     std::fputs(exit->text.c_str(), stderr);

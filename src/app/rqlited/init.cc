@@ -9,8 +9,8 @@
 #include "app/rqlited/commands.h"
 #include "app/rqlited/parts.h"
 #include "archive/config.h"
-#include "base/letters.h"
 #include "base/strings.h"
+#include "discovery/leader_key.h"
 #include "io/posix_disk.h"
 #include "setup/cluster_directory.h"
 
@@ -50,13 +50,8 @@ void declare_init(config::FlagSet& flags, InitFlags& out) {
 }
 
 // Empty if the flags ask for exactly one operation.
-std::string init_usage_error(const config::FlagSet& flags, const InitFlags& given,
-                             const std::vector<std::string>& arguments) {
-  std::set<std::string_view> seen;  // the last one would win
-  for (const std::string_view word : arguments)
-    if (const std::string_view name = trimmed(word.substr(0, word.find('=')), "-");
-        word.starts_with('-') && !seen.insert(name).second)
-      return "-" + std::string(name) + " is given twice";
+std::string init_usage_error(const config::FlagSet& flags, const InitFlags& given) {
+  if (!flags.repeated().empty()) return "-" + flags.repeated() + " is given twice";
   if (!flags.rest().empty())
     return "unexpected argument " + config::go_quoted(flags.rest()[0]) + "; separate a list by commas, without spaces";
   constexpr std::array kOperations = {"hosts", "add-node", "add-user", "remove-user"};
@@ -73,19 +68,10 @@ std::string init_usage_error(const config::FlagSet& flags, const InitFlags& give
   return {};
 }
 
-std::string shell_word(const std::string& text) {
-  if (lower_case(text).find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_./:-") == std::string::npos) return text;
-  std::string out = "'";
-  for (const char c : text) out += c == '\'' ? std::string("'\\''") : std::string(1, c);
-  return out + "'";
-}
-
 class Init {
  public:
   explicit Init(InitFlags flags)
-      : flags_(std::move(flags)), cluster_(flags_.directory, SystemClock().wall(), [this](config::FlagSet& all) {
-          for (const auto& part : parts_) part->flags(all);
-        }) {}
+      : flags_(std::move(flags)), cluster_(flags_.directory, SystemClock().wall(), flags_of(parts_)) {}
 
   // Each returns the next steps.
   Result<std::string> create();
@@ -97,7 +83,7 @@ class Init {
  private:
   Result<setup::History> read_history(std::string& steps) const;
   [[nodiscard]] std::string path(const std::string& name) const {
-    return shell_word((std::filesystem::path(flags_.directory) / name).string());
+    return discovery::shell_word((std::filesystem::path(flags_.directory) / name).string());
   }
   [[nodiscard]] std::string install(const setup::Nodes& nodes) const;
   [[nodiscard]] std::string install_all(const setup::Nodes& nodes) const {
@@ -199,7 +185,7 @@ int init_command(int argc, char** argv) {
   declare_init(flags, given);
   const std::vector<std::string> arguments(argv + 1, argv + argc);
   std::optional<config::Exit> exit = argc == 1 ? config::Exit{2, flags.usage()} : flags.parse(arguments);
-  if (const std::string problem = exit ? "" : init_usage_error(flags, given, arguments); !problem.empty())
+  if (const std::string problem = exit ? "" : init_usage_error(flags, given); !problem.empty())
     exit = flags.wrong(problem);
   if (exit) {
     (void)std::fputs(exit->text.c_str(), stderr);

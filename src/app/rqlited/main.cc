@@ -50,13 +50,10 @@ int main(int argc, char** argv) {
   // as others look for it: exec() calls it "exe"
   if (app::legacy()) name_this_thread(std::filesystem::path(argv[0]).filename().c_str());
   std::vector<std::unique_ptr<app::Part>> parts = app::make_parts();
-  const auto declare = [&parts](config::FlagSet& flags) {
-    for (const auto& part : parts) part->flags(flags);
-  };
   const auto parsed = config::parse({.arguments = {argv + 1, argv + argc},
                                      .environment = config::process_environment(),
                                      .version_line = app::version_line(),
-                                     .more = declare});
+                                     .more = app::flags_of(parts)});
   if (const auto* exit = std::get_if<config::Exit>(&parsed)) {
     std::fputs(exit->text.c_str(), stderr);
     return exit->code;

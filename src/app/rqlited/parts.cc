@@ -15,4 +15,10 @@ std::vector<std::unique_ptr<Part>> make_parts() {
   return parts;
 }
 
+std::function<void(config::FlagSet&)> flags_of(const std::vector<std::unique_ptr<Part>>& parts) {
+  return [&parts](config::FlagSet& flags) {
+    for (const auto& part : parts) part->flags(flags);
+  };
+}
+
 }  // namespace rq::app

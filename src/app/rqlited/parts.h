@@ -1,6 +1,7 @@
 // The parts of a server besides its core (hosting/part.h).
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <vector>
 
@@ -13,6 +14,8 @@ using hosting::Part;
 using hosting::Surroundings;
 
 std::vector<std::unique_ptr<Part>> make_parts();  // all, in the order of their start
+// Declares their flags, as config::Invocation::more. The parts must outlive the result.
+std::function<void(config::FlagSet&)> flags_of(const std::vector<std::unique_ptr<Part>>& parts);
 
 std::unique_ptr<Part> make_profile_files();
 std::unique_ptr<Part> make_licenses();

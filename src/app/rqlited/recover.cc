@@ -180,13 +180,10 @@ Result<> run(const std::string& dir, const std::string& database, const std::str
 std::variant<std::string, config::Exit> configured_directory(const config::FlagSet& flags, const std::string& file) {
   if (file.empty()) return flags.wrong("missing the data directory: give its path, or -config FILE");
   const std::vector<std::unique_ptr<Part>> parts = make_parts();
-  const auto declare = [&parts](config::FlagSet& all) {
-    for (const auto& part : parts) part->flags(all);
-  };
   const auto parsed = config::parse({.command = config::Invocation::Command::Recover,
                                      .arguments = {"-config", file},
                                      .environment = config::process_environment(),
-                                     .more = declare});
+                                     .more = flags_of(parts)});
   if (const auto* exit = std::get_if<config::Exit>(&parsed)) return *exit;
   const std::string& dir = std::get<config::Settings>(parsed).options.data_dir;
   if (dir.empty()) return flags.wrong(file + " does not set data-dir: give the path of the data directory");

@@ -18,4 +18,10 @@ inline bool is_localhost(std::string_view host) {
   return named && (host.size() == kName.size() || host[host.size() - kName.size() - 1] == '.');
 }
 
+// A name of is_localhost(), or a loopback address in its usual form.
+inline bool is_loopback_host(std::string_view host) {
+  return is_localhost(host) || host == "::1" ||
+         (host.starts_with("127.") && host.find_first_not_of("0123456789.") == std::string_view::npos);
+}
+
 }  // namespace rq

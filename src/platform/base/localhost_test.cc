@@ -11,5 +11,10 @@ TEST(Localhost, IsANameOfThisMachine) {
     EXPECT_FALSE(is_localhost(host)) << host;
 }
 
+TEST(Localhost, ANameThatBeginsLikeALoopbackAddressIsNone) {
+  for (const char* host : {"LocalHost", "127.0.1.1", "::1"}) EXPECT_TRUE(is_loopback_host(host)) << host;
+  for (const char* host : {"127.example.com", "128.0.0.1", "::", ""}) EXPECT_FALSE(is_loopback_host(host)) << host;
+}
+
 }  // namespace
 }  // namespace rq

@@ -284,7 +284,10 @@ std::optional<Exit> FlagSet::parse_one(const std::vector<std::string>& arguments
 }
 
 std::string FlagSet::set(const std::string& name, const std::string& value) {
-  if (!given(name)) given_.push_back(name);
+  if (given(name))
+    repeated_ = name;
+  else
+    given_.push_back(name);
   return flags_.at(name).set(value);
 }
 

@@ -63,6 +63,8 @@ class FlagSet {
   std::string nearest(std::string_view name) const;
   const std::vector<std::string>& rest() const { return rest_; }  // the arguments that are no flags
   bool given(std::string_view name) const;
+  // A flag that was given more than once, so that only its last value counts; empty if there is none.
+  [[nodiscard]] const std::string& repeated() const { return repeated_; }
   // Names of the flags whose value isn't the default, in the order in which they were first given.
   std::vector<std::string> changed() const;
   std::string usage() const;
@@ -77,6 +79,7 @@ class FlagSet {
   std::string topic_;
   Flags flags_;
   std::vector<std::string> given_;
+  std::string repeated_;
   std::vector<std::string> rest_;
 };
 
