@@ -4,6 +4,12 @@
 # *_test.cc files, the test program test_NAME (label "unit"; the suite of a model_test.cc has the label "model").
 # DEPS are other components: the only folders whose headers this one may include. LIBS are third-party
 # targets. COLD: no SQL request runs its code, so a release compiles it with -O1, which takes a fifth less time.
+set(RQ_COLD_OPTIONS -O1)
+include(CheckCXXCompilerFlag)
+check_cxx_compiler_flag(-munroll-only-small-loops RQ_UNROLLS_SMALL_LOOPS)
+if(RQ_UNROLLS_SMALL_LOOPS)  # -O2 sets it since GCC 13, and a precompiled header must match
+  list(APPEND RQ_COLD_OPTIONS $<$<CONFIG:Release>:-munroll-only-small-loops>)
+endif()
 set(RQ_WARNINGS -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wnon-virtual-dtor
     -Woverloaded-virtual -Wno-missing-field-initializers)
 # Only with the compiler that CI uses: another one's new warnings must not fail a user's build.
@@ -53,7 +59,7 @@ function(component name)
     endif()
     rq_unity(rq_${name})
     if(A_COLD)
-      target_compile_options(rq_${name} PRIVATE -O1)
+      target_compile_options(rq_${name} PRIVATE ${RQ_COLD_OPTIONS})
     endif()
   else()
     add_library(rq_${name} INTERFACE)
