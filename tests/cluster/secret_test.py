@@ -2,7 +2,6 @@
 """The cluster secret: the public cluster ID opens nothing, and clusters of older versions migrate without a pause."""
 
 import json
-import os
 import socket
 import struct
 import subprocess
