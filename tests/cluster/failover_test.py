@@ -307,6 +307,19 @@ def finish_transactions_while_stopping(node, prefix):
         assert node.process.wait(30) == 0
 
 
+def test_a_stopping_node_outwaits_a_stalled_leader():
+    with Cluster(3, ["-tx-drain-timeout", "1m", *raft_timeouts(8)]) as cluster:
+        leader, node = with_table(cluster), cluster.followers()[0]
+        token = session(node, None, "BEGIN", "INSERT INTO t(v) VALUES('finished')")["session"]
+        begin_stopping(node)
+        leader.freeze()
+        assert not concurrent.futures.wait([background.submit(node.process.wait)], 2).done  # a call has 0.5 s
+        leader.process.send_signal(signal.SIGCONT)
+        assert "error" not in json.dumps(session(node, token, "COMMIT"))
+        assert node.process.wait(30) == 0
+        assert leader.rows("SELECT v FROM t") == [["finished"]]
+
+
 def test_a_node_that_removes_itself_lets_its_transactions_finish():
     with Cluster(3, ["-raft-cluster-remove-shutdown", "-tx-drain-timeout", "1m", *raft_timeouts(5)]) as cluster:
         leader, node = with_table(cluster), cluster.followers()[0]
