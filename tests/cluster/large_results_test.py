@@ -149,7 +149,8 @@ def test_a_client_that_does_not_read_blocks_nothing_and_its_file_goes_with_it():
         with send(follower, "/db/request", ["INSERT INTO t VALUES(1)", text_rows(40)]) as connection:
             assert connection.getresponse().status == 200
             wait_for_no_temporary_files([leader])
-            assert len(spill_files(follower)) == 1
+            # The follower has a second file while it applies the write that it has forwarded.
+            wait_for(lambda: len(spill_files(follower)) == 1, "only the file of the response", 10)
             assert os.listdir(follower.dir + "/sqlite-temp") == []
             follower.execute("INSERT INTO t VALUES(2)")
         wait_for_no_temporary_files([follower])
