@@ -22,7 +22,10 @@ class Authority:
         self.folder = os.path.join(folder, name)
         os.makedirs(self.folder)
         self.ca, self.key = self.path("ca.pem"), self.path("ca.key")
-        self.openssl(*NEW_KEY, "-x509", "-days", "30", "-subj", "/CN=" + name, "-keyout", self.key, "-out", self.ca)
+        self.openssl(
+            *[*NEW_KEY, "-x509", "-days", "30", "-subj", "/CN=" + name, "-keyout", self.key, "-out", self.ca],
+            *["-addext", "keyUsage=keyCertSign"],  # Python 3.13 requires it
+        )
         self.made = 0
 
     def path(self, name):
