@@ -8,6 +8,7 @@
 #include "hrana/steps.h"
 #include "http/body_parser.h"
 #include "http/request_target.h"
+#include "net/search_list.h"
 #include "sql/dates.h"
 #include "sql/statement_facts.h"
 
@@ -109,6 +110,7 @@ void flags(std::string_view input) {
   (void)config::parse({.arguments = words, .environment = {{config::kSavedFileVariable, std::string(input)}}});
   (void)config::parse({.arguments = {"-config", "/fuzz.toml"},
                        .environment = {{config::kSavedFileVariable, std::string(input)}}});
+  RQ_ASSERT(!net::SearchList({.resolv_conf = std::string(input)}).candidates("db").empty());
 }
 
 }  // namespace rq::fuzz

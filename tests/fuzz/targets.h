@@ -23,7 +23,7 @@ void log_segment(std::string_view input);    // the Raft log's files
 void ledger_files(std::string_view input);   // ledger, SQLite's WAL and database at start
 void image(std::string_view input);          // images of databases: trunks, pages, hashes
 void credentials(std::string_view input);    // -auth files
-void flags(std::string_view input);          // command lines
+void flags(std::string_view input);          // command lines and configuration files
 void texts(std::string_view input);          // SQL and CSV in any encoding, packed or not
 void history_files(std::string_view input);  // points in time; the names and files of a history archive
 

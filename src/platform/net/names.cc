@@ -24,6 +24,7 @@
 #include "base/letters.h"
 #include "base/localhost.h"
 #include "base/thread_name.h"
+#include "net/search_list.h"
 
 namespace rq::net {
 namespace {
@@ -98,6 +99,17 @@ bool has_other_sources() {
   return out;
 }
 
+SearchList read_search_list() {
+  std::ostringstream file;
+  file << std::ifstream("/etc/resolv.conf").rdbuf();
+  char own_name[256] = {};
+  (void)::gethostname(own_name, sizeof own_name - 1);
+  return SearchList({.resolv_conf = file.str(),
+                     .local_domain = std::getenv("LOCALDOMAIN"),
+                     .res_options = std::getenv("RES_OPTIONS"),
+                     .host_name = own_name});
+}
+
 // ---- DNS
 
 struct Answer {
@@ -154,8 +166,6 @@ class Servers {
     if (channel_ != nullptr) ares_destroy(channel_);
   }
   Result<> open();
-  // The names to ask for, as resolv.conf(5) has it: `search`, `ndots`, a dot at the end.
-  Texts candidates(const std::string& host) const;
   // Errors: NotFound; Unreachable: the servers don't know; Timeout: they are silent, or the patience is over; Canceled.
   Result<Texts> ask(const std::string& name, const Patience& patience);
   Result<std::vector<Service>> ask_services(const std::string& name, const Patience& patience);
@@ -178,21 +188,6 @@ Result<> Servers::open() {
     return fail(Errc::Unreachable,
                 "RQLITE_DNS_SERVERS must be a comma-separated list of IP addresses: " + std::string(servers));
   return {};
-}
-
-Texts Servers::candidates(const std::string& host) const {
-  if (host.ends_with('.')) return {host};
-  Texts out;
-  int dots_first = 1;
-  ares_options options{};
-  int mask = 0;
-  if (ares_save_options(channel_, &options, &mask) == ARES_SUCCESS) {
-    dots_first = options.ndots;
-    for (int i = 0; i < options.ndomains; ++i) out.push_back(host + "." + options.domains[i]);
-    ares_destroy_options(&options);
-  }
-  out.insert(std::ranges::count(host, '.') >= dots_first ? out.begin() : out.end(), host);
-  return out;
 }
 
 void Servers::wait(milliseconds most) {
@@ -258,7 +253,7 @@ Result<Found> ask_servers(Result<Found> (Servers::*ask)(const std::string&, cons
   Servers servers;
   if (const Result<> opened = servers.open(); !opened) return fail(opened.error());
   Error last{Errc::NotFound, "no such host"};
-  for (const std::string& name : servers.candidates(host)) {
+  for (const std::string& name : read_search_list().candidates(host)) {
     Result<Found> found = (servers.*ask)(name, patience);
     if (found || found.error().code == Errc::Timeout || found.error().code == Errc::Canceled) return found;
     if (found.error().code != Errc::NotFound) last = found.error();
