@@ -7,6 +7,7 @@ import os
 import shutil
 import ssl
 import subprocess
+import time
 import tempfile
 
 from harness import Node, wait_for
@@ -41,11 +42,14 @@ class Authority:
         self.openssl(*NEW_KEY, "-new", "-subj", "/CN=" + cn, "-keyout", key, "-out", request)
         with open(extensions, "w") as f:
             f.write("subjectAltName=%s\n" % san if san else "basicConstraints=CA:FALSE\n")
-        days = "-1" if expired else "30"
+        days = "0" if expired else "30"
         self.openssl(
             *["x509", "-req", "-in", request, "-CA", self.ca, "-CAkey", self.key, "-set_serial", str(self.made)],
             *["-days", days, "-extfile", extensions, "-out", cert],
         )
+        if expired:  # OpenSSL 3.5 refuses an end before the beginning
+            end = int(time.time())
+            wait_for(lambda: time.time() > end + 1, "the certificate to expire")
         return cert, key
 
 
