@@ -9,5 +9,6 @@ if(RQ_PROFILE STREQUAL generate)
 elseif(RQ_PROFILE STREQUAL use)
   # Threads race for the counters, and code that the training does not reach is still optimized for speed.
   add_compile_options(-fprofile-use -fprofile-correction -fprofile-partial-training -Wno-missing-profile -flto=auto)
-  add_link_options(-flto=auto)
+  # GCC takes SQLite's trailing arrays for their declared size, and a string_view's size for npos.
+  add_link_options(-flto=auto -Wno-stringop-overflow -Wno-stringop-overread)
 endif()
