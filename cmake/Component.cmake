@@ -7,8 +7,8 @@
 set(RQ_COLD_OPTIONS -O1)
 include(CheckCXXCompilerFlag)
 check_cxx_compiler_flag(-munroll-only-small-loops RQ_UNROLLS_SMALL_LOOPS)
-if(RQ_UNROLLS_SMALL_LOOPS)  # -O2 sets it since GCC 13, and a precompiled header must match
-  list(APPEND RQ_COLD_OPTIONS $<$<CONFIG:Release>:-munroll-only-small-loops>)
+if(RQ_UNROLLS_SMALL_LOOPS)  # -O2 sets these since GCC 13, and a precompiled header must match
+  list(APPEND RQ_COLD_OPTIONS $<$<CONFIG:Release>:-munroll-only-small-loops> $<$<CONFIG:Release>:-mvzeroupper>)
 endif()
 set(RQ_WARNINGS -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wnon-virtual-dtor
     -Woverloaded-virtual -Wno-missing-field-initializers)
