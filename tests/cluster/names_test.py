@@ -10,7 +10,7 @@ import signal
 import subprocess
 import time
 
-from harness import BINARY, Cluster, free_port, run_tests, wait_for
+from harness import BINARY, Cluster, Skip, free_port, run_tests, wait_for
 from name_server import Names
 
 SHELL = os.path.abspath(os.environ.get("RQLITE", os.path.join(os.path.dirname(BINARY), "rqlite")))
@@ -150,6 +150,22 @@ def test_the_shell_and_the_doctor():
         assert "'db.nodes.test' resolves to 127.0.0.1" in done.stdout, done.stdout
         assert "'silent.nodes.test' cannot be resolved: the DNS servers did not respond" in done.stdout, done.stdout
         assert "db.nodes.test:%d accepts connections" % node.raft in done.stdout, done.stdout
+
+
+def test_a_short_name_is_completed_from_resolv_conf():
+    if subprocess.run(["unshare", "-m", "true"], capture_output=True, check=False).returncode != 0:
+        raise Skip("no right to make namespaces")
+    with Names() as names, Cluster(2) as cluster:
+        first, second = cluster.nodes
+        first.start().wait_ready()
+        names.zone["db.nodes.svc.test"] = first.host
+        settings = os.path.join(cluster.base, "resolv.conf")
+        with open(settings, "w") as file:
+            file.write("search pod.test svc.test\noptions ndots:5\n")
+        script = 'mount --bind "$0" /etc/resolv.conf && exec env -u LOCALDOMAIN "$@"'
+        second.start(join=["db.nodes:%d" % first.raft], prefix=["unshare", "-m", "sh", "-c", script, settings])
+        cluster.wait_voters(2)
+        assert list(dict.fromkeys(names.asked)) == ["db.nodes.pod.test", "db.nodes.svc.test"], names.asked
 
 
 if __name__ == "__main__":

@@ -110,7 +110,9 @@ void flags(std::string_view input) {
   (void)config::parse({.arguments = words, .environment = {{config::kSavedFileVariable, std::string(input)}}});
   (void)config::parse({.arguments = {"-config", "/fuzz.toml"},
                        .environment = {{config::kSavedFileVariable, std::string(input)}}});
-  RQ_ASSERT(!net::SearchList({.resolv_conf = std::string(input)}).candidates("db").empty());
+  // And as resolv.conf: no separator or comment may become part of a name.
+  for (const std::string& name : net::SearchList({.resolv_conf = std::string(input)}).candidates("db"))
+    RQ_ASSERT(name != "db." && name.find_first_of(" \t\r\n#;") == std::string::npos);
 }
 
 }  // namespace rq::fuzz

@@ -25,6 +25,7 @@
 #include "base/localhost.h"
 #include "base/thread_name.h"
 #include "net/search_list.h"
+#include "net/system_files.h"
 
 namespace rq::net {
 namespace {
@@ -70,12 +71,8 @@ Texts texts_of(const List& list) {
 template <class Take>
 void read_lines(const char* path, Take take) {
   std::ifstream file(path);
-  for (std::string line; std::getline(file, line);) {
-    std::istringstream words(line.substr(0, line.find('#')));
-    Texts out;
-    for (std::string word; words >> word;) out.push_back(std::move(word));
-    if (!out.empty()) take(out);
-  }
+  for (std::string line; std::getline(file, line);)
+    if (const Texts words = words_of(line, "#"); !words.empty()) take(words);
 }
 
 Texts in_hosts_file(const std::string& host) {

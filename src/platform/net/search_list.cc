@@ -4,16 +4,12 @@
 #include <sstream>
 
 #include "base/strings.h"
+#include "net/system_files.h"
 
 namespace rq::net {
 namespace {
 
-std::vector<std::string> words_of(std::string_view text) {
-  std::istringstream in{std::string(text.substr(0, text.find_first_of("#;")))};
-  std::vector<std::string> words;
-  for (std::string word; in >> word;) words.push_back(word);
-  return words;
-}
+constexpr std::string_view kComment = "#;";
 
 }  // namespace
 
@@ -30,13 +26,13 @@ SearchList::SearchList(const Sources& sources) {
 }
 
 void SearchList::set_domains(std::string_view words) {
-  domains_ = words_of(words);
+  domains_ = words_of(words, kComment);
   std::erase(domains_, ".");  // the name itself is always tried
 }
 
 void SearchList::set_options(std::string_view words) {
   constexpr std::string_view kNdots = "ndots:";
-  for (const std::string_view option : words_of(words))
+  for (const std::string_view option : words_of(words, kComment))
     if (option.starts_with(kNdots)) ndots_ = to_number<std::size_t>(option.substr(kNdots.size())).value_or(ndots_);
 }
 
