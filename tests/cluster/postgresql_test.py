@@ -52,7 +52,7 @@ def postgresql():
         # `nobody` may be unable to read the source tree.
         unused = shutil.ignore_patterns("bitcode", "locale", "man", "doc")
         root = shutil.copytree(UNPACKED, folder + "/package", symlinks=True, ignore=unused)
-    programs = os.path.dirname(min(glob.glob(f"{root}/{PROGRAMS}/postgres")))
+    programs = os.path.dirname(max(glob.glob(f"{root}/{PROGRAMS}/postgres")))
     path = os.pathsep.join([os.path.dirname(BINARY), programs, os.environ["PATH"]])
     env = {"PATH": path, "PGHOST": folder, "PGUSER": "postgres", "PGCLIENTENCODING": "UTF8"}
     how = {"cwd": folder, "env": env, "stdout": subprocess.DEVNULL, **account}

@@ -7,8 +7,8 @@ import os
 import shutil
 import ssl
 import subprocess
-import time
 import tempfile
+import time
 
 from harness import Node, wait_for
 
