@@ -11,6 +11,8 @@ rq_test(NAME oracle_database_prefix COMMAND ${isolated} ${Python3_EXECUTABLE} -B
          --seeds 641-672 --shrink 1 --database prefix --relay)
 rq_test(NAME oracle_database_login COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py
          --seeds 673-704 --shrink 1 --database login)
-set_tests_properties(oracle_manual oracle_programs oracle_database_prefix oracle_database_login PROPERTIES
-  LABELS oracle TIMEOUT 900
+rq_test(NAME oracle_automatic_rollback COMMAND ${isolated} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/oracle.py
+         --replay ${CMAKE_CURRENT_SOURCE_DIR}/automatic_rollback.jsonl)
+set_tests_properties(oracle_manual oracle_programs oracle_database_prefix oracle_database_login oracle_automatic_rollback
+  PROPERTIES LABELS oracle TIMEOUT 900
   ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;RQLITE=$<TARGET_FILE:rqlite>;RQ_PLAIN_SQLITE=$<TARGET_FILE:plain_sqlite>")

@@ -331,6 +331,7 @@ void Session::take_reply() {
   }
   if (step_.count == 0) {  // nobody else has the ticket: at worst it times out
     if (reply.failure && reply.failure->effect != WriteEffect::None) report_.rolled_back = false;
+    if (!reply.failure) state_.counters = reply.transaction.counters;  // a concurrent one withholds the rowid until now
     report_.before_rollback = std::move(reply.failure);
     return state_.end_transaction();
   }
