@@ -454,12 +454,6 @@ def test_an_image_replaces_the_database_everywhere():
 def test_the_loaded_file_stays_locked():
     """Other programs know by the locks on the file that the database is in use. Whoever closes a descriptor of it drops
     them: the thread that sent the image to the others did, some seconds later."""
-
-    def locks(node):
-        inode = os.stat(node.dir + "/db.sqlite").st_ino
-        with open("/proc/locks") as f:
-            return [line for line in f if ":%d " % inode in line]
-
     with Cluster(3) as c:
         c.start()
         assert send(c.leader(), "/db/load", image(1)) == (200, '{"results":[]}')
@@ -467,7 +461,7 @@ def test_the_loaded_file_stays_locked():
         until = time.monotonic() + 6
         while time.monotonic() < until:
             for node in c.nodes:
-                assert locks(node), node.id
+                assert node.holds_read_lock("db.sqlite"), node.id
             time.sleep(0.2)
 
 

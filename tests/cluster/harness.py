@@ -4,12 +4,14 @@ Python 3 standard library only. Nothing here sleeps for a fixed time to let some
 condition with a deadline. Every test has ports and directories of its own.
 """
 import contextlib
+import fcntl
 import http.client
 import json
 import os
 import shutil
 import signal
 import sqlite3
+import struct
 import subprocess
 import sys
 import tarfile
@@ -111,6 +113,14 @@ class Node:
     def log(self):
         with open(self.log_path, "rb") as f:
             return f.read().decode("utf-8", "replace")
+
+    def holds_read_lock(self, name: str, start: int = 0, length: int = 0) -> bool:
+        """On these bytes of a file in its directory. /proc/locks can omit entries while other locks change."""
+        flock = struct.Struct("hhqqi0q")
+        with open(os.path.join(self.dir, name), "rb") as file:
+            conflict = fcntl.fcntl(file, fcntl.F_GETLK, flock.pack(fcntl.F_WRLCK, os.SEEK_SET, start, length, 0))
+        kind, *_, pid = flock.unpack(conflict)
+        return kind == fcntl.F_RDLCK and pid == self.process.pid
 
     # --- asking
     def request(self, method, path, body=None, timeout=30, headers=None):

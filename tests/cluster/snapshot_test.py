@@ -395,11 +395,7 @@ def test_a_read_leaves_its_lock_to_the_next():
     with Cluster(1) as c:
         node = base(c)
         assert node.rows("SELECT n FROM c") == [[0]]
-        index = ":%d " % os.stat(node.dir + "/db.sqlite-shm").st_ino
-        with open("/proc/locks") as locks:
-            kept = [line for line in locks if index in line and " READ " in line]
-        places_of_readers = range(123, 128)  # UNIX_SHM_BASE + WAL_READ_LOCK(0) and so on, in sqlite3.c
-        assert any(int(line.split()[-2]) in places_of_readers for line in kept), kept
+        assert node.holds_read_lock("db.sqlite-shm", 123, 5)  # from UNIX_SHM_BASE + WAL_READ_LOCK(0), in sqlite3.c
 
 
 def test_stopped_node_may_be_read_by_other_programs():
