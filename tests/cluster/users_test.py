@@ -272,8 +272,9 @@ def test_password_hashes():
         ]
         auth = write_users(os.path.join(base, "auth.json"), [user("admin", "all")] + hashed)
         leader = make(base, nodes, "n1", ["-auth", auth], ADMIN).start().wait_ready()
+        # Not a voter, or its restart below would take the leader's quorum away, and the load could fail.
         follower = (
-            make(base, nodes, "n2", ["-auth", auth, "-join-as", "admin"], ADMIN)
+            make(base, nodes, "n2", ["-auth", auth, "-join-as", "admin", "-raft-non-voter"], ADMIN)
             .start(join=[leader.raft_addr])
             .wait_ready()
         )
@@ -296,7 +297,7 @@ def test_password_hashes():
         )  # its end comes before the check's
         assert node.request("POST", "/db/load", "CREATE TABLE loaded(v);", headers=basic("bcrypt", "wrong"))[0] == 401
         status, text = node.request("POST", "/db/load", "CREATE TABLE loaded(v);", headers=basic("bcrypt", "pw-bcrypt"))
-        assert status == 200, (status, text)
+        assert (status, text) == (200, '{"results":[{}]}'), (status, text)
         assert leader.rows("SELECT count(*) FROM loaded") == [[0]]
 
 
