@@ -420,6 +420,11 @@ class Skip(Exception):
     """This machine cannot run the test. The text says why. Unless tools/suite.py expects it, the suite fails."""
 
 
+def require_mount_namespaces():
+    if subprocess.run(["unshare", "-m", "true"], capture_output=True, check=False).returncode != 0:
+        raise Skip("no right to make namespaces")
+
+
 def only_if(enabled, how):
     """Marks a test that is not part of ./dev test. `how` is the command that runs it."""
 

@@ -14,7 +14,7 @@ import tempfile
 from pathlib import Path
 
 import yaml
-from harness import BINARY, Cluster, Skip, run_tests, wait_for
+from harness import BINARY, Cluster, require_mount_namespaces, run_tests, wait_for
 from ports import free_ports
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "clients/python"))
@@ -214,8 +214,7 @@ def test_a_full_disk_leaves_the_files_as_they_were():
     script = """mount -t tmpfs -o size=200k none . && cd "$PWD" && "$0" init -o c -hosts a,b,c > /dev/null || exit
         before=$(grep -r '' c); head -c 16k /dev/zero > spare; cat /dev/zero > filler; rm spare
         ! "$0" init -o c -add-node d && [ "$before" = "$(grep -r '' c)" ] && [ ! -e c/n4 ]"""
-    if subprocess.run(["unshare", "-m", "true"], capture_output=True, check=False).returncode != 0:
-        raise Skip("no right to make namespaces")
+    require_mount_namespaces()
     with workstation():
         assert "nothing was changed" in run("unshare", "-m", "sh", "-c", script, BINARY)
 

@@ -10,7 +10,7 @@ import signal
 import subprocess
 import time
 
-from harness import BINARY, Cluster, Skip, free_port, run_tests, wait_for
+from harness import BINARY, Cluster, free_port, require_mount_namespaces, run_tests, wait_for
 from name_server import Names
 
 SHELL = os.path.abspath(os.environ.get("RQLITE", os.path.join(os.path.dirname(BINARY), "rqlite")))
@@ -153,8 +153,7 @@ def test_the_shell_and_the_doctor():
 
 
 def test_a_short_name_is_completed_from_resolv_conf():
-    if subprocess.run(["unshare", "-m", "true"], capture_output=True, check=False).returncode != 0:
-        raise Skip("no right to make namespaces")
+    require_mount_namespaces()
     with Names() as names, Cluster(2) as cluster:
         first, second = cluster.nodes
         first.start().wait_ready()
