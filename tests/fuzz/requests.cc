@@ -111,8 +111,9 @@ void flags(std::string_view input) {
   (void)config::parse({.arguments = {"-config", "/fuzz.toml"},
                        .environment = {{config::kSavedFileVariable, std::string(input)}}});
   // And as resolv.conf: no separator or comment may become part of a name.
-  for (const std::string& name : net::SearchList({.resolv_conf = std::string(input)}).candidates("db"))
-    RQ_ASSERT(name != "db." && name.find_first_of(" \t\r\n#;") == std::string::npos);
+  const std::vector<std::string> names = net::SearchList({.resolv_conf = std::string(input)}).candidates("db");
+  RQ_ASSERT(!names.empty());
+  for (const std::string& name : names) RQ_ASSERT(name != "db." && name.find_first_of(" \t\r\n#;") == std::string::npos);
 }
 
 }  // namespace rq::fuzz
