@@ -234,12 +234,50 @@ def test_libsql_clients_get_the_true_insert_id():
             late.conflict()
 
 
-def test_a_rollback_keeps_the_insert_id_of_the_session():
-    with started(1, TABLE, *COUNTER) as cluster:
-        session = Session(cluster.leader())
+def commit_twice(session):
+    """As a client that has lost the first response."""
+    token = session.state
+    session.run("COMMIT")
+    session.state = token
+    session.run("COMMIT")
+
+
+def test_a_transaction_without_an_insert_keeps_the_insert_id_however_it_ends():
+    with started(2, TABLE, *COUNTER) as cluster:
+        leader, node = cluster.nodes
+
+        def conflict(session):
+            node.execute(INCREMENT)
+            session.conflict()
+
+        def cancel(session):
+            [transaction] = leader.json("GET", "/activity")["transactions"]
+            leader.json("POST", "/activity/cancel", {"id": transaction["id"]})
+            assert "canceled" in session.failure("COMMIT").message
+            session.run("ROLLBACK")
+
+        session = Session(node)
         session.run("INSERT INTO t VALUES(7, 'earlier')")
-        session.begin(INCREMENT, "ROLLBACK")
-        assert session.run("SELECT last_insert_rowid()") == [[7]]
+        for end in (lambda session: session.run("ROLLBACK"), conflict, cancel, commit_twice):
+            end(session.begin("SELECT n FROM c", INCREMENT))
+            assert session.run("SELECT last_insert_rowid()") == [[7]], end
+
+
+def test_a_resent_commit_gives_the_session_the_final_insert_id():
+    with started(3, TABLE, *COUNTER) as cluster:
+        for node in cluster.nodes[:2]:
+            for statements in (["INSERT INTO t(v) VALUES('own')"], ["INSERT INTO t(v) VALUES('own')", INCREMENT]):
+                node.execute("DELETE FROM t")
+                session = Session(node).begin(*statements)
+                token = session.state
+                node.execute("INSERT INTO t VALUES(41, 'other')")
+                commit_twice(session)
+                assert session.run("SELECT v FROM t WHERE id = last_insert_rowid()") == [["own"]], statements
+        cluster.nodes[0].kill()
+        cluster.leader()
+        session.state = token
+        session.run("COMMIT")
+        assert session.run("SELECT last_insert_rowid()") == [[42]]
 
 
 def test_fallback_to_locking():

@@ -272,6 +272,17 @@ def test_a_directory_under_the_fifth_rules():
             node.execute("INSERT INTO t(v) SELECT uuid4() WHERE 'a' REGEXP 'a'")
 
 
+def test_a_directory_of_feature_version_12():
+    """In its log, the idempotency record of a transaction still has no rowid."""
+    for power_cut in (False, True):
+        with Cluster(1) as c:
+            node = open_old(c, "3272e05", power_cut)
+            wait_for(lambda: proof(c)["apply_rules"] > 12, "the current feature version")
+            node.execute("INSERT INTO t(v) VALUES('new')", "COMMIT", query="?tx=concurrent")
+            assert node.rows("SELECT * FROM t") == [[41, "other"], [42, "own"], [43, "new"]]
+            assert node.rows("SELECT hex(substr(requests, 1, 1)) FROM sqlite_rq_once") == [["01"], ["04"]]  # the kinds
+
+
 def test_a_directory_of_feature_version_9():
     """In its log, a table rebuild still succeeds and deletes the child rows."""
     for power_cut in (False, True):

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "command/counters.h"
 #include "command/unit.h"
+#include "executor/once_record.h"
 #include "executor/schema_check.h"
 #include "executor/settings.h"
 #include "executor/sql_executor.h"
@@ -251,6 +252,9 @@ Result<RequestRun::End> SqlExecutor::run_unit(const raft::Group& group, EntryRun
   }
   const ledger::Registers before = writer_->registers();
   const Result<RequestRun::End> end = RequestRun(run, number, request, outcome, RequestRun::Answer::Discard).run();
+  // For a session that has lost the response to its COMMIT: a concurrent transaction had no final rowid until then.
+  if (end && outcome.error.empty() && apply_rules(before) >= kRecordedRowids)
+    outcome.results = changes_text(writer_->last_insert_rowid(), writer_->changes());
   shim_->set_time(group.wall_ms);
   writer_->random().set_seed(group.seed);
   writer_->set_counters(before.last_insert_rowid, before.changes, before.total_changes);

@@ -67,7 +67,8 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //  11: a write that does not fit on the disks is stopped; idempotency records do not count toward the quota.
 //  12: hash and statistics functions; idempotent requests of sessions; pb::Unit.canceled; pb::SqlRequest.term;
 //      loads are counted.
-inline constexpr std::uint32_t kNewestApplyRules = 12;
+//  13: the idempotency record of a transaction has its last_insert_rowid().
+inline constexpr std::uint32_t kNewestApplyRules = 13;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
 
@@ -99,6 +100,7 @@ inline constexpr std::uint32_t kIdempotentSessions = 12;   // the first that sto
 inline constexpr std::uint32_t kRecordedCancels = 12;      // the first that knows pb::Unit.canceled
 inline constexpr std::uint32_t kWritesBoundToTerm = 12;    // the first whose leaders all honor pb::SqlRequest.term
 inline constexpr std::uint32_t kCountedLoads = 12;         // the first with load_count()
+inline constexpr std::uint32_t kRecordedRowids = 13;       // the first that records the rowid of a pb::Unit
 
 // How often an image has replaced the database, as by a load or a rewind, modulo kLoadCounts.
 inline constexpr std::uint32_t kLoadCounts = 64;

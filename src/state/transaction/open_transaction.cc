@@ -687,8 +687,10 @@ bool OpenTransaction::executed(Result<executor::PrivateView::Ran>&& ran) {
   if (std::optional<Error> refusal = ground_.refuses()) return give_up(*std::move(refusal));
   counters_ = view_->counters();
   const bool undone = ran->went == Went::Rollback || ran->went == Went::Lost;
-  // Known only after COMMIT, and never if its response is lost.
-  if (kind_ == Opens::Concurrent && view_->changed() && !undone && !command::needs_insert_id(call_->request.render()))
+  // The rowid of an insert is final only after COMMIT. A session must not keep another one if that response is lost.
+  const bool inserted = uses_.generates_rowid || counters_.last_insert_rowid != begun_with_.last_insert_rowid;
+  if (kind_ == Opens::Concurrent && inserted && view_->changed() && !undone &&
+      !command::needs_insert_id(call_->request.render()))
     counters_.last_insert_rowid = 0;
   if (ran->went == Went::Commit) {
     commit_element_ = std::move(ran->outcome);

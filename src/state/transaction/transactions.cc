@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/json_reader.h"
 #include "base/memory_budget.h"
 #include "command/unit.h"
 #include "executor/once.h"
@@ -58,6 +59,8 @@ class Question final : public executor::SqlWaiter {
       if (!asked && why.cause != Cause::Canceled) why.detail = kUnknown;
       return refuse(*call_, std::move(why));
     }
+    const JsonDocument recorded(outcome.results);  // empty before executor::kRecordedRowids
+    if (const auto rowid = recorded["last_insert_id"].as<std::int64_t>()) call_->counters.last_insert_rowid = *rowid;
     if (asked) return acknowledge(*call_, around_.encoders, outcome.raft_index);
     call_->finished(fail({Errc::TransactionLost,
                           "done at index " + std::to_string(outcome.raft_index) +
