@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Concurrent transactions as a client sees them: how they begin, what conflicts, and when they fall back to locking."""
 
+import itertools
 import os
 import sqlite3
 import subprocess
@@ -259,7 +260,7 @@ def test_a_transaction_without_an_insert_keeps_the_insert_id_however_it_ends():
         session = Session(node)
         session.run("INSERT INTO t VALUES(7, 'earlier')")
         for end in (lambda session: session.run("ROLLBACK"), conflict, cancel, commit_twice):
-            end(session.begin("SELECT n FROM c", INCREMENT))
+            end(session.begin("SELECT n FROM c", INCREMENT, "INSERT OR IGNORE INTO t(v) VALUES('earlier')"))
             assert session.run("SELECT last_insert_rowid()") == [[7]], end
 
 
@@ -267,9 +268,10 @@ def test_a_resent_commit_gives_the_session_the_final_insert_id():
     with started(3, TABLE, *COUNTER) as cluster:
         for node in cluster.nodes[:2]:
             for statements in (["INSERT INTO t(v) VALUES('own')"], ["INSERT INTO t(v) VALUES('own')", INCREMENT]):
+                session = Session(node)
+                session.run("INSERT OR REPLACE INTO t VALUES(1, 'equal to the provisional rowid')")
                 node.execute("DELETE FROM t")
-                session = Session(node).begin(*statements)
-                token = session.state
+                token = session.begin(*statements).state
                 node.execute("INSERT INTO t VALUES(41, 'other')")
                 commit_twice(session)
                 assert session.run("SELECT v FROM t WHERE id = last_insert_rowid()") == [["own"]], statements
@@ -278,6 +280,21 @@ def test_a_resent_commit_gives_the_session_the_final_insert_id():
         session.state = token
         session.run("COMMIT")
         assert session.run("SELECT last_insert_rowid()") == [[42]]
+
+
+def test_a_resent_request_that_had_committed_gives_the_session_its_insert_id():
+    with started(2, TABLE, *COUNTER) as cluster:
+        node = cluster.followers()[0]
+        for mode, way_out in itertools.product(("concurrent", "immediate"), ("COMMIT", "ROLLBACK", "BEGIN")):
+            node.execute("DELETE FROM t")
+            session = Session(node)
+            session.run("INSERT INTO t VALUES(7, 'earlier')")
+            token = session.begin(INCREMENT, mode=mode).state
+            session.run("INSERT INTO t(v) VALUES('own'); COMMIT")
+            session.state = token
+            assert session.failure("INSERT INTO t(v) VALUES('own'); COMMIT").code == "TRANSACTION_COMMITTED"
+            session.attempt(way_out)
+            assert session.run("SELECT v FROM t WHERE id = last_insert_rowid()") == [["own"]], (mode, way_out)
 
 
 def test_fallback_to_locking():

@@ -93,6 +93,21 @@ def test_a_new_leader_with_old_followers():
         assert_equal_databases(cluster)
 
 
+@mixed(since=3, until=3)
+def test_a_resent_commit_leaves_no_provisional_rowid_in_the_session():
+    with old_cluster() as cluster:
+        new = cluster.nodes[1]
+        upgrade(new)
+        make_leader(cluster, new)
+        session = Session(new)
+        session.run("INSERT OR REPLACE INTO c(rowid, n) VALUES(1, 0)")  # equal to the provisional rowid
+        token = session.begin("INSERT INTO t(rowid, v) VALUES(nullif(1, 1), 'own')").state
+        new.execute("INSERT INTO t VALUES('other')")
+        for session.state in (token, token):
+            session.run("COMMIT")
+        assert session.run("SELECT last_insert_rowid()") == [[0]]
+
+
 @mixed(commit="6efa11e")
 def test_a_rolling_upgrade_under_load():
     stopping, numbers, committed = threading.Event(), itertools.count(), []

@@ -175,6 +175,11 @@ std::optional<Step> Session::next_step() {
   if (!stopped_ && !rest().empty()) {
     if (task_ == Task::Describe) return plan_description(situation(), rest().front());
     if (rest().front().kind == Kind::Begin && !state_.aborted.empty()) {
+      if (!state_.ticket.empty() && state_.aborted == kCommitted) {
+        Step question = plan(situation(), rest());  // only for its final rowid
+        question.count = 0;
+        return question;
+      }
       if (!state_.ticket.empty()) return plan_rollback(situation());  // it may still hold the write lock
       state_.end_transaction();
     }
@@ -336,6 +341,7 @@ void Session::take_reply() {
     return state_.end_transaction();
   }
   if (reply.failure) return take_failure(*reply.failure);
+  if (step_.asks) state_.counters = reply.transaction.counters;
   if (step_.asks && !state_.nesting.commits(rest().front())) return take_earlier_commit();
   if (!reply.rendered.empty()) return take_failure({Errc::Internal, "the leader's response has no statement results"});
   resent_ticket_.clear();

@@ -687,9 +687,11 @@ bool OpenTransaction::executed(Result<executor::PrivateView::Ran>&& ran) {
   if (std::optional<Error> refusal = ground_.refuses()) return give_up(*std::move(refusal));
   counters_ = view_->counters();
   const bool undone = ran->went == Went::Rollback || ran->went == Went::Lost;
-  // The rowid of an insert is final only after COMMIT. A session must not keep another one if that response is lost.
-  const bool inserted = uses_.generates_rowid || counters_.last_insert_rowid != begun_with_.last_insert_rowid;
-  if (kind_ == Opens::Concurrent && inserted && view_->changed() && !undone &&
+  // The rowid of an insert is final only after COMMIT. It may equal the earlier one by chance, and before
+  // kRecordedRowids nothing would correct that if the response to COMMIT is lost.
+  const bool provisional = counters_.last_insert_rowid != begun_with_.last_insert_rowid ||
+                           executor::apply_rules(view_->settings()) < executor::kRecordedRowids;
+  if (kind_ == Opens::Concurrent && provisional && view_->changed() && !undone &&
       !command::needs_insert_id(call_->request.render()))
     counters_.last_insert_rowid = 0;
   if (ran->went == Went::Commit) {
