@@ -113,7 +113,8 @@ void flags(std::string_view input) {
   // And as resolv.conf: no separator or comment may become part of a name.
   const std::vector<std::string> names = net::SearchList({.resolv_conf = std::string(input)}).candidates("db");
   RQ_ASSERT(!names.empty());
-  for (const std::string& name : names) RQ_ASSERT(name != "db." && name.find_first_of(" \t\r\n#;") == std::string::npos);
+  for (const std::string& name : names)
+    RQ_ASSERT(name != "db." && name.find_first_of(" \t\r\n#;") == std::string::npos);
 }
 
 }  // namespace rq::fuzz
