@@ -305,7 +305,11 @@ def test_members_of_an_earlier_release():
         assert any("twin" in sql for sql in top(new))
 
         response = start(new, "/db/query?level=none", endless("theirs"))
-        [one] = wait_for(lambda: old.json("GET", "/console/api/statements")["running"], "the old console to see it")
+
+        def theirs():  # Release 2 still lists a statement for a moment after its response
+            return [one for one in old.json("GET", "/console/api/statements")["running"] if "theirs" in one["text"]]
+
+        [one] = wait_for(theirs, "the old console to see it")
         assert old.json("POST", "/console/api/cancel", {"id": one["id"]}) == {"canceled": True}
         assert errors(response.result()) == ["interrupted"]
 
