@@ -10,6 +10,7 @@ import json
 import os
 import re
 import signal
+import socket
 import sqlite3
 import subprocess
 import sys
@@ -104,6 +105,31 @@ def test_timeout_stops_only_the_statement():
         assert values(leader) == [1, 2, 3, 4, 5, 6]
         assert_equal_databases(c)
         assert not any("secret" in node.log() or "quarantine" in node.log() for node in c.nodes)
+
+
+def test_a_blocked_log_does_not_cost_the_leadership():
+    with Cluster(3, ["-write-timeout", "400ms", *harness.raft_timeouts(2)]) as c:
+        leader, pipe = c.nodes[0], os.path.join(c.base, "stderr")
+        os.mkfifo(pipe)
+        with open(pipe, "r+b", 0, opener=lambda path, flags: os.open(path, flags | os.O_NONBLOCK)) as log:
+            leader.start(prefix=["sh", "-c", 'exec "$@" 2> "$0"', pipe]).wait_ready()
+            for node in c.nodes[1:]:
+                node.start(join=[leader.raft_addr]).wait_ready()
+            c.wait_voters(3)
+            leader.execute("CREATE TABLE t(v)")
+            term = leader.status()["store"]["raft"]["term"]
+            while log.write(b"\n"):
+                pass
+            refused = socket.create_connection((leader.host, leader.raft))  # the peer thread logs this
+            with refused, contextlib.suppress(ConnectionError):
+                refused.sendall(b"GET / HTTP/1.1\r\n\r\n")
+            for value in (1, 2):
+                written = background.submit(errors, leader, [ENDLESS, insert(value)])
+                assert written.result(30) == [TIMED_OUT, None]
+            assert leader.status()["store"]["raft"]["term"] == term
+            received = bytearray()
+            wait_for(lambda: received.extend(log.read() or b"") or received.count(b"stopping a") == 2, "the lines")
+            assert b"refused" in received
 
 
 def test_timeout_in_transactions_and_libsql():

@@ -12,6 +12,7 @@
 #include "base/contain.h"
 #include "base/log.h"
 #include "base/log_event.h"
+#include "base/log_output.h"
 #include "base/log_scope.h"
 #include "base/memory_budget.h"
 #include "base/thread_name.h"
@@ -279,6 +280,7 @@ void Replica::run_raft() {
 
 // `now`: of a substitute, which must not reach the next tick.
 void Replica::drive(std::vector<RaftInput>& inputs, std::optional<SteadyTime> now) {
+  const log::NonBlocking non_blocking;  // a leader that misses its heartbeats must step down
   driver_->applied(applied());
   for (RaftInput& input : inputs) handle(input);
   driver_->run(now ? *now : clock_.now());
@@ -627,6 +629,7 @@ void Replica::fetch(const raft::FetchRequest& request) {
 
 void Replica::run_apply() {
   name_this_thread("apply");
+  const log::NonBlocking non_blocking;  // a leader that is blocked here would stay leader
   std::vector<ApplyInput> taken;
   if (wants_state()) wait_for_state(log_->first());
   while (true) {

@@ -13,6 +13,7 @@
 #include "base/contain.h"
 #include "base/letters.h"
 #include "base/log.h"
+#include "base/log_output.h"
 #include "base/thread_name.h"
 #include "net/listen.h"
 
@@ -44,6 +45,7 @@ void Port::start() {
   sweep();
   thread_ = std::thread([this] {
     name_this_thread("peer");
+    const log::NonBlocking non_blocking;
     const auto guard = net::make_work_guard(context_);
     keep_running("peer", [this] { context_.run(); });
   });

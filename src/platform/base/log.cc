@@ -1,7 +1,6 @@
 #include "base/log.h"
 
 #include <atomic>
-#include <cstdio>
 #include <cstdlib>
 #include <ctime>
 #include <mutex>
@@ -13,6 +12,7 @@
 #include "base/go_text.h"
 #include "base/letters.h"
 #include "base/log_event.h"
+#include "base/log_output.h"
 #include "base/log_scope.h"
 #include "base/log_watch.h"
 
@@ -102,8 +102,7 @@ void write(Level at, Event event, std::string_view component, std::string_view t
   }
   if (at < level() || (component == "raft" && at < lowest_raft_level.load(std::memory_order_relaxed))) return;
   const bool json = line_format.load(std::memory_order_relaxed) == Format::Json;
-  const std::string line = (json ? json_line(at, component, text) : text_line(at, component, text)) + "\n";
-  std::fwrite(line.data(), 1, line.size(), stderr);  // stdio locks the stream: lines of threads do not mix
+  output(at, (json ? json_line(at, component, text) : text_line(at, component, text)) + "\n");
 }
 
 }  // namespace rq::log
