@@ -30,6 +30,7 @@ VALUE = 4000  # characters in each row of the table `wide`
 WIDE_ROWS = 2000
 WAL_LIMIT = 256 << 20  # of the server
 WAL_MAX = 400 << 20  # without what it grows during a long query, which the server does not cancel
+READ_TIMEOUT = "timeout waiting for fsm"  # a linearizable read waits only 10 s for the writes before it
 TABLES = [
     "CREATE TABLE wide(v TEXT)",
     "WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM g WHERE i<2000) "
@@ -119,6 +120,8 @@ class Mistakes:
             done.wait(number * 0.025)
             while not done.is_set():
                 begun = post(node, "/db/request?tx=begin", ["SELECT count(*) FROM endless"])
+                if begun.status == 503 and READ_TIMEOUT in begun.head:
+                    continue
                 assert '"values":[[0]]' in begun.head, brief(begun)
                 done.wait(0.1 + number / 200)
                 ended = post(node, "/db/request?tx=" + begun.headers["X-Rqlite-Transaction"], ["COMMIT"])
@@ -227,7 +230,7 @@ def run(cluster, caps, options):
     bad += clients.broken
     for text, count in clients.failures.items():
         print(f"{count} normal calls failed: {text}")
-        if "timeout waiting for fsm" not in text:  # a linearizable read waits only 10 s for the writes before it
+        if READ_TIMEOUT not in text:
             bad.append(text)
     if peaks.wal_without_queries > WAL_MAX:
         bad.append("the WAL outgrew its limit")
