@@ -1,5 +1,5 @@
 # Headers that most files include, parsed once for each kind of file: it takes a third off a build. They are no licence
-# to leave an #include out: presets with sanitizers build without them.
+# to leave an #include out: the preset asan builds without them.
 #
 # rq_precompiled(target [TEST] [NODE]): TEST for GoogleTest's programs, NODE for code that uses both store and http.
 option(RQ_PRECOMPILED "parse the common headers once" ON)
@@ -14,7 +14,7 @@ set(rq_common_headers <algorithm> <array> <atomic> <charconv> <chrono> <conditio
     <google/protobuf/repeated_field.h>)
 
 # ccache needs the first. The others: in precompiled headers GCC 12 forgets what is a system header, and suspects the
-# inside of std::string. Builds without them (sanitizers) have these warnings.
+# inside of std::string. Builds without them have these warnings.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   set(RQ_PCH_FLAGS -fpch-preprocess -Wno-restrict -Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread)
 endif()
