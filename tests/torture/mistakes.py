@@ -28,8 +28,7 @@ from memory_cap import MemoryCap
 PATIENCE = 120  # seconds that a client waits for a response
 VALUE = 4000  # characters in each row of the table `wide`
 WIDE_ROWS = 2000
-WAL_LIMIT = 256 << 20  # of the server
-WAL_MAX = 400 << 20  # without what it grows during a long query, which the server does not cancel
+WAL_MAX = 400 << 20  # the server's limit is 256 MiB
 READ_TIMEOUT = "timeout waiting for fsm"  # a linearizable read waits only 10 s for the writes before it
 TABLES = [
     "CREATE TABLE wide(v TEXT)",
@@ -84,7 +83,6 @@ class Mistakes:
     def __init__(self, nodes, scale):
         self.nodes, self.scale = nodes, scale
         self.keys = []
-        self.long_query = False
 
     def cross_join(self, node, rng):
         key = f"{rng.getrandbits(64):x}"
@@ -98,9 +96,7 @@ class Mistakes:
 
     def large_result(self, node, rng):
         rows = int(124 * self.scale)  # 1 GB at full scale
-        self.long_query = True
         response = send(node, rng, f"SELECT b.v FROM wide a, wide b WHERE a.rowid <= {rows}")
-        self.long_query = False
         assert response.status == 200 and response.size > rows * WIDE_ROWS * VALUE, brief(response)
         assert response.tail.rstrip().endswith("}") and '"error"' not in response.tail, brief(response)
 
@@ -117,13 +113,13 @@ class Mistakes:
         done = threading.Event()
 
         def transactions(number):
-            done.wait(number * 0.025)
+            done.wait(number / 10)
             while not done.is_set():
                 begun = post(node, "/db/request?tx=begin", ["SELECT count(*) FROM endless"])
                 if begun.status == 503 and READ_TIMEOUT in begun.head:
                     continue
                 assert '"values":[[0]]' in begun.head, brief(begun)
-                done.wait(0.1 + number / 200)
+                done.wait(1 + number / 20)
                 ended = post(node, "/db/request?tx=" + begun.headers["X-Rqlite-Transaction"], ["COMMIT"])
                 assert ended.status == 200 or "transaction" in ended.head, brief(ended)  # it may time out
 
@@ -170,27 +166,17 @@ class Writer(workloads.Probe):
 
 
 class Peaks(threading.Thread):
-    def __init__(self, mistakes):
+    def __init__(self, nodes):
         super().__init__(daemon=True)
-        self.mistakes, self.stopping = mistakes, threading.Event()
-        self.rss = self.wal = self.wal_without_queries = 0
-        self.last_wal, self.excused = collections.Counter(), collections.Counter()  # by node
+        self.nodes, self.stopping = nodes, threading.Event()
+        self.rss = self.wal = 0
 
     def run(self):
         while not self.stopping.wait(0.2):
-            for node in self.mistakes.nodes:
+            for node in self.nodes:
                 with contextlib.suppress(OSError, StopIteration), open(f"/proc/{node.process.pid}/status") as status:
                     self.rss = max(self.rss, next(int(line.split()[1]) << 10 for line in status if "VmHWM" in line))
-                    self.note_wal(node.id, os.path.getsize(node.dir + "/db.sqlite-wal"))
-
-    def note_wal(self, node, size):
-        if size < self.last_wal[node]:
-            self.excused[node] = 0
-        elif self.mistakes.long_query:
-            self.excused[node] += max(0, size - max(self.last_wal[node], WAL_LIMIT))
-        self.last_wal[node] = size
-        self.wal = max(self.wal, size)
-        self.wal_without_queries = max(self.wal_without_queries, size - self.excused[node])
+                    self.wal = max(self.wal, os.path.getsize(node.dir + "/db.sqlite-wal"))
 
 
 def start_time(node):
@@ -216,23 +202,26 @@ def run(cluster, caps, options):
     nodes[0].execute(*TABLES, *(statement for job in jobs for statement in job.tables()))
     cluster.wait_equal_index()
     started, term = [start_time(node) for node in nodes], nodes[0].status()["store"]["raft"]["term"]
-    mistakes = Mistakes(nodes, options.scale)
-    peaks = Peaks(mistakes)
+    mistakes, rng = Mistakes(nodes, options.scale), random.Random(options.seed)
+    peaks = Peaks(nodes)
     peaks.start()
     with workloads.Clients(jobs, lambda: nodes, options.seed, PATIENCE) as clients:
-        rounds, bad = mistakes.run(random.Random(options.seed), options.minutes * 60)
+        # Alone, because a long query may exceed the WAL's limit, and a long write lets all transactions end.
+        mistakes.overlapping_transactions(rng.choice(nodes), rng)
+        wal_of_transactions = peaks.wal
+        rounds, bad = mistakes.run(rng, options.minutes * 60)
     peaks.stopping.set()
     waits = sorted(done - sent for sent, done in clients.successes)
     print(f"{rounds} rounds of all five mistakes beside {clients.calls} normal calls, {len(waits)} of them writes")
     print(f"wait of a normal writer: median {waits[len(waits) // 2] * 1000:.0f} ms, longest {waits[-1]:.2f} s")
     print(f"largest resident set {peaks.rss >> 20} MiB, largest WAL {peaks.wal >> 20} MiB")
-    print(f"without its growth during long queries: {peaks.wal_without_queries >> 20} MiB")
+    print(f"largest WAL with overlapping transactions alone: {wal_of_transactions >> 20} MiB")
     bad += clients.broken
     for text, count in clients.failures.items():
         print(f"{count} normal calls failed: {text}")
         if READ_TIMEOUT not in text:
             bad.append(text)
-    if peaks.wal_without_queries > WAL_MAX:
+    if wal_of_transactions > WAL_MAX:
         bad.append("the WAL outgrew its limit")
     if ended := [n.id for n, at in zip(nodes, started, strict=True) if not n.alive() or start_time(n) != at]:
         return [*bad, "ended or restarted: " + ", ".join(ended)]
