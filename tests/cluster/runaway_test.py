@@ -263,9 +263,21 @@ def test_the_quorum_needs_a_snapshot_during_a_hold():
         index = leader.applied() + 1
         background.submit(errors, leader, [insert(-1), ENDLESS])
         wait_held([leader], index)
+        running(leader)
         other.kill()
         stale.start()
-        wait_for(lambda: cancel(leader)[0] == 200, "the cancel")
+        statuses = []
+
+        def canceled():
+            """The leader may step down before it has a quorum again, and commit its release in the next term."""
+            writes = [s for s in leader.json("GET", "/activity")["statements"] if "-w" in s["id"]]
+            if not writes:
+                assert 503 in statuses, f"the write ended although no cancel could have taken effect: {statuses}"
+                return True
+            statuses.append(leader.request("POST", "/activity/cancel", {"id": writes[0]["id"]})[0])
+            return statuses[-1] == 200
+
+        wait_for(canceled, "the cancel")
         wait_for(lambda: leader.execute(insert(-2)), "another write")
         assert leader.rows("SELECT v FROM t WHERE v < 0") == [[-1], [-2]]
         assert_equal_databases(c)
