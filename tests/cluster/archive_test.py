@@ -13,7 +13,7 @@ import sys
 import tempfile
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from harness import Cluster, assert_equal_databases, run_tests, wait_for  # noqa: E402
+from harness import Cluster, assert_equal_databases, basic, run_tests, wait_for  # noqa: E402
 from object_stores import S3, GoogleStorage  # noqa: E402
 
 # Nothing of the machine's own: no keys, and nobody is asked for any.
@@ -197,6 +197,7 @@ def test_google_cloud_storage():
             assert second.rows("SELECT v FROM t") == [[5]]
 
 
+@basic
 def test_directories():
     with tempfile.TemporaryDirectory() as folder, Cluster(2) as c:
         first, second = c.nodes

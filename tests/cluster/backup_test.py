@@ -15,7 +15,8 @@ import threading
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from harness import Cluster, assert_equal_databases, run_tests, wait_for  # noqa: E402
+import harness
+from harness import Cluster, Writers, assert_equal_databases, run_tests, wait_for  # noqa: E402
 
 MIB = 1 << 20
 MEMORY_EXTRA = 64 * MIB  # whatever the size of the database
@@ -188,6 +189,33 @@ def test_a_failing_backup_is_cut_off():
         node.start().wait_ready()
         status, _, body = fetch(node, "?fmt=sql")
         assert status == 500 and b"malformed" in body, (status, body)
+
+
+@harness.basic
+def test_a_cluster_loses_its_leader_under_writes_and_restores_a_backup():
+    def wait_for_writes():
+        goal = len(writers.acknowledged) + 30
+        wait_for(lambda: len(writers.acknowledged) >= goal, "acknowledged writes", 60)
+
+    with Cluster(3) as c:
+        lost = c.start().leader()
+        lost.execute("CREATE TABLE t(v)")
+        with Writers(c.live, 3) as writers:
+            wait_for_writes()
+            lost.kill()
+            wait_for_writes()
+        leader, [follower] = c.leader(), c.followers()
+        stored = leader.rows("SELECT v FROM t", "strong")
+        writers.check(stored)
+
+        status, _, backup = fetch(follower)
+        assert status == 200, backup
+        leader.execute("DROP TABLE t")
+        status, text = follower.request("POST", "/db/load", backup)
+        assert status == 200 and "error" not in text, (status, text)
+        lost.start().wait_ready()
+        assert_equal_databases(c)
+        assert lost.rows("SELECT v FROM t", "none") == stored
 
 
 def test_followers_forward_redirect_or_serve_their_own():

@@ -14,7 +14,7 @@ import time
 import urllib.request
 
 from event_source import EventSource, Refused
-from harness import Cluster, Writers, run_tests, wait_for
+from harness import Cluster, Writers, basic, run_tests, wait_for
 
 SEED, ROUNDS = int(os.environ.get("RQ_SEED", "1")), int(os.environ.get("RQ_ROUNDS", "2"))
 
@@ -140,6 +140,7 @@ def next_element(events):
     return json.loads(next(events).data)
 
 
+@basic
 def test_tables_and_forms():
     with Cluster(1, ["-watch"]) as cluster:
         node = cluster.start().nodes[0]

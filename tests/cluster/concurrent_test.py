@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 
 from connections import FRONT_ENDS, SESSIONS, Pipeline, Session, Socket, Tx, counts, started, threads
-from harness import BINARY, assert_equal_databases, run_tests, wait_for
+from harness import BINARY, assert_equal_databases, basic, run_tests, wait_for
 
 SHELL = os.environ.get("RQLITE", os.path.join(os.path.dirname(BINARY), "rqlite"))
 COUNTER = ("CREATE TABLE c(n)", "INSERT INTO c VALUES(0)")
@@ -70,6 +70,7 @@ def test_a_session_is_usable_after_a_conflict():
             assert session.run("PRAGMA foreign_keys") == [[1]]
 
 
+@basic
 def test_the_shell():
     with started(2, *COUNTER) as cluster:
         leader, node = cluster.nodes

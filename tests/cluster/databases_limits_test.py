@@ -29,7 +29,7 @@ from history_harness import archiving_cluster, request_rewind, sync
 from large_sessions_test import memory_mb
 from sync_test import failing, failures
 
-BUILD = Path(os.environ.get("RQ_TEST_EXTENSIONS", Path(__file__).parent / "../../build/dev")).resolve()
+BUILD = Path(os.environ.get("RQ_TEST_EXTENSIONS", Path(__file__).parent / "../../build/release")).resolve()
 FIRST, SECOND = (["-extensions-path", str(BUILD / f"ext{version}/sample.so")] for version in (1, 2))
 
 QUOTA = 200_000

@@ -13,6 +13,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import harness
 from databases_harness import NETWORK, PATIENCE, Load, Scoped, copies, create, drop, manage
 from event_source import EventSource
 from harness import run_tests, wait_for
@@ -233,6 +234,7 @@ def test_a_load_that_begins_before_its_database_exists():
         assert holder.rows("SELECT count(*) FROM loaded") == [[600]]
 
 
+@harness.basic
 def test_transactions_and_batons_continue_on_any_node():
     nodes = cluster()
     holder, relay = nodes.alone("state", "CREATE TABLE t(v)")

@@ -16,6 +16,7 @@ import sqlite3
 import time
 from pathlib import Path
 
+import harness
 from connections import threads
 from databases_harness import (
     PATIENCE,
@@ -389,6 +390,7 @@ def test_the_trash_keeps_copies_for_a_day():
         assert trash(node) == sorted([dropped, recent, *foreign])
 
 
+@harness.basic
 def test_a_load_replaces_one_database_and_keeps_the_catalog():
     with Cluster(1) as cluster:
         node = cluster.start().leader()

@@ -25,7 +25,9 @@ from databases_harness import create
 from databases_harness import rows as rows_of
 from harness import Cluster, assert_equal_databases, wait_for
 
-SHELL = os.path.abspath(os.environ.get("RQLITE", os.path.join(os.path.dirname(__file__), "../../build/dev/bin/rqlite")))
+SHELL = os.path.abspath(
+    os.environ.get("RQLITE", os.path.join(os.path.dirname(__file__), "../../build/release/bin/rqlite"))
+)
 ROUTES = [
     "/",
     "/db/execute",

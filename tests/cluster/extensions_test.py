@@ -13,7 +13,7 @@ import zipfile
 import harness
 from harness import Cluster, Writers, assert_equal_databases, wait_for
 
-BUILD = os.environ.get("RQ_TEST_EXTENSIONS", os.path.join(os.path.dirname(__file__), "../../build/dev"))
+BUILD = os.environ.get("RQ_TEST_EXTENSIONS", os.path.join(os.path.dirname(__file__), "../../build/release"))
 FIRST, SECOND = (os.path.abspath(os.path.join(BUILD, "ext%d/sample.so" % version)) for version in (1, 2))
 
 harness.dump = lambda node: ""  # Python's SQLite doesn't know the virtual tables: pages are compared alone

@@ -23,7 +23,7 @@ import traceback
 from ports import free_port
 
 BINARY = os.path.abspath(
-    os.environ.get("RQLITED", os.path.join(os.path.dirname(__file__), "../../build/dev/bin/rqlited"))
+    os.environ.get("RQLITED", os.path.join(os.path.dirname(__file__), "../../build/release/bin/rqlited"))
 )
 OLD_BINARY = os.environ.get("RQLITED_OLD")  # for the tests that are marked with mixed()
 LONG = bool(os.environ.get("RQ_LONG"))  # ./dev release-check: more rounds, and the tests that take minutes
@@ -435,16 +435,30 @@ def only_if(enabled, how):
     return mark
 
 
+def basic(test):
+    """Marks a test of the first tier, which RQ_BASIC=1 selects. It must be cheap, must pass on an overloaded machine,
+    and may use only rqlited, rqlite, Python's standard library, curl and openssl, without any privilege."""
+    test.basic = True
+    return test
+
+
 def mixed(*, since=1, until=None, commit=None):
     """Marks a test that needs OLD_BINARY: of each release in this range, or else of one commit between releases.
     tools/releases.py reads the arguments from the source."""
     return only_if(OLD_BINARY, "./dev releases")
 
 
+def cpu_seconds():
+    """Of this process and its children. A node counts only once it has exited."""
+    return sum(os.times()[:4])
+
+
 def run_tests(suite, names):
     """Runs the test_* functions among `names` (globals()), or those that the command line names in part; exits 1 when
     one failed, when none was run, or when a filter matches no test."""
     tests = {n: f for n, f in names.items() if n.startswith("test_") and callable(f)}
+    if os.environ.get("RQ_BASIC") == "1":
+        tests = {name: test for name, test in tests.items() if getattr(test, "basic", False)}
     wanted = sys.argv[1:] or [""]
     for word in wanted:
         if not any(word in name for name in tests):
@@ -456,11 +470,11 @@ def run_tests(suite, names):
         if getattr(test, "left_to", None):
             print("--   %-60s runs in %s" % (name, test.left_to))
             continue
-        begun = time.monotonic()
+        begun, cpu = time.monotonic(), cpu_seconds()
         try:
             test()
             passed += 1
-            print("ok   %-60s %6.2f s" % (name, time.monotonic() - begun), flush=True)
+            print("ok   %-60s %6.2f s %6.2f s CPU" % (name, time.monotonic() - begun, cpu_seconds() - cpu), flush=True)
         except Skip as reason:
             skipped += 1
             print("skip %-60s %s" % (name, reason), flush=True)

@@ -12,18 +12,18 @@ from ports import free_ports
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 SUITE = """
-from harness import run_tests
+from harness import basic, run_tests
 def test_passes(): pass
+basic(test_passes)
 def helper_that_fails(): assert 1 == 2
 def test_fails(): helper_that_fails()
 run_tests("sample", globals())
 """
 
 
-def run_suite(*filters):
-    return subprocess.run(
-        [sys.executable, "-c", SUITE, *filters], cwd=HERE, capture_output=True, text=True, check=False
-    )
+def run_suite(*filters, **variables):
+    command = [sys.executable, "-c", SUITE, *filters]
+    return subprocess.run(command, cwd=HERE, env=os.environ | variables, capture_output=True, text=True, check=False)
 
 
 def test_a_failure_prints_its_traceback():
@@ -36,6 +36,11 @@ def test_a_failure_prints_its_traceback():
 def test_a_filter_selects_tests():
     done = run_suite("passes")
     assert (done.returncode, done.stdout.splitlines()[-1]) == (0, "sample: 1 passed, 0 failed")
+
+
+def test_the_first_tier_runs_only_marked_tests():
+    done = run_suite(RQ_BASIC="1")
+    assert done.returncode == 0 and done.stdout.endswith(" s CPU\nsample: 1 passed, 0 failed\n"), done.stdout
 
 
 def test_a_filter_that_matches_nothing_fails():

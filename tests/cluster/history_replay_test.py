@@ -46,7 +46,7 @@ from history_model import (
 SEED = int(os.environ.get("RQ_SEED", 1))
 KILLS = int(os.environ.get("RQ_HISTORY_KILLS", 2))
 POINTS = int(os.environ.get("RQ_HISTORY_POINTS", 16))
-EXTENSIONS = os.environ.get("RQ_TEST_EXTENSIONS", os.path.join(os.path.dirname(__file__), "../../build/dev"))
+EXTENSIONS = os.environ.get("RQ_TEST_EXTENSIONS", os.path.join(os.path.dirname(__file__), "../../build/release"))
 ENDLESS = runaway_test.SERIES % "" + "INSERT INTO t(v) SELECT 'never stored' FROM g WHERE i < 10"
 READ_MARKER = "only a strong read says this"
 NETWORK_ERRORS = (OSError, http.client.HTTPException)

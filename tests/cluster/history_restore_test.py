@@ -9,6 +9,7 @@ import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import harness
 from harness import LONG, Node, assert_equal_databases, run_tests, wait_for
 from history_harness import (
     TABLE,
@@ -231,6 +232,7 @@ def test_no_undo_restores_although_the_present_is_not_restorable():
         archive.check_latest(model)
 
 
+@harness.basic
 def test_a_restore_in_place_rewinds_keys_but_not_settings_and_resets_subscribers():
     with archiving_cluster(1, ["-watch"]) as (cluster, archive, model):
         node = cluster.leader()

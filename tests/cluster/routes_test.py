@@ -98,7 +98,7 @@ def all_features(base):
     store = {"type": "file", "sub": {"dir": os.path.join(base, "backups"), "name": "db.gz"}}
     os.makedirs(store["sub"]["dir"])
     users = [{"username": "*", "perms": ["all"]}, {"username": "u", "password": "p", "perms": ["all"]}]
-    extensions = os.environ.get("RQ_TEST_EXTENSIONS", os.path.join(os.path.dirname(__file__), "../../build/dev"))
+    extensions = os.environ.get("RQ_TEST_EXTENSIONS", os.path.join(os.path.dirname(__file__), "../../build/release"))
     return [
         *("-auth", write("users.json", users)),
         *("-auto-backup", write("backup.json", {**store, "interval": "1s"})),

@@ -13,7 +13,7 @@ import os
 import random
 import threading
 
-from harness import BINARY, OLD_BINARY, Cluster, assert_equal_databases, mixed, run_tests, wait_for
+from harness import BINARY, OLD_BINARY, Cluster, assert_equal_databases, basic, mixed, run_tests, wait_for
 
 NETWORK = (OSError, http.client.HTTPException)
 
@@ -75,6 +75,7 @@ def failure(client, node, sql):
     raise AssertionError(sql + " succeeded")
 
 
+@basic
 def test_the_route():
     with Cluster(2) as cluster:
         node = cluster.start().followers()[0]

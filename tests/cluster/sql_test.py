@@ -11,7 +11,7 @@ import sqlite3
 import harness
 from harness import Cluster, assert_equal_databases, wait_for
 
-BUILD = os.environ.get("RQ_TEST_EXTENSIONS", os.path.join(os.path.dirname(__file__), "../../build/dev"))
+BUILD = os.environ.get("RQ_TEST_EXTENSIONS", os.path.join(os.path.dirname(__file__), "../../build/release"))
 SAMPLE = os.path.abspath(os.path.join(BUILD, "ext1/sample.so"))
 NEAREST = "SELECT group_concat(id) FROM vector_top_k('docs_v', '[1,2,3,4]', 5)"
 

@@ -9,7 +9,7 @@ import signal
 import sqlite3
 import struct
 
-from harness import Cluster, run_tests, wait_for
+from harness import Cluster, basic, run_tests, wait_for
 from secure_nodes import ADMIN, Authority, folder, make, user, write_users
 from web_socket import BINARY, CONTINUATION, HANDSHAKE, TEXT, Closed, Hrana, Refused, frame
 
@@ -120,6 +120,7 @@ def test_handshake():
     assert node.request("POST", "/", "", headers=HANDSHAKE)[0] == 302
 
 
+@basic
 def test_responses_equal_those_over_http():
     first = {"type": "ok", "step": 0}
     requests = [

@@ -24,8 +24,8 @@ import urllib.error
 import urllib.request
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-RQLITED = os.environ.get("RQLITED", os.path.join(TOP, "build/dev/bin/rqlited"))
-RQLITE = os.environ.get("RQLITE", os.path.join(TOP, "build/dev/bin/rqlite"))
+RQLITED = os.environ.get("RQLITED", os.path.join(TOP, "build/release/bin/rqlited"))
+RQLITE = os.environ.get("RQLITE", os.path.join(TOP, "build/release/bin/rqlite"))
 ENTRY = os.path.join(TOP, "packaging/docker/docker-entrypoint.sh")
 sys.path.insert(0, os.path.join(TOP, "tests/cluster"))
 from ports import free_ports  # noqa: E402

@@ -9,7 +9,7 @@ from ctypes import POINTER, byref, c_char_p, c_double, c_int, c_int64, c_void_p
 from program import ATOMIC, CONTINUE, ROLLBACK, SKIP, Outcome, Result, Statement
 
 LIBRARY = os.environ.get("RQ_PLAIN_SQLITE") or os.path.join(
-    os.path.dirname(os.path.abspath(__file__)), "../../build/dev/tests/oracle/plain_sqlite.so"
+    os.path.dirname(os.path.abspath(__file__)), "../../build/release/tests/oracle/plain_sqlite.so"
 )
 ROW, DONE = 100, 101
 OPEN_READONLY, OPEN_READWRITE_CREATE = 1, 6

@@ -7,7 +7,9 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../cluster"))
 import harness
 
-SHELL = os.path.abspath(os.environ.get("RQLITE", os.path.join(os.path.dirname(__file__), "../../build/dev/bin/rqlite")))
+SHELL = os.path.abspath(
+    os.environ.get("RQLITE", os.path.join(os.path.dirname(__file__), "../../build/release/bin/rqlite"))
+)
 
 
 def command(node: harness.Node, *arguments: str) -> list[str]:

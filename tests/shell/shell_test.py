@@ -20,7 +20,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../
 from ports import free_port  # noqa: E402
 
 BINARY = os.path.abspath(
-    os.environ.get("RQLITE", os.path.join(os.path.dirname(__file__), "../../build/dev/bin/rqlite"))
+    os.environ.get("RQLITE", os.path.join(os.path.dirname(__file__), "../../build/release/bin/rqlite"))
 )
 ONE = {"results": [{"columns": ["1"], "types": ["integer"], "values": [[1]]}]}
 TABLE_OF_ONE = "+---+\n| 1 |\n+---+\n| 1 |\n+---+\n"

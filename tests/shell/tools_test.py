@@ -17,7 +17,7 @@ from secure_nodes import Authority, folder, make, user, write_users  # noqa: E40
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 PROGRAMS = {
-    name: os.environ.get(name.upper(), os.path.join(TOP, "build/dev/bin", name))
+    name: os.environ.get(name.upper(), os.path.join(TOP, "build/release/bin", name))
     for name in ("rqlited", "rqlite", "rqbench")
 }
 
