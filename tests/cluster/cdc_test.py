@@ -13,12 +13,11 @@ import subprocess
 import sys
 import tempfile
 import threading
-import time
 
-from harness import Cluster, Node, free_port, run_tests, wait_for
+from harness import COMMIT_SEED, Cluster, Node, free_port, run_tests, wait_for
 from rebuilt import Rebuilt
 
-SEED, ROUNDS = int(time.time()), 4
+SEED, ROUNDS = COMMIT_SEED, 4
 
 SCHEMA = [
     "CREATE TABLE t(id INTEGER PRIMARY KEY, k INT UNIQUE, v, twice AS (k * 2), thrice AS (k * 3) STORED)",

@@ -18,7 +18,7 @@ import time
 import traceback
 
 from formation_test import all_in_one_cluster
-from harness import BINARY, Cluster, assert_equal_databases, wait_for
+from harness import BINARY, COMMIT_SEED, Cluster, assert_equal_databases, wait_for
 
 CALLS = ["pwrite64", "pwritev", "fdatasync", "fsync", "ftruncate", "fallocate", "rename", "unlink", "link", "mkdir"]
 KILLS_MAX = 1000  # of one call; no action makes so many in one thread: then something loops
@@ -346,7 +346,9 @@ def main():
         return
     failed = 0
     names = a.names or list(ACTIONS)
+    print("RQ_COMMIT_SEED=%d" % COMMIT_SEED)
     for name in names:
+        random.seed("%d/%s" % (COMMIT_SEED, name))
         begun = time.monotonic()
         try:
             kills = ACTIONS[name](a.stride)

@@ -15,7 +15,7 @@ import tempfile
 import time
 import types
 
-from harness import BINARY, Cluster, free_port, run_tests, wait_for
+from harness import BINARY, COMMIT_SEED, Cluster, free_port, run_tests, wait_for
 from key_stores import Consul, Etcd
 from name_server import Names
 from secure_nodes import Authority
@@ -257,7 +257,7 @@ def test_etcd_whose_users_are_the_common_names_of_certificates():
 
 
 def test_one_cluster_whoever_dies_meanwhile():
-    seed = int(os.environ.get("RQ_SEED", time.time_ns() % 1000000))
+    seed = int(os.environ.get("RQ_SEED", COMMIT_SEED))
     print("RQ_SEED=%d" % seed)
     chance = random.Random(seed)
     with Consul() as consul, Cluster(4) as cluster:

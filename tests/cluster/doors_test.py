@@ -23,7 +23,7 @@ import time
 
 from databases_harness import create
 from databases_harness import rows as rows_of
-from harness import Cluster, assert_equal_databases, wait_for
+from harness import COMMIT_SEED, Cluster, assert_equal_databases, wait_for
 
 SHELL = os.path.abspath(
     os.environ.get("RQLITE", os.path.join(os.path.dirname(__file__), "../../build/release/bin/rqlite"))
@@ -601,7 +601,7 @@ def run(seed, seconds, wanted):
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
+    parser.add_argument("--seed", type=int, default=COMMIT_SEED)
     parser.add_argument("--seconds", type=float, default=25)
     parser.add_argument("doors", nargs="*", metavar="door")
     options = parser.parse_args()

@@ -27,6 +27,7 @@ BINARY = os.path.abspath(
 )
 OLD_BINARY = os.environ.get("RQLITED_OLD")  # for the tests that are marked with mixed()
 LONG = bool(os.environ.get("RQ_LONG"))  # ./dev release-check: more rounds, and the tests that take minutes
+COMMIT_SEED = int(os.environ.get("RQ_COMMIT_SEED") or 1)  # differs between commits, but not between runs
 
 
 def raft_timeouts(seconds):
@@ -426,7 +427,7 @@ def require_mount_namespaces():
 
 
 def only_if(enabled, how):
-    """Marks a test that is not part of ./dev test. `how` is the command that runs it."""
+    """Marks a test that is not part of ./dev test all. `how` is the command that runs it."""
 
     def mark(test):
         test.left_to = None if enabled else how

@@ -10,12 +10,11 @@ import sqlite3
 import sys
 import tempfile
 import threading
-import time
 import uuid
 
-from harness import Cluster, Node, assert_equal_databases, run_tests, wait_for
+from harness import COMMIT_SEED, Cluster, Node, assert_equal_databases, run_tests, wait_for
 
-SEED, ROUNDS = int(time.time()), 6
+SEED, ROUNDS = COMMIT_SEED, 6
 
 
 def send(node, key, *statements, path="/db/execute?raft_index", timeout=30):

@@ -7,17 +7,17 @@ import os
 import random
 import sys
 import threading
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "torture"))
 import network  # noqa: E402
-from harness import Cluster, run_tests, wait_for  # noqa: E402
+from harness import COMMIT_SEED, Cluster, run_tests, wait_for  # noqa: E402
 
-SEED, ROUNDS = int(time.time()), 6
+SEED, ROUNDS = COMMIT_SEED, 6
 
 
 def test_queued_writes_are_done_once():
     """The leader dies, or stands still until others lead, while batches are under way to it."""
+    print("seed %d" % SEED)
     rng = random.Random(SEED)
     with Cluster(3) as c:
         c.start()

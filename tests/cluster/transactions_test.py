@@ -16,11 +16,11 @@ import sys
 import threading
 import time
 
-from harness import Cluster, assert_equal_databases, run_tests, wait_for
+from harness import COMMIT_SEED, Cluster, assert_equal_databases, run_tests, wait_for
 from secure_nodes import ADMIN, basic, folder, make, user, write_users
 
 arguments = argparse.ArgumentParser()
-arguments.add_argument("--seed", type=int, default=int(time.time()))
+arguments.add_argument("--seed", type=int, default=COMMIT_SEED)
 arguments.add_argument("--seconds", type=float, default=12)
 
 

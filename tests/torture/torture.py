@@ -542,7 +542,7 @@ def main():
         "--databases", default="some", choices=("some", "all", "none"), help="which rounds use named databases"
     )
     parser.add_argument(
-        "--short", action="store_true", help="one round of a fixed seed and one of a fresh one, 8 s each"
+        "--short", action="store_true", help="one round of a fixed seed and one of RQ_COMMIT_SEED, 8 s each"
     )
     parser.add_argument("--keep", action="store_true", help="keep the directories of a round with violations")
     parser.add_argument("--history", action="store_true", help="archive in every round, not in half of them")
@@ -550,7 +550,7 @@ def main():
     options = parser.parse_args()
     network.enter_namespace()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that no node outlives us
-    seed = options.seed or "%08x" % random.SystemRandom().getrandbits(32)
+    seed = options.seed or "%08x" % (harness.COMMIT_SEED if options.short else random.getrandbits(32))
     seeds = iter(lambda n=iter(range(1 << 30)): seed if (i := next(n)) == 0 else "%s.%d" % (seed, i), None)
     if options.short:
         options.seconds, options.rounds, seeds = 8, 2, iter(["2", seed])  # seed 2 draws named databases
