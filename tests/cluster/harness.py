@@ -26,6 +26,7 @@ BINARY = os.path.abspath(
     os.environ.get("RQLITED", os.path.join(os.path.dirname(__file__), "../../build/release/bin/rqlited"))
 )
 OLD_BINARY = os.environ.get("RQLITED_OLD")  # for the tests that are marked with mixed()
+OLD_FEATURE_VERSION = int(os.environ.get("RQ_OLD_FEATURE_VERSION", "0"))  # 0: OLD_BINARY is not a release
 LONG = bool(os.environ.get("RQ_LONG"))  # ./dev release-check: more rounds, and the tests that take minutes
 COMMIT_SEED = int(os.environ.get("RQ_COMMIT_SEED") or 1)  # differs between commits, but not between runs
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from databases_harness import PATIENCE, Scoped, create, eventually, rows
 from disk_test import Mounts
 from doctor_test import doctor
-from harness import OLD_BINARY, Cluster, Node, mixed, run_tests, wait_for
+from harness import OLD_BINARY, OLD_FEATURE_VERSION, Cluster, Node, mixed, run_tests, wait_for
 from history_harness import (
     TABLE,
     Archive,
@@ -166,6 +166,14 @@ def test_a_restore_that_needs_a_timeline_is_reported():
         assert f"a restore must name this cluster's timeline, {history['timeline']}" in doctor(node)[1]
 
 
+def wait_for_feature_version(node, least):
+    def reached():
+        version = node.json("GET", "/db/proof")["apply_rules"]
+        return version >= least and version
+
+    return wait_for(reached, f"feature version {least}", PATIENCE)
+
+
 @mixed(since=3)
 def test_the_archive_of_a_release_restores_and_verifies():
     with archiving_cluster(2, start=False) as (cluster, archive, model):
@@ -185,14 +193,17 @@ def test_the_archive_of_a_release_restores_and_verifies():
             assert rows(node, "shop", "SELECT v FROM t") == [["old"]]
         verified_after(cluster.leader(), 0)
         shop = Scoped(cluster.leader(), "shop")
-        wait_for(lambda: shop.json("GET", "/db/proof")["apply_rules"] > 8, "the current feature version", PATIENCE)
+        with Cluster(1) as fresh:
+            newest = wait_for_feature_version(fresh.start().leader(), 13)
+        wait_for_feature_version(shop, newest)
         sync(shop)  # or the first base of the new timeline may contain the write, and nothing is replayed
         eventually(lambda: shop.execute(insert("new")), "a write")
         sync(shop)
         sync(cluster.leader())
-        # The release still reads what was added, and says why it cannot replay it.
-        done = archive.changed(binary=OLD_BINARY).run("verify", "-database", "shop", code=1)
-        assert ": ok\n" in done.stdout and "upgrade rqlited" in done.stdout, done.stdout
+        # The release still reads what was added. If it lacks the feature version, it says why it cannot replay it.
+        outdated = newest > OLD_FEATURE_VERSION
+        done = archive.changed(binary=OLD_BINARY).run("verify", "-database", "shop", code=int(outdated))
+        assert ": ok\n" in done.stdout and ("upgrade rqlited" in done.stdout) == outdated, done.stdout
         assert '"name":"shop"' in archive.changed(binary=OLD_BINARY).run("list", "-json").stdout
 
 

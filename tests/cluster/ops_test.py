@@ -36,7 +36,9 @@ def test_version_and_help():
     code, out, err = run("-version")
     assert (code, out) == (0, ""), (code, out)
     assert re.fullmatch(
-        r"rqlited 10 linux \w+ gcc-[\d.]+ sqlite3\.\d+\.\d+ \(commit ([0-9a-f]{40}|unknown), compiler g\+\+\)\n", err
+        r"rqlited 10 linux \w+ (?:gcc|clang)-[\d.]+ sqlite3\.\d+\.\d+ "
+        r"\(commit ([0-9a-f]{40}|unknown), compiler g\+\+\)\n",
+        err,
     ), err
     for flag in ("-h", "-help", "--help"):
         code, out, err = run(flag)
@@ -57,10 +59,11 @@ def test_start_and_stop_log():
         for component, text in (
             (
                 "rqlited",
-                "rqlited starting, version 10, SQLite 3\\.[\\d.]+, commit \\w+, compiler \\(toolchain\\) gcc-[\\d.]+, "
+                "rqlited starting, version 10, SQLite 3\\.[\\d.]+, commit \\w+, "
+                "compiler \\(toolchain\\) (?:gcc|clang)-[\\d.]+, "
                 "compiler \\(command\\) g\\+\\+\n",
             ),
-            ("rqlited", "gcc-[\\d.]+, target architecture is \\w+, operating system target is linux\n"),
+            ("rqlited", "(?:gcc|clang)-[\\d.]+, target architecture is \\w+, operating system target is linux\n"),
             ("rqlited", "launch command: "),
             ("rqlited", "no preexisting node state detected in %s, node may be bootstrapping\n" % re.escape(n.dir)),
             ("mux", "mux serving on %s, advertising %s\n" % (n.raft_addr, n.raft_addr)),
