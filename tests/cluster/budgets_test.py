@@ -13,7 +13,7 @@ from pathlib import Path
 
 import databases_harness as databases
 from databases_harness import PATIENCE, TABLE
-from harness import LONG, Cluster, assert_equal_databases, raft_timeouts, run_tests, wait_for
+from harness import LONG, Cluster, assert_equal_databases, raft_timeouts, require_tracing, run_tests, wait_for
 from health_harness import fill_disk, free_disk, idle_connections, on_small_disks, wait_finding, wait_healthy
 
 FULL = "database or disk is full"
@@ -261,6 +261,7 @@ def test_records_still_use_up_a_quota_in_a_log_of_feature_version_10():
 
 
 def test_a_leader_with_a_slow_disk_hands_over_and_is_reported():
+    require_tracing()
     with Cluster(3, raft_timeouts(5)) as cluster:
         slow = cluster.start().leader()
         slow.execute(TABLE)

@@ -12,7 +12,7 @@ import urllib.request
 import zipfile
 from pathlib import Path
 
-from harness import BINARY, OLD_BINARY, Cluster, Skip, mixed, run_tests, wait_for
+from harness import BINARY, OLD_BINARY, Cluster, mixed, require_tracing, run_tests, wait_for
 from sync_test import failing, provoke, wait_begun_anew
 
 SECRET = "hunter2secret"
@@ -112,8 +112,7 @@ def test_values_are_not_disclosed():
 
 
 def test_a_node_keeps_its_settings_when_it_restarts_itself():
-    if subprocess.run(["sh", "-c", "strace -o /dev/null true"], capture_output=True).returncode != 0:
-        raise Skip("strace is missing or not permitted")
+    require_tracing()
     with Cluster(1) as cluster:
         node = cluster.nodes[0]
         path = write_file(node)

@@ -18,7 +18,7 @@ import time
 import traceback
 
 from formation_test import all_in_one_cluster
-from harness import BINARY, COMMIT_SEED, Cluster, assert_equal_databases, wait_for
+from harness import BINARY, COMMIT_SEED, Cluster, Skip, assert_equal_databases, require_tracing, wait_for
 
 CALLS = ["pwrite64", "pwritev", "fdatasync", "fsync", "ftruncate", "fallocate", "rename", "unlink", "link", "mkdir"]
 KILLS_MAX = 1000  # of one call; no action makes so many in one thread: then something loops
@@ -338,11 +338,10 @@ def main():
     parser.add_argument("--stride", type=int, default=1)
     parser.add_argument("names", nargs="*")
     a = parser.parse_args()
-    if (
-        shutil.which("strace") is None
-        or subprocess.run(killer(("mkdir", 1000)) + ["true"], capture_output=True).returncode != 0
-    ):
-        print("strace can't trace here\ncrash: 0 passed, 0 failed, %d skipped" % len(ACTIONS))
+    try:
+        require_tracing()
+    except Skip as reason:
+        print("crash: skipped, %s" % reason)
         return
     failed = 0
     names = a.names or list(ACTIONS)

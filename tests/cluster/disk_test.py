@@ -11,7 +11,7 @@ import shutil
 import subprocess
 import tempfile
 
-from harness import Cluster, Skip, run_tests, wait_for
+from harness import Cluster, require, run_tests, wait_for
 
 
 def run(*command):
@@ -31,9 +31,7 @@ class Mounts:
     def mount(self, what, name, *options):
         path = os.path.join(self.base, name)
         os.makedirs(path, exist_ok=True)
-        done = run("mount", *options, what, path)
-        if done.returncode != 0:
-            raise Skip("mount: " + done.stderr.strip())
+        require("mount", "mount", *options, what, path)
         self.mounted.append(path)
         return path
 
@@ -125,8 +123,7 @@ def test_no_folder_for_temporary_files_but_the_nodes_own():
     """/tmp and the like are read-only, as in a container with a read-only root."""
     with Mounts() as m:
         base = m.mount("tmpfs", "data", "-t", "tmpfs", "-o", "size=200m")
-        if run(*NO_TEMP, "true").returncode != 0:
-            raise Skip("no mount namespaces")
+        require("mount in a new namespace", *NO_TEMP, "true")
         assert run(*NO_TEMP, "sh", "-c", "touch /tmp/x || touch /var/tmp/x || touch x").returncode != 0
         with Cluster(1, base=base + "/c") as c:
             n = with_rows(c, m, "no-temp")
@@ -173,9 +170,7 @@ class FailingDisk:
         self.image = self.backing + "/image"
         with open(self.image, "wb") as f:
             f.truncate(400 << 20)
-        made = run("mkfs.ext4", "-q", "-E", "lazy_itable_init=0,nodiscard", self.image)
-        if made.returncode != 0:
-            raise Skip("mkfs.ext4: " + made.stderr.strip())
+        require("create a file system", "mkfs.ext4", "-q", "-E", "lazy_itable_init=0,nodiscard", self.image)
         self.path = mounts.mount(self.image, "disk", "-o", "loop,errors=remount-ro")
 
     def heal(self):

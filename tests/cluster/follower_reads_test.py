@@ -8,7 +8,7 @@ import os
 import threading
 from pathlib import Path
 
-from harness import LONG, Cluster, raft_timeouts, run_tests, wait_for
+from harness import LONG, Cluster, raft_timeouts, require_tracing, run_tests, wait_for
 from secure_nodes import basic
 
 PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT, WAIT_ALL = 17, 0x4206, 0x4207, 0x40000000
@@ -73,6 +73,7 @@ def test_reads_never_miss_an_acknowledged_write_or_go_back_on_another_node():
 
 
 def test_a_follower_that_is_behind_or_ahead_returns_the_state_of_the_leader():
+    require_tracing()
     with Cluster(3, raft_timeouts(5)) as cluster:
         leader, follower = with_counter(cluster)
         with apply_thread_stopped(follower):

@@ -5,6 +5,7 @@ condition with a deadline. Every test has ports and directories of its own.
 """
 import contextlib
 import fcntl
+import functools
 import http.client
 import json
 import os
@@ -213,6 +214,8 @@ class Cluster:
                 with contextlib.suppress(OSError):
                     node.process.send_signal(signal.SIGCONT)
                 node.kill()
+        if kind is Skip:
+            kind = None
         if kind is None or not os.environ.get("RQ_KEEP"):
             if kind is not None:
                 print(
@@ -419,12 +422,34 @@ class Writers:
 
 
 class Skip(Exception):
-    """This machine cannot run the test. The text says why. Unless tools/suite.py expects it, the suite fails."""
+    """This machine cannot run the test. The text says why. tools/suite.py decides whether the suite fails."""
+
+
+def require(what, *command):
+    """Skips the test unless the command succeeds."""
+    try:
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+    except OSError as error:
+        raise Skip("cannot %s: %s" % (what, error)) from None
+    if done.returncode != 0:
+        raise Skip("cannot %s: %s" % (what, " ".join(done.stderr.split())))
 
 
 def require_mount_namespaces():
-    if subprocess.run(["unshare", "-m", "true"], capture_output=True, check=False).returncode != 0:
-        raise Skip("no right to make namespaces")
+    require("mount in a new namespace", "unshare", "-m", "mount", "-t", "tmpfs", "none", tempfile.gettempdir())
+
+
+@functools.cache
+def require_tracing():
+    """For attaching to a running process, which Yama can forbid although it allows tracing a child."""
+    require("trace", "strace", "-o", os.devnull, "true")
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as target:
+        command = ["strace", "-o", os.devnull, "-p", str(target.pid)]
+        with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as tracer:
+            line = tracer.stderr.readline()
+            target.kill()
+    if "attached" not in line:
+        raise Skip("cannot trace a running process: " + line.strip())
 
 
 def only_if(enabled, how):

@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """A network that is gone for a while and comes back, with packets that vanish without an error.
 
-Needs network namespaces of its own (the rights of `unshare -n`); passes without a word of proof where the machine gives
-none.
+Needs network namespaces of its own (the rights of `unshare -n`), and is skipped without them.
 
 usage: outage_test.py [name...]
 """

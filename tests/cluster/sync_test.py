@@ -14,7 +14,7 @@ import subprocess
 import threading
 import time
 
-from harness import Cluster, Writers, assert_equal_databases, run_tests, wait_for
+from harness import Cluster, Skip, Writers, assert_equal_databases, require_tracing, run_tests, wait_for
 
 SYNCS = "fsync,fdatasync"
 YOUNG = 5  # s: so old is a process before it gives way to the next
@@ -31,6 +31,7 @@ def tracer(calls, error, paths=()):
 @contextlib.contextmanager
 def failing(nodes, error="error=EIO", calls=SYNCS, paths=()):
     """While it lasts these calls of the running nodes fail."""
+    require_tracing()
     tracers = []
     try:
         for n in nodes:
@@ -348,9 +349,10 @@ def test_a_start_ends_within_a_second_of_the_signal():
 
 
 def main():
-    probe = subprocess.run(tracer(SYNCS, "error=EIO") + ["true"], capture_output=True, text=True)
-    if probe.returncode != 0:
-        print("sync: skipped, nothing can be traced here: " + probe.stderr.strip())
+    try:
+        require_tracing()
+    except Skip as reason:
+        print("sync: skipped, %s" % reason)
         return
     run_tests("sync", globals())
 

@@ -15,7 +15,7 @@ import sys
 import time
 
 from crash_test import killer
-from harness import Cluster, assert_equal_databases, run_tests, wait_for
+from harness import Cluster, assert_equal_databases, require_tracing, run_tests, wait_for
 from old_cluster import LAYOUTS, Logs
 
 ROUNDS, SEED = 2, 1
@@ -59,6 +59,7 @@ def upgrades(node):
 @contextlib.contextmanager
 def killed_somewhere(rng, node):
     """kill -9 at a random call that changes a file."""
+    require_tracing()
     when = (rng.choice(CALLS), rng.randint(1, 12))
     tracer = subprocess.Popen(killer(when) + ["-p", str(node.process.pid)], stderr=subprocess.PIPE, text=True)
     try:

@@ -342,4 +342,3 @@ if __name__ == "__main__":
         sys.exit(main())
     except Skip as reason:
         print("skipped:", reason)
-        sys.exit(77)
