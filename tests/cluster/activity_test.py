@@ -281,7 +281,7 @@ def test_permissions():
         assert code == 2 and "requires the status and execute permissions" in said, said
         assert [cancel(node, one["id"], as_user(name))[0] for name in ("app", "monitor", "dba")] == [401, 401, 200]
         assert "interrupted" in response.result()[1]
-        assert f"canceled on request, id={one['id']} node=n1 user=dba" in node.log()
+        node.wait_log(f"canceled on request, id={one['id']} node=n1 user=dba")
 
 
 @mixed(since=2, until=2)

@@ -284,7 +284,7 @@ def test_settings_come_back_with_the_data():
         for node in new.nodes:
             assert {name: node.rows("PRAGMA " + name, level="none")[0][0] for name in settings} == settings
         assert "FOREIGN KEY" in new.leader().request("POST", "/db/execute", ["INSERT INTO child VALUES(9)"])[1]
-        assert "does not support: user_version=9" in new.leader().log()
+        new.leader().wait_log("does not support: user_version=9")
 
 
 def with_environment(base, store, **variables):

@@ -93,7 +93,7 @@ def test_unchanged_data_is_not_uploaded_again():
         assert status["upload_interval"] == "100ms" and status["error"] == "", status
         assert status["last_index"] == labels["x-rqlite-auto-backup-id"], (status, labels)
         assert min(status["last_success_time"], status["last_upload_time"]) > "2020", status
-        assert "completed auto upload of " in node.log(), node.log()
+        node.wait_log("completed auto upload of ")
         before = [request for request in s3.requests if request.startswith("PUT")]
         node.stop()
         node.start().wait_ready()
@@ -248,7 +248,7 @@ def test_failures_say_why_and_pass():
         s3.key_id, s3.buckets = S3.key_id, set()
         error_has("NoSuchBucket: ")
         assert uploads(node)["num_uploads_fail"] >= 4 and uploads(node)["last_success_time"] == 0
-        assert "failed to upload to " + s3.url + "/backups/db.gz: RequestTimeTooSkewed" in node.log()
+        node.wait_log("failed to upload to " + s3.url + "/backups/db.gz: RequestTimeTooSkewed")
         s3.buckets = {"backups"}
         wait_uploads(node, 1)
         assert node.status("auto_backups")["error"] == ""

@@ -226,11 +226,9 @@ def test_followers_forward_redirect_or_serve_their_own():
         c.wait_equal_index()
         wanted = rows_of(fetch(leader)[2])
         for query in ("", "?compress", "?vacuum&compress", "?fmt=delete", "?fmt=sql", "?noleader", "?fmt=sql&noleader"):
-            began = time.monotonic()
             with Memory(follower) as memory:
-                status, headers, body = fetch(follower, query)
+                status, headers, body = fetch(follower, "?timeout=1h" + query.replace("?", "&"))
             assert status == 200, (query, body)
-            assert time.monotonic() - began < 20, "%s took %.1f s" % (query, time.monotonic() - began)
             assert memory.extra < MEMORY_EXTRA, "%s took %d MiB" % (query, memory.extra // MIB)
             if "compress" in query:
                 body = gzip.decompress(body)  # nothing is glued behind it

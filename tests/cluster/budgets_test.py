@@ -272,7 +272,7 @@ def test_a_leader_with_a_slow_disk_hands_over_and_is_reported():
                 with databases.Load(lambda: [other], "main"):
                     wait_finding(other, "disk_slow", node=slow.id)
                     wait_for(lambda: cluster.leader() is not slow, "another leader", PATIENCE)
-                assert "the other disks sync much faster" in slow.log()
+                slow.wait_log("the other disks sync much faster")
             finally:
                 tracer.terminate()
         other.execute("DELETE FROM t")

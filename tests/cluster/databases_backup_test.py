@@ -142,7 +142,7 @@ def test_auto_restore_brings_back_every_database_with_its_options():
             assert (entries["again"]["pinned"], entries["again"]["replicas"]) == (False, 2), entries
             assert Scoped(first, "shop").rows("PRAGMA foreign_keys") == [[1]]
             for report in ("unused is restored empty", "again is restored without being pinned", "1 of its 3 replicas"):
-                assert report in first.log(), report
+                first.wait_log(report)
             # Later copies get the present data.
             Scoped(first, "shop").execute(row("later"))
             wanted["shop"].append(row("later"))
@@ -308,7 +308,7 @@ def test_history_restores_the_databases_of_a_point():
             wipe(cluster)
             node.start(extra=["-history-restore", str(point), *own])
             assert assert_restored([node], wanted)["shop"]["max_bytes"] == 1 << 20
-        assert "the others are restored to its time" in node.log()
+        node.wait_log("the others are restored to its time")
 
 
 def test_history_follows_a_database_that_moves_and_survives_the_loss_of_all_nodes():

@@ -163,7 +163,7 @@ def test_all_copies_enforce_the_quota():
         wait_settled(c, lambda entries: len(entries["shop"]["voters"]) == 3)
         wait_for(lambda: error_of(shop, LARGE, "INSERT INTO t VALUES(1)") == FULL, "a full database", PATIENCE)
         assert_equal_copies(c, "shop")
-        assert "database=shop fetching a snapshot" in n3.log()
+        n3.wait_log("database=shop fetching a snapshot")
         for node in c.nodes:
             assert rows(node, "shop", "SELECT max(length(v)) FROM t", "none") == [[10]], node.id
 
@@ -332,6 +332,7 @@ def test_only_the_entry_that_crashes_the_node_is_blamed():
         finish.touch()
         wait_for(lambda: rows(node, "slow", "SELECT v FROM t") == [[1]], "the innocent entry", PATIENCE)
         wait_for(lambda: "database=guilty crashed 3 times" in node.log(), "the blame", PATIENCE)
+        node.wait_log("crashed 3 times")
         assert node.log().count("crashed 3 times") == 1
 
 

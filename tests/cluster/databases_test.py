@@ -277,7 +277,7 @@ def test_users_with_tls():
             assert [one["name"] for one in json.loads(send(name, "GET", "/databases")[1])["databases"]] == visible
         assert send("reader", "GET", "/databases")[0] == send("shop", "GET", "/databases/tenant-1")[0] == 401
         for warning in ("each permission must name a database", "in lower case", "concerns the whole cluster"):
-            assert warning in first.log(), warning
+            first.wait_log(warning)
 
         write_users(path, [*users, {"username": "*", "perms": ["query"]}])
         refused = make(base, nodes, "n3", flags).start()

@@ -208,7 +208,7 @@ def test_a_corrupt_file_is_never_the_baseline():
         lead(c, n3)
         restart(n1, NEXT)
         wait_closed(c)
-        assert "missing from index by_v" in n3.log()
+        n3.wait_log("missing from index by_v")
         assert kept(n3) and "transferring leadership" in n3.log()
         for node in c.nodes:
             assert node.rows("PRAGMA integrity_check", "none") == [["ok"]]

@@ -73,7 +73,7 @@ def test_three_nodes_write_and_read_with_an_extension():
         for _ in range(70):  # a young cluster would tell it all entries
             n1.execute("UPDATE t SET v = v")
         n2.start(join=[n1.raft_addr]).wait_ready()
-        assert "receiving a snapshot" in n2.log()
+        n2.wait_log("receiving a snapshot")
         assert_equal_databases(c)
         assert value(n2, "SELECT sum(w) FROM t") == 106
         image = backup(n1)

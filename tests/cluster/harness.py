@@ -92,6 +92,7 @@ class Node:
         return self.process is not None and self.process.poll() is None
 
     def stop(self, sig=signal.SIGTERM, seconds=20):
+        """Returns the exit code. 0 also proves that the shutdown ended within the server's own limit of 5 s."""
         if not self.alive():
             return None
         self.process.send_signal(sig)
@@ -116,6 +117,10 @@ class Node:
     def log(self):
         with open(self.log_path, "rb") as f:
             return f.read().decode("utf-8", "replace")
+
+    def wait_log(self, text):
+        """A line can be written after its event is visible to clients."""
+        wait_for(lambda: text in self.log(), "%r in the log of %s" % (text, self.id))
 
     def holds_read_lock(self, name: str, start: int = 0, length: int = 0) -> bool:
         """On these bytes of a file in its directory. /proc/locks can omit entries while other locks change."""

@@ -226,7 +226,7 @@ def test_the_leader_authorizes_changes_of_the_catalog_and_different_users_are_re
             assert second.request(method, f"/databases/{name}", headers=former)[0] == 401
         assert list(databases.catalog(first)) == ["shop"]
         assert first.request("GET", "/status", headers=former)[0] == 401
-        assert "refused an unknown user at /status" in first.log()
+        first.wait_log("refused an unknown user at /status")
         Path(files[1]).write_text(json.dumps([admin], indent=2))
         wait_healthy(nodes)
         Path(files[1]).write_text("[,]")

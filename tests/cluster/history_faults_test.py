@@ -112,7 +112,7 @@ def test_an_outage_beyond_the_backlog_begins_a_new_timeline():
         timelines = {timeline["id"]: timeline for timeline in archive.timelines()}
         assert timelines.keys() == {old, new} and timelines[new]["predecessor"] == old, timelines
         assert not any(covers(timeline, lost) for timeline in timelines.values()), timelines
-        assert "the states in between are not restorable" in node.log()
+        node.wait_log("the states in between are not restorable")
         # If packing ran into the outage too, its error stays until its next attempt.
         wait_for(lambda: node.status("history")["error"] == "", "the error to clear", 90, 0.1)
         assert "nearest" in archive.restore_error(lost)

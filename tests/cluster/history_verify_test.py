@@ -61,7 +61,7 @@ def test_a_corrupt_file_is_found_and_healed_and_a_restart_keeps_the_result():
         assert archive.restore_error("latest")
         node.start(extra=["-history-verify-int", "1s"]).wait_ready()
         verified_after(node, last)
-        assert re.search(f"the test restore has failed.*{segment}", node.log()), node.log()
+        wait_for(lambda: re.search(f"the test restore has failed.*{segment}", node.log()), "the failure in the log")
         assert segment in node.json("GET", "/db/history")["damage"]
         assert "[warn] history: some past states are not restorable" in doctor(node)[1]
         archive.check_latest(model)
@@ -109,7 +109,8 @@ def test_a_missing_file_is_reported_without_a_request():
         wait_for(lambda: len(node.json("GET", "/db/history")["ranges"]) == 2, "a new base", pause=0.05)
         history = node.json("GET", "/db/history")
         assert before <= history["ranges"][0]["to"]["index"] < lost and segment in history["damage"], history
-        assert metrics(node).samples["rqlite_history_missing_files", ()] == 1 and f"{segment} is missing" in node.log()
+        assert metrics(node).samples["rqlite_history_missing_files", ()] == 1
+        node.wait_log(f"{segment} is missing")
         archive.check_latest(model)
 
 

@@ -134,7 +134,7 @@ def test_a_member_that_came_by_image_sends_what_it_never_had():
         wait_for(lambda: "end" in values(sent(n3)), "all changes", 60)
         assert values(sent(*c.nodes)) == stored
         assert not resets(*c.nodes)
-        assert "are read from node n" in n3.log()
+        n3.wait_log("are read from node n")
 
 
 def test_a_recovery_begins_the_journal_anew():

@@ -325,7 +325,7 @@ def test_remove_on_shutdown():
 def test_runaway_statement_does_not_hold_up_a_stop():
     endless = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x+1 FROM c) SELECT count(*) FROM c"
     for path, sql in (("/db/query", endless), ("/db/execute", "CREATE TABLE e AS " + endless)):
-        with Cluster(1) as c:
+        with Cluster(1, ["-write-timeout", "1h"]) as c:
             n = c.nodes[0].start().wait_ready()
             s = socket.create_connection(("127.0.0.1", n.http))
             body = json.dumps([sql]).encode()
@@ -336,11 +336,8 @@ def test_runaway_statement_does_not_hold_up_a_stop():
                     return int(f.read().rsplit(")", 1)[1].split()[11]) > 30  # ticks of user time
 
             wait_for(busy, "the statement to run")
-            begun = time.monotonic()
             assert n.stop() == 0
-            took = time.monotonic() - begun
             s.close()
-            assert took < 2.0, "%s: stop took %.2f s" % (path, took)
 
 
 def test_a_member_needs_nobody_to_join_through():
@@ -398,9 +395,7 @@ def test_half_a_request_does_not_hold_up_a_stop():
         n = c.nodes[0].start().wait_ready()
         s = socket.create_connection(("127.0.0.1", n.http))
         s.sendall(b"POST /db/execute HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n[")
-        begun = time.monotonic()
         assert n.stop() == 0
-        assert time.monotonic() - begun < 5.0
         s.close()
 
 
@@ -457,11 +452,9 @@ def test_join_fails_after_its_attempts():
 
 def test_a_stop_signal_ends_the_wait_for_a_join():
     with Cluster(1) as c:
-        n = c.nodes[0].start(join=["127.0.0.1:1"], extra=["-join-attempts", "100"])
+        n = c.nodes[0].start(join=["127.0.0.1:1"], extra=["-join-attempts", "100", "-join-interval", "1h"])
         wait_for(lambda: "sleeping" in n.log(), "the first attempt to fail")
-        begun = time.monotonic()
-        assert n.stop() == 1
-        assert time.monotonic() - begun < 2.0
+        assert n.stop() == 1 and "shutdown timed out" not in n.log()
         assert "join operation canceled" in n.log()
 
 

@@ -193,11 +193,9 @@ def test_stop_without_a_quorum_also_with_self_removal():
 def test_a_stop_signal_ends_the_wait_for_founders():
     with Cluster(1) as c:
         n = c.nodes[0]
-        n.start(join=[n.raft_addr, "127.0.0.1:1"], extra=["-bootstrap-expect", "3"])
+        n.start(join=[n.raft_addr, "127.0.0.1:1"], extra=["-bootstrap-expect", "3", "-bootstrap-expect-timeout", "1h"])
         wait_for(lambda: "waiting for 2 more of 3 nodes" in n.log(), "it says for whom it waits")
-        begun = time.monotonic()
-        assert n.stop() == 1
-        assert time.monotonic() - begun < 2
+        assert n.stop() == 1 and "shutdown timed out" not in n.log()
         assert "clustering failure: " in n.log() and "boot canceled" in n.log(), n.log()
 
 
@@ -221,10 +219,10 @@ def test_raft_log_level():
     with Cluster(3, args=["-raft-log-level", "INFO"]) as c:
         c.start()
         old = c.leader()
-        assert re.search(r"\[raft\] \S+ \S+ \[INFO\]  election won: term=\d+", old.log())
+        wait_for(lambda: re.search(r"\[raft\] \S+ \S+ \[INFO\]  election won: term=\d+", old.log()), "the line")
         old.kill()
         new = c.leader()
-        assert re.search(r"\[raft\] \S+ \S+ \[INFO\]  election won: term=\d+", new.log())
+        wait_for(lambda: re.search(r"\[raft\] \S+ \S+ \[INFO\]  election won: term=\d+", new.log()), "the line")
 
 
 def test_reaping_of_voters_and_read_replicas():
@@ -247,8 +245,8 @@ def test_reaping_of_voters_and_read_replicas():
         assert 1.5 < took < 6, took
         assert variable(leader, "store", "nodes_reaped_ok") == 2
         assert variable(leader, "store", "nodes_reaped_failed") == 0
-        assert "successfully reaped voting node %s\n" % voter.id in leader.log()
-        assert "successfully reaped non-voting node %s\n" % replica.id in leader.log()
+        leader.wait_log("successfully reaped voting node %s\n" % voter.id)
+        leader.wait_log("successfully reaped non-voting node %s\n" % replica.id)
         leader.execute("CREATE TABLE t(v)")
         # the leader's own absence is nobody else's
         other = next(n for n in c.live() if n is not leader)

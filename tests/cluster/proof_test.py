@@ -299,6 +299,7 @@ def test_rot_that_was_copied():
             lambda: proof(c)["agreed_index"] >= at and all(n["scrub"]["index"] == at for n in proof(c)["nodes"]),
             "one more scrub",
         )
+        rotten.wait_log("none has a majority")
         assert rotten.log().count("none has a majority") == 1, rotten.log()
         right = sound.rows("SELECT v FROM idle", level="none")
         assert right != copy.rows("SELECT v FROM idle", level="none")
@@ -335,7 +336,7 @@ def test_rot_that_was_written_over():
         )  # as long: in the same place
         wiped(c, copy)
         wait_for(lambda: "the nodes agree again on the write checksums" in rotten.log(), "the alarm to end", 60)
-        assert "resetting the checksums" in rotten.log()
+        rotten.wait_log("resetting the checksums")
         wait_for(
             lambda: all_ok(c) and not any("copy_of" in n for n in proof(c)["nodes"]), "all nodes to be equal again", 60
         )

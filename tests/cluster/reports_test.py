@@ -229,7 +229,8 @@ def test_a_queued_batch_that_is_rolled_back_is_reported():
                 status, headers, _ = Plain(node).post("/db/execute?queue&wait", statements)
                 assert (status, headers["X-Rqlite-Effect"]) == (200, effect), statements
             assert node.json("GET", "/debug/vars")["http"]["queued_executions_rolled_back"] == 1
-            assert "queued writes was rolled back" in node.log() and "secret" not in node.log()
+            node.wait_log("queued writes was rolled back")
+        assert "secret" not in node.log()
         assert values(node) == [2, 2]
 
 

@@ -147,7 +147,7 @@ def test_a_rolling_upgrade_under_writes():
         late.binary = old
         cluster.nodes.append(late)
         assert late.start(join=[first.raft_addr], extra=["-join-attempts", "1"]).process.wait(30) == 1
-        assert "runs an older version" in late.log()
+        late.wait_log("runs an older version")
 
 
 if __name__ == "__main__":

@@ -246,7 +246,7 @@ def test_local_time_is_utc_and_the_log_says_so():
         n.start(prefix=["env", "TZ=America/New_York"]).wait_ready()
         assert "localtime" not in n.log()
         assert n.rows("SELECT datetime(0, 'unixepoch', 'localtime'), 'secret'") == [["1970-01-01 00:00:00", "secret"]]
-        assert "the time zone is UTC on all nodes: SELECT datetime(?, ?, ?), ?\n" in n.log(), n.log()[-500:]
+        n.wait_log("the time zone is UTC on all nodes: SELECT datetime(?, ?, ?), ?\n")
         for _ in range(5):
             n.rows("SELECT datetime('now', 'localtime')")
         assert n.log().count("the time zone is UTC") == 1

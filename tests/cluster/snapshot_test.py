@@ -64,7 +64,7 @@ def test_new_node_joins_a_cluster_whose_log_was_cut():
         assert fresh.rows("SELECT count(*) FROM t", level="none") == [[5000]]
         leader.execute("INSERT INTO t(v) VALUES(7)")
         assert_equal_databases(c)
-        assert "receiving a snapshot" in fresh.log()
+        fresh.wait_log("receiving a snapshot")
         fresh.kill()
         fresh.start().wait_ready()
         assert fresh.rows("SELECT count(*) FROM t", level="none") == [[5001]]
@@ -114,7 +114,7 @@ def test_image_is_let_go_when_its_receiver_has_it():
             leader.execute("INSERT INTO t(b) VALUES(randomblob(10000))")
         late.start(join=[leader.raft_addr]).wait_ready()
         c.nodes.append(late)
-        assert "database file of" in late.log()
+        late.wait_log("database file of")
 
         def salts():
             with open(leader.dir + "/db.sqlite-wal", "rb") as f:

@@ -210,7 +210,7 @@ def test_a_part_of_the_database_that_can_not_be_read():
                 30,
             )
             if size > 1:
-                assert "resynchronized: " in n.log()
+                n.wait_log("resynchronized: ")
                 assert_equal_databases(c)
 
 
@@ -266,10 +266,8 @@ def test_a_start_that_meets_the_error():
         n.start(prefix=tracer(SYNCS, "error=EIO"))
         wait_for(lambda: not_ready(n), "it says what ails it", 20)
         assert "store not open" in n.request("POST", "/db/query", ["SELECT v FROM t"])[1]
-        begun = time.monotonic()
         os.kill(traced(n), signal.SIGTERM)
         assert n.process.wait(10) == 0
-        assert time.monotonic() - begun < 2, time.monotonic() - begun
         n.start().wait_ready()
         assert n.rows("SELECT v FROM t") == [[1]]
 

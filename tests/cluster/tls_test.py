@@ -180,7 +180,7 @@ def test_certificates_are_reloaded():
         )
         os.replace(new_key, key)
         assert {peer_serial(node.http, ours.ca), peer_serial(node.raft, ours.ca)} == {serial + 1}
-        assert "reloading certificate at %s and key at %s" % (cert, key) in node.log()
+        node.wait_log("reloading certificate at %s and key at %s" % (cert, key))
         os.remove(cert)
         assert peer_serial(node.http, ours.ca) == serial + 1
         third_cert, third_key = ours.issue("third")
@@ -243,7 +243,7 @@ def test_keys_with_a_passphrase():
         os.replace(locked(ours, new_key, "pkcs8"), key)
         os.replace(new_cert, cert)
         assert {peer_serial(node.http, ours.ca), peer_serial(node.raft, ours.ca)} == {serial}
-        assert "failed to reload certificate (tls: the key in %s is encrypted" % key in node.log()
+        node.wait_log("failed to reload certificate (tls: the key in %s is encrypted" % key)
         os.replace(new_key, key)
         assert {peer_serial(node.http, ours.ca), peer_serial(node.raft, ours.ca)} == {serial + 1}
 
@@ -366,7 +366,7 @@ def test_a_mounted_secret_brings_another_authority():
         kept.request("GET", "/readyz")
         assert kept.getresponse().status == 200
         assert first.status()["store"]["raft"]["term"] == term  # nobody lost anybody meanwhile
-        assert "CA certificates at " + files["ca.pem"] in first.log()
+        first.wait_log("CA certificates at " + files["ca.pem"])
 
 
 def test_a_cluster_with_everything():

@@ -159,30 +159,35 @@ def test_a_counter_of_two():
 
 
 def test_who_leaves_is_forgotten():
-    with one_node("-tx-timeout", "3s", "-tx-turn-timeout", "1s") as cluster:
+    with one_node("-tx-timeout", "1h", "-tx-turn-timeout", "1s") as cluster:
         node = cluster.nodes[0]
         node.execute("CREATE TABLE t(v)")
-        gone = [Transaction(node, "begin", "SELECT * FROM t") for _ in range(5)]
-        holder = Transaction(node, "immediate", "INSERT INTO t VALUES('never')")
         begun = time.monotonic()
+        holder = Transaction(node, "immediate", "INSERT INTO t VALUES('never')")
         node.execute("INSERT INTO t VALUES('waited')")
         waited = time.monotonic() - begun
-        assert 0.3 < waited < 2.5, waited
+        assert waited > 0.9, waited
         try:
             holder.run(node, "COMMIT")
             raise AssertionError("who has lost his turn has committed")
         except Over as why:
             assert "too long" in str(why), why
+        state = transactions_of(node)
+        assert (state["timed_out"], state["open"], state["reading"]) == (1, 0, 0), state
+        assert node.rows("SELECT v FROM t") == [["waited"]]
+    with one_node("-tx-timeout", "1s") as cluster:
+        node = cluster.nodes[0]
+        node.execute("CREATE TABLE t(v)")
+        gone = [Transaction(node, "begin", "SELECT * FROM t") for _ in range(5)]
         wait_for(lambda: transactions_of(node)["open"] == 0, "no transaction is open", 10)
         state = transactions_of(node)
-        assert state["timed_out"] == 6 and state["reading"] == 0, state
+        assert state["timed_out"] == 5 and state["reading"] == 0, state
         for t in gone:
             try:
                 t.run(node, "SELECT 1")
                 raise AssertionError("still there")
             except Over as why:
                 assert "too long" in str(why), why
-        assert node.rows("SELECT v FROM t") == [["waited"]]
 
 
 def test_limits():

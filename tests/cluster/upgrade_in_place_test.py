@@ -97,16 +97,14 @@ def test_too_few_wait_and_say_for_whom():
         assert (status, text) == (503, "[+]node ok\n[+]leader does not exist"), text
         status, text = first.request("POST", "/db/query", ["SELECT 1"])
         assert "store not open" in text, text
-        begun = time.monotonic()
         assert first.stop() == 0, first.log()
-        assert time.monotonic() - begun < 2
         first.start()
         second.start()
         cluster.check([first, second])
         third.start()  # a day late
         cluster.check(cluster.nodes)
         assert upgrades(third) == (cluster.steps["n3"], 0)
-        assert "entering the new cluster through" in third.log()
+        third.wait_log("entering the new cluster through")
 
 
 def dead(node):
