@@ -280,7 +280,7 @@ def test_settings_come_back_with_the_data():
         for node in new.nodes:
             node.wait_ready()
         assert new.leader().rows("SELECT v FROM t WHERE v LIKE 'a%'") == [["a"]]
-        new.wait_equal_index()
+        new.settle()
         for node in new.nodes:
             assert {name: node.rows("PRAGMA " + name, level="none")[0][0] for name in settings} == settings
         assert "FOREIGN KEY" in new.leader().request("POST", "/db/execute", ["INSERT INTO child VALUES(9)"])[1]

@@ -3,7 +3,7 @@
 
 import json
 
-from harness import Cluster, raft_timeouts, run_tests, wait_for
+from harness import Cluster, run_tests, wait_for
 
 NAMES = ["a", "b", "c"]
 
@@ -15,7 +15,7 @@ def leaders(node):
 
 
 def test_it_transfers_every_leadership_without_an_error_and_still_votes():
-    with Cluster(3, raft_timeouts(5)) as cluster:
+    with Cluster(3) as cluster:
         small, first, second = cluster.nodes
         small.args.append("-raft-avoid-leader")
         cluster.start()  # alone at first, it must lead
@@ -40,7 +40,7 @@ def test_it_transfers_every_leadership_without_an_error_and_still_votes():
 
 
 def test_it_does_not_transfer_to_another_such_node():
-    with Cluster(3, raft_timeouts(5)) as cluster:
+    with Cluster(3) as cluster:
         for node in cluster.nodes[:2]:
             node.args.append("-raft-avoid-leader")
         cluster.start()

@@ -16,7 +16,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
-from harness import Cluster, Writers, assert_equal_databases, run_tests, wait_for  # noqa: E402
+from harness import SHORT_TIMEOUTS, Cluster, Writers, assert_equal_databases, run_tests, wait_for  # noqa: E402
 
 MIB = 1 << 20
 MEMORY_EXTRA = 64 * MIB  # whatever the size of the database
@@ -219,11 +219,11 @@ def test_a_cluster_loses_its_leader_under_writes_and_restores_a_backup():
 
 
 def test_followers_forward_redirect_or_serve_their_own():
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         c.start()
         leader, follower = c.leader(), c.followers()[0]
         fill(leader, 20)
-        c.wait_equal_index()
+        c.settle()
         wanted = rows_of(fetch(leader)[2])
         for query in ("", "?compress", "?vacuum&compress", "?fmt=delete", "?fmt=sql", "?noleader", "?fmt=sql&noleader"):
             with Memory(follower) as memory:
@@ -269,7 +269,7 @@ def test_a_refused_backup_sends_no_data():
         c.start()
         leader, follower = c.leader(), c.followers()[0]
         fill(leader, 10)
-        c.wait_equal_index()
+        c.settle()
         basic = {"Authorization": "Basic dTpw"}
         for _ in range(3):
             status, _, body = fetch(follower, headers=basic)
@@ -405,7 +405,7 @@ def test_dumps_of_the_shell_and_our_own_load():
         )
         answer = follower.json("POST", "/db/execute", ["INSERT INTO k VALUES(6)"])
         assert "FOREIGN KEY" in answer["results"][0].get("error", ""), answer
-        c.wait_equal_index()
+        c.settle()
         for node in c.nodes:
             assert node.rows("SELECT x FROM f WHERE f MATCH 'three'", level="none") == [["three four"]], node.id
         text = fetch(follower, "?fmt=sql")[2]
@@ -459,7 +459,7 @@ def test_an_image_replaces_the_database_everywhere():
             assert memory.extra < MEMORY_EXTRA, "a load took %d MiB" % (memory.extra // MIB)
         assert leader.rows("SELECT count(*), sum(id) FROM loaded") == [[102400, 102400 * 102401 // 2]]
         leader.execute("INSERT INTO loaded(v) VALUES('later')")
-        c.wait_equal_index()
+        c.settle()
         for node in c.nodes:
             assert node.rows("SELECT count(*) FROM loaded", level="none") == [[102401]], node.id
             wait_for(
@@ -483,7 +483,7 @@ def test_the_loaded_file_stays_locked():
     with Cluster(3) as c:
         c.start()
         assert send(c.leader(), "/db/load", image(1)) == (200, '{"results":[]}')
-        c.wait_equal_index()
+        c.settle()
         until = time.monotonic() + 6
         while time.monotonic() < until:
             for node in c.nodes:
@@ -616,7 +616,7 @@ def test_images_of_other_programs():
             leader.execute("INSERT INTO mine VALUES('behind')")
             assert leader.rows("SELECT count(*) FROM mine") == [[3]], name
             assert fetch(leader)[0] == 200 and fetch(leader, "?fmt=sql")[0] == 200, name
-            c.wait_equal_index()
+            c.settle()
             index = leader.applied()
 
             def equal():
@@ -669,7 +669,7 @@ def test_boot_is_for_a_lone_leader():
 def test_a_load_is_whole_or_not_at_all_whoever_dies():
     """Kills the node that got the image, the leader, or another one at any moment of a load."""
     random_delay = random.Random(4)
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         c.start()
         c.leader().execute("CREATE TABLE version AS SELECT 0 AS v")
         possible = {0}

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import databases_harness as databases
 from databases_harness import PATIENCE, TABLE
-from harness import LONG, Cluster, assert_equal_databases, raft_timeouts, require_tracing, run_tests, wait_for
+from harness import LONG, Cluster, assert_equal_databases, require_tracing, run_tests, wait_for
 from health_harness import fill_disk, free_disk, idle_connections, on_small_disks, wait_finding, wait_healthy
 
 FULL = "database or disk is full"
@@ -40,7 +40,7 @@ def grow_log(node, mebibytes):
 
 
 def test_a_write_that_does_not_fit_fails_on_all_replicas():
-    with on_small_disks(3, 48, raft_timeouts(5)) as (cluster, _):
+    with on_small_disks(3, 48) as (cluster, _):
         leader = cluster.start().leader()
         leader.execute(TABLE, insert_rows(10))
         # The first is noticed before its commit, and the second when it has filled the disks.
@@ -95,7 +95,7 @@ def check_random_writes(cluster, plain, chance):
 
 def test_random_writes_near_a_full_disk_block_nothing_and_have_the_effect_that_they_report():
     for seed in range(12 if LONG else 1):
-        with on_small_disks(3, 64, raft_timeouts(5)) as (cluster, _), contextlib.closing(sqlite3.connect("")) as plain:
+        with on_small_disks(3, 64) as (cluster, _), contextlib.closing(sqlite3.connect("")) as plain:
             check_random_writes(cluster, plain, random.Random(seed))
 
 
@@ -142,7 +142,7 @@ def test_a_program_that_keeps_filling_the_disk_does_not_get_the_reserve():
 
 
 def test_a_queued_write_that_does_not_fit_waits_without_stopping_the_database():
-    with on_small_disks(3, 48, raft_timeouts(5)) as (cluster, _):
+    with on_small_disks(3, 48) as (cluster, _):
         leader = cluster.start().leader()
         follower = cluster.followers()[0]
         leader.execute(TABLE, "CREATE TABLE queued(v)")
@@ -160,7 +160,7 @@ def test_a_queued_write_that_does_not_fit_waits_without_stopping_the_database():
 
 
 def test_a_follower_that_is_behind_catches_up_on_a_disk_of_the_same_size():
-    with on_small_disks(3, 48, raft_timeouts(5)) as (cluster, _):
+    with on_small_disks(3, 48) as (cluster, _):
         leader = cluster.start().leader()
         behind = cluster.followers()[0]
         leader.execute(TABLE)
@@ -262,7 +262,7 @@ def test_records_still_use_up_a_quota_in_a_log_of_feature_version_10():
 
 def test_a_leader_with_a_slow_disk_hands_over_and_is_reported():
     require_tracing()
-    with Cluster(3, raft_timeouts(5)) as cluster:
+    with Cluster(3) as cluster:
         slow = cluster.start().leader()
         slow.execute(TABLE)
         other = cluster.followers()[0]

@@ -14,7 +14,7 @@ import sys
 import tempfile
 import threading
 
-from harness import COMMIT_SEED, Cluster, Node, free_port, run_tests, wait_for
+from harness import COMMIT_SEED, SHORT_TIMEOUTS, Cluster, Node, free_port, run_tests, wait_for
 from rebuilt import Rebuilt
 
 SEED, ROUNDS = COMMIT_SEED, 4
@@ -269,7 +269,7 @@ def compare(cluster, hook, number):
     wait_for(lambda: hook.broken or hook.complete >= index, "the last element", 60)
     if hook.broken:
         raise hook.broken
-    cluster.wait_equal_index()
+    cluster.settle()
     with hook.lock:
         difference = hook.copy.differences(cluster.leader())
     assert not difference, difference
@@ -278,7 +278,7 @@ def compare(cluster, hook, number):
 def rebuild(snapshot, rounds):
     rng = random.Random(SEED)
     writer = Writer(SEED)
-    with Cluster(3, args=["-fk"]) as c:
+    with Cluster(3, args=[*SHORT_TIMEOUTS, "-fk"]) as c:
         hook = (SnapshotHook if snapshot else Hook)(SEED, lambda: c.nodes)
         for node in c.nodes:
             node.args += ["-cdc-config", config(c.base, hook, snapshot=snapshot, max_batch_bytes=1 << 20)]

@@ -14,7 +14,7 @@ import time
 import urllib.request
 
 from event_source import EventSource, Refused
-from harness import Cluster, Writers, basic, run_tests, wait_for
+from harness import SHORT_TIMEOUTS, Cluster, Writers, basic, run_tests, wait_for
 
 SEED, ROUNDS = int(os.environ.get("RQ_SEED", "1")), int(os.environ.get("RQ_ROUNDS", "2"))
 
@@ -98,7 +98,7 @@ def rebuilt(told, table):
 
 
 def test_each_listener_gets_each_index_once():
-    with Cluster(3, ["-watch"]) as cluster:
+    with Cluster(3, [*SHORT_TIMEOUTS, "-watch"]) as cluster:
         cluster.start()
         first = cluster.nodes[0]
         first.execute("CREATE TABLE t(id INTEGER PRIMARY KEY, v INTEGER)")
@@ -119,7 +119,7 @@ def test_each_listener_gets_each_index_once():
                 "WITH n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n WHERE i<90)"
                 " INSERT INTO large(v) SELECT hex(zeroblob(50000)) FROM n"
             )  # comes in several pieces
-        cluster.wait_equal_index()
+        cluster.settle()
         wanted = everything(first)
         end = (wanted[-1]["index"], wanted[-1]["seq"])
         for listener in listeners:

@@ -87,7 +87,7 @@ def test_a_cluster_with_an_earlier_release_has_one_engine_and_no_limit_for_write
         node = cluster.leader()
         large = doubling(11, "length(a||'" + "x" * 80_000 + "') FROM t")
         node.execute("CREATE TABLE t(a)", "INSERT INTO t VALUES(1)", "INSERT INTO t " + large)
-        cluster.wait_equal_index()
+        cluster.settle()
         assert REFUSAL in cluster.nodes[1].request("POST", "/db/query?level=none", [large])[1]
         assert_equal_databases(cluster)
 

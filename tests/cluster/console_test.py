@@ -13,7 +13,7 @@ import time
 import urllib.request
 import zipfile
 
-from harness import Cluster, run_tests, wait_for
+from harness import SHORT_TIMEOUTS, Cluster, run_tests, wait_for
 from secure_nodes import ADMIN, folder, make, user, write_users
 
 
@@ -195,7 +195,7 @@ def test_guesses_have_to_wait():
 
 
 def test_the_state_shows_who_leads_who_lags_and_who_is_gone():
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         c.start()
         leader = c.leader()
         followers = [n for n in c.nodes if n is not leader]
@@ -255,7 +255,7 @@ def test_statements_of_all_nodes_and_how_one_is_stopped():
         leader.execute("CREATE TABLE t(a)")
         for i in range(3):
             leader.execute("INSERT INTO t VALUES(%d),(%d)" % (i, i))
-        c.wait_equal_index()
+        c.settle()
         other.json("GET", "/db/query?level=none&q=SELECT%20a%20FROM%20t%20WHERE%20a=1")
         seen = watching.json("GET", "/console/api/statements")
         by_text = {(s["text"], s["node"]): s for s in seen["statements"]}

@@ -22,7 +22,7 @@ import types
 
 import harness
 from cdc_test import SCHEMA, Writer, get, send
-from harness import Cluster, free_port, run_tests, wait_for
+from harness import SHORT_TIMEOUTS, Cluster, free_port, run_tests, wait_for
 from journal_test import lead
 from rebuilt import database, differences, key_of, row_of
 
@@ -325,7 +325,7 @@ class Scenario:
 
 
 def test_the_consumers_of_the_manual_equal_the_database():
-    with Cluster(3, ["-fk"]) as cluster, Scenario(cluster, SEED) as scenario:
+    with Cluster(3, [*SHORT_TIMEOUTS, "-fk"]) as cluster, Scenario(cluster, SEED) as scenario:
         cheap = [name for name in FAULTS if name in (*DDL, "virtual", "flaky")]
         steps = []
         while len(steps) < STEPS:  # each kind at least once

@@ -295,7 +295,7 @@ def recover(stride):
         ledger = Ledger(survivor)
         for _ in range(5):
             assert ledger.step(survivor)
-        c.wait_equal_index()
+        c.settle()
         lost.kill()
         survivor.kill()
         peers = os.path.join(c.base, "peers")

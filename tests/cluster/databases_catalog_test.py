@@ -67,7 +67,7 @@ def test_an_unreadable_catalog_is_reported_and_changes_nothing():
 def test_a_follower_with_an_unreadable_catalog_gets_that_of_the_leader():
     with Cluster(3) as cluster:
         create_marked(cluster.start().leader(), "shop")
-        cluster.wait_equal_index()
+        cluster.settle()
         node = cluster.followers()[0]
         node.stop()
         set_catalog_format(node, 0)

@@ -38,7 +38,7 @@ from databases_harness import (
     wait_settled,
 )
 from disk_test import node_on_small_disk
-from harness import LONG, Cluster, raft_timeouts, run_tests, wait_for
+from harness import LONG, SHORT_TIMEOUTS, Cluster, raft_timeouts, run_tests, wait_for
 from ports import free_port
 
 CALLS = ["rename", "fsync", "fdatasync", "mkdir"]  # each durable step ends with one of these
@@ -74,7 +74,7 @@ def test_create_and_drop_while_the_coordinator_is_down():
 
 
 def test_a_database_serves_while_main_has_no_quorum():
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         first, second, third = cluster.start().nodes
         database = create(first, "x", TABLE, nodes=["n1"])
         second.kill()
@@ -367,7 +367,7 @@ def test_quorum_loss_with_one_survivor_that_is_killed_midway():
 
 
 def test_one_database_loses_its_quorum():
-    with Cluster(5) as cluster:
+    with Cluster(5, SHORT_TIMEOUTS) as cluster:
         first, _, survivor, *lost = cluster.start().nodes
         create_marked(survivor, "x", nodes=["n3", "n4", "n5"])
         for name in ("forced", "nowhere"):

@@ -24,7 +24,7 @@ from databases_harness import (
     trash,
     wait_settled,
 )
-from harness import LONG, Cluster, run_tests, wait_for
+from harness import LONG, SHORT_TIMEOUTS, Cluster, run_tests, wait_for
 from health_harness import findings, wait_finding
 
 
@@ -118,7 +118,7 @@ def test_remove_moves_the_databases_first():
 
 
 def test_reaping_replaces_the_copies_of_a_dead_node():
-    with Cluster(5, ["-raft-reap-node-timeout", "3s"]) as cluster:
+    with Cluster(5, [*SHORT_TIMEOUTS, "-raft-reap-node-timeout", "3s"]) as cluster:
         first, _, _, needed, dead = cluster.start().nodes
         create_marked(first, "x", nodes=["n1", "n2", "n5"])
         create_marked(first, "alone", nodes=["n4"])
@@ -134,7 +134,7 @@ def test_reaping_replaces_the_copies_of_a_dead_node():
 
 
 def test_a_reaped_node_acknowledges_no_write_to_a_dropped_database():
-    with Cluster(3, ["-raft-reap-node-timeout", "2s"]) as cluster:
+    with Cluster(3, [*SHORT_TIMEOUTS, "-raft-reap-node-timeout", "2s"]) as cluster:
         first, _, reaped = cluster.start().nodes
         create_marked(first, "alone", nodes=["n3"])
         reaped.kill()

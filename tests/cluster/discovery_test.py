@@ -15,7 +15,7 @@ import tempfile
 import time
 import types
 
-from harness import BINARY, COMMIT_SEED, Cluster, free_port, run_tests, wait_for
+from harness import BINARY, COMMIT_SEED, SHORT_TIMEOUTS, Cluster, free_port, run_tests, wait_for
 from key_stores import Consul, Etcd
 from name_server import Names
 from secure_nodes import Authority
@@ -260,7 +260,7 @@ def test_one_cluster_whoever_dies_meanwhile():
     seed = int(os.environ.get("RQ_SEED", COMMIT_SEED))
     print("RQ_SEED=%d" % seed)
     chance = random.Random(seed)
-    with Consul() as consul, Cluster(4) as cluster:
+    with Consul() as consul, Cluster(4, SHORT_TIMEOUTS) as cluster:
         flags = ["-disco-mode", "consul-kv", "-disco-config", consul.config()]
         end = time.monotonic() + 5
         while time.monotonic() < end:

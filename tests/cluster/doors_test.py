@@ -23,7 +23,7 @@ import time
 
 from databases_harness import create
 from databases_harness import rows as rows_of
-from harness import COMMIT_SEED, Cluster, assert_equal_databases, wait_for
+from harness import COMMIT_SEED, SHORT_TIMEOUTS, Cluster, assert_equal_databases, wait_for
 
 SHELL = os.path.abspath(
     os.environ.get("RQLITE", os.path.join(os.path.dirname(__file__), "../../build/release/bin/rqlite"))
@@ -560,7 +560,7 @@ class Doors:
 def run(seed, seconds, wanted):
     print("seed %d" % seed, flush=True)
     rng = random.Random(seed)
-    with tempfile.TemporaryDirectory(prefix="doors-") as scratch, Cluster(3) as cluster:
+    with tempfile.TemporaryDirectory(prefix="doors-") as scratch, Cluster(3, SHORT_TIMEOUTS) as cluster:
         cluster.start()
         create(cluster.leader(), "side", "CREATE TABLE kept AS SELECT 'side' AS v")
         doors = Doors(cluster, rng, scratch)

@@ -51,7 +51,7 @@ def start(cluster):
         "CREATE INDEX by_v ON idle(v)",
         ["INSERT INTO idle VALUES(?)", NEEDLE],
     )
-    cluster.wait_equal_index()
+    cluster.settle()
     return cluster.nodes
 
 
@@ -180,7 +180,7 @@ def test_equal_files_are_not_copied_but_a_page_that_will_be_reused_counts():
     with Cluster(2) as c:
         n1, n2 = start(c)
         n1.execute("CREATE TABLE dropped(v)", "INSERT INTO dropped VALUES(hex(randomblob(1000)))")
-        c.wait_equal_index()
+        c.settle()
         for node in c.nodes:
             restart(node, NEXT)
         wait_closed(c)
@@ -190,7 +190,7 @@ def test_equal_files_are_not_copied_but_a_page_that_will_be_reused_counts():
         # A downgrade. The page becomes the trunk of the free list, and only one version clears it.
         restart(n1, harness.BINARY)
         wait_for(lambda: c.leader().execute("DROP TABLE dropped"), "a write")
-        c.wait_equal_index()
+        c.settle()
         restart(n2, harness.BINARY)
         wait_closed(c)
         c.leader().execute("CREATE TABLE reuses_it(v)")

@@ -40,7 +40,7 @@ def test_three_nodes_write_and_read_with_an_extension():
             "CREATE VIRTUAL TABLE n USING notes",
             "INSERT INTO n VALUES('a note'), ('another')",
         )
-        c.wait_equal_index()
+        c.settle()
         for node in c.nodes:
             assert node.rows("SELECT v, w, twice(1) FROM t WHERE twice(v) + 1 = 85", "none") == [[42, 84, 2]], node.id
             assert node.rows("SELECT rowid, note FROM n", "none") == [[1, "a note"], [2, "another"]], node.id

@@ -15,7 +15,7 @@ import threading
 import time
 from pathlib import Path
 
-from harness import LONG, Cluster, Node, assert_equal_databases, raft_timeouts, run_tests, wait_for
+from harness import LONG, SHORT_TIMEOUTS, Cluster, Node, assert_equal_databases, raft_timeouts, run_tests, wait_for
 from web_socket import Hrana
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "console"))
@@ -167,7 +167,7 @@ def begin_stopping(node):
 
 def test_no_client_notices_a_leadership_transfer():
     for prefix in ("", "/d/shop"):
-        with Cluster(3, raft_timeouts(5)) as cluster:
+        with Cluster(3) as cluster:
             node = with_table(cluster, prefix)
             with Clients(direct(*cluster.nodes), Clients.ALL, prefix) as clients:
                 for _ in range(3 * ROUNDS):
@@ -177,7 +177,7 @@ def test_no_client_notices_a_leadership_transfer():
 
 
 def test_no_client_of_another_node_notices_the_restart_of_the_leader():
-    with Cluster(3, raft_timeouts(5)) as cluster:
+    with Cluster(3) as cluster:
         with_table(cluster)
         mine = cluster.nodes[2]
         with Clients(direct(mine), Clients.ALL) as clients:
@@ -190,7 +190,7 @@ def test_no_client_of_another_node_notices_the_restart_of_the_leader():
 
 
 def test_a_rolling_restart_behind_nginx_fails_no_request():
-    with Cluster(3, raft_timeouts(5)) as cluster:
+    with Cluster(3) as cluster:
         with_table(cluster)
         with nginx(cluster.nodes) as proxy:
             context = ssl.create_default_context(cafile=proxy.ca)
@@ -209,7 +209,7 @@ def test_a_rolling_restart_behind_nginx_fails_no_request():
 
 
 def test_reads_writes_and_batches_succeed_exactly_once_when_the_leader_crashes_or_freezes():
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         with_table(cluster)
         mine = cluster.nodes[2]
         with Clients(direct(mine), Clients.SINGLE) as clients:
@@ -226,7 +226,7 @@ def test_reads_writes_and_batches_succeed_exactly_once_when_the_leader_crashes_o
 
 
 def test_transactions_fail_promptly_when_the_leader_freezes():
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         leader = with_table(cluster)
         node = cluster.followers()[0]
         tokens = [session(node, None, "BEGIN", sql)["session"] for sql in ("INSERT INTO t(v) VALUES(1)", "SELECT 1")]
@@ -242,7 +242,7 @@ def test_transactions_fail_promptly_when_the_leader_freezes():
 
 
 def test_a_libsql_commit_does_not_wait_for_the_frozen_node_where_its_stream_began():
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         with_table(cluster)
         first, second = cluster.followers()
 
@@ -257,7 +257,7 @@ def test_a_libsql_commit_does_not_wait_for_the_frozen_node_where_its_stream_bega
 
 
 def test_a_transfer_waits_for_open_transactions_and_new_ones_wait_for_it():
-    with Cluster(3, ["-tx-drain-timeout", "1m", *raft_timeouts(5)]) as cluster:
+    with Cluster(3, ["-tx-drain-timeout", "1m"]) as cluster:
         leader = with_table(cluster)
         node = cluster.followers()[0]
         token = session(node, None, "BEGIN", "SELECT * FROM t")["session"]
@@ -277,7 +277,7 @@ def test_a_transfer_waits_for_open_transactions_and_new_ones_wait_for_it():
 
 def test_a_stopping_node_lets_its_transactions_finish_and_leaves_no_lock():
     for prefix in ("", "/d/relayed"):
-        with Cluster(3, ["-tx-drain-timeout", "3s", "-tx-turn-timeout", "1h", *raft_timeouts(5)]) as cluster:
+        with Cluster(3, ["-tx-drain-timeout", "3s", "-tx-turn-timeout", "1h"]) as cluster:
             leader, node = cluster.start().leader(), cluster.followers()[0]
             assert leader.request("PUT", "/databases/relayed", {"nodes": [leader.id]})[0] == 201
             node.json("POST", prefix + "/db/execute", [TABLE])
@@ -319,7 +319,7 @@ def test_a_stopping_node_outwaits_a_stalled_leader():
 
 
 def test_a_node_that_removes_itself_lets_its_transactions_finish():
-    with Cluster(3, ["-raft-cluster-remove-shutdown", "-tx-drain-timeout", "1m", *raft_timeouts(5)]) as cluster:
+    with Cluster(3, ["-raft-cluster-remove-shutdown", "-tx-drain-timeout", "1m"]) as cluster:
         leader, node = with_table(cluster), cluster.followers()[0]
         token = session(node, None, "BEGIN", "INSERT INTO t(v) VALUES('finished')")["session"]
         begin_stopping(node)
@@ -334,7 +334,7 @@ def test_only_a_crash_in_a_cluster_with_drivers_reserves_the_write_lock():
         leader, node = cluster.leader(), cluster.followers()[0]
         token = session(node, None, "BEGIN", "INSERT INTO t(v) VALUES(1)", query=query)["session"]
         session(node, token, "COMMIT")
-        wait_for(lambda: len({str(one.rows("SELECT count(*) FROM t", "none")) for one in cluster.nodes}) == 1, "it")
+        cluster.settle()
         change(leader)
         node.execute("INSERT INTO t(v) VALUES(2)")
         page = cluster.leader().request("GET", "/metrics")[1]
@@ -345,7 +345,7 @@ def test_only_a_crash_in_a_cluster_with_drivers_reserves_the_write_lock():
     def of_driver():
         return "&transaction_id=" + secrets.token_hex(16)
 
-    with Cluster(3, raft_timeouts(5)) as cluster:
+    with Cluster(3) as cluster:
         with_table(cluster)
         assert held_back_after(Node.kill, "") == 0
         assert held_back_after(lambda leader: leader.request("POST", "/leader?wait"), of_driver()) == 0
@@ -365,7 +365,7 @@ def test_reads_continue_and_a_long_write_can_be_stopped_after_the_leader_changes
         leader.kill()
 
     for change in (step_down_at_once, crash):
-        with Cluster(3, raft_timeouts(5)) as cluster:
+        with Cluster(3) as cluster:
             leader = with_table(cluster)
             node = cluster.followers()[0]
             node.execute("INSERT INTO t(v) VALUES('before')")

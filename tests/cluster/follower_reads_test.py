@@ -8,7 +8,7 @@ import os
 import threading
 from pathlib import Path
 
-from harness import LONG, Cluster, raft_timeouts, require_tracing, run_tests, wait_for
+from harness import LONG, Cluster, require_tracing, run_tests, wait_for
 from secure_nodes import basic
 
 PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT, WAIT_ALL = 17, 0x4206, 0x4207, 0x40000000
@@ -55,7 +55,7 @@ def test_reads_never_miss_an_acknowledged_write_or_go_back_on_another_node():
             leader.execute("UPDATE t SET v = v + 1")
             acknowledged[0] += 1
 
-    with Cluster(3, raft_timeouts(5)) as cluster:
+    with Cluster(3) as cluster:
         leader, follower = with_counter(cluster)
         acknowledged, done, seen = [0], threading.Event(), 0
         writer = threading.Thread(target=write)
@@ -74,7 +74,7 @@ def test_reads_never_miss_an_acknowledged_write_or_go_back_on_another_node():
 
 def test_a_follower_that_is_behind_or_ahead_returns_the_state_of_the_leader():
     require_tracing()
-    with Cluster(3, raft_timeouts(5)) as cluster:
+    with Cluster(3) as cluster:
         leader, follower = with_counter(cluster)
         with apply_thread_stopped(follower):
             leader.execute("UPDATE t SET v = 1")
@@ -92,7 +92,7 @@ def test_a_follower_that_is_behind_or_ahead_returns_the_state_of_the_leader():
 
 def test_long_reads_and_pragmas_still_run_on_the_leader():
     endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
-    with Cluster(2, raft_timeouts(5)) as cluster:
+    with Cluster(2) as cluster:
         leader, follower = with_counter(cluster)
         assert follower.rows("PRAGMA database_list") == leader.rows("PRAGMA database_list")
         assert follower.json("POST", "/db/query?timeout=2s&db_timeout=20s", [endless])["error"] == "i/o timeout"
@@ -109,7 +109,7 @@ def test_the_leader_authorizes_each_read():
     def status_of(user):
         return follower.request("POST", "/db/query", ["SELECT 1"], headers=basic(user, "pw"))[0]
 
-    with Cluster(2, raft_timeouts(5)) as cluster:
+    with Cluster(2) as cluster:
         for node in cluster.nodes:
             write_users(node, ["query"])
             node.args += ["-auth", os.path.join(cluster.base, node.id + ".json")]

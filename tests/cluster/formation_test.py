@@ -8,7 +8,7 @@ import signal
 import socket
 import time
 
-from harness import Cluster, Node, free_port, run_tests, wait_for
+from harness import SHORT_TIMEOUTS, Cluster, Node, free_port, run_tests, wait_for
 
 EXPECT = ["-bootstrap-expect", "3"]
 
@@ -85,7 +85,7 @@ def has_promised(node, founder, raft_id=0x11, founder_id=0x22):
 def test_one_cluster_in_any_order_with_gaps_and_crashes():
     for seed in (2, 4, 5):
         rng = random.Random(seed)
-        with Cluster(rng.choice([3, 4, 5])) as cluster, silent_address() as silent:
+        with Cluster(rng.choice([3, 4, 5]), SHORT_TIMEOUTS) as cluster, silent_address() as silent:
             nodes = cluster.nodes
             known = addresses(nodes) + [dead_address(), silent][: 5 - len(nodes)]
             replica = rng.choice([None, nodes[-1]]) if len(nodes) > 3 else None
@@ -208,7 +208,7 @@ def test_a_member_that_finds_no_leader_in_time_goes_on():
             node.start(join=addresses(cluster.nodes), extra=flags)
         all_in_one_cluster(cluster)
         cluster.nodes[0].execute("CREATE TABLE t(v)")
-        cluster.wait_equal_index()
+        cluster.settle()
         for node in cluster.nodes:
             node.kill()
         alone = cluster.nodes[0]
@@ -226,7 +226,7 @@ def test_bootstrap_expect_without_addresses_warns():
 
 
 def test_a_node_replaces_a_member_with_its_id_only_when_that_has_stopped():
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         c.start()
         leader, follower = c.leader(), c.followers()[0]
         for member in (leader, follower):

@@ -33,8 +33,20 @@ COMMIT_SEED = int(os.environ.get("RQ_COMMIT_SEED") or 1)  # differs between comm
 
 
 def raft_timeouts(seconds):
-    """Flags for a test whose leader must stay in office while its quorum is away or slow."""
+    """Flags that replace LONG_TIMEOUTS. A Raft tick is a twentieth of this, and the heartbeat interval a tenth."""
     return ["-raft-%s-timeout=%ds" % (name, seconds) for name in ("heartbeat", "election", "leader-lease")]
+
+
+# Clusters have long timeouts, so that a busy machine causes no election. Tests of elections and of quorum loss pass
+# SHORT_TIMEOUTS, the server's defaults. Tests with builds before Release 4 always use the defaults.
+LONG_TIMEOUTS = [] if OLD_BINARY and OLD_FEATURE_VERSION < 13 else raft_timeouts(5)
+SHORT_TIMEOUTS = ["-raft-heartbeat-timeout=1s"]
+_timeouts = {}  # by base directory
+
+
+def use_long_timeouts(base):
+    """For all nodes in this directory, including those added later: members must agree on the heartbeat interval."""
+    _timeouts[base] = LONG_TIMEOUTS
 
 
 def wait_for(condition, what, seconds=30.0, pause=None):
@@ -57,6 +69,7 @@ def wait_for(condition, what, seconds=30.0, pause=None):
 class Node:
     def __init__(self, base, node_id, args=()):
         self.id, self.args = node_id, list(args)
+        self.timeouts = _timeouts.get(base, [])
         self.host, self.binary = "127.0.0.1", BINARY
         self.http, self.raft = free_port(), free_port()
         self.dir = os.path.join(base, node_id)
@@ -83,7 +96,7 @@ class Node:
         ]
         if join:
             command += ["-join", ",".join(join)]
-        command += self.args + list(extra) + [self.dir]
+        command += self.timeouts + self.args + list(extra) + [self.dir]
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
         return self
@@ -194,10 +207,14 @@ class Node:
 
 
 class Cluster:
-    """n nodes; the first founds the cluster, the others join it."""
+    """n nodes; the first founds the cluster, the others join it.
+
+    Two or more nodes get LONG_TIMEOUTS, unless `args` sets -raft-heartbeat-timeout."""
 
     def __init__(self, n=3, args=(), base=None):
         self.base = base or tempfile.mkdtemp(prefix="rq-cluster-", dir=os.environ.get("RQ_TEST_DIR"))
+        if n > 1 and not any(str(arg).startswith("-raft-heartbeat-timeout") for arg in args):
+            use_long_timeouts(self.base)
         self.nodes = [Node(self.base, "n%d" % (i + 1), args) for i in range(n)]
 
     def unpack(self, fixture):
@@ -240,6 +257,7 @@ class Cluster:
         for node in self.nodes[1:]:
             node.start(join=[self.nodes[0].raft_addr]).wait_ready()
         self.wait_voters(len(self.nodes))
+        self.settle()
         return self
 
     def wait_voters(self, n, seconds=30):
@@ -284,19 +302,44 @@ class Cluster:
         leader = self.leader()
         return [n for n in self.live() if n is not leader]
 
-    def wait_equal_index(self, seconds=60):
-        def same():
-            indexes = {n.applied() for n in self.live()}
-            commits = {n.status()["store"]["raft"]["commit_index"] for n in self.live()}
-            return len(indexes) == 1 and indexes == commits
+    def settle(self, seconds=60):
+        settle(self.live(), seconds)
 
-        wait_for(same, "all nodes at one index", seconds)
+    wait_equal_index = settle
 
     def outgrow_log(self):
         """A new or wiped member gets an image from now on: a young cluster tells it the log from its first entry."""
         leader = self.leader()
         while leader.applied() <= 80:
             leader.execute("DROP TABLE IF EXISTS nobody_has_this")
+
+
+def settle(nodes, seconds=60):
+    """Waits until the nodes agree on the leader, the catalog and the users, and have applied all committed entries of
+    main. Writers must have stopped."""
+    views = {}
+
+    def view(node):
+        status = node.status()
+        raft, databases = status["store"].get("raft", {}), status.get("databases", {}).get("by_name", {})
+        has_users = status["http"]["auth"] == "enabled"
+        return {
+            "leader": status["store"].get("leader", {}).get("node_id"),
+            "indexes": {raft.get("applied_index"), raft.get("commit_index")},
+            "catalog": {name: (one["id"], one["state"], one["nodes"]) for name, one in databases.items()},
+            "users_differ": has_users and '"users_differ"' in node.request("GET", "/findings")[1],
+        }
+
+    def settled():
+        views.update((node.id, view(node)) for node in nodes)
+        first = views[nodes[0].id]
+        agreed = all(one == first for one in views.values())
+        return agreed and first["leader"] and len(first["indexes"]) == 1 and not first["users_differ"]
+
+    try:
+        wait_for(settled, "the nodes to agree", seconds)
+    except AssertionError as error:
+        raise AssertionError("%s: %s" % (error, views)) from None
 
 
 def dump(node):
@@ -345,19 +388,19 @@ def differences(nodes):
 def assert_equal_databases(cluster):
     """Looks again when something was applied meanwhile, such as a write whose client is gone."""
     for _ in range(5):
-        cluster.wait_equal_index()
+        cluster.settle()
         index = max(node.applied() for node in cluster.live())
         found = differences(cluster.live())
         if not found:
             return
-        cluster.wait_equal_index()
+        cluster.settle()
         if index == max(node.applied() for node in cluster.live()):
             break
     raise AssertionError(found)
 
 
 class Writers:
-    """Clients that insert unique numbers as fast as they are answered, and remember what was acknowledged."""
+    """Clients that insert unique numbers with short pauses, and remember what was acknowledged."""
 
     def __init__(self, nodes, count=4, table="t"):
         self.nodes, self.table = nodes, table
@@ -385,7 +428,7 @@ class Writers:
 
     def run(self, i):
         connection, target = None, None
-        while not self.stopping.is_set():
+        while not self.stopping.wait(0.005):
             nodes = self.nodes()
             node = nodes[i % len(nodes)]
             with self.lock:
@@ -411,8 +454,6 @@ class Writers:
                 (self.acknowledged if ok else self.unknown).add(value)
                 if ok and self.mark is not None and sent >= self.mark and self.first_success is None:
                     self.first_success = now
-            if not ok:
-                time.sleep(0.003)
 
     def check(self, rows):
         """rows: all values stored. Nothing acknowledged is missing, nothing is there twice or was never asked for."""

@@ -91,6 +91,7 @@ def test_a_node_may_stop_only_if_every_database_keeps_a_quorum():
         first, second, third = cluster.start().nodes
         databases.create_marked(first, "shop")
         databases.create_marked(first, "solo", nodes=["n1"])
+        cluster.settle()
         wait_for(lambda: may_stop(second) and may_stop(third), "n2 and n3 to be dispensable", PATIENCE)
         status, body = first.request("GET", "/readyz?stop")
         assert status == 503 and "solo" in body.splitlines()[-1], (status, body)

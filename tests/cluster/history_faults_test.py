@@ -12,7 +12,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from harness import BINARY, LONG, Node, only_if, run_tests, wait_for
+from harness import BINARY, LONG, SHORT_TIMEOUTS, Node, only_if, run_tests, wait_for
 from history_harness import (
     TABLE,
     archiving_cluster,
@@ -56,7 +56,7 @@ def test_an_outage_within_the_backlog_loses_nothing():
         assert before <= leader.status("history")["restorable_index"] < during
 
         # Every member keeps the log, also after a restart, because any of them may have to send it.
-        cluster.wait_equal_index()
+        cluster.settle()
         successor = cluster.followers()[0]
         successor.stop()
         successor.start().wait_ready()
@@ -150,7 +150,7 @@ def test_a_lost_response_neither_repeats_nor_skips_entries():
 
 
 def test_a_late_upload_of_an_old_leader_is_harmless():
-    with archiving_cluster(3, kind="s3") as (cluster, archive, model):
+    with archiving_cluster(3, SHORT_TIMEOUTS, kind="s3") as (cluster, archive, model):
         old, store = cluster.leader(), archive.store
         successor = cluster.followers()[0]
         with Blockade(store, "PUT", "/log/") as blockade:
@@ -204,7 +204,7 @@ def test_a_base_that_the_majority_contradicts_is_discarded():
     with archiving_cluster(3) as (cluster, archive, model):
         corrupt = cluster.followers()[0]
         model.write(cluster.leader(), "CREATE TABLE idle(v)", "INSERT INTO idle VALUES('correct value')")
-        cluster.wait_equal_index()
+        cluster.settle()
         corrupt.stop()
         file = Path(corrupt.dir, "db.sqlite")
         assert file.read_bytes().count(b"correct value") == 1
@@ -248,7 +248,7 @@ def test_recovery_from_quorum_loss_with_a_stale_survivor():
     with archiving_cluster(3) as (cluster, archive, model):
         leader, survivor = cluster.leader(), cluster.followers()[0]
         write_segments(model, leader, 1)
-        cluster.wait_equal_index()
+        cluster.settle()
         survivor.stop()
         recovered = model.fork()
         write_segments(model, leader, 3, "only the lost nodes had this ")
@@ -267,7 +267,7 @@ def test_recovery_from_quorum_loss_with_all_data():
     with archiving_cluster(2) as (cluster, archive, model):
         (before,) = write_segments(model, cluster.leader(), 1)
         survivor = cluster.followers()[0]
-        cluster.wait_equal_index()
+        cluster.settle()
         for node in cluster.nodes:
             node.kill()
         write_segments(model, recover_alone(cluster, survivor), 2, "recovered")

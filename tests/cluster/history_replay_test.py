@@ -358,7 +358,7 @@ def test_a_load_and_its_undo():
         archive.check(model, after)
 
         model.rewound(rewind(cluster.followers()[0], f"before:{load['index']}"))
-        cluster.wait_equal_index()
+        cluster.settle()
         for node in cluster.nodes:
             assert_same(node_contents(node), model.at(kept), node.id)
 

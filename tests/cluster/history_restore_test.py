@@ -32,7 +32,7 @@ background = ThreadPoolExecutor(4)
 
 
 def assert_cluster_has(cluster, expected, what):
-    cluster.wait_equal_index()
+    cluster.settle()
     for node in cluster.live():
         assert_same(node_contents(node), expected, f"{node.id} {what}")
 

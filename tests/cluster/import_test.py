@@ -14,7 +14,7 @@ import subprocess
 import tarfile
 import tempfile
 
-from harness import BINARY, Node, dump as cluster_dump, run_tests, wait_for
+from harness import BINARY, Node, dump as cluster_dump, run_tests, settle, wait_for
 
 FIXTURES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../import")
 NAMES = ["v10-clean", "v10-crash", "v10-load", "v10-logonly", "v10-reap", "v9-crash", "v7-crash"]
@@ -199,7 +199,7 @@ def test_others_join_an_imported_node():
                 for node in (voter, replica):
                     node.start(join=[first.raft_addr]).wait_ready()
                 first.execute("INSERT INTO after_snap VALUES(1234)")
-                wait_for(lambda: first.applied() == voter.applied() == replica.applied(), "one index")
+                settle([first, voter, replica])
                 assert cluster_dump(first) == cluster_dump(voter) == cluster_dump(replica)
                 assert voter.rows("SELECT count(*) FROM people", level="none") == [[519]]
             finally:

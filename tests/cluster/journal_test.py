@@ -146,7 +146,7 @@ def test_a_recovery_begins_the_journal_anew():
         n1, n2, n3 = c.nodes
         n1.execute("CREATE TABLE t(v)")
         lead(c, n1)
-        c.wait_equal_index()
+        c.settle()
         n3.kill()
         for i in range(20):
             n1.execute("INSERT INTO t VALUES('lost %d')" % i)

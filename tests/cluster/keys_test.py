@@ -12,7 +12,7 @@ import tempfile
 import threading
 import uuid
 
-from harness import COMMIT_SEED, Cluster, Node, assert_equal_databases, run_tests, wait_for
+from harness import COMMIT_SEED, SHORT_TIMEOUTS, Cluster, Node, assert_equal_databases, run_tests, wait_for
 
 SEED, ROUNDS = COMMIT_SEED, 6
 
@@ -129,7 +129,7 @@ class Repeating(threading.Thread):
 def test_repeated_writes_while_nodes_die():
     print("seed %d" % SEED)
     rng = random.Random(SEED)
-    with Cluster(3, args=["-raft-snap-int", "200ms"]) as c:
+    with Cluster(3, args=[*SHORT_TIMEOUTS, "-raft-snap-int", "200ms"]) as c:
         c.start()
         c.nodes[0].execute("CREATE TABLE t(id INTEGER PRIMARY KEY, v)")
         clients = [Repeating(c, i, rng.random()) for i in range(4)]

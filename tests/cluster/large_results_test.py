@@ -97,7 +97,7 @@ def test_no_node_needs_memory_for_a_large_result():
             with bounded_memory(cluster.nodes, what):
                 size, _, end = digest(follower, path + ("&" if "?" in path else "?") + "timeout=300s", *request)
                 assert size > MB * 990_000, (what, end)
-                cluster.wait_equal_index()
+                cluster.settle()
         wait_for_no_temporary_files(cluster.nodes)
         assert_equal_databases(cluster)
 

@@ -11,7 +11,7 @@ import socket
 import subprocess
 import time
 
-from harness import Cluster, Node, assert_equal_databases, free_port, raft_timeouts, run_tests, wait_for
+from harness import SHORT_TIMEOUTS, Cluster, Node, assert_equal_databases, free_port, raft_timeouts, run_tests, wait_for
 
 
 def test_restart_keeps_data_and_membership():
@@ -302,7 +302,7 @@ def test_a_restart_needs_no_election_timeout_and_disturbs_no_leader():
             follower.execute("INSERT INTO t VALUES(1)")
         assert [n.status()["store"]["raft"]["term"] for n in c.nodes] == [term] * 3 and c.leader() is leader
         for _ in range(5):  # nodes that start together may split the vote
-            c.wait_equal_index()
+            c.settle()
             for node in c.nodes:
                 node.process.send_signal(signal.SIGSTOP)  # so that none sees another one die
             for node in c.nodes:
@@ -353,7 +353,7 @@ def test_a_member_needs_nobody_to_join_through():
 
 
 def test_removals_leave_a_majority():
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         c.start()
         leader = c.leader()
         silent, other = c.followers()
@@ -384,7 +384,7 @@ def test_settings_of_the_founder_hold_for_all():
             c.nodes[2].start().wait_ready()
             leader = c.leader()
             leader.execute("INSERT INTO p VALUES(1)")
-            c.wait_equal_index()
+            c.settle()
             for n in c.nodes:
                 assert n.rows("SELECT count(*) FROM k", level="none") == [[0 if founder else 1]], (n.id, founder)
             assert_equal_databases(c)
@@ -459,7 +459,7 @@ def test_a_stop_signal_ends_the_wait_for_a_join():
 
 
 def test_lost_quorum_reads_level_none_only_and_comes_back():
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         c.start()
         c.nodes[0].execute("CREATE TABLE t(v)", "INSERT INTO t VALUES(1)")
         leader = c.leader()

@@ -117,7 +117,7 @@ def test_twenty_large_writes_on_every_route_are_each_applied_once():
         leader.execute("CREATE TABLE t(client, length)", "CREATE TABLE small(a)")
         at_once(write, small_requests)
         assert leader.rows("SELECT * FROM t ORDER BY client") == [[number, LARGE] for number in range(CLIENTS)]
-        cluster.wait_equal_index()
+        cluster.settle()
         assert_within_limit(cluster)
 
 
@@ -136,7 +136,7 @@ def test_the_largest_write_succeeds_and_a_larger_one_gets_413():
         transaction = Transaction(leader, "begin", ["INSERT INTO t VALUES(?)", "v" * largest])
         assert "error" not in str(transaction.first), transaction.first
         transaction.run(leader, "ROLLBACK")
-        cluster.wait_equal_index()
+        cluster.settle()
         assert_within_limit(cluster)
 
 

@@ -10,7 +10,7 @@ import signal
 import subprocess
 import time
 
-from harness import BINARY, Cluster, free_port, require_mount_namespaces, run_tests, wait_for
+from harness import BINARY, SHORT_TIMEOUTS, Cluster, free_port, require_mount_namespaces, run_tests, wait_for
 from name_server import Names
 
 SHELL = os.path.abspath(os.environ.get("RQLITE", os.path.join(os.path.dirname(BINARY), "rqlite")))
@@ -42,7 +42,7 @@ def seconds_of(action):
 
 
 def test_a_silent_name_holds_nobody_up():
-    with Names() as names, Cluster(4) as cluster:
+    with Names() as names, Cluster(4, SHORT_TIMEOUTS) as cluster:
         started(cluster, names)
         gone = cluster.nodes[3]
         names.zone[gone.name] = None

@@ -16,7 +16,7 @@ import time
 from html.parser import HTMLParser
 from urllib.parse import urljoin
 
-from harness import BINARY, Cluster, Node, free_port, run_tests, wait_for
+from harness import BINARY, SHORT_TIMEOUTS, Cluster, Node, free_port, run_tests, wait_for
 from name_server import Names
 
 
@@ -140,7 +140,7 @@ ENDLESS = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x+1 FROM c) SELECT 
 def test_every_stop_ends_in_time():
     """Half a request, an endless read, an endless write, a queued write, no quorum, hung peers: five seconds for all of
     it."""
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         c.start()
         leader = c.leader()
         leader.execute("CREATE TABLE t(v)")
@@ -177,7 +177,7 @@ def test_every_stop_ends_in_time():
 
 
 def test_stop_without_a_quorum_also_with_self_removal():
-    with Cluster(3, args=["-raft-cluster-remove-shutdown"]) as c:
+    with Cluster(3, args=[*SHORT_TIMEOUTS, "-raft-cluster-remove-shutdown"]) as c:
         c.start()
         last = c.leader()
         for f in c.followers():
@@ -226,7 +226,7 @@ def test_raft_log_level():
 
 
 def test_reaping_of_voters_and_read_replicas():
-    with Cluster(4, args=["-raft-reap-node-timeout", "2s", "-raft-reap-read-only-node-timeout", "1s"]) as c:
+    with Cluster(4, args=[*SHORT_TIMEOUTS, "-raft-reap-node-timeout", "2s", "-raft-reap-read-only-node-timeout", "1s"]) as c:
         for i, n in enumerate(c.nodes):
             n.start(
                 join=[c.nodes[0].raft_addr] if i else None, extra=["-raft-non-voter"] if i == 3 else []
@@ -368,7 +368,7 @@ def test_metrics_of_a_cluster():
         leader.rows("SELECT count(*) FROM t", "linearizable")
         leader.rows("SELECT count(*) FROM t", "strong")
         assert leader.request("GET", "/nosuch")[0] == 404
-        c.wait_equal_index()
+        c.settle()
         page = metrics(leader)
         assert page.get("rqlite_raft_is_leader") == 1 and page.get("rqlite_raft_state", state="Leader") == 1
         assert page.get("rqlite_raft_voters") == 3

@@ -12,7 +12,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "torture"))
 import network  # noqa: E402
-from harness import Cluster, assert_equal_databases, run_tests, wait_for  # noqa: E402
+from harness import SHORT_TIMEOUTS, Cluster, assert_equal_databases, run_tests, wait_for  # noqa: E402
 
 OUTAGE = 12  # s: longer than a connection lives without an answer
 BACK = 6  # s: until the members are connected again
@@ -22,7 +22,7 @@ class Switch:
     """A cluster whose nodes have a network of their own."""
 
     def __init__(self):
-        self.net, self.cluster = network.Namespaces(), Cluster(3)
+        self.net, self.cluster = network.Namespaces(), Cluster(3, SHORT_TIMEOUTS)
         for number, node in enumerate(self.cluster.nodes, 1):
             node.number = number
             self.net.attach(node)
@@ -57,7 +57,7 @@ def out_and_back(choose):
         for n in c.nodes:
             n.wait_ready(BACK)
         wait_for(lambda: "error" not in c.nodes[0].execute("INSERT INTO t VALUES(1)")[0], "a write", BACK)
-        c.wait_equal_index(BACK)
+        c.settle(BACK)
         print("   connected again after %.1f s" % (time.monotonic() - begun))
         assert_equal_databases(c)
 

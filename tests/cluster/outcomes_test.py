@@ -22,7 +22,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from databases_harness import NETWORK, PATIENCE, Scoped, create, eventually, rows
-from harness import BINARY, LONG, Cluster, run_tests, wait_for
+from harness import BINARY, LONG, SHORT_TIMEOUTS, Cluster, run_tests, wait_for
 from outcome_clients import COMMITTED, NONE, UNKNOWN, Client, Pipeline, Plain, Queued, Reply, Session, Socket, Tx
 
 SHELL = os.environ.get("RQLITE", os.path.join(os.path.dirname(BINARY), "rqlite"))
@@ -251,7 +251,7 @@ FAULTS = {
 
 
 def test_reports_match_the_database():
-    with Cluster(4, ["-write-timeout", "700ms", "-tx-turn-timeout", "300ms"]) as cluster:
+    with Cluster(4, [*SHORT_TIMEOUTS, "-write-timeout", "700ms", "-tx-turn-timeout", "300ms"]) as cluster:
         schema = ("CREATE TABLE t(mark, part)", "CREATE INDEX by_mark ON t(mark)")
         create(cluster.start().nodes[0], "shop", *schema, nodes=["n1", "n2", "n3"])
         judge, rng = Judge(cluster), random.Random(SEED)

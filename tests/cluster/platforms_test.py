@@ -69,7 +69,7 @@ def test_replicas_are_identical_whichever_build_leads():
             leader.execute(*inputs())
             for statement in statements + MODULES:
                 leader.execute(statement)
-            cluster.wait_equal_index()
+            cluster.settle()
             assert len({pages(node) for node in cluster.nodes}) == 1
             # A replica that was resynchronized would be identical too.
             for node in cluster.nodes:

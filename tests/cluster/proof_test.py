@@ -156,7 +156,7 @@ def test_damage_that_a_read_finds():
         setup(c)
         c.leader().execute("CREATE TABLE unread(v)", "INSERT INTO unread VALUES('x')")
         root = c.leader().rows("SELECT rootpage FROM sqlite_schema WHERE name='unread'")[0][0]
-        c.wait_equal_index()
+        c.settle()
         node = c.followers()[-1]
         assert node.stop() == 0
         with open(node.dir + "/db.sqlite", "r+b") as f:
@@ -188,7 +188,7 @@ def test_damaged_leader():
         assert node.stop() == 0
         flip(node, b"touched: " + MARK)
         node.start().wait_ready()
-        c.wait_equal_index()
+        c.settle()
         assert c.leader().request("POST", "/leader?wait", {"id": node.id})[0] == 200
         wait_for(lambda: node.state() == "Leader", "the damaged node to lead")
         begun = time.monotonic()
@@ -212,7 +212,7 @@ def test_nobody_can_tell():
         assert node.stop() == 0
         flip(node, b"touched: " + MARK)
         node.start().wait_ready()
-        c.wait_equal_index()
+        c.settle()
         leader = c.leader()
         leader.execute("INSERT INTO touched(v) VALUES('provoked')")
         status, body = wait_for(
@@ -282,7 +282,7 @@ def test_rot_that_was_copied():
         assert rotten.stop() == 0
         flip(rotten, b"idle: " + MARK)
         rotten.start().wait_ready()
-        c.wait_equal_index()
+        c.settle()
         assert c.leader().request("POST", "/leader?wait", {"id": rotten.id})[0] == 200
         wait_for(lambda: rotten.state() == "Leader", "the rotten node to lead")
         wiped(c, copy)
@@ -326,7 +326,7 @@ def test_rot_that_was_written_over():
         assert rotten.stop() == 0
         flip(rotten, b"touched: " + MARK)
         rotten.start().wait_ready()
-        c.wait_equal_index()
+        c.settle()
         assert c.leader().request("POST", "/leader?wait", {"id": rotten.id})[0] == 200
         wait_for(lambda: rotten.state() == "Leader", "the rotten node to lead")
         copy.kill()
@@ -353,7 +353,7 @@ def test_trusted_while_stopped():
         c.start()
         setup(c)
         node, other = c.followers()[-1], c.leader()
-        c.wait_equal_index()
+        c.settle()
         for n in (node, other):
             assert n.stop() == 0
         flip(node, b"touched: " + MARK)
@@ -410,7 +410,7 @@ def test_subscribers_of_a_diverged_node_get_a_reset():
         assert node.stop() == 0
         flip(node, b"touched: " + MARK)
         node.start().wait_ready()
-        c.wait_equal_index()
+        c.settle()
         with json_lines(node.http_addr) as messages:
             before = next_change(messages)["id"]
             c.leader().execute("UPDATE touched SET v = v || '.' WHERE id = 51")  # copies the flipped byte

@@ -10,7 +10,7 @@ import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "torture"))
 import network  # noqa: E402
-from harness import COMMIT_SEED, Cluster, run_tests, wait_for  # noqa: E402
+from harness import COMMIT_SEED, SHORT_TIMEOUTS, Cluster, run_tests, wait_for  # noqa: E402
 
 SEED, ROUNDS = COMMIT_SEED, 6
 
@@ -19,7 +19,7 @@ def test_queued_writes_are_done_once():
     """The leader dies, or stands still until others lead, while batches are under way to it."""
     print("seed %d" % SEED)
     rng = random.Random(SEED)
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         c.start()
         c.nodes[0].execute("CREATE TABLE t(v)")
         queue, victims = c.nodes[0], c.nodes[1:]
@@ -65,7 +65,7 @@ class Relayed(Cluster):
     """What one member sends to another can be cut off. `queue` is the member that takes the queued write."""
 
     def __init__(self):
-        super().__init__(3)
+        super().__init__(3, SHORT_TIMEOUTS)
         self.relays = network.Proxies()
         for number, node in enumerate(self.nodes, 1):
             node.number = number
@@ -75,7 +75,7 @@ class Relayed(Cluster):
     def __enter__(self):
         self.start()
         self.nodes[0].execute("CREATE TABLE t(v)")
-        self.wait_equal_index()
+        self.settle()
         return self
 
     def __exit__(self, *error):

@@ -21,7 +21,7 @@ import sys
 import time
 import traceback
 
-from harness import BINARY, Cluster, assert_equal_databases, free_port, wait_for
+from harness import BINARY, SHORT_TIMEOUTS, Cluster, assert_equal_databases, free_port, wait_for
 
 # The grace period outlasts the test: nodes that were rolled back cannot be told from a quorum that is intact.
 FLAGS = ["-join-attempts", "2000", "-join-interval", "300ms"]
@@ -52,7 +52,7 @@ class Scenario:
         if self.rng.random() < 0.3:
             self.note("compact")
             self.cluster.leader().request("POST", "/snapshot?trailing_logs=1")
-        self.cluster.wait_equal_index()
+        self.cluster.settle()
 
     def check(self):
         for node in self.cluster.live():
@@ -182,7 +182,7 @@ def main():
     failed = 0
     for seed in range(arguments.seed, arguments.seed + arguments.seeds):
         rng = random.Random(seed)
-        scenario = Scenario(rng, Cluster(rng.choice([3, 3, 3, 5]), args=FLAGS))
+        scenario = Scenario(rng, Cluster(rng.choice([3, 3, 3, 5]), args=FLAGS + SHORT_TIMEOUTS))
         try:
             with scenario.cluster:
                 scenario.run()

@@ -34,7 +34,7 @@ def test_one_survivor_goes_on_alone_and_grows_again():
     with Cluster(3) as c:
         c.start()
         c.leader().execute("CREATE TABLE t(v)", "INSERT INTO t VALUES(1)")
-        c.wait_equal_index()
+        c.settle()
         for n in c.nodes:
             n.kill()
         survivor, lost = c.nodes[1], c.nodes[2]
@@ -118,7 +118,7 @@ def test_members_with_other_pasts_agree_on_a_file():
     with Cluster(3) as c:
         c.start()
         c.leader().execute("CREATE TABLE t(v)", "INSERT INTO t VALUES(1)")
-        c.wait_equal_index()
+        c.settle()
         for n in c.nodes:
             n.kill()
         one, other = c.nodes[0], c.nodes[2]
@@ -156,7 +156,7 @@ def test_the_same_file_again_with_a_node_that_missed_the_first_time():
         with Cluster(3, args=SHORT_GRACE) as c:
             c.start()
             c.leader().execute("CREATE TABLE t(v)", "INSERT INTO t VALUES(0)")
-            c.wait_equal_index()
+            c.settle()
             for n in c.nodes:
                 n.kill()
             one, lost, away = c.nodes
@@ -377,7 +377,7 @@ def test_empty_nodes_wait_for_the_node_that_has_the_data():
     with Cluster(3, args=SHORT_GRACE) as c:
         c.start()
         c.leader().execute("CREATE TABLE t(v)", "INSERT INTO t VALUES(7)")
-        c.wait_equal_index()
+        c.settle()
         survivor, *wiped = c.nodes
         for n in wiped:
             wipe(n)
@@ -436,14 +436,14 @@ def test_a_late_node_keeps_writes_that_restored_disks_lack():
     with Cluster(3, args=SHORT_GRACE) as c:
         c.start()
         c.leader().execute("CREATE TABLE t(v)")
-        c.wait_equal_index()
+        c.settle()
         late, *restored = c.nodes
         for n in restored:
             n.stop()
             shutil.copytree(n.dir, n.dir + ".copy")
             n.start().wait_ready()
         late.wait_ready().execute("INSERT INTO t VALUES(7)")
-        c.wait_equal_index()
+        c.settle()
         late.kill()
         for n in restored:
             wipe(n)

@@ -84,7 +84,7 @@ def wait_held(nodes, index):
 def cluster(size, args=()):
     with Cluster(size, args) as c:
         c.start().leader().execute("CREATE TABLE t(v)")
-        c.wait_equal_index()
+        c.settle()
         yield c
 
 
@@ -361,7 +361,7 @@ def test_a_partitioned_node_that_applied_a_stopped_write_resynchronizes():
             node.args += node.raft_args
         leader = c.start().leader()
         leader.execute("CREATE TABLE t(v)")
-        c.wait_equal_index()
+        c.settle()
         partitioned, other = c.followers()
         # It must outlast /activity, which waits for the partitioned node.
         write = background.submit(errors, leader, [slow(8, 1)])

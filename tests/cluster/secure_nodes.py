@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 import time
 
-from harness import Node, wait_for
+from harness import Node, use_long_timeouts, wait_for
 
 ADMIN = ("admin", "pw-admin")
 NEW_KEY = "req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes".split()
@@ -89,6 +89,7 @@ def basic(user, password):
 @contextlib.contextmanager
 def folder():
     base = tempfile.mkdtemp(prefix="rq-security-", dir=os.environ.get("RQ_TEST_DIR"))
+    use_long_timeouts(base)
     nodes = []
     try:
         yield base, nodes

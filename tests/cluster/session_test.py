@@ -13,7 +13,17 @@ import os
 import random
 import threading
 
-from harness import BINARY, OLD_BINARY, Cluster, assert_equal_databases, basic, mixed, run_tests, wait_for
+from harness import (
+    BINARY,
+    OLD_BINARY,
+    SHORT_TIMEOUTS,
+    Cluster,
+    assert_equal_databases,
+    basic,
+    mixed,
+    run_tests,
+    wait_for,
+)
 
 NETWORK = (OSError, http.client.HTTPException)
 
@@ -200,7 +210,7 @@ class Worker(threading.Thread):
 def test_transactions_are_atomic_through_failovers():
     seed = int(os.environ.get("RQ_SEED", "1"))
     chance, numbers = random.Random(seed), itertools.count()
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         cluster.start().leader().execute("CREATE TABLE t(number, part)")
         workers = [Worker(cluster, kind(), seed * 10 + i, numbers) for i, kind in enumerate([Session, Stream] * 2)]
 

@@ -12,7 +12,7 @@ import sys
 import threading
 import time
 
-from harness import Cluster, Node, Writers, assert_equal_databases, run_tests, wait_for
+from harness import SHORT_TIMEOUTS, Cluster, Node, Writers, assert_equal_databases, run_tests, wait_for
 
 FILLER = "x" * 60000
 
@@ -181,7 +181,7 @@ def test_installation_goes_on_where_a_kill_ended_it():
         away.start().wait_ready(
             7
         )  # the leader saw the connections end: it doesn't wait until the transfer is idle for 10 s
-        wait_for(lambda: away.applied() >= leader.applied(), "the follower has caught up", 60)
+        c.settle()
         log = away.log()
         assert "resumes at byte" in log, log[-2000:]
         assert_equal_databases(c)
@@ -266,7 +266,7 @@ def test_files_that_other_hands_changed_come_back_from_the_others():
         for what, change in FOREIGN_HANDS.items():
             node = c.followers()[0]
             c.leader().execute("UPDATE c SET n=n+1", ["INSERT INTO filler(v) VALUES(?)", FILLER])
-            wait_for(lambda: node.applied() >= c.leader().applied(), "all applied")
+            c.settle()
             node.kill()
             change(node)
             node.start()
@@ -415,7 +415,7 @@ def test_stopped_node_may_be_read_by_other_programs():
 
 
 def test_snapshots_all_the_time_under_writes_and_kills():
-    with Cluster(3, args=["-raft-snap", "50", "-raft-snap-int", "100ms", "-raft-snap-wal-size", "100000"]) as c:
+    with Cluster(3, args=[*SHORT_TIMEOUTS, "-raft-snap", "50", "-raft-snap-int", "100ms", "-raft-snap-wal-size", "100000"]) as c:
         base(c)
         stop = threading.Event()
 

@@ -39,7 +39,7 @@ def test_an_image_with_indexes_on_logarithms():
         assert node.rows("SELECT * FROM pragma_integrity_check") == [["ok"]]
         [answer] = node.execute("DELETE FROM m WHERE x>1")
         assert answer.get("rows_affected") == 1993, answer
-        cluster.wait_equal_index()
+        cluster.settle()
         assert_equal_databases(cluster)
 
 

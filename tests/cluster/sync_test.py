@@ -14,7 +14,7 @@ import subprocess
 import threading
 import time
 
-from harness import Cluster, Skip, Writers, assert_equal_databases, require_tracing, run_tests, wait_for
+from harness import SHORT_TIMEOUTS, Cluster, Skip, Writers, assert_equal_databases, require_tracing, run_tests, wait_for
 
 SYNCS = "fsync,fdatasync"
 YOUNG = 5  # s: so old is a process before it gives way to the next
@@ -79,7 +79,7 @@ def provoke(nodes):
 
 def test_syncs_of_all_nodes_fail_for_two_seconds():
     for error in ("error=EIO", "error=ENOSPC"):
-        with Cluster(3) as c:
+        with Cluster(3, SHORT_TIMEOUTS) as c:
             c.start()
             c.nodes[0].execute("CREATE TABLE t(v)")
             pids, started = [n.process.pid for n in c.nodes], time.monotonic()
@@ -99,14 +99,14 @@ def test_syncs_of_all_nodes_fail_for_two_seconds():
             assert sum(failures(n) for n in c.nodes) >= 2
             assert took < 4, took
             assert [n.process.pid for n in c.nodes] == pids and all(n.alive() for n in c.nodes)
-            c.wait_equal_index()
+            c.settle()
             writers.check(c.leader().rows("SELECT v FROM t WHERE v > 0", level="strong"))
             assert_equal_databases(c)
 
 
 def test_one_node_after_the_other():
     """Each failed once, at different times: the cluster is as whole as before."""
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         c.start()
         c.nodes[0].execute("CREATE TABLE t(v)")
         for n in (c.leader(), c.followers()[0]):
@@ -138,7 +138,7 @@ def test_one_node_after_the_other():
 
 def test_a_database_that_can_not_be_synced():
     """Its log works, so it votes; but it serves no row, and does not lead."""
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         c.start()
         n = c.leader()
         n.execute("CREATE TABLE t(v)", "INSERT INTO t(v) VALUES(1)")
@@ -188,7 +188,7 @@ def test_a_part_of_the_database_that_can_not_be_read():
             c.start()
             n = c.followers()[0] if size > 1 else c.nodes[0]
             c.leader().execute("CREATE TABLE t(v)", "INSERT INTO t(v) VALUES(randomblob(100000))")
-            c.wait_equal_index()
+            c.settle()
             assert n.request("POST", "/snapshot")[0] == 200
             wait_for(lambda: os.path.getsize(os.path.join(n.dir, "db.sqlite")) > 100000, "the checkpoint")
             line = "is quarantined and does not serve its database" if size > 1 else "no other node has a copy"

@@ -16,7 +16,7 @@ import sys
 import threading
 import time
 
-from harness import COMMIT_SEED, Cluster, assert_equal_databases, run_tests, wait_for
+from harness import COMMIT_SEED, SHORT_TIMEOUTS, Cluster, assert_equal_databases, run_tests, wait_for
 from secure_nodes import ADMIN, basic, folder, make, user, write_users
 
 arguments = argparse.ArgumentParser()
@@ -452,7 +452,7 @@ def fault(cluster, rng):
 
 def histories(seed, seconds, faults):
     rng = random.Random(seed)
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS if faults else []) as cluster:
         cluster.start()
         cluster.nodes[0].execute(
             "CREATE TABLE account(id INTEGER PRIMARY KEY, v INTEGER)",

@@ -33,7 +33,7 @@ def test_the_files_shrink_on_every_node_and_survive_a_crash():
             for path, body in requests:
                 status, text = follower.request("POST", path, body)
                 assert status == 200 and "error" not in text and "warning" not in text, (path, text)
-            cluster.wait_equal_index()
+            cluster.settle()
             for node in cluster.nodes:
                 wait_until_files_are_minimal(node)
         for count in (101, 102):  # with an empty WAL, and with the first commit after it

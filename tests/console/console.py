@@ -7,7 +7,7 @@ import os
 import tempfile
 
 from browser import Browser
-from harness import Cluster, wait_for
+from harness import SHORT_TIMEOUTS, Cluster, wait_for
 
 ALL = [{"username": "*", "perms": ["all"]}]
 
@@ -20,7 +20,7 @@ class Console:
         self.users = os.path.join(base, "users.json")
         self.files = 0
         self.write_users(ALL)
-        self.cluster = Cluster(3, ["-auth", self.users], base)
+        self.cluster = Cluster(3, [*SHORT_TIMEOUTS, "-auth", self.users], base)
         self.node = self.cluster.nodes[1]
 
     def __enter__(self):

@@ -26,7 +26,7 @@ from fault_proxy import FaultProxy
 
 HERE = Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent / "cluster"))
-from harness import Cluster, run_tests, wait_for  # noqa: E402
+from harness import SHORT_TIMEOUTS, Cluster, run_tests, wait_for  # noqa: E402
 from secure_nodes import Authority  # noqa: E402
 
 LOSSES = ("lose_request", "lose_response", "bad_gateway")
@@ -67,7 +67,7 @@ class Driver:
 
 @functools.cache
 def shared_cluster():
-    return resources.enter_context(Cluster(3, ["-tx-turn-timeout", "1h"])).start()
+    return resources.enter_context(Cluster(3, [*SHORT_TIMEOUTS, "-tx-turn-timeout", "1h"])).start()
 
 
 @contextlib.contextmanager

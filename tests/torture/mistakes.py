@@ -184,7 +184,7 @@ def start_time(node):
 
 
 def check(cluster, jobs):
-    cluster.wait_equal_index()
+    cluster.settle()
     bad = [text for job in jobs for text in job.check(lambda sql: cluster.any().rows(sql, "linearizable"))]
     with tempfile.TemporaryDirectory(dir=cluster.base) as scratch:
         bad += torture.equal_databases(cluster.nodes, scratch) + torture.equal_proofs(cluster.nodes)
@@ -200,7 +200,7 @@ def run(cluster, caps, options):
     cluster.wait_voters(3)
     jobs = [workloads.Counter(), workloads.Bank(), workloads.Registers(), workloads.Lists(), Writer()]
     nodes[0].execute(*TABLES, *(statement for job in jobs for statement in job.tables()))
-    cluster.wait_equal_index()
+    cluster.settle()
     started, term = [start_time(node) for node in nodes], nodes[0].status()["store"]["raft"]["term"]
     mistakes, rng = Mistakes(nodes, options.scale), random.Random(options.seed)
     peaks = Peaks(nodes)
@@ -241,7 +241,8 @@ def main():
     with contextlib.ExitStack() as stack:
         caps = [stack.enter_context(contextlib.closing(MemoryCap(n, options.memory << 20))) for n in "123"]
         print(f"seed {options.seed}: three nodes with {options.memory} MiB each, by {caps[0].kind}", flush=True)
-        cluster = stack.enter_context(harness.Cluster(3, ["-write-timeout", options.write_timeout]))
+        flags = [*harness.SHORT_TIMEOUTS, "-write-timeout", options.write_timeout]
+        cluster = stack.enter_context(harness.Cluster(3, flags))
         bad = run(cluster, caps, options)
         assert not bad, "\n".join(bad)
     print("ok")

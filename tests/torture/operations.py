@@ -32,7 +32,7 @@ import databases_harness as databases
 import health_harness as health
 from databases_harness import NETWORK, PATIENCE, Scoped
 from disk_test import Mounts
-from harness import Cluster, Node, Skip, wait_for
+from harness import SHORT_TIMEOUTS, Cluster, Node, Skip, wait_for
 
 NAMES = ("main", "x", "y")
 DISK_MIB, DESCRIPTORS = 96, 512
@@ -321,7 +321,7 @@ def main() -> int:
     options = parser.parse_args()
     print("seed", options.seed, flush=True)
     end = time.monotonic() + 60 * options.minutes
-    flags = ["-memory-limit", "256MiB", "-join-attempts", "300", "-join-interval", "500ms"]
+    flags = [*SHORT_TIMEOUTS, "-memory-limit", "256MiB", "-join-attempts", "300", "-join-interval", "500ms"]
     with health.on_small_disks(3, DISK_MIB, flags) as (cluster, mounts):
         test = Test(cluster, mounts, options.seed)
         test.set_up()
