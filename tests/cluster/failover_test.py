@@ -3,6 +3,7 @@
 
 import collections
 import concurrent.futures
+import datetime
 import http.client
 import itertools
 import json
@@ -15,6 +16,8 @@ import threading
 import time
 from pathlib import Path
 
+import libsql_test
+from databases_harness import Scoped
 from harness import LONG, SHORT_TIMEOUTS, Cluster, Node, assert_equal_databases, raft_timeouts, run_tests, wait_for
 from web_socket import Hrana
 
@@ -23,6 +26,7 @@ from nginx import nginx  # noqa: E402
 
 TABLE = "CREATE TABLE t(id INTEGER PRIMARY KEY, v)"
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) INSERT INTO t(v) SELECT max(i) FROM n"
+RESTARTED = "because its node has restarted"
 ROUNDS = 10 if LONG else 2
 background = concurrent.futures.ThreadPoolExecutor(16)
 
@@ -41,6 +45,9 @@ class Clients:
     def __init__(self, connects, kinds, prefix=""):
         self.prefix, self.numbers, self.stopping = prefix, itertools.count(1), threading.Event()
         self.stored, self.errors, self.done = {}, [], collections.Counter()
+        # For each libSQL transaction that a restarted node rolled back: when its last successful request was sent, and
+        # when the next one failed.
+        self.rollbacks = []
         self.threads = [
             threading.Thread(target=self.run, args=(connect, kind), daemon=True)
             for connect in connects
@@ -71,7 +78,13 @@ class Clients:
         before = self.done.copy()
         wait_for(lambda: all(self.done[one.ident] > before[one.ident] + 2 for one in self.threads), "all clients", 60)
 
-    def check(self, node):
+    def check(self, node, starts=()):
+        """`starts`: for each restart of a node that the clients use, the earliest and latest time of its start."""
+        unused = list(starts)
+        for since, until in self.rollbacks:
+            between = [start for start in unused if since <= start[1] and start[0] <= until]
+            assert between, f"a rollback, although no node started between {since} and {until}: {starts}"
+            unused.remove(between[0])
         assert not self.errors, (len(self.errors), self.errors[:5])
         rows = node.json("POST", self.prefix.removeprefix("/rqlite") + "/db/query?level=strong", ["SELECT * FROM t"])
         assert sorted(self.stored.values()) == [tuple(row) for row in rows["results"][0]["values"]]
@@ -125,11 +138,18 @@ class Clients:
         self.note(number, result["last_insert_rowid"])
 
     def libsql_transaction(self, connection, number):
-        baton, results = None, []
+        baton, results, last_sent = None, [], None
         for sql in ("BEGIN IMMEDIATE", f"INSERT INTO t(v) VALUES({number})", "COMMIT"):
             requests = [{"type": "execute", "stmt": {"sql": sql}}]
-            response = self.post(connection, "/v3/pipeline", {"baton": baton, "requests": requests})
-            baton = response["baton"]
+            sent = time.time()
+            try:
+                response = self.post(connection, "/v3/pipeline", {"baton": baton, "requests": requests})
+            except Failed as error:
+                if baton is None or RESTARTED not in str(error):
+                    raise
+                self.rollbacks.append((last_sent, time.time()))
+                return
+            baton, last_sent = response["baton"], sent
             results += response["results"]
         self.note(number, results[1]["response"]["result"]["last_insert_rowid"])
 
@@ -169,10 +189,14 @@ def test_no_client_notices_a_leadership_transfer():
     for prefix in ("", "/d/shop"):
         with Cluster(3) as cluster:
             node = with_table(cluster, prefix)
+            database = Scoped(node, "shop") if prefix else node
             with Clients(direct(*cluster.nodes), Clients.ALL, prefix) as clients:
                 for _ in range(3 * ROUNDS):
                     clients.proceed()
-                    node.request("POST", prefix + "/leader?wait")
+                    before = database.leader()
+                    assert database.request("POST", "/leader?wait")[0] == 200
+                    wait_for(lambda one=database, old=before: one.leader() not in ("", old), "another leader")
+                clients.proceed()
             clients.check(node)
 
 
@@ -192,6 +216,7 @@ def test_no_client_of_another_node_notices_the_restart_of_the_leader():
 def test_a_rolling_restart_behind_nginx_fails_no_request():
     with Cluster(3) as cluster:
         with_table(cluster)
+        starts = []
         with nginx(cluster.nodes) as proxy:
             context = ssl.create_default_context(cafile=proxy.ca)
             connects = [lambda: http.client.HTTPSConnection("127.0.0.1", proxy.port, timeout=60, context=context)]
@@ -200,12 +225,27 @@ def test_a_rolling_restart_behind_nginx_fails_no_request():
                     clients.proceed()
                     wait_for(lambda node=node: node.ready("?stop"), "a quorum without it")
                     assert node.stop() == 0
-                    node.start().wait_ready()
-        # A stalled libSQL client can continue on a node that is younger than its last request: see the limitations.
-        stalled = [error for error in clients.errors if "because its node has restarted" in error]
-        if len(stalled) == 1:
-            clients.errors.remove(stalled[0])
-        clients.check(cluster.any())
+                    spawned = time.time()
+                    started = datetime.datetime.fromisoformat(node.start().wait_ready().status("node.start_time"))
+                    starts.append((spawned, started.timestamp()))
+        clients.check(cluster.any(), starts)
+
+
+def test_a_libsql_transaction_is_rolled_back_only_by_a_node_that_started_after_its_last_request():
+    with Cluster(3, ["-tx-timeout", "1h", "-tx-turn-timeout", "1h"]) as cluster:
+        leader, restarted = with_table(cluster), cluster.followers()[0]
+        for continued in (True, False):
+            stream = libsql_test.Stream()
+            stream.rows(leader, "BEGIN")
+            stream.rows(leader, f"INSERT INTO t(v) VALUES({continued})")
+            assert restarted.stop() == 0
+            restarted.start().wait_ready()
+            if continued:
+                stream.rows(leader, "SELECT 1")
+            body = {"baton": stream.baton, "requests": [libsql_test.execute("COMMIT")]}
+            _, text = restarted.request("POST", "/v2/pipeline", body)
+            assert "error" not in text if continued else RESTARTED in text, text
+            assert leader.rows("SELECT v FROM t") == [[1]]
 
 
 def test_reads_writes_and_batches_succeed_exactly_once_when_the_leader_crashes_or_freezes():

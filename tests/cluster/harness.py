@@ -257,7 +257,6 @@ class Cluster:
         for node in self.nodes[1:]:
             node.start(join=[self.nodes[0].raft_addr]).wait_ready()
         self.wait_voters(len(self.nodes))
-        self.settle()
         return self
 
     def wait_voters(self, n, seconds=30):
@@ -348,6 +347,14 @@ def dump(node):
         return "\n".join(db.iterdump())
 
 
+def readers_view(node):
+    """The pages after the header, as another program reads them. Equal views have equal dumps, which cost much more."""
+    with contextlib.closing(sqlite3.connect("file:%s/db.sqlite?mode=ro" % node.dir, uri=True)) as db:
+        for (table,) in db.execute("SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage > 0").fetchall():
+            db.execute('SELECT count(*) FROM "%s" NOT INDEXED' % table.replace('"', '""'))  # raises if it is malformed
+        return db.serialize()[100:]
+
+
 def pages(node):
     """The database file of a stopped or idle node with its WAL folded in, change counters masked."""
     with tempfile.TemporaryDirectory() as scratch:
@@ -372,9 +379,9 @@ def pages(node):
 
 def differences(nodes):
     """Between the databases of idle nodes; empty: they are equal."""
-    first_dump, first = dump(nodes[0]), pages(nodes[0])
+    first_view, first = readers_view(nodes[0]), pages(nodes[0])
     for node in nodes[1:]:
-        if dump(node) != first_dump:
+        if readers_view(node) != first_view and dump(node) != dump(nodes[0]):
             return "dump of %s differs from %s" % (node.id, nodes[0].id)
         other = pages(node)
         if len(first) != len(other):
@@ -407,6 +414,7 @@ class Writers:
         self.acknowledged, self.unknown, self.first_after = set(), set(), {}
         self.lock, self.stopping = threading.Lock(), threading.Event()
         self.next = 0
+        self.targets = {}  # the node of each client's latest request
         self.mark = None  # when set: monotonic time after which the first success is noted
         self.first_success = None
         self.threads = [threading.Thread(target=self.run, args=(i,), daemon=True) for i in range(count)]
@@ -429,9 +437,9 @@ class Writers:
     def run(self, i):
         connection, target = None, None
         while not self.stopping.wait(0.005):
-            nodes = self.nodes()
-            node = nodes[i % len(nodes)]
             with self.lock:
+                nodes = self.nodes()
+                node = self.targets[i] = nodes[i % len(nodes)]
                 self.next += 1
                 value = self.next
             sent = time.monotonic()

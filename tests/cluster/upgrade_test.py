@@ -46,7 +46,9 @@ def states(cluster, **wanted):
 def exchange(cluster, node, binary, writers):
     """Another binary for the node, while clients write through the others."""
     others = [n for n in cluster.nodes if n is not node]
-    writers.nodes = lambda: others
+    with writers.lock:
+        writers.nodes = lambda: others
+    wait_for(lambda: node not in list(writers.targets.values()), "the writers to leave " + node.id)
     assert node.stop() == 0
     node.binary = binary
     node.start().wait_ready()
@@ -105,7 +107,7 @@ def test_upgrade_node_by_node_under_load():
             )
             assert all(g["after"] >= gap["after"] for g in gaps), "a copy has the gap of its source: %s" % gaps
             wait_for(lambda: proof(c)["agreed_index"] > gaps[0]["until"], "agreement behind the gap", 60)
-        assert not writers.unknown or len(writers.unknown) < len(writers.acknowledged)
+        assert not writers.unknown, "%d writes failed" % len(writers.unknown)
         writers.check(c.leader().rows("SELECT v FROM t", "strong"))
         scrubbed(c)
         assert_equal_databases(c)
@@ -115,10 +117,7 @@ def test_upgrade_node_by_node_under_load():
         n1.start().wait_ready()
         again = states(c, n1="ok", n2="ok", n3="ok")
         assert again["nodes"]["n1"]["gap"] == gaps[0], again
-        print(
-            "upgrade: %d writes acknowledged, %d of unknown fate; gap of n1 %s, n3 %s"
-            % (len(writers.acknowledged), len(writers.unknown), gaps[0], gaps[2])
-        )
+        print("upgrade: %d writes acknowledged; gap of n1 %s, n3 %s" % (len(writers.acknowledged), gaps[0], gaps[2]))
 
 
 def test_step_back_images_and_wiped_disks_between_two_engines():

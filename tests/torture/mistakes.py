@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Three nodes with little memory serve normal traffic while other clients send statements that are mistakes.
 
-No node may restart, no normal write may fail, no acknowledged write may be lost, and the replicas must end equal.
+No node may restart, no normal call may fail, no acknowledged write may be lost, and the replicas must end equal.
 Reports the longest wait of a normal writer.
 """
 
@@ -29,7 +29,6 @@ PATIENCE = 120  # seconds that a client waits for a response
 VALUE = 4000  # characters in each row of the table `wide`
 WIDE_ROWS = 2000
 WAL_MAX = 400 << 20  # the server's limit is 256 MiB
-READ_TIMEOUT = "timeout waiting for fsm"  # a linearizable read waits only 10 s for the writes before it
 TABLES = [
     "CREATE TABLE wide(v TEXT)",
     "WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM g WHERE i<2000) "
@@ -110,14 +109,12 @@ class Mistakes:
         expect_error(response, "compil", "write-timeout")  # on a busy machine the timeout may come first
 
     def overlapping_transactions(self, node, rng):
-        done = threading.Event()
+        done, timeouts = threading.Event(), f"timeout={PATIENCE}s&linearizable_timeout={PATIENCE}s"
 
         def transactions(number):
             done.wait(number / 10)
             while not done.is_set():
-                begun = post(node, "/db/request?tx=begin", ["SELECT count(*) FROM endless"])
-                if begun.status == 503 and READ_TIMEOUT in begun.head:
-                    continue
+                begun = post(node, f"/db/request?tx=begin&{timeouts}", ["SELECT count(*) FROM endless"])
                 assert '"values":[[0]]' in begun.head, brief(begun)
                 done.wait(1 + number / 20)
                 ended = post(node, "/db/request?tx=" + begun.headers["X-Rqlite-Transaction"], ["COMMIT"])
@@ -217,10 +214,7 @@ def run(cluster, caps, options):
     print(f"largest resident set {peaks.rss >> 20} MiB, largest WAL {peaks.wal >> 20} MiB")
     print(f"largest WAL with overlapping transactions alone: {wal_of_transactions >> 20} MiB")
     bad += clients.broken
-    for text, count in clients.failures.items():
-        print(f"{count} normal calls failed: {text}")
-        if READ_TIMEOUT not in text:
-            bad.append(text)
+    bad += [f"{count} normal calls failed: {text}" for text, count in clients.failures.items()]
     if wal_of_transactions > WAL_MAX:
         bad.append("the WAL outgrew its limit")
     if ended := [n.id for n, at in zip(nodes, started, strict=True) if not n.alive() or start_time(n) != at]:

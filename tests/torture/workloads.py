@@ -57,10 +57,8 @@ class Client:
         return self.call(node, "/db/execute?timeout=%ds%s" % (self.timeout, query), list(statements))
 
     def rows(self, node, *statements, level):
-        return [
-            r.get("values", [])
-            for r in self.call(node, "/db/query?timeout=%ds&level=%s" % (self.timeout, level), list(statements))
-        ]
+        path = "/db/query?timeout=%ds&linearizable_timeout=%ds&level=%s" % (self.timeout, self.timeout, level)
+        return [r.get("values", []) for r in self.call(node, path, list(statements))]
 
     def close(self):
         for connection in self.connections.values():
