@@ -269,17 +269,17 @@ def test_a_refused_backup_sends_no_data():
         c.start()
         leader, follower = c.leader(), c.followers()[0]
         fill(leader, 10)
-        c.settle()
-        basic = {"Authorization": "Basic dTpw"}
+        wait_for(lambda: follower.applied() >= leader.applied(), "the rows")  # settle() needs equal users
+        login = {"Authorization": "Basic dTpw"}
         for _ in range(3):
-            status, _, body = fetch(follower, headers=basic)
+            status, _, body = fetch(follower, headers=login)
             assert (status, body) == (401, b"remote backup not authorized\n"), (status, body[:100])
             assert follower.rows("SELECT count(*) FROM t") == [[10240]]
-            status, body = follower.request("POST", "/db/load", "CREATE TABLE x(a)", headers=basic)
+            status, body = follower.request("POST", "/db/load", "CREATE TABLE x(a)", headers=login)
             assert (status, body) == (401, "remote load not authorized\n"), (status, body)
         status, _, body = fetch(follower)
         assert (status, body) == (401, b"")
-        status, _, body = fetch(follower, "?noleader", headers=basic)
+        status, _, body = fetch(follower, "?noleader", headers=login)
         assert status == 200 and rows_of(body, "SELECT count(*) FROM t") == [(10240,)]
 
 
@@ -434,7 +434,7 @@ def test_an_image_replaces_the_database_everywhere():
         stop, seen = threading.Event(), set()
 
         def read():
-            while not stop.is_set():
+            while not stop.wait(0.005):
                 for sql in (
                     "SELECT v FROM old",
                     "SELECT max(id) FROM loaded",
@@ -601,7 +601,7 @@ def test_images_of_other_programs():
         ),
         ("WAL mode, folded in", wal, None, None),
     ]
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         c.start()
         leader, follower = c.leader(), c.followers()[0]
         for name, body, fails, text in kinds:

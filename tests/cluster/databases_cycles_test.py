@@ -74,7 +74,8 @@ def start_clients(stack, node, name, costly):
     link = stack.enter_context(Hrana(node.host, node.http, path=prefix + "/"))
     link.hello()
     link.request("open_stream", stream_id=1)
-    for sql in ("BEGIN CONCURRENT", "INSERT INTO t VALUES(0)"):
+    # A libSQL INSERT would take the write lock, and other writers would end the transaction before the drop does.
+    for sql in ("BEGIN CONCURRENT", "UPDATE t SET v = 0 WHERE rowid = 1"):
         response = link.request("execute", stream_id=1, stmt={"sql": sql})
         expect(response["type"] == "response_ok", response)
     response = database.json("POST", "/db/session", ["BEGIN CONCURRENT", "INSERT INTO t VALUES(0)"])

@@ -44,14 +44,16 @@ class EventSource:
             connection.close()
 
     def parse(self, response):
-        buffer, data, kind, new_id = b"", [], "", self.last_id
+        buffer, data, kind, new_id = [], [], "", self.last_id
         while True:
             piece = response.read1(1 << 16)
             if not piece:
                 return  # what is not ended by an empty line is thrown away
-            buffer += piece
-            lines = buffer.split(b"\n")
-            buffer = lines.pop()
+            buffer.append(piece)
+            if b"\n" not in piece:
+                continue
+            lines = b"".join(buffer).split(b"\n")
+            buffer = [lines.pop()]
             for line in lines:
                 assert not line.endswith(b"\r")
                 if not line:

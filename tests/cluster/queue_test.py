@@ -27,7 +27,7 @@ def test_queued_writes_are_done_once():
 
         def write():
             value = 0
-            while not stopping.is_set():
+            while not stopping.wait(0.002):
                 value += 1
                 if queue.request("POST", "/db/execute?queue&noleader", [["INSERT INTO t VALUES(?)", value]])[0] == 200:
                     accepted.append(value)

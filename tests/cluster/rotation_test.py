@@ -71,7 +71,7 @@ class Application:
     def run(self, stop):
         insert = "INSERT INTO t VALUES(1)"
         pipeline = {"requests": [{"type": "execute", "stmt": {"sql": insert}}, {"type": "close"}]}
-        while not stop.is_set():
+        while not stop.wait(0.005):
             password = self.password
             headers = basic("app", password)
             post(self.node, "/db/execute", [insert], headers)
