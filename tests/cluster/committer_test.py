@@ -8,7 +8,7 @@ import threading
 
 from changes_test import everything, rebuilt
 from connections import Session, Tx, commit_together, counts, queue_commit, started, threads
-from harness import assert_equal_databases, run_tests, wait_for
+from harness import SHORT_TIMEOUTS, assert_equal_databases, run_tests, wait_for
 from secure_nodes import ADMIN, basic, folder, make, user, write_users
 
 COUNTER = ("CREATE TABLE c(n)", "INSERT INTO c VALUES(0)")
@@ -311,7 +311,7 @@ def outcome_of(connection, node):
 
 
 def test_a_repeated_commit_reports_the_true_outcome():
-    with started(3, TABLE) as cluster:
+    with started(3, TABLE, flags=SHORT_TIMEOUTS) as cluster:
         leader, *others = cluster.nodes
         done, conflicting, waiting = (Tx(others[0]).begin(insert(value)) for value in ("a", "a", "waiting"))
         done.run("COMMIT")
@@ -331,7 +331,7 @@ def test_a_repeated_commit_reports_the_true_outcome():
 
 
 def test_a_batch_is_in_the_log_when_the_leader_dies():
-    with started(3, TABLE) as cluster:
+    with started(3, TABLE, flags=SHORT_TIMEOUTS) as cluster:
         leader, *others = cluster.nodes
         writers = [Tx(leader).begin(insert(i)) for i in range(8)]
         holder = Tx(leader).begin(mode="immediate")

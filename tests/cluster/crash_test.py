@@ -18,7 +18,16 @@ import time
 import traceback
 
 from formation_test import all_in_one_cluster
-from harness import BINARY, COMMIT_SEED, Cluster, Skip, assert_equal_databases, require_tracing, wait_for
+from harness import (
+    BINARY,
+    COMMIT_SEED,
+    SHORT_TIMEOUTS,
+    Cluster,
+    Skip,
+    assert_equal_databases,
+    require_tracing,
+    wait_for,
+)
 
 CALLS = ["pwrite64", "pwritev", "fdatasync", "fsync", "ftruncate", "fallocate", "rename", "unlink", "link", "mkdir"]
 KILLS_MAX = 1000  # of one call; no action makes so many in one thread: then something loops
@@ -227,7 +236,7 @@ def start(stride):
 
 def install(stride):
     """A member with an empty disk joins, fetches the database, and dies while it does."""
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         leader, _, other = c.start().nodes
         ledger = Ledger(leader)
         for _ in range(70):
@@ -261,7 +270,7 @@ def install(stride):
 
 def found(stride):
     """Three new nodes found a cluster; the founder dies while they do, then in other runs one that is to agree."""
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
 
         def flags():
             return {"join": [node.raft_addr for node in c.nodes], "extra": ["-bootstrap-expect", "3"]}

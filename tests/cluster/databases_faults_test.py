@@ -46,7 +46,7 @@ rng = random.Random(int(os.environ.get("RQ_SEED", "1")))
 
 
 def test_create_and_drop_while_the_coordinator_is_down():
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         away, second, third = cluster.start().nodes
         create(away, "again", TABLE, "INSERT INTO t VALUES('dropped')")
         create_marked(away, "gone")
@@ -152,7 +152,7 @@ def at_each_call(attempt, victims, sync=2):
 
 
 def test_a_kill_during_create():
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         founder, coordinator, joiner = cluster.start().nodes  # of nodes that lead equally many, the first founds
 
         def attempt(victim, when):
@@ -174,7 +174,7 @@ def test_a_kill_during_create():
 
 
 def test_a_kill_during_drop():
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         leader, coordinator, follower = cluster.start().nodes
 
         def attempt(victim, when):
@@ -198,7 +198,7 @@ def test_a_kill_during_drop():
 
 
 def test_a_kill_during_a_move():
-    with Cluster(4) as cluster:
+    with Cluster(4, SHORT_TIMEOUTS) as cluster:
         coordinator, steady, *moving = cluster.start().nodes
         create(steady, "x", TABLE, nodes=["n1", "n2", "n3"])
 
@@ -228,7 +228,7 @@ def test_a_damaged_copy_affects_no_other_database():
     def overwrite(path):
         path.write_bytes(b"?" * path.stat().st_size)
 
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         first, _, node = cluster.start().nodes
         names = ["description", "identity", "pages", "well"]
         in_parallel(lambda name: create_marked(first, name), names)
@@ -306,7 +306,7 @@ def test_quorum_loss_with_two_survivors():
         wait_for(lambda: Scoped(node, name).execute(f"REPLACE INTO t(rowid, v) VALUES(1, '{name}')"), name, PATIENCE)
         wait_for(lambda: Scoped(node, name).rows("SELECT v FROM t", "none"), f"the write on {node.id}")
 
-    with Cluster(5) as cluster:
+    with Cluster(5, SHORT_TIMEOUTS) as cluster:
         first, second, third, fourth, _ = cluster.start().nodes
         create(first, "a", TABLE, nodes=["n1", "n2", "n3", "n4"])
         create(first, "b", TABLE, nodes=["n1", "n2", "n4", "n5"])
@@ -341,7 +341,7 @@ def test_quorum_loss_with_two_survivors():
 
 
 def test_quorum_loss_with_one_survivor_that_is_killed_midway():
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         node = cluster.start().nodes[1]
         for name in "ab":
             create_marked(node, name)

@@ -17,7 +17,7 @@ from pathlib import Path
 from databases_harness import PATIENCE, Scoped, copies, create, drop, manage, rows, wait_settled
 from doctor_test import doctor
 from doors_test import crc32c
-from harness import BINARY, Cluster, free_port, run_tests, wait_for
+from harness import BINARY, SHORT_TIMEOUTS, Cluster, free_port, run_tests, wait_for
 from history_harness import Archive
 from history_stores import Directory
 from ops_test import metrics
@@ -170,7 +170,7 @@ def test_series_are_labelled_and_those_of_main_stay_as_they_are():
 
 
 def test_doctor_on_a_running_cluster():
-    with Cluster(3, args=["-databases-open-max", "3"]) as cluster:
+    with Cluster(3, args=[*SHORT_TIMEOUTS, "-databases-open-max", "3"]) as cluster:
         one, two, three = cluster.start().nodes
         for name, nodes in (("pair", ["n2", "n3"]), ("solo", ["n3"]), ("trio", ["n1", "n2", "n3"])):
             create(one, name, nodes=nodes)

@@ -37,7 +37,7 @@ from databases_harness import (
     trash,
     wait_settled,
 )
-from harness import LONG, Cluster, dump, run_tests, wait_for
+from harness import LONG, SHORT_TIMEOUTS, Cluster, dump, run_tests, wait_for
 from history_model import image_of
 from secure_nodes import ADMIN, Authority, basic, folder, make, user, write_users
 
@@ -416,7 +416,7 @@ def test_a_load_replaces_one_database_and_keeps_the_catalog():
 
 def test_a_graceful_stop_with_many_databases():
     names = [f"d{i}" for i in range(64 if LONG else 8)]
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         first, second, third = cluster.start().nodes
         in_parallel(lambda name: create(first, name, TABLE), names)
         wait_settled(cluster)

@@ -113,7 +113,7 @@ def test_one_cluster_in_any_order_with_gaps_and_crashes():
 
 
 def test_no_second_cluster_beside_a_member_that_answers():
-    with Cluster(6) as cluster:
+    with Cluster(6, SHORT_TIMEOUTS) as cluster:
         old, new = cluster.nodes[:3], cluster.nodes[3:]
         for node in old:
             node.start(join=addresses(old), extra=EXPECT)
@@ -142,7 +142,7 @@ def test_addresses_where_nobody_is_hold_up_nobody():
 
 
 def test_members_that_all_have_new_addresses_find_each_other():
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         for node in cluster.nodes:
             node.start(join=addresses(cluster.nodes), extra=EXPECT)
         all_in_one_cluster(cluster)
@@ -264,7 +264,7 @@ def test_the_end_of_the_wait_says_for_whom():
 
 
 def test_a_stop_ends_every_wait_within_a_second():
-    with Cluster(7) as cluster, silent_address() as silent:
+    with Cluster(7, SHORT_TIMEOUTS) as cluster, silent_address() as silent:
         looks, promised, founder, belongs, joins, member, dead = cluster.nodes
         has_promised(promised, founder)
         is_born(belongs, raft_id=0x33, cluster_id=7)

@@ -15,7 +15,7 @@ import databases_harness as databases
 from activity_test import find
 from databases_harness import PATIENCE, TABLE, Scoped
 from doctor_test import doctor
-from harness import BINARY, Cluster, run_tests, wait_for
+from harness import BINARY, SHORT_TIMEOUTS, Cluster, run_tests, wait_for
 from health_harness import ENDLESS, damage_log, findings, may_stop, wait_finding, wait_healthy
 from ports import free_port
 from secure_nodes import ADMIN, NEW_KEY, Authority, basic, folder, make, user, write_users
@@ -116,7 +116,7 @@ def test_a_node_that_is_shutting_down_does_not_count_for_the_quorum():
 
 
 def test_a_damaged_copy_is_replaced_before_its_node_is_ready():
-    with Cluster(3, SLOW_COPIES) as cluster:
+    with Cluster(3, [*SHORT_TIMEOUTS, *SLOW_COPIES]) as cluster:
         first, second, third = cluster.start().nodes
         create_large(cluster, "shop")
         third.stop()
@@ -141,7 +141,7 @@ def test_a_new_node_is_ready_only_with_its_databases():
 
 
 def test_a_wiped_node_is_not_ready_while_the_last_copy_has_no_quorum():
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         first, second, _ = cluster.start().nodes
         databases.create_marked(first, "pair", nodes=["n1", "n2"])
         second.kill()

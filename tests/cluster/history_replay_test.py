@@ -16,7 +16,7 @@ import time
 from pathlib import Path
 
 import runaway_test
-from harness import BINARY, Node, Skip, run_tests, wait_for
+from harness import BINARY, SHORT_TIMEOUTS, Node, Skip, run_tests, wait_for
 from history_harness import (
     NEXT_ENGINE,
     TABLE,
@@ -158,7 +158,7 @@ class Workload:
 
 def test_random_indexes_and_times_under_load_with_leader_kills():
     draw = random.Random(SEED)
-    with archiving_cluster(3, ["-watch", "-write-queue-timeout", "5ms"]) as (cluster, archive, model):
+    with archiving_cluster(3, [*SHORT_TIMEOUTS, "-watch", "-write-queue-timeout", "5ms"]) as (cluster, archive, model):
         workload = Workload(cluster, model)
         first, began = workload.known_index, time.time()
         with Clients(*workload.clients) as clients:

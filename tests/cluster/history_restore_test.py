@@ -10,7 +10,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import harness
-from harness import LONG, Node, assert_equal_databases, run_tests, wait_for
+from harness import LONG, SHORT_TIMEOUTS, Node, assert_equal_databases, run_tests, wait_for
 from history_harness import (
     TABLE,
     archiving_cluster,
@@ -158,7 +158,7 @@ def has_ended(pid):
 
 
 def test_a_leader_that_dies_during_a_restore_restores_all_or_nothing():
-    with archiving_cluster(3, kind="s3") as (cluster, archive, model):
+    with archiving_cluster(3, SHORT_TIMEOUTS, kind="s3") as (cluster, archive, model):
         kept, _ = write_segments(model, cluster.leader(), 2)
 
         # Before the load is proposed: the restore waits for its base.
@@ -306,7 +306,7 @@ def test_all_nodes_are_lost_under_load_and_a_new_cluster_continues():
 
 
 def test_the_next_leader_finishes_the_restore_of_a_new_cluster():
-    with archiving_cluster(3, kind="s3") as (cluster, archive, model):
+    with archiving_cluster(3, SHORT_TIMEOUTS, kind="s3") as (cluster, archive, model):
         write_segments(model, cluster.leader(), 1)
         wipe(cluster)
         with Blockade(archive.store, "GET", r"\.sqlite\.zst") as blockade:

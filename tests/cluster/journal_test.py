@@ -9,7 +9,7 @@ import os
 import shutil
 
 import harness
-from harness import Cluster, Node, Writers, run_tests, wait_for
+from harness import SHORT_TIMEOUTS, Cluster, Node, Writers, run_tests, wait_for
 from recovery_test import write_peers
 
 
@@ -109,7 +109,7 @@ def test_a_new_cluster_has_everything():
 
 def test_a_member_that_came_by_image_sends_what_it_never_had():
     """The leader doesn't send, and is killed; the next one has an image and a journal that began behind all that."""
-    with Cluster(3, args=["-raft-snap-int", "100ms"]) as c:
+    with Cluster(3, args=[*SHORT_TIMEOUTS, "-raft-snap-int", "100ms"]) as c:
         n1, n2, n3 = c.nodes
         for node in c.nodes:
             node.start(join=None if node is n1 else [n1.raft_addr], extra=sends(node)).wait_ready()

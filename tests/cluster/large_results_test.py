@@ -11,7 +11,7 @@ import zlib
 
 from databases_harness import spill_files, temporary_files
 from disk_test import Mounts
-from harness import BINARY, OLD_BINARY, Cluster, assert_equal_databases, mixed, run_tests, wait_for
+from harness import BINARY, OLD_BINARY, SHORT_TIMEOUTS, Cluster, assert_equal_databases, mixed, run_tests, wait_for
 from releases_test import OPTIONS, SCHEMA, random_statement
 
 MB = int(os.environ.get("RQ_RESULT_MB", "48"))
@@ -213,7 +213,7 @@ def kill_the_leader_during_the_copy(cluster, path, statements):
 
 
 def test_a_leader_that_dies_during_the_copy_causes_a_retry_or_an_error():
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         cluster.start().leader().execute("CREATE TABLE t(v UNIQUE)")
         large = text_rows(60)
         expected = digest(cluster.leader(), "/db/query", [large])

@@ -15,7 +15,7 @@ from harness import SHORT_TIMEOUTS, Cluster, Node, assert_equal_databases, free_
 
 
 def test_restart_keeps_data_and_membership():
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         c.start()
         c.nodes[0].execute("CREATE TABLE t(id INTEGER PRIMARY KEY, v)", "INSERT INTO t(v) VALUES(1),(2),(3)")
         for sig in (signal.SIGTERM, signal.SIGKILL):
@@ -142,7 +142,7 @@ def test_same_id_with_a_wiped_disk_rejoins():
 def test_joining_a_young_cluster_whose_founder_does_not_lead():
     """The new member gets the log from its first entry on, and with it the founder's address only: it must answer the
     leader all the same."""
-    with Cluster(4) as c:
+    with Cluster(4, SHORT_TIMEOUTS) as c:
         n1, n2, n3, n4 = c.nodes
         n1.start().wait_ready()
         for n in (n2, n3):
@@ -205,7 +205,7 @@ def test_read_replica_follows_and_never_votes():
 
 
 def test_bootstrap_expect_forms_one_cluster():
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         addrs = [n.raft_addr for n in c.nodes]
         for n in c.nodes:
             n.start(join=addrs, extra=["-bootstrap-expect", "3"])
@@ -341,7 +341,7 @@ def test_runaway_statement_does_not_hold_up_a_stop():
 
 
 def test_a_member_needs_nobody_to_join_through():
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         c.start()
         first, second, third = c.nodes
         first.kill()

@@ -72,7 +72,7 @@ def test_a_silent_name_holds_nobody_up():
 
 
 def test_three_found_a_cluster_without_a_silent_fourth():
-    with Names() as names, Cluster(4) as cluster:
+    with Names() as names, Cluster(4, SHORT_TIMEOUTS) as cluster:
         addresses = named(cluster, names)
         late = cluster.nodes[3]
         names.zone[late.name] = None

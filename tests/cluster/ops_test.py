@@ -216,7 +216,7 @@ def test_json_log():
 
 
 def test_raft_log_level():
-    with Cluster(3, args=["-raft-log-level", "INFO"]) as c:
+    with Cluster(3, args=[*SHORT_TIMEOUTS, "-raft-log-level", "INFO"]) as c:
         c.start()
         old = c.leader()
         wait_for(lambda: re.search(r"\[raft\] \S+ \S+ \[INFO\]  election won: term=\d+", old.log()), "the line")
@@ -226,7 +226,8 @@ def test_raft_log_level():
 
 
 def test_reaping_of_voters_and_read_replicas():
-    with Cluster(4, args=[*SHORT_TIMEOUTS, "-raft-reap-node-timeout", "2s", "-raft-reap-read-only-node-timeout", "1s"]) as c:
+    flags = ["-raft-reap-node-timeout", "2s", "-raft-reap-read-only-node-timeout", "1s"]
+    with Cluster(4, SHORT_TIMEOUTS + flags) as c:
         for i, n in enumerate(c.nodes):
             n.start(
                 join=[c.nodes[0].raft_addr] if i else None, extra=["-raft-non-voter"] if i == 3 else []

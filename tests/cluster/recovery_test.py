@@ -13,7 +13,7 @@ import threading
 import time
 import urllib.request
 
-from harness import BINARY, Cluster, Node, assert_equal_databases, free_port, run_tests, wait_for
+from harness import BINARY, SHORT_TIMEOUTS, Cluster, Node, assert_equal_databases, free_port, run_tests, wait_for
 
 SHORT_GRACE = ["-join-attempts", "10", "-join-interval", "100ms"]  # a second for nodes in the file that are down
 
@@ -153,7 +153,7 @@ def test_the_same_file_again_with_a_node_that_missed_the_first_time():
     """It counts one use less than the others: they settle that among themselves, and who was lost since is not let
     in."""
     for order in (1, -1):
-        with Cluster(3, args=SHORT_GRACE) as c:
+        with Cluster(3, args=SHORT_GRACE + SHORT_TIMEOUTS) as c:
             c.start()
             c.leader().execute("CREATE TABLE t(v)", "INSERT INTO t VALUES(0)")
             c.settle()
@@ -374,7 +374,7 @@ def start_with_file(nodes, members):
 
 def test_empty_nodes_wait_for_the_node_that_has_the_data():
     """As with rqlite's Helm chart: the file names every replica, and the highest restarts first."""
-    with Cluster(3, args=SHORT_GRACE) as c:
+    with Cluster(3, args=SHORT_GRACE + SHORT_TIMEOUTS) as c:
         c.start()
         c.leader().execute("CREATE TABLE t(v)", "INSERT INTO t VALUES(7)")
         c.settle()

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import connections
 from databases_harness import Scoped, create, rows
-from harness import Cluster, run_tests, wait_for
+from harness import SHORT_TIMEOUTS, Cluster, run_tests, wait_for
 from outcome_clients import COMMITTED, NONE, UNKNOWN, Pipeline, Plain, Session, Socket, Tx
 from sql_test import SAMPLE
 
@@ -130,7 +130,7 @@ def test_a_rollback_with_the_baton_of_a_commit_whose_response_was_lost():
 
 
 def test_a_commit_that_reaches_no_leader_may_have_been_sent_before():
-    with started(2) as cluster:
+    with started(2, *SHORT_TIMEOUTS) as cluster:
         leader, follower = cluster.leader(), cluster.followers()[0]
         clients = [succeed(kind(follower, query="timeout=300ms"), "BEGIN") for kind in (Tx, Session)]
         leader.kill()

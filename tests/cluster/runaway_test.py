@@ -22,7 +22,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import harness
 import network
 from event_source import Refused, json_lines, next_change
-from harness import BINARY, Cluster, assert_equal_databases, wait_for
+from harness import BINARY, SHORT_TIMEOUTS, Cluster, assert_equal_databases, wait_for
 from snapshot_test import cut_all
 from sql_test import SAMPLE
 
@@ -204,7 +204,7 @@ def test_a_long_write_runs_once():
 
 
 def test_cancel_after_a_leader_change():
-    with cluster(3) as c:
+    with cluster(3, SHORT_TIMEOUTS) as c:
         old = c.leader()
         index = old.applied() + 1
         background.submit(errors, old, [insert(1), ENDLESS, insert(2)])

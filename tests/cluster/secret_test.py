@@ -7,7 +7,18 @@ import struct
 import subprocess
 
 from doors_test import field, frame
-from harness import BINARY, OLD_BINARY, Cluster, Node, Writers, assert_equal_databases, mixed, run_tests, wait_for
+from harness import (
+    BINARY,
+    OLD_BINARY,
+    SHORT_TIMEOUTS,
+    Cluster,
+    Node,
+    Writers,
+    assert_equal_databases,
+    mixed,
+    run_tests,
+    wait_for,
+)
 from libsql_test import Stream
 
 HELLO, REFUSED, REQUEST = 1, 3, 20  # frame types, docs/formats/peer-wire.md
@@ -77,7 +88,7 @@ def test_the_id_opens_nothing_before_or_after_a_recovery():
 
 
 def test_an_old_cluster_gets_its_secret_when_the_last_member_is_upgraded():
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         cluster.unpack("74f27e6-cluster")
         first, second, last = cluster.nodes
         public_id = cluster_id(first)

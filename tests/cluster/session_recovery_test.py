@@ -10,7 +10,7 @@ import uuid
 from pathlib import Path
 
 from failover_test import session, with_table
-from harness import Cluster, assert_equal_databases, run_tests, wait_for
+from harness import SHORT_TIMEOUTS, Cluster, assert_equal_databases, run_tests, wait_for
 
 
 def with_key(node, key, *statements, token=None):
@@ -73,7 +73,7 @@ def test_a_transaction_id_rolls_back_a_begin_before_or_after_it_arrives():
 
 
 def test_the_cause_tells_a_cancellation_from_a_failover():
-    with Cluster(3, ["-tx-turn-timeout", "1h"]) as cluster:
+    with Cluster(3, [*SHORT_TIMEOUTS, "-tx-turn-timeout", "1h"]) as cluster:
         leader = with_table(cluster)
         node = cluster.followers()[0]
         canceled = session(node, None, "BEGIN", "SELECT 1")["session"]

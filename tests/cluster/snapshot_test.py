@@ -130,7 +130,7 @@ def test_image_is_let_go_when_its_receiver_has_it():
 
 
 def test_follower_that_was_away_catches_up_by_a_snapshot():
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         leader = base(c)
         away = c.followers()[0]
         away.stop()
@@ -188,7 +188,7 @@ def test_installation_goes_on_where_a_kill_ended_it():
 
 
 def test_leader_killed_while_it_feeds_a_follower():
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         leader = base(c)
         leader.execute("CREATE TABLE big(v)")
         away = c.followers()[0]
@@ -415,7 +415,8 @@ def test_stopped_node_may_be_read_by_other_programs():
 
 
 def test_snapshots_all_the_time_under_writes_and_kills():
-    with Cluster(3, args=[*SHORT_TIMEOUTS, "-raft-snap", "50", "-raft-snap-int", "100ms", "-raft-snap-wal-size", "100000"]) as c:
+    flags = ["-raft-snap", "50", "-raft-snap-int", "100ms", "-raft-snap-wal-size", "100000"]
+    with Cluster(3, SHORT_TIMEOUTS + flags) as c:
         base(c)
         stop = threading.Event()
 

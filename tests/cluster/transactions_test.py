@@ -521,7 +521,7 @@ def test_histories_with_faults():
 def test_what_became_of_a_commit():
     """The leader dies while it commits: any node says what became of it, and goes on saying so."""
     rng = random.Random(options.seed)
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         cluster.start()
         cluster.nodes[0].execute("CREATE TABLE t(v)")
         answers = collections.Counter()

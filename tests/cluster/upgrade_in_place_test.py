@@ -15,7 +15,7 @@ import sys
 import time
 
 from crash_test import killer
-from harness import Cluster, assert_equal_databases, require_tracing, run_tests, wait_for
+from harness import SHORT_TIMEOUTS, Cluster, assert_equal_databases, require_tracing, run_tests, wait_for
 from old_cluster import LAYOUTS, Logs
 
 ROUNDS, SEED = 2, 1
@@ -26,7 +26,7 @@ class Old(Cluster):
     """Three nodes with directories of rqlite."""
 
     def __init__(self, rng, reigns=4, addresses=None):
-        super().__init__(3)
+        super().__init__(3, SHORT_TIMEOUTS)
         self.logs = Logs(rng, [node.id for node in self.nodes], reigns)
         members = addresses or {node.id: (node.raft_addr, True) for node in self.nodes}
         self.steps = {}
