@@ -188,7 +188,8 @@ void Nemesis::crash_in_call(Node& node) {
       return world_.after(Instant{300}, *again.lock());
     if (!gone && node.disk().failed()) {
       world_.note(node.name() + " dies between two calls to its disk");
-      node.kill(some_loss(), world_.one_in(2));
+      const bool noticed = world_.one_in(2);
+      node.kill(some_loss(), noticed);
       start_later(node, world_.between(milliseconds(5), milliseconds(1000)));
     } else if (!gone) {
       node.disk().heal();
@@ -309,7 +310,10 @@ void Nemesis::rot(Node& node) {
   if (!may_lose_a_disk()) return;
   node.kill(some_loss(), false);
   const std::vector<std::string> places = segments(node);
-  if (!places.empty()) node.rot(places[world_.below(places.size())], world_.rng().next());
+  if (!places.empty()) {
+    const std::uint64_t random = world_.rng().next();
+    node.rot(places[world_.below(places.size())], random);
+  }
   damaged_at_rest(node);
 }
 
@@ -320,7 +324,8 @@ void Nemesis::misdirect(Node& node) {
   if (!places.empty()) {
     const std::string to = places[world_.below(places.size())];
     places.push_back("/data/db.sqlite");
-    node.misdirect(places[world_.below(places.size())], to, world_.rng().next());
+    const std::uint64_t random = world_.rng().next();
+    node.misdirect(places[world_.below(places.size())], to, random);
   }
   damaged_at_rest(node);
 }
@@ -350,7 +355,8 @@ void Nemesis::rot_database(Node& node) {
 
 // Its process, of an entry; sometimes with the power, which takes the note of it along.
 void Nemesis::died(Node& node) {
-  node.kill(world_.one_in(8) ? some_loss() : Loss::None, world_.one_in(2));
+  const bool noticed = world_.one_in(2);
+  node.kill(world_.one_in(8) ? some_loss() : Loss::None, noticed);
   start_later(node, world_.between(milliseconds(5), milliseconds(300)));
 }
 

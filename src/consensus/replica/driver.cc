@@ -188,7 +188,8 @@ void Driver::propose_group() {
   }
   const auto wall = unix_ms(clock_.wall());
   const SteadyTime now = clock_.now();
-  const Result<Index> index = engine_->propose(std::move(group).seal(wall, rng_.next(), rng_.next()));
+  const std::uint64_t seed_low = rng_.next(), seed_high = rng_.next();  // in this order with every compiler
+  const Result<Index> index = engine_->propose(std::move(group).seal(wall, seed_high, seed_low));
   if (!index && index.error().code == Errc::Busy && !uncommitted_.empty()) return;  // tried again when some commit
   Uncommitted entry{.index = index ? *index : Index{}, .term = engine_->term(), .bytes = bytes, .proposed = now};
   if (index) {

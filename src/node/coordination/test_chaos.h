@@ -30,7 +30,8 @@ class Chaos {
     for (const Ms end = world_.now + time; world_.now < end && world_.failure.empty();) {
       (this->*world_.any_of(actions))();
       for (Ms left = world_.between(1, world_.one_in(3) ? 100 : pause); left > 0; left -= 200) {
-        cluster_.write(any_node(), any_name());
+        const std::string name = any_name();
+        cluster_.write(any_node(), name);
         world_.run_for(std::min<Ms>(left, 200));
       }
     }

@@ -148,7 +148,8 @@ class FakeCopy final : public StoredCopy, public OpenCopy {
   void make_only_voter() {
     Replica& own = *read_.replica;
     own.recovery = read_.recovery;
-    own.reconfigure(world_.rng.next(), {{machine_.name, {.id = RaftId{world_.rng.next()}, .voter = true}}});
+    const RaftId id{world_.rng.next()};
+    own.reconfigure(world_.rng.next(), {{machine_.name, {.id = id, .voter = true}}});
     env_.invariants.founded(own);
   }
   void open() {
