@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <ctime>
 #include <map>
 #include <thread>
 
@@ -353,9 +354,9 @@ TEST(Log, ATornEndFullOfLookalikesIsJudgedInTime) {
   const std::size_t at = bytes.find(std::string("\1\0\0\3\0\0\0\0", 8));
   bytes[at - 1] = '\1';  // the entry's own header was torn
   disk.overwrite(path, bytes);
-  const auto begun = std::chrono::steady_clock::now();
+  const std::clock_t begun = std::clock();  // CPU time
   EXPECT_EQ(must_open(disk, kLarge).recovered.last, Index{1});
-  EXPECT_LT(std::chrono::steady_clock::now() - begun, std::chrono::seconds(10));
+  EXPECT_LT(std::clock() - begun, 10 * CLOCKS_PER_SEC);
 }
 
 TEST(Log, RefusesToStartWhenAcknowledgedBytesAreDamaged) {

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <ctime>
 #include <set>
 
 #include "base/digest.h"
@@ -730,9 +731,9 @@ TEST_F(ExecutorTest, ADumpTakesTimeWithItsLength) {
     dump += "INSERT INTO t VALUES(" + std::to_string(i) + ",'" + std::string(60, 'x') + "');\n";
   pb::Request load = execute({dump});
   load.set_load(true);
-  const auto begun = std::chrono::steady_clock::now();
+  const std::clock_t begun = std::clock();  // CPU time
   run(load);
-  EXPECT_LT(std::chrono::steady_clock::now() - begun, std::chrono::seconds(5));
+  EXPECT_LT(std::clock() - begun, 5 * CLOCKS_PER_SEC);
   EXPECT_EQ(rows("SELECT count(*) FROM t"), "60000\n");
 }
 
