@@ -24,7 +24,12 @@ inline constexpr std::uint64_t kHoldSeeds = 1u << 30, kHoldSeedsEnd = 1u << 31;
 // Likewise for the timing of named databases.
 inline constexpr std::uint64_t kNamedSeeds = std::uint64_t{1} << 31, kNamedSeedsEnd = std::uint64_t{1} << 32;
 inline constexpr std::uint64_t kNinthGeneration = 20'812'000'000;  // and requests of sessions
-inline constexpr std::uint64_t kTenthGeneration = 20'812'500'000;  // and concurrent transactions; --fresh draws these
+inline constexpr std::uint64_t kTenthGeneration = 20'812'500'000;  // and concurrent transactions
+// Where each range begins, and where the last one ends.
+inline constexpr std::uint64_t kSeedRanges[] = {
+    1, kSecondGeneration, kThirdGeneration, kFourthGeneration, kFifthGeneration, kSixthGeneration, kSeventhGeneration,
+    kEighthGeneration, kUpgradeSeeds, kHoldSeeds, kNamedSeeds, kNamedSeedsEnd, kNinthGeneration, kTenthGeneration,
+    std::uint64_t{1} << 48};
 
 struct Settings {
   // the cluster

@@ -1,6 +1,6 @@
 // sim SEED [COUNT]          replays one seed and tells its story, or judges COUNT seeds from SEED on
 // sim --seeds FILE          judges the seeds of a file (one a line, # begins a comment)
-// sim --fresh COUNT         judges seeds drawn from today's date
+// sim --fresh COUNT [DRAW]  judges seeds of every range, chosen by DRAW or else by RQ_COMMIT_SEED
 // sim --mutants [COUNT]     plants each bug and counts the seeds until it is found (at most COUNT each)
 // sim --mutant NAME SEED    the story of one seed with one bug
 // The same seed is the same run: every 25th is run twice and the traces are compared.
@@ -13,7 +13,6 @@
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
-#include <ctime>
 #include <fstream>
 #include <sstream>
 #include <string>
@@ -183,10 +182,25 @@ int from_file(const std::string& path) {
   return report(tally, begun);
 }
 
+int from_all_ranges(std::uint64_t count, std::uint64_t draw) {
+  const auto begun = std::chrono::steady_clock::now();
+  std::printf("sim --fresh %s %s\n", std::to_string(count).c_str(), std::to_string(draw).c_str());
+  rq::test::SeededRng rng(draw);
+  Tally tally;
+  for (std::size_t end = 1; end < std::size(kSeedRanges); ++end) {
+    const std::uint64_t first = kSeedRanges[end - 1];
+    const bool is_newest = end + 1 == std::size(kSeedRanges);
+    for (std::uint64_t left = is_newest ? count : (count + 3) / 4; left > 0; --left)
+      judge(first + rng.below(kSeedRanges[end] - first), tally);
+  }
+  return report(tally, begun);
+}
+
 constexpr std::string_view kUsage =
     "sim SEED                       tells the story of one run; --log adds the product's own log\n"
     "sim SEED COUNT                 judges so many seeds, prints those that fail\n"
-    "sim --fresh [COUNT]            seeds of today\n"
+    "sim --fresh [COUNT [DRAW]]     COUNT seeds of the newest range and a quarter as many of each other one;\n"
+    "                               the number DRAW selects them, and ./dev derives its default from the commit\n"
     "sim --seeds FILE               those in the file, one a line\n"
     "sim --mutants [SEEDS] [NAME]   plants each bug, or one, and says how many seeds it takes to find it\n"
     "sim --known-mutants [SEEDS]    the same, but each search begins at a seed that is known to detect the bug\n"
@@ -228,15 +242,14 @@ int main(int argc, char** argv) {
     if (!mutant) return usage(stderr, 2);
     return story({.seed = number(2, 1), .mutant = *mutant, .print_story = true});
   }
-  if (command != "--fresh" && !is_number(command)) return usage(stderr, 2);
-  const auto begun = std::chrono::steady_clock::now();
-  std::uint64_t first = number(0, 1), count = number(1, 1);
   if (command == "--fresh") {
-    count = number(1, 20);
-    first = static_cast<std::uint64_t>(std::time(nullptr)) / 86400 * 1'000'000;
-  } else if (count == 1) {
-    return story({.seed = first, .print_story = true});
+    const char* const of_commit = std::getenv("RQ_COMMIT_SEED");
+    return from_all_ranges(number(1, 20), number(2, of_commit ? std::strtoull(of_commit, nullptr, 10) : 1));
   }
+  if (!is_number(command)) return usage(stderr, 2);
+  const auto begun = std::chrono::steady_clock::now();
+  const std::uint64_t first = number(0, 1), count = number(1, 1);
+  if (count == 1) return story({.seed = first, .print_story = true});
   Tally tally;
   for (std::uint64_t seed = first; seed < first + count; ++seed) {
     judge(seed, tally);

@@ -270,7 +270,7 @@ std::string run_randomly(std::uint64_t seed, bool trace, Reached& reached) {
 
 TEST_F(CatalogModel, RandomFaultsKeepTheInvariantsAndConverge) {
   const std::uint64_t only = number_from("RQ_MODEL_SEED", 0);
-  const std::uint64_t last = only != 0 ? only : number_from("RQ_MODEL_SEEDS", 250);
+  const std::uint64_t last = only != 0 ? only : number_from("RQ_MODEL_SEEDS", 600);
   Reached reached;
   for (std::uint64_t seed = std::max<std::uint64_t>(only, 1); seed <= last; ++seed)
     EXPECT_EQ(run_randomly(seed, only != 0, reached), "") << "RQ_MODEL_SEED=" << seed;

@@ -124,6 +124,18 @@ TEST_F(JournalStart, KeepsTheFilesUntilTheSwitchIsDurable) {
   EXPECT_EQ(executor().journal().held().after, Index{});
 }
 
+TEST_F(JournalStart, AFailedSyncStopsTheExecutorEvenIfTheEntryWritesNoPage) {
+  open();
+  const test::Entry entry = test::entry_of(next(), {execute({"UPDATE t SET a=a"})});
+  disk().leave_free(0);  // after a failed append, the retry must truncate and sync the change log
+  ASSERT_FALSE(apply_entry(entry));
+  ASSERT_FALSE(executor().stopped());
+  disk().set_capacity(UINT64_MAX);
+  disk().fail_syncs(Errc::Io);
+  EXPECT_FALSE(apply_entry(entry));
+  EXPECT_TRUE(executor().stopped());
+}
+
 // SQLite goes on with the schema's version of what was rolled back.
 TEST(CaptureAgain, ARepeatedEntryLeavesTheRecordOfAFirstTry) {
   test::Rig rig;
