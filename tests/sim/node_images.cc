@@ -131,9 +131,9 @@ void Node::ask_piece(FetchSlot slot) {
           held->second = world_.now();
         source->input([source, id] { source->driver_->snapshot_used(id); });
         shared_.network.send(source->slot(), slot_,
-                             [this, piece, waits, slot, life, rotten = source->rotten_held_.contains(id)] {
+                             [this, piece, waits, slot, life, corrupt = source->rotten_held_.contains(id)] {
                                if (life != life_ || !up() || !waits()) return;
-                               (this->*slot)->rotten |= rotten;
+                               (this->*slot)->rotten |= corrupt;
                                piece_came(slot, *piece);
                              });
       });

@@ -25,7 +25,7 @@ void put_build(JsonTree& tree, const ProcessFacts& facts) {
   tree["commit"] = facts.commit;
   tree["build_time"] = facts.build_time;
   tree["compiler_toolchain"] = facts.compiler;
-  tree["compiler_command"] = "g++";
+  tree["compiler_command"] = "g++";  // also with clang: released shells recognize this server by it
 }
 
 void put_os(JsonTree& tree, const ProcessFacts& facts) {

@@ -1,7 +1,15 @@
 // The server's operator new and delete: malloc and free, with a cache of small blocks for each thread
 // (base/block_cache.h). The standard library's array and nothrow forms call these. Sanitizer and fuzzing builds
 // keep their own.
-#if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__) && !defined(__clang__)
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+#define RQ_SANITIZED
+#elif defined(__has_feature)
+#if __has_feature(address_sanitizer) || __has_feature(thread_sanitizer)
+#define RQ_SANITIZED
+#endif
+#endif
+
+#ifndef RQ_SANITIZED
 
 #include <malloc.h>
 

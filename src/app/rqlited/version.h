@@ -12,8 +12,8 @@ inline constexpr const char* kVersion = "10";
 struct BuildInfo {
   std::string_view commit;        // hash, or "unknown"
   std::string_view date;          // of the commit, RFC 3339, or "unknown"
-  std::string_view toolchain;     // "gcc-12.2.0"
-  std::string_view compiler;      // "g++"
+  std::string_view toolchain;     // "clang-19.1.7" or "gcc-12.2.0"
+  std::string_view compiler;      // always "g++", as in /status
   std::string_view architecture;  // as Go names it: "amd64"
 };
 const BuildInfo& build_info();

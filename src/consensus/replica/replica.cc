@@ -97,8 +97,8 @@ class Replica::Shell final : public Outputs {
   void reads(Index index, std::vector<TimedRead>&& reads) override {
     const Holds& holds = replica_.holds();
     const Term term = holds.leader_term();
-    for (auto& [done, deadline] : reads) {
-      auto applied = [&holds, term, index, done = std::move(done)](const Result<Index>& result) {
+    for (auto& [callback, deadline] : reads) {
+      auto applied = [&holds, term, index, done = std::move(callback)](const Result<Index>& result) {
         if (result && (!term || holds.leader_term() != term)) return done(fail(Errc::NotLeader));
         if (result || result.error().code != Errc::Timeout) return done(result);
         done(fail({.code = Errc::Timeout,

@@ -361,7 +361,7 @@ void TransportImpl::sweep(SteadyTime now) {
   std::set<const Link*> asking;
   for (const auto& [id, call] : calls_) asking.insert(call.link.get());
   for (auto& [addr, pool] : pools_) {
-    std::erase_if(pool.links, [&, &addr = addr](const std::shared_ptr<Link>& link) {
+    std::erase_if(pool.links, [&](const std::shared_ptr<Link>& link) {
       if (asking.contains(link.get()) || now - link->last_used < kIdleCloseAsking) return false;
       link->close();
       const std::lock_guard lock(mutex_);

@@ -1,6 +1,8 @@
 // Two transports on loopback: messages in order, calls, refusals, the death of a peer.
 // g++ 12 sees an uninitialised std::string in the expected of a call's answer where there is none.
+#ifndef __clang__
 #pragma GCC diagnostic ignored "-Wmaybe-uninitialized"
+#endif
 #include "transport/transport.h"
 
 #include <arpa/inet.h>

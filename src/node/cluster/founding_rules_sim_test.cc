@@ -2,7 +2,7 @@
 // that become known one by one. At most one cluster may ever be founded, and when the network is calm again all nodes
 // must end in it. That these checks find anything is tried with mistakes that are planted around the rules.
 //
-//   RQ_SEEDS=100000 RQ_FIRST_SEED=1 build/dev/bin/test_cluster --gtest_filter='FoundingSim.*'
+//   RQ_SEEDS=100000 RQ_FIRST_SEED=1 build/release/bin/test_cluster --gtest_filter='FoundingSim.*'
 #include <gtest/gtest.h>
 
 #include <cstdlib>

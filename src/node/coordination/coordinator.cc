@@ -258,7 +258,7 @@ void Coordinator::remove_nodes(const Catalog& catalog) {
         !has_left(catalog, observed_, node))
       continue;
     remove_at_ = now() + kRemoveAgain;
-    main_.remove_member(node, [node = node](const Result<>& removed) {
+    main_.remove_member(node, [node](const Result<>& removed) {
       if (removed) log::info("databases", "removed node " + node + ", whose databases have moved");
     });
   }

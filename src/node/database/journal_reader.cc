@@ -83,7 +83,7 @@ Result<journal::Piece> JournalReader::next_here(SteadyTime deadline) {
 // ---- what this member lacks
 
 void JournalReader::begin_search(const Error& why) {
-  search_.emplace();
+  search_ = Search{};
   search_->why = why;
   search_->give_up = clock_.now() + kPatience;
   begin_round();

@@ -102,9 +102,9 @@ class Database::PinningServer final : public http::Server {
  public:
   PinningServer(http::Server& server, const Database& database) : server_(server), database_(database) {}
 
-  void start(http::Service& /*service*/) override { RQ_ASSERT(!"only the process starts the server"); }
-  void stop_accepting() override { RQ_ASSERT(!"only the process stops the server"); }
-  void stop() override { RQ_ASSERT(!"only the process stops the server"); }
+  void start(http::Service& /*service*/) override { RQ_ASSERT(false && "only the process starts the server"); }
+  void stop_accepting() override { RQ_ASSERT(false && "only the process stops the server"); }
+  void stop() override { RQ_ASSERT(false && "only the process stops the server"); }
   [[nodiscard]] unsigned net_threads() const override { return server_.net_threads(); }
   [[nodiscard]] std::size_t connections() const override { return server_.connections(); }
   void on_net_thread(unsigned number, std::function<void()> work) override {

@@ -61,7 +61,7 @@ inline Tables read_tables(sqlite3* db) {
     std::string list = row_ids ? "rowid" : "0";
     for (const std::string& column : columns) list += ",\"" + column + "\"";
     Rows& rows = tables[name];
-    each("SELECT " + list + " FROM \"" + name + "\"", [&, row_ids = row_ids](sqlite3_stmt* row) {
+    each("SELECT " + list + " FROM \"" + name + "\"", [&](sqlite3_stmt* row) {
       std::string values;
       for (std::size_t i = 0; i < columns.size(); ++i)
         values += columns[i] + "=" + text_of(row, static_cast<int>(i) + 1) + "|";
