@@ -8,27 +8,28 @@ byte comparison judge the files.
 import contextlib
 import glob
 import http.client
-import os
 import sqlite3
 import threading
 
 import harness
 from harness import Cluster, Node, Writers, assert_equal_databases, wait_for
+from upgrade_test import NEXT, TABLES, exchange, flowing, nobody_was_quarantined, scrubbed, states
 
-NEXT = os.path.abspath(os.environ.get("RQLITED_NEXT", harness.BINARY + "_next"))
 NEEDLE = "a value that only these tests write"
 
 
 class Load(Writers):
     """Inserts, and one more client whose updates leave unused bytes in pages. It keeps the errors that it gets."""
 
-    def __init__(self, cluster):
-        super().__init__(cluster.live, 1)
+    pause = 0.04  # an upgrade takes many seconds, however fast the clients are
+
+    def __init__(self, cluster, count=1):
+        super().__init__(cluster.live, count)
         self.errors = set()
         self.threads.append(threading.Thread(target=self.churn, daemon=True))
 
     def churn(self):
-        while not self.stopping.wait(0.01):
+        while not self.stopping.wait(self.pause):
             with contextlib.suppress(OSError, http.client.HTTPException):
                 sql = "UPDATE churn SET v = hex(randomblob(abs(random()) % 200)) WHERE id = abs(random()) % 50"
                 status, body = self.nodes()[0].request("POST", "/db/execute", [sql])
@@ -43,7 +44,7 @@ class Load(Writers):
 def start(cluster):
     cluster.start()
     cluster.leader().execute(
-        "CREATE TABLE t(id INTEGER PRIMARY KEY, v)",
+        *TABLES,
         "CREATE TABLE versions(v)",
         "CREATE TABLE churn(id INTEGER PRIMARY KEY, v)",
         "WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i+1 FROM n LIMIT 50) INSERT INTO churn SELECT i, '' FROM n",
@@ -130,41 +131,65 @@ def corrupt_index(node):
 
 
 def test_under_load_with_a_scrub_and_a_leader_change_at_each_stage():
-    with Cluster(3) as c:
+    with Cluster(3, ["-raft-snap-int", "100ms"]) as c:
         n1, n2, n3 = start(c)
-        with Load(c) as load:
+        with Load(c, 3) as load:
+            load.flows()
+            expected = dict(n1="ok", n2="ok", n3="ok")
+            assert not any("gap" in n for n in states(c, **expected)["nodes"].values())
             for node, next_leader in ((n3, n3), (n2, n1)):
-                restart(node, NEXT)
-                load.flows()
+                exchange(c, node, NEXT, load)
+                expected[node.id] = "unknown"
+                seen = states(c, **expected)["nodes"]
+                gap = seen[node.id]["gap"]
+                assert gap["after"] > 1 and gap["until"] is None, seen
+                if node is n3:  # the other two are a majority, and continue to compare
+                    assert seen["n3"]["engine"] != seen["n1"]["engine"] == seen["n2"]["engine"]
+                    first_gap = gap["after"]
+                    wait_for(lambda at=first_gap: proof(c)["agreed_index"] > at + 100, "a comparison", 60)
                 store_version(c)
                 lead(c, next_leader)
                 index = wait_for(lambda: c.any().json("POST", "/db/proof?scrub"), "a scrub")["scrub"]["index"]
 
-                def scrubbed(index=index):
+                def hashed(index=index):
                     scrubs = [n.get("scrub", {}) for n in proof(c)["nodes"].values()]
                     return all(s.get("index", 0) >= index and int(s["hash"], 16) for s in scrubs) and scrubs
 
-                hashes = {s["hash"] for s in wait_for(scrubbed, "the hashes of all nodes", 60, 0.05)}
+                hashes = {s["hash"] for s in wait_for(hashed, "the hashes of all nodes", 60, 0.05)}
                 assert "the same version of SQLite" in wait_state(c, "waiting")["upgrade"]["message"]
                 load.flows()
             assert len(hashes) == 3, "each node switched at another entry, so no two files are equal"
             versions = {n.id: n.rows("SELECT v FROM versions", "none") for n in c.nodes}
             assert len({str(v) for v in versions.values()}) == 3, versions
 
-            restart(n1, NEXT)
+            flowing(load, 300)
+            assert proof(c)["agreed_index"] <= gap["after"], "no majority is comparable"
+
+            exchange(c, n1, NEXT, load)
             wait_for(lambda: any(kept(n) for n in c.nodes), "the first copy", 90)
             c.leader().request("POST", "/leader?wait")
             c.any().request("POST", "/db/proof?scrub")
             wait_closed(c)
+            gaps = {name: n["gap"] for name, n in states(c, n1="ok", n2="ok", n3="ok")["nodes"].items()}
+            end = gaps["n1"]["until"]
+            assert all(first_gap <= gap["after"] < gap["until"] == end for gap in gaps.values()), gaps
+            wait_for(lambda: proof(c)["agreed_index"] > end, "agreement after the gap", 60)
             load.flows()
+        assert not load.unknown, f"{len(load.unknown)} writes failed"
         assert not [e for e in load.errors if "majority" in e], load.errors
         load.check(c.leader().rows("SELECT v FROM t", "strong"))
+        scrubbed(c)
         assert_equal_databases(c)
         assert_no_corruption_reported(c)
+        nobody_was_quarantined(c)
         assert sorted(len(kept(n)) for n in c.nodes) == [0, 1, 1], "a new leader continues, it does not start over"
         for node in filter(kept, c.nodes):
             with contextlib.closing(sqlite3.connect("file:%s/db.sqlite?mode=ro" % kept(node)[0], uri=True)) as db:
                 assert [list(row) for row in db.execute("SELECT v FROM versions")] == versions[node.id]
+
+        n1.kill()
+        n1.start().wait_ready()
+        assert states(c, n1="ok", n2="ok", n3="ok")["nodes"]["n1"]["gap"] == gaps["n1"], "a restart keeps the gap"
 
         # After the gap, a flipped byte is corruption again.
         wait_for(lambda: not any("copy_of" in n for n in proof(c)["nodes"].values()), "the copies to be confirmed")
@@ -277,11 +302,11 @@ def test_the_leader_of_an_earlier_release_does_not_compare_upgraded_nodes():
             lead(c, n1)
             index = n1.json("POST", "/db/proof?scrub")["scrub"]["index"]
 
-            def scrubbed():
+            def hashed():
                 scrubs = [n.get("scrub", {}) for n in proof(c)["nodes"].values()]
                 return all(s.get("index") == index and s["bytes"] == s["total"] for s in scrubs)
 
-            wait_for(scrubbed, "the scrub", 60, 0.05)
+            wait_for(hashed, "the scrub", 60, 0.05)
             load.flows()
             restart(n1, NEXT)
             wait_closed(c)

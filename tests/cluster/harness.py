@@ -409,6 +409,8 @@ def assert_equal_databases(cluster):
 class Writers:
     """Clients that insert unique numbers with short pauses, and remember what was acknowledged."""
 
+    pause = 0.01
+
     def __init__(self, nodes, count=4, table="t"):
         self.nodes, self.table = nodes, table
         self.acknowledged, self.unknown, self.first_after = set(), set(), {}
@@ -436,7 +438,7 @@ class Writers:
 
     def run(self, i):
         connection, target = None, None
-        while not self.stopping.wait(0.005):
+        while not self.stopping.wait(self.pause):
             with self.lock:
                 nodes = self.nodes()
                 node = self.targets[i] = nodes[i % len(nodes)]

@@ -74,7 +74,7 @@ def lead(cluster, node):
 
 
 def test_one_member_is_enough_to_switch_it_on():
-    with Cluster(3) as c:
+    with Cluster(3, SHORT_TIMEOUTS) as c:
         c.start()
         c.nodes[0].execute("CREATE TABLE t(v)", "INSERT INTO t VALUES('before')")
         assert [journal(n) for n in c.nodes] == [{"on": False}] * 3

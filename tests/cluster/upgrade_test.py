@@ -72,54 +72,6 @@ def scrubbed(cluster):
     wait_for(lambda: proof(cluster)["agreed_scrub_index"] >= begun["scrub"]["index"], "an agreed scrub", 60)
 
 
-def test_upgrade_node_by_node_under_load():
-    with Cluster(3, args=["-raft-snap-int", "100ms"]) as c:
-        c.start()
-        c.nodes[0].execute(*TABLES)
-        n1, n2, n3 = c.nodes
-        with Writers(c.live) as writers:
-            flowing(writers)
-            old = states(c, n1="ok", n2="ok", n3="ok")
-            assert not any("gap" in n for n in old["nodes"].values()), old
-
-            exchange(c, n3, NEXT, writers)
-            one = states(c, n1="ok", n2="ok", n3="unknown")
-            gap = one["nodes"]["n3"]["gap"]
-            assert gap["after"] > 1 and gap["until"] is None, one
-            assert one["nodes"]["n3"]["engine"] != one["nodes"]["n1"]["engine"] == one["nodes"]["n2"]["engine"]
-            # The two others go on comparing, and are a majority.
-            wait_for(lambda: proof(c)["agreed_index"] > gap["after"] + 100, "comparison by the two that are alike", 60)
-
-            exchange(c, n2, NEXT, writers)
-            two = states(c, n1="ok", n2="unknown", n3="unknown")
-            flowing(writers, 300)
-            assert (
-                proof(c)["agreed_index"] <= two["nodes"]["n2"]["gap"]["after"]
-            ), "no majority is alike: nothing is agreed on"
-
-            exchange(c, n1, NEXT, writers)
-            done = states(c, n1="ok", n2="ok", n3="ok")
-            assert len({n["engine"] for n in done["nodes"].values()}) == 1
-            gaps = [done["nodes"][n.id]["gap"] for n in c.nodes]
-            ends = {g["until"] for g in gaps}
-            assert len(ends) == 1 and all(g["after"] < g["until"] for g in gaps), (
-                "the chain begins anew for all at one entry: %s" % gaps
-            )
-            assert all(g["after"] >= gap["after"] for g in gaps), "a copy has the gap of its source: %s" % gaps
-            wait_for(lambda: proof(c)["agreed_index"] > gaps[0]["until"], "agreement behind the gap", 60)
-        assert not writers.unknown, "%d writes failed" % len(writers.unknown)
-        writers.check(c.leader().rows("SELECT v FROM t", "strong"))
-        scrubbed(c)
-        assert_equal_databases(c)
-        nobody_was_quarantined(c)
-        # The gap is remembered by a restart, and nothing begins anew by it.
-        n1.kill()
-        n1.start().wait_ready()
-        again = states(c, n1="ok", n2="ok", n3="ok")
-        assert again["nodes"]["n1"]["gap"] == gaps[0], again
-        print("upgrade: %d writes acknowledged; gap of n1 %s, n3 %s" % (len(writers.acknowledged), gaps[0], gaps[2]))
-
-
 def test_step_back_images_and_wiped_disks_between_two_engines():
     """What operators do half-way: go back, replace a disk, and nodes that were away take images of the other engine's
     database."""
