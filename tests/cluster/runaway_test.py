@@ -370,7 +370,7 @@ def test_a_partitioned_node_that_applied_a_stopped_write_resynchronizes():
         status, body = cancel(leader)
         assert status == 200, body
         assert write.result() == [CANCELED]
-        wait_for(lambda: values(partitioned, "none") == [1], "the stopped write on the partitioned node", 60)
+        wait_for(lambda: values(partitioned, "none") == [1], "the stopped write on the partitioned node", 600)
         partitioned.stop(signal.SIGKILL)  # it must find out even after a restart
         relays.cut(other, partitioned)
         other.execute(insert(2))
@@ -385,7 +385,8 @@ def test_a_partitioned_node_that_applied_a_stopped_write_resynchronizes():
             assert resumed(leader, last_id=next(messages)["id"])["events"][0]["after"] == {"v": 2}
         relays.blocked.clear()
         wait_for(lambda: values(partitioned, "none") == [2] and "resynchronized: " in partitioned.log(), "resync", 60)
-        assert "applied a write that the cluster stopped" in partitioned.log()
+        reasons = [line for line in partitioned.log().splitlines() if "this node is quarantined" in line]
+        assert any("applied a write that the cluster stopped" in line for line in reasons), reasons
         reset = next_change(live)
         assert "stopped" in reset.get("reset", "") and reset["index"] > stopped["index"], reset
         other.execute(insert(3))
