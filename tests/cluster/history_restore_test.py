@@ -43,6 +43,7 @@ def effect_header(node, point):
         return connection.getresponse().getheader("X-Rqlite-Effect")
 
 
+@harness.basic
 def test_restore_undo_and_undo_of_the_undo_with_writers_running():
     with archiving_cluster(3) as (cluster, archive, model):
         leader = cluster.leader()
