@@ -51,6 +51,7 @@ def killer(when):
 @contextlib.contextmanager
 def killed_at(node, when):
     """For a node that runs already."""
+    require_tracing()
     tracer = subprocess.Popen(killer(when) + ["-p", str(node.process.pid)], stderr=subprocess.PIPE, text=True)
     assert "attached" in tracer.stderr.readline()
     try:

@@ -187,7 +187,10 @@ class Entrypoint(unittest.TestCase):
         os.chmod(self.dir, 0o755)
         volume = os.path.join(self.dir, "volume")
         os.mkdir(volume)
-        os.chown(volume, 0, 2000)
+        try:
+            os.chown(volume, 0, 2000)
+        except OSError as error:
+            self.skipTest("cannot give a directory to another group: %s" % error)
         os.chmod(volume, 0o2775)
         script = (
             'mount --make-rprivate / && mount --bind "$1" "$1" && mount -o remount,bind,ro / && shift && '
