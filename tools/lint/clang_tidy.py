@@ -1,4 +1,4 @@
-"""Runs clang-tidy with the compile commands of a GCC build, and reports findings only in the given files.
+"""Runs clang-tidy with the compile commands of a build, and reports findings only in the given files.
 
 Nearly all of the time goes into library headers, several seconds per run. So the source files of one directory are
 checked as one translation unit, or in smaller groups if their private names collide. A header is checked as part of the
@@ -16,7 +16,7 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-PROGRAM = "clang-tidy-16"
+PROGRAM = "clang-tidy-22"  # it does not search system headers, and so takes a third of the time of version 16
 PATH_FLAGS = ("-I", "-D", "-std=")
 
 
@@ -29,7 +29,7 @@ def sources_of(top: Path, compiled: Path) -> list[Path]:
 
 
 def compile_flags(top: Path, build: Path) -> dict[Path, list[str]]:
-    """By source file: include paths, macros and the standard. Warnings and precompiled headers are GCC's own."""
+    """By source file: include paths, macros and the standard. Only the compiler can use its precompiled headers."""
     flags = {}
     for entry in json.loads((build / "compile_commands.json").read_text()):
         words = shlex.split(entry["command"])

@@ -140,7 +140,7 @@ def linters(build: Path, fix: bool) -> dict[str, tuple[str, Check]]:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("files", nargs="*", type=Path, help="check only these")
-    parser.add_argument("--build", type=Path, default=TOP / "build/dev", help="has compile_commands.json")
+    parser.add_argument("--build", type=Path, default=TOP / "build/release", help="has compile_commands.json")
     parser.add_argument("--fix", action="store_true", help="format the files, and apply ruff's safe fixes")
     parser.add_argument("--only", action="append", choices=linters(TOP, False), help="run this linter; repeatable")
     options = parser.parse_args()

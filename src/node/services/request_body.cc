@@ -33,7 +33,7 @@ Result<> read_option(const std::string& key, const JsonValue& value, catalog::Re
   if (key == "foreign_keys") {
     const std::optional<bool> enabled = value.as<bool>();
     if (!enabled) return fail(Errc::BadRequest, R"("foreign_keys" must be true or false)");
-    request.foreign_keys = *enabled;
+    request.foreign_keys = enabled;
   } else if (key == "max_bytes") {
     request.max_bytes = count_in(value, 1e13);
     if (!request.max_bytes)

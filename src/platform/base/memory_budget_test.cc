@@ -224,6 +224,7 @@ TEST(MemoryBudget, WakesEveryThreadThatWaits) {
   };
   {
     std::vector<std::jthread> threads;
+    threads.reserve(6);
     for (unsigned seed = 0; seed < 6; ++seed) threads.emplace_back(work, seed);
   }
   EXPECT_EQ(budget.stats().work, 0U);

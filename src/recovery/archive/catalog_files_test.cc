@@ -92,6 +92,7 @@ TEST(CatalogFiles, AClockThatWasAheadHidesNoLaterDatabase) {
 
 TEST(CatalogFiles, RetentionKeepsTheFileInForceAndTheNewestHundred) {
   std::vector<CatalogName> names;
+  names.reserve(110);
   for (std::uint64_t i = 0; i < 110; ++i) names.push_back({1, 0, i, static_cast<std::int64_t>(i) * 10});
   EXPECT_EQ(expired_catalogs(names, 10), 0U);
   EXPECT_EQ(expired_catalogs(names, 35), 3U);

@@ -134,7 +134,7 @@ bool Archiver::reached(Goal goal, Index index) const {
 
 Result<> Archiver::sync(Goal goal, SteadyTime deadline) {
   if (!store_.is_leader()) return fail(Errc::NotLeader);
-  RQ_TRY(const Index index, await<Index>(stopping_, [&](auto done) { store_.read_index(done, deadline); }));
+  RQ_TRY(const Index index, await<Index>(stopping_, [&](const auto& done) { store_.read_index(done, deadline); }));
   if (!has_content()) return {};
   std::unique_lock lock(mutex_);
   step_wanted_ = true;
@@ -186,7 +186,7 @@ Result<AgreedScrub> Archiver::agree_on_hash() {
   pb::ProofMark mark;
   mark.set_scrub(true);
   const SteadyTime began = clock_.now();
-  RQ_TRY(const Index index, await<Index>(stopping_, [&](auto done) { store_.propose_proof(mark, done); }));
+  RQ_TRY(const Index index, await<Index>(stopping_, [&](const auto& done) { store_.propose_proof(mark, done); }));
   RQ_TRY(const std::optional<AgreedScrub> agreed,
          await_verdict(store_, clock_, {index, store_.database_bytes(), began}, options_.agreed_scrub,
                        [this](nanoseconds time) { return pause(time); }));

@@ -48,7 +48,7 @@ class BaseTaker::Image final : public backup::Source {
 };
 
 Result<Base> BaseTaker::take(const Timeline& timeline) {
-  RQ_TRY(Pinned pinned, await<Pinned>(stopping_, [this](auto done) { store_.pin_at_scrub(done); }));
+  RQ_TRY(Pinned pinned, await<Pinned>(stopping_, [this](const auto& done) { store_.pin_at_scrub(done); }));
   const SteadyTime pinned_at = clock_.now();
   RQ_TRY(Base base, describe(timeline, *pinned));
   {

@@ -20,7 +20,7 @@ class StoreLog final : public Log {
     const Term term = store_.leader_term();
     if (!term || !leads()) return fail(Errc::NotLeader);
     const Index applied = store_.applied();
-    RQ_TRY(const Index committed, await<Index>(stopping_, [this](auto done) {
+    RQ_TRY(const Index committed, await<Index>(stopping_, [this](const auto& done) {
              store_.fresh_raft_view([done](const replica::View& view) { done(view.commit); });
            }));
     if (store_.leader_term() != term) return fail(Errc::NotLeader);
@@ -32,8 +32,8 @@ class StoreLog final : public Log {
   }
   std::uint64_t chain(Index index) override { return store_.integrity().chains().at(index).value_or(0); }
   Result<Index> append_marker() override {
-    RQ_TRY(const Index index, await<Index>(stopping_, [this](auto done) { store_.propose_proof({}, done); }));
-    return await<Index>(stopping_, [&](auto done) {  // the response precedes the update of applied()
+    RQ_TRY(const Index index, await<Index>(stopping_, [this](const auto& done) { store_.propose_proof({}, done); }));
+    return await<Index>(stopping_, [&](const auto& done) {  // the response precedes the update of applied()
       store_.wait_applied(index, SteadyTime::max(), [done, index](const Result<Index>& applied) {
         done(applied ? Result<Index>(index) : applied);
       });

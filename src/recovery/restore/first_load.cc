@@ -23,7 +23,7 @@ Result<Index> load_file(database::Node& node, store::Store& store, const std::st
   if (!ready) ready = store.disk().rename(path, staged);
   if (ready) ready = store.disk().sync_dir(store.staging_dir());
   if (!ready) return fail(without_effect(ready.error()));
-  return await<Index>(stopping, [&](auto done) {
+  return await<Index>(stopping, [&](const auto& done) {
     node.load_image(image, {}, [done](Result<Index> result, const std::string&) { done(std::move(result)); });
   });
 }
@@ -61,7 +61,7 @@ std::optional<Result<Index>> FirstLoad::load(const std::string& path, const pb::
                                              const std::vector<std::string>& pragmas) {
   Result<Index> result;
   for (const std::string& pragma : pragmas)
-    if (result) result = await<Index>(stopping_, [&](auto done) { store_.propose_setting(pragma, done); });
+    if (result) result = await<Index>(stopping_, [&](const auto& done) { store_.propose_setting(pragma, done); });
   if (result) result = load_file(node_, store_, path, image, stopping_);
   const Errc code = result ? Errc::Internal : result.error().code;
   if (code == Errc::NotLeader || code == Errc::LeaderNotFound || code == Errc::LeadershipLost || code == Errc::Canceled)
