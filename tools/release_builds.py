@@ -53,10 +53,19 @@ def share_crates(source: Path) -> list[str]:
     return ["-DCARGO=/bin/true"]
 
 
+def use_current_rust_profiles(source: Path) -> None:
+    """With the same crates and optimization levels, tools/cargo reuses what it has compiled for this version."""
+    lock, manifest, section = source / "Cargo.lock", source / "Cargo.toml", "[profile.release]"
+    if lock.exists() and lock.read_bytes() == (TOP / "Cargo.lock").read_bytes():
+        profiles = (TOP / "Cargo.toml").read_text().partition(section)[2]
+        manifest.write_text(manifest.read_text().partition(section)[0] + section + profiles)
+
+
 def build(commit: str, source: Path) -> Path:
     extract(commit, source)
     component = source / "cmake/Component.cmake"
-    component.write_text(component.read_text().replace("PRIVATE -O1", "PRIVATE -O0"))  # COLD components
+    component.write_text(component.read_text().replace(" -O1", " -O0"))  # COLD components
+    use_current_rust_profiles(source)
     directory, log = source / "build/plain", source / "build.log"
     options = ["-DCMAKE_BUILD_TYPE=None", "-DRQ_TESTS=OFF", "-DRQ_WERROR=OFF", "-DCCACHE=OFF", *share_crates(source)]
     configure = ["cmake", "-G", "Ninja", "-S", str(source), "-B", str(directory), *options]

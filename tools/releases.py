@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Checks the binaries of build/dev against earlier releases.
+"""Checks the binaries of build/release against earlier releases.
 
 For each release, it replays the HTTP exchanges and shell transcripts of that release's commit, which no later change
-can edit, and runs the tests that mix it with this version (`@mixed` in tests/cluster/harness.py).
+can edit. It runs that commit's drivers with their own tests, and the tests that mix the release with this version
+(`@mixed` in tests/cluster/harness.py).
 """
 
 import argparse
@@ -20,9 +21,13 @@ from pathlib import Path
 import suite
 from release_builds import TOP, Release, extract, releases, rqlited_of
 
-BUILD = TOP / "build/dev"
+BUILD = TOP / "build/release"
 ACCEPTED = TOP / "tests/conformance/accepted_differences.toml"
 TIMEOUT_SECONDS = 900
+FIRST_WITH_DRIVERS = 4
+# The script in a release's tests/drivers, and the driver that it runs.
+DRIVER_TESTS = [("python_test.py", "python"), ("compiled_test.py", "go and java")]
+DRIVER_TESTS += [("scenarios_test.py", driver) for driver in ("python", "python_asyncio", "go", "java")]
 
 
 @dataclass(frozen=True)
@@ -50,6 +55,16 @@ def mixed_cases() -> list[MixedCase]:
         for decorator in function.decorator_list
         if isinstance(decorator, ast.Call) and ast.unparse(decorator.func) in ("mixed", "harness.mixed")
     ]
+
+
+def release_of(commit: str) -> Release | None:
+    return next((each for each in releases() if each.commit == commit), None)
+
+
+def cases_of(commit: str, cases: list[MixedCase]) -> list[MixedCase]:
+    if release := release_of(commit):
+        return [case for case in cases if not case.commit and case.since <= release.number <= case.until]
+    return [case for case in cases if case.commit == commit]
 
 
 def run_script(*arguments: str | Path, **environment: str) -> tuple[int, str]:
@@ -93,21 +108,29 @@ def replay(release: Release, kind: str) -> Outcome:
     return judge_replay(f"recorded {kind} cases, {len(accepted)} accepted differences", exit_code, output, accepted)
 
 
+def run_driver(release: Release, script: str, driver: str) -> Outcome:
+    with tempfile.TemporaryDirectory(prefix="rq-release-") as directory:
+        extract(release.commit, Path(directory), "clients", "tests/cluster", "tests/drivers")
+        exit_code, output = run_script(Path(directory, "tests/drivers", script), RQ_DRIVER=driver)
+    return outcome_of(f"released driver, {driver}: {script}", exit_code, output)
+
+
 def run_mixed(case: MixedCase, environment: dict[str, str]) -> Outcome:
     return outcome_of(f"{case.path.stem}: {case.name}", *run_script(case.path, case.name, **environment))
 
 
 def check(commit: str, cases: list[MixedCase]) -> list[Outcome]:
-    release = next((each for each in releases() if each.commit == commit), None)
+    release = release_of(commit)
     print(f"==> Release {release.number} ({commit})" if release else f"==> {commit}, between two releases", flush=True)
     environment = {"RQLITED_OLD": str(rqlited_of(commit))}
-    chosen = [case for case in cases if case.commit == commit]
+    chosen = cases_of(commit, cases)
     with ThreadPoolExecutor(2) as pool:
         running = []
         if release:
             environment["RQ_OLD_FEATURE_VERSION"] = str(release.feature_version)
-            chosen = [case for case in cases if not case.commit and case.since <= release.number <= case.until]
             running = [pool.submit(replay, release, kind) for kind in ("http", "shell")]
+            if release.number >= FIRST_WITH_DRIVERS:
+                running += [pool.submit(run_driver, release, *test) for test in DRIVER_TESTS]
         assert chosen, f"no test mixes {commit} with this version"
         running += [pool.submit(run_mixed, case, environment) for case in chosen]
         for outcome in (each.result() for each in running):

@@ -304,8 +304,6 @@ class Cluster:
     def settle(self, seconds=60):
         settle(self.live(), seconds)
 
-    wait_equal_index = settle
-
     def outgrow_log(self):
         """A new or wiped member gets an image from now on: a young cluster tells it the log from its first entry."""
         leader = self.leader()

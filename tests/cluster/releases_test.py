@@ -10,9 +10,18 @@ from concurrent_upgrade_test import upgrade
 from connections import feature_version
 from databases_harness import Load, assert_equal_copies, create, make_leader
 from disk_test import Mounts
-from harness import BINARY, OLD_BINARY, Cluster, assert_equal_databases, dump, mixed, run_tests, wait_for
+from harness import (
+    BINARY,
+    OLD_BINARY,
+    OLD_FEATURE_VERSION,
+    Cluster,
+    assert_equal_databases,
+    dump,
+    mixed,
+    run_tests,
+    wait_for,
+)
 
-OLD_FEATURE_VERSION = int(os.environ.get("RQ_OLD_FEATURE_VERSION", "0"))  # from the table in the manual
 SCHEMA = [
     "CREATE TABLE t(a INTEGER PRIMARY KEY, b UNIQUE, c BLOB, d DATETIME, e BOOLEAN, f VARCHAR(9))",
     "CREATE TABLE child(p REFERENCES t DEFERRABLE INITIALLY DEFERRED)",
@@ -148,7 +157,7 @@ def wait_for_newest_feature_version(cluster):
         return all(node.get("knows_apply_rules") == proof["apply_rules"] for node in proof["nodes"])
 
     wait_for(enabled, "the newest feature version")
-    cluster.wait_equal_index()
+    cluster.settle()
 
 
 @mixed()

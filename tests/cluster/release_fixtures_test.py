@@ -1,0 +1,86 @@
+#!/usr/bin/env python3
+"""The data directory and the backups of each release since Release 4 open whole.
+
+usage: release_fixtures_test.py [name...]
+       RQLITED=THE_RELEASE release_fixtures_test.py --write-fixture tests/cluster/data/release-COMMIT.tar.gz
+"""
+
+import json
+import os
+import sys
+import tarfile
+import urllib.request
+from pathlib import Path
+
+from databases_harness import Scoped, create, rows
+from harness import Cluster, basic, run_tests
+from history_fixtures import DATA, without_owner
+
+sys.path.append(str(DATA.parents[2] / "tools"))
+from release_builds import releases  # noqa: E402
+
+FIXTURES = [f"release-{release.commit}" for release in releases() if release.number >= 4]
+BACKUPS = {"backup.sqlite": "", "backup.sql": "?fmt=sql", "backup.sqlite.gz": "?compress"}
+TABLE = "CREATE TABLE t(id INTEGER PRIMARY KEY, v)"
+VALUES = ["NULL", "1 << 62", "0.1", "'é'", "randomblob(9)", "CURRENT_TIMESTAMP", "uuid4()", "md5('a')", "exp(1)"]
+CONTENT = "SELECT id, quote(v) FROM t ORDER BY id"
+
+
+def insert(value):
+    return f"INSERT INTO t(v) VALUES({value})"
+
+
+def idempotent_write(node):
+    return list(node.request("POST", "/db/execute", [insert("random()")], headers={"Idempotency-Key": "k"}))
+
+
+def write_fixture(path):
+    with Cluster(1, ["-watch"]) as cluster:
+        node, base = cluster.start().leader(), Path(cluster.base)
+        node.execute(TABLE, *map(insert, VALUES))
+        for mode in ("begin", "concurrent"):
+            node.execute(insert(f"'{mode}'"), "COMMIT", query=f"?tx={mode}")
+        create(node, "shop", TABLE, insert("random()"))
+        expected = {"response": idempotent_write(node)} | {name: rows(node, name, CONTENT) for name in ("main", "shop")}
+        (base / "expected.json").write_text(json.dumps(expected))
+        node.kill()
+        with tarfile.open(path, "x:gz") as tar:
+            tar.add(node.dir, "n1", filter=without_owner)
+            node.start().wait_ready()
+            for name, query in BACKUPS.items():
+                urllib.request.urlretrieve(f"http://{node.http_addr}/db/backup{query}", base / name)
+            for name in ["expected.json", *BACKUPS]:
+                tar.add(base / name, name, filter=without_owner)
+
+
+@basic
+def test_the_directory_opens_after_a_crash_and_after_a_power_loss():
+    assert FIXTURES
+    for fixture in FIXTURES:
+        for power_loss in (False, True):
+            with Cluster(1, ["-watch"]) as cluster:
+                node = cluster.unpack(fixture)
+                expected = json.loads(Path(cluster.base, "expected.json").read_text())
+                if power_loss:  # this version then applies the release's log entries
+                    os.truncate(Path(node.dir, "db.sqlite-wal"), 32)
+                assert idempotent_write(node.start().wait_ready()) == expected["response"]
+                for name in ("main", "shop"):
+                    assert rows(node, name, CONTENT) == expected[name], (fixture, name)
+                    Scoped(node, name).execute(insert(1))
+
+
+def test_the_backups_load():
+    for fixture in FIXTURES:
+        with Cluster(1) as cluster, tarfile.open(DATA / f"{fixture}.tar.gz") as tar:
+            node = cluster.start().leader()
+            for name in BACKUPS:
+                node.json("POST", "/db/load", tar.extractfile(name).read())
+                assert node.rows(CONTENT) == json.load(tar.extractfile("expected.json"))["main"], (fixture, name)
+                node.execute("DROP TABLE t")
+
+
+if __name__ == "__main__":
+    if sys.argv[1:2] == ["--write-fixture"]:
+        write_fixture(sys.argv[2])
+    else:
+        run_tests("release_fixtures", globals())
