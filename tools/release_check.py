@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 """Runs what is too slow for every change, and ends with one table.
 
-A step that has passed with the same source files is not run again, so an interrupted or failed check can be resumed.
+A step stays passed while the sources of its binaries, the compilers and its test files are unchanged, so an
+interrupted or failed check can be resumed.
 The exit code is 0 only if every selected step has passed. The output of each step is in build/release-check.
 """
 
 import argparse
-import hashlib
 import json
 import re
 import subprocess
@@ -16,27 +16,38 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 import releases
+import step_inputs
 import suite
 from release_builds import TOP
 
-LONG_SUITES = (
-    "cluster_(budgets|databases(_faults|_placement|_backup)?|history_(faults|damage|operators|restore)|outcomes)$"
-)
+LONG_SUITES = ["budgets", "databases", "databases_faults", "databases_placement", "databases_backup", "outcomes"]
+LONG_SUITES += ["history_faults", "history_damage", "history_operators", "history_restore"]
+CLUSTER_FILES = "tests/cluster/*/* tests/cluster/*.cc tests/cluster/CMakeLists.txt"
+UNIT_FILES = "src/* tests/support/* tests/import/* tests/fuzz/* tests/scripts/* tests/sim/* tests/CMakeLists.txt"
+SANITIZER_FILES = f"{UNIT_FILES} tests/clients/recorded/* tools/*.supp tests/cluster/databases_cycles_test.py"
+PACKAGE_FILES = "packaging/* tests/conformance/* tests/cluster/platforms_test.py"
+# The command of each step, and patterns of its test files. step_inputs.py adds what those import, and the product.
 STEPS = {
-    "conformance": "./dev conformance --database prefix && ./dev conformance --database login",
-    "seaweedfs": "./dev seaweedfs",
-    "long-tests": f"RQ_LONG=1 ./dev test -V -R '{LONG_SUITES}'",
-    "simulator": "./dev sim --fresh 200",
-    "models": "RQ_MODEL_SEEDS=2000 ./dev test -V -L model",
-    "oracle": "./dev oracle --seconds 120",
-    "torture": "./dev torture --minutes 5 --databases all",
-    "operations": "./dev operations --minutes 2",
-    "clients": "./dev clients",
-    "mistakes": "./dev mistakes --minutes 2",
-    "shipped": "./dev shipped",
-    "arm64": "./dev arm64",
-    "asan": "./dev asan -V -L 'unit|model' && ./dev cycles asan 500",
-    "tsan": "./dev tsan -V -L unit && ./dev cycles tsan 500",
+    "conformance": (
+        "./dev conformance --database prefix && ./dev conformance --database login",
+        "tests/conformance/*",
+    ),
+    "seaweedfs": ("./dev seaweedfs", f"tests/cluster/history_* {CLUSTER_FILES}"),
+    "long-tests": (
+        f"RQ_LONG=1 ./dev test -V -R '^cluster_({'|'.join(LONG_SUITES)})$'",
+        " ".join([*(f"tests/cluster/{name}_test.py" for name in LONG_SUITES), CLUSTER_FILES]),
+    ),
+    "simulator": ("./dev sim --fresh 200", "tests/sim/* tests/support/*.cc tests/support/*.h src/*/test_*"),
+    "models": ("RQ_MODEL_SEEDS=2000 ./dev test -V -L model", "src/*/model_test.cc src/*/test_* tests/support/*"),
+    "oracle": ("./dev oracle --seconds 120", "tests/oracle/*"),
+    "torture": ("./dev torture --minutes 5 --databases all", "tests/torture/torture.py tests/cluster/*.cc"),
+    "operations": ("./dev operations --minutes 2", "tests/torture/operations.py"),
+    "clients": ("./dev clients", "tests/clients/* clients/* examples/*"),
+    "mistakes": ("./dev mistakes --minutes 2", "tests/torture/mistakes.py"),
+    "shipped": ("./dev shipped", f"{PACKAGE_FILES} tests/deploy/shipped.py bench/* clients/* examples/*"),
+    "arm64": ("./dev arm64", PACKAGE_FILES),
+    "asan": ("./dev asan -V -L 'unit|slow|model' && ./dev cycles asan 500", SANITIZER_FILES),
+    "tsan": ("./dev tsan -V -L 'unit|slow' && ./dev cycles tsan 500", SANITIZER_FILES),
 }
 
 
@@ -48,14 +59,21 @@ class Result:
     minutes: float
 
 
-def source_digest() -> str:
-    """Of all files that git tracks or would add, except the manual."""
-    names = subprocess.check_output(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], cwd=TOP)
-    digest = hashlib.sha256()
-    for name in sorted(names.decode().split("\0")):
-        if (TOP / name).is_file() and not name.endswith(".md"):
-            digest.update(name.encode() + hashlib.sha256((TOP / name).read_bytes()).digest())
-    return digest.hexdigest()
+def all_steps() -> dict[str, tuple[str, str]]:
+    cases, steps = releases.mixed_cases(), {}
+    for name, commit in releases.versions(cases).items():
+        paths = [Path(releases.__file__), releases.ACCEPTED, *(case.path for case in releases.cases_of(commit, cases))]
+        files = [str(path.relative_to(TOP)) for path in paths]
+        steps[f"release-{name}"] = (f"./dev releases {name}", " ".join([*files, CLUSTER_FILES]))
+    return steps | STEPS
+
+
+def source_digests(steps: dict[str, tuple[str, str]]) -> dict[str, str]:
+    files, compilers = step_inputs.repository_files(TOP), step_inputs.compilers(TOP)
+    return {
+        name: step_inputs.digest(TOP, step_inputs.inputs(TOP, files, patterns.split()), command + compilers)
+        for name, (command, patterns) in steps.items()
+    }
 
 
 def run_step(command: str, log: Path, sources: str) -> Result:
@@ -67,21 +85,21 @@ def run_step(command: str, log: Path, sources: str) -> Result:
     return Result(sources, problem, suite.total(suite.CASE_COUNTS, output), (time.monotonic() - started) / 60)
 
 
-def check(steps: dict[str, str], selected: list[str], directory: Path, sources: str) -> bool:
+def check(steps: dict[str, str], selected: list[str], directory: Path, sources: dict[str, str]) -> bool:
     def stored(name: str) -> Result | None:
         path = directory / f"{name}.json"
         return Result(**json.loads(path.read_text())) if path.exists() else None
 
     def has_passed(name: str) -> bool:
         result = stored(name)
-        return result is not None and result.sources == sources and not result.problem
+        return result is not None and result.sources == sources[name] and not result.problem
 
     directory.mkdir(parents=True, exist_ok=True)
     try:
         for name in selected:
             if not has_passed(name):
                 print(f"==> {time.strftime('%H:%M')} {name}: {steps[name]}", flush=True)
-                result = run_step(steps[name], directory / f"{name}.log", sources)
+                result = run_step(steps[name], directory / f"{name}.log", sources[name])
                 (directory / "result.tmp").write_text(json.dumps(asdict(result)))
                 (directory / "result.tmp").replace(directory / f"{name}.json")
     except KeyboardInterrupt:
@@ -90,7 +108,7 @@ def check(steps: dict[str, str], selected: list[str], directory: Path, sources: 
     for name in steps:
         if row := stored(name):
             text = f"FAILED: {row.problem}; see {directory / name}.log" if row.problem else "passed"
-            outdated = "" if row.sources == sources else " (before the sources changed)"
+            outdated = "" if row.sources == sources[name] else " (before its files changed)"
             print(f"{name:16} {row.cases:6} {row.minutes:8.1f}  {text}{outdated}")
         else:
             print(f"{name:32}  not run")
@@ -98,7 +116,7 @@ def check(steps: dict[str, str], selected: list[str], directory: Path, sources: 
 
 
 def main() -> int:
-    steps = {f"release-{name}": f"./dev releases {name}" for name in releases.versions(releases.mixed_cases())} | STEPS
+    steps = all_steps()
     parser = argparse.ArgumentParser(prog="./dev release-check", description=__doc__)
     parser.add_argument("step", nargs="*", help="run only these: " + ", ".join(steps))
     parser.add_argument("--again", action="store_true", help="also run the steps that have passed")
@@ -109,7 +127,8 @@ def main() -> int:
     selected, directory = [] if options.status else options.step or list(steps), TOP / "build/release-check"
     for name in selected if options.again else []:
         (directory / f"{name}.json").unlink(missing_ok=True)
-    return 0 if check(steps, selected, directory, source_digest()) else 1
+    commands = {name: command for name, (command, _) in steps.items()}
+    return 0 if check(commands, selected, directory, source_digests(steps)) else 1
 
 
 if __name__ == "__main__":
