@@ -15,22 +15,14 @@ set(RQ_SQLITE_DIR "" CACHE PATH "folder with sqlite3.c and sqlite3.h to use inst
 
 find_program(CCACHE ccache)
 if(CCACHE)
-  # No absolute path is part of a cache key, so clones share all objects, and the presets dev and release share SQLite.
+  # No absolute path is part of a cache key, so clones share objects. Precompiled.cmake has the exception.
   set(relocatable env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1)
   set(CMAKE_C_COMPILER_LAUNCHER ${relocatable} ${CCACHE})
   # In depend mode, a cache miss does not run the preprocessor a second time.
   set(CMAKE_CXX_COMPILER_LAUNCHER ${relocatable} CCACHE_DEPEND=1 CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
 endif()
 
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  add_compile_options(--param=ggc-min-heapsize=524288)  # KiB: the default, 128 MiB, makes GCC collect garbage often
-endif()
-
-# Replicas must compute the same bytes on every architecture, so the others follow x86-64.
-if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
-  add_compile_options(-fsigned-char -ffp-contract=off -Wno-psabi)
-endif()
-
+include(Compiler)
 include(Profile)
 include(Dependencies)
 include(Tests)

@@ -1,26 +1,13 @@
-# component(NAME [COLD] [DEPS component...] [LIBS target...] [TEST_DEPS component...])
+# component(NAME [COLD] [DEPS component...] [LIBS target...] [TEST_DEPS component...]
+#           [SEARCHES] [SLOW pattern...])
 #
-# Makes the library rq_NAME of the *.cc files of the calling folder (without *_test.cc), and, of its
-# *_test.cc files, the test program test_NAME (label "unit"; the suite of a model_test.cc has the label "model").
-# DEPS are other components: the only folders whose headers this one may include. LIBS are third-party
-# targets. COLD: no SQL request runs its code, so a release compiles it with -O1, which takes a fifth less time.
-set(RQ_COLD_OPTIONS -O1)
-include(CheckCXXCompilerFlag)
-check_cxx_compiler_flag(-munroll-only-small-loops RQ_UNROLLS_SMALL_LOOPS)
-if(RQ_UNROLLS_SMALL_LOOPS)  # -O2 sets these since GCC 13, and a precompiled header must match
-  list(APPEND RQ_COLD_OPTIONS $<$<CONFIG:Release>:-munroll-only-small-loops> $<$<CONFIG:Release>:-mvzeroupper>)
-endif()
-set(RQ_WARNINGS -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wnon-virtual-dtor
-    -Woverloaded-virtual -Wno-missing-field-initializers)
-# Only with the compiler that CI uses: another one's new warnings must not fail a user's build.
-set(is_known_compiler OFF)
-if("${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION} ${CMAKE_SYSTEM_PROCESSOR}" MATCHES "^GNU 12\\..* x86_64$")
-  set(is_known_compiler ON)
-endif()
-option(RQ_WERROR "warnings are errors" ${is_known_compiler})
-if(RQ_WERROR)
-  list(APPEND RQ_WARNINGS -Werror)
-endif()
+# Makes the library rq_NAME of the *.cc files of the calling folder (without *_test.cc), and, of its *_test.cc files,
+# the test program test_NAME. DEPS are other components: the only folders whose headers this one may include. LIBS are
+# third-party targets. COLD: no SQL request runs its code, so it is optimized less (Compiler.cmake).
+#
+# Its cases are the test unit_NAME of the first tier, except for two kinds that `./dev test all` adds: the suite of a
+# model_test.cc is model_NAME, and the cases that match a GoogleTest pattern of SLOW are slow_NAME. Those take seconds,
+# start another program, or test a real timeout. SEARCHES: the test code itself computes much, so it is optimized.
 
 # tools/layers.txt lists the groups and their components. Each group is an include directory, so an #include names only
 # the component.
@@ -39,7 +26,7 @@ foreach(line ${layers})
 endforeach()
 
 function(component name)
-  cmake_parse_arguments(A "COLD" "" "DEPS;LIBS;TEST_DEPS" ${ARGN})
+  cmake_parse_arguments(A "COLD;SEARCHES" "" "DEPS;LIBS;TEST_DEPS;SLOW" ${ARGN})
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cc)
   set(tests ${sources})
   list(FILTER tests INCLUDE REGEX "_test\\.cc$")
@@ -51,9 +38,11 @@ function(component name)
   if(sources)
     add_library(rq_${name} STATIC ${sources})
     set(scope PUBLIC)
-    target_compile_options(rq_${name} PRIVATE $<$<COMPILE_LANGUAGE:CXX>:${RQ_WARNINGS}>)
-    if(store IN_LIST A_DEPS AND http IN_LIST A_DEPS)
+    target_compile_options(rq_${name} PRIVATE ${RQ_WARNINGS})
+    if(store IN_LIST A_DEPS OR cluster IN_LIST A_DEPS)
       rq_precompiled(rq_${name} NODE)
+    elseif(command IN_LIST A_DEPS)
+      rq_precompiled(rq_${name} COMMAND)
     else()
       rq_precompiled(rq_${name})
     endif()
@@ -76,6 +65,9 @@ function(component name)
     target_compile_options(test_${name} PRIVATE ${RQ_WARNINGS})
     target_include_directories(test_${name} PRIVATE ${CMAKE_SOURCE_DIR}/tests)
     rq_precompiled(test_${name} TEST)
+    if(A_SEARCHES)
+      target_compile_options(test_${name} PRIVATE ${RQ_SEARCH_OPTIONS})
+    endif()
     rq_unity(test_${name})
     target_link_libraries(test_${name} PRIVATE rq_${name} ${test_deps} GTest::gtest GTest::gtest_main)
     set(excluded ${RQ_EXCLUDED_CASES})
@@ -84,12 +76,15 @@ function(component name)
       rq_test(NAME model_${name} COMMAND test_${name} --gtest_filter=*Model.*)
       set_tests_properties(model_${name} PROPERTIES LABELS model TIMEOUT 3600)
     endif()
-    list(JOIN excluded : filter)
-    if(filter)
-      set(filter --gtest_filter=-${filter})
+    list(JOIN excluded : excluded)
+    list(JOIN A_SLOW : slow)
+    if(slow)
+      rq_test(NAME slow_${name} COMMAND ${isolated} $<TARGET_FILE:test_${name}> --gtest_filter=${slow}-${excluded})
+      set_tests_properties(slow_${name} PROPERTIES LABELS slow TIMEOUT ${RQ_UNIT_TIMEOUT})
     endif()
-    rq_test(NAME unit_${name} COMMAND test_${name} ${filter})
+    rq_test(NAME unit_${name} COMMAND test_${name} --gtest_filter=-${excluded}:${slow})
     set_tests_properties(unit_${name} PROPERTIES LABELS unit TIMEOUT ${RQ_UNIT_TIMEOUT})
+    rq_basic(unit_${name} PROGRAMS test_${name})
   endif()
 endfunction()
 
@@ -117,7 +112,10 @@ function(messages name file)
   file(MAKE_DIRECTORY ${generated}/${folder})
   add_library(${name} STATIC ${out}.cc ${out}.h)
   add_dependencies(generated_sources ${name})
+  rq_precompiled(${name})
+  get_target_property(options rq_${folder} COMPILE_OPTIONS)  # optimized like its component, but without warnings
+  list(REMOVE_ITEM options ${RQ_WARNINGS})
+  target_compile_options(${name} PRIVATE ${options})
   set_target_properties(${name} PROPERTIES RQ_MESSAGES "${files}")
-  target_include_directories(${name} SYSTEM PUBLIC ${generated})
   target_link_libraries(${name} PUBLIC dep_protobuf ${ARGN})
 endfunction()

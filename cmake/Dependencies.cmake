@@ -48,6 +48,14 @@ target_compile_definitions(dep_boost INTERFACE
   BOOST_BEAST_USE_STD_STRING_VIEW BOOST_DISABLE_PRAGMA_MESSAGE)
 target_link_libraries(dep_boost INTERFACE Threads::Threads)
 
+# Debian 12's RapidJSON has an unused operator that assigns to a constant, which clang 19 rejects. A copy deletes it.
+find_path(RQ_RAPIDJSON rapidjson/document.h REQUIRED)
+file(COPY ${RQ_RAPIDJSON}/rapidjson DESTINATION ${CMAKE_BINARY_DIR}/generated PATTERN document.h EXCLUDE)
+file(READ ${RQ_RAPIDJSON}/rapidjson/document.h document)
+string(REPLACE "{ s = rhs.s; length = rhs.length; }" "= delete;" document "${document}")
+file(CONFIGURE OUTPUT generated/rapidjson/document.h CONTENT "@document@" @ONLY)
+include_directories(SYSTEM $<$<COMPILE_LANGUAGE:CXX>:${CMAKE_BINARY_DIR}/generated>)
+
 # --- crates: downloaded and compiled in the user's cache, for all presets and clones
 set(RQ_CARGO ${CMAKE_SOURCE_DIR}/tools/cargo ${CMAKE_SOURCE_DIR})
 execute_process(COMMAND ${RQ_CARGO} vendor OUTPUT_VARIABLE RQ_CRATES OUTPUT_STRIP_TRAILING_WHITESPACE

@@ -1,5 +1,5 @@
-# Profile-guided and link-time optimization, for `./dev package` (docs/building.md#packages). Both phases use one build
-# directory, because a profile is stored beside its object file.
+# Profile-guided and link-time optimization, for `./dev package --optimized` (docs/building.md#packages). Both phases use
+# one build directory, because a profile is stored beside its object file.
 set(RQ_PROFILE "" CACHE STRING "generate: build with instrumentation; use: optimize with what that has recorded")
 
 if(RQ_PROFILE STREQUAL generate)

@@ -10,3 +10,16 @@ function(rq_test)
            ${A_NAME} ${program} ${A_COMMAND})
   set_tests_properties(${A_NAME} PROPERTIES SKIP_RETURN_CODE 77)
 endfunction()
+
+# rq_basic(test... [PROGRAMS target...]): adds tests to the first tier, which builds only the programs named here. Call it
+# after setting their other labels. CONTRIBUTING.md says what such a test may use.
+add_custom_target(basic_programs)
+function(rq_basic)
+  cmake_parse_arguments(A "" "" PROGRAMS ${ARGN})
+  set_property(TEST ${A_UNPARSED_ARGUMENTS} APPEND PROPERTY LABELS basic)
+  if(A_PROGRAMS)
+    add_dependencies(basic_programs ${A_PROGRAMS})
+  endif()
+endfunction()
+
+set(isolated ${CMAKE_SOURCE_DIR}/tools/isolated)  # runs a test with loopback as its only network

@@ -3,12 +3,11 @@ rq_test(NAME lint_tidy COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tools/t
 rq_test(NAME lint_references COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tools/check_references.py)
 rq_test(NAME unit_unity_groups COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/unity_test.py)
 rq_test(NAME unit_runners COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/runners_test.py)
-set_tests_properties(lint_layers lint_tidy lint_references unit_unity_groups unit_runners PROPERTIES LABELS unit)
+set_tests_properties(lint_layers lint_tidy lint_references PROPERTIES LABELS lint)
 # All crates together: for a single one, cargo would select other features and compile the dependencies again.
-rq_test(NAME unit_rust COMMAND ${RQ_CARGO} test --release --workspace)
-set_tests_properties(unit_rust PROPERTIES LABELS unit TIMEOUT 1800 COST 600)
-cmake_host_system_information(RESULT system QUERY DISTRIB_ID DISTRIB_VERSION_ID)
-if(system STREQUAL "debian;12")  # as has_linters in tools/system.bash
+rq_test(NAME slow_rust COMMAND ${RQ_CARGO} test --release --workspace)
+set_tests_properties(slow_rust PROPERTIES LABELS slow TIMEOUT 1800 COST 600)
+if(RQ_SYSTEM STREQUAL "debian;12")  # as has_linters in tools/system.bash
   rq_test(NAME lint_new_files
            COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint.py --build ${CMAKE_BINARY_DIR})
   rq_test(NAME lint_finds_faults COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/lint/lint_test.py)
@@ -16,9 +15,8 @@ if(system STREQUAL "debian;12")  # as has_linters in tools/system.bash
   set_tests_properties(lint_new_files PROPERTIES COST 600)  # a long test starts first
 endif()
 rq_test(NAME unit_system_packages COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/system_test.py)
-set_tests_properties(unit_system_packages PROPERTIES LABELS unit)
-
-set(isolated ${CMAKE_SOURCE_DIR}/tools/isolated)  # runs a test with loopback as its only network
+set_tests_properties(unit_unity_groups unit_runners unit_system_packages PROPERTIES LABELS unit)
+rq_basic(unit_unity_groups unit_runners unit_system_packages)
 
 # Recorded exchanges against the real server.
 set(player ${CMAKE_CURRENT_SOURCE_DIR}/conformance/play.py)
@@ -39,6 +37,8 @@ rq_test(NAME conformance_shell COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOU
          --rqlited $<TARGET_FILE:rqlited> --rqlite $<TARGET_FILE:rqlite> --jobs 2)
 set_tests_properties(conformance_vectors conformance_beyond conformance_shell PROPERTIES LABELS conformance TIMEOUT 1200
                      ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+rq_basic(conformance_vectors conformance_beyond conformance_shell conformance_database_prefix conformance_database_login
+         PROGRAMS rqlited rqlite)
 add_subdirectory(cluster)
 add_subdirectory(drivers)
 add_subdirectory(oracle)

@@ -1,10 +1,17 @@
 #!/usr/bin/env python3
-"""Runs all tests of a build directory, and prints the time that each took. This is `./dev test` after the build.
+"""Runs a tier of tests, and prints the time that each took: `run_tests.py BUILD basic|rest|all`.
 
 Tests with real processes spend much of their time waiting, but miss their deadlines if they have to compete for a core.
-So there are two ctest runs at once: those tests, and, at the lowest priority, the ones that only compute.
+So beyond the first tier there are two ctest runs at once: those tests, and, at the lowest priority, the ones that only
+compute.
 
-usage: run_tests.py BUILD
+usage: ./dev test            the first tier: unit tests, conformance, the manual, simulator seeds and real clusters
+       ./dev test all        also faults, searches, the console, drivers and linters
+       ./dev test rest       what `all` adds to the first tier
+       ./dev test -N         lists the tests
+       ./dev test -R REGEX   the tests with such a name; the other options of ctest work too
+       ./dev test -L KIND    one kind: unit, slow, model, sim, mutants, conformance, cluster, shell, console, driver,
+                             oracle, docs, deploy, torture or lint
 """
 
 import json
@@ -13,14 +20,35 @@ import re
 import subprocess
 import sys
 import time
+from collections import Counter
 from pathlib import Path
 
-COMPUTING = "^(sim|mutants|lint|model)$"  # labels of the tests without real-time deadlines
+COMPUTING = {"sim", "mutants", "lint", "model"}  # labels of the tests without real-time deadlines
 FAILURE = re.compile(r"^(?:(?:FAIL|ERROR):? .*|.*: Failure)\n(?:(?!ok |.*Test +#| +Start ).*\n){0,15}", re.M)
 
 
-def ctest(build: Path, jobs: int, *selection: str) -> list[str]:
-    return ["ctest", "--test-dir", str(build), "--output-on-failure", "--no-tests=error", "-j", str(jobs), *selection]
+def labels_by_test(build: Path) -> dict[str, set[str]]:
+    tests = json.loads(subprocess.check_output(["ctest", "--show-only=json-v1"], cwd=build))["tests"]
+    properties = {test["name"]: {each["name"]: each["value"] for each in test.get("properties", [])} for test in tests}
+    return {name: set(values.get("LABELS", [])) for name, values in properties.items()}
+
+
+def ctest(build: Path, jobs: int, tests: list[str]) -> list[str]:
+    return ["ctest", "--test-dir", str(build), "--output-on-failure", "-j", str(jobs), "-R", f"^({'|'.join(tests)})$"]
+
+
+def run(build: Path, foreground: list[str], background: list[str]) -> str:
+    """Returns the output of ctest."""
+    cores = len(os.sched_getaffinity(0))
+    logs = build / "tests.log", build / "computing-tests.log"
+    logs[0].write_text("")
+    idle = ["chrt", "--idle", "0", *ctest(build, cores, background)] if background else ["true"]
+    with logs[1].open("w") as log, subprocess.Popen(idle, stdout=log, stderr=log) as computing:
+        subprocess.run([*ctest(build, 2 * cores, foreground), "--output-log", str(logs[0])], check=False)
+        if computing.poll() is None:
+            print("waiting for the simulator, the models and the linters", flush=True)
+    print(logs[1].read_text(errors="replace"))
+    return "".join(path.read_text(errors="replace") for path in logs)
 
 
 def print_times(results: Path, elapsed: float) -> None:
@@ -36,29 +64,31 @@ def print_times(results: Path, elapsed: float) -> None:
 
 
 def main() -> int:
-    if len(sys.argv) != 2:
+    if len(sys.argv) != 3 or sys.argv[2] not in ("basic", "rest", "all"):
         sys.exit(__doc__)
-    build = Path(sys.argv[1]).resolve()
-    results, timed_log, computing_log = build / "results", build / "tests.log", build / "computing-tests.log"
+    build, tier = Path(sys.argv[1]).resolve(), sys.argv[2]
+    results, labels = build / "results", labels_by_test(build)
     for path in results.glob("*.json"):
         path.unlink()
-    cores, started = len(os.sched_getaffinity(0)), time.monotonic()
-    background = ["chrt", "--idle", "0", *ctest(build, cores, "-L", COMPUTING)]
-    with computing_log.open("w") as log, subprocess.Popen(background, stdout=log, stderr=log) as computing:
-        timed = subprocess.run(ctest(build, 2 * cores, "-LE", COMPUTING, "--output-log", str(timed_log)), check=False)
-        print("waiting for the simulator, the models and the linters", flush=True)
-    print(computing_log.read_text(errors="replace"))
+    rest = [name for name in labels if "basic" not in labels[name]]
+    chosen = [name for name in labels if tier in ("all", "rest" if name in rest else "basic")]
+    background = [name for name in chosen if name in rest and labels[name] & COMPUTING]
+    started = time.monotonic()
+    output = run(build, [name for name in chosen if name not in background], background)
     print_times(results, time.monotonic() - started)
 
-    output = "".join(path.read_text(errors="replace") for path in (timed_log, computing_log))
-    outcomes = re.findall(r"^ *\d+/\d+ Test +#\d+: (\S+) \.* *\**(\w+)", output, re.M)
-    failed = [name for name, outcome in outcomes if outcome not in ("Passed", "Skipped")]
-    skipped = sum(outcome == "Skipped" for _, outcome in outcomes)
+    outcomes = dict(re.findall(r"^ *\d+/\d+ Test +#\d+: (\S+) \.* *\**(\w+)", output, re.M))
+    failed = [name for name in chosen if outcomes.get(name) not in ("Passed", "Skipped")]
+    skipped = sum(outcomes.get(name) == "Skipped" for name in chosen)
     if failed:  # again, because CI systems keep only the end of a long output
         print(*(line[:300] for line in "".join(FAILURE.findall(output)).splitlines()[:80]), sep="\n")
         print(f"failed: {' '.join(failed)}; the complete output is in {results / 'failed'}")
-    print(f"tests: {len(outcomes) - len(failed) - skipped} passed, {len(failed)} failed, {skipped} skipped")
-    return 1 if timed.returncode or computing.returncode else 0
+    print(f"tests: {len(chosen) - len(failed) - skipped} passed, {len(failed)} failed, {skipped} skipped")
+    if tier == "basic":
+        kinds = Counter(label for name in rest for label in labels[name])
+        print("not run:", ", ".join(f"{kind} ({count})" for kind, count in kinds.most_common()))
+        print("`./dev test all` adds these: faults, searches, the console, drivers and linters")
+    return 1 if failed or not chosen else 0
 
 
 if __name__ == "__main__":

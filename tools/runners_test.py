@@ -4,6 +4,7 @@
 import contextlib
 import io
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -12,6 +13,7 @@ from pathlib import Path
 
 import release_check
 import releases
+import step_inputs
 from release_builds import TOP
 
 HARNESS = "from harness import *\n{}\nrun_tests('sample', globals())"
@@ -46,10 +48,10 @@ class SuiteTest(Base):
             "print('[  PASSED  ] 1 test.\\n[  SKIPPED ] 1 test, listed below:')",
             "print('sync: skipped, nothing can be traced here')",
         ):
-            self.assertEqual((self.run_suite(program), self.run_suite(program, "1")), (1, 77), program)
+            self.assertEqual((self.run_suite(program), self.run_suite(program, "")), (1, 77), program)
 
     def test_an_expected_skip_passes_only_beside_a_case(self):
-        skipping = "def test_b(): raise Skip('there is no java')"
+        skipping = "def test_b(): raise Skip('no systemd-analyze')"
         self.assertEqual(self.run_suite(HARNESS.format("def test_a(): pass\n" + skipping)), 0)
         self.assertEqual(self.run_suite(HARNESS.format(skipping)), 77)
 
@@ -60,14 +62,21 @@ class SuiteTest(Base):
 
 
 class RunTestsTest(Base):
-    def test_a_failure_in_either_run_is_reported(self):
-        for timed, computing, failed in (("true", "true", 0), ("false", "true", 1), ("true", "false", 1)):
-            tests = f"add_test(a {timed})\nadd_test(b {computing})\nset_tests_properties(b PROPERTIES LABELS sim)\n"
-            (self.directory / "CTestTestfile.cmake").write_text(tests)
-            command = [sys.executable, TOP / "tools/run_tests.py", self.directory]
-            done = subprocess.run(command, capture_output=True, text=True, check=False)
-            self.assertEqual(done.returncode, failed)
-            self.assertEqual(done.stdout.splitlines()[-1], f"tests: {2 - failed} passed, {failed} failed, 0 skipped")
+    def run_tier(self, tier, failing):
+        test = "add_test({0} {1})\nset_tests_properties({0} PROPERTIES LABELS {0})\n"
+        tests = [test.format(name, "false" if name == failing else "true") for name in ("basic", "cluster", "sim")]
+        (self.directory / "CTestTestfile.cmake").write_text("".join(tests))
+        command = [sys.executable, TOP / "tools/run_tests.py", self.directory, tier]
+        return subprocess.run(command, capture_output=True, text=True, check=False)
+
+    def test_a_tier_reports_the_failures_of_exactly_its_tests(self):
+        tiers = {"basic": ["basic"], "rest": ["cluster", "sim"], "all": ["basic", "cluster", "sim"]}
+        for tier, tests in tiers.items():
+            for failing in (None, *tiers["all"]):
+                done, failed = self.run_tier(tier, failing), int(failing in tests)
+                self.assertEqual(done.returncode, failed)
+                self.assertIn(f"tests: {len(tests) - failed} passed, {failed} failed, 0 skipped", done.stdout)
+                self.assertEqual("not run: cluster (1), sim (1)" in done.stdout, tier == "basic")
 
 
 class ReleasesTest(unittest.TestCase):
@@ -99,13 +108,41 @@ class ReleaseCheckTest(Base):
         def check(sources):
             runs.write_text("")
             with contextlib.redirect_stdout(io.StringIO()) as table:
-                passed = release_check.check(steps, list(steps), self.directory, sources)
+                passed = release_check.check(steps, list(steps), self.directory, dict(zip("ab", sources, strict=True)))
             self.assertEqual("FAILED" in table.getvalue(), not passed)
             return passed, runs.read_text()
 
-        self.assertEqual(check("1"), (False, "ab"))
+        self.assertEqual(check("11"), (False, "ab"))
         fixed.touch()
-        self.assertEqual([check("1"), check("1"), check("2")], [(True, "a"), (True, ""), (True, "ab")])
+        self.assertEqual([check("11"), check("11"), check("22")], [(True, "a"), (True, ""), (True, "ab")])
+        self.assertEqual(check("23"), (True, "b"))
+
+    def test_a_step_depends_on_the_product_and_on_what_its_tests_use(self):
+        used = {"t/a": "", "src/x/y": "", "docs/read": "", "direct.py": "import indirect", "indirect.py": ""}
+        used |= {"step.py": 'from direct import f\nf("docs/read", "child.py")', "child.py": ""}
+        files = used | {"other.py": "import direct", "src/x/y_test.x": "", "docs/unread": ""}
+        for name, text in files.items():
+            (self.directory / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.directory / name).write_text(text)
+
+        def digest(patterns=("t/*", "step.py")):
+            return step_inputs.digest(self.directory, step_inputs.inputs(self.directory, list(files), patterns), "")
+
+        for name, text in files.items():
+            before = digest()
+            (self.directory / name).write_text(text + "\n")
+            self.assertEqual(digest() != before, name in used, name)
+        self.assertRaisesRegex(ValueError, "no file matches moved", digest, ["moved"])
+
+
+class RegressionSeedsTest(unittest.TestCase):
+    def test_each_bug_of_the_product_names_an_existing_unit_test(self):
+        sources = "".join(path.read_text() for path in TOP.glob("src/*/*/*_test.cc"))
+        tests = {".".join(name) for name in re.findall(r"^TEST\w*\((\w+), (\w+)\)", sources, re.M)}
+        comments = re.findall(r"^((?:#.*\n)+)\d", (TOP / "tests/sim/seeds.txt").read_text(), re.M)
+        bugs = [comment for comment in comments if not comment.startswith("# simulator")]
+        self.assertTrue(bugs)
+        self.assertEqual([bug for bug in bugs if bug.split()[-1] not in tests], [])
 
 
 class CargoTest(Base):

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Runs one test suite, and decides whether it passed. Every test of ctest runs through this (cmake/Tests.cmake).
 
-Exit code 0 is not enough: the output must have a count of at least one case, and must have no unexpected skip.
-On a machine that lacks privileges (not root, or RQ_ALLOW_SKIPS=1), such a suite is reported as skipped instead.
+Exit code 0 is not enough: the output must have a count of at least one case. A suite that skips a case, such as for a
+missing privilege, is reported as skipped. With RQ_ALLOW_SKIPS=0, as in CI and the release check, it fails.
 
 usage: suite.py RESULTS NAME COMMAND...    writes RESULTS/NAME.json, and keeps the output of a failure in RESULTS/failed
 """
@@ -35,10 +35,7 @@ SKIP_COUNTS = [
 ]
 SKIP_LINE = re.compile(r"^(?:\w+: )?skip(?:ped)?[,:]? \S.*|^.* \.\.\. skipped .*", re.M)
 EXPECTED_SKIPS = [
-    # ./dev test installs neither these toolchains nor an init system for one example each.
-    "there is no go run",
-    "there is no java",
-    "no systemd-analyze",
+    "no systemd-analyze",  # ./dev does not install an init system for one example
     "a sanitizer multiplies the memory",
 ]
 
@@ -59,7 +56,7 @@ def verdict(exit_code: int, output: str, may_skip: bool) -> tuple[int, str]:
     if exit_code != 0:
         return 1, f"exit code {exit_code}"
     if skips := "; ".join(unexpected_skips(output)):
-        return (SKIPPED, skips) if may_skip else (1, f"unexpected skip (RQ_ALLOW_SKIPS=1 accepts it): {skips}")
+        return (SKIPPED, skips) if may_skip else (1, f"no case may be skipped in this run: {skips}")
     if total(CASE_COUNTS, output) == 0:
         return SKIPPED if SKIP_LINE.search(output) else 1, "no case ran, or 'N passed, N failed' was not printed"
     return 0, ""
@@ -77,7 +74,7 @@ def main() -> int:
     with log.open("wb") as file:
         done = subprocess.run(command, stdout=file, stderr=subprocess.STDOUT, check=False)
     output = log.read_text(errors="replace")
-    may_skip = os.environ.get("RQ_ALLOW_SKIPS", "0" if os.geteuid() == 0 or os.environ.get("CI") else "1") == "1"
+    may_skip = os.environ.get("RQ_ALLOW_SKIPS") != "0"
     code, reason = verdict(done.returncode, output, may_skip)
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     result = {

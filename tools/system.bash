@@ -71,15 +71,15 @@ offered_rust() {
   return 1
 }
 
-# Debian publishes a recent Rust among its security updates. The source stays only if it has one.
-add_security_updates() {
+# Debian publishes recent compilers among its security updates. The source stays only if the command then succeeds.
+add_security_updates() { # PURPOSE COMMAND...
   local suite mirror list=${RQ_APT_SOURCES:-/etc/apt/sources.list.d}
   suite=$(os_release VERSION_CODENAME)-security mirror=$(debian_mirror)
   list+=/$suite.list
   [ "$(os_release ID)" = debian ] && [[ $mirror == */debian ]] && [ ! -e "$list" ] || return 0
-  say "adding $suite to apt's sources, for Rust $rust_min or later"
+  say "adding $suite to apt's sources, for $1"
   echo "deb $mirror-security $suite main" | as_root tee "$list" > /dev/null
-  apt_get update && offered_rust > /dev/null && return
+  apt_get update && "${@:2}" > /dev/null && return
   as_root rm "$list"
 }
 
@@ -96,7 +96,7 @@ install_packages() {
     [[ $wanted == *RUST* ]] || chosen+=("$(first_offered "$wanted")") || absent+=("$wanted")
   done
   if [[ ${missing[*]} == *RUST* ]]; then
-    [ ${#absent[@]} != 0 ] || offered_rust > /dev/null || add_security_updates
+    [ ${#absent[@]} != 0 ] || offered_rust > /dev/null || add_security_updates "Rust $rust_min or later" offered_rust
     rust=$(offered_rust) || absent+=("rustc and cargo $rust_min or later")
     for wanted in "${missing[@]}"; do [[ $wanted != *RUST* ]] || chosen+=("${wanted//RUST/$rust}"); done
   fi
@@ -109,16 +109,18 @@ install_packages() {
 # The verdicts of linters depend on their versions, so those of Debian 12 count.
 has_linters() { [ "$(os_release ID) $(os_release VERSION_ID)" = 'debian 12' ]; }
 
-install_missing() { # all | build: with or without what only tests and measurements need
-  local wanted=() line
+install_missing() { # SECTION... of tools/packages.txt
+  local wanted=() line section=''
   while read -r line; do
-    [ "$1" = build ] && [[ $line == '# for tests'* ]] && break
-    [[ $line == '# for linters'* ]] && ! has_linters && break
-    [[ -z $line || $line == \#* ]] || wanted+=("$line")
+    case $line in
+      '' | \#*) ;;
+      \[*) section=${line:1:-1} ;;
+      *) [[ " $* " != *" $section "* ]] || wanted+=("$line") ;;
+    esac
   done < tools/packages.txt
   # cargo needs root certificates; a machine that has a bundle of its own keeps it as it is.
   [ -s /etc/ssl/certs/ca-certificates.crt ] || wanted+=(ca-certificates)
-  if [ "$1" != build ]; then # any version of these will do
+  if [[ " $* " == *' all '* ]]; then # any version of these will do
     command -v npm > /dev/null || wanted+=(npm)
     command -v go > /dev/null || wanted+=(golang-go)
     command -v javac > /dev/null || wanted+=(default-jdk-headless)
@@ -130,9 +132,12 @@ install_missing() { # all | build: with or without what only tests and measureme
   rust_ok || die "rustc $rust_min or later is needed, but the one on PATH is: $(rustc --version 2>&1)"
 }
 
-# They must be of the same toolchain as rustc.
-install_rust_linters() {
+install_linters() {
   has_linters || return 0
+  local tidy=clang-tidy-22
+  is_installed $tidy || { apt_get update && first_offered $tidy > /dev/null; } || add_security_updates $tidy first_offered $tidy
+  install_missing lint
+  # Those of Rust must be of the same toolchain as rustc.
   cargo clippy --version > /dev/null 2>&1 && rustfmt --version > /dev/null 2>&1 && return
   if command -v rustup > /dev/null; then
     rustup component add clippy rustfmt

@@ -16,6 +16,7 @@ BANNED = {
         "src/platform/tls/tls.cc",
         "src/platform/net/names.cc",
         "src/app/",
+        "tests/sim/sim.cc",
     ),
     # sql::Connection::open() says for what each connection is; tests and the benchmark look at files by themselves.
     r"\bsqlite3_open": (

@@ -22,9 +22,9 @@ def host_port(address):
 def own_cluster(size, *flags):
     """For a flow that needs other flags, or kills a node."""
     sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../cluster"))
-    from harness import Cluster, wait_for
+    from harness import SHORT_TIMEOUTS, Cluster, wait_for
 
-    with Cluster(size, flags) as cluster:
+    with Cluster(size, [*SHORT_TIMEOUTS, *flags]) as cluster:
         for node in cluster.start().nodes:
             wait_for(lambda n=node: n.request("POST", "/v2/pipeline", {"requests": []})[0] == 200, "libSQL is served")
         yield cluster

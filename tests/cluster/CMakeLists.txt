@@ -21,7 +21,16 @@ foreach(suite ${suites})
   rq_test(NAME cluster_${name}
            COMMAND ${isolated} ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${suite} ${arguments_${name}})
   set_tests_properties(cluster_${name} PROPERTIES LABELS cluster TIMEOUT 900 ENVIRONMENT "${programs}")
+
+  # Its cases that are marked with @basic are also the test basic_NAME.
+  file(STRINGS ${suite} marks REGEX "^@(harness\\.)?basic$")
+  if(marks)
+    rq_test(NAME basic_${name} COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${suite})
+    set_tests_properties(basic_${name} PROPERTIES TIMEOUT 900 ENVIRONMENT "${programs};RQ_BASIC=1")
+    rq_basic(basic_${name})
+  endif()
 endforeach()
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${suites})
 set_tests_properties(cluster_databases_faults PROPERTIES TIMEOUT 1800)  # 12 minutes with RQ_LONG
 
 # An SQLite extension in two versions, ext1/sample.so and ext2/sample.so.

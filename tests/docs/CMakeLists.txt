@@ -2,6 +2,10 @@
 rq_test(NAME docs COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/docs_test.py)
 set_tests_properties(docs PROPERTIES LABELS docs TIMEOUT 300
   ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONDONTWRITEBYTECODE=1")
+rq_test(NAME basic_docs COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/docs_test.py)
+set_tests_properties(basic_docs PROPERTIES TIMEOUT 900
+  ENVIRONMENT "RQLITED=$<TARGET_FILE:rqlited>;PYTHONDONTWRITEBYTECODE=1;RQ_BASIC=1")
+rq_basic(basic_docs PROGRAMS rqbench)
 
 # docs/openapi.yaml against real nodes.
 rq_test(NAME docs_openapi COMMAND ${isolated} ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/openapi_test.py)

@@ -37,6 +37,16 @@ PROGRAMS = {
 }
 
 
+def can_run(what, program):
+    """The first tier of tests (RQ_BASIC) leaves the other languages to the second."""
+    if os.environ.get("RQ_BASIC"):
+        return program == "python3"
+    if shutil.which(program) is None:
+        print("skipped %s: there is no %s" % (what, program))
+        return False
+    return True
+
+
 def pages():
     patterns = ("README.md", "docs/*.md", "examples/clients/README.md")
     return [page for pattern in patterns for page in sorted(glob.glob(os.path.join(TOP, pattern)))]
@@ -78,8 +88,7 @@ def programs(text):
         if language not in PROGRAMS or said is None:
             continue
         name, runner = PROGRAMS[language]
-        if shutil.which(runner.split()[0]) is None:
-            print("skipped %s: there is no %s" % (language, runner))
+        if not can_run(language, runner.split()[0]):
             continue
         yield "cat > %s << 'END'\n%sEND\n%s %s" % (name, source, runner, name), said.group(1)
 
@@ -93,8 +102,7 @@ class Followers:
         self.running = []
         for language, name, source in re.findall(r"^```(\w+) (\S+)\n(.*?)^```$", text, re.M | re.S):
             runner = self.RUNNERS[language]
-            if shutil.which(runner[0]) is None:
-                print("skipped %s: there is no %s" % (name, runner[0]))
+            if not can_run(name, runner[0]):
                 continue
             path = os.path.join(folder, name)
             with open(path, "w", encoding="utf-8") as file:

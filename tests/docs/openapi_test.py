@@ -20,7 +20,7 @@ import yaml
 
 TOP = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tests/cluster"))
-from harness import Cluster, run_tests, wait_for  # noqa: E402
+from harness import SHORT_TIMEOUTS, Cluster, run_tests, wait_for  # noqa: E402
 from history_harness import Archive  # noqa: E402
 from history_stores import Directory  # noqa: E402
 
@@ -336,7 +336,7 @@ def call_databases(client):
 
 
 def test_recovering_a_database_matches_its_schema():
-    with Cluster(3) as cluster:
+    with Cluster(3, SHORT_TIMEOUTS) as cluster:
         client = Client(cluster.start().nodes[0])
         client.call("createDatabase", "", {"nodes": ["n1", "n3"]}, status=201)
         cluster.nodes[2].kill()
@@ -374,7 +374,7 @@ def test_every_operation_succeeds_and_matches_its_schemas():
 
 
 def test_responses_of_a_follower_with_and_without_a_leader():
-    with Cluster(2, ["-watch"]) as cluster:
+    with Cluster(2, [*SHORT_TIMEOUTS, "-watch"]) as cluster:
         leader, client = cluster.start().leader(), Client(cluster.followers()[0])
         for name in ("execute", "queryMany", "request", "backup", "load", "removeNode", "transferLeadership"):
             client.call(name, "?redirect=true", SAMPLES.get(name, ("", None))[1], status=301)

@@ -1,6 +1,7 @@
 # Real processes while everything breaks: the short form. `./dev torture` is the long one.
 rq_test(NAME torture_checkers COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/checkers_test.py)
 set_tests_properties(torture_checkers PROPERTIES LABELS unit ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+rq_basic(torture_checkers)
 rq_test(NAME torture_short COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/torture.py --short)
 rq_test(NAME torture_mistakes COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/mistakes.py
          --minutes 0 --scale 0.2 --write-timeout 3s --seed 1)

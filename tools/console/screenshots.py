@@ -6,7 +6,7 @@ usage: screenshots.py [FOLDER]
 With a folder: every page, wide and narrow, light and dark, to be looked at: of an empty cluster, of a busy one, with
 errors, and while a node is down.
 
-Needs chromium, chromium-driver and python3-selenium of Debian, and a server: $RQLITED, else that of build/dev.
+Needs chromium, chromium-driver and python3-selenium of Debian, and a server: $RQLITED, else that of build/release.
 """
 import base64
 import os

@@ -1,7 +1,7 @@
 add_executable(rqlite main.cc password.cc profile.cc token.cc ../rqlited/version.cc)
 target_compile_options(rqlite PRIVATE ${RQ_WARNINGS})
-target_compile_definitions(rqlite PRIVATE RQ_COMPILER="gcc-${CMAKE_CXX_COMPILER_VERSION}")
-target_include_directories(rqlite PRIVATE ${CMAKE_BINARY_DIR}/generated)
+rq_precompiled(rqlite)
+target_compile_definitions(rqlite PRIVATE RQ_COMPILER="${RQ_COMPILER}")
 target_link_libraries(rqlite PRIVATE rq_shell rq_auth rq_config -static-libstdc++ -static-libgcc)
 # The archive of Rust's crates has the consensus engine, too, which a shell doesn't need.
 target_link_options(rqlite PRIVATE -Wl,--gc-sections)

@@ -2,13 +2,14 @@ file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cc)   
 include(Licenses)
 rq_write_licenses(${CMAKE_BINARY_DIR}/generated/licenses)
 add_library(rqlited_parts OBJECT ${sources} ${CMAKE_BINARY_DIR}/generated/licenses.cc)
-target_compile_options(rqlited_parts PRIVATE ${RQ_WARNINGS})
-target_compile_definitions(rqlited_parts PRIVATE RQ_COMPILER="gcc-${CMAKE_CXX_COMPILER_VERSION}")
-target_include_directories(rqlited_parts PRIVATE ${CMAKE_BINARY_DIR}/generated)
+target_compile_options(rqlited_parts PRIVATE ${RQ_WARNINGS} ${RQ_COLD_OPTIONS})
+target_compile_definitions(rqlited_parts PRIVATE RQ_COMPILER="${RQ_COMPILER}")
 target_link_libraries(rqlited_parts
   PUBLIC rq_archive rq_catalog rq_changes rq_config rq_console rq_database rq_extensions rq_health rq_history rq_hosting rq_hrana rq_http rq_import rq_ops rq_relay rq_restore rq_services rq_setup rq_store rq_transport rq_upgrade)
 rq_precompiled(rqlited_parts NODE)
-set_source_files_properties(new_delete.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # GCC would pair new with free
+set_source_files_properties(new_delete.cc PROPERTIES COMPILE_OPTIONS -O2 SKIP_PRECOMPILE_HEADERS ON)  # it is not cold
+set_source_files_properties(${CMAKE_BINARY_DIR}/generated/licenses.cc PROPERTIES COMPILE_OPTIONS -Wno-overlength-strings)
+set_source_files_properties(version.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # every commit changes it
 rq_unity(rqlited_parts)
 add_executable(rqlited)
 target_link_libraries(rqlited PRIVATE rqlited_parts -static-libstdc++ -static-libgcc)

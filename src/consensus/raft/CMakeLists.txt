@@ -1,1 +1,2 @@
-component(raft DEPS base LIBS dep_rust TEST_DEPS)
+component(raft DEPS base LIBS dep_rust TEST_DEPS
+  SLOW RaftSafety.HoldsOnRandomRuns)

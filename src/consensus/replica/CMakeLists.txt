@@ -1,1 +1,2 @@
-component(replica DEPS base io command raft wal TEST_DEPS test_support)
+component(replica DEPS base io command raft wal TEST_DEPS test_support
+  SLOW Trio.* Stuck.*)

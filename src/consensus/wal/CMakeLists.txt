@@ -1,1 +1,2 @@
-component(wal DEPS base io raft TEST_DEPS test_support)
+component(wal DEPS base io raft TEST_DEPS test_support
+  SLOW Log.CutsAndReplaced*)

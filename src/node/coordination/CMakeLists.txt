@@ -1,1 +1,2 @@
-component(coordination COLD DEPS base catalog)
+component(coordination COLD DEPS base catalog
+  SEARCHES)

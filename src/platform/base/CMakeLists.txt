@@ -1,1 +1,2 @@
-component(base DEPS LIBS dep_xxhash Threads::Threads)
+component(base DEPS LIBS dep_xxhash Threads::Threads
+  SLOW Mailbox.Substitutes* Loop.TheThreadsOfABurstExit)

@@ -20,12 +20,12 @@ target_compile_definitions(sqlite3 PRIVATE
   SQLITE_ENABLE_SNAPSHOT SQLITE_ENABLE_DBPAGE_VTAB SQLITE_OMIT_DEPRECATED SQLITE_OMIT_SHARED_CACHE
   SQLITE_DQS=3 SQLITE_DEFAULT_MEMSTATUS=0 SQLITE_MAX_MMAP_SIZE=0x7fff0000
   HAVE_USLEEP=1 HAVE_PREAD=1 HAVE_PWRITE=1 HAVE_FDATASYNC=1 HAVE_GMTIME_R=1 HAVE_LOCALTIME_R=1)
-# Some processors multiply and add in one step, with another last bit: compilers use it unless told not to.
-target_compile_options(sqlite3 PRIVATE -w -ffp-contract=off)
+target_compile_options(sqlite3 PRIVATE -w)
 # Mathematical functions are in the Rust library.
 target_link_libraries(sqlite3 PUBLIC dep_rust)
 
 if(RQ_TESTS)
   rq_test(NAME unit_sqlite_patches COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/apply_patches_test.py)
   set_tests_properties(unit_sqlite_patches PROPERTIES LABELS unit)
+  rq_basic(unit_sqlite_patches)
 endif()

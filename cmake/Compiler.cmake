@@ -1,0 +1,49 @@
+# The options of GCC and clang: warnings, and how much each kind of code is optimized (docs/building.md).
+set(RQ_WARNINGS -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wnon-virtual-dtor
+    -Woverloaded-virtual -Wno-missing-field-initializers)
+
+# RQ_COLD_OPTIONS are for code that no SQL request runs. They take a fifth less time than -O2.
+# RQ_SEARCH_OPTIONS are for unit tests that compute much. GCC has none: they would not match its precompiled headers.
+if(CMAKE_CXX_COMPILER_ID STREQUAL Clang)
+  set(RQ_COMPILER clang-${CMAKE_CXX_COMPILER_VERSION})
+  # GCC's -Wconversion does not include the first either. The second is reported inside std::stable_sort.
+  list(APPEND RQ_WARNINGS -Wno-sign-conversion -Wno-deprecated-declarations)
+  # It would reject the precompiled headers because they lack the macro __OPTIMIZE_SIZE__.
+  set(RQ_COLD_OPTIONS -Os "SHELL:-Xclang -fno-validate-pch")
+  set(RQ_SEARCH_OPTIONS ${RQ_COLD_OPTIONS})
+  include(CheckLinkerFlag)
+  check_linker_flag(CXX -fuse-ld=lld RQ_HAS_LLD)
+  if(RQ_HAS_LLD)
+    add_link_options($<$<LINK_LANGUAGE:CXX>:-fuse-ld=lld>)
+  endif()
+else()
+  set(RQ_COMPILER gcc-${CMAKE_CXX_COMPILER_VERSION})
+  set(RQ_COLD_OPTIONS -O1)
+  include(CheckCXXCompilerFlag)
+  check_cxx_compiler_flag(-munroll-only-small-loops RQ_UNROLLS_SMALL_LOOPS)
+  if(RQ_UNROLLS_SMALL_LOOPS)  # -O2 sets these since GCC 13, and a precompiled header must match
+    list(APPEND RQ_COLD_OPTIONS $<$<CONFIG:Release>:-munroll-only-small-loops> $<$<CONFIG:Release>:-mvzeroupper>)
+  endif()
+endif()
+# In KiB. The default, 128 MiB, makes GCC collect garbage often.
+add_compile_options("$<$<OR:$<COMPILE_LANG_AND_ID:C,GNU>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:--param=ggc-min-heapsize=524288>")
+
+# Optimizing a unit test takes longer than running it, except under a sanitizer.
+set(RQ_TEST_OPTIONS $<$<CONFIG:Release>:-O0>)
+
+# Replicas must compute the same bytes on every architecture and with both compilers, so all follow GCC on x86-64.
+add_compile_options(-ffp-contract=off)  # a fused multiply-add rounds differently
+if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+  add_compile_options(-fsigned-char -Wno-psabi)
+endif()
+
+# Only with the compilers that we test: another one's new warnings must not fail a user's build.
+cmake_host_system_information(RESULT RQ_SYSTEM QUERY DISTRIB_ID DISTRIB_VERSION_ID)
+set(is_known_compiler OFF)
+if("${RQ_SYSTEM} ${RQ_COMPILER} ${CMAKE_SYSTEM_PROCESSOR}" MATCHES "^debian;12 (gcc-12|clang-19)\\..* x86_64$")
+  set(is_known_compiler ON)
+endif()
+option(RQ_WERROR "warnings are errors" ${is_known_compiler})
+if(RQ_WERROR)
+  list(APPEND RQ_WARNINGS -Werror)
+endif()

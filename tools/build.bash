@@ -1,0 +1,117 @@
+# How ./dev builds and packages. Sourced by ./dev after system.bash. docs/building.md has the reasons and the times.
+
+# One compiler for each core, and for each 1.5 GiB of memory.
+build_jobs() {
+  local jobs=${CMAKE_BUILD_PARALLEL_LEVEL:-}
+  [ -n "$jobs" ] || jobs=$(awk -v cores="$(nproc)" '/^MemTotal:/ {
+    fit = int($2 / 1572864); print (fit < 1 ? 1 : fit < cores ? fit : cores) }' /proc/meminfo)
+  echo "$jobs"
+}
+
+# Prints how long it takes to build the server and then the given steps, unless their files exist.
+print_estimate() { # [FILE CPU_MINUTES]...
+  local minutes=0 jobs
+  set -- bin/rqlited 22 "$@"
+  while [ $# != 0 ]; do
+    [ -e "build/release/$1" ] || minutes=$((minutes + $2))
+    shift 2
+  done
+  jobs=$(build_jobs)
+  [ $minutes = 0 ] || say "the first build takes about $((minutes / jobs + 2)) minutes with $jobs jobs at 2 GHz"
+}
+
+# With huge pages and larger caches in malloc, a compiler takes a tenth less time.
+with_fast_malloc() {
+  GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864:glibc.malloc.tcache_count=1000 "$@"
+}
+
+run_cmake() {
+  local output
+  output=$(cmake "$@" 2>&1) || die "CMake failed:"$'\n'"$output"
+}
+
+# A build directory keeps its C++ compiler until CXX names another. Only the preset release uses clang by default.
+configure() { # PRESET [VARIABLE=VALUE...]
+  local preset=$1 directory=build/$1 default=g++ previous compiler setting
+  shift
+  [ "$preset" != release ] || default=clang++-19
+  previous=$(cat "$directory/compiler" 2> /dev/null) || true
+  compiler=${CXX:-${previous:-$default}}
+  if [ "$compiler" = clang++-19 ]; then install_missing build clang; else install_missing build; fi
+  command -v "${compiler%% *}" > /dev/null || die "the compiler $compiler was not found; check CXX"
+  [ "$preset" != release-arm64 ] || install_arm64
+  if [ "$compiler" != "$previous" ] || [ ! -f "$directory/build.ninja" ]; then
+    say "configuring; the first time it fetches the pinned crates"
+    rm -f "$directory/compiler"
+    CXX=$compiler run_cmake --fresh --preset "$preset" "${@/#/-D}"
+    echo "$compiler" > "$directory/compiler"
+  fi
+  for setting in "$@"; do
+    grep -qx "${setting/=/:[A-Z]*=}" "$directory/CMakeCache.txt" || run_cmake "$directory" "${@/#/-D}"
+  done
+  python3 -B tools/unity.py "$directory/units.cmake" # edits can change the groups; CMake then runs again
+}
+
+compile() { # PRESET TARGET...
+  NINJA_STATUS='[%f of %t, %e s] ' with_fast_malloc cmake --build "build/$1" -j "$(build_jobs)" --target "${@:2}"
+}
+
+build() { # TARGET...
+  print_estimate
+  configure release
+  compile release "$@"
+}
+
+# The tests are added to the directory of ./dev run, and link its objects.
+configure_tests() {
+  install_missing build basic
+  configure release RQ_TESTS=ON RQ_SECOND_ENGINE=ON
+}
+
+build_for_tests() { # TARGET...
+  print_estimate
+  configure_tests
+  compile release "$@"
+}
+
+build_all_tests() {
+  install_missing all
+  install_linters
+  unpack_nginx
+  unpack_postgresql
+  compile release all {rqlited,rqlite,rqbench}_static
+}
+
+build_instrumented() { # PRESET TARGET...
+  install_missing build basic all
+  configure "$1"
+  compile "$@"
+}
+
+# Builds an instrumented server and runs a load on it, unless that was done for these sources.
+record_profile() {
+  local directory=build/release-optimized sources
+  sources=$({ find src cmake bench/train.py Cargo.* CMakeLists.txt -type f | sort | xargs -d '\n' sha256sum; g++ --version 2>&1 || true; } | sha256sum)
+  [ "$(cat $directory/profiled 2> /dev/null)" != "$sources" ] || return 0
+  say "the server is built twice, to optimize it with a profile: about 75 CPU minutes"
+  install_packages iproute2 openssl wrk
+  rm -f $directory/profiled
+  CXX=g++ configure release-optimized RQ_PROFILE=generate
+  compile release-optimized rqlited stalls tpcb
+  find $directory -name '*.gcda' -delete
+  RQ_BIN=$PWD/$directory/bin tools/isolated python3 -B bench/train.py
+  echo "$sources" > $directory/profiled
+}
+
+# The revision is the time of the commit, so that apt can order the packages. All architectures end in one directory.
+pack_for_debian() {  # preset
+  local revision package
+  revision=$(TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --format=%cd 2> /dev/null) || revision=$(date -u +%Y%m%d%H%M%S)
+  (cd "build/$1" && cpack -B deb -D "CPACK_DEBIAN_PACKAGE_RELEASE=$revision" > cpack.log 2>&1) ||
+    { cat "build/$1/cpack.log"; exit 1; }
+  package=$(echo "build/$1"/deb/*.deb)
+  mkdir -p build/release/package
+  rm -f build/release/package/rqlite_*_"${package##*_}"
+  mv "$package" build/release/package/
+  [ "$1" = release ] || cp "build/$1"/package/*.tar.gz build/release/package/
+}
