@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The load that `./dev package` optimizes the server for. RQ_BIN is the directory of the instrumented programs."""
+"""The load that `./dev package --optimized` records. RQ_BIN is the directory of the instrumented programs."""
 
 import os
 import tempfile

@@ -3,7 +3,7 @@
 set -euo pipefail
 top=$(cd "$(dirname "$0")/../.." && pwd)
 kv=${KV:-$top/build/release/bin/kv}
-[ -x "$kv" ] || { (cd "$top" && cmake --preset dev > /dev/null && cmake --build --preset dev --target kv); }
+[ -x "$kv" ] || { (cd "$top" && ./dev build && cmake --build build/release --target kv); }
 data=${1:-$top/build/run/kv}
 trap 'kill $(jobs -p) 2> /dev/null' EXIT
 for number in 1 2 3; do

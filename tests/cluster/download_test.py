@@ -19,7 +19,7 @@ import sys
 
 from harness import Cluster, free_port, run_tests, wait_for
 
-UNPACKED = os.path.join(os.path.dirname(__file__), "../../build/debian/nginx/usr/sbin")  # by ./dev test
+UNPACKED = os.path.join(os.path.dirname(__file__), "../../build/debian/nginx/usr/sbin")  # by ./dev test all
 NGINX = os.environ.get("RQ_NGINX") or shutil.which("nginx", path=f"{UNPACKED}:{os.environ['PATH']}:/usr/sbin")
 PYTHON = """
 import http.client, shutil, sys, urllib.request
@@ -52,7 +52,7 @@ FILL = """WITH s(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM s LIMIT %d)
 @contextlib.contextmanager
 def routes(cluster, node):
     """The addresses through which clients reach the node."""
-    assert NGINX, "nginx is missing: ./dev test unpacks it into build/debian"
+    assert NGINX, "nginx is missing: ./dev test all unpacks it into build/debian"
     port = free_port()
     with open(os.path.join(cluster.base, "nginx.conf"), "w") as file:
         file.write(NGINX_CONFIG % (port, node.http_addr))

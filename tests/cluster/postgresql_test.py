@@ -25,7 +25,7 @@ from harness import BINARY, Cluster, run_tests, wait_for
 
 TOP = Path(__file__).resolve().parents[2]
 PROGRAMS = "usr/lib/postgresql/*/bin"
-UNPACKED = TOP / "build/debian/postgresql"  # by ./dev test, if the package is not installed
+UNPACKED = TOP / "build/debian/postgresql"  # by ./dev test all, if the package is not installed
 IMPORT = os.path.join(os.path.dirname(BINARY), "rqlite-pg-import")
 
 
@@ -48,7 +48,7 @@ def postgresql():
     prefix, account = unprivileged(folder)
     root = ""
     if not glob.glob(f"/{PROGRAMS}/postgres"):
-        assert UNPACKED.is_dir(), "PostgreSQL was not found; ./dev test downloads it"
+        assert UNPACKED.is_dir(), "PostgreSQL was not found; ./dev test all downloads it"
         # `nobody` may be unable to read the source tree.
         unused = shutil.ignore_patterns("bitcode", "locale", "man", "doc")
         root = shutil.copytree(UNPACKED, folder + "/package", symlinks=True, ignore=unused)

@@ -45,7 +45,7 @@ class Proxy:
 def binary() -> str:
     path = os.pathsep.join([str(TOP / "build/debian/nginx/usr/sbin"), os.environ["PATH"], "/usr/sbin"])
     found = shutil.which("nginx", path=path)
-    assert found, "nginx is missing: ./dev test unpacks it into build/debian"
+    assert found, "nginx is missing: ./dev test all unpacks it into build/debian"
     return found
 
 
