@@ -69,7 +69,7 @@ set(RQ_RUST_ARCHIVE ${CMAKE_BINARY_DIR}/librq_rust.a)
 file(GLOB rust_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/*/*/*/src/*.rs ${CMAKE_SOURCE_DIR}/src/*/*/*/Cargo.toml)
 add_custom_command(
   OUTPUT ${RQ_RUST_ARCHIVE}
-  COMMAND ${RQ_CARGO} library ${RQ_RUST_ARCHIVE} ${RQ_RUST_TARGET}
+  COMMAND env RQ_OPTIMIZE_ALL=${RQ_PROFILE} ${RQ_CARGO} library ${RQ_RUST_ARCHIVE} ${RQ_RUST_TARGET}
   DEPENDS ${rust_sources} ${CMAKE_SOURCE_DIR}/Cargo.toml ${CMAKE_SOURCE_DIR}/Cargo.lock
   COMMENT "Building the Rust crates (cargo)"
   VERBATIM)
