@@ -55,6 +55,8 @@ function(rq_precompiled target)
   if(RQ_PRECOMPILED)
     target_compile_options(${target} PRIVATE ${RQ_PCH_FLAGS})
     target_include_directories(${target} PRIVATE ${RQ_INCLUDE_DIRS})
+    # GCC requires the macros with which the headers were compiled.
+    target_compile_definitions(${target} PRIVATE $<TARGET_PROPERTY:${headers},COMPILE_DEFINITIONS>)
     target_precompile_headers(${target} REUSE_FROM ${headers})
   endif()
 endfunction()

@@ -11,7 +11,7 @@ build_jobs() {
 # Prints how long it takes to build the server and then the given steps, unless their files exist.
 print_estimate() { # [FILE CPU_MINUTES]...
   local minutes=0 jobs
-  set -- bin/rqlited 22 "$@"
+  set -- bin/rqlited 26 "$@"
   while [ $# != 0 ]; do
     [ -e "build/release/$1" ] || minutes=$((minutes + $2))
     shift 2
@@ -30,13 +30,12 @@ run_cmake() {
   output=$(cmake "$@" 2>&1) || die "CMake failed:"$'\n'"$output"
 }
 
-# A build directory keeps its C++ compiler until CXX names another. Only the preset release uses clang by default.
+# The preset release uses clang, or the compiler that CXX last named. The others use GCC unless they name their own.
 configure() { # PRESET [VARIABLE=VALUE...]
-  local preset=$1 directory=build/$1 default=g++ previous compiler setting
+  local preset=$1 directory=build/$1 compiler=g++ previous setting
   shift
-  [ "$preset" != release ] || default=clang++-19
   previous=$(cat "$directory/compiler" 2> /dev/null) || true
-  compiler=${CXX:-${previous:-$default}}
+  [ "$preset" != release ] || compiler=${CXX:-${previous:-clang++-19}}
   if [ "$compiler" = clang++-19 ]; then install_missing build clang; else install_missing build; fi
   command -v "${compiler%% *}" > /dev/null || die "the compiler $compiler was not found; check CXX"
   [ "$preset" != release-arm64 ] || install_arm64
@@ -96,7 +95,7 @@ record_profile() {
   say "the server is built twice, to optimize it with a profile: about 75 CPU minutes"
   install_packages iproute2 openssl wrk
   rm -f $directory/profiled
-  CXX=g++ configure release-optimized RQ_PROFILE=generate
+  configure release-optimized RQ_PROFILE=generate
   compile release-optimized rqlited stalls tpcb
   find $directory -name '*.gcda' -delete
   RQ_BIN=$PWD/$directory/bin tools/isolated python3 -B bench/train.py

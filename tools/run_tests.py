@@ -9,7 +9,7 @@ usage: ./dev test            the first tier: unit tests, conformance, the manual
        ./dev test all        also faults, searches, the console, drivers and linters
        ./dev test rest       what `all` adds to the first tier
        ./dev test -N         lists the tests
-       ./dev test -R REGEX   the tests with such a name; the other options of ctest work too
+       ./dev test -R REGEX   the tests with such a name; other options of ctest may follow
        ./dev test -L KIND    one kind: unit, slow, model, sim, mutants, conformance, cluster, shell, console, driver,
                              oracle, docs, deploy, torture or lint
 """

@@ -5,13 +5,14 @@ Patterns are those of fnmatch, in which * also matches a slash.
 """
 
 import hashlib
+import os
 import re
 import subprocess
 from fnmatch import fnmatch
 from pathlib import Path
 
 COMMON = ["src/*", "dev", "CMake*", "Cargo.*", "cmake/*", "tools/*.bash", "tools/cargo", "tools/layers.txt"]
-COMMON += ["tools/unity.py", "tools/isolated", "tools/suite.py"]
+COMMON += ["tools/packages.txt", "tools/unity.py", "tools/isolated", "tools/suite.py"]
 UNIT_TESTS = ["src/*_test.*", "src/*/test_*"]
 MODULE = re.compile(r"^\s*(?:from|import) (\w+)|(\w+)\.py[\"']", re.M)  # imported, or named in a string to be run
 PAGE = re.compile(r"[\"'/]((?:docs|examples)/[\w./-]+)[\"']")
@@ -46,9 +47,11 @@ def inputs(top: Path, files: list[str], patterns: list[str]) -> set[str]:
 
 
 def compilers(top: Path) -> str:
-    release = top / "build/release/compiler"
-    programs = ["g++", "rustc", release.read_text().split()[0]]
-    return "".join(subprocess.check_output([program, "--version"], text=True) for program in programs)
+    """As `configure` in build.bash chooses them. The cross compiler has the version of g++."""
+    previous = top / "build/release/compiler"
+    release = os.environ.get("CXX") or (previous.read_text() if previous.exists() else "clang++-19")
+    commands = [[*program.split(), "--version"] for program in ("g++", "rustc", release)]
+    return "".join(subprocess.check_output(command, text=True) for command in commands)
 
 
 def digest(top: Path, names: set[str], context: str) -> str:
