@@ -42,15 +42,20 @@ def compile_flags(top: Path, build: Path) -> dict[Path, list[str]]:
     return flags
 
 
+def widest(commands: list[list[str]]) -> list[str]:
+    """The flags with the most include directories."""
+    return max(commands, key=lambda flags: (sum(flag.startswith("-I") for flag in flags), len(flags)))
+
+
 def flags_for(path: Path, known: dict[Path, list[str]]) -> list[str]:
-    """A file that the build does not compile gets the longest command of the nearest directory: that of its tests."""
+    """A file that the build does not compile gets the widest command of the nearest directory: that of its tests."""
     language = ["-xc" if path.suffix == ".c" else "-xc++"]
     if path in known:
         return language + known[path]
     for directory in path.parents:
         near = [flags for other, flags in known.items() if other.is_relative_to(directory)]
         if near:
-            return language + [flag for flag in max(near, key=len) if path.suffix != ".c" or "-std=" not in flag]
+            return language + [flag for flag in widest(near) if path.suffix != ".c" or "-std=" not in flag]
     return language
 
 
@@ -68,7 +73,7 @@ def check(top: Path, build: Path, passed: Path, files: list[str]) -> list[str]:
     checked_headers: set[str] = set()
 
     def check_group(names: list[str]) -> str:
-        flags = max((flags_for(top / name, known) for name in names), key=len)
+        flags = widest([flags_for(top / name, known) for name in names])
         source = units / (names[0].replace("/", "-") + (".c" if names[0].endswith(".c") else ".cc"))
         source.write_text("".join(f'#include "{top / name}"  // NOLINT\n' for name in names))
         rule = subprocess.run(["c++", "-M", "-w", *flags, source], capture_output=True, text=True, check=False)
