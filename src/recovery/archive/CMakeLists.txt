@@ -1,5 +1,5 @@
 component(archive COLD DEPS base io text backup LIBS dep_rust dep_openssl TEST_DEPS test_support
-  SEARCHES SLOW *ObjectStorage* */s3* */gcs* */azure* *.AgeReads* WatchedStorage.*)
+  SEARCHES SLOW *ObjectStorage* */s3* */gcs* */azure* *_encrypted EncryptedStorageTest.* WatchedStorage.*)
 
 if(RQ_TESTS)
   target_link_libraries(test_archive PRIVATE GTest::gmock)
