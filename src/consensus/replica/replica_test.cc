@@ -665,12 +665,16 @@ TEST_F(Trio, AMembershipFindsRoomOnAFullDisk) {
       return !message.entries.empty() && message.entries.back().index == index;
     };
   };
-  ASSERT_TRUE(reached([&] { return last(one) == last(first); }));  // else it gets all at once
+  // Without the third member, a commit proves that `one` has stored the entry and that the leader knows it.
+  const RaftId third{1 + 2 + 3 - first.id.value - one.id.value};
+  cut_off(third, true);
+  write_many(1);
   const Index change = last(first).next();
   hold_back(one.id);
   first.replica->join(nodes[3]->member(), soon(), [](const Result<>&) {});
   ASSERT_TRUE(reached([&] { return let_through(brings(change)); }));
   ASSERT_TRUE(reached([&] { return last(one) == change && first.members == 4u; }));
+  cut_off(third, false);
   one.disk.leave_free(0);
   // more than is left of the log's file; it says that the change is committed
   first.replica->propose({.bytes = std::string(5 << 20, 'x')});
