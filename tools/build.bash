@@ -8,14 +8,11 @@ build_jobs() {
   echo "$jobs"
 }
 
-# Prints how long it takes to build the server and then the given steps, unless their files exist.
-print_estimate() { # [FILE CPU_MINUTES]...
+# Prints how long it takes to build the server and one more file, unless they exist.
+print_estimate() { # [FILE CPU_MINUTES]
   local minutes=0 jobs
-  set -- bin/rqlited 26 "$@"
-  while [ $# != 0 ]; do
-    [ -e "build/release/$1" ] || minutes=$((minutes + $2))
-    shift 2
-  done
+  [ -e build/release/bin/rqlited ] || minutes=26
+  [ $# = 0 ] || [ -e "build/release/$1" ] || minutes=$((minutes + $2))
   jobs=$(build_jobs)
   [ $minutes = 0 ] || say "the first build takes about $((minutes / jobs + 2)) minutes with $jobs jobs at 2 GHz"
 }
@@ -90,7 +87,8 @@ build_instrumented() { # PRESET TARGET...
 # Builds an instrumented server and runs a load on it, unless that was done for these sources.
 record_profile() {
   local directory=build/release-optimized sources
-  sources=$({ find src cmake bench/train.py Cargo.* CMakeLists.txt -type f | sort | xargs -d '\n' sha256sum; g++ --version 2>&1 || true; } | sha256sum)
+  install_missing build
+  sources=$({ find src cmake bench/train.py Cargo.* CMakeLists.txt -type f | sort | xargs -d '\n' sha256sum; g++ --version; } | sha256sum)
   [ "$(cat $directory/profiled 2> /dev/null)" != "$sources" ] || return 0
   say "the server is built twice, to optimize it with a profile: about 75 CPU minutes"
   install_packages iproute2 openssl wrk
