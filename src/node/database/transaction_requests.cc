@@ -315,7 +315,8 @@ void TransactionRequests::Attempt::failed(const Error& error) {
   const bool in_doubt = error.effect != WriteEffect::None && !std::exchange(asks_, true);
   if (drains || in_doubt) extend_wait();
   const bool restarts = error.code == Errc::NotOpen && !all_.view_.leads();
-  if (now < until_ && (asks_ || restarts || awaits_leader(error.code))) return run_later();
+  const bool unsent = error.code == Errc::Canceled;  // the leader changed while this node was connecting to it
+  if (now < until_ && (asks_ || restarts || unsent || awaits_leader(error.code))) return run_later();
   give_up(told_after_waiting(error));
 }
 
