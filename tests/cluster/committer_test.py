@@ -381,9 +381,11 @@ def test_the_wal_stays_near_its_limit_under_overlapping_writers():
     with started(1, "CREATE TABLE t(id INTEGER PRIMARY KEY, v)", "INSERT INTO t VALUES(1, 0)", *COUNTER) as cluster:
         node, stopping, largest = cluster.leader(), threading.Event(), 0
 
-        def overlap():
+        commits = [0, 0]
+
+        def overlap(client):
             """Commits only when the next transaction has a snapshot, unless that one has to wait for the WAL."""
-            current, committed = Tx(node).begin(INCREMENT), 0
+            current = Tx(node).begin(INCREMENT)
             while not stopping.is_set():
                 following = threads.submit(Tx(node).begin, INCREMENT)
                 try:
@@ -392,19 +394,24 @@ def test_the_wal_stays_near_its_limit_under_overlapping_writers():
                     pass
                 stopping.wait(0.05)
                 current.run("COMMIT")
-                current, committed = following.result(), committed + 1
+                commits[client] += 1
+                current = following.result()
             current.run("ROLLBACK")
-            return committed
 
-        clients = [threads.submit(overlap) for _ in range(2)]
+        clients = [threads.submit(overlap, client) for client in range(2)]
         try:
             for i in range(2 * limit // row):
+                # Writes never wait for the WAL, so its excess is what they add while the open transactions end.
+                if i % 8 == 0:
+                    before = list(commits)
+                    wait_for(lambda old=before: commits[0] > old[0] and commits[1] > old[1], "a commit of each client")
                 node.execute(f"UPDATE t SET v = zeroblob({row + i % 2})")
                 largest = max(largest, os.path.getsize(os.path.join(node.dir, "db.sqlite-wal")))
         finally:
             stopping.set()
-        committed = sum(client.result() for client in clients)
-        assert node.rows("SELECT n FROM c") == [[committed]]
+        for client in clients:
+            client.result()
+        assert node.rows("SELECT n FROM c") == [[sum(commits)]]
         assert limit * 0.9 < largest < limit * 1.6, largest >> 20
 
 
