@@ -9,6 +9,7 @@ build_jobs() {
 }
 
 # Prints how long it takes to build the server and one more file, unless they exist.
+# shellcheck disable=SC2120 # ./dev passes the arguments
 print_estimate() { # [FILE CPU_MINUTES]
   local minutes=0 jobs
   [ -e build/release/bin/rqlited ] || minutes=26
