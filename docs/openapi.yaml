@@ -222,6 +222,14 @@ paths:
           in: query
           description: Identifies the transaction that this request begins. With `close` and no statements, rolls it back.
           schema: {type: string, pattern: "^[0-9a-fA-F]{32}$"}
+        - name: transaction_term
+          in: query
+          description: The transaction of `transaction_id` may begin only in this Raft term.
+          schema: {type: integer, minimum: 0}
+        - name: request_number
+          in: query
+          description: Echoed in the response. The node then refuses duplicate, reordered and outdated requests.
+          schema: {type: integer, minimum: 0}
         - name: repeat
           in: query
           description: The request is a resend, or part of the replay of a transaction.
@@ -1565,6 +1573,8 @@ components:
         session: {type: string, description: The token for the next request.}
         transaction: {type: string, enum: [none, open, aborted]}
         reason: {type: string, description: Why the transaction was aborted.}
+        request_number: {type: integer, description: That of the request.}
+        term: {type: integer, description: "With `request_number`, the Raft term of the node."}
         rolled_back: {type: boolean, description: A transaction was rolled back other than by `ROLLBACK`.}
         cause:
           type: string

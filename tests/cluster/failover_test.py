@@ -3,7 +3,6 @@
 
 import collections
 import concurrent.futures
-import datetime
 import http.client
 import itertools
 import json
@@ -13,7 +12,6 @@ import signal
 import ssl
 import sys
 import threading
-import time
 from pathlib import Path
 
 import libsql_test
@@ -45,9 +43,6 @@ class Clients:
     def __init__(self, connects, kinds, prefix=""):
         self.prefix, self.numbers, self.stopping = prefix, itertools.count(1), threading.Event()
         self.stored, self.errors, self.done = {}, [], collections.Counter()
-        # For each libSQL transaction that a restarted node rolled back: when its last successful request was sent, and
-        # when the next one failed.
-        self.rollbacks = []
         self.threads = [
             threading.Thread(target=self.run, args=(connect, kind), daemon=True)
             for connect in connects
@@ -78,13 +73,7 @@ class Clients:
         before = self.done.copy()
         wait_for(lambda: all(self.done[one.ident] > before[one.ident] + 2 for one in self.threads), "all clients", 60)
 
-    def check(self, node, starts=()):
-        """`starts`: for each restart of a node that the clients use, the earliest and latest time of its start."""
-        unused = list(starts)
-        for since, until in self.rollbacks:
-            between = [start for start in unused if since <= start[1] and start[0] <= until]
-            assert between, f"a rollback, although no node started between {since} and {until}: {starts}"
-            unused.remove(between[0])
+    def check(self, node):
         assert not self.errors, (len(self.errors), self.errors[:5])
         rows = node.json("POST", self.prefix.removeprefix("/rqlite") + "/db/query?level=strong", ["SELECT * FROM t"])
         assert sorted(self.stored.values()) == [tuple(row) for row in rows["results"][0]["values"]]
@@ -138,18 +127,11 @@ class Clients:
         self.note(number, result["last_insert_rowid"])
 
     def libsql_transaction(self, connection, number):
-        baton, results, last_sent = None, [], None
+        baton, results = None, []
         for sql in ("BEGIN IMMEDIATE", f"INSERT INTO t(v) VALUES({number})", "COMMIT"):
             requests = [{"type": "execute", "stmt": {"sql": sql}}]
-            sent = time.time()
-            try:
-                response = self.post(connection, "/v3/pipeline", {"baton": baton, "requests": requests})
-            except Failed as error:
-                if baton is None or RESTARTED not in str(error):
-                    raise
-                self.rollbacks.append((last_sent, time.time()))
-                return
-            baton, last_sent = response["baton"], sent
+            response = self.post(connection, "/v3/pipeline", {"baton": baton, "requests": requests})
+            baton = response["baton"]
             results += response["results"]
         self.note(number, results[1]["response"]["result"]["last_insert_rowid"])
 
@@ -216,7 +198,6 @@ def test_no_client_of_another_node_notices_the_restart_of_the_leader():
 def test_a_rolling_restart_behind_nginx_fails_no_request():
     with Cluster(3) as cluster:
         with_table(cluster)
-        starts = []
         with nginx(cluster.nodes) as proxy:
             context = ssl.create_default_context(cafile=proxy.ca)
             connects = [lambda: http.client.HTTPSConnection("127.0.0.1", proxy.port, timeout=60, context=context)]
@@ -225,27 +206,31 @@ def test_a_rolling_restart_behind_nginx_fails_no_request():
                     clients.proceed()
                     wait_for(lambda node=node: node.ready("?stop"), "a quorum without it")
                     assert node.stop() == 0
-                    spawned = time.time()
-                    started = datetime.datetime.fromisoformat(node.start().wait_ready().status("node.start_time"))
-                    starts.append((spawned, started.timestamp()))
-        clients.check(cluster.any(), starts)
+                    node.start().wait_ready()
+        clients.check(cluster.any())
 
 
-def test_a_libsql_transaction_is_rolled_back_only_by_a_node_that_started_after_its_last_request():
+def test_a_libsql_transaction_is_rolled_back_only_by_a_restarted_node_that_its_client_may_depend_on():
+    def send(node, baton, sql):
+        body = {"baton": baton, "requests": [libsql_test.execute(sql)]}
+        return json.loads(node.request("POST", "/v2/pipeline", body, headers=headers)[1])
+
     with Cluster(3, ["-tx-timeout", "1h", "-tx-turn-timeout", "1h"]) as cluster:
         leader, restarted = with_table(cluster), cluster.followers()[0]
-        for continued in (True, False):
-            stream = libsql_test.Stream()
-            stream.rows(leader, "BEGIN")
-            stream.rows(leader, f"INSERT INTO t(v) VALUES({continued})")
+        proxied = {"X-Forwarded-For": "192.0.2.1"}
+        for headers, before, after, commits in [  # noqa: B007
+            ({}, leader, leader, True),
+            ({}, leader, None, False),
+            (proxied, leader, None, True),
+            (proxied, restarted, None, False),
+        ]:
+            baton = send(before, send(leader, None, "BEGIN")["baton"], "INSERT INTO t(v) VALUES(1)")["baton"]
             assert restarted.stop() == 0
             restarted.start().wait_ready()
-            if continued:
-                stream.rows(leader, "SELECT 1")
-            body = {"baton": stream.baton, "requests": [libsql_test.execute("COMMIT")]}
-            _, text = restarted.request("POST", "/v2/pipeline", body)
-            assert "error" not in text if continued else RESTARTED in text, text
-            assert leader.rows("SELECT v FROM t") == [[1]]
+            baton = send(after, baton, "SELECT 1")["baton"] if after else baton
+            text = json.dumps(send(restarted, baton, "COMMIT"))
+            assert "error" not in text if commits else RESTARTED in text, text
+            assert leader.execute("DELETE FROM t")[0].get("rows_affected", 0) == commits
 
 
 def test_reads_writes_and_batches_succeed_exactly_once_when_the_leader_crashes_or_freezes():
@@ -263,6 +248,36 @@ def test_reads_writes_and_batches_succeed_exactly_once_when_the_leader_crashes_o
         clients.check(mine)
         assert mine.json("GET", "/debug/vars")["proxy"]["outcomes_from_log"] > 0
         assert_equal_databases(cluster)
+
+
+def test_writes_through_a_node_without_a_copy_succeed_exactly_once_when_the_leader_crashes_or_freezes():
+    with Cluster(4, SHORT_TIMEOUTS) as cluster:
+        *holders, mine = cluster.start().nodes
+        assert mine.request("PUT", "/databases/shop", {"nodes": [node.id for node in holders]})[0] == 201
+        mine.json("POST", "/d/shop/db/execute", [TABLE])
+        with Clients(direct(mine), Clients.SINGLE, "/d/shop") as clients:
+            for crashes in (True, False) * (ROUNDS // 2):
+                wait_for(lambda: all(node.ready("?stop") for node in cluster.nodes), "all copies to catch up")
+                clients.proceed()
+                leader = cluster.by_id(wait_for(Scoped(holders[0], "shop").leader, "a leader"))
+                leader.kill() if crashes else leader.freeze()
+                clients.proceed()
+                leader.start() if crashes else leader.process.send_signal(signal.SIGCONT)
+        wait_for(lambda: all(node.ready("?stop") for node in cluster.nodes), "all copies to catch up")
+        clients.check(mine)
+
+
+def test_a_query_leaves_a_former_leader_that_freezes():
+    slow = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i FROM n LIMIT (SELECT v FROM t)) SELECT max(i) FROM n"
+    with Cluster(3) as cluster:
+        leader, (node, successor) = with_table(cluster), cluster.followers()
+        leader.execute("INSERT INTO t(v) VALUES(-1)")
+        query = background.submit(node.json, "POST", "/db/query?timeout=1h", [slow])
+        wait_for(lambda: "RECURSIVE" in leader.request("GET", "/activity")[1], "the query")
+        leader.execute("UPDATE t SET v = 1")
+        assert leader.request("POST", "/leader?wait", {"id": successor.id})[0] == 200
+        leader.freeze()
+        assert query.result()["results"][0]["values"] == [[1]]
 
 
 def test_transactions_fail_promptly_when_the_leader_freezes():

@@ -6,6 +6,8 @@ import contextlib
 import http.client
 import json
 import os
+import sqlite3
+import urllib.request
 import uuid
 from pathlib import Path
 
@@ -70,6 +72,51 @@ def test_a_transaction_id_rolls_back_a_begin_before_or_after_it_arrives():
         assert session(first, None, "BEGIN IMMEDIATE", query=late)["transaction"] == "none"
         assert leader.json("GET", "/activity")["transactions"] == []
         assert first.request("POST", "/db/session?transaction_id=17", ["BEGIN"])[0] == 400
+
+
+def test_a_numbered_request_of_a_transaction_runs_once():
+    with Cluster(1) as cluster:
+        node = with_table(cluster)
+        for query, stored in (("&request_number=7", 0), ("", 2)):  # other clients may keep their first token
+            first = session(node, None, "BEGIN", query=query)
+            assert first.get("request_number") == (7 if query else None)
+            one, two = (session(node, first["session"], "INSERT INTO t(v) VALUES(1)", query=query) for _ in range(2))
+            assert two.get("cause") == ("disconnect" if query else None), two
+            session(node, one["session"], "COMMIT", query=query)
+            assert node.rows("SELECT count(*) FROM t") == [[stored]]
+        assert node.request("POST", "/db/session?request_number=-1", ["SELECT 1"])[0] == 400
+
+
+def test_a_late_begin_does_not_hide_a_commit_and_a_rollback_is_no_failover():
+    with Cluster(3) as cluster:
+        node = with_table(cluster)
+        term = "&transaction_term=%d" % session(node, None, query="&request_number=1")["term"]
+        identity = "&transaction_id=" + uuid.uuid4().hex
+        token = session(node, None, "BEGIN", "INSERT INTO t(v) VALUES(1)", query=identity + term)["session"]
+        session(node, token, "COMMIT")
+        assert node.request("POST", "/leader?wait")[0] == 200
+        assert session(node, None, "BEGIN", query=identity + term)["cause"] == "failover"
+        assert session(node, None, "BEGIN", query=identity)["transaction"] == "open"  # as from a driver of Release 4
+        for _ in range(2):
+            assert "error" not in json.dumps(session(node, token, "COMMIT"))
+        assert node.rows("SELECT v FROM t") == [[1]]
+        token = session(node, None, "BEGIN", "DELETE FROM t")["session"]
+        session(node, token, "ROLLBACK")
+        assert [session(node, token, sql)["cause"] for sql in ("SELECT 1", "COMMIT")] == ["other"] * 2
+
+
+def test_the_records_of_another_cluster_do_not_count_as_expired():
+    with Cluster(1) as cluster:
+        node, backup = with_table(cluster), Path(cluster.base, "backup")
+        with_key(node, "old", "INSERT INTO t(v) VALUES(1)")
+        urllib.request.urlretrieve(f"http://{node.http_addr}/db/backup", backup)
+        with contextlib.closing(sqlite3.connect(backup)) as file:
+            file.executescript("UPDATE sqlite_rq_once SET number = number + 64000, entry = entry + 64000")
+        assert node.request("POST", "/db/load", backup.read_bytes())[0] == 200
+        for _ in range(2):  # without and with a record of this cluster
+            token = session(node, None, "BEGIN", "DELETE FROM t")["session"]
+            node.kill()
+            assert session(node.start().wait_ready(), token, "COMMIT").get("cause") == "failover"
 
 
 def test_the_cause_tells_a_cancellation_from_a_failover():

@@ -94,6 +94,8 @@ constexpr Row kRows[] = {
     {Mutant::AnswerAfterHold, "answer-after-hold",
      "a leader that was deposed during a hold still acknowledges writes", 65},
     {Mutant::ReadAfterHold, "read-after-hold", "a deposed leader serves the reads that waited for apply", 106},
+    {Mutant::FollowerReadsEarly, "follower-reads-early", "a follower reads before it has the leader's position"},
+    {Mutant::FollowerSkipsConfirmation, "follower-unconfirmed", "a follower delivers a read ahead of the leader"},
     {Mutant::SkipReads, "skip-reads", "the reads of a concurrent transaction are not repeated"},
     {Mutant::SkipFailedStatements, "skip-failed", "its failed statements are not repeated"},
     {Mutant::IgnorePrevious, "ignore-previous", "a unit takes effect without its predecessor in the batch", 37},

@@ -102,6 +102,8 @@ enum class Mutant : std::uint8_t {
   HoldOlderTerm,
   AnswerAfterHold,
   ReadAfterHold,
+  FollowerReadsEarly,
+  FollowerSkipsConfirmation,
   // concurrent transactions
   SkipReads,
   SkipFailedStatements,

@@ -14,11 +14,11 @@
 #include <variant>
 #include <vector>
 
-#include "database/forwarding.h"
 #include "database/proof_book.h"
 #include "executor/executor.h"
 #include "ledger/ledger.h"
 #include "replica/driver.h"
+#include "routing/route.h"
 #include "sim/concurrent_counts.h"
 #include "sim/data_checks.h"
 #include "sim/journal_checks.h"
@@ -110,9 +110,8 @@ class Call final : public executor::SqlWaiter {
  public:
   enum class Way : std::uint8_t { Log, Linearizable, Local } way = Way::Log;  // Log: writes and strong reads
   pb::Request request;
-  Term term;                                           // as SqlJob::term
-  Instant parked_until{Instant::max()};                // it waits for a leader, at most until then
-  bool open = false;                                   // an earlier try may have taken effect
+  Term term;                                           // as command::Options::term
+  routing::Route route;
   std::function<void(Result<command::Outcome>)> done;  // at most once
   std::shared_ptr<transaction::Gate> gate;                   // that it has passed, with this
   transaction::Gate::Pass pass;
@@ -274,6 +273,7 @@ class Node final : public replica::Outputs {
   using FetchSlot = std::unique_ptr<Fetch> Node::*;
   struct Gated;
   class Committing;
+  class FollowerRead;
   class Sender;
   class Supervision;
   class BesideExecutor;  // reads the database, and hears what entries did
@@ -363,12 +363,14 @@ class Node final : public replica::Outputs {
   void tick_gate();
   void pass_gate(const std::shared_ptr<Call>& call);
   void run(const std::shared_ptr<Call>& call);
-  void decide(const std::shared_ptr<Call>& call, const database::NextStep& next);
-  void park(const std::shared_ptr<Call>& call, const Error& last);
   void forward(const std::shared_ptr<Call>& call);
   bool learns_outcomes() const;
   using Watch = executor::ForwardedWrites::Watch;
-  void resolve(const std::shared_ptr<Call>& call, const std::shared_ptr<Watch>& watch);
+  void advance(const std::shared_ptr<Call>& call, const std::shared_ptr<Watch>& watch = nullptr);
+  void attempt_ended(const std::shared_ptr<Call>& call, Result<command::Outcome> result,
+                     const std::shared_ptr<Watch>& watch = nullptr);
+  void read_as_follower(const std::shared_ptr<Call>& call);
+  void resolve(const std::shared_ptr<Call>& call, const std::shared_ptr<Watch>& watch, Instant until);
   void serve_barrier(const std::function<void(const executor::Barrier&)>& done);
   void watch_connection(Node& target, std::uint64_t life, const std::shared_ptr<bool>& answered,
                         const std::function<void()>& ended);

@@ -1,5 +1,6 @@
 // Requests of clients at a node: served here, parked or forwarded, as the server decides.
 #include "replica/holds.h"
+#include "session/resend.h"
 #include "sim/node.h"
 
 namespace rq::sim {
@@ -17,36 +18,58 @@ void Node::read_now(const std::shared_ptr<Call>& call) {
 
 void Node::serve(const std::shared_ptr<Call>& call) {
   if (!up()) return;
-  auto job = std::make_shared<Call>();
-  job->way = call->way;
-  job->request = call->request;
-  job->done = [this, call, life = life_](Result<command::Outcome> result) {
-    if (result || life != life_) return call->finish(std::move(result));
-    decide(call, database::after_local_failure(result.error(), call->request, call->parked_until != Instant::max()));
-  };
-  run(job);
+  const bool has_follower_reads = learns_outcomes() || shared_.is(Mutant::FollowerReadsEarly) ||
+                                  shared_.is(Mutant::FollowerSkipsConfirmation);
+  const bool as_follower = has_follower_reads && call->way == Call::Way::Linearizable && !leads() && driver_->leader();
+  call->route.start(as_follower ? routing::Need::LeadersState : routing::Need::ThisNode);
+  advance(call);
 }
 
-void Node::decide(const std::shared_ptr<Call>& call, const database::NextStep& next) {
-  switch (next.what) {
-    case database::NextStep::What::Forward:
+// As database::Dispatcher.
+void Node::advance(const std::shared_ptr<Call>& call, const std::shared_ptr<Watch>& watch) {
+  using routing::State;
+  switch (call->route.state()) {
+    case State::Running: {
+      auto job = std::make_shared<Call>();
+      job->way = call->way;
+      job->request = call->request;
+      job->done = [this, call, life = life_](Result<command::Outcome> result) {
+        life == life_ && up() ? attempt_ended(call, std::move(result)) : call->finish(std::move(result));
+      };
+      return run(job);
+    }
+    case State::ReadingAsFollower:
+      return read_as_follower(call);
+    case State::Forwarded:
       return forward(call);
-    case database::NextStep::What::Park:
-      return park(call, next.error);
-    case database::NextStep::What::Tell:
-      return call->failed(call->open ? Error{Errc::LeadershipLost, {}} : next.error);
+    case State::Resolving:
+      return resolve(call, watch, world_.now() + std::chrono::duration_cast<Instant>(routing::kWaitMax));
+    case State::Waiting:
+      return guard(std::chrono::duration_cast<Instant>(routing::kPause), [this, call] {
+        if (call->done) serve(call);  // else its client has gone
+      });
+    case State::Failed:
+      return call->failed(call->route.error());
+    case State::Reopening:
+    case State::Relayed:
+    case State::Succeeded:
+      return world_.violated("a request is in an unexpected state");
   }
 }
 
-void Node::park(const std::shared_ptr<Call>& call, const Error& last) {
-  if (call->parked_until == Instant::max())
-    call->parked_until = world_.now() + std::chrono::duration_cast<Instant>(database::kParkMax);
-  call->open |= database::leaves_doubt(last, call->request);
-  if (world_.now() >= call->parked_until)
-    return call->failed(call->open ? Error{Errc::LeadershipLost, {}} : database::told_after_waiting(last));
-  guard(std::chrono::duration_cast<Instant>(database::kParkedPause), [this, call] {
-    if (call->done) serve(call);  // else its client has gone
-  });
+void Node::attempt_ended(const std::shared_ptr<Call>& call, Result<command::Outcome> result,
+                         const std::shared_ptr<Watch>& watch) {
+  if (result) {
+    call->route.responded();
+    return call->finish(std::move(result));
+  }
+  using Leader = routing::Cluster::Leader;
+  const Leader leader = leads() ? Leader::Self : driver_->leader() ? Leader::Other : Leader::Unknown;
+  routing::Request request{.kind = session::kind_of(call->request), .watched = watch != nullptr};
+  if (shared_.is(Mutant::ForwardOpenWrite) && call->route.state() == routing::State::Forwarded)
+    request.kind = routing::Kind::IdempotentWrite;
+  call->route.failed(result.error(), request, {.now = SteadyTime(world_.now()), .leader = leader});
+  advance(call, watch);
 }
 
 // As the store does: here, or not at all.
@@ -116,21 +139,16 @@ std::vector<std::string> Node::forget_keys(const raft::Entry& entry, std::vector
 // nothing.
 void Node::forward(const std::shared_ptr<Call>& call) {
   const RaftId leader = driver_->leader();
-  if (!leader) return park(call, without_effect(Errc::LeaderNotFound));
-  if (leader == raft_id_) return park(call, without_effect(Errc::NotLeader));  // just became it
+  if (!leader || leader == raft_id_) return attempt_ended(call, fail_without_effect(Errc::LeaderNotFound));
   Node* target = shared_.at_address(address_of(leader));
-  if (target == nullptr || target == this || !target->up()) return park(call, without_effect(Errc::Unreachable));
+  if (target == nullptr || target == this || !target->up())
+    return attempt_ended(call, fail_without_effect(Errc::Unreachable));
   const auto answered = std::make_shared<bool>(false);
   const bool watched = learns_outcomes() && call->way == Call::Way::Log && !call->request.has_once();
   const std::shared_ptr<Watch> watch = watched ? forwarded_->watch(driver_->engine().term()) : nullptr;
   const auto answer = [this, call, answered, watch, life = life_](const Result<command::Outcome>& result) {
     if (std::exchange(*answered, true) || life != life_) return;
-    if (result) return call->finish(result);
-    if (watch && database::lost_response(result.error(), call->request)) return resolve(call, watch);
-    const bool open_again = shared_.is(Mutant::ForwardOpenWrite) &&
-                            (result.error().code == Errc::LeadershipLost || result.error().code == Errc::Closed);
-    decide(call, open_again ? database::NextStep{database::NextStep::What::Park, result.error()}
-                            : database::after_forwarding_failed(result.error(), call->request));
+    attempt_ended(call, result, watch);
   };
   auto there = std::make_shared<Call>();
   there->way = call->way;
@@ -159,23 +177,21 @@ bool Node::learns_outcomes() const {
 }
 
 // As database::LostResponses. It asks again until the client has a response or has gone.
-void Node::resolve(const std::shared_ptr<Call>& call, const std::shared_ptr<Watch>& watch) {
+void Node::resolve(const std::shared_ptr<Call>& call, const std::shared_ptr<Watch>& watch, Instant until) {
   if (!call->done) return;
-  if (call->parked_until == Instant::max())
-    call->parked_until = world_.now() + std::chrono::duration_cast<Instant>(database::kParkMax);
-  if (world_.now() >= call->parked_until) return call->failed({Errc::LeadershipLost, {}});
+  if (world_.now() >= until) return attempt_ended(call, fail(Errc::LeadershipLost));
   const auto over = std::make_shared<bool>(false);
-  guard(milliseconds(100), [this, call, watch, over] {
-    if (!std::exchange(*over, true)) resolve(call, watch);
+  guard(milliseconds(100), [this, call, watch, until, over] {
+    if (!std::exchange(*over, true)) resolve(call, watch, until);
   });
   const auto decide = [this, call, watch, over](const executor::Barrier& barrier) {
     using Verdict = executor::ForwardedWrites::Verdict;
     const Verdict verdict = watch->verdict(barrier);
     if (verdict == Verdict::Pending || std::exchange(*over, true)) return;
     world_.note(node_id_ + " has verdict " + std::to_string(static_cast<int>(verdict)) + " on a forwarded write");
-    if (verdict == Verdict::Applied) return call->finish(watch->take_outcome());
-    if (verdict == Verdict::Unknown) return call->failed({Errc::LeadershipLost, {}});
-    park(call, without_effect(Errc::LeaderNotFound));
+    if (verdict == Verdict::Applied) return attempt_ended(call, watch->take_outcome());
+    if (verdict == Verdict::Unknown) return attempt_ended(call, fail(Errc::LeadershipLost));
+    attempt_ended(call, fail_without_effect(Errc::LeaderNotFound));
   };
   const auto pass = [this, decide, life = life_](const executor::Barrier& barrier) {
     if (life != life_ || !up()) return;

@@ -1,2 +1,3 @@
-component(hrana DEPS base command sql session auth http LIBS rq_hrana_pb dep_openssl TEST_DEPS executor test_support)
+component(hrana DEPS base command sql routing session auth http LIBS rq_hrana_pb dep_openssl
+  TEST_DEPS executor test_support)
 messages(rq_hrana_pb baton.proto)

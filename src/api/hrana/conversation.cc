@@ -68,7 +68,10 @@ void append_statement_result(Rope& out, const Outcome& outcome) {
 
 session::Client client_of(Caller&& caller) {
   return {.permission = caller.kind,
-          .routing = {.timeout = kPatience, .credentials = std::move(caller.credentials), .relay = caller.relay},
+          .routing = {.timeout = kPatience,
+                      .credentials = std::move(caller.credentials),
+                      .relay = caller.relay,
+                      .relayed = caller.relayed},
           .sees_autocommit = caller.version >= 3,
           .may_resend = caller.may_resend,
           .ends_later = caller.ends_later,

@@ -31,6 +31,12 @@ struct Stream {
 // With one request: as long as the most patient clients wait.
 inline constexpr auto kPatience = std::chrono::minutes(5);
 
+// The node that a client is connected to. Older nodes leave a field at 0.
+struct EntryNode {
+  RaftId id;  // as a member of `main`, if a proxy has chosen it
+  std::chrono::milliseconds uptime{0};
+};
+
 // Who asks, and what he may do.
 struct Caller {
   session::Credentials credentials;
@@ -42,8 +48,9 @@ struct Caller {
   bool takes_pieces = false;  // of the rows of a single read: see Conversation::Ended::rest
   bool may_resend = false;    // session::Client
   bool ends_later = false;    // session::Client
-  std::chrono::milliseconds uptime{0};  // of the node that the client is connected to; 0: not known
-  RaftId relay;                         // session::Routing
+  EntryNode entry;
+  RaftId relay;  // session::Routing, like the next
+  command::RelayedWrite relayed;
 };
 
 // Why the node didn't run something, as clients read it.

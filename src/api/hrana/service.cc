@@ -8,6 +8,7 @@
 #include "hrana/baton.h"
 #include "hrana/cursor.h"
 #include "hrana/results.h"
+#include "routing/route.h"
 #include "session/resend.h"
 
 namespace rq::hrana {
@@ -95,6 +96,12 @@ Ends ends_of(const Body& body) {
   return found;
 }
 
+// What became of a COMMIT can be asked for anywhere.
+routing::Kind kind_of(const Body& body) {
+  if (ends_of(body) != Ends::No) return routing::Kind::IdempotentWrite;
+  return only_reads(body) ? routing::Kind::Read : routing::Kind::Write;
+}
+
 // Whether any statement of the body may end a transaction. Scripts and stored SQL are not examined.
 bool may_end_transaction(const Body& body) {
   const auto may_end = [](const Step& step) {
@@ -141,8 +148,10 @@ void Service::answer(Question question, Done done, Way way) {
       RaftId{baton->node()}, *asked,
       [this, asked, body = std::make_shared<Body>(*std::move(body)), baton, done = std::move(done)](PassedOn&& there) {
         if (there.reply) return done(*std::move(there.reply));
-        // What became of a COMMIT can be asked for anywhere.
-        if (there.open && ends_of(*body) == Ends::No && !only_reads(*body))
+        routing::Route route;
+        route.start(routing::Need::AnotherNode);
+        const Error error{Errc::Unreachable, {}, there.open ? WriteEffect::Unknown : WriteEffect::None};
+        if (route.failed(error, {.kind = kind_of(*body)}, {.now = around_.clock.now()}) == routing::State::Failed)
           return done(refusal(503, no_answer(there.why), kUnknown, WriteEffect::Unknown));
         asked->caller.on_net_thread([=, this] { run(*asked, std::move(*body), baton, done); });
       });
@@ -152,7 +161,8 @@ void Service::run(const Question& question, Body&& body, const std::optional<pb:
   const std::string user = question.caller.credentials.username;
   const Ends ends = baton ? ends_of(body) : Ends::No;
   const bool commit = ends == Ends::Commit;
-  Result<Streams::Taken> taken = baton ? streams_.take(*baton, user, ends, question.caller.uptime) : streams_.fresh();
+  const EntryNode& entry = question.caller.entry;
+  Result<Streams::Taken> taken = baton ? streams_.take(*baton, user, ends, entry) : streams_.fresh(entry);
   if (!taken) {
     const bool expired = taken.error().code == Errc::NotFound;
     return done(refusal(400, taken.error().text(), expired ? kExpired : kBadRequest, taken.error().effect));

@@ -25,15 +25,15 @@ void abandon_transaction(Stream& stream) {
 
 }  // namespace
 
-Streams::Taken Streams::fresh() {
+Streams::Taken Streams::fresh(const EntryNode& entry) {
   const std::lock_guard lock(mutex_);
-  return {.id = random_bytes16(rng_), .stream = {}};
+  return {.id = random_bytes16(rng_), .stream = {}, .entry_node = entry.id};
 }
 
 Result<Streams::Taken> Streams::take(const pb::Baton& baton, const std::string& user, Ends ends,
-                                     std::chrono::milliseconds uptime) {
+                                     const EntryNode& entry) {
   const std::lock_guard lock(mutex_);
-  Taken out{.id = baton.stream(), .turn = baton.turn(), .stream = {}};
+  Taken out{.id = baton.stream(), .turn = baton.turn(), .stream = {}, .entry_node = entry.id};
   auto at = records_.find(baton.stream());
   // The stream went on elsewhere, since this node had it.
   const bool left = at != records_.end() && RaftId{baton.node()} != self_ && at->second.last != baton.turn();
@@ -78,7 +78,10 @@ Result<Streams::Taken> Streams::take(const pb::Baton& baton, const std::string& 
     out.stream.session = stream_of(baton).session;
     out.may_be_resent = true;
   }
-  if (uptime.count() != 0 && uptime < clock_.now() - record.used) abandon_transaction(out.stream);
+  // A proxy that chose another node last time is a load balancer, which has bypassed this node while it was down.
+  const bool is_balanced = entry.id && record.entry_node && entry.id != record.entry_node;
+  const bool has_restarted = entry.uptime.count() != 0 && entry.uptime < clock_.now() - record.used;
+  if (has_restarted && !is_balanced) abandon_transaction(out.stream);
   return out;
 }
 
@@ -94,6 +97,7 @@ pb::Baton Streams::give_back(const Taken& taken, Stream&& stream, const std::str
   Record& record = record_of(taken.id);
   record.user = user;
   record.turn = baton.turn();
+  record.entry_node = taken.entry_node;
   record.last = taken.turn;
   record.busy = false;
   record.committed = commits;

@@ -36,17 +36,18 @@ class Streams {
     // It is the request before once more, a COMMIT whose answer was lost: nothing is given back.
     bool repeats = false;
     bool may_be_resent = false;  // an earlier request may have had the same baton
+    RaftId entry_node;
   };
 
   Streams(RaftId self, const Clock& clock, Rng& rng, Limits limits)
       : self_(self), clock_(clock), rng_(rng), limits_(limits) {}
   Streams(RaftId self, const Clock& clock, Rng& rng) : Streams(self, clock, rng, Limits()) {}
 
-  Taken fresh();
+  Taken fresh(const EntryNode& entry);
   enum class Ends : std::uint8_t { No, Commit, Rollback };  // the request does that to its transaction and nothing else
   // Errc::BadRequest: the baton is another user's, was used before, or is in use; NotFound: the stream has expired.
-  // A transaction cannot continue after a restart of the node that its client uses. `uptime`: Caller::uptime.
-  Result<Taken> take(const pb::Baton& baton, const std::string& user, Ends ends, std::chrono::milliseconds uptime);
+  // A transaction cannot continue after a restart of the node that its client depends on.
+  Result<Taken> take(const pb::Baton& baton, const std::string& user, Ends ends, const EntryNode& entry);
   enum class Turn : std::uint8_t { Next, Same };  // Same: the response has no baton, so the client keeps its last one
   // The baton for the next request. `commits`: Ends::Commit.
   pb::Baton give_back(const Taken& taken, Stream&& stream, const std::string& user, bool commits, Turn turn);
@@ -63,6 +64,7 @@ class Streams {
     Stream stream;
     std::size_t text_bytes = 0;
     SteadyTime used;
+    RaftId entry_node;  // of the last request
     std::list<std::string>::iterator place;  // in order_
   };
   using Table = std::unordered_map<std::string, Record>;

@@ -278,7 +278,8 @@ Routing Api::routing(const Call& call) const {
           .retries = parameters.retries,
           .redirect = parameters.redirect,
           .credentials = call.credentials,
-          .relay = call.exchange->request.rare().relay};
+          .relay = call.exchange->request.rare().relay,
+          .relayed = call.exchange->request.rare().relayed};
 }
 
 // ---- dispatch, with the checks in rqlite v10's order

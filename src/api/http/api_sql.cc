@@ -62,12 +62,9 @@ void Api::DbCall::done(SqlReply&& reply) {
   if (request.kind() == pb::Request::QUERY && transaction.ticket.empty())
     reply.outcome.error_effect = WriteEffect::None;
   if (reply.failure) {
-    // The client may have sent the same key before, and only the log knows what became of that.
-    const Errc code = reply.failure->code;
-    const bool may_be_resent = request.has_once() && !is_last_word(code) && status_of(code) / 100 != 4;
-    exchange_->effect = may_be_resent ? WriteEffect::Unknown : reply.failure->effect;
+    exchange_->effect = reply.failure->effect;
     // Status 409 promises a rollback.
-    if (command::ends_transaction(code) && reply.failure->effect == WriteEffect::Unknown)
+    if (command::ends_transaction(reply.failure->code) && reply.failure->effect == WriteEffect::Unknown)
       return api_.respond_error(*exchange_, 500, reply.failure->text());
   }
   // Asked to redirect, and nowhere to: rqlite v10 answers 500 then.
@@ -157,15 +154,13 @@ void Api::run_sql(Call& call, pb::Request::Kind kind) {
   request.set_level(parameters.level);
   request.set_db_timeout_ns(std::max<std::int64_t>(parameters.db_timeout.count(), 0));
   sql->routing = routing(call);
-  sql->freshness = {parameters.freshness, parameters.freshness_strict};
-  if (kind != pb::Request::REQUEST || parameters.linearizable_timeout.count() > 0)
-    sql->linearizable_timeout = parameters.linearizable_timeout;
+  sql->options = parameters.options;
+  if (kind == pb::Request::REQUEST && sql->options.linearizable_timeout.count() <= 0)
+    sql->options.linearizable_timeout = command::Options().linearizable_timeout;
   if (exchange.request.min_index) {
     const Result<Index> index = parse_index(kMinIndex, *exchange.request.min_index);
     if (!index) return respond_error(exchange, 400, index.error().text());
-    sql->min_index = std::max(*index, parameters.min_index);
-  } else {
-    sql->min_index = parameters.min_index;
+    sql->options.min_index = std::max(*index, parameters.options.min_index);
   }
   if (exchange.request.idempotency_key && !parameters.tx.empty())
     return respond_error(
@@ -176,6 +171,7 @@ void Api::run_sql(Call& call, pb::Request::Kind kind) {
     if (!key) return respond_error(exchange, 400, key.error().text());
     request.set_render(command::without_additions(request.render()));
     *request.mutable_once() = once_of(call.credentials.username, *key, request);
+    sql->may_be_resent = true;
   }
   sql->net_thread = exchange.net_thread;
   backend_.sql(std::move(sql));

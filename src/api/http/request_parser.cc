@@ -100,6 +100,9 @@ void RequestParser::on_field_impl(Field field, Text name, Text value, error_code
       protocols += (protocols.empty() ? "" : ",") + trimmed(value);
       return;
     }
+    case Field::forwarded:
+      request_.proxied = true;
+      return;
     case Field::content_length:
       request_.has_content_length = true;
       return;
@@ -113,6 +116,7 @@ void RequestParser::on_field_impl(Field field, Text name, Text value, error_code
         std::string& names = request_.mutable_rare().libsql_namespace;
         if (names != trimmed(value)) names += (names.empty() ? "" : ", ") + trimmed(value);
       }
+      if (beast::iequals(name, "X-Forwarded-For")) request_.proxied = true;
       if (beast::iequals(name, kCsrfToken)) keep(request_.csrf_token);
       if (beast::iequals(name, "X-Requested-With") && beast::iequals(trimmed(value), "console"))
         request_.by_console = true;

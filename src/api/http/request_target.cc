@@ -72,15 +72,17 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
     if (q->empty()) return fail(Errc::BadRequest, "query parameter not set");
     out.q = *q;
   }
-  out.freshness_strict = flag("freshness_strict");
-  if (out.freshness_strict && !flag("freshness")) return fail(Errc::BadRequest, "freshness_strict requires freshness");
+  out.options.freshness_strict = flag("freshness_strict");
+  if (out.options.freshness_strict && !flag("freshness"))
+    return fail(Errc::BadRequest, "freshness_strict requires freshness");
   RQ_CHECK(read_duration(pairs, "timeout", out.timeout));
-  RQ_CHECK(read_duration(pairs, "freshness", out.freshness));
+  RQ_CHECK(read_duration(pairs, "freshness", out.options.freshness));
   RQ_CHECK(read_duration(pairs, "db_timeout", out.db_timeout));
-  RQ_CHECK(read_duration(pairs, "linearizable_timeout", out.linearizable_timeout));
+  RQ_CHECK(read_duration(pairs, "linearizable_timeout", out.options.linearizable_timeout));
   RQ_CHECK(read_integer(pairs, "retries", out.retries));
   RQ_CHECK(read_integer(pairs, "trailing_logs", out.trailing_logs));
-  RQ_CHECK(read_index(pairs, "min_index", out.min_index));
+  RQ_CHECK(read_index(pairs, "min_index", out.options.min_index));
+  out.options.min_index_timeout = out.timeout;
   RQ_CHECK(read_integer(pairs, "max_rows", out.max_rows));
   out.pretty = flag("pretty");
   out.timings = flag("timings");
@@ -115,6 +117,8 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
   if (const std::string* token = find(pairs, "session")) out.session = *token;
   if (const std::string* action = find(pairs, "on_error")) out.on_error = lower_case(*action);
   if (const std::string* id = find(pairs, "transaction_id")) out.transaction_id = lower_case(*id);
+  if (const std::string* term = find(pairs, "transaction_term")) out.transaction_term = *term;
+  if (const std::string* number = find(pairs, "request_number")) out.request_number = *number;
   out.close = flag("close");
   out.brief = flag("brief");
   out.repeat = flag("repeat");

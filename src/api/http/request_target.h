@@ -13,6 +13,7 @@
 #include "base/result.h"
 #include "base/types.h"
 #include "command/command.pb.h"
+#include "command/options.h"
 
 namespace rq::http {
 
@@ -23,19 +24,17 @@ struct Parameters {
   bool transaction = false, redirect = false, queue = false, wait = false, no_leader = false, sync = false,
        stop = false, all = false,
        non_voters = false;
-  bool freshness_strict = false;
   bool scrub = false;
   std::optional<std::string> trust;
   pb::Request::Level level = pb::Request::WEAK;
   std::chrono::nanoseconds timeout = std::chrono::seconds(30);
-  std::chrono::nanoseconds freshness{0}, db_timeout{0};
-  std::chrono::nanoseconds linearizable_timeout = std::chrono::seconds(10);
+  std::chrono::nanoseconds db_timeout{0};
+  command::Options options;
   std::int64_t retries = 0, trailing_logs = 0, max_rows = 0;
-  Index min_index;  // 0: none
   std::string key, ver, fmt, tables, encoding, since;
   std::string tx;  // SqlTransaction::ticket; a word in lower case
   bool vacuum = false, compress = false;
-  std::optional<std::string> session, on_error, transaction_id;
+  std::optional<std::string> session, on_error, transaction_id, request_number, transaction_term;
   bool close = false, brief = false, repeat = false;
 };
 

@@ -41,7 +41,7 @@ TEST(RequestTarget, SaysWhatIsWrongInTheOrderOfTheReference) {
   EXPECT_EQ(problem("/x?trailing_logs=99999999999999999999"), "trailing_logs is not a valid integer");
   for (const char* bad : {"", "-1", "%2B5", "5.0", "0x5", "5%20", "18446744073709551616", "last"})
     EXPECT_EQ(problem("/x?min_index=" + std::string(bad)), "min_index is not a valid index") << bad;
-  EXPECT_EQ(parse_target("/x?min_index=18446744073709551615")->parameters.min_index, Index{UINT64_MAX});
+  EXPECT_EQ(parse_target("/x?min_index=18446744073709551615")->parameters.options.min_index, Index{UINT64_MAX});
   EXPECT_EQ(problem("/x?retries=-1&trailing_logs=%2B5&timeout=0"), "");
 }
 

@@ -24,6 +24,7 @@
 #include "base/memory_budget.h"
 #include "base/result.h"
 #include "base/types.h"
+#include "command/options.h"
 #include "http/outlet.h"
 #include "http/reactor.h"
 #include "http/stats.h"
@@ -64,6 +65,7 @@ struct RareHeaders {
   std::string libsql_namespace;  // x-namespace
   std::chrono::milliseconds relay_uptime{0};  // of the node that has relayed the request; 0: none, or an older one
   RaftId relay;                               // that node, as a member of `main`
+  command::RelayedWrite relayed;
 };
 
 struct Request {
@@ -85,6 +87,7 @@ struct Request {
   bool by_console = false;  // our page asks: it has its own way to log in
   bool has_content_length = false;
   bool websocket = false;                     // the client wants to speak that from here on
+  bool proxied = false;                       // it has Forwarded or X-Forwarded-For
   std::shared_ptr<RareHeaders> rare_headers;  // may be null
 };
 

@@ -33,7 +33,8 @@ constexpr auto kRaftSilence = std::chrono::seconds(5);
 constexpr auto kRaftConnectTimeout = Milliseconds(5000);
 constexpr int kCallLinksMax = 8;
 constexpr std::size_t kCallLinkBusy = 256 * 1024;
-constexpr auto kProbeEvery = std::chrono::seconds(1), kProbeTime = std::chrono::seconds(2);
+constexpr auto kProbeEvery = Milliseconds(500), kProbeTime = Milliseconds(1500);
+constexpr auto kRedialAfter = std::chrono::seconds(1);  // TCP doubles its own pauses
 constexpr auto kCallerLook = Milliseconds(100);        // at whether the answer to a call is still waited for
 constexpr auto kIdleCloseAsking = std::chrono::seconds(45);
 
@@ -64,7 +65,7 @@ class TransportImpl final : public Transport, public Endpoint {
   void send(std::vector<raft::Message>&& messages) override;
   void call(const std::string& addr, CallType type, std::string payload, Patience patience,
             std::function<void(Result<std::string>)> done) override;
-  void cancel_calls(const std::string& addr) override;
+  void cancel_calls(const std::string& addr, When when) override;
   std::string heard_at(RaftId peer) const override;
   std::vector<PoolStats> pool_stats() const override;
 
@@ -89,6 +90,8 @@ class TransportImpl final : public Transport, public Endpoint {
     int dialing = 0;
     std::vector<std::uint32_t> waiting;  // calls for the connection being dialled
     bool ended = false;                  // one of them has, since the last dial
+    bool probing = false;
+    SteadyTime dialed_at;
   };
   struct Call {
     TransportImpl* caller;  // it ends the call before it goes
@@ -149,7 +152,7 @@ class TransportImpl final : public Transport, public Endpoint {
   void send_call(std::uint32_t id, const std::shared_ptr<Link>& link);
   void watch(const Call& call, SteadyTime now);
   void check_calls();
-  void probe_receiver(std::uint32_t id);
+  void probe_receiver(const std::string& addr);
   void finish_call(std::uint32_t id, Result<std::string> result);
   void tell_abandoned(std::uint32_t id);
   void abandon_call(std::uint32_t id, Error why);
@@ -604,7 +607,8 @@ void TransportImpl::add_call(Call&& call) {
   while (id == 0 || calls_.contains(id)) id = ++next_call_;
   const SteadyTime now = std::chrono::steady_clock::now();
   // No election tells us that the receiver of these has stopped responding.
-  if (call.type == CallType::Hrana || call.type == CallType::Relay) call.probe_at = now + kProbeEvery;
+  call.patience.probes |= call.type == CallType::Hrana || call.type == CallType::Relay;
+  if (call.patience.probes && call.patience.canceled) call.probe_at = now + kProbeEvery;
   watch(calls_.emplace(id, std::move(call)).first->second, now);
   begin_call(id);
 }
@@ -644,22 +648,28 @@ void TransportImpl::check_calls() {
       call.patience.canceled = nullptr;
       tell_abandoned(id);
     }
-    if (now >= call.probe_at) probe_receiver(id);
+    if (now >= call.probe_at) probe_receiver(call.addr);
     watch(call, now);
   }
 }
 
-// Ends the call if its receiver does not respond to another one in time.
-void TransportImpl::probe_receiver(std::uint32_t id) {
-  Call& probed = calls_.at(id);
-  probed.probe_at = SteadyTime::max();
-  const auto responded = [this, state = state_, id](const Result<std::string>& response) {
-    if (state->closed || !calls_.contains(id)) return;
-    if (!response && response.error().code == Errc::Timeout) return abandon_call(id, {Errc::Timeout, "i/o timeout"});
-    calls_.at(id).probe_at = std::chrono::steady_clock::now() + kProbeEvery;
+// Ends the calls with Patience::probes if their receiver does not respond to another one in time.
+void TransportImpl::probe_receiver(const std::string& addr) {
+  if (std::exchange(pools_[addr].probing, true)) return;
+  const SteadyTime sent = std::chrono::steady_clock::now();
+  const auto responded = [this, state = state_, addr](const Result<std::string>& response) {
+    if (state->closed) return;
+    pools_[addr].probing = false;
+    const bool silent = !response && response.error().code == Errc::Timeout;
+    std::vector<std::uint32_t> ended;
+    for (auto& [id, call] : calls_) {
+      if (call.addr != addr || call.probe_at == SteadyTime::max()) continue;
+      call.probe_at = std::chrono::steady_clock::now() + kProbeEvery;
+      if (silent) ended.push_back(id);
+    }
+    for (const std::uint32_t id : ended) abandon_call(id, {Errc::Unreachable, "i/o timeout"});
   };
-  call(probed.addr, CallType::NodeMeta, {}, Patience{.deadline = std::chrono::steady_clock::now() + kProbeTime},
-       responded);
+  call(addr, CallType::NodeMeta, {}, Patience{.deadline = sent + kProbeTime}, responded);
 }
 
 void TransportImpl::begin_call(std::uint32_t id) {
@@ -672,7 +682,9 @@ void TransportImpl::begin_call(std::uint32_t id) {
     return send_call(id, *least);
   }
   pool.waiting.push_back(id);
-  if (pool.dialing > 0) return;
+  const SteadyTime now = std::chrono::steady_clock::now();
+  if (pool.dialing > 0 && now < pool.dialed_at + kRedialAfter) return;
+  pool.dialed_at = now;
   ++pool.dialing;
   if (std::exchange(pool.ended, false)) metrics_.counter("cluster", "num_client_force_new_conn").add();
   dial(call.addr, options_.connect_timeout,
@@ -702,6 +714,7 @@ void TransportImpl::call_dialed(const std::string& addr, const DialError& error,
     if (auto ended = weak.lock()) call_link_ended(addr, ended, why);
   };
   if (!options_.tls_client) link->start();  // else it was for the handshake
+  link->end_when_silent(kRaftSilence);
   std::string hello;
   append_frames(hello, FrameType::Hello, 0, encode(Hello{Channel::Call, 0, self_, {}, {}, 0, database_}));
   link->send(std::move(hello), kMessageMax);
@@ -776,12 +789,15 @@ void TransportImpl::abandon_call(std::uint32_t id, Error why) {
   finish_call(id, fail(std::move(why)));
 }
 
-void TransportImpl::cancel_calls(const std::string& addr) {
-  net::post(context_, while_open([this, addr] {
+void TransportImpl::cancel_calls(const std::string& addr, When when) {
+  net::post(context_, while_open([this, addr, when] {
               const auto cancel_in = [&](TransportImpl& carrier) {
                 for (const std::uint32_t id : carrier.calls_of(*this)) {
-                  const Call& call = carrier.calls_.at(id);
-                  if (call.addr == addr && is_for_leader(call.type))
+                  Call& call = carrier.calls_.at(id);
+                  if (call.addr != addr || !is_for_leader(call.type)) continue;
+                  if (when == When::IfSilent)
+                    call.probe_at = std::min(call.probe_at, std::chrono::steady_clock::now() + kProbeEvery);
+                  else
                     carrier.abandon_call(id, {Errc::Canceled, "leadership changed"});
                 }
               };

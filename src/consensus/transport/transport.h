@@ -35,7 +35,12 @@
 
 namespace rq::transport {
 
-using Patience = rq::net::Patience;
+struct Patience {
+  SteadyTime deadline;
+  std::function<bool()> canceled;  // may be null
+  // With `canceled`: about 2 s after its receiver falls silent, the call ends with Errc::Unreachable. It may have run.
+  bool probes = false;
+};
 
 // Kinds of calls; numbers are for ever.
 enum class CallType : std::uint8_t {
@@ -157,7 +162,9 @@ class Transport {
     call(addr, type, std::move(payload), Patience{.deadline = deadline, .canceled = {}}, std::move(done));
   }
   // Ends the calls to `addr` that only a leader can respond to with Errc::Canceled, because it no longer is one.
-  virtual void cancel_calls(const std::string& addr) = 0;
+  // When::IfSilent only turns on Patience::probes for them.
+  enum class When : std::uint8_t { Now, IfSilent };
+  virtual void cancel_calls(const std::string& addr, When when) = 0;
 
   // The address at which this peer says it is, while it has raft connections to us; else empty. Of two processes with
   // one raft id (a copied data directory) only one is heard.

@@ -294,7 +294,7 @@ TEST_P(TransportTest, ReadRoundsShareTheConnectionOfMainAndBelongToTheirDatabase
   EXPECT_TRUE(a7.transport->pool_stats().empty());
   auto of_main = round(a, "never"), canceled = round(a7, "never");
   ASSERT_TRUE(b.wait([&] { return b.unanswered.size() == 1; }) && b7.wait([&] { return b7.unanswered.size() == 1; }));
-  a7.transport->cancel_calls(b.addr);
+  a7.transport->cancel_calls(b.addr, Transport::When::Now);
   EXPECT_EQ(canceled.get().error().code, Errc::Canceled);
   auto closed = round(a7, "never");
   a7.transport.reset();

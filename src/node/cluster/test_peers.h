@@ -29,7 +29,7 @@ class CallsOnly : public transport::Transport {
   void set_peer_key(std::uint64_t) override {}
   void set_peers(std::vector<std::pair<RaftId, std::string>>) override {}
   void send(std::vector<raft::Message>&&) override {}
-  void cancel_calls(const std::string&) override {}
+  void cancel_calls(const std::string&, When) override {}
   std::string heard_at(RaftId) const override { return {}; }
   std::vector<PoolStats> pool_stats() const override { return {}; }
 };

@@ -1,3 +1,3 @@
 component(database DEPS base io command raft journal sql replica transaction session store transport auth backup
-  http cluster catalog LIBS dep_zstd dep_xxhash TEST_DEPS test_support
+  routing http cluster catalog LIBS dep_zstd dep_xxhash TEST_DEPS test_support
   SLOW ImageFetchTest.*)

@@ -1,7 +1,3 @@
-// Invariants: a result is delivered only if the state that it was read from
-//   1. has every entry that the leader could show when a round began after the read had arrived, and
-//   2. has no entry that the leader has not applied in the same way. A follower may commit a write before the leader
-//      does, and the leader may still stop it (replica/holds.h).
 #include "database/follower_reads.h"
 
 #include <algorithm>
@@ -10,11 +6,12 @@
 #include "cluster/peer_call.h"
 #include "database/sql_permission.h"
 #include "replica/holds.h"
+#include "routing/follower_read.h"
 
 namespace rq::database {
 namespace {
 
-using Position = replica::Holds::Position;
+using Step = routing::FollowerRead::Step;
 
 constexpr auto kRoundTime = std::chrono::milliseconds(250);
 constexpr auto kApplyTime = std::chrono::milliseconds(20);  // after that, the leader is quicker
@@ -42,63 +39,50 @@ int add_client(pb::ReadRoundRequest& request, const session::Credentials& creden
 struct FollowerReads::Round {
   std::string leader_address;
   std::vector<std::pair<std::shared_ptr<Read>, int>> reads;  // with their places among the clients
-  Position leader;                                           // from the response
+  routing::FollowerRead::Position leader;                    // from the response
 };
 
 // It owns the call's request until it finishes or forwards the call.
 class FollowerReads::Read final : public store::SqlJob {
  public:
-  Read(FollowerReads& all, Call call) : all_(all), call_(std::move(call)) {
+  Read(FollowerReads& all, Call call) : steps(call->options.min_index), all_(all), call_(std::move(call)) {
     request.Swap(&call_->request);
     net_thread = static_cast<int>(call_->net_thread);
     user = call_->routing.credentials.username;
   }
 
   [[nodiscard]] const session::SqlCall& call() const { return *call_; }
-  [[nodiscard]] bool has_run() const { return round_ != nullptr; }
-  [[nodiscard]] bool canceled() const override { return call_->canceled(); }
 
-  void run(std::shared_ptr<const Round> round) {
-    round_ = std::move(round);
-    const auto read = [self = shared()] {
-      self->begun = self->all_.clock_.now();
-      self->all_.store_.read_here(self);
-    };
-    if (!all_.node_.on_net_thread(call_->net_thread, read)) forward();
-  }
-
-  void confirm(const Position& leader) {
-    const bool agrees = seen_ <= leader.applied && leader.stopped_entries == round_->leader.stopped_entries;
-    agrees ? deliver() : forward();
-  }
-
-  void forward() {
+  // All but Step::AskLeader and Step::CatchUp, which the reads of a round take together.
+  void take(Step step) {
+    if (step == Step::Confirm) return all_.enqueue(Level::Weak, shared());
+    if (step == Step::Read && all_.node_.on_net_thread(call_->net_thread, [self = shared()] { self->run(); })) return;
     call_->request.Swap(&request);
-    all_.node_.forward(call_);
+    if (step != Step::Deliver) return all_.node_.decline(call_);
+    all_.served_.add();
+    all_.node_.deliver(call_, session::reply_with(std::move(outcome_), round->leader_address));
   }
+
+  routing::FollowerRead steps;
+  std::shared_ptr<const Round> round;  // after which it runs
 
  private:
   std::shared_ptr<Read> shared() { return std::static_pointer_cast<Read>(shared_from_this()); }
 
-  void finished(Result<command::Outcome>&& result) override {
-    if (!result || result->failed != 0) return forward();
-    outcome_ = *std::move(result);
-    seen_ = all_.store_.replica().holds().position().visible;
-    if (seen_ <= round_->leader.applied) return deliver();
-    all_.enqueue(Level::Weak, shared());
+  void run() {
+    begun = all_.clock_.now();
+    all_.store_.read_here(*this);
   }
 
-  void deliver() {
-    call_->request.Swap(&request);
-    all_.served_.add();
-    call_->finish(session::reply_with(std::move(outcome_), round_->leader_address));  // as if it had been forwarded
+  void finished(Result<command::Outcome>&& result) override {
+    if (!result || result->failed != 0) return take(Step::Forward);
+    outcome_ = *std::move(result);
+    take(steps.has_read(all_.store_.replica().holds().position().visible));
   }
 
   FollowerReads& all_;
   const Call call_;
-  std::shared_ptr<const Round> round_;  // after which it runs
   command::Outcome outcome_;
-  Index seen_;  // the result has nothing of a later entry
 };
 
 FollowerReads::FollowerReads(const cluster::View& view, store::Store& store, transport::Transport& transport,
@@ -123,7 +107,7 @@ void FollowerReads::serve(const pb::ReadRoundRequest& request, const cluster::Pe
                   responder](const Result<Index>& confirmed) mutable {
     if (!confirmed) return responder->reply(fail(confirmed.error()));
     if (const Result<> serves = store_.check_weak_reads(); !serves) return responder->reply(fail(serves.error()));
-    const Position position = store_.replica().holds().position();
+    const replica::Holds::Position position = store_.replica().holds().position();
     if (!term || term != store_.leader_term()) return responder->reply(fail(Errc::NotLeader));
     response.set_term(term.value);
     response.set_applied(position.applied.value);
@@ -137,13 +121,15 @@ void FollowerReads::serve(const pb::ReadRoundRequest& request, const cluster::Pe
 
 // ---- on a follower
 
-bool FollowerReads::try_read(const Call& call) {
-  const bool linearizable = call->request.level() == pb::Request::LINEARIZABLE;
-  const bool has_time = call->routing.timeout >= kTimeoutMin && call->linearizable_timeout >= kTimeoutMin;
-  if (call->routing.redirect || !has_time || call->begun < paused_until_.load() || store_.applied() < missed_.load())
-    return false;
-  enqueue(linearizable ? Level::Linearizable : Level::Weak, std::make_shared<Read>(*this, call));
-  return true;
+bool FollowerReads::accepts(const session::SqlCall& call) const {
+  const bool has_time = call.routing.timeout >= kTimeoutMin && call.options.linearizable_timeout >= kTimeoutMin;
+  return !stopped_ && !call.routing.redirect && has_time && call.begun >= paused_until_.load() &&
+         store_.applied() >= missed_.load();
+}
+
+void FollowerReads::read(const Call& call) {
+  const Level level = call->request.level() == pb::Request::LINEARIZABLE ? Level::Linearizable : Level::Weak;
+  enqueue(level, std::make_shared<Read>(*this, call));
 }
 
 void FollowerReads::enqueue(Level level, std::shared_ptr<Read> read) {
@@ -178,7 +164,7 @@ void FollowerReads::begin_round(Level level) {
   const std::optional<cluster::View::Leader> leader = view_.leader();
   if (!leader || leader->self || clock_.now() < paused_until_.load()) {
     schedule_round(level);
-    for (const std::shared_ptr<Read>& read : reads) read->forward();
+    for (const std::shared_ptr<Read>& read : reads) read->take(Step::Forward);
     return;
   }
   const auto round = std::make_shared<Round>(Round{.leader_address = leader->member.raft_addr});
@@ -205,12 +191,8 @@ void FollowerReads::end_round(Level level, const std::shared_ptr<Round>& round, 
   Reads to_run;
   for (auto& [read, client] : std::exchange(round->reads, {})) {
     const bool permitted = client >= 0 && client < response.permitted_size() && response.permitted(client);
-    if (!permitted || read->call().min_index > round->leader.visible)
-      read->forward();
-    else if (read->has_run())
-      read->confirm(round->leader);
-    else
-      to_run.push_back(std::move(read));
+    const Step step = permitted ? read->steps.heard(round->leader) : Step::Forward;
+    step == Step::CatchUp ? to_run.push_back(std::move(read)) : read->take(step);
   }
   if (!to_run.empty()) run_when_applied(std::move(to_run), round);
 }
@@ -218,8 +200,11 @@ void FollowerReads::end_round(Level level, const std::shared_ptr<Round>& round, 
 void FollowerReads::run_when_applied(Reads reads, const std::shared_ptr<const Round>& round) {
   const auto applied = [this, reads = std::move(reads), round](const Result<Index>& index) {
     if (!index) missed_ = round->leader.visible;
-    const bool current = index && store_.replica().holds().position().stopped_entries == round->leader.stopped_entries;
-    for (const std::shared_ptr<Read>& read : reads) current ? read->run(round) : read->forward();
+    const std::uint16_t stopped_entries = store_.replica().holds().position().stopped_entries;
+    for (const std::shared_ptr<Read>& read : reads) {
+      read->round = round;
+      read->take(index ? read->steps.caught_up(stopped_entries) : Step::Forward);
+    }
   };
   store_.wait_applied(round->leader.visible, clock_.now() + kApplyTime, applied);
 }

@@ -2,9 +2,9 @@
 // (docs/design/0029-follower-reads.md).
 //
 // All reads of a level that are waiting share one round: a call that asks the leader for its position, and whether it
-// permits their users. They run here when this node has reached that position. Whatever is not certain is forwarded.
+// permits their users. They run here when this node has reached that position. routing::FollowerRead decides.
 //
-// Threads: try_read() on the call's net thread; the rest on those of the transport, the store and the HTTP server.
+// Threads: read() on the call's net thread; the rest on those of the transport, the store and the HTTP server.
 // Lifetime: that of the node's store.
 #pragma once
 
@@ -26,17 +26,20 @@ namespace rq::database {
 class FollowerReads {
  public:
   using Call = std::shared_ptr<session::SqlCall>;
+  using OnNetThread = std::function<bool(unsigned, std::function<void()>)>;  // false: there is none
   struct Node {
-    std::function<void(const Call&)> forward;
-    std::function<bool(unsigned, std::function<void()>)> on_net_thread;  // false: there is none
+    std::function<void(const Call&, session::SqlReply&&)> deliver;
+    std::function<void(const Call&)> decline;
+    OnNetThread on_net_thread;
   };
 
   FollowerReads(const cluster::View& view, store::Store& store, transport::Transport& transport,
                 cluster::PeerDoor& door, const Clock& clock, Metrics& metrics, Node node);
 
-  // For plain queries that the store has refused as a follower; a PRAGMA may show something of the node itself.
-  // False: the caller must forward them.
-  bool try_read(const Call& call);
+  // For Store::Triage::PlainQuery.
+  [[nodiscard]] bool accepts(const session::SqlCall& call) const;
+  void read(const Call& call);                // ends with Node::deliver or Node::decline
+  void stop_accepting() { stopped_ = true; }  // a shutdown has begun
 
  private:
   class Read;
@@ -66,6 +69,7 @@ class FollowerReads {
   // it has lagged.
   std::atomic<SteadyTime> paused_until_{SteadyTime::min()};
   std::atomic<Index> missed_;
+  std::atomic<bool> stopped_{false};
 
   std::mutex mutex_;             // guards queues_
   std::array<Queue, 2> queues_;  // by Level

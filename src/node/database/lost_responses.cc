@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "cluster/peer_call.h"
-#include "database/forwarding.h"
 #include "executor/settings.h"
 #include "replica/holds.h"
+#include "routing/route.h"
 
 namespace rq::database {
 namespace {
@@ -21,7 +21,7 @@ class LostResponses::Inquiry : public std::enable_shared_from_this<Inquiry> {
   Inquiry(LostResponses& all, std::shared_ptr<Watch> watch, std::shared_ptr<session::SqlCall> call,
           std::function<void(Verdict)> done)
       : all_(all), watch_(std::move(watch)), call_(std::move(call)), done_(std::move(done)),
-        deadline_(call_->begun + call_->routing.timeout), until_(all.clock_.now() + kParkMax) {}
+        deadline_(call_->begun + call_->routing.timeout), until_(all.clock_.now() + routing::kWaitMax) {}
   ~Inquiry() {
     if (done_) done_(Verdict::Unknown);
   }
@@ -39,7 +39,7 @@ class LostResponses::Inquiry : public std::enable_shared_from_this<Inquiry> {
   void heard(const Result<executor::Barrier>& barrier) {
     if (barrier) return pass(*barrier);
     // There is a leader, but it is still running an entry, which may be this write.
-    if (barrier.error().code == Errc::Busy) until_ = all_.clock_.now() + kParkMax;
+    if (barrier.error().code == Errc::Busy) until_ = all_.clock_.now() + routing::kWaitMax;
     ask_later();
   }
 
@@ -82,7 +82,7 @@ LostResponses::LostResponses(const cluster::View& view, store::Store& store, tra
 std::shared_ptr<LostResponses::Watch> LostResponses::watch(const pb::Request& request) {
   const Term term = store_.replica().term();
   if (!term) return nullptr;  // this node cannot append to its log, so it would never see the write
-  if (request.kind() == pb::Request::QUERY || request.has_once() || request.load() ||
+  if (request.kind() == pb::Request::QUERY || request.has_once() || request.relay_id() != 0 || request.load() ||
       !store_.has_feature_version(executor::kWritesBoundToTerm))
     return nullptr;
   return store_.forwarded_writes().watch(term);

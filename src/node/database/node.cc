@@ -8,11 +8,8 @@
 #include "base/spill.h"
 #include "cluster/peer_call.h"
 #include "cluster/replies.h"
-#include "database/forwarding.h"
+#include "database/forwarded_sql.h"
 #include "database/parts.h"
-#include "database/sql_permission.h"
-#include "database/sql_response.h"
-#include "session/resend.h"
 #include "transaction/transactions.h"
 
 namespace rq::database {
@@ -21,12 +18,9 @@ namespace {
 constexpr auto kIdlePause = std::chrono::milliseconds(500);
 using transport::CallType;
 
-constexpr std::string_view kNotYetOnce =
-    "Idempotency-Key is not supported until all nodes have been upgraded; the request was not executed";
 constexpr auto kTransferTime = std::chrono::milliseconds(500);  // of leadership; also more than a heartbeat interval
 // Drivers notice at once that a node has exited, but need 1.5 s to give up on a silent one.
-constexpr auto kReplayAfterExit = std::chrono::milliseconds(500), kReplayAfterSilence = std::chrono::milliseconds(1200);
-constexpr auto kAnswerTime = std::chrono::milliseconds(500);
+constexpr auto kReplayAfterExit = std::chrono::milliseconds(500), kReplayAfterContact = std::chrono::milliseconds(2200);
 
 replica::Member member_of(const Identity& identity) {
   return {.raft_id = identity.raft_id,
@@ -37,118 +31,7 @@ replica::Member member_of(const Identity& identity) {
           .read_replica = identity.read_replica};
 }
 
-std::string_view peer_counter(const pb::SqlRequest& message) {
-  if (message.request().load()) return "num_load_req";
-  switch (message.request().kind()) {
-    case pb::Request::EXECUTE:
-      return "num_execute_req";
-    case pb::Request::QUERY:
-      return "num_query_req";
-    default:
-      return "num_request_req";
-  }
-}
-
-bool may_send(const auth::Caller& caller, const pb::SqlRequest& message) {
-  if (message.request().load()) return caller.may("load");
-  return may_run(caller, message.request().kind());
-}
-
-std::string_view remote_counter(const pb::Request& request, bool failed) {
-  if (request.load() && !failed) return "remote_loads";
-  switch (request.kind()) {
-    case pb::Request::EXECUTE:
-      return failed ? "remote_executions_failed" : "remote_executions";
-    case pb::Request::QUERY:
-      return failed ? "remote_queries_failed" : "remote_queries";
-    default:
-      return failed ? "remote_requests_failed" : "remote_requests";
-  }
-}
-
-std::string_view refused_text(const pb::Request& request) {
-  if (request.load()) return "remote load not authorized";
-  switch (request.kind()) {
-    case pb::Request::EXECUTE:
-      return "remote Execute not authorized";
-    case pb::Request::QUERY:
-      return "remote query not authorized";
-    default:
-      return "remote Request not authorized";
-  }
-}
-
-void fail_call(session::SqlCall& call, Error error) {
-  if (!leaves_doubt(error, call.request)) error.effect = WriteEffect::None;
-  if (call.open) error = {Errc::LeadershipLost, {}};
-  call.finish({.failure = std::move(error)});
-}
-
 }  // namespace
-
-// A client's request while it runs in the store of this node.
-class Node::LocalJob final : public store::SqlJob {
- public:
-  LocalJob(Node& node, std::shared_ptr<session::SqlCall> call, SteadyTime parked_until)
-      : node_(node), call_(std::move(call)), parked_until_(parked_until) {
-    request.Swap(&call_->request);
-    freshness = call_->freshness.bound;
-    freshness_strict = call_->freshness.strict;
-    linearizable_timeout = call_->linearizable_timeout;
-    min_index = call_->min_index;
-    min_index_timeout = call_->routing.timeout;
-    net_thread = static_cast<int>(call_->net_thread);
-    begun = node.clock_.now();
-    user = call_->routing.credentials.username;
-  }
-
-  void finished(Result<command::Outcome>&& result) override {
-    call_->request.Swap(&request);
-    if (result) return call_->finish(session::reply_with(*std::move(result), node_.identity_.api_addr));
-    // The store can find no leader a moment before the membership hears of that.
-    const bool had_leader = node_.membership_.has_leader() || node_.had_leader_within(kParkMax);
-    NextStep next = after_local_failure(result.error(), call_->request,
-                                        parked_until_ != SteadyTime::max() || had_leader);
-    switch (next.what) {
-      case NextStep::What::Forward:
-        if (needs_leader && facts == 0 && parked_until_ == SteadyTime::max() && node_.read_as_follower(call_)) return;
-        return node_.forward(call_, parked_until_);
-      case NextStep::What::Park:
-        return node_.park(call_, parked_until_, std::move(next.error));
-      case NextStep::What::Tell:
-        return fail_call(*call_, std::move(next.error));
-    }
-  }
-  bool canceled() const override { return call_->canceled(); }
-  bool on_net_thread(std::function<void()> work) override {
-    return node_.on_net_thread(call_->net_thread, std::move(work));
-  }
-
- private:
-  Node& node_;
-  const std::shared_ptr<session::SqlCall> call_;
-  const SteadyTime parked_until_;
-};
-
-// A request that a peer forwarded to us.
-class Node::PeerJob final : public store::SqlJob {
- public:
-  PeerJob(const Node& node, Requester requester) : node_(node), requester_(std::move(requester)) {}
-
-  void finished(Result<command::Outcome>&& result) override {
-    // The shutdown may have interrupted it, and the next leader can run it again.
-    if (node_.leaving_ && result && result->failed != 0 && node_.membership_.has_leader() &&
-        !node_.membership_.leads() && session::resend_of(request) == session::Resend::Read)
-      result = fail_without_effect(Errc::NotLeader);
-    if (!result) return requester_.responder->reply(fail(result.error()));
-    send_outcome(requester_, request, *std::move(result), pb::SqlResponse());
-  }
-  bool canceled() const override { return requester_.responder->canceled(); }
-
- private:
-  const Node& node_;
-  const Requester requester_;
-};
 
 Node::Node(Identity identity, transport::Transport& transport, auth::Authority* authority, Clock& clock,
            Metrics& metrics)
@@ -161,8 +44,6 @@ Node::Node(Identity identity, transport::Transport& transport, auth::Authority* 
 Node::~Node() { close(); }
 
 void Node::open(store::Store& store, const NodeOptions& options) {
-  const FollowerReads::Node for_reads{.forward = [this](const auto& call) { forward(call, SteadyTime::max()); },
-                                      .on_net_thread = std::bind_front(&Node::on_net_thread, this)};
   parts_ = std::make_unique<Parts>(PartsContext{.membership = membership_,
                                                 .store = store,
                                                 .transport = transport_,
@@ -172,9 +53,10 @@ void Node::open(store::Store& store, const NodeOptions& options) {
                                                 .metrics = metrics_,
                                                 .version = identity_.version,
                                                 .try_later = [this](auto work) { try_later(std::move(work)); },
-                                                .for_reads = for_reads},
+                                                .on_net_thread = std::bind_front(&Node::on_net_thread, this),
+                                                .cluster = [this] { return cluster_for_routing(); }},
                                    options);
-  add_sql_calls(store);
+  serve_forwarded_sql({membership_, store, door_, relay_, clock_, leaving_});
   unready_ = options.unready;
   if (membership_.members().size() > 1) had_leader_at_ = clock_.now();
   open_.store(parts_.get(), std::memory_order_release);
@@ -182,28 +64,21 @@ void Node::open(store::Store& store, const NodeOptions& options) {
   wake();
 }
 
-void Node::stop_parking() {
-  std::vector<Parked> parked;
-  {
-    const std::lock_guard lock(mutex_);
-    parking_ = false;
-    parked.swap(parked_);
-  }
-  for (Parked& one : parked) fail_call(*one.call, without_effect(Errc::LeaderNotFound));
+void Node::announce_stop() {
+  leaving_ = true;
+  if (Parts* const parts = parts_if_open()) parts->dispatcher.stop_follower_reads();
 }
 
 void Node::close() {
-  std::vector<Parked> parked;
   std::vector<std::function<void()>> retries;  // dropping one responds to its caller, which must still exist then
   {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
-    parked.swap(parked_);
     retries.swap(waiting_for_leader_);
   }
   loop_.request_stop();
   membership_.close();
-  for (Parked& one : parked) fail_call(*one.call, without_effect(Errc::NotOpen));
+  retries.clear();
   if (parts_) parts_->proof.stop();
   loop_.stop();
   if (parts_) parts_->stop();
@@ -252,10 +127,9 @@ Result<> Node::leave(const session::Credentials& credentials, std::chrono::nanos
 void Node::sql(std::shared_ptr<session::SqlCall> call) {
   call->times = &request_times_;
   call->begun = clock_.now();
-  if (call->transaction.ticket.empty()) return dispatch(call, SteadyTime::max());
   Parts* const parts = parts_if_open();
-  if (parts == nullptr) return TransactionRequests::refuse(*call, {Errc::NotOpen, {}});
-  parts->transactions.run(std::move(call), net_poster_);
+  if (parts == nullptr) return Dispatcher::refuse(*call, {Errc::NotOpen, {}});
+  parts->dispatcher.run(call);
 }
 
 bool Node::supports_sessions() const {
@@ -268,168 +142,35 @@ bool Node::supports_packed_parameters() const {
   return store != nullptr && store->supports_packed_parameters();
 }
 
-void Node::dispatch(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until) {
-  store::Store* const store = store_if_open();
-  if (store == nullptr) return fail_call(*call, without_effect(Errc::NotOpen));
-  if (call->request.has_once() && !store->does_once()) {
-    if (call->request.once().batch() == 0)
-      return fail_call(*call, without_effect(Errc::Busy, std::string(kNotYetOnce)));
-    call->request.clear_once();
-  }
-  store->run(std::make_shared<LocalJob>(*this, call, parked_until));
-}
-
 bool Node::on_net_thread(unsigned thread, std::function<void()> work) const {
   if (net_poster_) net_poster_(thread, std::move(work));
   return net_poster_ != nullptr;
 }
 
-bool Node::read_as_follower(const std::shared_ptr<session::SqlCall>& call) {
-  Parts* const parts = parts_if_open();
-  return parts != nullptr && !leaving_ && parts->follower_reads.try_read(call);
-}
-
-void Node::add_sql_calls(store::Store& store) {
-  door_.add<pb::SqlRequest>({.type = CallType::Sql,
-                             .counter = peer_counter,
-                             .may = may_send,
-                             .serve = [this, &store](pb::SqlRequest& message, cluster::PeerDoor::Responder responder) {
-                               if (const Result<> room = reserve_for(message.request(), *responder); !room)
-                                 return responder->reply(fail(room.error()));
-                               auto job = std::make_shared<PeerJob>(
-                                   *this,
-                                   Requester{std::move(responder), message.fetches() ? &relay_ : nullptr});
-                               job->request.Swap(message.mutable_request());
-                               job->linearizable_timeout = std::chrono::nanoseconds(message.linearizable_timeout_ns());
-                               job->min_index = Index{message.min_index()};
-                               job->min_index_timeout = std::chrono::nanoseconds(message.min_index_timeout_ns());
-                               job->begun = clock_.now();
-                               job->user = message.credentials().username();
-                               job->term = Term{message.term()};
-                               store.run(job);
-                             }});
-}
-
-void Node::forward(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until) {
-  const std::optional<cluster::View::Leader> leader = membership_.leader();
-  if (!leader) {
-    const Error error = without_effect(Errc::LeaderNotFound);
-    if (parked_until == SteadyTime::max() && !had_leader_within(kParkMax)) return fail_call(*call, error);
-    return park(call, parked_until, error);
-  }
-  if (leader->self)  // just became it: once more, here
-    return park(call, parked_until, without_effect(Errc::NotLeader));
-  if (call->routing.redirect)
-    return call->finish({.failure = without_effect(Errc::NotLeader), .redirect_to = leader->member.api_url()});
-  SteadyTime deadline = clock_.now() + call->routing.timeout;
-  pb::SqlRequest message;
-  message.mutable_request()->Swap(&call->request);
-  cluster::fill(*message.mutable_credentials(), call->routing.credentials);
-  message.set_linearizable_timeout_ns(call->linearizable_timeout.count());
-  message.set_fetches(true);
-  Parts* const parts = parts_if_open();
-  const auto watch = parts != nullptr ? parts->lost_responses.watch(message.request()) : nullptr;
-  if (watch) {
-    message.mutable_request()->set_tag(watch->tag());
-    message.set_term(watch->term().value);
-  }
-  if (call->min_index) {
-    message.set_min_index(call->min_index.value);
-    message.set_min_index_timeout_ns(call->routing.timeout.count());
-    deadline += kAnswerTime;  // to hear how far the leader is
-  }
-  std::string payload = message.SerializeAsString();
-  message.mutable_request()->Swap(&call->request);
-  call->request.clear_tag();
-  metrics_.counter("proxy", remote_counter(call->request, false)).add();
-  transport_.call(leader->member.raft_addr, CallType::Sql, std::move(payload),
-                  {.deadline = deadline, .canceled = [call] { return call->canceled(); }},
-                  [this, call, addr = leader->member.raft_addr, parked_until, watch](Result<std::string> response) {
-                    if (response) return forwarded(call, addr, parked_until, watch, *response);
-                    const auto failed = [=, this] { forwarding_failed(call, parked_until, response.error()); };
-                    resolve(call, parked_until, lost_response(response.error(), call->request) ? watch : nullptr,
-                            failed);
-                  });
-}
-
-void Node::forwarded(const std::shared_ptr<session::SqlCall>& call, const std::string& leader_addr,
-                     SteadyTime parked_until, const Watch& watch, const std::string& response) {
-  pb::SqlResponse message;
-  session::SqlReply reply;
-  if (!take_outcome(response, message, reply))
-    return fail_call(*call, {Errc::Internal, "malformed response from the leader"});
-  if (!message.top_level_error()) reply.served_by = leader_addr;
-  if (!message.outcome().has_held()) return call->finish(std::move(reply));
-  relay_.fetch(leader_addr, message.outcome().held(), [call] { return call->canceled(); },
-               [this, call, parked_until, watch, reply = std::move(reply)](Result<Rope> results) mutable {
-                 if (!results && !call->canceled() && repeats_after_lost_result(results.error(), call->request))
-                   return park(call, parked_until, results.error());
-                 const bool lost = !results && (results.error().code == Errc::Unreachable ||
-                                                lost_response(results.error(), call->request));
-                 put_fetched(std::move(results), reply.outcome);
-                 resolve(call, parked_until, lost ? watch : nullptr,
-                         [call, reply = std::move(reply)]() mutable { call->finish(std::move(reply)); });
-               });
-}
-
-void Node::forwarding_failed(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until,
-                             const Error& error) {
-  NextStep next = after_forwarding_failed(error, call->request);
-  if (next.what == NextStep::What::Park) return park(call, parked_until, std::move(next.error));
-  metrics_.counter("proxy", remote_counter(call->request, true)).add();
-  if (next.error.code == Errc::Unauthorized) next.error.detail = refused_text(call->request);
-  fail_call(*call, std::move(next.error));
-}
-
-// Finishes or retries the call if this node's log tells its outcome.
-void Node::resolve(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until, const Watch& watch,
-                   std::function<void()> otherwise) {
-  if (!watch) return otherwise();
-  parts_->lost_responses.resolve(watch, call,
-                                 [=, this, otherwise = std::move(otherwise)](LostResponses::Verdict verdict) {
-                                   if (verdict == LostResponses::Verdict::Unknown) return otherwise();
-                                   metrics_.counter("proxy", "outcomes_from_log").add();
-                                   if (verdict == LostResponses::Verdict::NeverApplied)
-                                     return park(call, parked_until, without_effect(Errc::LeaderNotFound));
-                                   call->finish(session::reply_with(watch->take_outcome(), identity_.api_addr));
-                                 });
-}
-
-void Node::park(const std::shared_ptr<session::SqlCall>& call, SteadyTime until, Error last) {
-  const SteadyTime now = clock_.now();
-  call->open |= leaves_doubt(last, call->request);
-  if (until == SteadyTime::max()) until = now + std::min<std::chrono::nanoseconds>(kParkMax, call->routing.timeout);
-  {
-    const std::lock_guard lock(mutex_);
-    if (!stopping_ && parking_ && now < until) {
-      parked_.push_back({call, until, std::move(last)});
-      return loop_.wake_within(kParkedPause);
-    }
-  }
-  fail_call(*call, told_after_waiting(std::move(last)));
+routing::Cluster Node::cluster_for_routing() const {
+  using Leader = routing::Cluster::Leader;
+  const Leader leader = membership_.leads() ? Leader::Self : membership_.has_leader() ? Leader::Other : Leader::Unknown;
+  return {.now = clock_.now(), .leader = leader, .had_leader_at = had_leader_at_, .stopping = !parking_};
 }
 
 void Node::try_later(std::function<void()> work) {
   const std::lock_guard lock(mutex_);
   if (stopping_) return;  // `work` is dropped after the lock
   waiting_for_leader_.push_back(std::move(work));
-  loop_.wake_within(kParkedPause);
+  loop_.wake_within(routing::kPause);
 }
 
 void Node::wake() { loop_.wake(); }
 
 // Parked requests are tried every few milliseconds: an election takes that long at least, and no event is missed.
 Pause Node::pass() {
-  std::vector<Parked> parked;
   std::vector<std::function<void()>> waiting;
   {
     const std::lock_guard lock(mutex_);
-    parked.swap(parked_);
     waiting.swap(waiting_for_leader_);
   }
   Parts* const parts = parts_if_open();
   if (parts != nullptr) parts->foreign_keys.look();  // before what waits for a leader is written
-  for (Parked& one : parked) dispatch(one.call, one.until);
   for (const auto& work : waiting) work();
   if (parts != nullptr) parts->look();
   relay_.tidy();
@@ -467,7 +208,10 @@ void Node::note_election(raft::Role role) {
   if (std::exchange(role_, role) != raft::Role::PreCandidate || role != raft::Role::Candidate || store == nullptr)
     return;
   const std::optional<SteadyTime> contact = store->replica().leader_contact();
-  if (contact) store->expect_replay(clock_.now() - *contact < kTransferTime ? kReplayAfterExit : kReplayAfterSilence);
+  if (!contact) return;
+  const auto silence = std::chrono::ceil<std::chrono::milliseconds>(clock_.now() - *contact);
+  store->expect_replay(silence < kTransferTime ? kReplayAfterExit
+                                               : std::max(kReplayAfterExit, kReplayAfterContact - silence));
 }
 
 void Node::role_changed(const raft::Status& status) {
@@ -496,7 +240,8 @@ void Node::role_changed(const raft::Status& status) {
   const std::optional<SteadyTime> contact = store != nullptr ? store->replica().leader_contact() : std::nullopt;
   const bool transferred = contact && clock_.now() - *contact < kTransferTime && !status.leader &&
                            !transport_.heard_at(change->before->raft_id).empty();
-  if (!transferred) transport_.cancel_calls(change->before->raft_addr);
+  using When = transport::Transport::When;
+  transport_.cancel_calls(change->before->raft_addr, transferred ? When::IfSilent : When::Now);
 }
 
 void Node::state_wanted(Index) {

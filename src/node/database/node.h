@@ -1,9 +1,5 @@
-// Node: this server in its cluster. It serves SQL here or forwards it to the leader, passes Raft's messages on, and
+// Node: this server in its cluster. It gives SQL requests to its Dispatcher, passes Raft's messages on, and
 // holds the parts that do the rest: each says in its own header what it does.
-//
-// Forwarding: a request that had no effect (not sent, or answered "not leader") is parked and tried again when the
-// leadership settles, within its own timeout; a read, and a write that is done once, also when its leader went away in
-// the middle. Another write is repeated only if the log shows that it was never applied (lost_responses.h).
 //
 // Threads: public functions from any thread unless said otherwise. The loop `cluster`: parked requests, and whatever
 // the parts look after now and then. Lifetime: made before the store is open (HTTP answers "store not open" until
@@ -86,11 +82,11 @@ class Node final : public http::Backend, public replica::Replica::Events {
   // The store is started; from now on requests are served. Once.
   void open(store::Store& store, const NodeOptions& options);
   void cancel_waits() { membership_.stop_waits(); }  // a stop signal: View::wait_until() ends
-  void announce_stop() { leaving_ = true; }          // /readyz fails from now on
+  void announce_stop();                              // /readyz fails from now on
   // As Draining::await().
   void await_transactions(SteadyTime opened_by, SteadyTime deadline, transaction::Transactions::Leftovers leftovers);
   void await_backlog(SteadyTime deadline);  // of a leader that is about to stop; before stop_parking()
-  void stop_parking();  // a stop has begun: who waits for a leader is told that there is none
+  void stop_parking() { parking_ = false; }  // a stop has begun: who waits for a leader is told that there is none
   // As cluster::Departure::leave(); before close().
   Result<> leave(const session::Credentials& credentials, std::chrono::nanoseconds moves_max);
   void close();  // before the store stops; parked requests fail. Twice is fine
@@ -154,35 +150,18 @@ class Node final : public http::Backend, public replica::Replica::Events {
   void state_wanted(Index at_least) override;
 
  private:
-  class LocalJob;
-  class PeerJob;
   struct Parts;  // all that works on the store
-  struct Parked {
-    std::shared_ptr<session::SqlCall> call;
-    SteadyTime until;  // give up then
-    Error last;
-  };
 
   Parts* parts_if_open() const { return open_.load(std::memory_order_acquire); }
   std::optional<Obstacle> obstacle() const;
-  void dispatch(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until);
-  void forward(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until);
-  using Watch = std::shared_ptr<executor::ForwardedWrites::Watch>;  // may be null
-  void forwarded(const std::shared_ptr<session::SqlCall>& call, const std::string& leader_addr, SteadyTime parked_until,
-                 const Watch& watch, const std::string& response);
-  void forwarding_failed(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until, const Error& error);
-  void resolve(const std::shared_ptr<session::SqlCall>& call, SteadyTime parked_until, const Watch& watch,
-               std::function<void()> otherwise);
-  void park(const std::shared_ptr<session::SqlCall>& call, SteadyTime until, Error last);
   void try_later(std::function<void()> work);
   bool on_net_thread(unsigned thread, std::function<void()> work) const;  // false: there is none
-  bool read_as_follower(const std::shared_ptr<session::SqlCall>& call);
+  routing::Cluster cluster_for_routing() const;
   void note_election(raft::Role role);
   bool had_leader_within(std::chrono::nanoseconds time) const { return clock_.now() < had_leader_at_.load() + time; }
   void wake();
   Pause pass();
   void receive(std::vector<raft::Message>&& messages);
-  void add_sql_calls(store::Store& store);
 
   const Identity identity_;
   transport::Transport& transport_;
@@ -191,7 +170,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   NetPoster net_poster_;
   std::atomic<SteadyTime> had_leader_at_{SteadyTime::min()};  // when it last lost one, or restarted in a cluster
   raft::Role role_ = raft::Role::Follower;                    // of the raft thread
-  std::atomic<bool> leaving_{false};
+  std::atomic<bool> leaving_{false}, parking_{true};
   std::function<void()> observer_;        // may be null
   std::function<std::string()> unready_;  // from open() on
   std::function<void(http::ReplyFn)> stop_check_;
@@ -206,11 +185,10 @@ class Node final : public http::Backend, public replica::Replica::Events {
   std::atomic<Parts*> open_{nullptr};  // parts_ while the store is open
 
   mutable std::mutex mutex_;  // guards all below
-  std::vector<Parked> parked_;
-  std::vector<std::function<void()>> waiting_for_leader_;  // tried again with the parked requests
-  std::string disk_failure_;                               // empty: none
+  std::vector<std::function<void()>> waiting_for_leader_;
+  std::string disk_failure_;  // empty: none
   std::string recovery_obstacle_;
-  bool stopping_ = false, parking_ = true;
+  bool stopping_ = false;
   Loop loop_{{"cluster"}, [this] { return pass(); }};
 };
 

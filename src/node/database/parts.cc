@@ -39,13 +39,12 @@ Node::Parts::Parts(const PartsContext& c, const NodeOptions& options)
       capture_switch(options.wants_changes, c.membership, c.store, c.transport, c.door, c.clock),
       journal(c.membership, c.store.journal(), c.transport, c.door, c.clock,
               [&replica = c.store.replica()] { return replica.holds().stopped_entries(); }),
-      transactions(c.membership, c.store, c.transport, c.door, c.relay, c.clock, c.metrics, c.try_later),
       draining(c.membership, c.transport, c.door, c.clock, transport::CallType::Drain,
                std::bind_front(&transaction::Transactions::count_via, &c.store.transactions()),
                std::bind_front(other_leader, std::cref(c.membership))),
-      lost_responses(c.membership, c.store, c.transport, c.door, c.clock, c.try_later),
-      follower_reads(c.membership, c.store, c.transport, c.door, c.clock, c.metrics, c.for_reads),
-      tidy_at(c.clock.now() + kTidyEvery) {}
+      dispatcher({c.membership, c.store, c.transport, c.door, c.relay, c.clock, c.metrics, c.try_later, c.on_net_thread,
+                  c.cluster}),
+      contact(options.contact), tidy_at(c.clock.now() + kTidyEvery) {}
 
 void Node::Parts::look() {
   announcer.look();
@@ -58,9 +57,20 @@ void Node::Parts::look() {
   capture_switch.look();
   journal.look();
   entry_skip.look();
+  release_stranded_lock();
   if (clock.now() < tidy_at) return;
   images->tidy();
   tidy_at = clock.now() + kTidyEvery;
+}
+
+// A driver may be cut off together with its node, and cannot end its transaction then.
+void Node::Parts::release_stranded_lock() {
+  const transaction::Gate::Stats lock = store.transactions().stats().gate;
+  if (lock.waiting_turns + lock.held_back == 0) return;
+  store.fresh_raft_view([this](const replica::View& view) {
+    for (const auto& [member, heard] : view.contacts)
+      if (clock.now() - std::max(heard, view.led_since) > 2 * contact) store.transactions().release_lock_via(member);
+  });
 }
 
 void Node::Parts::stop() {

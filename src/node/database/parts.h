@@ -13,19 +13,17 @@
 #include "cluster/secret_rollout.h"
 #include "database/capture_switch.h"
 #include "database/client_transfers.h"
+#include "database/dispatcher.h"
 #include "database/draining.h"
 #include "database/entry_skip.h"
 #include "database/extension_change.h"
-#include "database/follower_reads.h"
 #include "database/foreign_keys.h"
 #include "database/image_exchange.h"
 #include "database/journal_exchange.h"
 #include "database/leader_transfers.h"
-#include "database/lost_responses.h"
 #include "database/node.h"
 #include "database/proof.h"
 #include "database/readiness.h"
-#include "database/transaction_requests.h"
 
 namespace rq::database {
 
@@ -39,12 +37,14 @@ struct PartsContext {
   Metrics& metrics;
   std::string version;
   cluster::LeaderCall::TryLater try_later;
-  FollowerReads::Node for_reads;
+  FollowerReads::OnNetThread on_net_thread;
+  std::function<routing::Cluster()> cluster;
 };
 
 struct Node::Parts {
   Parts(const PartsContext& c, const NodeOptions& options);
   void look();  // on the cluster thread, twice a second and at each change: what is due now and then
+  void release_stranded_lock();
   void stop();
 
   store::Store& store;
@@ -66,10 +66,9 @@ struct Node::Parts {
   EntrySkip entry_skip;
   CaptureSwitch capture_switch;
   JournalExchange journal;
-  TransactionRequests transactions;
   Draining draining;
-  LostResponses lost_responses;
-  FollowerReads follower_reads;
+  Dispatcher dispatcher;
+  const std::chrono::nanoseconds contact;  // NodeOptions
   SteadyTime tidy_at;  // cluster thread
 };
 

@@ -1,2 +1,2 @@
 component(hosting DEPS base io config sql replica transport executor transaction store auth http hrana cluster database
-  catalog coordination health relay)
+  routing catalog coordination health relay)

@@ -4,7 +4,7 @@
 #include <future>
 
 #include "auth/authorize.h"
-#include "database/forwarding.h"
+#include "routing/route.h"
 
 namespace rq::hosting {
 namespace {
@@ -101,7 +101,7 @@ std::vector<std::shared_ptr<Database>> Manager::open_here() const {
 void Manager::request(const catalog::Request& request, std::chrono::nanoseconds timeout,
                       std::function<void(Result<Outcome>)> done) {
   agent_.request(request, timeout, [done = std::move(done)](const Result<Outcome>& outcome) {
-    if (!outcome) return done(fail(database::told_after_waiting(outcome.error())));
+    if (!outcome) return done(fail(routing::after_waiting(outcome.error())));
     done(outcome);
   });
 }

@@ -4,6 +4,7 @@
 #include <functional>
 
 #include "base/uptime.h"
+#include "executor/settings.h"
 #include "hosting/login_socket.h"
 #include "relay/relay.h"
 #include "relay/retry_rules.h"
@@ -59,6 +60,12 @@ Result<std::string> checked(std::string_view name) {
   return std::string(name);
 }
 
+// relay::Copy::applied.
+Index index_for_relay(Database& database) {
+  const store::Store* const store = database.node().store_if_open();
+  return store != nullptr && store->has_feature_version(executor::kRelayedWrites) ? store->applied() : Index{};
+}
+
 // It may release the last reference to a database, which the peer thread must not do.
 std::size_t count_in_copies(const Manager& manager, RaftId node, std::chrono::nanoseconds min_age,
                             database::Draining::Leftovers leftovers) {
@@ -77,7 +84,10 @@ Router::Router(Database& main, Manager& manager, const Monitor& monitor, http::S
       relay_(std::make_unique<relay::Relay>(
           relay::Relay::Peers{main.node().door(), main.node().view(), main.transport()}, server, rng,
           [this](std::uint64_t id, bool last_resort) {
-            return copy_here(*manager_.published(), catalog::DatabaseId{id}, last_resort);
+            const std::shared_ptr<const Manager::Published> state = manager_.published();
+            relay::Copy copy{.service = copy_here(*state, catalog::DatabaseId{id}, last_resort)};
+            if (copy.service) copy.applied = index_for_relay(*state->find(catalog::DatabaseId{id}));
+            return copy;
           })),
       draining_(
           main.node().view(), main.transport(), main.node().door(), clock, transport::CallType::DrainRelayed,
@@ -161,7 +171,7 @@ std::shared_ptr<http::Service> Router::copy_here(const Manager::Published& state
 // A node that was removed would not notice that the database has been dropped or recovered elsewhere.
 bool Router::refuses_as_removed(const http::Request& request) const {
   return monitor_.is_removed() &&
-         (request.websocket || asks_readiness(request) || relay::resend_of(request) != session::Resend::Read);
+         (request.websocket || asks_readiness(request) || relay::kind_of(request) != routing::Kind::Read);
 }
 
 Router::Found Router::find(const std::string& name, const http::Request& request) const {

@@ -43,12 +43,12 @@ void Receiver::serve(unsigned thread, wire::Call& call, const Responder& respond
 
 void Receiver::open(unsigned thread, wire::Call& call, const Responder& responder) {
   const std::uint64_t database = call.open().database();
-  std::shared_ptr<http::Service> service = find_(database, call.open().last_resort());
-  if (!service) return responder->reply(fail_without_effect(Errc::NotReady));
+  Copy copy = find_(database, call.open().last_resort());
+  if (!copy.service) return responder->reply(fail_without_effect(Errc::NotReady));
   if (!admit(database))
     return responder->reply(fail_without_effect(Errc::Busy, "too many relayed requests are in progress"));
   PerThread& own = threads_[thread];
-  const auto session = std::make_shared<Session>(net_threads_[thread], std::move(service),
+  const auto session = std::make_shared<Session>(net_threads_[thread], std::move(copy),
                                                  [this, &own, database, id = call.session()] {
                                                    own.sessions.erase(id);
                                                    release(database);

@@ -20,9 +20,6 @@ namespace rq::relay {
 
 class Receiver {
  public:
-  // The copy that may serve a database now, or null. Called on net threads.
-  using Find = std::function<std::shared_ptr<http::Service>(std::uint64_t database, bool last_resort)>;
-
   Receiver(const NetThreads& net_threads, Find find)
       : net_threads_(net_threads), find_(std::move(find)), threads_(net_threads.size()) {}
 

@@ -6,13 +6,13 @@
 #include "base/contain.h"
 #include "cluster/peer_call.h"
 #include "relay/receiver.h"
+#include "relay/recent_replies.h"
 #include "relay/remote_response.h"
 #include "relay/retry_rules.h"
 
 namespace rq::relay {
 namespace {
 
-constexpr auto kRetryFor = std::chrono::seconds(5);
 constexpr auto kFirstPause = std::chrono::milliseconds(10), kLongestPause = std::chrono::milliseconds(200);
 // A copy that has not caught up serves only after this time, in which a leadership transfer usually completes.
 constexpr auto kLastResortAfter = std::chrono::milliseconds(300);
@@ -42,6 +42,7 @@ struct Relay::Parts {
   Receiver receiver;
   SendCall send;
   std::atomic<std::uint64_t> next_session;  // starts at random, so that the IDs of different nodes do not collide
+  RecentReplies recent;
 };
 
 // One request, until the head of its response has arrived. Its calls and timers own it.
@@ -56,6 +57,8 @@ class Relay::Forwarded final : public std::enable_shared_from_this<Forwarded> {
     std::optional<std::vector<std::string>> nodes = destination_.nodes();
     if (!nodes) return give_up();
     nodes_ = *std::move(nodes);
+    parts_.recent.put_unreachable_last(nodes_, steady_now());
+    route_.start(routing::Need::AnotherNode);
     next_node_ = 0;
     last_resort_ = steady_now() - begun_ >= kLastResortAfter;
     try_next_node();
@@ -81,7 +84,8 @@ class Relay::Forwarded final : public std::enable_shared_from_this<Forwarded> {
  private:
   void try_next_node() {
     if (next_node_ < nodes_.size()) return open(nodes_[next_node_++]);
-    if (steady_now() - begun_ >= kRetryFor || exchange_->client_gone()) return give_up();
+    const routing::Request request{.begun = begun_, .client_gone = exchange_->client_gone()};
+    if (route_.tried_all_nodes(request, cluster()) == routing::State::Failed) return give_up();
     thread_.after(pauses_.next(), [self = shared_from_this()] { self->begin_round(); });
   }
 
@@ -90,7 +94,12 @@ class Relay::Forwarded final : public std::enable_shared_from_this<Forwarded> {
     call.set_database(destination_.database);
     call.set_last_resort(last_resort_);
     fill(*call.mutable_head(), exchange_->request);
-    sent_all_ = !streamed_ && exchange_->request.body.size() <= kUnreservedBytes;
+    call.set_write_id(write_id_);
+    call.set_since(since_.value);
+    call.set_resent(route_.in_doubt());
+    // A write waits for the receiver's index, without which it could not be sent again.
+    sent_all_ = !streamed_ && exchange_->request.body.size() <= kUnreservedBytes &&
+                (since_ || !needs_write_id(exchange_->request));
     if (sent_all_) call.set_body(exchange_->request.body);
     accepted_ = writing_ = false;
     sent_ = 0;
@@ -113,7 +122,9 @@ class Relay::Forwarded final : public std::enable_shared_from_this<Forwarded> {
 
   void take(Result<wire::Reply> reply) {
     if (!reply) return attempt_failed(reply.error());
+    parts_.recent.replied(destination_.database, Index{reply->applied()}, begun_);
     if (reply->has_head()) return respond(std::move(*reply->mutable_head()));
+    if (!since_ && !sent_all_) since_ = Index{reply->applied()};
     accepted_ = true;
     channel_->read(client_gone(), in_this_attempt(&Forwarded::take));
     write();
@@ -141,28 +152,32 @@ class Relay::Forwarded final : public std::enable_shared_from_this<Forwarded> {
     write();
   }
 
-  void attempt_failed(const Error& error) {
+  void attempt_failed(Error error) {
     channel_.reset();
-    if (!failure_.outcome_unknown) failure_.cause = error.code == Errc::NotReady ? "no copy is ready" : error.text();
+    if (error.code == Errc::Unreachable) parts_.recent.unreachable(nodes_.at(next_node_ - 1), steady_now());
+    if (!route_.in_doubt()) cause_ = error.code == Errc::NotReady ? "no copy is ready" : error.text();
     // Once the request was accepted, an error concerns a later call.
-    const WriteEffect effect = !sent_all_ ? WriteEffect::None : accepted_ ? WriteEffect::Unknown : error.effect;
-    if (effect != WriteEffect::None) {
-      const session::Resend resend = resend_of(exchange_->request);
-      failure_.outcome_unknown = session::effect_of(effect, resend) != WriteEffect::None;
-      if (!session::may_resend(effect, resend)) return give_up();
-    }
-    if (streamed_ && sent_ > 0) return give_up();  // those bytes are gone
+    error.effect = !sent_all_ ? WriteEffect::None : accepted_ ? WriteEffect::Unknown : error.effect;
+    routing::Request request{.begun = begun_};
+    if (error.effect != WriteEffect::None) request.kind = kind_of(exchange_->request, static_cast<bool>(since_));
+    const routing::State next = route_.failed(std::move(error), request, cluster());
+    if (next == routing::State::Failed || (streamed_ && sent_ > 0)) return give_up();  // those bytes are gone
+    if (!route_.in_doubt()) since_ = {};  // the next node may have started since then
     try_next_node();
   }
 
+  static routing::Cluster cluster() { return {.now = steady_now(), .has_copy = false}; }
+
   void respond(wire::ResponseHead&& head) {
-    if (failure_.outcome_unknown && head.status() != 200) return give_up();
+    using Response = routing::Route::Response;
+    const routing::State next = route_.responded(head.status() == 200 ? Response::Outcome : Response::Refusal);
+    if (next == routing::State::Failed) return give_up();
     finish()->respond(response_of(std::move(head), std::move(channel_)));
   }
 
   void give_up() {
     channel_.reset();
-    destination_.fail(*finish(), failure_);
+    destination_.fail(*finish(), {.outcome_unknown = route_.in_doubt(), .cause = cause_});
   }
 
   std::shared_ptr<http::Exchange> finish() {
@@ -176,7 +191,10 @@ class Relay::Forwarded final : public std::enable_shared_from_this<Forwarded> {
   const Destination destination_;
   const bool streamed_;
   const SteadyTime begun_ = steady_now();
-  Failure failure_{.cause = "no node has a copy"};
+  const std::uint64_t write_id_ = parts_.next_session++;  // command::RelayedWrite, like the next
+  Index since_ = parts_.recent.applied(destination_.database, begun_);
+  routing::Route route_;
+  std::string cause_ = "no node has a copy";
 
   // The current round.
   std::vector<std::string> nodes_;

@@ -1,8 +1,8 @@
 // Relay: lets a node serve a database of which it has no copy, by passing HTTP requests to a node that has one
 // (docs/formats/relay.md). Each node is both a sender and a receiver.
 //
-// A request is sent to the next node only if it had no effect or is safe to repeat (retry_rules.h), and for a few
-// seconds at most. Bodies and WebSocket messages move one chunk at a time, so the slower side sets the pace.
+// A routing::Route decides whether a request is sent to the next node. Bodies and WebSocket messages move one chunk at
+// a time, so the slower side sets the pace.
 //
 // Threads: send() and upload() on the exchange's net thread. Life cycle: construct it before the HTTP server starts;
 // wind_down() before the databases stop; stop() after the server has stopped and before the databases close. It must
@@ -19,6 +19,7 @@
 #include "base/clock.h"
 #include "cluster/peer_door.h"
 #include "http/server.h"
+#include "relay/copy.h"
 #include "relay/net_threads.h"
 
 namespace rq::relay {
@@ -44,8 +45,6 @@ class Relay {
     const cluster::View& view;
     transport::Transport& transport;
   };
-  // The local copy that may serve a database now, or null. Called on net threads.
-  using Find = std::function<std::shared_ptr<http::Service>(std::uint64_t database, bool last_resort)>;
 
   Relay(const Peers& peers, http::Server& server, Rng& rng, Find find);
   ~Relay();

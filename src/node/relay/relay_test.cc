@@ -20,26 +20,26 @@ TEST(ChunkDecoder, DecodesAtEverySplitAndEndsOnlyWithTheLastChunk) {
   }
 }
 
-using session::Resend;
+using routing::Kind;
 
 TEST(RetryRules, RepeatsOnlyReadsAndDeduplicatedWrites) {
   const auto resend = [](const char* method, const char* target, std::optional<std::string> key = {}) {
-    return resend_of(
+    return kind_of(
         {.method = method, .target = target, .body = R"(["DELETE FROM t"])", .idempotency_key = std::move(key)});
   };
-  EXPECT_EQ(resend("GET", "/d/x/db/backup"), Resend::Read);
-  EXPECT_EQ(resend("POST", "/d/x/db/query"), Resend::Read);
-  EXPECT_EQ(resend("POST", "/db/%71uery"), Resend::Read);
-  EXPECT_EQ(resend("GET", "/d/x/db/query?q=COMMIT&tx=x"), Resend::Unsafe);
-  EXPECT_EQ(resend("POST", "/d/x/db/execute?/db/query"), Resend::Unsafe);
-  EXPECT_EQ(resend("POST", "/d/x/db/request", "k"), Resend::Idempotent);
-  EXPECT_EQ(resend("POST", "/d/x/v2/pipeline", "k"), Resend::Unsafe);
-  EXPECT_EQ(resend("POST", "/d/x/db/session", "k"), Resend::Unsafe);
+  EXPECT_EQ(resend("GET", "/d/x/db/backup"), Kind::Read);
+  EXPECT_EQ(resend("POST", "/d/x/db/query"), Kind::Read);
+  EXPECT_EQ(resend("POST", "/db/%71uery"), Kind::Read);
+  EXPECT_EQ(resend("GET", "/d/x/db/query?q=COMMIT&tx=x"), Kind::Write);
+  EXPECT_EQ(resend("POST", "/d/x/db/execute?/db/query"), Kind::Write);
+  EXPECT_EQ(resend("POST", "/d/x/db/request", "k"), Kind::IdempotentWrite);
+  EXPECT_EQ(resend("POST", "/d/x/v2/pipeline", "k"), Kind::Write);
+  EXPECT_EQ(resend("POST", "/d/x/db/session", "k"), Kind::Write);
 }
 
 TEST(RetryRules, ReadsTheStatementsOfEveryFrontEnd) {
   const auto reads = [](const char* target, const std::string& body) {
-    return resend_of({.method = "POST", .target = target, .body = body}) == Resend::Read;
+    return kind_of({.method = "POST", .target = target, .body = body}) == Kind::Read;
   };
   EXPECT_TRUE(reads("/d/x/db/request", R"(["SELECT 1", ["SELECT ?", 2]])"));
   EXPECT_FALSE(reads("/d/x/db/request", R"(["SELECT 1; DELETE FROM t"])"));
@@ -55,6 +55,30 @@ TEST(RetryRules, ReadsTheStatementsOfEveryFrontEnd) {
   EXPECT_FALSE(reads("/d/x/v2/pipeline", stored("SELECT 1", "2")));
   EXPECT_FALSE(reads("/d/x/v2/pipeline", stored("DELETE FROM t", "1")));
   EXPECT_FALSE(reads("/d/x/v3/pipeline", R"({"requests":[{"type":"sequence","sql":"SELECT 1; DROP TABLE t"}]})"));
+}
+
+TEST(RetryRules, AnIdCoversOneWriteThatNothingPrecedes) {
+  const auto covered = [](const char* target, const std::string& body) {
+    return needs_write_id({.method = "POST", .target = target, .body = body});
+  };
+  EXPECT_TRUE(covered("/d/x/db/request", R"(["SELECT 1", "DELETE FROM t", "DELETE FROM u"])"));
+  for (const char* target : {"/d/x/db/execute?queue", "/d/x/db/execute?tx=begin", "/d/x/db/load", "/d/x/leader"})
+    EXPECT_FALSE(covered(target, R"(["DELETE FROM t"])")) << target;
+  for (const std::string sql :
+       {"DELETE FROM t; SELECT 1", "PRAGMA foreign_keys=1; BEGIN; SELECT 1; DELETE FROM t; END"})
+    EXPECT_TRUE(covered("/d/x/db/session", "[\"" + sql + "\"]")) << sql;
+  for (const std::string sql : {"SELECT 1; DELETE FROM t", "DELETE FROM t; DELETE FROM u", "BEGIN; DELETE FROM t",
+                                "BEGIN; ROLLBACK; DELETE FROM t; COMMIT"})
+    EXPECT_FALSE(covered("/d/x/db/session", "[\"" + sql + "\"]")) << sql;
+  const std::string batch = R"("requests":[{"type":"store_sql","sql_id":1,"sql":"DELETE FROM t"},{"type":"batch",)"
+                            R"("batch":{"steps":[{"stmt":{"sql":"BEGIN"}},{"stmt":{"sql_id":1}},)"
+                            R"({"stmt":{"sql":"COMMIT"}},{"stmt":{"sql":"ROLLBACK"}}]}}]})";
+  EXPECT_TRUE(covered("/d/x/v2/pipeline", "{" + batch));
+  EXPECT_FALSE(covered("/d/x/v2/pipeline", R"({"baton":"b",)" + batch));
+}
+
+TEST(RetryRules, ABeginWithTheClientsIdIsNoRead) {
+  EXPECT_EQ(kind_of({.method = "POST", .target = "/db/session?transaction_id=a", .body = R"(["BEGIN"])"}), Kind::Write);
 }
 
 TEST(RetryRules, ARefusedRequestMayBeTheResendOfAWrite) {

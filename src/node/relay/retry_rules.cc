@@ -1,6 +1,7 @@
 #include "relay/retry_rules.h"
 
 #include <algorithm>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -13,13 +14,13 @@
 #include "http/body_parser.h"
 #include "http/request_target.h"
 #include "session/script.h"
+#include "session/state.h"
 
 namespace rq::relay {
 namespace {
 
-using session::Resend;
-
 constexpr std::size_t kParsedBytesMax = 1U << 20;
+constexpr std::size_t kExpandedBytesMax = 4U << 20;  // with each use of a stored SQL text
 
 std::string_view route_of(const http::Target& target) {
   std::string_view path = target.path;
@@ -47,10 +48,18 @@ std::optional<Scripts> libsql_scripts(std::string_view body, hrana::Form form) {
   if (!parsed) return std::nullopt;
   Scripts scripts{.scope = parsed->baton.empty() ? session::Scope::NewSession : session::Scope::Session,
                   .only_reads = hrana::only_reads(*parsed)};
-  for (hrana::Request& one : parsed->requests) {
-    scripts.texts.push_back(std::move(one.sql.text).value_or(""));
-    for (hrana::Step& step : one.steps) scripts.texts.push_back(std::move(step.statement.sql.text).value_or(""));
+  std::map<std::int32_t, std::string> stored;
+  std::size_t bytes = 0;
+  const auto add = [&](const hrana::Sql& sql) {
+    if (bytes <= kExpandedBytesMax)
+      bytes += scripts.texts.emplace_back(sql.text ? *sql.text : stored[sql.id.value_or(0)]).size();
+  };
+  for (const hrana::Request& one : parsed->requests) {
+    if (one.type == hrana::Request::Type::StoreSql) stored[one.sql.id.value_or(0)] = one.sql.text.value_or("");
+    if (one.type == hrana::Request::Type::Sequence) add(one.sql);
+    for (const hrana::Step& step : one.steps) add(step.statement.sql);
   }
+  if (bytes > kExpandedBytesMax) return std::nullopt;
   return scripts;
 }
 
@@ -89,29 +98,67 @@ bool ends_before_it_begins(const std::vector<std::string>& texts) {
   return false;
 }
 
+// Whether a session sends these to the log as one request, before it reads anything that they could change.
+bool is_one_write(const std::vector<std::string>& texts) {
+  using session::Kind;
+  enum class Place : std::uint8_t { Before, Inside, After } place = Place::Before;
+  for (const std::string& text : texts) {
+    for (const session::Statement& statement : session::split(text)) {
+      const Kind kind = statement.kind;
+      if (kind == Kind::Setting || kind == Kind::Tuning) continue;
+      if (place == Place::Before && (kind == Kind::Begin || kind == Kind::Write))
+        place = kind == Kind::Begin ? Place::Inside : Place::After;
+      else if (place == Place::Inside && kind != Kind::Rollback)
+        place = kind == Kind::Commit ? Place::After : Place::Inside;
+      else if (place != Place::After || (kind != Kind::Read && kind != Kind::Rollback))
+        return false;
+    }
+  }
+  return place == Place::After;
+}
+
+// A libSQL stream has state on one node, and a transaction on the leader.
+bool is_self_contained(const Scripts& scripts, const http::Parameters& parameters) {
+  if (scripts.scope != session::Scope::Session) return true;
+  const std::optional<session::State> state = session::state_of(parameters.session.value_or(""));
+  return state && !state->nesting.open();
+}
+
 }  // namespace
 
-Resend resend_of(const http::Request& request) {
+routing::Kind kind_of(const http::Request& request, bool identified) {
+  using routing::Kind;
   const Result<http::Target> target = http::parse_target(request.target);
-  if (!target) return Resend::Unsafe;
+  if (!target) return Kind::Write;
+  const http::Parameters& parameters = target->parameters;
   const std::string_view route = route_of(*target);
   const bool cannot_write = request.method == "GET" || request.method == "HEAD" || request.method == "OPTIONS" ||
                             route.starts_with("/db/query");
-  const bool in_transaction = !target->parameters.tx.empty();  // where even /db/query can COMMIT
-  if (cannot_write && !in_transaction) return Resend::Read;
-  if (const std::optional<Scripts> scripts = scripts_of(request, *target); scripts && scripts->only_reads)
-    return Resend::Read;
-  const bool deduplicated = route.starts_with("/db/execute") || route.starts_with("/db/request");
-  return deduplicated && request.idempotency_key && !in_transaction ? Resend::Idempotent : Resend::Unsafe;
+  const bool in_transaction = !parameters.tx.empty();  // where even /db/query can COMMIT
+  if (cannot_write && !in_transaction) return Kind::Read;
+  if (parameters.transaction_id) return Kind::Write;  // a second leader must not open the same one
+  const std::optional<Scripts> scripts = scripts_of(request, *target);
+  if (scripts && scripts->only_reads) return Kind::Read;
+  if (in_transaction || parameters.queue) return Kind::Write;
+  if (route.starts_with("/db/execute") || route.starts_with("/db/request"))
+    return identified || request.idempotency_key ? Kind::IdempotentWrite : Kind::Write;
+  const bool recognized = identified && !request.idempotency_key && scripts &&
+                          is_self_contained(*scripts, parameters) && is_one_write(scripts->texts);
+  return recognized ? Kind::IdempotentWrite : Kind::Write;
+}
+
+bool needs_write_id(const http::Request& request) {
+  return !request.idempotency_key && kind_of(request, /*identified=*/true) == routing::Kind::IdempotentWrite;
 }
 
 WriteEffect effect_of_refusal(const http::Request& request) {
-  if (request.idempotency_key && resend_of(request) == Resend::Idempotent) return WriteEffect::Unknown;
+  const bool has_key = request.idempotency_key && kind_of(request) == routing::Kind::IdempotentWrite;
   const Result<http::Target> target = http::parse_target(request.target);
   const std::optional<Scripts> scripts = target ? scripts_of(request, *target) : std::nullopt;
   const bool continues = scripts && (scripts->scope == session::Scope::Session ||
                                      command::Ticket::parse(target->parameters.tx).has_value());
-  return continues && ends_before_it_begins(scripts->texts) ? WriteEffect::Unknown : WriteEffect::None;
+  const bool may_be_resent = has_key || (continues && ends_before_it_begins(scripts->texts));
+  return routing::effect_of_refusal(Errc::NotReady, {.may_be_resent = may_be_resent});
 }
 
 bool is_upload(const http::Request& request) {

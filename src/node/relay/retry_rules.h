@@ -1,4 +1,4 @@
-// Which requests may be sent to another node after an attempt whose outcome is unknown. Pure.
+// Describes an HTTP request for routing::Route, on a node that does not run it. Pure.
 #pragma once
 
 #include "http/server.h"
@@ -7,7 +7,9 @@
 namespace rq::relay {
 
 // By its route and, for SQL, by its statements. A large body is not parsed, and counts as a write.
-session::Resend resend_of(const http::Request& request);
+// `identified`: all attempts have the same command::RelayedWrite.
+routing::Kind kind_of(const http::Request& request, bool identified = false);
+bool needs_write_id(const http::Request& request);  // being identified makes it idempotent
 
 // What a node that cannot serve the request's database may report. Unknown if the request can be the resend of a write:
 // it has an idempotency key, or ends a transaction that an earlier request began.

@@ -8,6 +8,8 @@ void Session::open(wire::Open& call, RaftId sender, Responder responder) {
   const auto exchange = std::make_shared<InnerExchange>(thread_, request_of(call.head()),
                                                         if_alive(weak_from_this(), &Session::take_response));
   exchange->request.mutable_rare().relay = sender;
+  if (const Index since = call.since() != 0 || call.has_body() ? Index{call.since()} : applied_)
+    exchange->request.mutable_rare().relayed = {.id = call.write_id(), .since = since, .resent = call.resent()};
   exchange_ = exchange;
   exchange->bind(service_);
   reader_ = std::move(responder);
@@ -49,6 +51,7 @@ void Session::ping(const Responder& responder) {
 
 void Session::reply(Responder& responder, wire::Reply reply) {
   if (socket_) socket_->describe(reply);
+  reply.set_applied(applied_.value);
   std::exchange(responder, nullptr)->reply(reply.SerializeAsString());
 }
 

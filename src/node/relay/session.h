@@ -12,6 +12,7 @@
 #include <string>
 
 #include "relay/collector.h"
+#include "relay/copy.h"
 #include "relay/inner_exchange.h"
 #include "relay/protocol.h"
 #include "relay/served_socket.h"
@@ -24,8 +25,8 @@ using Responder = std::shared_ptr<transport::Responder>;
 class Session final : public std::enable_shared_from_this<Session> {
  public:
   // `ended` is called once, when the session holds nothing of the service any more.
-  Session(NetThread thread, std::shared_ptr<http::Service> service, std::function<void()> ended)
-      : service_(std::move(service)), thread_(thread), ended_(std::move(ended)) {}
+  Session(NetThread thread, Copy copy, std::function<void()> ended)
+      : service_(std::move(copy.service)), applied_(copy.applied), thread_(thread), ended_(std::move(ended)) {}
 
   // The caller holds a reference during each of these.
   void open(wire::Open& call, RaftId sender, Responder responder);
@@ -49,6 +50,7 @@ class Session final : public std::enable_shared_from_this<Session> {
   [[nodiscard]] bool responded() const;
 
   std::shared_ptr<http::Service> service_;  // outlives the members below
+  const Index applied_;
   const NetThread thread_;
   std::function<void()> ended_;  // null once it has been called
   Responder reader_, writer_;    // the calls that wait for a reply

@@ -59,7 +59,7 @@ class Question final : public session::SqlCall {
     request.set_level(pb::Request::WEAK);
     request.add_statements()->set_sql("SELECT 1");
     routing = {.timeout = kAskLeader, .credentials = call.credentials};
-    min_index = index;
+    options = {.min_index = index, .min_index_timeout = kAskLeader};
     net_thread = call.exchange->net_thread;
   }
   void done(session::SqlReply&& reply) override { done_(reply.failure); }

@@ -75,7 +75,9 @@ void reply_inline(const cluster::PeerDoor::Responder& responder, pb::HranaRespon
 class Hrana final : public Part {
  public:
   [[nodiscard]] std::unique_ptr<Part> for_database(const DatabaseInfo& /*database*/) const override {
-    return std::make_unique<Hrana>();
+    auto part = std::make_unique<Hrana>();
+    part->of_main_ = this;
+    return part;
   }
   void start(const Surroundings& around) override {
     around_.emplace(around);
@@ -144,6 +146,7 @@ class Hrana final : public Part {
   void serve(pb::HranaRequest& message, const cluster::PeerDoor::Responder& responder);
   void reply_to_peer(const cluster::PeerDoor::Responder& responder, bool fetches, hrana::Reply&& reply);
 
+  const Hrana* of_main_ = this;
   std::optional<Surroundings> around_;
   SystemRng rng_;
   std::optional<hrana::Warnings> warnings_;  // the node, as both transports see it
@@ -226,7 +229,10 @@ void Hrana::ask_as(const http::Call& call, const Path& path, pb::Request::Kind k
   const auto on_net_thread = [this, thread = exchange->net_thread](std::function<void()> work) {
     around_->server.on_net_thread(thread, std::move(work));
   };
-  const std::chrono::milliseconds relay_uptime = exchange->request.rare().relay_uptime;
+  const http::RareHeaders& rare = exchange->request.rare();
+  const RaftId node = rare.relay ? rare.relay : of_main_->around_->node.identity().raft_id;
+  const hrana::EntryNode entry{exchange->request.proxied ? node : RaftId{},
+                               rare.relay_uptime.count() != 0 ? rare.relay_uptime : uptime()};
   hrana::Caller caller{.credentials = call.credentials,
                        .kind = kind,
                        .net_thread = exchange->net_thread,
@@ -234,8 +240,9 @@ void Hrana::ask_as(const http::Call& call, const Path& path, pb::Request::Kind k
                        .gone = [exchange] { return exchange->client_gone(); },
                        .version = path.version,
                        .takes_pieces = path.form == Form::Cursor,
-                       .uptime = relay_uptime.count() != 0 ? relay_uptime : uptime(),
-                       .relay = exchange->request.rare().relay};
+                       .entry = entry,
+                       .relay = rare.relay,
+                       .relayed = rare.relayed};
   service_->answer({.form = path.form, .body = std::move(exchange->request.body), .caller = std::move(caller)},
                    [this, exchange](hrana::Reply&& reply) { respond(exchange, std::move(reply)); });
 }
@@ -252,7 +259,8 @@ void Hrana::pass_on(RaftId node, const hrana::Question& question, std::function<
   message.set_kind(static_cast<std::uint32_t>(question.caller.kind));
   message.set_body(question.body);
   message.set_fetches(true);
-  message.set_uptime_ms(static_cast<std::uint64_t>(question.caller.uptime.count()));
+  message.set_uptime_ms(static_cast<std::uint64_t>(question.caller.entry.uptime.count()));
+  message.set_entry_node(question.caller.entry.id.value);
   message.set_relay(question.caller.relay.value);
   around_->node.transport().call(
       address, CallType::Hrana, message.SerializeAsString(),
@@ -289,7 +297,8 @@ void Hrana::serve(pb::HranaRequest& message, const cluster::PeerDoor::Responder&
                                       .on_net_thread = on_net_thread,
                                       .gone = [responder] { return responder->canceled(); },
                                       .version = static_cast<int>(message.version()),
-                                      .uptime = std::chrono::milliseconds(message.uptime_ms()),
+                                      .entry = {RaftId{message.entry_node()},
+                                                std::chrono::milliseconds(message.uptime_ms())},
                                       .relay = RaftId{message.relay()}}};
   on_net_thread([this, question = std::move(question), responder, fetches = message.fetches()]() mutable {
     service_->answer_here(std::move(question), [this, responder, fetches](hrana::Reply&& reply) {

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/go_text.h"
+#include "base/strings.h"
 #include "command/unit.h"
 #include "executor/settings.h"
 #include "http/body_parser.h"
@@ -40,7 +41,9 @@ constexpr std::string_view kNoReplay = "the database was replaced after the toke
 // What the client has chosen so that it can recover from a lost response.
 struct Recovery {
   std::optional<command::Ticket> transaction;
+  Term transaction_term;
   std::optional<std::string> idempotency_key;
+  std::optional<std::uint64_t> request_number;
 };
 
 using Origin = session::State::Origin;
@@ -48,7 +51,7 @@ using Origin = session::State::Origin;
 Origin origin_of(const database::Node& node, const store::Store& store) {
   const ledger::Registers registers = store.settings();
   if (executor::apply_rules(registers) < executor::kCountedLoads) return {};
-  return {replica::history_of_cluster(node.view().cluster_id()), executor::load_count(registers)};
+  return {replica::history_of_cluster(node.view().cluster_id()), executor::load_count(registers), store.applied()};
 }
 
 // pb::Session::load_count. For a token of another Raft group, it is one that no database has.
@@ -64,7 +67,7 @@ std::optional<std::string> why_unknowable(const session::Outcome& outcome) {
     return unknowable ? std::optional(failure->text()) : std::nullopt;
   }
   const std::optional<command::StatementError>& error = outcome.result.error;
-  return !outcome.bytes && error && error->message == command::kReplaced ? std::optional(error->message) : std::nullopt;
+  return !outcome.bytes && error && command::is_stale(error->message) ? std::optional(error->message) : std::nullopt;
 }
 
 // The statements of a request, with where each came from.
@@ -126,8 +129,17 @@ Result<session::State> read_state(const http::Parameters& parameters) {
   return *std::move(state);
 }
 
+Result<std::optional<std::uint64_t>> read_number(const std::string& name, const std::optional<std::string>& text) {
+  const std::optional<std::uint64_t> number = text ? to_number<std::uint64_t>(*text) : std::nullopt;
+  if (text && !number) return fail(Errc::BadRequest, name + " must be an unsigned integer of at most 64 bits");
+  return number;
+}
+
 Result<Recovery> read_recovery(const http::Call& call, const store::Store& store) {
   Recovery recovery;
+  RQ_TRY(recovery.request_number, read_number("request_number", call.target.parameters.request_number));
+  RQ_TRY(const auto term, read_number("transaction_term", call.target.parameters.transaction_term));
+  recovery.transaction_term = Term{term.value_or(0)};
   if (const std::optional<std::string>& id = call.target.parameters.transaction_id) {
     recovery.transaction = command::Ticket::parse(*id + "-" + std::to_string(store.applied().value));
     if (!recovery.transaction) return fail(Errc::BadRequest, "transaction_id must be 32 random hexadecimal digits");
@@ -199,20 +211,25 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
  private:
   [[nodiscard]] session::Client client_of(const http::Call& call, pb::Request::Kind permission) const {
     const unsigned thread = exchange_->net_thread;
-    const bool may_be_resent = parameters_.repeat || !first_ticket_.empty();
+    command::Options options = parameters_.options;
+    options.term = recovery_.transaction_term;
+    options.numbered = recovery_.request_number.has_value();
+    // Other clients cannot renew their token, so an idle one would fail after a load.
+    const bool checks_age = options.numbered && recovery_.idempotency_key;
+    const bool may_be_resent = checks_age || parameters_.repeat || !first_ticket_.empty();
     return {.permission = permission,
             .routing = {.timeout = parameters_.timeout,
                         .credentials = call.credentials,
-                        .relay = exchange_->request.rare().relay},
+                        .relay = exchange_->request.rare().relay,
+                        .relayed = exchange_->request.rare().relayed},
             .level = parameters_.level,
-            .freshness = {parameters_.freshness, parameters_.freshness_strict},
-            .min_index = parameters_.min_index,
-            .linearizable_timeout = parameters_.linearizable_timeout,
+            .options = options,
             .db_timeout = std::max(parameters_.db_timeout, std::chrono::nanoseconds(0)),
             .may_resend = true,
             .transaction_secret = recovery_.transaction ? recovery_.transaction->secret : "",
             .replays = parameters_.repeat,
             .load_count = may_be_resent ? load_count_of(first_origin_, origin_) : std::nullopt,
+            .since = checks_age ? first_origin_.index : Index{},
             .once_of = once_of(call),
             .net_thread = thread,
             .on_net_thread = [&server = around_.server,
@@ -260,11 +277,11 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
 
   void respond() {
     if (!report_.outcomes.empty()) {
-      if (const auto why = parameters_.repeat ? why_unknowable(report_.outcomes.front()) : std::nullopt) {
-        exchange_->effect = WriteEffect::Unknown;
-        return around_.api.respond_error(*exchange_, 409, *why);
-      }
       const std::optional<Error>& failure = report_.outcomes.front().failure;
+      if (const auto why = parameters_.repeat || !failure ? why_unknowable(report_.outcomes.front()) : std::nullopt) {
+        exchange_->effect = parameters_.repeat ? WriteEffect::Unknown : WriteEffect::None;
+        return around_.api.respond(*exchange_, 409, http::kText, *why + "\n", "X-Rqlite-Cause: stale\r\n");
+      }
       if (const int status = failure ? refusal_status(*failure) : 0; status != 0) {
         exchange_->effect = failure->effect;
         if (status != 503) return around_.api.respond_error(*exchange_, status, failure->text());
@@ -324,6 +341,8 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     session::State& state = session_.state();
     // A transaction keeps its origin, because the client may already have sent its COMMIT.
     if (state.ticket.empty() || state.ticket != first_ticket_) state.origin = origin_;
+    // Only numbered requests are checked against it, and other tokens change no more often than their state.
+    state.origin.index = recovery_.request_number ? std::max(origin_.index, Index{report_.raft_index}) : Index{};
     out.append(R"(,"session":")").append(session::token_of(state)).append(R"(","transaction":)");
     if (state.aborted.empty()) {
       out += state.nesting.open() ? R"("open")" : R"("none")";
@@ -334,6 +353,11 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     if (report_.rolled_back) out += R"(,"rolled_back":true)";
     if (const std::optional<Error> why = cause())
       out.append(R"(,"cause":")").append(command::cause_name(*why)).append("\"");
+    if (recovery_.request_number) {
+      const store::Store* const store = around_.node.store_if_open();
+      out.append(R"(,"request_number":)").append(std::to_string(*recovery_.request_number));
+      out.append(R"(,"term":)").append(std::to_string(store != nullptr ? store->term().value : 0));
+    }
     if (parameters_.timings) {
       out += R"(,"time":)";
       append_json_double(out, std::chrono::duration<double>(around_.clock.now() - begun_).count());
@@ -382,7 +406,7 @@ class SessionRoute final : public Part {
     if (const std::optional<std::string>& header = call.exchange->request.min_index) {
       const Result<Index> index = http::parse_index(http::kMinIndex, *header);
       if (!index) return around.api.respond_error(*call.exchange, 400, index.error().text());
-      call.target.parameters.min_index = std::max(*index, call.target.parameters.min_index);
+      call.target.parameters.options.min_index = std::max(*index, call.target.parameters.options.min_index);
     }
     const Result<Recovery> recovery = read_recovery(call, *store);
     if (!recovery) return around.api.respond_error(*call.exchange, 400, recovery.error().text());

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 
 #include "command/outcome.h"
 
@@ -26,5 +27,10 @@ inline constexpr const char* kForgotten =
 // Also for an idempotent request (pb::Session::load_count).
 inline constexpr const char* kReplaced =
     "the database was replaced after the previous response, so the outcome of an earlier attempt is unknown";
+// pb::Session::since.
+inline constexpr const char* kExpired =
+    "the session token is older than the idempotency records, so the outcome of an earlier attempt is unknown";
+// Whether the log has refused an idempotent request with this Outcome::error, because it cannot check it.
+inline bool is_stale(std::string_view error) { return error == kReplaced || error == kExpired; }
 
 }  // namespace rq::command

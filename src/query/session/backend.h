@@ -13,8 +13,10 @@
 #include "base/result.h"
 #include "base/types.h"
 #include "command/command.pb.h"
+#include "command/options.h"
 #include "command/outcome.h"
 #include "command/transaction.h"
+#include "routing/route.h"
 #include "session/request_times.h"
 
 namespace rq::session {
@@ -30,11 +32,7 @@ struct Routing {
   bool redirect = false;  // don't forward: answer Errc::NotLeader with `redirect_to`
   Credentials credentials;
   RaftId relay;  // the node without a copy that has passed the request to this one; 0: none
-};
-
-struct Freshness {
-  std::chrono::nanoseconds bound{0};  // 0: off
-  bool strict = false;
+  command::RelayedWrite relayed;
 };
 
 // A transaction that stays open over several requests. All of its statements see one state of the database and their
@@ -107,17 +105,19 @@ class SqlCall {
     done(std::move(reply));
   }
 
-  RequestTimes* times = nullptr;  // these two are set by the backend
-  SteadyTime begun;
   pb::Request request;
   Routing routing;
-  Freshness freshness;
-  std::chrono::nanoseconds linearizable_timeout = std::chrono::seconds(10);
-  Index min_index;  // reads wait, up to routing.timeout, until the node that answers has applied it
+  command::Options options;
   SqlTransaction transaction;
-  unsigned net_thread = 0;  // number of the calling net thread, for inline reads
-  bool open = false;        // an earlier try of the request may have taken effect; the backend sets it, too
-  bool asks = false;        // a COMMIT that only reports the outcome: if the transaction is open, it is rolled back
+  unsigned net_thread = 0;     // number of the calling net thread, for inline reads
+  bool may_be_resent = false;  // routing::Request
+  bool asks = false;           // a COMMIT that only reports the outcome: if the transaction is open, it is rolled back
+
+  // These belong to the backend.
+  RequestTimes* times = nullptr;
+  SteadyTime begun;
+  rq::routing::Route route;
+  std::optional<command::Ticket> ticket;  // of the transaction that it opens or continues
 };
 
 class Backend {

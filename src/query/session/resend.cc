@@ -6,12 +6,12 @@
 
 namespace rq::session {
 
-Resend resend_of(const pb::Request& request) {
+routing::Kind kind_of(const pb::Request& request) {
   const auto reads = [](const pb::Statement& statement) { return only_reads(statement.sql(), Scope::Request); };
-  if (request.kind() == pb::Request::QUERY) return Resend::Read;
-  if (request.has_once()) return Resend::Idempotent;
-  return !request.session().writes() && std::ranges::all_of(request.statements(), reads) ? Resend::Read
-                                                                                         : Resend::Unsafe;
+  if (request.kind() == pb::Request::QUERY) return routing::Kind::Read;
+  if (request.has_once()) return routing::Kind::IdempotentWrite;
+  if (!request.session().writes() && std::ranges::all_of(request.statements(), reads)) return routing::Kind::Read;
+  return request.relay_id() != 0 ? routing::Kind::IdempotentWrite : routing::Kind::Write;
 }
 
 bool only_reads(std::string_view script, Scope scope) {

@@ -24,5 +24,17 @@ TEST(Resend, WhatEndsATransaction) {
   EXPECT_EQ(verdicts("RELEASE b"), "nny");
 }
 
+TEST(Resend, AQueryIsAReadOnAnyRoute) {
+  const auto kind = [](const char* sql) {
+    pb::Request request;
+    request.set_kind(pb::Request::REQUEST);
+    request.add_statements()->set_sql(sql);
+    return kind_of(request);
+  };
+  EXPECT_EQ(kind("SELECT 1; VALUES(2)"), routing::Kind::Read);
+  for (const char* sql : {"SELECT 1; DELETE FROM t", "WITH x AS (SELECT 1) DELETE FROM t", "PRAGMA foreign_keys=ON"})
+    EXPECT_EQ(kind(sql), routing::Kind::Write) << sql;
+}
+
 }  // namespace
 }  // namespace rq::session

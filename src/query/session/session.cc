@@ -214,26 +214,38 @@ bool Session::may_have_ended_before() const {
   return step_.mode == Mode::End || may_end_transaction(rest(), &state_.nesting);
 }
 
+// Adds what the leader needs to recognize a duplicate, or a request that is too old.
+void Session::identify(SqlCall& call) {
+  if (step_.mode == Mode::Begin) {
+    call.transaction.secret = std::exchange(unused_secret_, {});
+    state_.next_step = 1;
+  }
+  if (call.transaction.secret.empty()) call.options.term = {};
+  if (!client_.options.numbered) state_.next_step = 0;
+  if (step_.count != 0) call.options.step = state_.next_step;
+  pb::Session& session = *call.request.mutable_session();
+  session.set_replayable(!call.transaction.secret.empty());
+  session.set_replay(client_.replays);
+  if (client_.load_count) session.set_load_count(*client_.load_count);
+  // A second VACUUM does no harm, and it cannot share a transaction with its record.
+  if (client_.once_of && session.writes() && step_.mode == Mode::Autocommit &&
+      rest().front().facts.verb != Verb::Vacuum) {
+    *call.request.mutable_once() = client_.once_of(call.request);
+    session.set_since(client_.since.value);
+  }
+  if (call.request.kind() != pb::Request::QUERY && std::exchange(used_relay_id_, true)) call.routing.relayed.id = 0;
+}
+
 Session::Progress Session::send() {
   const auto call = std::make_shared<Call>(*this);
   call->request = request_of(step_, format_);
   call->routing = client_.routing;
-  call->freshness = client_.freshness;
-  call->min_index = client_.min_index;
-  call->linearizable_timeout = client_.linearizable_timeout;
+  call->options = client_.options;
   call->net_thread = client_.net_thread;
   call->transaction = {.ticket = step_.ticket, .counters = state_.counters};
-  if (step_.mode == Mode::Begin) call->transaction.secret = std::exchange(unused_secret_, {});
-  pb::Session& session = *call->request.mutable_session();
-  session.set_replayable(!call->transaction.secret.empty());
-  session.set_replay(client_.replays);
-  if (client_.load_count) session.set_load_count(*client_.load_count);
-  // A second VACUUM does no harm, and it cannot share a transaction with its record.
-  if (client_.once_of && call->request.session().writes() && step_.mode == Mode::Autocommit &&
-      rest().front().facts.verb != Verb::Vacuum)
-    *call->request.mutable_once() = client_.once_of(call->request);
-  call->open = may_have_ended_before();
+  call->may_be_resent = may_have_ended_before();
   call->asks = step_.asks;
+  identify(*call);
   meeting_.arrange();
   backend_.sql(call);
   if (!meeting_.is_second()) return Progress::Waiting;
@@ -345,6 +357,7 @@ void Session::take_reply() {
   if (step_.asks && !state_.nesting.commits(rest().front())) return take_earlier_commit();
   if (!reply.rendered.empty()) return take_failure({Errc::Internal, "the leader's response has no statement results"});
   resent_ticket_.clear();
+  if (state_.next_step != 0) ++state_.next_step;
   report_.raft_index = std::max(report_.raft_index, reply.outcome.raft_index);
   const std::optional<command::Counters> counters = reply.outcome.counters;
   std::vector<Outcome> outcomes = outcomes_of(std::move(reply.outcome), results_, step_.settings);

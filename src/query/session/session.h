@@ -32,10 +32,8 @@ namespace rq::session {
 struct Client {
   pb::Request::Kind permission = pb::Request::REQUEST;  // widest_kind()
   Routing routing;
-  pb::Request::Level level = pb::Request::WEAK;  // of reads outside of a transaction, as are the next three
-  Freshness freshness;
-  Index min_index;
-  std::chrono::nanoseconds linearizable_timeout = std::chrono::seconds(10);
+  pb::Request::Level level = pb::Request::WEAK;  // of reads outside of a transaction
+  command::Options options;                      // `term` is that of `transaction_secret`
   std::chrono::nanoseconds db_timeout{0};
   // False: the client cannot learn that a statement rolled its transaction back, so that counts as an abort.
   bool sees_autocommit = true;
@@ -45,6 +43,7 @@ struct Client {
   std::string transaction_secret;  // SqlTransaction::secret of the first interactive transaction that is opened
   bool replays = false;            // pb::Session::replay
   std::optional<std::uint32_t> load_count;  // pb::Session::load_count
+  Index since;                              // pb::Session::since
   // Makes a write outside of a transaction idempotent. May be null; only for a call with one statement.
   std::function<pb::Once(const pb::Request&)> once_of;
   unsigned net_thread = 0;
@@ -128,6 +127,7 @@ class Session {
   [[nodiscard]] Situation situation() const;
   [[nodiscard]] pb::Request request_of(Step& step, std::uint32_t format) const;
   Progress send();
+  void identify(SqlCall& call);
   void received(SqlReply&& reply);
   void keep_results(Keep keep);
   void reply_ready();
@@ -154,6 +154,7 @@ class Session {
   State state_;
   std::string unused_secret_;  // Client::transaction_secret
   std::string resent_ticket_;  // Client::may_resend: until the node has shown that this transaction is still open
+  bool used_relay_id_ = false;
 
   // The results of all requests. In one rope, many of them need no more memory or files than a single large one.
   std::shared_ptr<Rope> results_;

@@ -32,7 +32,7 @@ class FakeNode final : public Backend {
     line += request.transaction() ? "T" : "";
     char separator = ' ';
     for (const pb::Statement& statement : request.statements()) line += std::exchange(separator, ';') + statement.sql();
-    asked.push_back(line + (call->asks ? "?" : call->open ? " (again)" : ""));
+    asked.push_back(line + (call->asks ? "?" : call->may_be_resent ? " (again)" : ""));
     held = [call, reply = reply_to(*call)]() mutable { call->done(std::move(reply)); };
     if (!std::exchange(later, false)) std::exchange(held, nullptr)();
   }

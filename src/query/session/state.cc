@@ -45,6 +45,7 @@ void State::end_transaction() {
   nesting = {};
   ticket.clear();
   aborted.clear();
+  next_step = 0;
 }
 
 std::string token_of(const State& state) {
@@ -52,6 +53,8 @@ std::string token_of(const State& state) {
   save(state, token);
   token.set_group(state.origin.group);
   token.set_load_count(state.origin.load_count);
+  token.set_index(state.origin.index.value);
+  token.set_next_step(state.next_step);
   const std::string bytes = token.SerializeAsString();
   return base64url(checksum(bytes) + bytes);
 }
@@ -63,7 +66,8 @@ std::optional<State> state_of(std::string_view token) {
   pb::SessionToken message;
   if (!bytes->starts_with(checksum(content)) || !message.ParseFromString(content)) return std::nullopt;
   State state = load(message);
-  state.origin = {message.group(), message.load_count()};
+  state.origin = {message.group(), message.load_count(), Index{message.index()}};
+  state.next_step = message.next_step();
   return state;
 }
 

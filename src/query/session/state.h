@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/types.h"
 #include "command/counters.h"
 #include "command/outcome.h"
 #include "session/script.h"
@@ -27,6 +28,7 @@ struct State {
   struct Origin {
     std::uint32_t group = 0;       // identifies the Raft group; 0: not known
     std::uint32_t load_count = 0;  // executor::load_count()
+    Index index;                   // was committed by then; 0: not known
   };
 
   std::vector<Setting> settings;  // without query_only
@@ -40,7 +42,9 @@ struct State {
   // The last statement was a COMMIT that conflicted. The transaction has ended, but a ROLLBACK succeeds: in SQLite it
   // would still be open, and some clients rely on that.
   bool conflicted = false;
-  Origin origin;  // only in tokens: save() and load() omit it
+  // These are only in tokens: save() and load() omit them.
+  Origin origin;
+  std::uint32_t next_step = 0;  // command::Options::step of the transaction's next request
 
   // `statement` is a Kind::Setting.
   void set(const Statement& statement);

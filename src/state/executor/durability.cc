@@ -157,6 +157,7 @@ Result<raft::MachineSnapshot> SqlExecutor::snapshot() {
 
 Result<> SqlExecutor::restore(const raft::MachineSnapshot& snapshot, const std::string& image) {
   if (options_.forwarded != nullptr) options_.forwarded->note_gap();
+  if (options_.relayed != nullptr) options_.relayed->note_gap(snapshot.index);
   Position position{snapshot.index, snapshot.term, ledger::kFirstChain, {}, engine_};
   if (!snapshot.data.empty()) {
     RQ_TRY(position, decode_position(snapshot));

@@ -165,6 +165,11 @@ Result<bool> SqlExecutor::run_requests(const raft::Group& group, EntryRun& run) 
       outcome.error = command::kReplaced;
       continue;
     }
+    if (once && request.session().since() != 0 && apply_rules(position_.registers) >= kRequestAges &&
+        !once_->reaches_back_to(Index{request.session().since()})) {
+      outcome.error = command::kExpired;
+      continue;
+    }
     space_.in_request = space_.room.has_value();
     RQ_TRY(const bool whole, run_request(group, run, i));
     space_.in_request = false;

@@ -188,13 +188,25 @@ Result<bool> SqlExecutor::holds(Index index) {
   return false;
 }
 
-// Waiters for the writes that this member has forwarded; empty if the entry has none.
+namespace {
+
+// Results are encoded only for a proposal that has a waiter.
+class SilentWaiter final : public SqlWaiter {
+  void applied(command::Outcome&&) override {}
+  void failed(const Error&) override {}
+};
+
+}  // namespace
+
+// Waiters for the writes that this member has forwarded, and for relayed ones; empty if the entry has none.
 std::vector<std::shared_ptr<raft::Waiter>> SqlExecutor::watchers() const {
   std::vector<std::shared_ptr<raft::Waiter>> found;
   for (std::size_t i = 0; options_.forwarded != nullptr && i < proposals_.size(); ++i) {
     const pb::Request& request = proposals_[i]->request();
-    if (request.tag() == 0 || request.read_only()) continue;
-    if (std::shared_ptr<raft::Waiter> watch = options_.forwarded->find(request.tag())) {
+    if ((request.tag() == 0 && request.relay_id() == 0) || request.read_only()) continue;
+    std::shared_ptr<raft::Waiter> watch = options_.forwarded->find(request.tag());
+    if (!watch && request.relay_id() != 0) watch = std::make_shared<SilentWaiter>();
+    if (watch) {
       found.resize(proposals_.size());
       found[i] = std::move(watch);
     }
@@ -208,6 +220,7 @@ Result<> SqlExecutor::apply(const raft::Group& group) {
   RQ_TRY(const bool there, holds(group.index));
   if (options_.forwarded != nullptr && (there || skips_.contains(group.index))) options_.forwarded->note_gap();
   if (there) {
+    if (options_.relayed != nullptr) options_.relayed->note_gap(group.index);
     for (const auto& waiter : group.waiters)
       if (waiter) waiter->failed({Errc::LeadershipLost, {}});
     return {};
@@ -396,10 +409,13 @@ void SqlExecutor::answer(const raft::Group& group, const SupervisedRun& supervis
   acknowledged_.store(group.index.value, std::memory_order_release);
   strong_reads_.clear();
   for (std::size_t i = 0; i < proposals_.size(); ++i) {
-    if (!group.waiters[i]) continue;
     auto waiter = std::static_pointer_cast<SqlWaiter>(group.waiters[i]);
-    const bool read = proposals_[i]->has_request() && proposals_[i]->request().read_only();
-    if (supervised.is_postponed(static_cast<std::uint32_t>(i))) {
+    const pb::Request& request = proposals_[i]->request();
+    const bool read = request.read_only(), postponed = supervised.is_postponed(static_cast<std::uint32_t>(i));
+    if (request.relay_id() != 0 && options_.relayed != nullptr && !read && !postponed)
+      options_.relayed->applied(request.relay_id(), group.index, waiter ? &outcomes_[i] : nullptr);
+    if (!waiter) continue;
+    if (postponed) {
       waiter->failed(without_effect(Errc::NoSpace, std::string(stopped_text(raft::Stop::Reason::Disk))));
     } else if (!read) {
       if (outcomes_[i].raft_index == 0) outcomes_[i].raft_index = group.index.value;

@@ -40,6 +40,7 @@
 #include "base/types.h"
 #include "executor/forwarded_writes.h"
 #include "executor/listener.h"
+#include "executor/relayed_writes.h"
 #include "executor/space.h"
 #include "io/disk.h"
 #include "journal/journal.h"
@@ -87,6 +88,7 @@ struct Options {
   Readers* readers = nullptr;                // who else reads the database; null: nobody
   Space* space = nullptr;                    // null: writes are not checked against the free space
   ForwardedWrites* forwarded = nullptr;      // null: this member forwards no writes
+  RelayedWrites* relayed = nullptr;          // null: it serves no relayed writes
   Listener* listener = nullptr;              // who hears what entries did; null: nobody
   sql::EncoderChoice encoders = nullptr;     // for responses only: stored ones are always JSON
 };

@@ -118,6 +118,7 @@ Result<> OnceTable::load() {
 void OnceTable::remember_row(Index entry, std::size_t bytes) {
   const std::uint64_t page = rq_page_bytes(writer_.connection().handle()), cell = bytes + 32;
   const std::uint64_t taken = cell <= page ? page / (page / cell) : (cell + page - 1) / page * page;
+  if (!rows_.empty() && rows_.back().entry >= entry) last_loaded_row_ = rows_.back().number;
   rows_.push_back({last_row_, age_ms_, total_, entry, taken});
   file_bytes_ += taken;
 }
@@ -342,7 +343,10 @@ void OnceTable::committed() {
 }
 
 bool OnceTable::reaches_back_to(Index entry) const {
-  return rows_.empty() || rows_.front().number == 1 || rows_.front().entry <= entry;
+  if (rows_.empty() || rows_.front().number == 1 || rows_.front().entry <= entry) return true;
+  // Within one log, indexes only rise. While a row of another cluster remains, none of this one has been deleted.
+  const bool has_loaded_rows = rows_.front().number <= last_loaded_row_ || rows_.back().entry >= entry_;
+  return has_loaded_rows && apply_rules(writer_.settings()) >= kRequestAges;
 }
 
 }  // namespace rq::executor

@@ -103,6 +103,7 @@ class OnceTable {
   std::deque<Row> rows_;
   std::int64_t last_row_ = 0, wall_ms_ = 0, age_ms_ = 0;  // of the newest row
   std::uint64_t total_ = 0, file_bytes_ = 0;
+  std::int64_t last_loaded_row_ = 0;  // the newest one whose successor does not have a higher index
 
   // The entry under way.
   Index entry_;

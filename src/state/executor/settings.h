@@ -68,7 +68,8 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //  12: hash and statistics functions; idempotent requests of sessions; pb::Unit.canceled; pb::SqlRequest.term;
 //      loads are counted.
 //  13: the idempotency record of a transaction has its last_insert_rowid().
-inline constexpr std::uint32_t kNewestApplyRules = 13;
+//  14: pb::Session.since; loaded idempotency records do not count as expired; leaders honor pb::Request.relay_id.
+inline constexpr std::uint32_t kNewestApplyRules = 14;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
 
@@ -101,6 +102,8 @@ inline constexpr std::uint32_t kRecordedCancels = 12;      // the first that kno
 inline constexpr std::uint32_t kWritesBoundToTerm = 12;    // the first whose leaders all honor pb::SqlRequest.term
 inline constexpr std::uint32_t kCountedLoads = 12;         // the first with load_count()
 inline constexpr std::uint32_t kRecordedRowids = 13;       // the first that records the rowid of a pb::Unit
+inline constexpr std::uint32_t kRequestAges = 14;          // the first that knows pb::Session.since
+inline constexpr std::uint32_t kRelayedWrites = 14;        // the first whose members all have relayed_writes.h
 
 // How often an image has replaced the database, as by a load or a rewind, modulo kLoadCounts.
 inline constexpr std::uint32_t kLoadCounts = 64;

@@ -7,7 +7,6 @@
 
 #include "base/assert.h"
 #include "base/log.h"
-#include "command/counters.h"
 #include "executor/retry_lock.h"
 #include "executor/settings.h"
 #include "executor/supervised_run.h"
@@ -40,13 +39,30 @@ command::Outcome refused(std::string error, int code = 0) {
 
 }  // namespace
 
+void SqlJob::finish(Result<command::Outcome>&& result) {
+  if (!result) result.error().effect = WriteEffect::None;
+  release_claim();
+  listed_.reset();
+  finished(std::move(result));
+}
+
 void SqlJob::applied(command::Outcome&& outcome) {
-  pass.leave();
+  pass_.leave();
   if (outcome.other_request) return finish(fail(Errc::KeyReused));
-  if (store != nullptr) store->note_time(*this, store->clock_.now() - begun, nullptr, "log", outcome);
-  if (store != nullptr && outcome.vacuum_deferred)
-    return store->run_deferred_vacuum(shared_from_this(), std::move(outcome));
+  store_->note_time(*this, store_->clock_.now() - begun, nullptr, "log", outcome);
+  if (outcome.vacuum_deferred) return store_->run_deferred_vacuum(shared_from_this(), std::move(outcome));
   finish(std::move(outcome));
+}
+
+void SqlJob::failed(const Error& error) {
+  pass_.failed(error);
+  if (error.effect == WriteEffect::None) release_claim();
+  listed_.reset();
+  finished(fail(request.read_only() ? without_effect(error) : error));
+}
+
+void SqlJob::release_claim() {
+  if (claim_) store_->relayed_.release(request.relay_id(), claim_);
 }
 
 // The executor, with notes of when entries were sealed and applied (freshness, /status).
@@ -208,6 +224,7 @@ executor::Options Store::executor_options() {
   options.readers = connections_.get();
   options.space = disk_share_.get();
   options.forwarded = forwarded_.get();
+  options.relayed = &relayed_;
   options.listener = listener_.get();
   options.encoders = options_.encoders;
   return options;
@@ -220,6 +237,7 @@ Result<std::unique_ptr<Store>> Store::open(const Options& options, io::Disk& dis
   if (options.disk_budget != nullptr) store->disk_share_ = std::make_unique<DiskShare>(*options.disk_budget);
   store->forwarded_ = std::make_shared<executor::ForwardedWrites>(rng.next());
   RQ_CHECK(store->open_executor());
+  store->relayed_.note_gap(store->executor_->applied_index());
   store->integrity_ = std::make_unique<Integrity>(
       options.data_dir, disk, clock, metrics, *store->executor_,
       [raw = store.get()](sql::Purpose purpose) { return raw->open_for_check(purpose); });
@@ -640,10 +658,9 @@ void Store::run(const std::shared_ptr<SqlJob>& job) {
   // A transaction within one request cannot conflict.
   if ((facts & sql::kTransactionControl) != 0)
     for (pb::Statement& text : *job->request.mutable_statements()) sql::erase_concurrent(*text.mutable_sql());
-  job->store = this;
-  job->counters = command::counters_in(job->request.session().counters());
+  job->store_ = this;
   count(job->request);
-  job->facts = facts;
+  job->facts_ = facts;
   // A VACUUM among other statements is checked after them, because they may delete rows.
   const bool one_statement = job->request.statements_size() == 1 && (facts & sql::kMany) == 0;
   if ((facts & sql::kVacuum) != 0 && one_statement && replica_->is_leader()) {
@@ -661,8 +678,9 @@ void Store::run(const std::shared_ptr<SqlJob>& job) {
 }
 
 void Store::read(const std::shared_ptr<SqlJob>& job) {
-  if (job->min_index && must_wait(*job)) return wait_for_min_index(job, clock_.now() + job->min_index_timeout);
-  if (reads_itself(*job)) return read_local(job);
+  if (job->options.min_index && must_wait(*job))
+    return wait_for_min_index(job, clock_.now() + job->options.min_index_timeout);
+  if (reads_itself(job->request)) return read_local(job);
   switch (job->request.level()) {
     case pb::Request::LINEARIZABLE:
       return read_linearizable(job);
@@ -674,14 +692,14 @@ void Store::read(const std::shared_ptr<SqlJob>& job) {
 }
 
 // Of AUTO: a read replica answers itself; /db/request at this level does so on every node.
-bool Store::reads_itself(const SqlJob& job) const {
-  if (job.request.level() != pb::Request::AUTO) return job.request.level() == pb::Request::NONE;
-  return job.request.kind() == pb::Request::REQUEST || !replica_->view().conf.is_voter(options_.self);
+bool Store::reads_itself(const pb::Request& request) const {
+  if (request.level() != pb::Request::AUTO) return request.level() == pb::Request::NONE;
+  return request.kind() == pb::Request::REQUEST || !replica_->view().conf.is_voter(options_.self);
 }
 
 // What this node passes on waits where it is answered.
 bool Store::must_wait(const SqlJob& job) const {
-  return job.min_index > replica_->applied() && (replica_->is_leader() || reads_itself(job));
+  return job.options.min_index > replica_->applied() && (replica_->is_leader() || reads_itself(job.request));
 }
 
 // In pieces, so that nobody is kept for a client who left. Then all is judged anew: leadership, how old the data is.
@@ -696,12 +714,12 @@ void Store::wait_for_min_index(const std::shared_ptr<SqlJob>& job, SteadyTime de
     }
     if (clock_.now() < deadline && !job->canceled()) return wait_for_min_index(job, deadline);
     job->finish(fail({.code = Errc::Busy,
-                      .detail = "index " + std::to_string(job->min_index.value) +
+                      .detail = "index " + std::to_string(job->options.min_index.value) +
                                 " was not reached in time, this node is at " +
                                 std::to_string(replica_->applied().value),
                       .cause = Cause::IndexNotReached}));
   };
-  replica_->wait_applied(job->min_index, std::min(deadline, clock_.now() + kWaitPiece), waited);
+  replica_->wait_applied(job->options.min_index, std::min(deadline, clock_.now() + kWaitPiece), waited);
 }
 
 // ---- writes and strong reads: through the log
@@ -710,6 +728,7 @@ void Store::write(const std::shared_ptr<SqlJob>& job, bool read_only) {
   if (!replica_->is_leader()) return job->finish(fail(no_leader_here()));
   if (!read_only) {
     if (auto refused = writes_refused()) return job->finish(fail(*std::move(refused)));
+    if (job->request.relay_id() != 0 && !claim_relayed(*job)) return;
   }
   pb::Request& request = job->request;
   request.set_read_only(read_only);
@@ -719,13 +738,27 @@ void Store::write(const std::shared_ptr<SqlJob>& job, bool read_only) {
   propose(job);
 }
 
+// False: the job has ended.
+bool Store::claim_relayed(SqlJob& job) {
+  const Term term = leader_term();
+  Result<std::optional<command::Outcome>> earlier =
+      term && applied_term() == term ? relayed_.claim(job.request.relay_id(), Index{job.request.relay_since()}, term)
+                                     : fail_without_effect(Errc::NotReady);
+  if (earlier && !*earlier) {
+    job.claim_ = term;
+    return true;
+  }
+  earlier ? job.finish(**std::move(earlier)) : job.failed(earlier.error());
+  return false;
+}
+
 void Store::propose(const std::shared_ptr<SqlJob>& job) {
   if (job->request.read_only()) return hand_over(job, {});
-  if ((job->facts & sql::kMoreThanRows) != 0 || job->request.load())
+  if ((job->facts_ & sql::kMoreThanRows) != 0 || job->request.load())
     return wait_at_gate(job, sql::TableUse::everything(), {});
   std::optional<transaction::Gate::Pass> pass = gate_.enter();
   if (!pass) return find_tables(job);
-  job->pass = *std::move(pass);
+  job->pass_ = *std::move(pass);
   hand_over(job, {});
 }
 
@@ -749,20 +782,23 @@ void Store::find_tables(const std::shared_ptr<SqlJob>& job) {
 void Store::wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
                          const transaction::Gate::Mark& compiled) {
   list(*job, Waits::Lock, true);
-  gate_.enter(uses, compiled, [this, job, asked = clock_.now()](transaction::Gate::Pass pass) {
+  auto entered = [this, job, asked = clock_.now()](transaction::Gate::Pass pass) {
+    if (!pass) return job->finish(fail(Errc::Busy, "the write was withdrawn, because its client has disconnected"));
     list(*job, Waits::Log, true);
-    job->pass = std::move(pass);
+    job->pass_ = std::move(pass);
     hand_over(job, clock_.now() - asked);
-  });
+  };
+  gate_.enter(uses, compiled, std::move(entered), [&job = *job] { return job.options.numbered && job.canceled(); });
 }
 
 // The time that it was held back at the gate doesn't count as time in the queue.
 void Store::hand_over(const std::shared_ptr<SqlJob>& job, std::chrono::nanoseconds held_back) {
-  const bool alone = needs_own_entry(job->facts) && !job->request.read_only();
+  const bool alone = needs_own_entry(job->facts_) && !job->request.read_only();
   std::string bytes = proposal_bytes(job->request);
   if (const Result<> admitted = admit(bytes.size()); !admitted) return job->failed(admitted.error());
+  const Term term = job->claim_ ? job->claim_ : job->options.term;
   replica_->propose(
-      {.bytes = std::move(bytes), .alone = alone, .waiter = job, .begun = job->begun + held_back, .term = job->term});
+      {.bytes = std::move(bytes), .alone = alone, .waiter = job, .begun = job->begun + held_back, .term = term});
 }
 
 // Whether the request fits its time is decided once, here, on the writer between two entries, before the log.
@@ -814,15 +850,15 @@ void Store::note_time(const SqlJob& job, std::chrono::nanoseconds took, Histogra
   if (times != nullptr) times->record(took);
   if (outcome.failed > 0)
     (job.request.kind() == pb::Request::QUERY ? counts_.query_errors : counts_.execution_errors).add(outcome.failed);
-  statements_.ran(job.request, job.progress, outcome, took);
-  slow_log_.took(job.request, job.progress, took, where);
+  statements_.ran(job.request, job.progress_, outcome, took);
+  slow_log_.took(job.request, job.progress_, took, where);
 }
 
 // A request that turns out to be a write is listed again, as one that cannot be canceled here.
 void Store::list(SqlJob& job, Waits waits, bool write) {
-  if (!job.listed || job.listed->can_cancel() == write)
-    job.listed.emplace(statements_, job.request, job.user, job.begun, !write, &job.progress);
-  job.listed->waits_for(waits);
+  if (!job.listed_ || job.listed_->can_cancel() == write)
+    job.listed_.emplace(statements_, job.request, job.user, job.begun, !write, &job.progress_);
+  job.listed_->waits_for(waits);
 }
 
 sql::Redactor Store::redactor() const {

@@ -20,6 +20,7 @@
 #include "base/histogram.h"
 #include "base/metrics.h"
 #include "base/result.h"
+#include "command/options.h"
 #include "command/outcome.h"
 #include "executor/executor.h"
 #include "executor/image_digest.h"
@@ -51,47 +52,33 @@ class SqlJob : public executor::SqlWaiter, public std::enable_shared_from_this<S
  public:
   // Ends the job: exactly once, from any thread. An outcome may hold a top-level error. Nothing that fails here has an
   // effect; a write that was proposed ends with applied() or failed().
-  void finish(Result<command::Outcome>&& result) {
-    if (!result) result.error().effect = WriteEffect::None;
-    listed.reset();
-    finished(std::move(result));
-  }
+  void finish(Result<command::Outcome>&& result);
   virtual bool canceled() const { return false; }
   // Runs `work` on the net thread of the request, where its inline reader is. Default: none, reads go to the pool.
   virtual bool on_net_thread(std::function<void()> work) { return (void)work, false; }
 
   pb::Request request;  // unchanged until finished()
-  std::chrono::nanoseconds freshness{0};
-  bool freshness_strict = false;
-  std::chrono::nanoseconds linearizable_timeout = std::chrono::seconds(10);
-  // A read waits so long until this node has applied that index; 0: it doesn't. Errc::Busy: it hasn't.
-  Index min_index;
-  std::chrono::nanoseconds min_index_timeout = std::chrono::seconds(30);
-  Term term;               // a write may enter the log only in this one; 0: in any
-  std::uint32_t facts = 0;  // of sql::examine(), set by the store
-  transaction::Gate::Pass pass;         // of a write on its way
-  Index read_index;        // the store's notes of a strong read: the entry that it took its place with,
-  sql::Counters counters;  // and what the counters were there
-  bool needs_leader = false;  // the store's note: it only reads, and is refused because this node does not lead
-  Term read_term;          // the store's note: the read counts only if this node is still the leader of that term
-  int net_thread = -1;     // on whose inline reader short reads may run; -1: none
+  command::Options options;
+  int net_thread = -1;  // on whose inline reader short reads may run; -1: none
   SteadyTime begun;
-  std::string user;                           // for whom it runs; empty: not known
-  command::Progress progress;
-  std::optional<sql::Statements::Running> listed;  // the store's note: it waits, or may run for long
-
-  Store* store = nullptr;  // where it runs: the store's note
+  std::string user;  // for whom it runs; empty: not known
 
   void applied(command::Outcome&& outcome) final;
-  command::Progress* reports_to() final { return &progress; }
-  void failed(const Error& error) final {
-    pass.failed(error);
-    listed.reset();
-    finished(fail(request.read_only() ? without_effect(error) : error));
-  }
+  command::Progress* reports_to() final { return &progress_; }
+  void failed(const Error& error) final;
 
  private:
+  friend class Store;
   virtual void finished(Result<command::Outcome>&& result) = 0;  // must not block
+  void release_claim();
+
+  Store* store_ = nullptr;   // these two are set once, by Store::run()
+  std::uint32_t facts_ = 0;  // sql::examine()
+  // What it holds in the store.
+  Term claim_;  // executor::RelayedWrites::claim()
+  transaction::Gate::Pass pass_;
+  command::Progress progress_;
+  std::optional<sql::Statements::Running> listed_;  // while it waits, or may run for long
 };
 
 // How long requests of reads took, where they ran.
@@ -160,8 +147,13 @@ class Store {
   }
   // Runs the job by its kind and level, or ends it with NotLeader/LeaderNotFound.
   void run(const std::shared_ptr<SqlJob>& job);
-  // For a caller that consults the leader itself: runs a read on the present state if it is short, or else refuses it.
-  void read_here(const std::shared_ptr<SqlJob>& job);
+  // What this follower can tell about a request without running it. Unless the result is Undecided, run() would refuse
+  // the request, which is counted as if it had.
+  enum class Triage : std::uint8_t { Undecided, ForLeader, PlainQuery };
+  Triage triage(const pb::Request& request, int net_thread);
+  // For a caller that consults the leader itself: runs a plain query on the present state if it is short, or else
+  // refuses it.
+  void read_here(SqlJob& job);
   // Fails unless this node could serve a weak read now.
   Result<> check_weak_reads();
 
@@ -183,6 +175,7 @@ class Store {
   void fresh_raft_view(std::function<void(const replica::View&)> done) { replica_->fresh_view(std::move(done)); }
   std::optional<replica::RunningEntry> running_entry() const { return replica_->running_entry(); }
   Result<> cancel_running(std::uint64_t run) { return replica_->cancel_running(run); }
+  Term term() const { return replica_->term(); }
   Term applied_term() const { return replica_->applied_term(); }
   Term leader_term() const;  // 0: not the leader
   std::optional<Error> apply_error() const { return replica_->apply_error(); }
@@ -304,6 +297,12 @@ class Store {
   class Listener;          // hears what entries did
   class GateLog;
   friend class SqlJob;
+  // What the level of a read has established.
+  struct ReadPoint {
+    Index index;                            // of a strong read: its entry,
+    std::optional<sql::Counters> counters;  // and the cluster's counters there
+    Term term;                              // it counts only if this node is still the leader of that term; 0: always
+  };
   Store(const Options& options, io::Disk& disk, Clock& clock, Metrics& metrics);
   executor::Options executor_options();
   Result<> open_executor();
@@ -315,11 +314,13 @@ class Store {
   void note_time(const SqlJob& job, std::chrono::nanoseconds took, Histogram* times, std::string_view where,
                  const command::Outcome& outcome);
   void list(SqlJob& job, sql::Statements::Waits waits, bool write = false);
-  void run_read(SqlJob& job, sql::Reader& reader, bool pinned, Index index);
+  void run_read(SqlJob& job, sql::Reader& reader, bool pinned, const ReadPoint& point);
   std::string plan_of(const std::string& sql) const;
+  std::optional<sql::Access> classify_inline(const pb::Request& request, int net_thread);
   void classify_then_run(const std::shared_ptr<SqlJob>& job);
   void run_classified(const std::shared_ptr<SqlJob>& job, bool only_reads);
   void write(const std::shared_ptr<SqlJob>& job, bool read_only);
+  bool claim_relayed(SqlJob& job);
   void propose(const std::shared_ptr<SqlJob>& job);
   void find_tables(const std::shared_ptr<SqlJob>& job);
   void wait_at_gate(const std::shared_ptr<SqlJob>& job, const sql::TableUse& uses,
@@ -330,13 +331,14 @@ class Store {
   void read(const std::shared_ptr<SqlJob>& job);
   bool must_wait(const SqlJob& job) const;
   void wait_for_min_index(const std::shared_ptr<SqlJob>& job, SteadyTime deadline);
-  bool reads_itself(const SqlJob& job) const;
+  bool reads_itself(const pb::Request& request) const;
   void read_weak(const std::shared_ptr<SqlJob>& job);
   void read_linearizable(const std::shared_ptr<SqlJob>& job);
-  void read_now(const std::shared_ptr<SqlJob>& job);
+  void read_now(const std::shared_ptr<SqlJob>& job, Term term = {});
+  bool read_inline(SqlJob& job, Term term);
   void read_local(const std::shared_ptr<SqlJob>& job);
-  void read_in_pool(const std::shared_ptr<SqlJob>& job);
-  void answer_read(SqlJob& job, command::Outcome&& outcome);
+  void read_in_pool(const std::shared_ptr<SqlJob>& job, const ReadPoint& point);
+  void answer_read(SqlJob& job, command::Outcome&& outcome, Term term);
   void not_opened(SqlJob& job, const Error& error);
   bool is_stale(const SqlJob& job) const;
   void propose_load(const pb::LoadImage& image, std::function<void(Result<Index>)> done);
@@ -360,6 +362,7 @@ class Store {
   const std::unique_ptr<Listener> listener_;
   std::unique_ptr<DiskShare> disk_share_;
   std::shared_ptr<executor::ForwardedWrites> forwarded_;
+  executor::RelayedWrites relayed_{executor::RelayedWrites::Limits()};
   std::unique_ptr<executor::Executor> executor_;
   std::unique_ptr<Integrity> integrity_;
   std::unique_ptr<ObservedExecutor> machine_;

@@ -16,34 +16,52 @@ namespace {
 
 using Waits = sql::Statements::Waits;
 
-// For SqlJob::read_term. On a node that is not the leader: a term that it never leads.
+// For ReadPoint::term. On a node that is not the leader: a term that it never leads.
 Term read_term_of(const replica::Replica& replica) {
   const Term term = replica.holds().leader_term();
   return term ? term : Term{UINT64_MAX};
 }
 
+sql::Counters counters_of(const SqlJob& job) { return command::counters_in(job.request.session().counters()); }
+
 class JobCancellation final : public sql::Cancellation {
  public:
-  explicit JobCancellation(const SqlJob& job) : job_(job) {}
-  bool canceled() const override { return job_.progress.canceled() || job_.canceled(); }
+  explicit JobCancellation(SqlJob& job) : job_(job) {}
+  bool canceled() const override { return job_.reports_to()->canceled() || job_.canceled(); }
 
  private:
-  const SqlJob& job_;
+  SqlJob& job_;
 };
 
 }  // namespace
 
+// A PRAGMA may be disallowed, or show something of the node itself.
+Store::Triage Store::triage(const pb::Request& request, int net_thread) {
+  if (!another_leads() || sql::examine(request) != 0) return Triage::Undecided;
+  std::optional<sql::Access> access = sql::Access::Writes;
+  if (request.kind() != pb::Request::EXECUTE && !request.has_once() && !request.session().writes()) {
+    if (reads_itself(request) || serves_nothing()) return Triage::Undecided;
+    access = request.kind() == pb::Request::QUERY ? sql::Access::Reads : classify_inline(request, net_thread);
+  }
+  if (!access) return Triage::Undecided;
+  count(request);
+  const bool is_query = access == sql::Access::Reads && request.level() != pb::Request::STRONG;
+  return is_query ? Triage::PlainQuery : Triage::ForLeader;
+}
+
+// nullopt: that takes a connection of the pool.
+std::optional<sql::Access> Store::classify_inline(const pb::Request& request, int net_thread) {
+  const ReadConnections::Inline reader(*connections_, net_thread);
+  if (reader.get() == nullptr || reader.get()->known_long(request)) return std::nullopt;
+  return sql::with_short_compiles([&] { return reader.get()->classify(request); });
+}
+
 // Whether a /db/request is all reads is judged by compiling it: on the net thread's connection where there is one.
 void Store::classify_then_run(const std::shared_ptr<SqlJob>& job) {
-  if (job->request.has_once()) return write(job, false);      // its answer is to be remembered
-  if (needs_own_entry(job->facts)) return write(job, false);  // not to be compiled here: a PRAGMA would stay in force
+  if (job->request.has_once()) return write(job, false);       // its answer is to be remembered
+  if (needs_own_entry(job->facts_)) return write(job, false);  // a PRAGMA that is compiled here would stay in force
   if (job->request.session().writes()) return write(job, false);
-  std::optional<sql::Access> access;
-  {
-    const ReadConnections::Inline reader(*connections_, job->net_thread);
-    if (reader.get() != nullptr && !reader.get()->known_long(job->request))
-      access = sql::with_short_compiles([&] { return reader.get()->classify(job->request); });
-  }
+  const std::optional<sql::Access> access = classify_inline(job->request, job->net_thread);
   if (access) return run_classified(job, *access == sql::Access::Reads);
   list(*job, Waits::Connection, true);  // it may be a write
   const Result<> queued = connections_->pool().submit([this, job](sql::Reader* reader, const Error* error) {
@@ -59,13 +77,13 @@ void Store::run_classified(const std::shared_ptr<SqlJob>& job, bool only_reads) 
 }
 
 bool Store::is_stale(const SqlJob& job) const {
-  if (job.freshness.count() <= 0 || replica_->is_leader()) return false;
+  if (job.options.freshness.count() <= 0 || replica_->is_leader()) return false;
   const std::optional<SteadyTime> contact = replica_->leader_contact();
-  if (!contact || clock_.now() - *contact > job.freshness) return true;
-  if (!job.freshness_strict || replica_->commit() <= replica_->applied()) return false;
+  if (!contact || clock_.now() - *contact > job.options.freshness) return true;
+  if (!job.options.freshness_strict || replica_->commit() <= replica_->applied()) return false;
   const auto appended = last_appended();
   const auto applied = last_applied_at();
-  return appended && applied && *applied - *appended > job.freshness;
+  return appended && applied && *applied - *appended > job.options.freshness;
 }
 
 void Store::read_local(const std::shared_ptr<SqlJob>& job) {
@@ -74,12 +92,8 @@ void Store::read_local(const std::shared_ptr<SqlJob>& job) {
   read_now(job);
 }
 
-void Store::read_here(const std::shared_ptr<SqlJob>& job) {
-  if (std::optional<Error> refusal = serves_nothing()) return job->finish(fail(*std::move(refusal)));
-  job->store = this;
-  job->needs_leader = true;
-  job->counters = command::counters_in(job->request.session().counters());
-  read_now(job);
+void Store::read_here(SqlJob& job) {
+  if (serves_nothing() || !read_inline(job, {})) job.finish(fail(no_leader_here()));
 }
 
 Result<> Store::check_weak_reads() {
@@ -88,8 +102,7 @@ Result<> Store::check_weak_reads() {
 }
 
 void Store::read_weak(const std::shared_ptr<SqlJob>& job) {
-  job->needs_leader = !replica_->is_leader();
-  if (job->needs_leader) return job->finish(fail(no_leader_here()));
+  if (!replica_->is_leader()) return job->finish(fail(no_leader_here()));
   if (replica_->may_serve_weak()) return read_now(job);
   // A long write of the last leader must not block reads. The caller retries after NotReady.
   const replica::Holds::Held held = replica_->holds().held();
@@ -101,27 +114,24 @@ void Store::read_weak(const std::shared_ptr<SqlJob>& job) {
 }
 
 void Store::read_linearizable(const std::shared_ptr<SqlJob>& job) {
-  job->needs_leader = !replica_->is_leader();
-  if (job->needs_leader) return job->finish(fail(no_leader_here()));
-  const SteadyTime deadline = clock_.now() + job->linearizable_timeout;
-  job->read_term = read_term_of(*replica_);
+  if (!replica_->is_leader()) return job->finish(fail(no_leader_here()));
+  const SteadyTime deadline = clock_.now() + job->options.linearizable_timeout;
   list(*job, Waits::Apply);
   replica_->read_index(
-      [this, job](const Result<Index>& index) {
+      [this, job, term = read_term_of(*replica_)](const Result<Index>& index) {
         if (!index) {
           if (index.error().code == Errc::Timeout && index.error().cause != Cause::NotApplied)
             return job->finish(fail(Errc::LeaderNotFound));
           return job->finish(fail(index.error()));
         }
-        if (!job->on_net_thread([this, job] { read_now(job); })) read_in_pool(job);
+        if (!job->on_net_thread([this, job, term] { read_now(job, term); })) read_in_pool(job, {.term = term});
       },
       deadline);
 }
 
 // Asked behind the read: it may have met pages that were lost meanwhile.
-void Store::answer_read(SqlJob& job, command::Outcome&& outcome) {
-  if (const Term term = std::exchange(job.read_term, {}); term && term != replica_->holds().leader_term())
-    return job.finish(fail(no_leader_here()));
+void Store::answer_read(SqlJob& job, command::Outcome&& outcome, Term term) {
+  if (term && term != replica_->holds().leader_term()) return job.finish(fail(no_leader_here()));
   if (std::optional<Error> refusal = serves_nothing()) return job.finish(fail(*std::move(refusal)));
   job.finish(std::move(outcome));
 }
@@ -132,51 +142,57 @@ void Store::not_opened(SqlJob& job, const Error& error) {
 }
 
 // Short reads run where they are; what takes longer, or has to wait for somebody, goes to the pool.
-void Store::read_now(const std::shared_ptr<SqlJob>& job) {
-  if (job->net_thread < 0) return read_in_pool(job);
+void Store::read_now(const std::shared_ptr<SqlJob>& job, Term term) {
+  if (!read_inline(*job, term)) read_in_pool(job, {.term = term});
+}
+
+// False: the job has not ended.
+bool Store::read_inline(SqlJob& job, Term term) {
+  if (job.net_thread < 0) return false;
   command::Outcome outcome;
   {
-    const ReadConnections::Inline borrowed(*connections_, job->net_thread);
+    const ReadConnections::Inline borrowed(*connections_, job.net_thread);
     sql::Reader* reader = borrowed.get();
-    if (reader == nullptr || reader->known_long(job->request)) return read_in_pool(job);
-    job->progress.begin(0, outcome, job->listed ? clock_.now() : job->begun);  // not listed: it has not waited
+    if (reader == nullptr || reader->known_long(job.request)) return false;
+    job.progress_.begin(0, outcome, job.listed_ ? clock_.now() : job.begun);  // not listed: it has not waited
     const std::optional<sql::Reader::Ran> ran = sql::with_short_compiles([&] {
-      return reader->run(job->request, outcome,
-                         {.max_steps = sql::kShortSteps, .counters = job->counters, .progress = &job->progress});
+      return reader->run(job.request, outcome,
+                         {.max_steps = sql::kShortSteps, .counters = counters_of(job), .progress = &job.progress_});
     });
     const SteadyTime now = clock_.now();
-    job->progress.end(outcome, now);
-    if (ran != sql::Reader::Ran::Done) return read_in_pool(job);
-    outcome.elapsed = now - job->begun;
+    job.progress_.end(outcome, now);
+    if (ran != sql::Reader::Ran::Done) return false;
+    outcome.elapsed = now - job.begun;
   }
-  note_time(*job, outcome.elapsed, &read_times_.inline_reads, "net", outcome);
-  answer_read(*job, std::move(outcome));
+  note_time(job, outcome.elapsed, &read_times_.inline_reads, "net", outcome);
+  answer_read(job, std::move(outcome), term);
+  return true;
 }
 
 // On a thread of the pool. `pinned`: the reader is in the read transaction of a strong read.
-void Store::run_read(SqlJob& job, sql::Reader& reader, bool pinned, Index index) {
+void Store::run_read(SqlJob& job, sql::Reader& reader, bool pinned, const ReadPoint& point) {
   const JobCancellation cancellation(job);
+  const sql::Counters counters = point.counters && !job.request.has_session() ? *point.counters : counters_of(job);
   command::Outcome outcome;
-  job.progress.begin(0, outcome, clock_.now());
+  job.progress_.begin(0, outcome, clock_.now());
   (void)reader.run(
       job.request, outcome,
-      {.cancellation = &cancellation, .keep_transaction = pinned, .counters = job.counters, .progress = &job.progress});
+      {.cancellation = &cancellation, .keep_transaction = pinned, .counters = counters, .progress = &job.progress_});
   const SteadyTime now = clock_.now();
-  job.progress.end(outcome, now);
-  outcome.raft_index = index.value;
+  job.progress_.end(outcome, now);
+  outcome.raft_index = point.index.value;
   outcome.elapsed = now - job.begun;
   note_time(job, outcome.elapsed, pinned ? &read_times_.strong_reads : &read_times_.pool_reads, pinned ? "log" : "pool",
             outcome);
-  answer_read(job, std::move(outcome));
+  answer_read(job, std::move(outcome), point.term);
 }
 
-void Store::read_in_pool(const std::shared_ptr<SqlJob>& job) {
-  if (job->needs_leader) return job->finish(fail(no_leader_here()));
+void Store::read_in_pool(const std::shared_ptr<SqlJob>& job, const ReadPoint& point) {
   list(*job, Waits::Connection);
-  const auto submit = [this, job] {
-    const Result<> queued = connections_->pool().submit([this, job](sql::Reader* reader, const Error* error) {
+  const auto submit = [this, job, point] {
+    const Result<> queued = connections_->pool().submit([this, job, point](sql::Reader* reader, const Error* error) {
       if (error != nullptr) return not_opened(*job, *error);
-      run_read(*job, *reader, false, job->read_index);
+      run_read(*job, *reader, false, point);
     });
     if (!queued) job->finish(fail(queued.error()));
   };
@@ -188,17 +204,15 @@ void Store::read_in_pool(const std::shared_ptr<SqlJob>& job) {
 // On the apply thread, right after the commit of their entry: the state that they must see is held fast, the reads
 // themselves run elsewhere.
 void Store::strong_reads(Index index, std::span<executor::StrongRead> reads) {
+  const ReadPoint point{.index = index, .counters = reads.front().counters};
   std::vector<std::shared_ptr<SqlJob>> jobs;
   for (executor::StrongRead& read : reads) {
     jobs.push_back(std::static_pointer_cast<SqlJob>(read.waiter));
-    if (!jobs.back()->request.has_session()) jobs.back()->counters = read.counters;
     list(*jobs.back(), Waits::Connection);
   }
   if (!transactions_->wal_limit().admits(transaction::WalLimit::Reader::Other)) {
-    for (const auto& job : jobs) {  // they wait for the WAL's restart, and see a state at least as new
-      job->read_index = index;
-      read_in_pool(job);
-    }
+    // They wait for the WAL's restart, and see a state at least as new.
+    for (const auto& job : jobs) read_in_pool(job, point);
     return;
   }
   const auto fail_all = [&](const Error& error) {
@@ -208,16 +222,14 @@ void Store::strong_reads(Index index, std::span<executor::StrongRead> reads) {
   if (!pinned) return fail_all(pinned.error());
   auto shared = std::make_shared<sql::PinnedRead>(*std::move(pinned));
   const Result<> queued = connections_->pool().submit_pinned(
-      std::move(shared), [this, index, jobs](sql::Reader& reader) {
+      std::move(shared), [this, point, jobs](sql::Reader& reader) {
         for (const auto& job : jobs) {
           // A PRAGMA or a COMMIT would be felt by those behind it: it runs alone, on a state at least as new.
-          if (needs_own_entry(job->facts) || reader.classify(job->request) == sql::Access::Writes) {
-            job->read_index = index;
-            job->read_term = read_term_of(*replica_);
-            read_in_pool(job);
+          if (needs_own_entry(job->facts_) || reader.classify(job->request) == sql::Access::Writes) {
+            read_in_pool(job, {point.index, point.counters, read_term_of(*replica_)});
             continue;
           }
-          run_read(*job, reader, true, index);
+          run_read(*job, reader, true, point);
         }
       });
   if (!queued) fail_all(queued.error());

@@ -112,8 +112,8 @@ TEST_F(StoreTest, RequestsOfOneNetThreadMayRunOnSeveral) {
 TEST_F(StoreTest, AReadWaitsForTheIndexThatItNames) {
   const auto read = [&](pb::Request::Level level, Index at_least, std::chrono::milliseconds timeout) {
     const auto job = std::make_shared<Job>(pb::Request::QUERY, level, "SELECT count(*) > 5 AS n FROM t");
-    job->min_index = at_least;
-    job->min_index_timeout = timeout;
+    job->options.min_index = at_least;
+    job->options.min_index_timeout = timeout;
     store_->run(job);
     return job->told.get_future();
   };

@@ -29,6 +29,7 @@ struct HeldBack {
   sql::TableSet written;
   Gate::Mark compiled;
   std::function<void(Gate::Pass)> entered;
+  std::function<bool()> withdrawn;  // may be null
 };
 
 struct Party {  // a transaction that wants or has the turn
@@ -155,6 +156,7 @@ struct Gate::State {
   }
 
   void settle_hold(std::uint64_t counted, Calls& calls);
+  void drop_withdrawn(Calls& calls);
   void end_overdue(Gate& gate, Calls& calls);
   void lose(Gate& gate, const Error& why, Calls& calls);
   void pass_on(Gate& gate, Calls& calls);
@@ -182,6 +184,13 @@ void Gate::State::settle_hold(std::uint64_t counted, Calls& calls) {
   }
   calls.push_back([told = std::move(hold.told), view] { told(view); });
   party->hold.reset();
+}
+
+void Gate::State::drop_withdrawn(Calls& calls) {
+  for (HeldBack& one : held_back)
+    if (one.withdrawn && one.withdrawn())
+      calls.push_back([entered = std::exchange(one.entered, nullptr)] { entered({}); });
+  std::erase_if(held_back, [](const HeldBack& one) { return !one.entered; });
 }
 
 // First the holder: those who have waited as long as its turn may have theirs now.
@@ -222,6 +231,7 @@ void Gate::State::lose(Gate& gate, const Error& why, Calls& calls) {
 void Gate::State::pass_on(Gate& gate, Calls& calls) {
   end_reservation();
   holder = 0;
+  drop_withdrawn(calls);
   for (HeldBack& one : held_back) {
     doubt(one.written, one.compiled);
     auto pass = std::make_shared<Pass>(Pass(&gate, name(std::move(one.written))));
@@ -279,13 +289,14 @@ std::optional<Gate::Pass> Gate::enter() {
   return std::nullopt;
 }
 
-void Gate::enter(const sql::TableUse& uses, const Mark& compiled, std::function<void(Pass)> entered) {
+void Gate::enter(const sql::TableUse& uses, const Mark& compiled, std::function<void(Pass)> entered,
+                 std::function<bool()> withdrawn) {
   Pass pass;
   with_state([&](State& state, Calls& calls) {
     sql::TableSet written = uses.written;
     state.doubt(written, compiled);
     if (state.holder != 0 && written.meets(state.parties.at(state.holder).held.used)) {
-      state.held_back.push_back({uses.written, compiled, std::move(entered)});
+      state.held_back.push_back({uses.written, compiled, std::move(entered), std::move(withdrawn)});
       ++state.stats.held_back_ever;
       return state.end_overdue(*this, calls);
     }
@@ -362,7 +373,10 @@ SteadyTime Gate::next_deadline() const {
 }
 
 void Gate::tick() {
-  with_state([this](State& state, Calls& calls) { state.end_overdue(*this, calls); });
+  with_state([this](State& state, Calls& calls) {
+    state.drop_withdrawn(calls);
+    state.end_overdue(*this, calls);
+  });
 }
 
 Gate::Stats Gate::stats() const {

@@ -101,7 +101,9 @@ class Gate {
   // Of rows only (not the schema, settings, the file). nullopt: somebody has the turn, so its tables must be known.
   std::optional<Pass> enter();
   // `compiled`: taken before `uses` was asked. Told at once, or when the turn ends that it waits for.
-  void enter(const sql::TableUse& uses, const Mark& compiled, std::function<void(Pass)> entered);
+  // Once `withdrawn` is true, a write that still waits gets an empty Pass. It may be null, and is called under a lock.
+  void enter(const sql::TableUse& uses, const Mark& compiled, std::function<void(Pass)> entered,
+             std::function<bool()> withdrawn = nullptr);
   // What may change anything at all.
   void enter_all(std::function<void(Pass)> entered) { enter(sql::TableUse::everything(), {}, std::move(entered)); }
 

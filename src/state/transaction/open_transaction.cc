@@ -172,8 +172,9 @@ class OpenTransaction::ConcurrentCommit final : public Committer::Commit {
 OpenTransaction::OpenTransaction(const TransactionGround& ground, const TransactionCall& first,
                                  std::function<void(const std::optional<Error>&)> over)
     : ground_(ground), key_(first.ticket.key(first.user)), user_(first.user), opened_(first.begun),
-      leadership_timeout_(first.leadership_timeout), told_over_(std::move(over)), begun_with_(first.counters),
-      replayable_(first.request.session().replayable()), begun_anew_(opened_.time_since_epoch().count()),
+      leadership_timeout_(first.options.linearizable_timeout), told_over_(std::move(over)), begun_with_(first.counters),
+      replayable_(first.request.session().replayable()), since_(first.ticket.since),
+      begun_anew_(opened_.time_since_epoch().count()),
       kind_(first.opens == Opens::Immediate && asks_for_concurrent(first.request) ? Opens::Concurrent : first.opens),
       counters_(first.counters) {}
 
@@ -223,11 +224,14 @@ void OpenTransaction::go_on() {
   }
 }
 
-void OpenTransaction::run(std::shared_ptr<TransactionCall> call) {
+bool OpenTransaction::run(const std::shared_ptr<TransactionCall>& call) {
+  if (call->ticket.since != since_) return false;
   end_if_revoked();
   std::optional<Error> refusal;
   {
     const std::lock_guard lock(mutex_);
+    const std::uint32_t step = call->options.step;
+    if (step != 0 && step != last_step_ + 1) return false;
     const auto kind = static_cast<std::size_t>(call->request.kind());
     if (kind < revoked_.size() && !revoked_[kind]) revoked_[kind] = call->revoked;
     if (over_)
@@ -236,12 +240,14 @@ void OpenTransaction::run(std::shared_ptr<TransactionCall> call) {
       refusal = Error{Errc::Busy, "another request of this transaction is in progress; wait for its response"};
     else
       call_ = call;
+    if (!refusal && step != 0) last_step_ = step;
     if (!refusal && !call->request.statements().empty())
       last_sql_.assign(call->request.statements().rbegin()->sql(), 0, sql::Statements::kRawBytes);
   }
   if (refusal) {
     call->open = refusal->code == Errc::Busy;
-    return call->finished(fail(without_effect(*std::move(refusal))));
+    call->finished(fail(without_effect(*std::move(refusal))));
+    return true;
   }
   via_ = call->via;
   relay_ = call->relay;
@@ -250,12 +256,15 @@ void OpenTransaction::run(std::shared_ptr<TransactionCall> call) {
   view_is_old_ = static_cast<bool>(view_);
   step_ = &OpenTransaction::begin_request;
   const bool changed = view_ && view_->changed();
-  if (reader_ && !changed && call_->request.kind() != pb::Request::EXECUTE && is_commit(call_->request))
-    return commit_nothing();
+  if (reader_ && !changed && call_->request.kind() != pb::Request::EXECUTE && is_commit(call_->request)) {
+    commit_nothing();
+    return true;
+  }
   short_ = short_ && kind_ != Opens::ReadOnly && call_->request.statements_size() <= kShortRequestStatements &&
            call_->request.ByteSizeLong() <= sql::kShortBytes && (!view_ || view_->texts() < kShortTransactionTexts);
   here_ = call_->reads_here && (short_ || (kind_ == Opens::ReadOnly && !view_ && !rows_));
   here_ ? go_on() : proceed();
+  return true;
 }
 
 // Nothing is left to be checked: it takes no longer than to have another thread do it.
@@ -701,6 +710,7 @@ bool OpenTransaction::executed(Result<executor::PrivateView::Ran>&& ran) {
   command::append(outcome_, ran->outcome);
   ++at_;
   if (undone) {
+    rolled_back_by_client_ = ran->went == Went::Rollback;
     ++ground_.counts.rolled_back;
     return end_here();
   }

@@ -26,6 +26,7 @@
 #include "base/memory_budget.h"
 #include "base/result.h"
 #include "command/command.pb.h"
+#include "command/options.h"
 #include "command/outcome.h"
 #include "command/transaction.h"
 #include "executor/listener.h"
@@ -68,7 +69,7 @@ class TransactionCall {
   std::string user;
   std::function<bool()> revoked;  // true once the caller has lost the access that this request needs; may be null
   SteadyTime begun;
-  std::chrono::nanoseconds leadership_timeout = std::chrono::seconds(10);  // to learn whether this node still leads
+  command::Options options;
   command::Counters counters;  // in: with which it begins; out: behind the last statement
   bool open = false;           // out: it goes on with the next request
   command::Progress progress;  // out
@@ -133,8 +134,9 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
                   std::function<void(const std::optional<Error>&)> over);
   ~OpenTransaction();
 
-  // Errc::Busy: another request is under way.
-  void run(std::shared_ptr<TransactionCall> call);
+  // Errc::Busy: another request is under way. False: the call was not taken, because it is a duplicate, is out of
+  // order, or belongs to an earlier transaction with the same ID.
+  [[nodiscard]] bool run(const std::shared_ptr<TransactionCall>& call);
   // Rolls it back, unless its COMMIT is on its way. Doesn't wait. False: it had ended, or is being committed. A COMMIT
   // that still waits for the committer is withdrawn.
   bool end(Error why);
@@ -142,6 +144,9 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   // Ends it if its owner has lost the access that one of its requests needed. run() checks this, too.
   void end_if_revoked();
 
+  Index since() const { return since_; }           // of its ticket
+  bool replayable() const { return replayable_; }  // its client has chosen the ID
+  bool rolled_back_by_client() const { return rolled_back_by_client_; }
   SteadyTime opened() const { return opened_; }
   SteadyTime until() const {  // then its time is over
     return SteadyTime(SteadyTime::duration(begun_anew_.load(std::memory_order_relaxed))) + ground_.limits.total;
@@ -223,22 +228,24 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   std::function<void(const std::optional<Error>&)> told_over_;
   const command::Counters begun_with_;
   const bool replayable_;
+  const Index since_;
 
   // Whether this node led at a moment since the transaction began.
   enum class Leadership : std::uint8_t { Open, Asked, Awaited, Known };
 
-  mutable std::mutex mutex_;               // guards these seven
+  mutable std::mutex mutex_;               // guards these eight
   std::string last_sql_;                   // for facts()
   std::shared_ptr<TransactionCall> call_;  // under way; null: it is idle
   std::optional<Error> over_;              // it was ended, and why
   bool committing_ = false;                // or it is past that
   std::weak_ptr<Committer::Commit> submitted_;
   Leadership leadership_ = Leadership::Open;
+  std::uint32_t last_step_ = 0;  // command::Options::step
   // Of the first request of each kind: the kind decides which permissions a request needs.
   std::array<std::function<bool()>, pb::Request::Kind_ARRAYSIZE> revoked_;
 
   std::atomic<bool> over_now_{false};  // over_ is set: for those who hold no lock
-  std::atomic<bool> reads_{false}, has_turn_{false};
+  std::atomic<bool> reads_{false}, has_turn_{false}, rolled_back_by_client_{false};
   std::atomic<RaftId> via_, relay_;
   std::atomic<SteadyTime::rep> begun_anew_;  // with each piece of rows
 

@@ -28,6 +28,11 @@ constexpr std::string_view kAnswerLost =
 
 constexpr std::string_view kRolledBack = "the transaction was rolled back by another request";
 
+constexpr std::string_view kOutOfOrder =
+    "the transaction was rolled back because a request arrived twice or out of order; retry the transaction";
+
+constexpr std::string_view kOtherTerm = "the transaction ID belongs to another Raft term; retry with a new one";
+
 constexpr std::string_view kDatabaseReplaced =
     "the transaction has ended, and its database was replaced; this request was not executed";
 
@@ -43,11 +48,13 @@ void acknowledge(TransactionCall& call, sql::EncoderChoice encoders, std::uint64
 // What became of a transaction, asked in the log.
 class Question final : public executor::SqlWaiter {
  public:
-  Question(std::shared_ptr<TransactionCall> call, const Transactions::Surroundings& around)
-      : call_(std::move(call)), around_(around) {}
+  Question(std::shared_ptr<TransactionCall> call, const Transactions::Surroundings& around, std::optional<Error> why)
+      : call_(std::move(call)), around_(around), why_(std::move(why)) {}
   void applied(command::Outcome&& outcome) override {
     const command::Fate fate = command::fate_of(outcome);
     const bool asked = call_->asks || is_commit(call_->request);
+    // A request that does not commit cannot be the resend of one that did.
+    if (fate != command::Fate::Done && why_ && !has_commit(call_->request)) return refuse(*call_, *why_);
     if (fate == command::Fate::Forgotten) return call_->finished(fail(Errc::TransactionLost, outcome.error));
     if (fate != command::Fate::Done && executor::spans_load(call_->request, around_.settings())) {
       if (!asked && !has_commit(call_->request))
@@ -57,7 +64,7 @@ class Question final : public executor::SqlWaiter {
     if (fate != command::Fate::Done) {
       Error why = never_done(outcome);
       if (!asked && why.cause != Cause::Canceled) why.detail = kUnknown;
-      return refuse(*call_, std::move(why));
+      return refuse(*call_, why_.value_or(std::move(why)));
     }
     const JsonDocument recorded(outcome.results);  // empty before executor::kRecordedRowids
     if (const auto rowid = recorded["last_insert_id"].as<std::int64_t>()) call_->counters.last_insert_rowid = *rowid;
@@ -72,6 +79,7 @@ class Question final : public executor::SqlWaiter {
  private:
   const std::shared_ptr<TransactionCall> call_;
   const Transactions::Surroundings& around_;
+  const std::optional<Error> why_;
 };
 
 }  // namespace
@@ -130,46 +138,60 @@ void Transactions::run(std::shared_ptr<TransactionCall> call) {
   if (call->asks) return ask(std::move(call), key);
   if (call->opens != TransactionCall::Opens::None) return open(call, key);
   std::shared_ptr<OpenTransaction> transaction;
-  std::optional<Error> why;
+  Ended ended;
   {
     const std::lock_guard lock(mutex_);
     if (const auto found = open_.find(key); found != open_.end())
       transaction = found->second;
-    else if (const auto ended = ended_.find(key); ended != ended_.end())
-      why = ended->second.why;
+    else if (const auto remembered = ended_.find(key); remembered != ended_.end())
+      ended = remembered->second;
   }
-  if (why) return refuse(*call, *std::move(why));
-  // Only the log knows whether it was committed: the client may have missed that response, and be sending it again.
-  if (!transaction) return ask(std::move(call), key);
-  // A client that has given up on a request must still be able to roll back.
-  if (is_rollback(call->request) && transaction->facts().state != TransactionFacts::State::Idle &&
+  if (!transaction) return report_end(std::move(call), key, std::move(ended));
+  // A client that has given up on a request must still be able to roll back, even if it never got the ticket.
+  if (is_rollback(call->request) &&
+      (transaction->facts().state != TransactionFacts::State::Idle || call->ticket.since != transaction->since()) &&
       transaction->end(command::rolled_back(Cause::Disconnect, std::string(kRolledBack))))
     return acknowledge(*call, around_.encoders);
-  transaction->run(std::move(call));
+  if (!transaction->run(call))
+    ask(std::move(call), key, command::rolled_back(Cause::Disconnect, std::string(kOutOfOrder)));
+}
+
+// Unless this node has rolled it back, only the log knows whether it was committed. So it is with an ID that the client
+// has chosen, because a late copy of its BEGIN can have opened a second transaction.
+void Transactions::report_end(std::shared_ptr<TransactionCall> call, const std::string& key, Ended ended) {
+  if (ended.why && !ended.replayable) return refuse(*call, *std::move(ended.why));
+  // With the cause Failover, a driver would replay what its application has rolled back.
+  if (ended.rolled_back_by_client && ended.since == call->ticket.since)
+    ended.why = command::rolled_back(is_rollback(call->request) ? Cause::Disconnect : Cause::Unspecified,
+                                     std::string(is_commit(call->request) ? command::kNeverDone : kUnknown));
+  ask(std::move(call), key, std::move(ended.why));
 }
 
 // Put into the log the question has one answer for ever: if the COMMIT isn't there by then, it has no effect any more.
-void Transactions::ask(std::shared_ptr<TransactionCall> call, const std::string& key) {
+void Transactions::ask(std::shared_ptr<TransactionCall> call, const std::string& key, std::optional<Error> why) {
   std::shared_ptr<OpenTransaction> transaction;
   {
     const std::lock_guard lock(mutex_);
     if (const auto found = open_.find(key); found != open_.end())
       transaction = found->second;
     else if (!ended_.contains(key))
-      remember(key, std::nullopt);  // the request that opens it may still arrive
+      remember(key, {});  // the request that opens it may still arrive
   }
   if (transaction) transaction->end(command::rolled_back(Cause::Disconnect, std::string(kAnswerLost)));
   const Index since = call->ticket.since;
   const SteadyTime begun = call->begun;
   around_.propose(executor::PrivateView::question(key, since), begun,
-                  std::make_shared<Question>(std::move(call), around_));
+                  std::make_shared<Question>(std::move(call), around_, std::move(why)));
 }
 
 void Transactions::open(const std::shared_ptr<TransactionCall>& call, const std::string& key) {
+  if (call->options.term && call->options.term != around_.replica.term())
+    return refuse(*call, command::rolled_back(Cause::Failover, std::string(kOtherTerm)));
   const auto transaction = std::make_shared<OpenTransaction>(
       ground_, *call,
       [this, key, since = call->ticket.since](const std::optional<Error>& why) { over(key, since, why); });
   std::optional<Error> refusal;
+  bool is_new = false;
   {
     const std::lock_guard lock(mutex_);
     if (stopping_)
@@ -178,12 +200,14 @@ void Transactions::open(const std::shared_ptr<TransactionCall>& call, const std:
       refusal = Error{Errc::TransferInProgress, {}};
     else if (open_.size() >= options_.open_max)
       refusal = Error{Errc::Busy, "too many transactions are open; retry later"};
-    else if (ended_.contains(key) || !open_.emplace(key, transaction).second)
-      refusal = command::rolled_back(Cause::Disconnect, std::string(kUnknown));  // it came twice, or too late
+    else
+      is_new = !ended_.contains(key) && open_.emplace(key, transaction).second;
   }
   if (refusal) return refuse(*call, *std::move(refusal));
+  // It came twice, or too late. If this is the response that the client gets, the first copy must not keep the lock.
+  if (!is_new) return ask(call, key, command::rolled_back(Cause::Disconnect, std::string(kUnknown)));
   ++counts_.opened;
-  transaction->run(call);
+  if (!transaction->run(call)) ask(call, key);
 }
 
 void Transactions::over(const std::string& key, Index since, const std::optional<Error>& why) {
@@ -201,12 +225,16 @@ void Transactions::over(const std::string& key, Index since, const std::optional
   open_.erase(found);
   if (open_.empty() && !drains_.empty()) loop_.wake();
   // Else nothing has happened, and the same request may come again.
-  if (!why || command::ends_transaction(why->code)) remember(key, why);
+  if (!why || command::ends_transaction(why->code))
+    remember(key, {.why = why,
+                   .since = since,
+                   .replayable = gone->replayable(),
+                   .rolled_back_by_client = gone->rolled_back_by_client()});
 }
 
-void Transactions::remember(const std::string& key, std::optional<Error> why) {
+void Transactions::remember(const std::string& key, Ended ended) {
   const SteadyTime now = around_.clock.now();
-  ended_[key] = {now, std::move(why)};
+  ended_[key] = std::move(ended);
   ended_order_.emplace_back(now, key);
   while (ended_order_.size() > kEndedMax || ended_order_.front().first + kEndedKept < now) {
     ended_.erase(ended_order_.front().second);
@@ -276,6 +304,20 @@ std::size_t Transactions::count_via(RaftId member, std::chrono::nanoseconds min_
           Cause::Disconnect,
           "the transaction was rolled back because its client's node has shut down; retry the transaction"));
   return found.size();
+}
+
+void Transactions::release_lock_via(RaftId member) {
+  std::shared_ptr<OpenTransaction> holder;
+  {
+    const std::lock_guard lock(mutex_);
+    for (const auto& [key, transaction] : open_)
+      if (transaction->has_turn() && transaction->replayable() && transaction->came_through(member))
+        holder = transaction;
+  }
+  if (holder)
+    holder->end(command::rolled_back(
+        Cause::Disconnect,
+        "the transaction was rolled back because its client's node does not respond; retry the transaction"));
 }
 
 void Transactions::stop() {

@@ -63,6 +63,9 @@ class Transactions {
   // For a member that is stopping: counts the transactions whose last request came through it.
   enum class Leftovers : std::uint8_t { Keep, RollBack };
   std::size_t count_via(RaftId member, std::chrono::nanoseconds min_age, Leftovers leftovers);
+  // For a member that has stopped responding: rolls back a driver's transaction that came through it and holds the
+  // write lock. The driver replays it through another node.
+  void release_lock_via(RaftId member);
   void tick_soon();  // the gate has a nearer deadline
   void stop();       // fails what is open; may be called twice
 
@@ -81,13 +84,16 @@ class Transactions {
 
  private:
   struct Ended {
-    SteadyTime at;
     std::optional<Error> why;  // nullopt: by COMMIT or ROLLBACK
+    Index since;               // of its ticket
+    bool replayable = false, rolled_back_by_client = false;
   };
   using Table = std::unordered_map<std::string, std::shared_ptr<OpenTransaction>>;
 
   void open(const std::shared_ptr<TransactionCall>& call, const std::string& key);
-  void ask(std::shared_ptr<TransactionCall> call, const std::string& key);
+  // `why`: what to report if it was not committed, instead of the log's own reason.
+  void ask(std::shared_ptr<TransactionCall> call, const std::string& key, std::optional<Error> why = std::nullopt);
+  void report_end(std::shared_ptr<TransactionCall> call, const std::string& key, Ended ended);
   void over(const std::string& key, Index since, const std::optional<Error>& why);
   void end_all(const Error& why);
   void do_soon(std::function<void()> work);
@@ -95,7 +101,7 @@ class Transactions {
   SteadyTime look();  // does what is due; the value: when it has to look again
   std::chrono::nanoseconds look_at_wal(SteadyTime now, const std::vector<std::shared_ptr<OpenTransaction>>& open);
   void end_drains(SteadyTime now);
-  void remember(const std::string& key, std::optional<Error> why);  // with the mutex held
+  void remember(const std::string& key, Ended ended);  // with the mutex held
 
   const TransactionOptions options_;
   const Surroundings around_;

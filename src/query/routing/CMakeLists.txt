@@ -1,0 +1,1 @@
+component(routing DEPS base command)
