@@ -28,6 +28,9 @@ type patience struct {
 	timeout  time.Duration
 	deadline time.Time
 	pause    time.Duration
+
+	node        string // of the latest attempt
+	wasRejected bool   // by a status that did not say whether the request had run
 }
 
 // wait pauses before the next attempt, or returns why there is none.
@@ -74,6 +77,7 @@ func newCluster(s *settings) *cluster {
 type response struct {
 	status int
 	cause  string
+	effect string
 	body   []byte
 }
 
@@ -82,12 +86,13 @@ func (c *cluster) send(p *patience, over *link, target string, body []byte, key 
 	failures, untrusted := map[string]string{}, map[string]bool{}
 	for {
 		node := c.choose(p.ctx)
+		p.node = node
 		response, err := c.post(p.ctx, over, node, target, body, key)
 		if err == nil && response.status == http.StatusOK {
 			return response.body, nil
 		}
 		if err == nil {
-			err = response.failure()
+			err = response.failure(p)
 		}
 		if _, refused := err.(*Error); refused {
 			return nil, err
@@ -121,18 +126,24 @@ func summary(failures map[string]string) string {
 }
 
 // failure returns an *Error for the application, a lostError, or another error if the request can be sent again.
-func (r *response) failure() error {
+func (r *response) failure(p *patience) error {
 	text := fmt.Sprintf("%.500s", bytes.TrimSpace(r.body))
 	if text == "" {
 		text = fmt.Sprint("status ", r.status)
 	}
+	mayPass := r.status >= 500 && r.status != http.StatusNotImplemented ||
+		r.status == http.StatusRequestTimeout || r.status == http.StatusTooManyRequests
 	switch {
-	case r.status == http.StatusServiceUnavailable && r.cause == "locked":
-		return newError("SQLITE_BUSY", text)
-	case r.status == http.StatusServiceUnavailable:
-		return errors.New(text)
-	case r.status >= 500 && r.status != http.StatusNotImplemented:
+	case r.effect != "none" && (mayPass || !p.wasRejected):
+		// A proxy can send any status after the node has run the request. A rejection counts when it is repeated.
+		p.wasRejected = p.wasRejected || !mayPass
 		return lostError(text)
+	case r.cause == "stale":
+		return &Error{Name: "SQLITE_ERROR", Message: text, stale: true}
+	case r.cause == "locked":
+		return newError("SQLITE_BUSY", text)
+	case mayPass:
+		return errors.New(text)
 	case r.status == http.StatusUnauthorized:
 		return newError("SQLITE_AUTH", "unauthorized: check the user, the password and the user's permissions")
 	case r.status == http.StatusNotFound:
@@ -167,7 +178,7 @@ func (c *cluster) choose(ctx context.Context) string {
 	}
 	best, bestStatus := others[0], 1000
 	for i := 0; len(others) > 1 && i < len(others) && bestStatus != http.StatusOK; i++ {
-		status, err := c.probe(ctx, others[i], c.prefix+"/db/query?redirect&q=SELECT+1")
+		status, err := c.probe(ctx, others[i], c.prefix+"/db/query?redirect&timeout=100ms&q=SELECT+1")
 		if err == nil && status < bestStatus {
 			best, bestStatus = others[i], status
 		}
@@ -213,7 +224,7 @@ func (c *cluster) post(ctx context.Context, over *link, node, target string, bod
 		}
 	}
 	probeAt, isSilent := time.Now().Add(silenceTime), false
-	response, err := over.exchange(append(append(request, "\r\n"...), body...), func() error {
+	response, err := over.exchange(ctx, append(append(request, "\r\n"...), body...), func() error {
 		if isSilent { // nor has the response arrived during the probe
 			return errors.New("the node does not respond")
 		}

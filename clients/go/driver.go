@@ -39,7 +39,7 @@ func (d Driver) Open(url string) (driver.Conn, error) {
 type connector struct{ cluster *cluster }
 
 func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
-	connection := &conn{session{cluster: c.cluster}}
+	connection := &conn{newSession(c.cluster), context.Background()}
 	if err := connection.check(ctx); err != nil {
 		connection.link.close()
 		return nil, err
@@ -49,14 +49,28 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 
 func (connector) Driver() driver.Driver { return Driver{} }
 
-// conn never returns driver.ErrBadConn, after which database/sql would repeat the statement.
-type conn struct{ session }
+// conn never returns driver.ErrBadConn from a statement, which database/sql would then repeat.
+type conn struct {
+	*session
+	lastContext context.Context // of a statement; database/sql passes none when it discards the connection
+}
 
 func (c *conn) Ping(ctx context.Context) error { return c.check(ctx) }
 
+// IsValid makes the pool close a connection that comes back with a transaction, which its next user would continue.
+func (c *conn) IsValid() bool { return !c.inTransaction() }
+
+// ResetSession does the same for wrappers that hide IsValid.
+func (c *conn) ResetSession(context.Context) error {
+	if c.inTransaction() {
+		return driver.ErrBadConn
+	}
+	return nil
+}
+
 func (c *conn) Close() error {
 	defer c.link.close()
-	return c.Rollback()
+	return boundTx{c, c.lastContext}.Rollback()
 }
 
 func (c *conn) Prepare(query string) (driver.Stmt, error) { return c.prepare(query) }
@@ -80,23 +94,29 @@ func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx
 	if options.ReadOnly {
 		mode = "transaction readonly"
 	}
-	return c, c.run(ctx, "BEGIN "+upper(mode))
+	return boundTx{c, ctx}, c.run(ctx, "BEGIN "+upper(mode))
+}
+
+// boundTx ends the connection's transaction within the context that began it.
+type boundTx struct {
+	conn *conn
+	ctx  context.Context
 }
 
 // Commit rolls back after a failure, because database/sql takes the transaction for ended.
-func (c *conn) Commit() error {
-	err := c.run(context.Background(), "COMMIT")
+func (t boundTx) Commit() error {
+	err := t.conn.run(t.ctx, "COMMIT")
 	if err != nil {
-		_ = c.Rollback()
+		_ = t.Rollback()
 	}
 	return err
 }
 
-func (c *conn) Rollback() error {
-	if !c.inTransaction() {
+func (t boundTx) Rollback() error {
+	if !t.conn.inTransaction() {
 		return nil
 	}
-	return c.run(context.Background(), "ROLLBACK")
+	return t.conn.run(t.ctx, "ROLLBACK")
 }
 
 // stmt may have several statements. They run in turn until one fails, and the result is that of the last.
@@ -130,13 +150,14 @@ func (s *stmt) Query(values []driver.Value) (driver.Rows, error) {
 }
 
 func (s *stmt) run(ctx context.Context, arguments []driver.NamedValue) (*reply, error) {
+	s.conn.lastContext = ctx
 	bodies, err := bind(s.statements, arguments)
 	last, wasInTransaction := &reply{}, s.conn.inTransaction()
 	for i := 0; err == nil && i < len(bodies); i++ {
 		last, err = s.conn.execute(ctx, s.statements[i], bodies[i])
 	}
 	if err != nil && !wasInTransaction { // or the pool's next user would continue a transaction that the script began
-		_ = s.conn.Rollback()
+		_ = boundTx{s.conn, ctx}.Rollback()
 	}
 	return last, err
 }

@@ -3,6 +3,7 @@ package rqlitepp
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"math"
 	"os"
@@ -89,6 +90,35 @@ func TestAFailedCommitOrScriptLeavesNoTransactionInThePool(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, db, int64(0), "SELECT count(*) FROM t")
+}
+
+func TestThePoolDiscardsAConnectionWithATransaction(t *testing.T) {
+	db := open(t)
+	conn, err := db.Conn(background)
+	check(t, err)
+	_, err = conn.ExecContext(background, "BEGIN IMMEDIATE; INSERT INTO t(v) VALUES('abandoned')")
+	check(t, err)
+	check(t, conn.Close())
+	_, err = db.Exec("INSERT INTO t(v) VALUES('next')")
+	check(t, err)
+	db.SetMaxIdleConns(0)
+	expect(t, db, "next", "SELECT group_concat(v) FROM t")
+}
+
+func TestCommitEndsWithTheContextOfItsTransaction(t *testing.T) {
+	db := open(t)
+	opened, err := Driver{}.Open(os.Getenv("RQLITEPP_TEST_URL"))
+	check(t, err)
+	defer opened.Close()
+	ctx, cancel := context.WithCancel(background)
+	tx, err := opened.(*conn).BeginTx(ctx, driver.TxOptions{})
+	check(t, err)
+	check(t, opened.(*conn).run(ctx, "INSERT INTO t(v) VALUES(1)"))
+	cancel()
+	if err := tx.Commit(); !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+	expect(t, db, "2", "INSERT INTO t(v) VALUES(2); SELECT group_concat(v) FROM t")
 }
 
 func TestAReadOnlyTransactionCannotWrite(t *testing.T) {

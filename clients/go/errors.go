@@ -27,6 +27,7 @@ type Error struct {
 	Message      string
 
 	gaveUp  bool  // the driver has stopped trying, because of failover_timeout or the context
+	stale   bool  // the token is too old for the server to rule out a duplicate
 	wrapped error // the context's, if any
 }
 
@@ -78,6 +79,11 @@ func isLost(err error) bool {
 func gaveUp(err error) bool {
 	e, ok := err.(*Error)
 	return ok && e.gaveUp
+}
+
+func isStale(err error) bool {
+	e, ok := err.(*Error)
+	return ok && e.stale
 }
 
 func isNamed(err error, name string) bool {

@@ -26,11 +26,15 @@ type link struct {
 // watchedSocket calls check while it waits, and fails with its error.
 type watchedSocket struct {
 	*net.TCPConn
-	check func() error
+	check    func() error
+	canceled func() error // also while data keeps arriving
 }
 
 func (s *watchedSocket) Read(buffer []byte) (int, error) {
 	for {
+		if err := s.canceled(); err != nil {
+			return 0, err
+		}
 		_ = s.SetReadDeadline(time.Now().Add(checkInterval))
 		count, err := s.TCPConn.Read(buffer)
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -67,7 +71,7 @@ func (l *link) connect(ctx context.Context, node string, config *tls.Config) err
 	if err != nil {
 		return err
 	}
-	l.node, l.socket = node, &watchedSocket{dialed.(*net.TCPConn), ctx.Err}
+	l.node, l.socket = node, &watchedSocket{dialed.(*net.TCPConn), ctx.Err, ctx.Err}
 	l.stream = l.socket
 	if config != nil {
 		config = config.Clone()
@@ -84,8 +88,8 @@ func (l *link) connect(ctx context.Context, node string, config *tls.Config) err
 }
 
 // exchange sends the request once. After an error, the node may have received it.
-func (l *link) exchange(request []byte, check func() error) (response, error) {
-	l.socket.check = check
+func (l *link) exchange(ctx context.Context, request []byte, check func() error) (response, error) {
+	l.socket.check, l.socket.canceled = check, ctx.Err
 	_, writeError := l.stream.Write(request) // the node may have refused it before its end, and said why
 	head, err := http.ReadResponse(l.reader, nil)
 	if err != nil {
@@ -96,7 +100,7 @@ func (l *link) exchange(request []byte, check func() error) (response, error) {
 	if err != nil || writeError != nil || head.Close || l.reader.Buffered() > 0 {
 		l.close()
 	}
-	return response{head.StatusCode, head.Header.Get("X-Rqlite-Cause"), content}, err
+	return response{head.StatusCode, head.Header.Get("X-Rqlite-Cause"), head.Header.Get("X-Rqlite-Effect"), content}, err
 }
 
 func (l *link) close() {

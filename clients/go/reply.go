@@ -27,22 +27,29 @@ type reply struct {
 	wasLogged           bool
 	size, count         int // of bytes and of results
 	insertIDWasRead     bool
+	isConcurrent        bool // its transaction is
+	term                uint64
 }
 
-func parseReply(body []byte) (*reply, error) {
+func parseReply(body []byte, requestNumber uint64) (*reply, error) {
 	var results [2]result
 	response := struct {
 		Results, Statements         [2]*result // nil where the response has none
 		Session, Transaction, Cause string
 		RaftIndex                   uint64 `json:"raft_index"`
+		RequestNumber               uint64 `json:"request_number"` // Release 4 does not echo it
+		Term                        uint64
 	}{Results: [2]*result{&results[0], &results[1]}, Statements: [2]*result{&results[0], &results[1]}}
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.UseNumber()
 	if decoder.Decode(&response) != nil || response.Transaction == "" {
 		return nil, lostError("the response is not from rqlite++")
 	}
+	if response.RequestNumber != 0 && response.RequestNumber != requestNumber {
+		return nil, lostError("the response belongs to another request")
+	}
 	r := &reply{token: response.Session, state: response.Transaction, cause: response.Cause,
-		wasLogged: response.RaftIndex > 0, size: len(body)}
+		wasLogged: response.RaftIndex > 0, size: len(body), term: response.Term}
 	for ; r.count < len(results) && response.Results[r.count] != nil; r.count++ {
 		r.result = results[r.count]
 	}
@@ -76,6 +83,9 @@ func (r *reply) adopt(replayed *reply, countsRows bool) bool {
 
 // LastInsertId binds a replay of the transaction to produce the same ID.
 func (r *reply) LastInsertId() (int64, error) {
+	if r.InsertID == 0 && r.isConcurrent {
+		return 0, newError("SQLITE_MISUSE", "a concurrent transaction assigns rowids at COMMIT; use INSERT ... RETURNING")
+	}
 	r.insertIDWasRead = true
 	return r.InsertID, nil
 }

@@ -3,6 +3,7 @@ package rqlitepp
 import (
 	"context"
 	"errors"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -10,6 +11,9 @@ import (
 const (
 	cleanupTime = 2 * time.Second
 	repeat      = "&repeat" // marks a resend or a replay
+
+	// The server can check a write for at least five minutes after it has issued the token.
+	tokenRenewalTime, recordTime = time.Minute, 4 * time.Minute
 )
 
 func repeatIf(inDoubt bool) string {
@@ -24,23 +28,42 @@ func repeatIf(inDoubt bool) string {
 //  1. A statement of a transaction is never sent twice with the same transaction ID, except COMMIT.
 //  2. A transaction is replayed only if its earlier copy can no longer commit.
 //  3. While aborted is set, no statement reaches the server.
+//  4. A write whose outcome was reported as unknown cannot take effect after a later one.
 type session struct {
 	*cluster
 	link    link
 	token   string
 	tx      *transaction
 	aborted *Error
+
+	tokenIssued   time.Time
+	term          uint64 // of the latest response
+	requestNumber uint64
+	unsettled     func(*patience) error // keeps a write with an unknown outcome from arriving later; may be nil
 }
 
 func (s *session) inTransaction() bool { return s.tx != nil || s.aborted != nil }
 
+// newSession begins with a random number, so that its requests also differ from those of other sessions.
+func newSession(c *cluster) *session {
+	first, _ := strconv.ParseUint(randomID()[:12], 16, 64)
+	return &session{cluster: c, requestNumber: first}
+}
+
 // check fails unless some node accepts the user and the database.
 func (s *session) check(ctx context.Context) error {
-	p := &patience{ctx: ctx, timeout: s.failoverTimeout}
+	return s.renewToken(&patience{ctx: ctx, timeout: s.failoverTimeout})
+}
+
+func (s *session) renewToken(p *patience) error {
+	token := s.token
+	if s.tx != nil {
+		token = "" // it keeps its own
+	}
 	for {
-		r, err := s.request(p, nil, "", "", "")
-		if err == nil && s.token == "" {
-			s.token = r.token // it binds even the first statement to this database
+		r, err := s.request(p, nil, token, "", "")
+		if err == nil && s.tx == nil {
+			_, err = s.accept(r)
 		}
 		if !isLost(err) {
 			return err
@@ -49,6 +72,10 @@ func (s *session) check(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+func (s *session) newIdentity() string {
+	return "&transaction_id=" + randomID() + "&transaction_term=" + strconv.FormatUint(s.term, 10)
 }
 
 // run executes a statement of the driver's own.
@@ -61,28 +88,37 @@ func (s *session) execute(ctx context.Context, statement *statement, body []byte
 	if s.aborted != nil {
 		return s.executeAfterAbort(statement)
 	}
-	if s.tx == nil && oneOf(statement.verb, "BEGIN", "SAVEPOINT") {
-		s.tx = &transaction{id: randomID(), tokenBefore: s.token, canReplay: true, bySavepoint: statement.verb != "BEGIN"}
-		if statement.isPlain {
-			s.tx.hasBegun, s.tx.unsentBegin = true, body
-			return &reply{}, nil
-		}
-	}
 	if s.statementTimeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, s.statementTimeout)
 		defer cancel()
 	}
-	switch p := (&patience{ctx: ctx, timeout: s.failoverTimeout}); {
+	p := &patience{ctx: ctx, timeout: s.failoverTimeout}
+	if !statement.onlyReads() || oneOf(s.level, "linearizable", "strong") {
+		if err := s.settle(p); err != nil {
+			return nil, err
+		}
+	}
+	if s.tx == nil && oneOf(statement.verb, "BEGIN", "SAVEPOINT") {
+		s.tx = &transaction{identity: s.newIdentity(), tokenBefore: s.token, canReplay: true,
+			bySavepoint: statement.verb != "BEGIN"}
+	}
+	if s.tx != nil && oneOf(statement.verb, "BEGIN", "PRAGMA") && strings.Contains(upper(string(body)), "CONCURRENT") {
+		s.tx.isConcurrent = true
+	}
+	switch {
 	case s.tx == nil:
 		return s.autocommit(p, statement, body)
+	case statement.isPlain && !s.tx.hasBegun:
+		s.tx.hasBegun, s.tx.unsentBegin = true, body
+		return &reply{}, nil
 	case s.tx.unsentBegin != nil && (statement.verb == "BEGIN" || !statement.isPlain):
 		return s.inside(p, statement, body)
 	case s.tx.unsentBegin != nil:
 		s.tx = nil
 		return &reply{}, nil
 	case statement.verb == "ROLLBACK":
-		return s.rollBack(body)
+		return s.rollBack(ctx, body)
 	case s.tx.isCommittedBy(statement):
 		return s.commit(p, body)
 	default:
@@ -91,43 +127,66 @@ func (s *session) execute(ctx context.Context, statement *statement, body []byte
 }
 
 func (s *session) request(p *patience, body []byte, token, query, key string) (*reply, error) {
-	target := s.prefix + "/db/session?exact&raft_index&timeout=24h&level=" + s.level + query
+	s.requestNumber++
+	target := s.prefix + "/db/session?exact&raft_index&timeout=24h&level=" + s.level + query +
+		"&request_number=" + strconv.FormatUint(s.requestNumber, 10)
 	if token != "" {
 		target += "&session=" + token
 	}
 	content, err := s.send(p, &s.link, target, body, key)
+	if isStale(err) {
+		s.leave(p.node)
+	}
 	if err != nil {
 		return nil, err
 	}
-	r, err := parseReply(content)
-	if err == nil && r.Code == OutcomeUnknown {
+	r, err := parseReply(content, s.requestNumber)
+	if err != nil {
+		s.link.close()
+		return nil, err
+	}
+	if s.term = r.term; r.Code == OutcomeUnknown || r.cause == "unavailable" {
+		s.leave(p.node)
+	}
+	if r.Code == OutcomeUnknown {
 		return nil, lostError(r.Error)
 	}
-	return r, err
+	return r, nil
 }
 
 func (s *session) accept(r *reply) (*reply, error) {
 	s.token = r.token
 	if r.state == "none" {
-		s.tx = nil
+		s.tx, s.tokenIssued = nil, time.Now()
 	}
 	return r, r.err()
 }
 
-func (s *session) autocommit(p *patience, statement *statement, body []byte) (*reply, error) {
-	key, inDoubt := randomID(), false
-	r, err := s.request(p, body, s.token, "", key)
-	for isLost(err) {
-		inDoubt = !statement.onlyReads()
-		if err = p.wait(err.Error()); err == nil {
-			r, err = s.request(p, body, s.token, repeatIf(inDoubt), key)
+func (s *session) autocommit(p *patience, statement *statement, body []byte) (r *reply, err error) {
+	key, inDoubt, begun := randomID(), false, time.Now()
+	needsToken := !statement.onlyReads() && begun.Sub(s.tokenIssued) > tokenRenewalTime
+	for err == nil {
+		if needsToken {
+			if err = s.renewToken(p); err != nil {
+				break
+			}
 		}
+		r, err = s.request(p, body, s.token, repeatIf(inDoubt), key)
+		inDoubt = inDoubt || isLost(err) && !statement.onlyReads() || isStale(err) && time.Since(begun) > recordTime
+		if needsToken = isStale(err) && !inDoubt; !needsToken && !isLost(err) {
+			break
+		}
+		err = p.wait(err.Error())
 	}
 	if err == nil && inDoubt && !r.wasLogged { // only an error from the log is that of the earlier attempt, too
 		err = r.err()
 	}
 	switch {
 	case err != nil && inDoubt:
+		s.unsettled = func(p *patience) error { // any other request with its key excludes it
+			_, err := s.send(p, &s.link, s.prefix+"/db/execute?timeout=1s", []byte(`["SELECT 1"]`), key)
+			return err
+		}
 		return nil, unknownOutcome("the statement", err)
 	case err != nil:
 		return nil, err
@@ -166,7 +225,7 @@ func (s *session) inside(p *patience, statement *statement, body []byte) (*reply
 	for {
 		query := ""
 		if !s.tx.hasBegun || begin != nil {
-			query = "&transaction_id=" + s.tx.id
+			query = s.tx.identity
 		}
 		r, err := s.request(p, body, s.token, query, "")
 		switch {
@@ -183,7 +242,7 @@ func (s *session) inside(p *patience, statement *statement, body []byte) (*reply
 		case begin != nil && r.count == 1:
 			err = aborted("other", "the transaction could not begin: "+r.Error)
 		case r.state == "aborted": // a concurrent transaction has conflicted
-			s.abort(aborted(r.causeOr("conflict"), r.Error))
+			s.abort(p.ctx, aborted(r.causeOr("conflict"), r.Error))
 			return nil, newError(r.Code, r.Error)
 		default:
 			s.tx.record(statement, body, r, s.replay)
@@ -193,7 +252,7 @@ func (s *session) inside(p *patience, statement *statement, body []byte) (*reply
 			return s.accept(r)
 		}
 		if err != nil {
-			return nil, s.abort(err)
+			return nil, s.abort(p.ctx, err)
 		}
 	}
 }
@@ -227,11 +286,15 @@ func (s *session) commit(p *patience, body []byte) (*reply, error) {
 		if err == nil {
 			continue
 		}
-		failure := s.abort(err)
+		failure := s.abort(p.ctx, err)
 		if s.aborted = nil; !inDoubt {
 			return nil, failure
 		}
 		if tx.mayHaveWritten {
+			s.unsettled = func(p *patience) error {
+				_, err := s.discard(p, tx)
+				return err
+			}
 			return nil, unknownOutcome("COMMIT", err)
 		}
 		return &reply{}, nil
@@ -239,14 +302,14 @@ func (s *session) commit(p *patience, body []byte) (*reply, error) {
 }
 
 // rollBack succeeds even if no node hears of it, because no COMMIT was sent.
-func (s *session) rollBack(body []byte) (*reply, error) {
-	p, cancel := s.briefPatience()
+func (s *session) rollBack(ctx context.Context, body []byte) (*reply, error) {
+	p, cancel := s.briefPatience(ctx)
 	defer cancel()
 	r, err := s.request(p, body, s.token, "", "")
-	if err == nil {
+	if err == nil && r.cause != "unavailable" {
 		return s.accept(r)
 	}
-	s.abort(err)
+	s.abort(ctx, aborted("unavailable", "")) // another node may still reach the leader, and release the lock
 	s.aborted = nil
 	return &reply{}, nil
 }
@@ -262,14 +325,15 @@ func (s *session) executeAfterAbort(statement *statement) (*reply, error) {
 	return nil, failure
 }
 
-// briefPatience is for a rollback, which must happen even if the application's context has ended.
-func (s *session) briefPatience() (*patience, context.CancelFunc) {
-	ctx, cancel := context.WithTimeout(context.Background(), cleanupTime)
+// briefPatience is for a rollback.
+func (s *session) briefPatience(ctx context.Context) (*patience, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(ctx, cleanupTime)
 	return &patience{ctx: ctx, timeout: s.failoverTimeout}, cancel
 }
 
-// abort ends the transaction, and returns the error for the application.
-func (s *session) abort(why error) *Error {
+// abort ends the transaction, and returns the error for the application. If the context ends first, the rollback
+// continues in the background.
+func (s *session) abort(ctx context.Context, why error) *Error {
 	failure, _ := why.(*Error)
 	if !isNamed(why, TransactionAborted) {
 		failure = aborted("other", "the transaction was rolled back: "+why.Error())
@@ -284,16 +348,44 @@ func (s *session) abort(why error) *Error {
 	if tx.hasBegun {
 		s.aborted = failure
 	}
-	p, cancel := s.briefPatience()
-	defer cancel()
-	_, _ = s.discard(p, tx) // the leader also ends it when another write waits
+	if s.tryToDiscard(ctx, tx) != nil && ctx.Err() != nil {
+		go func(other *session) {
+			defer other.link.close()
+			_ = other.tryToDiscard(context.Background(), tx)
+		}(newSession(s.cluster))
+	}
 	return failure
+}
+
+// tryToDiscard may fail, because the leader also ends the transaction when another write waits.
+func (s *session) tryToDiscard(ctx context.Context, tx *transaction) error {
+	p, cancel := s.briefPatience(ctx)
+	defer cancel()
+	_, err := s.discard(p, tx)
+	return err
+}
+
+// settle returns when a write with an unknown outcome has taken effect, or never will.
+func (s *session) settle(p *patience) error {
+	for s.unsettled != nil {
+		switch err := s.unsettled(p); {
+		case gaveUp(err):
+			return err
+		case !isLost(err): // after an error, the write has used its key or would be refused as well
+			s.unsettled = nil
+		default:
+			if err := p.wait(err.Error()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // discard rolls the transaction back, even if its BEGIN has not arrived yet. It returns why it had ended.
 func (s *session) discard(p *patience, tx *transaction) (cause string, err error) {
 	for {
-		r, err := s.request(p, nil, tx.tokenBefore, "&close&transaction_id="+tx.id, "")
+		r, err := s.request(p, nil, tx.tokenBefore, "&close"+tx.identity, "")
 		switch {
 		case isLost(err):
 			err = p.wait(err.Error())
@@ -328,8 +420,8 @@ attempts:
 		if err := p.wait(why); err != nil {
 			return err
 		}
-		tx.id, s.token = randomID(), tx.tokenBefore
-		query := "&transaction_id=" + tx.id
+		tx.identity, s.token = s.newIdentity(), tx.tokenBefore
+		query := tx.identity
 		for _, step := range tx.history {
 			r, err := s.request(p, step.body, s.token, query+repeat, "")
 			switch {

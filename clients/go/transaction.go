@@ -9,7 +9,7 @@ const recordedBytesMax = 16 << 20
 
 // transaction is what a session remembers in order to replay it.
 type transaction struct {
-	id          string // new for each replay
+	identity    string // as parameters of a request; new for each replay
 	tokenBefore string
 	savepoints  []string // the open ones, if the first of them has begun the transaction
 	bySavepoint bool
@@ -19,7 +19,7 @@ type transaction struct {
 	canReplay     bool
 	recordedBytes int
 
-	hasBegun, mayHaveWritten bool
+	hasBegun, mayHaveWritten, isConcurrent bool
 }
 
 type step struct {
@@ -45,6 +45,7 @@ func (t *transaction) record(s *statement, body []byte, r *reply, replay bool) {
 	t.canReplay = t.canReplay && replay
 	t.hasBegun, t.unsentBegin = true, nil
 	t.mayHaveWritten = t.mayHaveWritten || !s.onlyReads() && !s.controlsTransaction()
+	r.isConcurrent = t.isConcurrent
 	t.history = append(t.history, step{s, body, r})
 	if t.recordedBytes += len(body) + r.size; !t.canReplay || t.recordedBytes > recordedBytesMax {
 		t.history, t.canReplay = nil, false

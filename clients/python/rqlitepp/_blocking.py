@@ -2,7 +2,7 @@
 
 import contextlib
 import dataclasses
-import socket
+import os
 import ssl
 import threading
 import time
@@ -27,6 +27,7 @@ from ._http import (
     Steps,
 )
 from ._session import Session
+from ._socket import Broken, Silent, Socket
 
 T = TypeVar("T")
 
@@ -58,7 +59,8 @@ def _manage(method: str, settings: _url.Settings) -> None:
     if not settings.database:
         raise InterfaceError("the URL names no database")
     cluster = Cluster(dataclasses.replace(settings, database=""))
-    steps = cluster.send(method, "/databases/" + settings.database, b"", "", Patience(settings.failover_timeout))
+    patience = Patience(settings.failover_timeout)
+    steps = cluster.send(method, "/databases/" + settings.database, b"", "", patience, reports_effects=False)
     with contextlib.closing(BlockingTransport(settings.tls)) as transport:
         try:
             transport.run(steps)
@@ -72,18 +74,19 @@ class BlockingTransport:
     def __init__(self, tls: ssl.SSLContext | None) -> None:
         self._tls = tls
         self._lock = threading.RLock()  # a generator of parameters may use the connection
-        self._socket: socket.socket | None = None
-        self._node: _url.Node | None = None
+        self._idle: Socket | None = None  # only between two exchanges, so an unfinished one is never continued
         self._interrupted = False
+        self._process = os.getpid()
 
     def run(self, steps: Steps[T], clean_up: Callable[[], Steps[None]] | None = None) -> T:
+        if self._process != os.getpid():  # a thread of the parent may have held the lock
+            self._lock, self._process = threading.RLock(), os.getpid()
         with self._lock:
             self._interrupted = False
             try:
                 return self._drive(steps)
-            except BaseException as error:
-                if not isinstance(error, Exception) and clean_up:  # such as KeyboardInterrupt
-                    self.close()
+            except BaseException:
+                if clean_up:
                     self._drive(clean_up())
                 raise
 
@@ -91,12 +94,9 @@ class BlockingTransport:
         self._interrupted = True
 
     def close(self) -> None:
-        if self._socket:
-            self._socket.close()
-        self._socket = self._node = None
-
-    def __del__(self) -> None:
-        self.close()
+        idle, self._idle = self._idle, None
+        if idle:
+            idle.close()
 
     def _drive(self, steps: Steps[T]) -> T:
         try:
@@ -124,58 +124,47 @@ class BlockingTransport:
             raise Interrupted("interrupted")
 
     def _exchange(self, exchange: Exchange) -> Response:
-        if not self._socket or self._node != exchange.node or _is_closed(self._socket):
+        if self._idle and not (self._idle.node == exchange.node and self._idle.is_idle()):
             self.close()
-            try:
-                self._socket, self._node = self._connect(exchange.node, CONNECT_SECONDS), exchange.node
-            except OSError as error:
-                raise NotSent(error) from error
-        connection, reader, unsent = self._socket, ResponseReader(), memoryview(exchange.request)
+        connection, self._idle = self._idle, None
+        try:
+            connection = connection or Socket(exchange.node, self._tls, CONNECT_SECONDS)
+        except (Broken, Silent) as error:
+            raise NotSent(error) from error.__cause__
+        try:
+            response = self._await_response(connection, exchange)
+            self._idle = None if response.closes else connection
+            return response
+        finally:
+            if not self._idle:
+                connection.close()
+
+    def _await_response(self, connection: Socket, exchange: Exchange) -> Response:
+        reader, unsent = ResponseReader(), memoryview(exchange.request)
         deadline = time.monotonic() + exchange.seconds
-        connection.settimeout(min(SILENCE_SECONDS, exchange.seconds))
         while True:
+            seconds = min(SILENCE_SECONDS, deadline - time.monotonic())
             try:
                 if unsent:
-                    unsent = unsent[connection.send(unsent[: 1 << 20]) :]
-                elif response := reader.feed(connection.recv(1 << 16)):
-                    if response.closes:
-                        self.close()
+                    unsent = unsent[connection.send(unsent[: 1 << 20], seconds) :]
+                elif response := reader.feed(connection.receive(seconds)):
                     return response
-            except TimeoutError:
+            except Silent:
                 self._check_interrupted()
-                if (left := deadline - time.monotonic()) <= 0:
+                if time.monotonic() >= deadline:
                     raise Interrupted("statement_timeout has passed") from None
                 self._probe(exchange.node)
-                connection.settimeout(min(SILENCE_SECONDS, left))
-            except OSError as error:
+            except Broken as error:
                 if not unsent:
                     raise Lost(error) from error
                 unsent = memoryview(b"")  # the node may have responded without reading all of it
 
     def _probe(self, node: _url.Node) -> None:
         try:
-            with self._connect(node, PROBE_SECONDS) as connection:
-                connection.sendall(PROBE % str(node).encode())
-                connection.recv(1)
-        except ConnectionError:
-            pass  # a node that is shutting down still finishes its requests; one that has exited has closed ours
-        except OSError as error:
-            raise Lost("the node does not respond") from error
-
-    def _connect(self, node: _url.Node, seconds: float) -> socket.socket:
-        connection = socket.create_connection(node, seconds)
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        return self._tls.wrap_socket(connection, server_hostname=node.host) if self._tls else connection
-
-
-def _is_closed(connection: socket.socket) -> bool:
-    """A request on a connection that the node has closed would count as lost, and cost its transaction a replay."""
-    connection.settimeout(0)
-    try:
-        connection.recv(1)
-    except (BlockingIOError, ssl.SSLWantReadError):
-        return False
-    except OSError:
-        pass
-    return True
+            with contextlib.closing(Socket(node, self._tls, PROBE_SECONDS)) as connection:
+                connection.send(memoryview(PROBE % str(node).encode()), PROBE_SECONDS)
+                connection.receive(PROBE_SECONDS)
+        except (Broken, Silent) as error:
+            # A node that is shutting down still finishes its requests; one that has exited has closed ours.
+            if not isinstance(error.__cause__, ConnectionError):
+                raise Lost("the node does not respond") from error

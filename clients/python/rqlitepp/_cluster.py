@@ -15,6 +15,10 @@ class Unavailable(OperationalError):
     """The time for a failover has passed."""
 
 
+class Stale(OperationalError):
+    """The token is too old for the server to rule out a duplicate."""
+
+
 class Patience:
     """The time that one operation may spend on failures. It begins with the first of them."""
 
@@ -22,6 +26,7 @@ class Patience:
         self._seconds = seconds
         self._deadline: float | None = None
         self._pause = 0.0
+        self.was_rejected = False  # by a status that did not say whether the request had run
 
     def next_pause(self) -> float | None:
         """None: the time is over."""
@@ -45,7 +50,9 @@ class Cluster:
         self._node = _chosen.get(self._key)
         self._failed: Node | None = None
 
-    def send(self, method: str, target: str, body: bytes, headers: str, patience: Patience) -> Steps[Response]:
+    def send(
+        self, method: str, target: str, body: bytes, headers: str, patience: Patience, reports_effects: bool = True
+    ) -> Steps[Response]:
         """Returns a successful response. Raises Lost or Interrupted if the request may have run; after any Error, it
         has not."""
         failures: dict[Node, str] = {}
@@ -60,32 +67,42 @@ class Cluster:
                 if isinstance(error.__cause__, ssl.SSLCertVerificationError):
                     untrusted.add(node)
             except Lost as error:
-                self._leave(node)
+                self.leave()
                 raise Lost(f"{node}: {error}") from error
             else:
                 if response.status < 300:
                     return response
-                failures[node] = self._failure(node, response)
-            self._leave(node)
+                if not reports_effects and (response.status < 500 or response.status in (501, 503)):
+                    response.headers["x-rqlite-effect"] = "none"
+                failures[node] = self._failure(node, response, patience)
+            self.leave()
             summary = "; ".join(f"{where}: {why}" for where, why in failures.items())
             if len(untrusted) == len(self.settings.nodes):
                 raise OperationalError(summary + "; the option ca names a certificate authority", "SQLITE_CANTOPEN")
             yield from patience.wait(summary)
 
-    def _failure(self, node: Node, response: Response) -> str:
+    def _failure(self, node: Node, response: Response, patience: Patience) -> str:
         """Raises unless the request can be sent again."""
         text = response.body.decode(errors="replace").strip()[:500] or f"status {response.status}"
-        if response.status == 503 and response.headers.get("x-rqlite-cause") != "locked":
-            return text
-        if response.status >= 500 and response.status not in (501, 503):
-            self._leave(node)
+        status, cause = response.status, response.headers.get("x-rqlite-cause")
+        may_pass = status >= 500 and status != 501 or status in (408, 429)
+        # A proxy can send any status after the node has run the request. A rejection counts when it is repeated.
+        if response.headers.get("x-rqlite-effect") != "none" and (may_pass or not patience.was_rejected):
+            patience.was_rejected |= not may_pass
+            self.leave()
             raise Lost(f"{node}: {text}")
-        raise _refusal(response.status, text)
+        if cause == "stale":
+            self.leave()
+            raise Stale(text)
+        if may_pass and cause != "locked":
+            return text
+        raise _refusal(status, text)
 
-    def _leave(self, node: Node) -> None:
-        self._node, self._failed = None, node
-        if _chosen.get(self._key) == node:
+    def leave(self) -> None:
+        """The next request goes to another node."""
+        if _chosen.get(self._key) == self._node:
             _chosen.pop(self._key, None)
+        self._node, self._failed = None, self._node
 
     def _choose(self) -> Steps[Node]:
         """The leader, or else the first node that responds, beginning after the one that has failed."""
@@ -94,7 +111,7 @@ class Cluster:
         others = [node for node in nodes[first:] + nodes[:first] if node != self._failed] or list(nodes)
         statuses: dict[Node, int] = {}
         for node in others if len(others) > 1 else ():
-            request = self._request(node, "GET", self.prefix + "/db/query?redirect&q=SELECT+1", b"", "")
+            request = self._request(node, "GET", self.prefix + "/db/query?redirect&timeout=100ms&q=SELECT+1", b"", "")
             try:
                 statuses[node] = (yield Exchange(node, request, PROBE_SECONDS)).status
             except (NotSent, Lost, Interrupted):

@@ -10,7 +10,8 @@ from typing import Any, Protocol, Self, TypeVar
 from ._cluster import Patience
 from ._errors import Error, OutcomeUnknown, ProgrammingError
 from ._http import Steps
-from ._session import Reply, Session
+from ._reply import Reply
+from ._session import Session
 from ._statement import Parameters, Statement, examine, split
 
 LEGACY_TRANSACTION_CONTROL = -1
@@ -41,7 +42,7 @@ def _batches(elements: Iterator[bytes], size: int) -> Iterator[list[bytes]]:
 
 class Transport(Protocol):
     def run(self, steps: Steps[T], clean_up: Callable[[], Steps[None]]) -> T:
-        """Also runs `clean_up` if it has to leave the steps unfinished."""
+        """Also runs `clean_up` after any exception."""
 
     def interrupt(self) -> None: ...
 
@@ -110,7 +111,7 @@ class BaseCursor:
     @property
     def lastrowid(self) -> int | None:
         """Once it has been read, a replay of the transaction must produce the same value."""
-        return self._insert.read_insert_id() or 0 if self._insert else None
+        return self._insert.read_insert_id() if self._insert else None
 
     def setinputsizes(self, sizes: object) -> None:
         pass

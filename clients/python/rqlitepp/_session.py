@@ -4,102 +4,44 @@ It does no I/O of its own (_http.py). Invariants:
   1. A statement of a transaction is never sent twice with the same transaction ID, except COMMIT.
   2. A transaction is replayed only if its earlier copy can no longer commit.
   3. While `_aborted` is set, no statement reaches the server.
+  4. A write whose outcome was reported as unknown cannot take effect after a later one.
 """
 
-import base64
 import contextlib
-import json
 import os
+import secrets
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from ._cluster import Cluster, Patience, Unavailable
+from ._cluster import Cluster, Patience, Stale, Unavailable
 from ._errors import Error, OperationalError, OutcomeUnknown, TransactionAborted, error_named
 from ._http import Interrupted, Lost, Steps
+from ._reply import Reply
 from ._statement import Statement, examine
 from ._url import Settings
 
 _RECORDED_BYTES_MAX = 16 << 20
 _CLEANUP_SECONDS = 2.0
+# The server can check a write for at least 300 s after it has issued the token.
+_TOKEN_RENEWAL_SECONDS, _RECORD_SECONDS = 60.0, 240.0
 _REPLAYED_CAUSES = ("failover", "disconnect")
 _REPEAT = "&repeat"  # marks a resend or a replay
-
-
-class Reply:
-    """The response to one request, whose elements are executions of the same statement, perhaps after a BEGIN."""
-
-    def __init__(self, body: bytes) -> None:
-        self.size = len(body)
-        try:
-            self._json = json.loads(body)
-            self._results: list[dict[str, Any]] = self._json["results"]
-            self._facts: list[dict[str, Any]] = self._json["statements"]
-            self.token: str = self._json["session"]
-            self.state: str = self._json["transaction"]
-        except (ValueError, KeyError, TypeError) as error:
-            raise Lost("the response is not from rqlite++") from error
-        self.count = len(self._results)
-        self.cause: str | None = self._json.get("cause")
-        self.was_logged = "raft_index" in self._json
-        self._last = self._results[-1] | self._facts[-1] if self._results else {}
-        self.code: str | None = self._last.get("code")
-        self.message: str = self._last.get("error", "")
-        self.columns: list[str] = self._last.get("columns") or []
-        self.types: list[str] = self._last.get("types") or []
-        self._has_blobs = b'{"blob":' in body
-        self._insert_id_was_read = False
-
-    @property
-    def had_no_effect(self) -> bool:
-        return self._last.get("effect") == "none"
-
-    @property
-    def violates_constraint(self) -> bool:
-        return (self.code or "").startswith("SQLITE_CONSTRAINT")
-
-    def rows(self) -> list[tuple[Any, ...]]:
-        rows = self._last.get("values") or ()
-        if not self._has_blobs:
-            return list(map(tuple, rows))
-        return [tuple(base64.b64decode(one["blob"]) if type(one) is dict else one for one in row) for row in rows]
-
-    def rows_affected(self) -> int:
-        return sum(part.get("rows_affected", 0) for part in self._results + self._facts)
-
-    def read_insert_id(self) -> int | None:
-        self._insert_id_was_read = True
-        return self._insert_id()
-
-    def adopt(self, replayed: "Reply", counts_rows: bool) -> bool:
-        """Whether the application could not tell the two apart. It then gets the new insert ID."""
-        if self._seen(counts_rows) != replayed._seen(counts_rows):
-            return False
-        if self._insert_id_was_read:
-            return self._insert_id() == replayed._insert_id()
-        self._last = replayed._last
-        return True
-
-    def _insert_id(self) -> int | None:
-        return self._last.get("last_insert_id")
-
-    def _seen(self, counts_rows: bool) -> tuple[object, ...]:
-        values = repr(self._last.get("values"))  # which tells 1 from 1.0
-        count = self.rows_affected() if counts_rows else None
-        return self.state, self.count, self.code, self.message, self.columns, values, count
 
 
 @dataclass
 class _Transaction:
     token_before: str
     savepoints: list[str] | None  # None: it began with BEGIN, so no RELEASE commits it
-    id: str = field(default_factory=lambda: os.urandom(16).hex())
+    identity: str  # as parameters of a request
     history: list[tuple[Statement, bytes, Reply]] | None = field(default_factory=list[Any])  # None: no replay
     recorded_bytes: int = 0
     has_begun: bool = False
     unsent_begin: bytes = b""  # the element of a BEGIN that goes with the first statement
     may_have_written: bool = False
     is_committing: bool = False
+    is_concurrent: bool = False
 
     def is_committed_by(self, statement: Statement) -> bool:
         if statement.verb == "RELEASE" and self.savepoints:
@@ -108,6 +50,7 @@ class _Transaction:
 
     def record(self, statement: Statement, body: bytes, reply: Reply, replay: bool) -> None:
         self.has_begun, self.unsent_begin = True, b""
+        reply.is_concurrent = self.is_concurrent
         self.may_have_written |= not statement.only_reads and not statement.controls_transaction
         self.recorded_bytes += len(body) + reply.size
         if self.history is None or not replay or self.recorded_bytes > _RECORDED_BYTES_MAX:
@@ -129,6 +72,13 @@ class Session:
         self._cluster = Cluster(settings)
         self._target = f"{self._cluster.prefix}/db/session?exact&raft_index&timeout=24h&level={settings.level}"
         self._token = ""
+        self._token_issued = 0.0
+        self._term = 0  # of the latest response
+        self._request_number = secrets.randbits(48)  # so it also differs from those of other sessions
+        self._process = os.getpid()
+        self._unfinished = False  # a statement is running, or an exception of the application has ended it
+        self._was_autocommit = True  # before that statement
+        self._unsettled: str | _Transaction | None = None  # a write's key header or a COMMIT, while it may still arrive
         self._transaction: _Transaction | None = None
         self._aborted: TransactionAborted | OutcomeUnknown | None = None
 
@@ -138,29 +88,40 @@ class Session:
 
     def check(self) -> Steps[None]:
         """Fails unless some node accepts the user and the database."""
-        patience = Patience(self.settings.failover_timeout)
-        while True:
-            try:
-                reply = yield from self._send(b"", patience, token="")
-                self._token = self._token or reply.token  # it binds even the first statement to this database
-                return
-            except (Lost, Interrupted) as error:
-                yield from patience.wait(error)
+        try:
+            yield from self._renew_token(Patience(self.settings.failover_timeout))
+        except Interrupted as error:
+            raise OperationalError(str(error), "SQLITE_INTERRUPT") from None
 
     def execute(self, statement: Statement, elements: Sequence[bytes]) -> Steps[Reply | None]:
         """More than one element only in a transaction. None: there is no result."""
+        yield from self.abandon()
+        self._unfinished, self._was_autocommit = True, not self.in_transaction
+        try:
+            reply = yield from self._execute(statement, elements)
+        except Error:
+            self._unfinished = False
+            raise
+        self._unfinished = False
+        return reply
+
+    def _execute(self, statement: Statement, elements: Sequence[bytes]) -> Steps[Reply | None]:
         body = b"[" + b",".join(elements) + b"]"
         patience = Patience(self.settings.failover_timeout)
         if self._aborted:
             return self._execute_after_abort(statement, self._aborted)
+        if self._unsettled and not (statement.only_reads and self.settings.level not in ("linearizable", "strong")):
+            yield from self._settle(self._unsettled, patience)
         if self._transaction is None and statement.verb in ("BEGIN", "SAVEPOINT"):
-            self._transaction = _Transaction(self._token, [] if statement.verb == "SAVEPOINT" else None)
-            if statement.is_plain:
-                self._transaction.has_begun, self._transaction.unsent_begin = True, elements[0]
-                return None
+            savepoints: list[str] | None = [] if statement.verb == "SAVEPOINT" else None
+            self._transaction = _Transaction(self._token, savepoints, self._new_identity())
         transaction = self._transaction
         if transaction is None:
             return (yield from self._autocommit(statement, body, patience))
+        transaction.is_concurrent |= statement.verb in ("BEGIN", "PRAGMA") and b"CONCURRENT" in body.upper()
+        if statement.is_plain and not transaction.has_begun:
+            transaction.has_begun, transaction.unsent_begin = True, elements[0]
+            return None
         if transaction.unsent_begin:
             if statement.verb == "BEGIN" or not statement.is_plain:
                 return (yield from self._inside(transaction, statement, body, patience))
@@ -178,18 +139,42 @@ class Session:
         return (yield from self._inside(transaction, statement, body, patience))
 
     def abandon(self) -> Steps[None]:
-        """After an operation was left unfinished, as by KeyboardInterrupt or the cancellation of a task."""
-        if transaction := self._transaction:
-            error = TransactionAborted("the transaction was interrupted", "canceled")
-            try:
-                yield from self._abort(transaction, error)
-            finally:
-                if transaction.is_committing and transaction.may_have_written:
-                    self._aborted = OutcomeUnknown("the outcome of COMMIT is unknown, because it was interrupted")
+        """Cleans up if a statement was left unfinished, as by a signal handler or the cancellation of a task."""
+        if self._process != os.getpid():
+            self._leave_to_parent()
+        transaction = self._transaction
+        if not self._unfinished or not transaction:
+            return
+        in_doubt = transaction.is_committing and transaction.may_have_written
+        self._unsettled = transaction
+        try:
+            yield from self._abort(transaction, TransactionAborted("the transaction was interrupted", "canceled"))
+        finally:
+            if self._was_autocommit:  # the application does not know of the transaction
+                self._aborted = None
+            elif in_doubt:
+                self._aborted = OutcomeUnknown("the outcome of COMMIT is unknown, because it was interrupted")
+
+    def _leave_to_parent(self) -> None:
+        """After fork(), the child must neither continue the parent's transaction nor end it."""
+        if self._transaction:
+            self._token = self._transaction.token_before
+            self._aborted = TransactionAborted("the transaction belongs to the parent process; roll back to continue")
+        self._transaction = self._unsettled = None
+        self._process, self._request_number = os.getpid(), secrets.randbits(48)
+
+    def _new_identity(self) -> str:
+        return f"&transaction_id={secrets.token_hex(16)}&transaction_term={self._term}"
 
     def _send(self, body: bytes, patience: Patience, token: str, query: str = "", headers: str = "") -> Steps[Reply]:
-        target = f"{self._target}{query}&session={token}" if token else self._target + query
-        reply = Reply((yield from self._cluster.send("POST", target, body, headers, patience)).body)
+        self._request_number += 1
+        target = f"{self._target}&request_number={self._request_number}{query}" + (token and f"&session={token}")
+        reply = Reply(
+            (yield from self._cluster.send("POST", target, body, headers, patience)).body, self._request_number
+        )
+        self._term = reply.term
+        if reply.code == "OUTCOME_UNKNOWN" or reply.cause == "unavailable":
+            self._cluster.leave()
         if reply.code == "OUTCOME_UNKNOWN":
             raise Lost(reply.message)
         return reply
@@ -197,35 +182,54 @@ class Session:
     def _accept(self, reply: Reply) -> Reply:
         self._token = reply.token
         if reply.state == "none":
-            self._transaction = None
+            self._transaction, self._token_issued = None, time.monotonic()
         if reply.code:
             raise error_named(reply.code, reply.message)
         return reply
 
     # ---- outside of a transaction
 
+    def _renew_token(self, patience: Patience) -> Steps[None]:
+        while True:
+            try:
+                self._accept((yield from self._send(b"", patience, self._token)))
+                return
+            except Lost as error:
+                yield from patience.wait(error)
+
     def _autocommit(self, statement: Statement, body: bytes, patience: Patience) -> Steps[Reply | None]:
-        key = f"Idempotency-Key: {os.urandom(16).hex()}\r\n"
-        in_doubt = False
+        key = f"Idempotency-Key: {secrets.token_hex(16)}\r\n"
+        writes, in_doubt, begun = not statement.only_reads, False, time.monotonic()
+        needs_token = writes and begun - self._token_issued > _TOKEN_RENEWAL_SECONDS
+        earlier, self._unsettled = self._unsettled, key if writes else self._unsettled
         try:
             while True:
+                if needs_token:
+                    yield from self._renew_token(patience)
                 try:
                     reply = yield from self._send(body, patience, self._token, _REPEAT if in_doubt else "", key)
                     break
                 except Lost as error:
-                    in_doubt = not statement.only_reads
+                    in_doubt, needs_token = writes, False
+                    yield from patience.wait(error)
+                except Stale as error:
+                    in_doubt, needs_token = in_doubt or time.monotonic() - begun > _RECORD_SECONDS, True
+                    if in_doubt:
+                        raise
                     yield from patience.wait(error)
             # Only an error from the log is the outcome of the earlier attempt, too.
             if in_doubt and reply.code and not reply.was_logged:
                 raise error_named(reply.code, reply.message)
         except Interrupted as error:
-            if statement.only_reads:
+            if not writes:
                 raise OperationalError(str(error), "SQLITE_INTERRUPT") from None
             raise OutcomeUnknown(f"the outcome of the statement is unknown: {error}") from None
         except Error as error:
             if in_doubt:
                 raise OutcomeUnknown(f"the outcome of the statement is unknown: {error}") from error
+            self._unsettled = earlier
             raise
+        self._unsettled = earlier
         if reply.code == "RESPONSE_TOO_LARGE" and reply.had_no_effect and reply.was_logged:
             return (yield from self._in_own_transaction(statement, body[1:-1], patience))
         return self._accept(reply)
@@ -234,13 +238,13 @@ class Session:
         """For a write whose response is too large to be stored with its key."""
         while True:
             try:
-                yield from self.run("BEGIN IMMEDIATE")
-                reply = yield from self.execute(statement, [element])
-                yield from self.run("COMMIT")
+                yield from self._execute(examine("BEGIN IMMEDIATE"), [b'"BEGIN IMMEDIATE"'])
+                reply = yield from self._execute(statement, [element])
+                yield from self._execute(examine("COMMIT"), [b'"COMMIT"'])
                 return reply
             except Error as error:
                 if self.in_transaction:
-                    yield from self.run("ROLLBACK")
+                    yield from self._execute(examine("ROLLBACK"), [b'"ROLLBACK"'])
                 if not isinstance(error, TransactionAborted) or not error.retryable:
                     raise
                 yield from patience.wait(error)
@@ -256,7 +260,7 @@ class Session:
             body = b"[" + begin + b"," + body[1:]
         try:
             while True:
-                query = "" if transaction.has_begun and not begin else "&transaction_id=" + transaction.id
+                query = "" if transaction.has_begun and not begin else transaction.identity
                 try:
                     reply = yield from self._send(body, patience, self._token, query)
                 except Lost as error:
@@ -313,6 +317,7 @@ class Session:
         except (Error, Interrupted) as error:
             if not in_doubt and not isinstance(error, TransactionAborted | Unavailable | Interrupted):
                 raise
+            self._unsettled = transaction if in_doubt else None
             aborted = yield from self._abort(transaction, error)
             self._aborted = None
             if not in_doubt:
@@ -330,6 +335,9 @@ class Session:
             yield from self._abort(transaction, error)
             self._aborted = None
             return None
+        if reply.cause == "unavailable":  # another node may still reach the leader, and release the lock
+            yield from self._abort(transaction, Lost(reply.cause))
+            self._aborted = None
         return self._accept(reply)
 
     def _execute_after_abort(self, statement: Statement, aborted: TransactionAborted | OutcomeUnknown) -> Reply | None:
@@ -343,6 +351,26 @@ class Session:
 
     # ---- recovery
 
+    def _settle(self, write: str | _Transaction, patience: Patience) -> Steps[None]:
+        """Afterward, the write has taken effect or never will. Any other request with its key achieves that."""
+        while self._unsettled:
+            try:
+                try:
+                    if isinstance(write, _Transaction):
+                        yield from self._discard(write, patience)
+                    else:
+                        target = self._cluster.prefix + "/db/execute?timeout=1s"
+                        yield from self._cluster.send("POST", target, b'["SELECT 1"]', write, patience)
+                    self._unsettled = None
+                except Lost as error:
+                    yield from patience.wait(error)
+            except Interrupted as error:
+                raise OperationalError(str(error), "SQLITE_INTERRUPT") from None
+            except Unavailable:
+                raise
+            except Error:  # the write has used the key, or would be refused as well
+                self._unsettled = None
+
     def _abort(self, transaction: _Transaction, error: Exception) -> Steps[Error]:
         """Ends the transaction, and returns the error for the application."""
         if isinstance(error, TransactionAborted):
@@ -354,11 +382,12 @@ class Session:
         self._aborted = aborted if transaction.has_begun else None
         with contextlib.suppress(Error, Interrupted):  # the leader also ends it when another write waits
             yield from self._discard(transaction, Patience(min(_CLEANUP_SECONDS, self.settings.failover_timeout)))
+            self._unsettled = None
         return aborted
 
     def _discard(self, transaction: _Transaction, patience: Patience) -> Steps[str]:
         """Rolls the transaction back, even if its BEGIN has not arrived yet. Returns why it had ended."""
-        query = f"&close&transaction_id={transaction.id}"
+        query = "&close" + transaction.identity
         while True:
             try:
                 reply = yield from self._send(b"", patience, transaction.token_before, query)
@@ -382,8 +411,8 @@ class Session:
             if transaction.history is None:
                 raise TransactionAborted(f"the transaction was lost and cannot be replayed; retry it ({why})", cause)
             yield from patience.wait(why)
-            transaction.id, self._token = os.urandom(16).hex(), transaction.token_before
-            query = "&transaction_id=" + transaction.id
+            transaction.identity, self._token = self._new_identity(), transaction.token_before
+            query = transaction.identity
             for statement, body, seen in transaction.history:
                 try:
                     reply = yield from self._send(body, patience, self._token, query + _REPEAT)

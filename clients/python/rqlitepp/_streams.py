@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import os
 import ssl
 from collections.abc import Callable
 from typing import TypeVar
@@ -24,6 +25,9 @@ from ._url import Node
 T = TypeVar("T")
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
+# Of the parent process. Closing one would remove it from the epoll instance that the parent still uses.
+_inherited: list[Streams] = []
+
 
 class StreamTransport:
     """Keeps one connection, to the node that it used last."""
@@ -33,18 +37,26 @@ class StreamTransport:
         self._lock = asyncio.Lock()
         self._streams: Streams | None = None
         self._node: Node | None = None
+        self._process = os.getpid()
 
     async def run(self, steps: Steps[T], clean_up: Callable[[], Steps[None]]) -> T:
+        if self._process != os.getpid():
+            self.close()
+            self._lock, self._process = asyncio.Lock(), os.getpid()
         async with self._lock:
             try:
                 return await self._drive(steps)
-            except asyncio.CancelledError:
+            except GeneratorExit:  # the coroutine is being destroyed, and must not wait
+                raise
+            except BaseException:
                 await self._drive(clean_up())
                 raise
 
     def close(self) -> None:
         streams, self._streams, self._node = self._streams, None, None
-        if streams:
+        if streams and self._process != os.getpid():
+            _inherited.append(streams)
+        elif streams:
             with contextlib.suppress(RuntimeError):  # its event loop is closed
                 streams[1].transport.abort()
 
@@ -57,7 +69,7 @@ class StreamTransport:
                 except (NotSent, Lost, Interrupted) as error:
                     self.close()
                     effect = steps.throw(error)
-                except asyncio.CancelledError:
+                except BaseException:
                     self.close()
                     raise
                 else:

@@ -57,6 +57,11 @@ class Dialect(SQLiteDialect):
         address = _url.join(hosts, url.database, url.username, url.password, options.pop("tls", False))
         return [address], {"autocommit": False, **options}
 
+    def connect(self, *arguments: Any, **options: Any) -> Any:
+        connection = super().connect(*arguments, **options)
+        self.favor_returning_over_lastrowid = connection.isolation_level == "CONCURRENT"  # which has no lastrowid
+        return connection
+
     def _get_server_version_info(self, connection: Any) -> tuple[int, ...]:
         return tuple(map(int, connection.exec_driver_sql("SELECT sqlite_version()").scalar().split(".")))
 

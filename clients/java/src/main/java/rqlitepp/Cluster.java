@@ -32,6 +32,7 @@ final class Cluster {
     private static final long SILENCE_MILLIS = 500;
     private static final long PROBE_MILLIS = 1000;
     private static final String RETRIES_POSTS = "jdk.httpclient.enableAllMethodRetry";
+    private static final String LEADER_PROBE = "/db/query?redirect&timeout=100ms&q=SELECT+1";
     private static final int NO_RESPONSE = 1000;
     private static final int REFUSED = 999;
 
@@ -85,7 +86,7 @@ final class Cluster {
                 if (response.statusCode() == 200) {
                     return response.body();
                 }
-                failures.put(chosen, whyNotTaken(response));
+                failures.put(chosen, whyNotTaken(patience, response));
             } catch (CompletionException e) {
                 if (causeOf(e, ConnectException.class, HttpConnectTimeoutException.class) == null
                         && causeOf(e, SSLHandshakeException.class) == null) {
@@ -118,10 +119,21 @@ final class Cluster {
     }
 
     /** Throws unless the request can be sent again. */
-    private String whyNotTaken(HttpResponse<String> response) throws Failure {
+    private String whyNotTaken(Patience patience, HttpResponse<String> response) throws Failure {
         int status = response.statusCode();
         String text = response.body().isBlank() ? "status " + status : String.format("%.500s", response.body().strip());
-        if (status == 503 && !response.headers().allValues("X-Rqlite-Cause").contains("locked")) {
+        String cause = response.headers().firstValue("X-Rqlite-Cause").orElse("");
+        boolean mayPass = status >= 500 && status != 501 || status == 408 || status == 429;
+        // A proxy can send any status after the node has run the request. A rejection counts when it is repeated.
+        if (!response.headers().allValues("X-Rqlite-Effect").contains("none") && (mayPass || !patience.wasRejected)) {
+            patience.wasRejected |= !mayPass;
+            throw lose(text);
+        }
+        if (cause.equals("stale")) {
+            leave();
+            throw Failure.named(Failure.STALE, text);
+        }
+        if (mayPass && !cause.equals("locked")) {
             return text;
         }
         throw switch (status) {
@@ -130,7 +142,7 @@ final class Cluster {
             case 404 -> Failure.named(Failure.UNAVAILABLE, text);
             case 413 -> Failure.named("SQLITE_TOOBIG", text);
             case 503 -> Failure.named("SQLITE_BUSY", text);
-            default -> status < 500 || status == 501 ? Failure.named("SQLITE_ERROR", text) : lose(text);
+            default -> Failure.named("SQLITE_ERROR", text);
         };
     }
 
@@ -139,7 +151,8 @@ final class Cluster {
         return Failure.lost(failed + ": " + why);
     }
 
-    private void leave() {
+    /** The next request goes to another node. */
+    void leave() {
         CHOSEN.remove(settings.urlWithoutSecrets, node);
         failed = node;
         node = null;
@@ -158,7 +171,7 @@ final class Cluster {
         node = others.get(0);
         int best = NO_RESPONSE;
         for (int i = 0; others.size() > 1 && i < others.size() && best != 200; i++) {
-            int status = probe(patience, others.get(i), settings.prefix + "/db/query?redirect&q=SELECT+1");
+            int status = probe(patience, others.get(i), settings.prefix + LEADER_PROBE);
             node = status < best ? others.get(i) : node;
             best = Math.min(best, status);
         }

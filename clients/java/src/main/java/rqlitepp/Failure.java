@@ -18,6 +18,8 @@ final class Failure extends Exception {
     static final String UNKNOWN = "OUTCOME_UNKNOWN";
     static final String UNAVAILABLE = "SQLITE_CANTOPEN";
     static final String INTERRUPTED = "SQLITE_INTERRUPT";
+    /** The token is too old for the server to rule out a duplicate. */
+    static final String STALE = "STALE";
     static final String RETRYABLE_STATE = "40001";
 
     private static final long serialVersionUID = 1;

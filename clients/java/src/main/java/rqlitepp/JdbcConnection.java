@@ -170,6 +170,12 @@ final class JdbcConnection extends ConnectionDefaults {
         }
     }
 
+    /** A pool calls this when it gets the connection back. */
+    @Override
+    public void endRequest() throws SQLException {
+        end("ROLLBACK");
+    }
+
     @Override
     public Savepoint setSavepoint() throws SQLException {
         return setSavepoint(null);

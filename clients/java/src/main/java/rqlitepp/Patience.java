@@ -12,6 +12,9 @@ final class Patience {
     private static final long PAUSE_MILLIS_MAX = 250;
     private static final long SLICE_MILLIS = 50;
 
+    /** By a status that did not say whether the request had run. */
+    boolean wasRejected;
+
     private final Duration forFailures;
     private final Duration inAll;
     private final long begun = System.nanoTime();

@@ -3,6 +3,7 @@ package rqlitepp;
 import com.google.gson.JsonArray;
 import com.google.gson.JsonElement;
 import com.google.gson.JsonObject;
+import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -18,6 +19,8 @@ final class Result {
     String code = "";
     String error = "";
     boolean hadNoEffect;
+    /** Its transaction is. */
+    boolean isConcurrent;
 
     private long insertId;
     private boolean insertIdWasRead;
@@ -37,7 +40,10 @@ final class Result {
     }
 
     /** From now on, a replay of the transaction must produce the same ID. */
-    long readInsertId() {
+    long readInsertId() throws SQLException {
+        if (insertId == 0 && isConcurrent) {
+            throw new SQLException("a concurrent transaction assigns rowids at COMMIT; name the key columns", "HY000");
+        }
         insertIdWasRead = true;
         return insertId;
     }

@@ -2,6 +2,7 @@ package rqlitepp;
 
 import java.sql.SQLException;
 import java.time.Duration;
+import java.util.Locale;
 import rqlitepp.Failure.Kind;
 
 /**
@@ -11,10 +12,14 @@ import rqlitepp.Failure.Kind;
  * <li>A statement of a transaction is never sent twice with the same transaction ID, except COMMIT.
  * <li>A transaction is replayed only if its earlier copy can no longer commit.
  * <li>While {@code aborted} is set, no statement reaches the server.
+ * <li>A write whose outcome was reported as unknown cannot take effect after a later one.
  * </ol>
  */
 final class Session {
     private static final Duration CLEANUP_TIME = Duration.ofSeconds(2);
+    /** The server can check a write for at least five minutes after it has issued the token. */
+    private static final long TOKEN_RENEWAL_NANOS = Duration.ofMinutes(1).toNanos();
+    private static final long RECORD_NANOS = Duration.ofMinutes(4).toNanos();
     /** Marks a resend or a replay. */
     private static final String REPEAT = "&repeat";
 
@@ -23,6 +28,17 @@ final class Session {
     private String token = "";
     private Transaction transaction;
     private Failure aborted;
+    private long tokenIssued;
+    /** Of the latest response. */
+    private long term;
+    /** It begins at random, so that it also differs from those of other sessions. */
+    private long requestNumber = Long.parseLong(Transaction.randomId().substring(0, 12), 16);
+    private UnsettledWrite unsettled;
+
+    /** One with an unknown outcome, which may still arrive. */
+    private interface UnsettledWrite {
+        void exclude(Patience patience) throws Failure;
+    }
 
     Session(Settings settings) throws SQLException {
         this.settings = settings;
@@ -33,12 +49,14 @@ final class Session {
         return transaction != null || aborted != null;
     }
 
-    /** Fails unless some node accepts the user and the database. */
+    /** Fails unless some node accepts the user and the database. Outside of a transaction, renews the token. */
     void check(Patience patience) throws Failure {
         while (true) {
             try {
-                Reply reply = request(patience, "", "", "", null);
-                token = token.isEmpty() ? reply.token() : token; // it binds even the first statement to this database
+                Reply reply = request(patience, "", transaction == null ? token : "", "", null);
+                if (transaction == null) {
+                    accept(reply);
+                }
                 return;
             } catch (Failure e) {
                 waitIfLost(patience, e);
@@ -56,16 +74,21 @@ final class Session {
         if (aborted != null) {
             return executeAfterAbort(sql);
         }
+        if (!sql.onlyReads() || settings.level.equals("linearizable") || settings.level.equals("strong")) {
+            settle(patience);
+        }
         if (transaction == null && (sql.verb().equals("BEGIN") || sql.verb().equals("SAVEPOINT"))) {
-            transaction = new Transaction(token, sql);
-            if (sql.isPlain()) {
-                transaction.hasBegun = true;
-                transaction.unsentBegin = body;
-                return Reply.NONE;
-            }
+            transaction = new Transaction(token, sql, newIdentity());
         }
         if (transaction == null) {
             return autocommit(patience, sql, body);
+        }
+        transaction.isConcurrent |= (sql.verb().equals("BEGIN") || sql.verb().equals("PRAGMA"))
+                && body.toUpperCase(Locale.ROOT).contains("CONCURRENT");
+        if (sql.isPlain() && !transaction.hasBegun) {
+            transaction.hasBegun = true;
+            transaction.unsentBegin = body;
+            return Reply.NONE;
         }
         if (transaction.unsentBegin != null) {
             if (sql.verb().equals("BEGIN") || !sql.isPlain()) {
@@ -80,10 +103,18 @@ final class Session {
         return transaction.isCommittedBy(sql) ? commit(patience, body) : inside(patience, sql, body);
     }
 
+    private String newIdentity() {
+        return "&transaction_id=" + Transaction.randomId() + "&transaction_term=" + term;
+    }
+
     private Reply request(Patience patience, String body, String session, String query, String key) throws Failure {
-        String target = settings.prefix + "/db/session?exact&raft_index&timeout=24h&level=" + settings.level + query;
-        Reply reply = Reply.parse(
-                cluster.send(patience, session.isEmpty() ? target : target + "&session=" + session, body, key));
+        String target = settings.prefix + "/db/session?exact&raft_index&timeout=24h&level=" + settings.level + query
+                + "&request_number=" + ++requestNumber + (session.isEmpty() ? "" : "&session=" + session);
+        Reply reply = Reply.parse(cluster.send(patience, target, body, key), requestNumber);
+        term = reply.term();
+        if (reply.last().code.equals(Failure.UNKNOWN) || reply.cause().equals("unavailable")) {
+            cluster.leave();
+        }
         if (reply.last().code.equals(Failure.UNKNOWN)) {
             throw Failure.lost(reply.last().error);
         }
@@ -99,7 +130,10 @@ final class Session {
 
     private Reply accept(Reply reply) {
         token = reply.token();
-        transaction = reply.state().equals("none") ? null : transaction;
+        if (reply.state().equals("none")) {
+            transaction = null;
+            tokenIssued = System.nanoTime();
+        }
         return reply;
     }
 
@@ -107,20 +141,36 @@ final class Session {
         String key = Transaction.randomId();
         boolean inDoubt = false;
         Reply reply = null;
+        long begun = System.nanoTime();
+        if (!sql.onlyReads() && begun - tokenIssued > TOKEN_RENEWAL_NANOS) {
+            check(patience);
+        }
         try {
             while (reply == null) {
                 try {
                     reply = request(patience, body, token, inDoubt ? REPEAT : "", key);
                 } catch (Failure e) {
-                    inDoubt |= e.kind == Kind.LOST && !sql.onlyReads();
-                    waitIfLost(patience, e);
+                    boolean stale = e.name.equals(Failure.STALE);
+                    inDoubt |= stale ? System.nanoTime() - begun > RECORD_NANOS
+                            : e.kind == Kind.LOST && !sql.onlyReads();
+                    if (stale && !inDoubt) {
+                        patience.waitAfter(e.getMessage());
+                        check(patience);
+                    } else {
+                        waitIfLost(patience, e);
+                    }
                 }
             }
             if (inDoubt && !reply.wasLogged()) { // only an error from the log is that of the earlier attempt, too
                 reply.check();
             }
         } catch (Failure e) {
-            throw inDoubt ? unknownOutcome("the statement", e) : e;
+            if (!inDoubt) {
+                throw e;
+            }
+            // Any other request with its key excludes it.
+            unsettled = later -> cluster.send(later, settings.prefix + "/db/execute?timeout=1s", "[\"SELECT 1\"]", key);
+            throw unknownOutcome("the statement", e);
         }
         boolean notStored = reply.last().code.equals("RESPONSE_TOO_LARGE") && reply.last().hadNoEffect;
         return notStored && reply.wasLogged() ? inOwnTransaction(patience, sql, body) : accept(reply);
@@ -154,7 +204,7 @@ final class Session {
             String cause = null;
             String why;
             try {
-                String query = transaction.hasBegun && begin == null ? "" : "&transaction_id=" + transaction.id;
+                String query = transaction.hasBegun && begin == null ? "" : transaction.identity;
                 Reply reply = request(patience, body, token, query, null);
                 why = reply.last().error;
                 if (reply.last().code.equals(Failure.ABORTED)) {
@@ -229,6 +279,7 @@ final class Session {
             if (inDoubt && !ending.mayHaveWritten) {
                 return Reply.NONE;
             }
+            unsettled = inDoubt ? later -> discard(later, ending) : null;
             throw inDoubt ? unknownOutcome("COMMIT", e) : failure;
         }
     }
@@ -236,11 +287,30 @@ final class Session {
     /** It succeeds even if no node hears of it, because no COMMIT was sent. */
     private Reply rollBack(String body) {
         try {
-            return accept(request(briefPatience(), body, token, "", null));
-        } catch (Failure e) {
-            abort(e);
-            aborted = null;
-            return Reply.NONE;
+            Reply reply = request(briefPatience(), body, token, "", null);
+            if (!reply.cause().equals("unavailable")) {
+                return accept(reply);
+            }
+        } catch (Failure ignored) {
+            // Another node may still reach the leader, and release the lock.
+        }
+        abort(Failure.aborted("unavailable", ""));
+        aborted = null;
+        return Reply.NONE;
+    }
+
+    /** Returns when a write with an unknown outcome has taken effect, or never will. */
+    private void settle(Patience patience) throws Failure {
+        while (unsettled != null) {
+            try {
+                unsettled.exclude(patience);
+            } catch (Failure e) {
+                if (e.kind != Kind.REPORTED) { // or else the write has used its key, or would be refused as well
+                    waitIfLost(patience, e);
+                    continue;
+                }
+            }
+            unsettled = null;
         }
     }
 
@@ -286,7 +356,7 @@ final class Session {
     private String discard(Patience patience, Transaction ending) throws Failure {
         while (true) {
             try {
-                Reply reply = request(patience, "", ending.tokenBefore, "&close&transaction_id=" + ending.id, null);
+                Reply reply = request(patience, "", ending.tokenBefore, "&close" + ending.identity, null);
                 if (!reply.cause().equals("unavailable") && !reply.cause().equals("locked")) {
                     return reply.causeOr("disconnect");
                 }
@@ -314,9 +384,9 @@ final class Session {
                 throw Failure.aborted(cause, "the transaction was lost and cannot be replayed; retry it (" + why + ")");
             }
             patience.waitAfter(why);
-            transaction.id = Transaction.randomId();
+            transaction.identity = newIdentity();
             token = transaction.tokenBefore;
-            String query = "&transaction_id=" + transaction.id;
+            String query = transaction.identity;
             for (Transaction.Step step : transaction.history) {
                 Reply reply;
                 try {

@@ -11,14 +11,15 @@ final class Transaction {
     private static final SecureRandom RANDOM = new SecureRandom();
 
     final String tokenBefore;
-    /** New for each replay. */
-    String id = randomId();
+    /** As parameters of a request. New for each replay. */
+    String identity;
     /** Null: it cannot be replayed. */
     List<Step> history = new ArrayList<>();
     boolean hasBegun;
     /** The body of a BEGIN that goes with the first statement, or null. */
     String unsentBegin;
     boolean mayHaveWritten;
+    boolean isConcurrent;
 
     /** Null: it began with BEGIN, so no RELEASE commits it. */
     private final List<String> savepoints;
@@ -27,7 +28,8 @@ final class Transaction {
     record Step(Sql sql, String body, Reply seen) {
     }
 
-    Transaction(String tokenBefore, Sql first) {
+    Transaction(String tokenBefore, Sql first, String identity) {
+        this.identity = identity;
         this.tokenBefore = tokenBefore;
         savepoints = first.verb().equals("SAVEPOINT") ? new ArrayList<>() : null;
     }
@@ -47,6 +49,7 @@ final class Transaction {
         hasBegun = true;
         unsentBegin = null;
         mayHaveWritten |= !sql.onlyReads() && !sql.controlsTransaction();
+        reply.results().forEach(result -> result.isConcurrent = isConcurrent);
         recordedBytes += body.length() + reply.size();
         if (history == null || !replay || recordedBytes > RECORDED_BYTES_MAX) {
             history = null;

@@ -1,0 +1,112 @@
+"""A connection for the blocking transport.
+
+The socket itself never blocks, and nothing is caught while it waits. So the exception of a signal handler, which can be
+a TimeoutError too, is not mistaken for a failure of the network.
+"""
+
+import functools
+import os
+import select
+import socket
+import ssl
+import time
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from ._url import Node
+
+T = TypeVar("T")
+
+
+class Broken(Exception):
+    """The operating system or TLS has reported an error, which is the cause of this one."""
+
+
+class Silent(Exception):
+    """The time has passed."""
+
+
+def _checked(call: Callable[..., T], *arguments: Any) -> T:
+    try:
+        return call(*arguments)
+    except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+        raise
+    except OSError as error:
+        if error.errno is None:  # not from the operating system
+            raise
+        raise Broken(error) from error
+
+
+class Socket:
+    """All functions but close() and is_idle() raise Broken or Silent."""
+
+    _socket: socket.socket
+
+    def __init__(self, node: Node, tls: ssl.SSLContext | None, seconds: float) -> None:
+        self.node, self._process = node, os.getpid()
+        *others, last = _checked(socket.getaddrinfo, node.host, node.port, 0, socket.SOCK_STREAM)
+        for family, _, _, _, address in others:
+            try:
+                self._connect(family, address, seconds)
+                break
+            except (Broken, Silent):
+                self.close()
+        else:
+            self._connect(last[0], last[4], seconds)
+        if tls:
+            wrap = functools.partial(tls.wrap_socket, server_hostname=node.host, do_handshake_on_connect=False)
+            self._socket = secure = _checked(wrap, self._socket)
+            self._retry(seconds, False, secure.do_handshake)
+
+    def send(self, data: memoryview, seconds: float) -> int:
+        return self._retry(seconds, True, self._socket.send, data)
+
+    def receive(self, seconds: float) -> bytes:
+        self._wait(False, seconds)  # TLS has nothing buffered, because its records are smaller than this buffer
+        return self._retry(seconds, False, self._socket.recv, 1 << 16)
+
+    def is_idle(self) -> bool:
+        """A request on a connection that the node has closed would count as lost, and cost its transaction a replay."""
+        return self._process == os.getpid() and not self._is_ready(False, 0)
+
+    def close(self) -> None:
+        if hasattr(self, "_socket"):
+            self._socket.close()
+
+    __del__ = close
+
+    def _connect(self, family: int, address: Any, seconds: float) -> None:
+        self._socket = _checked(socket.socket, family)
+        self._socket.setblocking(False)
+        self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        try:
+            _checked(self._socket.connect, address)
+        except BlockingIOError:
+            self._wait(True, seconds)
+        if code := self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            error = OSError(code, os.strerror(code))
+            raise Broken(error) from error
+
+    def _retry(self, seconds: float, writes: bool, call: Callable[..., T], *arguments: Any) -> T:
+        deadline = time.monotonic() + seconds
+        while True:
+            try:
+                return _checked(call, *arguments)
+            except BlockingIOError:
+                pass
+            except ssl.SSLError as wanted:
+                writes = isinstance(wanted, ssl.SSLWantWriteError)
+            self._wait(writes, deadline - time.monotonic())
+
+    def _wait(self, writes: bool, seconds: float) -> None:
+        if not self._is_ready(writes, max(seconds, 0)):
+            raise Silent("timed out")
+
+    def _is_ready(self, writes: bool, seconds: float) -> bool:
+        if not hasattr(select, "poll"):
+            own = [self._socket]
+            return any(select.select([] if writes else own, own if writes else [], own, seconds))
+        poll = select.poll()
+        poll.register(self._socket, select.POLLOUT if writes else select.POLLIN)
+        return bool(poll.poll(1000 * seconds))
