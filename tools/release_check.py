@@ -37,6 +37,10 @@ STEPS = {
         f"RQ_LONG=1 ./dev test -V -R '^cluster_({'|'.join(LONG_SUITES)})$'",
         " ".join([*(f"tests/cluster/{name}_test.py" for name in LONG_SUITES), CLUSTER_FILES]),
     ),
+    "drivers": (
+        "RQ_SAMPLE=12 ./dev test -V -R exactly_once && RQ_LONG=1 ./dev test -V -R partitions",
+        "tests/drivers/* clients/*",
+    ),
     "simulator": ("./dev sim --fresh 200", "tests/sim/* tests/support/*.cc tests/support/*.h src/*/test_*"),
     "models": ("RQ_MODEL_SEEDS=2000 ./dev test -V -L model", "src/*/model_test.cc src/*/test_* tests/support/*"),
     "oracle": ("./dev oracle --seconds 120", "tests/oracle/*"),

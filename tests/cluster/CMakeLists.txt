@@ -10,7 +10,8 @@ foreach(name keys queue transactions doors)
 endforeach()
 
 file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_test.py)
-list(REMOVE_ITEM suites releases_test.py concurrent_upgrade_test.py)  # all their cases are for ./dev releases
+# All cases of these are for ./dev releases.
+list(REMOVE_ITEM suites releases_test.py concurrent_upgrade_test.py driver_upgrade_test.py)
 if(RQ_SECOND_ENGINE)
   list(APPEND programs RQLITED_NEXT=$<TARGET_FILE:rqlited_next>)
 else()

@@ -7,6 +7,8 @@ endfunction()
 
 driver_test(python python_test.py)
 driver_test(go_and_java compiled_test.py)
+driver_test(python_partitions partitions_test.py)
 foreach(driver python python_asyncio go java)
   driver_test(${driver}_faults scenarios_test.py RQ_DRIVER=${driver})
+  driver_test(${driver}_exactly_once exactly_once_test.py RQ_DRIVER=${driver})
 endforeach()

@@ -1,7 +1,8 @@
-"""Builds the programs through which the drivers take part in the scenarios."""
+"""Builds and runs the programs through which the drivers take part in the scenarios."""
 
 import atexit
 import functools
+import json
 import os
 import shutil
 import subprocess
@@ -39,3 +40,34 @@ def command_of(driver):
         subprocess.run(["go", "build", "-o", program, "."], cwd=HERE / "go", env=GO_ENVIRONMENT, check=True)
         return [program]
     return [sys.executable, HERE / "python_adapter.py", {"python": "blocking", "python_asyncio": "asyncio"}[driver]]
+
+
+class Driver:
+    def __init__(self, url):
+        command = [*command_of(os.environ.get("RQ_DRIVER", "python")), url]
+        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, encoding="utf-8")
+        self.failure = json.loads(self.process.stdout.readline())
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        with self.process:
+            self.process.kill()
+
+    def ask(self, command):
+        print(json.dumps(command), file=self.process.stdin, flush=True)
+        return json.loads(self.process.stdout.readline())
+
+    def run(self, sql, *parameters):
+        response = self.ask({"sql": sql, "parameters": parameters})
+        assert "error" not in response, (sql, response)
+        return response
+
+    def error(self, sql, *parameters):
+        response = self.ask({"sql": sql, "parameters": parameters})
+        assert "error" in response, (sql, response)
+        return response["error"], response["retryable"]
+
+    def insert_id(self, response):
+        return self.ask({"insert_id_of": response["result"]})["insert_id"]

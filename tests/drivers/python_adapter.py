@@ -3,6 +3,7 @@
 import asyncio
 import inspect
 import json
+import signal
 import sys
 from pathlib import Path
 
@@ -17,6 +18,21 @@ async def result_of(value):
 
 def described(error):
     return {"error": error.sqlite_errorname, "retryable": error.retryable, "message": str(error)}
+
+
+async def execute(connection, command):
+    def time_limit(*_):
+        raise TimeoutError
+
+    seconds = command.get("cancel_after_ms", 0) / 1000
+    if isinstance(connection, rqlitepp.aio.Connection):
+        return await asyncio.wait_for(connection.execute(command["sql"], command["parameters"]), seconds or None)
+    signal.signal(signal.SIGALRM, time_limit)
+    signal.setitimer(signal.ITIMER_REAL, seconds)
+    try:
+        return connection.execute(command["sql"], command["parameters"])
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
 
 
 async def main(mode, url):
@@ -34,12 +50,14 @@ async def main(mode, url):
             if "insert_id_of" in command:
                 response = {"insert_id": cursors[command["insert_id_of"]].lastrowid}
             else:
-                cursor = await result_of(connection.execute(command["sql"], command["parameters"]))
+                cursor = await execute(connection, command)
                 cursors.append(cursor)
                 rows = await result_of(cursor.fetchall())
                 response = {"rows": rows, "affected": cursor.rowcount, "result": len(cursors) - 1}
         except rqlitepp.Error as error:
             response = described(error)
+        except TimeoutError:
+            response = {"error": "OUTCOME_UNKNOWN", "retryable": False, "message": "canceled"}
         print(json.dumps(response), flush=True)
 
 

@@ -218,6 +218,55 @@ def test_an_interrupt_or_a_signal_rolls_the_transaction_back():
         assert not connection.in_transaction
 
 
+def test_an_exception_after_any_call_leaves_a_usable_connection():
+    """Python runs signal handlers when a function is entered, and after one in C has returned."""
+    connection = rqlitepp.connect(new_database())
+    connection.execute("CREATE TABLE t(v)")
+
+    def interrupt(frame, event, _):
+        in_driver = frame.f_globals["__name__"].startswith("rqlitepp") and frame.f_code.co_name != "<genexpr>"
+        if in_driver and event in ("call", "c_return") and next(events) == point:
+            raise TimeoutError
+
+    for point in itertools.count():
+        events, done = itertools.count(), 0
+        with contextlib.suppress(TimeoutError):
+            sys.setprofile(interrupt)
+            for sql in (f"INSERT INTO t VALUES({point})", f"INSERT INTO t VALUES({point})", "COMMIT"):
+                connection.execute(sql)
+                done += 1
+        sys.setprofile(None)
+        with contextlib.suppress(rqlitepp.OutcomeUnknown):
+            connection.rollback()
+        [(echo, count)] = connection.execute("SELECT ?1, count(*) FROM t WHERE v = ?1", [point])
+        assert echo == point and count in {2: (0, 2), 3: (2,)}.get(done, (0,)), (point, done, count)
+        if next(events) <= point:
+            break
+        assert done < 3, f"the exception at event {point} was swallowed"
+    assert point > 100
+
+
+def test_a_child_process_shares_neither_the_socket_nor_the_transaction():
+    def query(name):
+        return all(connection.execute("SELECT ?", [name]).fetchall() == [(name,)] for _ in range(200))
+
+    connection = rqlitepp.connect(new_database())
+    connection.execute("CREATE TABLE t(v)")
+    connection.execute("INSERT INTO t VALUES('parent')")
+    if (child := os.fork()) == 0:
+        status = 1
+        try:
+            raised(rqlitepp.TransactionAborted, connection.execute, "INSERT INTO t VALUES('child')")
+            connection.rollback()
+            status = not query("child")
+            connection.close()
+        finally:
+            os._exit(status)
+    assert query("parent") and os.waitpid(child, 0)[1] == 0
+    connection.commit()
+    assert connection.execute("SELECT * FROM t").fetchall() == [("parent",)]
+
+
 def test_a_canceled_task_rolls_its_transaction_back():
     url = new_database()
 

@@ -7,21 +7,21 @@ an error. It then responds to each line of JSON with another:
   {"sql": TEXT, "parameters": [...]}  ->  {"rows": [[...]], "affected": COUNT, "result": HANDLE}
   {"insert_id_of": HANDLE}            ->  {"insert_id": ID}
   either                              ->  {"error": CODE_NAME, "retryable": BOOLEAN, "message": TEXT}
+
+With "cancel_after_ms", it interrupts the statement in the usual way of its language.
 """
 
 import contextlib
 import functools
 import json
-import os
 import signal
 import sqlite3
-import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from adapters import command_of
+from adapters import Driver
 from fault_proxy import FaultProxy
 
 HERE = Path(__file__).resolve().parent
@@ -32,37 +32,6 @@ from secure_nodes import Authority  # noqa: E402
 LOSSES = ("lose_request", "lose_response", "bad_gateway")
 INSERT = "INSERT INTO t(v) VALUES(?)"
 resources = contextlib.ExitStack()
-
-
-class Driver:
-    def __init__(self, url):
-        command = [*command_of(os.environ.get("RQ_DRIVER", "python")), url]
-        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, encoding="utf-8")
-        self.failure = json.loads(self.process.stdout.readline())
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        with self.process:
-            self.process.kill()
-
-    def ask(self, command):
-        print(json.dumps(command), file=self.process.stdin, flush=True)
-        return json.loads(self.process.stdout.readline())
-
-    def run(self, sql, *parameters):
-        response = self.ask({"sql": sql, "parameters": parameters})
-        assert "error" not in response, (sql, response)
-        return response
-
-    def error(self, sql, *parameters):
-        response = self.ask({"sql": sql, "parameters": parameters})
-        assert "error" in response, (sql, response)
-        return response["error"], response["retryable"]
-
-    def insert_id(self, response):
-        return self.ask({"insert_id_of": response["result"]})["insert_id"]
 
 
 @functools.cache
@@ -250,6 +219,43 @@ def test_an_insert_id_must_match_only_if_the_application_has_read_it():
                 driver.run("COMMIT")
                 assert driver.insert_id(response) == 2
             assert driver.run("SELECT v FROM t ORDER BY id")["rows"] == [["other"]] + [["mine"]] * (not reads)
+
+
+def test_a_concurrent_transaction_invents_no_insert_id():
+    with scenario() as (_, _, driver):
+        for begin in (["BEGIN CONCURRENT"], ["BEGIN", "PRAGMA concurrent"]):
+            for sql in begin:
+                driver.run(sql)
+            assert "at COMMIT" in driver.ask({"insert_id_of": driver.run(INSERT, "one")["result"]})["message"]
+            assert driver.insert_id(driver.run(INSERT + " RETURNING id", "two")) == 2
+            driver.run("ROLLBACK")
+        assert driver.insert_id(driver.run("INSERT INTO t(id) VALUES(0)")) == 0
+
+
+def test_a_canceled_write_that_waits_for_the_lock_is_withdrawn():
+    with scenario() as (cluster, _, holder):
+        leader = cluster.leader()
+        for node in (leader, cluster.followers()[0]):
+            holder.run("BEGIN")
+            holder.run("DELETE FROM t")
+            with Driver("rqlite://" + node.http_addr) as other:
+                assert "error" in other.ask({"sql": INSERT, "parameters": ["canceled"], "cancel_after_ms": 300})
+                wait_for(lambda: leader.json("GET", "/activity")["statements"] == [], "the withdrawal")
+                holder.run("COMMIT")
+                assert stored(cluster) == []
+
+
+def test_a_silent_follower_does_not_keep_the_write_lock():
+    with scenario() as (cluster, _, driver):
+        follower = cluster.followers()[0]
+        with Driver("rqlite://" + follower.http_addr) as stranded:
+            stranded.run("BEGIN")
+            stranded.run(INSERT, "stranded")
+            follower.freeze()
+            driver.run(INSERT, "other")
+            revive(cluster)
+            stranded.run("COMMIT")
+        assert stored(cluster) == ["other", "stranded"]
 
 
 def test_a_replay_gets_the_write_lock_before_a_write_that_came_earlier():

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
+	"time"
 
 	"rqlitepp"
 )
@@ -14,9 +15,10 @@ import (
 type object = map[string]any
 
 type command struct {
-	SQL        string
-	Parameters []any
-	InsertIDOf *int `json:"insert_id_of"`
+	SQL         string
+	Parameters  []any
+	InsertIDOf  *int          `json:"insert_id_of"`
+	CancelAfter time.Duration `json:"cancel_after_ms"`
 }
 
 // adapter uses the interface of drivers, because database/sql gives either the rows of a statement or its counts.
@@ -38,7 +40,12 @@ func (a *adapter) serve(c command) (object, error) {
 	if err != nil {
 		return nil, err
 	}
-	result, err := statement.(driver.StmtExecContext).ExecContext(context.Background(), arguments)
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	if c.CancelAfter > 0 {
+		time.AfterFunc(c.CancelAfter*time.Millisecond, cancel)
+	}
+	result, err := statement.(driver.StmtExecContext).ExecContext(ctx, arguments)
 	if err != nil {
 		return nil, err
 	}

@@ -12,12 +12,15 @@ import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
 import rqlitepp.Transactions;
 
 /** Serves the commands of scenarios_test.py with the JDBC driver. usage: Adapter URL */
 public final class Adapter {
     private static final Gson GSON = new Gson();
     private static final List<PreparedStatement> STATEMENTS = new ArrayList<>();
+    private static volatile PreparedStatement latest;
 
     public static void main(String[] arguments) throws IOException {
         try (Connection connection = DriverManager.getConnection("jdbc:" + arguments[0])) {
@@ -50,10 +53,28 @@ public final class Adapter {
         for (int i = 0; i < command.getAsJsonArray("parameters").size(); i++) {
             statement.setString(i + 1, command.getAsJsonArray("parameters").get(i).getAsString());
         }
+        latest = statement;
+        if (command.has("cancel_after_ms")) {
+            cancelAfter(statement, command.get("cancel_after_ms").getAsLong());
+        }
         List<List<Object>> rows = statement.execute() ? rowsOf(statement.getResultSet()) : List.of();
         STATEMENTS.add(statement);
         int affected = Math.max(statement.getUpdateCount(), rows.size()); // JDBC has no count beside a result set
         return Map.of("rows", rows, "affected", affected, "result", STATEMENTS.size() - 1);
+    }
+
+    /** Repeats it while this is the latest statement, because it has no effect before the execution begins. */
+    private static void cancelAfter(PreparedStatement statement, long millis) {
+        CompletableFuture.delayedExecutor(millis, TimeUnit.MILLISECONDS, Runnable::run).execute(() -> {
+            try {
+                statement.cancel();
+            } catch (SQLException e) {
+                throw new IllegalStateException(e);
+            }
+            if (statement == latest) {
+                cancelAfter(statement, millis);
+            }
+        });
     }
 
     private static List<List<Object>> rowsOf(ResultSet set) throws SQLException {
