@@ -136,8 +136,9 @@ void append_response(Rope& out, const Answer& answer) {
 
 Conversation::Conversation(session::Backend& backend, Caller caller, Stream&& stream, std::vector<Request>&& requests,
                            Done done)
-    : takes_pieces_(caller.takes_pieces), session_(backend, client_of(std::move(caller)), std::move(stream.session)),
-      requests_(std::move(requests)), done_(std::move(done)) {
+    : takes_pieces_(caller.takes_pieces), resent_by_relay_(caller.relayed.resent),
+      session_(backend, client_of(std::move(caller)), std::move(stream.session)), requests_(std::move(requests)),
+      done_(std::move(done)) {
   ended_.stream.texts = std::move(stream.texts);
 }
 
@@ -298,6 +299,9 @@ Conversation::Progress Conversation::describe() {
 void Conversation::take_report() {
   session::Report report = session_.take_report();
   ended_.lost = std::move(report.lost);
+  // The first attempt may have got further, so the later statements must neither run nor be reported as failed.
+  if (resent_by_relay_ && !report.outcomes.empty() && report.outcomes.back().effect() == WriteEffect::Unknown)
+    ended_.lost = report.outcomes.back().failure;
   if (!has_steps(current().type)) {  // one outcome: that of the last statement
     outcomes().push_back(outcome_of(report.outcomes.empty() ? session::Outcome() : std::move(report.outcomes.back()),
                                     /*want_rows=*/true));

@@ -116,6 +116,7 @@ class Conversation : public std::enable_shared_from_this<Conversation> {
   const Stream& stream() const { return ended_.stream; }
 
   const bool takes_pieces_;
+  const bool resent_by_relay_;
   session::Session session_;
   std::vector<Request> requests_;
   Done done_;

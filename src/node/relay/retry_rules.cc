@@ -98,7 +98,8 @@ bool ends_before_it_begins(const std::vector<std::string>& texts) {
   return false;
 }
 
-// Whether a session sends these to the log as one request, before it reads anything that they could change.
+// Whether a session can send these to the log as one request, before it reads anything that they could change. If it
+// needs an interactive transaction after all, a second attempt fails with an unknown outcome.
 bool is_one_write(const std::vector<std::string>& texts) {
   using session::Kind;
   enum class Place : std::uint8_t { Before, Inside, After } place = Place::Before;

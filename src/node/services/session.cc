@@ -277,6 +277,11 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
 
   void respond() {
     if (!report_.outcomes.empty()) {
+      // The relay's first attempt may have run the statements that this response would show as not attempted.
+      if (exchange_->request.rare().relayed.resent && report_.outcomes.back().effect() == WriteEffect::Unknown) {
+        exchange_->effect = WriteEffect::Unknown;
+        return around_.api.respond_error(*exchange_, 500, report_.outcomes.back().failure->text());
+      }
       const std::optional<Error>& failure = report_.outcomes.front().failure;
       if (const auto why = parameters_.repeat || !failure ? why_unknowable(report_.outcomes.front()) : std::nullopt) {
         exchange_->effect = parameters_.repeat ? WriteEffect::Unknown : WriteEffect::None;
