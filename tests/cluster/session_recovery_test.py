@@ -105,6 +105,16 @@ def test_a_late_begin_does_not_hide_a_commit_and_a_rollback_is_no_failover():
         assert [session(node, token, sql)["cause"] for sql in ("SELECT 1", "COMMIT")] == ["other"] * 2
 
 
+def test_a_transaction_that_a_load_has_ended_is_known_to_be_rolled_back():
+    with Cluster(1, ["-tx-turn-timeout", "100ms"]) as cluster:
+        node = with_table(cluster)
+        identity = "&transaction_id=" + uuid.uuid4().hex
+        token = session(node, None, "BEGIN", "INSERT INTO t(v) VALUES(1)", query=identity)["session"]
+        with urllib.request.urlopen(f"http://{node.http_addr}/db/backup") as backup:
+            assert node.request("POST", "/db/load", backup.read())[0] == 200
+        assert session(node, token, "COMMIT").get("cause") == "timeout"
+
+
 def test_the_records_of_another_cluster_do_not_count_as_expired():
     with Cluster(1) as cluster:
         node, backup = with_table(cluster), Path(cluster.base, "backup")

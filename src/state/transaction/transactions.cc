@@ -38,6 +38,12 @@ constexpr std::string_view kDatabaseReplaced =
 
 void refuse(TransactionCall& call, Error why) { call.finished(fail(without_effect(std::move(why)))); }
 
+// A COMMIT may be the resend of one whose record is gone, so only the log may call it rolled back.
+std::optional<Error> unless_it_commits(const TransactionCall& call, std::string_view why) {
+  if (has_commit(call.request)) return std::nullopt;
+  return command::rolled_back(Cause::Disconnect, std::string(why));
+}
+
 // The response to a COMMIT or ROLLBACK that did not have to run.
 void acknowledge(TransactionCall& call, sql::EncoderChoice encoders, std::uint64_t raft_index = 0) {
   command::Outcome outcome{.raft_index = raft_index};
@@ -53,8 +59,7 @@ class Question final : public executor::SqlWaiter {
   void applied(command::Outcome&& outcome) override {
     const command::Fate fate = command::fate_of(outcome);
     const bool asked = call_->asks || is_commit(call_->request);
-    // A request that does not commit cannot be the resend of one that did.
-    if (fate != command::Fate::Done && why_ && !has_commit(call_->request)) return refuse(*call_, *why_);
+    if (fate != command::Fate::Done && why_) return refuse(*call_, *why_);
     if (fate == command::Fate::Forgotten) return call_->finished(fail(Errc::TransactionLost, outcome.error));
     if (fate != command::Fate::Done && executor::spans_load(call_->request, around_.settings())) {
       if (!asked && !has_commit(call_->request))
@@ -64,7 +69,7 @@ class Question final : public executor::SqlWaiter {
     if (fate != command::Fate::Done) {
       Error why = never_done(outcome);
       if (!asked && why.cause != Cause::Canceled) why.detail = kUnknown;
-      return refuse(*call_, why_.value_or(std::move(why)));
+      return refuse(*call_, std::move(why));
     }
     const JsonDocument recorded(outcome.results);  // empty before executor::kRecordedRowids
     if (const auto rowid = recorded["last_insert_id"].as<std::int64_t>()) call_->counters.last_insert_rowid = *rowid;
@@ -152,16 +157,17 @@ void Transactions::run(std::shared_ptr<TransactionCall> call) {
       (transaction->facts().state != TransactionFacts::State::Idle || call->ticket.since != transaction->since()) &&
       transaction->end(command::rolled_back(Cause::Disconnect, std::string(kRolledBack))))
     return acknowledge(*call, around_.encoders);
-  if (!transaction->run(call))
-    ask(std::move(call), key, command::rolled_back(Cause::Disconnect, std::string(kOutOfOrder)));
+  if (!transaction->run(call)) ask(call, key, unless_it_commits(*call, kOutOfOrder));
 }
 
 // Unless this node has rolled it back, only the log knows whether it was committed. So it is with an ID that the client
 // has chosen, because a late copy of its BEGIN can have opened a second transaction.
 void Transactions::report_end(std::shared_ptr<TransactionCall> call, const std::string& key, Ended ended) {
   if (ended.why && !ended.replayable) return refuse(*call, *std::move(ended.why));
+  const bool is_same = ended.since == call->ticket.since;
+  if (!is_same && has_commit(call->request)) ended.why.reset();
   // With the cause Failover, a driver would replay what its application has rolled back.
-  if (ended.rolled_back_by_client && ended.since == call->ticket.since)
+  if (ended.rolled_back_by_client && is_same)
     ended.why = command::rolled_back(is_rollback(call->request) ? Cause::Disconnect : Cause::Unspecified,
                                      std::string(is_commit(call->request) ? command::kNeverDone : kUnknown));
   ask(std::move(call), key, std::move(ended.why));
@@ -205,7 +211,7 @@ void Transactions::open(const std::shared_ptr<TransactionCall>& call, const std:
   }
   if (refusal) return refuse(*call, *std::move(refusal));
   // It came twice, or too late. If this is the response that the client gets, the first copy must not keep the lock.
-  if (!is_new) return ask(call, key, command::rolled_back(Cause::Disconnect, std::string(kUnknown)));
+  if (!is_new) return ask(call, key, unless_it_commits(*call, kUnknown));
   ++counts_.opened;
   if (!transaction->run(call)) ask(call, key);
 }
