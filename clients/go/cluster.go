@@ -29,9 +29,12 @@ type patience struct {
 	deadline time.Time
 	pause    time.Duration
 
-	node        string // of the latest attempt
-	wasRejected bool   // by a status that did not say whether the request had run
+	node       string // of the latest attempt
+	rejections int    // by a status that did not say whether the request had run
 }
+
+// endedInDoubt reports the second such rejection, which is an *Error although the request may have run.
+func (p *patience) endedInDoubt() bool { return p.rejections > 1 }
 
 // wait pauses before the next attempt, or returns why there is none.
 func (p *patience) wait(failure string) error {
@@ -81,7 +84,8 @@ type response struct {
 	body   []byte
 }
 
-// send returns the body of a successful response. After any error but a lostError, the request has not run.
+// send returns the body of a successful response. After any error but a lostError, the request has not run, unless
+// p has ended in doubt.
 func (c *cluster) send(p *patience, over *link, target string, body []byte, key string) ([]byte, error) {
 	failures, untrusted := map[string]string{}, map[string]bool{}
 	for {
@@ -133,10 +137,12 @@ func (r *response) failure(p *patience) error {
 	}
 	mayPass := r.status >= 500 && r.status != http.StatusNotImplemented ||
 		r.status == http.StatusRequestTimeout || r.status == http.StatusTooManyRequests
+	if r.effect != "none" && !mayPass {
+		p.rejections++
+	}
 	switch {
-	case r.effect != "none" && (mayPass || !p.wasRejected):
+	case r.effect != "none" && (mayPass || !p.endedInDoubt()):
 		// A proxy can send any status after the node has run the request. A rejection counts when it is repeated.
-		p.wasRejected = p.wasRejected || !mayPass
 		return lostError(text)
 	case r.cause == "stale":
 		return &Error{Name: "SQLITE_ERROR", Message: text, stale: true}

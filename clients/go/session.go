@@ -103,7 +103,7 @@ func (s *session) execute(ctx context.Context, statement *statement, body []byte
 		s.tx = &transaction{identity: s.newIdentity(), tokenBefore: s.token, canReplay: true,
 			bySavepoint: statement.verb != "BEGIN"}
 	}
-	if s.tx != nil && oneOf(statement.verb, "BEGIN", "PRAGMA") && strings.Contains(upper(string(body)), "CONCURRENT") {
+	if s.tx != nil && statement.isConcurrent {
 		s.tx.isConcurrent = true
 	}
 	switch {
@@ -173,16 +173,21 @@ func (s *session) autocommit(p *patience, statement *statement, body []byte) (r 
 		}
 		r, err = s.request(p, body, s.token, repeatIf(inDoubt), key)
 		inDoubt = inDoubt || isLost(err) && !statement.onlyReads() || isStale(err) && time.Since(begun) > recordTime
+		wasRenewed := needsToken
 		if needsToken = isStale(err) && !inDoubt; !needsToken && !isLost(err) {
 			break
 		}
-		err = p.wait(err.Error())
+		if needsToken && !wasRenewed { // nothing has failed yet
+			err = nil
+		} else {
+			err = p.wait(err.Error())
+		}
 	}
 	if err == nil && inDoubt && !r.wasLogged { // only an error from the log is that of the earlier attempt, too
 		err = r.err()
 	}
 	switch {
-	case err != nil && inDoubt:
+	case err != nil && (inDoubt || p.endedInDoubt() && !statement.onlyReads()):
 		s.unsettled = func(p *patience) error { // any other request with its key excludes it
 			_, err := s.send(p, &s.link, s.prefix+"/db/execute?timeout=1s", []byte(`["SELECT 1"]`), key)
 			return err
@@ -232,7 +237,9 @@ func (s *session) inside(p *patience, statement *statement, body []byte) (*reply
 		case isLost(err):
 			err = s.replayAfter(p, "", err.Error())
 		case err != nil && !gaveUp(err):
-			if !s.tx.hasBegun {
+			if p.endedInDoubt() {
+				s.abort(p.ctx, err)
+			} else if !s.tx.hasBegun {
 				s.tx = nil
 			}
 			return nil, err
@@ -264,6 +271,8 @@ func (s *session) commit(p *patience, body []byte) (*reply, error) {
 		switch {
 		case isLost(err):
 			inDoubt, err = true, p.wait(err.Error())
+		case err != nil && p.endedInDoubt():
+			inDoubt = true
 		case err != nil && !inDoubt && !gaveUp(err):
 			return nil, err
 		case err != nil:
@@ -369,7 +378,7 @@ func (s *session) tryToDiscard(ctx context.Context, tx *transaction) error {
 func (s *session) settle(p *patience) error {
 	for s.unsettled != nil {
 		switch err := s.unsettled(p); {
-		case gaveUp(err):
+		case gaveUp(err) || p.endedInDoubt():
 			return err
 		case !isLost(err): // after an error, the write has used its key or would be refused as well
 			s.unsettled = nil
@@ -417,10 +426,12 @@ attempts:
 		case !tx.canReplay:
 			return aborted(cause, "the transaction was lost and cannot be replayed; retry it ("+why+")")
 		}
-		if err := p.wait(why); err != nil {
-			return err
+		if len(tx.history) > 0 || tx.wasReopened { // an idle session's first ID can have an old term
+			if err := p.wait(why); err != nil {
+				return err
+			}
 		}
-		tx.identity, s.token = s.newIdentity(), tx.tokenBefore
+		tx.wasReopened, tx.identity, s.token = true, s.newIdentity(), tx.tokenBefore
 		query := tx.identity
 		for _, step := range tx.history {
 			r, err := s.request(p, step.body, s.token, query+repeat, "")

@@ -23,7 +23,8 @@ type statement struct {
 	savepoint  string   // if the verb takes one; in upper case
 	parameters []string // by position, as written; empty where ?NNN has left a gap
 
-	isPlain bool // a well-formed COMMIT, ROLLBACK, or BEGIN that takes no lock: it need not be sent at once
+	isPlain      bool // a well-formed COMMIT, ROLLBACK, or BEGIN that takes no lock: it need not be sent at once
+	isConcurrent bool // it makes its transaction a concurrent one
 }
 
 func (s *statement) onlyReads() bool { return oneOf(s.verb, "SELECT", "VALUES", "EXPLAIN") }
@@ -84,6 +85,9 @@ func examine(sql string, tokens []string) *statement {
 	savepoint := upper(unquote(tokens[len(tokens)-1]))
 	s := &statement{sql: sql, verb: verbOf(tokens), savepoint: savepoint, parameters: parametersOf(tokens)}
 	s.isPlain = s.controlsTransaction() && plainPattern.MatchString(upper(strings.Join(tokens, " ")))
+	for i := 0; i < len(tokens) && oneOf(s.verb, "BEGIN", "PRAGMA"); i++ {
+		s.isConcurrent = s.isConcurrent || upper(tokens[i]) == "CONCURRENT"
+	}
 	return s
 }
 

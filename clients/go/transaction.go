@@ -19,7 +19,7 @@ type transaction struct {
 	canReplay     bool
 	recordedBytes int
 
-	hasBegun, mayHaveWritten, isConcurrent bool
+	hasBegun, mayHaveWritten, isConcurrent, wasReopened bool
 }
 
 type step struct {

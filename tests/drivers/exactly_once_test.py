@@ -156,8 +156,10 @@ class Judge:
         self.play(client, [[READ]], False)  # the client learns the present term
         self.network.begin(plan, event)
         cancel = {"cancel_after_ms": 50} if set(plan.values()) & set(STALLS) else None
-        possible = self.play(client, session, cancel or event in (self.load, self.expiry), cancel)
+        rejected_twice = list(plan.values()) == ["status_403"] * 2
+        possible = self.play(client, session, cancel or rejected_twice or event in (self.load, self.expiry), cancel)
         requests = self.network.requests
+        self.check(not self.network.outwaited, "an interruption was ignored")
         self.network.begin({})
         self.play(client, [[READ]], False)  # the outcomes are final from here on
         self.lead(self.leader)
@@ -239,8 +241,26 @@ def test_pairs_of_faults():
         for run in judge.cases():
             for first in sample(plans_after(run, {})):
                 for plan in sample(plans_after(run, first)):
-                    if list(plan.values()) != ["status_403"] * 2:  # a rejection that is repeated counts
-                        run(plan)
+                    run(plan)
+
+
+def test_a_proxy_that_rejects_twice():
+    with shared_judge() as judge:
+        for run in judge.driver_cases():
+            for first in plans_after(run, {}, ["status_403"]):
+                for plan in sample(plans_after(run, first, ["status_403"])):
+                    run(plan)
+
+
+def test_a_relay_does_not_resend_half_of_an_interactive_transaction():
+    with shared_judge() as judge:
+        requests = [{"type": "execute", "stmt": {"sql": sql}} for sql in ("BEGIN", "INSERT INTO t VALUES(1)", "COMMIT")]
+        for number in range(3):
+            judge.sql("DELETE FROM t")
+            judge.network.begin({number: "lose_response"})
+            status, text = judge.relay.request("POST", "/d/shop/v2/pipeline", {"requests": requests})
+            judge.network.begin({})
+            assert status == 500 or ("error" not in text and judge.rows() == [1]), text
 
 
 def test_faults_during_elections_and_loads():
@@ -248,8 +268,7 @@ def test_faults_during_elections_and_loads():
         events = (judge.election, judge.two_elections, judge.load)
         for run in judge.cases():
             for plan, event in sample(list(itertools.product(plans_after(run, {}), events))):
-                pairs = plans_after(functools.partial(run, event=event), plan)
-                if pairs := [pair for pair in pairs if list(pair.values()) != ["status_403"] * 2]:
+                if pairs := plans_after(functools.partial(run, event=event), plan):
                     run(dice.choice(pairs), event)
 
 

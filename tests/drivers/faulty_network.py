@@ -32,6 +32,7 @@ class Network(contextlib.ExitStack):
         self.plan_ended.set()
         self.plan, self.event, self.plan_ended = plan, event, threading.Event()
         self.requests, self.delayed, self.previous_response = [], {}, None
+        self.outwaited = False  # the client has not given up on a stalled message
 
     def exchange(self, hop, send):
         with self.lock:
@@ -44,7 +45,7 @@ class Network(contextlib.ExitStack):
             self.delayed[number + 2] = send
         response = None if fault in ("lose_request", "delay_request", "stall_request") else send()
         if fault in STALLS:
-            plan_ended.wait(60)
+            self.outwaited |= not plan_ended.wait(60)
             return response
         if fault == "duplicate":
             response = send()

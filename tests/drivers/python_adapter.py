@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import itertools
 import json
 import signal
 import sys
@@ -10,6 +11,8 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "clients/python"))
 import rqlitepp  # noqa: E402
 import rqlitepp.aio  # noqa: E402
+
+HANDLER_ERRORS = itertools.cycle([TimeoutError, LookupError, LookupError])
 
 
 async def result_of(value):
@@ -22,7 +25,7 @@ def described(error):
 
 async def execute(connection, command):
     def time_limit(*_):
-        raise TimeoutError
+        raise next(HANDLER_ERRORS)
 
     seconds = command.get("cancel_after_ms", 0) / 1000
     if isinstance(connection, rqlitepp.aio.Connection):
@@ -56,7 +59,7 @@ async def main(mode, url):
                 response = {"rows": rows, "affected": cursor.rowcount, "result": len(cursors) - 1}
         except rqlitepp.Error as error:
             response = described(error)
-        except TimeoutError:
+        except (TimeoutError, LookupError):
             response = {"error": "OUTCOME_UNKNOWN", "retryable": False, "message": "canceled"}
         print(json.dumps(response), flush=True)
 

@@ -301,6 +301,7 @@ def test_a_canceled_commit_has_an_unknown_outcome():
         task.cancel()
         await asyncio.wait([task])
         canceled.set()
+        assert not connection.in_transaction  # or Django could not return to autocommit
         [error] = await asyncio.gather(connection.rollback(), return_exceptions=True)
         assert isinstance(error, rqlitepp.OutcomeUnknown), error
         assert await (await connection.execute("SELECT * FROM t")).fetchall() == [(1,)]

@@ -18,6 +18,7 @@ import signal
 import sqlite3
 import sys
 import time
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -229,7 +230,23 @@ def test_a_concurrent_transaction_invents_no_insert_id():
             assert "at COMMIT" in driver.ask({"insert_id_of": driver.run(INSERT, "one")["result"]})["message"]
             assert driver.insert_id(driver.run(INSERT + " RETURNING id", "two")) == 2
             driver.run("ROLLBACK")
+        driver.run("BEGIN /* not concurrent */")
+        driver.run("PRAGMA table_info(concurrent_jobs)")
         assert driver.insert_id(driver.run("INSERT INTO t(id) VALUES(0)")) == 0
+        driver.run("ROLLBACK")
+
+
+def test_an_election_or_a_load_is_no_failure_for_an_idle_connection():
+    with scenario("failover_timeout=0") as (cluster, _, driver):
+        assert cluster.leader().request("POST", "/leader?wait")[0] == 200
+        cluster.settle()
+        for sql in ("BEGIN IMMEDIATE", "COMMIT"):
+            driver.run(sql)
+        with urllib.request.urlopen(f"http://{cluster.leader().http_addr}/db/backup") as backup:
+            assert cluster.leader().request("POST", "/db/load", backup.read())[0] == 200
+        cluster.settle()
+        driver.run(INSERT, "after")
+        assert stored(cluster) == ["after"]
 
 
 def test_a_canceled_write_that_waits_for_the_lock_is_withdrawn():

@@ -14,7 +14,6 @@ from ._cluster import Cluster, Patience
 from ._connection import LEGACY_TRANSACTION_CONTROL, Connection, Converters
 from ._errors import InterfaceError, OutcomeUnknown
 from ._http import (
-    CONNECT_SECONDS,
     PROBE,
     PROBE_SECONDS,
     SILENCE_SECONDS,
@@ -128,7 +127,7 @@ class BlockingTransport:
             self.close()
         connection, self._idle = self._idle, None
         try:
-            connection = connection or Socket(exchange.node, self._tls, CONNECT_SECONDS)
+            connection = connection or Socket(exchange.node, self._tls, exchange.connect_seconds)
         except (Broken, Silent) as error:
             raise NotSent(error) from error.__cause__
         try:

@@ -4,7 +4,7 @@ import ssl
 import time
 
 from ._errors import Error, OperationalError, error_named
-from ._http import PROBE_SECONDS, Exchange, Interrupted, Lost, NotSent, Response, Steps
+from ._http import PROBE_SECONDS, Exchange, Interrupted, Lost, NotSent, Response, Steps, T
 from ._url import Node, Settings
 
 # The node that each list of hosts last chose, so that a new connection need not search for the leader again.
@@ -26,7 +26,12 @@ class Patience:
         self._seconds = seconds
         self._deadline: float | None = None
         self._pause = 0.0
-        self.was_rejected = False  # by a status that did not say whether the request had run
+        self.rejections = 0  # by a status that did not say whether the request had run
+
+    @property
+    def ended_in_doubt(self) -> bool:
+        """The second such rejection is raised as an Error, although the request may have run."""
+        return self.rejections > 1
 
     def next_pause(self) -> float | None:
         """None: the time is over."""
@@ -42,6 +47,27 @@ class Patience:
         yield pause
 
 
+def within(seconds: float, steps: Steps[T]) -> Steps[T]:
+    """Raises Interrupted if the steps take longer."""
+    deadline = time.monotonic() + seconds
+    try:
+        effect = next(steps)
+        while (left := deadline - time.monotonic()) > 0:
+            try:
+                if isinstance(effect, Exchange):
+                    response = yield effect._replace(seconds=min(effect.seconds, left), connect_seconds=left)
+                else:
+                    response = yield min(effect, left)
+            except (NotSent, Lost, Interrupted) as error:
+                effect = steps.throw(error)
+            else:
+                effect = steps.send(response)
+    except StopIteration as stop:
+        value: T = stop.value
+        return value
+    raise Interrupted("no node has responded in time")
+
+
 class Cluster:
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
@@ -54,7 +80,7 @@ class Cluster:
         self, method: str, target: str, body: bytes, headers: str, patience: Patience, reports_effects: bool = True
     ) -> Steps[Response]:
         """Returns a successful response. Raises Lost or Interrupted if the request may have run; after any Error, it
-        has not."""
+        has not, unless `patience` has ended in doubt."""
         failures: dict[Node, str] = {}
         untrusted = set()
         while True:
@@ -87,10 +113,11 @@ class Cluster:
         status, cause = response.status, response.headers.get("x-rqlite-cause")
         may_pass = status >= 500 and status != 501 or status in (408, 429)
         # A proxy can send any status after the node has run the request. A rejection counts when it is repeated.
-        if response.headers.get("x-rqlite-effect") != "none" and (may_pass or not patience.was_rejected):
-            patience.was_rejected |= not may_pass
-            self.leave()
-            raise Lost(f"{node}: {text}")
+        if response.headers.get("x-rqlite-effect") != "none":
+            patience.rejections += not may_pass
+            if may_pass or not patience.ended_in_doubt:
+                self.leave()
+                raise Lost(f"{node}: {text}")
         if cause == "stale":
             self.leave()
             raise Stale(text)

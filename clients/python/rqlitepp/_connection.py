@@ -8,7 +8,7 @@ from types import TracebackType
 from typing import Any, Protocol, Self, TypeVar
 
 from ._cluster import Patience
-from ._errors import Error, OutcomeUnknown, ProgrammingError
+from ._errors import Error, ProgrammingError
 from ._http import Steps
 from ._reply import Reply
 from ._session import Session
@@ -82,6 +82,7 @@ class BaseConnection:
         self._check_open()
         if self.in_transaction:
             yield from self._session.run(sql)
+        self._session.check_last_commit()
 
     def _exit(self, failed: bool) -> Steps[None]:
         try:
@@ -157,7 +158,7 @@ class BaseCursor:
     def _execute_script(self, script: str) -> Steps[None]:
         self._start("")
         connection = self._connection
-        if connection._autocommit == LEGACY_TRANSACTION_CONTROL:
+        if connection._autocommit == LEGACY_TRANSACTION_CONTROL and connection.in_transaction:
             yield from connection._end("COMMIT")
         for statement in map(examine, split(script)):
             elements = [statement.element([None] * len(statement.names))]
@@ -234,7 +235,7 @@ class Connection(BaseConnection):
 
     @isolation_level.setter
     def isolation_level(self, mode: str | None) -> None:
-        if mode is None and self._autocommit == LEGACY_TRANSACTION_CONTROL:
+        if mode is None and self._autocommit == LEGACY_TRANSACTION_CONTROL and self.in_transaction:
             self.commit()
         self._isolation_level = _checked_mode(mode)
 
@@ -244,7 +245,7 @@ class Connection(BaseConnection):
 
     @autocommit.setter
     def autocommit(self, value: int) -> None:
-        if value is True:
+        if value is True and self.in_transaction:
             self.commit()
         self._autocommit = value
 
@@ -288,8 +289,7 @@ class Connection(BaseConnection):
         """Rolls back an open transaction."""
         with contextlib.closing(self._transport):
             if self.in_transaction and not self._closed:
-                with contextlib.suppress(OutcomeUnknown):  # of an interrupted commit()
-                    self.rollback()
+                self.rollback()
             self._closed = True
 
     def __enter__(self) -> Self:

@@ -33,6 +33,7 @@ class Exchange(NamedTuple):
     node: Node
     request: bytes
     seconds: float  # may be infinite
+    connect_seconds: float = CONNECT_SECONDS
 
 
 @dataclass

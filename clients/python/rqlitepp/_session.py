@@ -11,19 +11,19 @@ import contextlib
 import os
 import secrets
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from ._cluster import Cluster, Patience, Stale, Unavailable
+from ._cluster import Cluster, Patience, Stale, Unavailable, within
 from ._errors import Error, OperationalError, OutcomeUnknown, TransactionAborted, error_named
-from ._http import Interrupted, Lost, Steps
+from ._http import Interrupted, Lost, Steps, T
 from ._reply import Reply
 from ._statement import Statement, examine
 from ._url import Settings
 
 _RECORDED_BYTES_MAX = 16 << 20
-_CLEANUP_SECONDS = 2.0
+_CLEANUP_SECONDS, _CLEANUP_AFTER_CANCEL_SECONDS = 2.0, 0.25
 # The server can check a write for at least 300 s after it has issued the token.
 _TOKEN_RENEWAL_SECONDS, _RECORD_SECONDS = 60.0, 240.0
 _REPLAYED_CAUSES = ("failover", "disconnect")
@@ -40,8 +40,8 @@ class _Transaction:
     has_begun: bool = False
     unsent_begin: bytes = b""  # the element of a BEGIN that goes with the first statement
     may_have_written: bool = False
-    is_committing: bool = False
     is_concurrent: bool = False
+    was_reopened: bool = False
 
     def is_committed_by(self, statement: Statement) -> bool:
         if statement.verb == "RELEASE" and self.savepoints:
@@ -66,6 +66,18 @@ class _Transaction:
             del self.savepoints[newest - (statement.verb == "RELEASE") :]
 
 
+def _until_responded(request: Callable[[], Steps[T]], patience: Patience) -> Steps[T]:
+    """For a request that changes no data."""
+    try:
+        while True:
+            try:
+                return (yield from request())
+            except Lost as error:
+                yield from patience.wait(error)
+    except Interrupted as error:
+        raise OperationalError(str(error), "SQLITE_INTERRUPT") from None
+
+
 class Session:
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
@@ -76,11 +88,12 @@ class Session:
         self._term = 0  # of the latest response
         self._request_number = secrets.randbits(48)  # so it also differs from those of other sessions
         self._process = os.getpid()
-        self._unfinished = False  # a statement is running, or an exception of the application has ended it
+        self._commit_was_interrupted = False
+        self._unfinished: Statement | None = None  # it is running, or an exception of the application has ended it
         self._was_autocommit = True  # before that statement
-        self._unsettled: str | _Transaction | None = None  # a write's key header or a COMMIT, while it may still arrive
+        self._unsettled: str | _Transaction | None = None  # a write (by its key header) that may still take effect
         self._transaction: _Transaction | None = None
-        self._aborted: TransactionAborted | OutcomeUnknown | None = None
+        self._aborted: TransactionAborted | None = None
 
     @property
     def in_transaction(self) -> bool:
@@ -88,21 +101,19 @@ class Session:
 
     def check(self) -> Steps[None]:
         """Fails unless some node accepts the user and the database."""
-        try:
-            yield from self._renew_token(Patience(self.settings.failover_timeout))
-        except Interrupted as error:
-            raise OperationalError(str(error), "SQLITE_INTERRUPT") from None
+        yield from self._renew_token(Patience(self.settings.failover_timeout))
 
     def execute(self, statement: Statement, elements: Sequence[bytes]) -> Steps[Reply | None]:
         """More than one element only in a transaction. None: there is no result."""
         yield from self.abandon()
-        self._unfinished, self._was_autocommit = True, not self.in_transaction
+        self._unfinished, self._was_autocommit = statement, not self.in_transaction
+        self._commit_was_interrupted = False
         try:
             reply = yield from self._execute(statement, elements)
         except Error:
-            self._unfinished = False
+            self._unfinished = None
             raise
-        self._unfinished = False
+        self._unfinished = None
         return reply
 
     def _execute(self, statement: Statement, elements: Sequence[bytes]) -> Steps[Reply | None]:
@@ -118,7 +129,7 @@ class Session:
         transaction = self._transaction
         if transaction is None:
             return (yield from self._autocommit(statement, body, patience))
-        transaction.is_concurrent |= statement.verb in ("BEGIN", "PRAGMA") and b"CONCURRENT" in body.upper()
+        transaction.is_concurrent |= statement.is_concurrent
         if statement.is_plain and not transaction.has_begun:
             transaction.has_begun, transaction.unsent_begin = True, elements[0]
             return None
@@ -130,30 +141,29 @@ class Session:
         if statement.verb == "ROLLBACK":
             return (yield from self._roll_back(transaction, body))
         if transaction.is_committed_by(statement):
-            transaction.is_committing = True
-            try:
-                return (yield from self._commit(transaction, body, patience))
-            except Error:
-                transaction.is_committing = False
-                raise
+            return (yield from self._commit(transaction, body, patience))
         return (yield from self._inside(transaction, statement, body, patience))
 
     def abandon(self) -> Steps[None]:
         """Cleans up if a statement was left unfinished, as by a signal handler or the cancellation of a task."""
         if self._process != os.getpid():
             self._leave_to_parent()
-        transaction = self._transaction
-        if not self._unfinished or not transaction:
+        statement, transaction = self._unfinished, self._transaction
+        if not statement or not transaction:
             return
-        in_doubt = transaction.is_committing and transaction.may_have_written
-        self._unsettled = transaction
+        commits = transaction.is_committed_by(statement)
+        self._commit_was_interrupted = commits and transaction.may_have_written
         try:
             yield from self._abort(transaction, TransactionAborted("the transaction was interrupted", "canceled"))
         finally:
-            if self._was_autocommit:  # the application does not know of the transaction
+            if self._was_autocommit or commits or statement.verb == "ROLLBACK":  # the application expects none now
                 self._aborted = None
-            elif in_doubt:
-                self._aborted = OutcomeUnknown("the outcome of COMMIT is unknown, because it was interrupted")
+
+    def check_last_commit(self) -> None:
+        """For a commit() or a rollback() without a transaction, whose success would be misleading."""
+        interrupted, self._commit_was_interrupted = self._commit_was_interrupted, False
+        if interrupted:
+            raise OutcomeUnknown("the outcome of COMMIT is unknown, because it was interrupted")
 
     def _leave_to_parent(self) -> None:
         """After fork(), the child must neither continue the parent's transaction nor end it."""
@@ -190,12 +200,7 @@ class Session:
     # ---- outside of a transaction
 
     def _renew_token(self, patience: Patience) -> Steps[None]:
-        while True:
-            try:
-                self._accept((yield from self._send(b"", patience, self._token)))
-                return
-            except Lost as error:
-                yield from patience.wait(error)
+        self._accept((yield from _until_responded(lambda: self._send(b"", patience, self._token), patience)))
 
     def _autocommit(self, statement: Statement, body: bytes, patience: Patience) -> Steps[Reply | None]:
         key = f"Idempotency-Key: {secrets.token_hex(16)}\r\n"
@@ -213,10 +218,12 @@ class Session:
                     in_doubt, needs_token = writes, False
                     yield from patience.wait(error)
                 except Stale as error:
-                    in_doubt, needs_token = in_doubt or time.monotonic() - begun > _RECORD_SECONDS, True
+                    in_doubt |= time.monotonic() - begun > _RECORD_SECONDS
                     if in_doubt:
                         raise
-                    yield from patience.wait(error)
+                    if needs_token:  # or else nothing has failed yet
+                        yield from patience.wait(error)
+                    needs_token = True
             # Only an error from the log is the outcome of the earlier attempt, too.
             if in_doubt and reply.code and not reply.was_logged:
                 raise error_named(reply.code, reply.message)
@@ -225,7 +232,7 @@ class Session:
                 raise OperationalError(str(error), "SQLITE_INTERRUPT") from None
             raise OutcomeUnknown(f"the outcome of the statement is unknown: {error}") from None
         except Error as error:
-            if in_doubt:
+            if in_doubt or writes and patience.ended_in_doubt:
                 raise OutcomeUnknown(f"the outcome of the statement is unknown: {error}") from error
             self._unsettled = earlier
             raise
@@ -274,8 +281,10 @@ class Session:
         except (TransactionAborted, Unavailable, Interrupted) as error:
             aborted = yield from self._abort(transaction, error)
             raise aborted from None
-        except Error:
-            if not transaction.has_begun:
+        except Error as error:
+            if patience.ended_in_doubt:
+                yield from self._abort(transaction, TransactionAborted(f"the transaction was rolled back: {error}"))
+            elif not transaction.has_begun:
                 self._transaction = None
             raise
         if reply.state == "aborted":  # a concurrent transaction has conflicted
@@ -315,9 +324,9 @@ class Session:
                     in_doubt = False
                 yield from self._replay(transaction, cause, reply.message, patience)
         except (Error, Interrupted) as error:
+            in_doubt |= patience.ended_in_doubt
             if not in_doubt and not isinstance(error, TransactionAborted | Unavailable | Interrupted):
                 raise
-            self._unsettled = transaction if in_doubt else None
             aborted = yield from self._abort(transaction, error)
             self._aborted = None
             if not in_doubt:
@@ -340,11 +349,9 @@ class Session:
             self._aborted = None
         return self._accept(reply)
 
-    def _execute_after_abort(self, statement: Statement, aborted: TransactionAborted | OutcomeUnknown) -> Reply | None:
+    def _execute_after_abort(self, statement: Statement, aborted: TransactionAborted) -> Reply | None:
         if statement.verb in ("ROLLBACK", "COMMIT"):
             self._aborted = None
-        if isinstance(aborted, OutcomeUnknown):
-            raise OutcomeUnknown(str(aborted))
         if statement.verb == "ROLLBACK":
             return None
         raise TransactionAborted(str(aborted), aborted.cause)
@@ -353,23 +360,23 @@ class Session:
 
     def _settle(self, write: str | _Transaction, patience: Patience) -> Steps[None]:
         """Afterward, the write has taken effect or never will. Any other request with its key achieves that."""
-        while self._unsettled:
-            try:
-                try:
-                    if isinstance(write, _Transaction):
-                        yield from self._discard(write, patience)
-                    else:
-                        target = self._cluster.prefix + "/db/execute?timeout=1s"
-                        yield from self._cluster.send("POST", target, b'["SELECT 1"]', write, patience)
-                    self._unsettled = None
-                except Lost as error:
-                    yield from patience.wait(error)
-            except Interrupted as error:
-                raise OperationalError(str(error), "SQLITE_INTERRUPT") from None
-            except Unavailable:
+
+        def attempt() -> Steps[object]:
+            if isinstance(write, _Transaction):
+                return self._discard(write, patience)
+            target = self._cluster.prefix + "/db/execute?timeout=1s"
+            return self._cluster.send("POST", target, b'["SELECT 1"]', write, patience)
+
+        try:
+            yield from _until_responded(attempt, patience)
+        except Error as error:  # from the server, it means that the write has used the key or would be refused as well
+            if (
+                isinstance(error, Unavailable)
+                or error.sqlite_errorname == "SQLITE_INTERRUPT"
+                or patience.ended_in_doubt
+            ):
                 raise
-            except Error:  # the write has used the key, or would be refused as well
-                self._unsettled = None
+        self._unsettled = None
 
     def _abort(self, transaction: _Transaction, error: Exception) -> Steps[Error]:
         """Ends the transaction, and returns the error for the application."""
@@ -378,10 +385,11 @@ class Session:
         else:
             cause = "canceled" if isinstance(error, Interrupted) else "unavailable"
             aborted = TransactionAborted(f"the transaction was rolled back: {error}", cause)
-        self._transaction, self._token = None, transaction.token_before
+        self._transaction, self._token, self._unsettled = None, transaction.token_before, transaction
         self._aborted = aborted if transaction.has_begun else None
+        seconds = _CLEANUP_AFTER_CANCEL_SECONDS if aborted.cause == "canceled" else _CLEANUP_SECONDS
         with contextlib.suppress(Error, Interrupted):  # the leader also ends it when another write waits
-            yield from self._discard(transaction, Patience(min(_CLEANUP_SECONDS, self.settings.failover_timeout)))
+            yield from within(seconds, self._discard(transaction, Patience(self.settings.failover_timeout)))
             self._unsettled = None
         return aborted
 
@@ -410,7 +418,9 @@ class Session:
                 raise TransactionAborted(f"the transaction was aborted ({cause}): {why}", cause)
             if transaction.history is None:
                 raise TransactionAborted(f"the transaction was lost and cannot be replayed; retry it ({why})", cause)
-            yield from patience.wait(why)
+            if transaction.history or transaction.was_reopened:  # an idle session's first ID can have an old term
+                yield from patience.wait(why)
+            transaction.was_reopened = True
             transaction.identity, self._token = self._new_identity(), transaction.token_before
             query = transaction.identity
             for statement, body, seen in transaction.history:

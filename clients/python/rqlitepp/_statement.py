@@ -34,6 +34,7 @@ class Statement:
     subject: str  # the savepoint or the PRAGMA, in upper case
     names: tuple[str | None, ...]  # of its parameters by position, with their prefixes
     is_plain: bool  # a well-formed COMMIT, ROLLBACK, or BEGIN that takes no lock: it need not be sent at once
+    is_concurrent: bool  # it makes its transaction a concurrent one
 
     @property
     def only_reads(self) -> bool:
@@ -97,7 +98,8 @@ def _examine(sql: str) -> Statement:
     verb = _verb(tokens)
     named = tokens[1] if verb == "PRAGMA" and len(tokens) > 1 else tokens[-1]
     is_plain = verb in _CONTROL and _PLAIN.fullmatch(" ".join(tokens)) is not None
-    return Statement(sql, verb, _unquoted(named), _parameter_names(tokens), is_plain)
+    is_concurrent = verb in ("BEGIN", "PRAGMA") and "CONCURRENT" in (token.upper() for token in tokens)
+    return Statement(sql, verb, _unquoted(named), _parameter_names(tokens), is_plain, is_concurrent)
 
 
 _examine_cached = functools.lru_cache(maxsize=512)(_examine)

@@ -8,7 +8,6 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from ._http import (
-    CONNECT_SECONDS,
     PROBE,
     PROBE_SECONDS,
     SILENCE_SECONDS,
@@ -82,7 +81,7 @@ class StreamTransport:
         if not self._streams or self._node != exchange.node or _is_closed(self._streams):
             self.close()
             try:
-                async with asyncio.timeout(CONNECT_SECONDS):
+                async with asyncio.timeout(exchange.connect_seconds):
                     self._streams, self._node = await self._connect(exchange.node), exchange.node
             except OSError as error:
                 raise NotSent(str(error) or "timed out") from error

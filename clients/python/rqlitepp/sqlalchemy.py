@@ -8,7 +8,7 @@ from types import SimpleNamespace
 from typing import Any, TypeVar
 
 from sqlalchemy import pool
-from sqlalchemy.dialects.sqlite.base import SQLiteCompiler, SQLiteDialect
+from sqlalchemy.dialects.sqlite.base import SQLiteCompiler, SQLiteDialect, SQLiteExecutionContext
 from sqlalchemy.engine import URL
 from sqlalchemy.util import await_only
 
@@ -34,7 +34,20 @@ class _Compiler(SQLiteCompiler):
         return f"(NOT {self.visit_regexp_match_op_binary(binary, operator, **options)})"
 
 
+class _ExecutionContext(SQLiteExecutionContext):
+    def get_lastrowid(self) -> Any:
+        """SQLAlchemy also asks for it if the key was given."""
+        try:
+            return super().get_lastrowid()
+        except rqlitepp.NotSupportedError:
+            key = self.compiled.statement.table.autoincrement_column
+            if key is not None and self.compiled_parameters[0].get(key.key) is None:
+                raise
+            return None
+
+
 class Dialect(SQLiteDialect):
+    execution_ctx_cls = _ExecutionContext
     statement_compiler = _Compiler
     driver = "rqlitepp"
     default_paramstyle = "qmark"

@@ -69,7 +69,7 @@ final class Cluster {
         return CLIENTS.get(files);
     }
 
-    /** Returns the body of a successful response. After any failure that is not LOST, the request has not run. */
+    /** Returns the body of a successful response. Only after a LOST failure or a doubt may the request have run. */
     String send(Patience patience, String target, String body, String key) throws Failure {
         Map<String, String> failures = new TreeMap<>();
         Set<String> untrusted = new HashSet<>();
@@ -125,9 +125,11 @@ final class Cluster {
         String cause = response.headers().firstValue("X-Rqlite-Cause").orElse("");
         boolean mayPass = status >= 500 && status != 501 || status == 408 || status == 429;
         // A proxy can send any status after the node has run the request. A rejection counts when it is repeated.
-        if (!response.headers().allValues("X-Rqlite-Effect").contains("none") && (mayPass || !patience.wasRejected)) {
-            patience.wasRejected |= !mayPass;
-            throw lose(text);
+        if (!response.headers().allValues("X-Rqlite-Effect").contains("none")) {
+            patience.rejections += mayPass ? 0 : 1;
+            if (mayPass || !patience.endedInDoubt()) {
+                throw lose(text);
+            }
         }
         if (cause.equals("stale")) {
             leave();

@@ -13,7 +13,7 @@ final class Patience {
     private static final long SLICE_MILLIS = 50;
 
     /** By a status that did not say whether the request had run. */
-    boolean wasRejected;
+    int rejections;
 
     private final Duration forFailures;
     private final Duration inAll;
@@ -26,6 +26,11 @@ final class Patience {
     Patience(Duration forFailures, Duration inAll) {
         this.forFailures = forFailures;
         this.inAll = inAll;
+    }
+
+    /** The second such rejection is REPORTED, although the request may have run. */
+    boolean endedInDoubt() {
+        return rejections > 1;
     }
 
     void cancel() {

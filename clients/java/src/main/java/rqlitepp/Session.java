@@ -2,7 +2,6 @@ package rqlitepp;
 
 import java.sql.SQLException;
 import java.time.Duration;
-import java.util.Locale;
 import rqlitepp.Failure.Kind;
 
 /**
@@ -17,6 +16,7 @@ import rqlitepp.Failure.Kind;
  */
 final class Session {
     private static final Duration CLEANUP_TIME = Duration.ofSeconds(2);
+    private static final Duration CLEANUP_TIME_AFTER_CANCEL = Duration.ofMillis(250);
     /** The server can check a write for at least five minutes after it has issued the token. */
     private static final long TOKEN_RENEWAL_NANOS = Duration.ofMinutes(1).toNanos();
     private static final long RECORD_NANOS = Duration.ofMinutes(4).toNanos();
@@ -83,8 +83,7 @@ final class Session {
         if (transaction == null) {
             return autocommit(patience, sql, body);
         }
-        transaction.isConcurrent |= (sql.verb().equals("BEGIN") || sql.verb().equals("PRAGMA"))
-                && body.toUpperCase(Locale.ROOT).contains("CONCURRENT");
+        transaction.isConcurrent |= sql.isConcurrent();
         if (sql.isPlain() && !transaction.hasBegun) {
             transaction.hasBegun = true;
             transaction.unsentBegin = body;
@@ -140,6 +139,7 @@ final class Session {
     private Reply autocommit(Patience patience, Sql sql, String body) throws Failure {
         String key = Transaction.randomId();
         boolean inDoubt = false;
+        boolean wasRenewed = false;
         Reply reply = null;
         long begun = System.nanoTime();
         if (!sql.onlyReads() && begun - tokenIssued > TOKEN_RENEWAL_NANOS) {
@@ -154,7 +154,10 @@ final class Session {
                     inDoubt |= stale ? System.nanoTime() - begun > RECORD_NANOS
                             : e.kind == Kind.LOST && !sql.onlyReads();
                     if (stale && !inDoubt) {
-                        patience.waitAfter(e.getMessage());
+                        if (wasRenewed) { // or else nothing has failed yet
+                            patience.waitAfter(e.getMessage());
+                        }
+                        wasRenewed = true;
                         check(patience);
                     } else {
                         waitIfLost(patience, e);
@@ -165,7 +168,7 @@ final class Session {
                 reply.check();
             }
         } catch (Failure e) {
-            if (!inDoubt) {
+            if (!inDoubt && (sql.onlyReads() || !patience.endedInDoubt())) {
                 throw e;
             }
             // Any other request with its key excludes it.
@@ -227,7 +230,11 @@ final class Session {
                     throw abort(e);
                 }
                 if (e.kind == Kind.REPORTED) {
-                    transaction = transaction.hasBegun ? transaction : null;
+                    if (patience.endedInDoubt()) {
+                        abort(Failure.aborted("other", "the transaction was rolled back: " + e.getMessage()));
+                    } else if (!transaction.hasBegun) {
+                        transaction = null;
+                    }
                     throw e;
                 }
                 why = e.getMessage();
@@ -249,7 +256,7 @@ final class Session {
                 try {
                     reply = request(patience, body, token, inDoubt ? REPEAT : "", null);
                 } catch (Failure e) {
-                    inDoubt |= e.kind == Kind.LOST;
+                    inDoubt |= e.kind == Kind.LOST || patience.endedInDoubt();
                     waitIfLost(patience, e);
                     continue;
                 }
@@ -279,7 +286,6 @@ final class Session {
             if (inDoubt && !ending.mayHaveWritten) {
                 return Reply.NONE;
             }
-            unsettled = inDoubt ? later -> discard(later, ending) : null;
             throw inDoubt ? unknownOutcome("COMMIT", e) : failure;
         }
     }
@@ -287,7 +293,7 @@ final class Session {
     /** It succeeds even if no node hears of it, because no COMMIT was sent. */
     private Reply rollBack(String body) {
         try {
-            Reply reply = request(briefPatience(), body, token, "", null);
+            Reply reply = request(new Patience(settings.failoverTimeout, CLEANUP_TIME), body, token, "", null);
             if (!reply.cause().equals("unavailable")) {
                 return accept(reply);
             }
@@ -305,7 +311,8 @@ final class Session {
             try {
                 unsettled.exclude(patience);
             } catch (Failure e) {
-                if (e.kind != Kind.REPORTED) { // or else the write has used its key, or would be refused as well
+                // An error of the server means that the write has used its key, or would be refused as well.
+                if (e.kind != Kind.REPORTED || patience.endedInDoubt()) {
                     waitIfLost(patience, e);
                     continue;
                 }
@@ -323,10 +330,6 @@ final class Session {
         throw failure;
     }
 
-    private Patience briefPatience() {
-        return new Patience(settings.failoverTimeout, CLEANUP_TIME);
-    }
-
     private static Failure unknownOutcome(String of, Failure why) {
         return Failure.named(Failure.UNKNOWN, "the outcome of " + of + " is unknown: " + why.getMessage());
     }
@@ -342,9 +345,10 @@ final class Session {
         aborted = ending.hasBegun ? failure : null;
         boolean interrupted = Thread.interrupted();
         try {
-            discard(briefPatience(), ending);
-        } catch (Failure ignored) {
-            // The leader also ends it when another write waits.
+            Duration time = cause.equals("canceled") ? CLEANUP_TIME_AFTER_CANCEL : CLEANUP_TIME;
+            discard(new Patience(settings.failoverTimeout, time), ending);
+        } catch (Failure e) { // the leader also ends it when another write waits
+            unsettled = later -> discard(later, ending);
         }
         if (interrupted) {
             Thread.currentThread().interrupt();
@@ -383,7 +387,11 @@ final class Session {
             if (transaction.history == null) {
                 throw Failure.aborted(cause, "the transaction was lost and cannot be replayed; retry it (" + why + ")");
             }
-            patience.waitAfter(why);
+            // An idle session's first ID can have an old term.
+            if (!transaction.history.isEmpty() || transaction.wasReopened) {
+                patience.waitAfter(why);
+            }
+            transaction.wasReopened = true;
             transaction.identity = newIdentity();
             token = transaction.tokenBefore;
             String query = transaction.identity;

@@ -15,7 +15,7 @@ import java.util.regex.Pattern;
  * @param verb the keyword after any WITH clause, "COMMIT" for END, or "ROLLBACK TO"
  * @param subject the savepoint or the PRAGMA, in upper case
  */
-record Sql(String text, String verb, String subject, int parameterCount, boolean isUpsert) {
+record Sql(String text, String verb, String subject, int parameterCount, boolean isUpsert, boolean isConcurrent) {
     private static final Pattern TOKEN = Pattern.compile(
             "--[^\\n]*+|/\\*.*?(?:\\*/|\\z)|((?:'[^']*+')++|(?:\"[^\"]*+\")++|(?:`[^`]*+`)++|\\[[^\\]]*+]|\\?[0-9]*+"
                     + "|[:@$]?[\\w\\P{ASCII}][\\w$\\P{ASCII}]*+|\\S)", Pattern.DOTALL);
@@ -85,7 +85,8 @@ record Sql(String text, String verb, String subject, int parameterCount, boolean
         String verb = verbOf(tokens);
         String subject = tokens.get(verb.equals("PRAGMA") && tokens.size() > 1 ? 1 : tokens.size() - 1);
         boolean isUpsert = Collections.indexOfSubList(tokens, List.of("DO", "UPDATE")) >= 0;
-        return new Sql(text, verb, unquote(subject), countParameters(tokens), isUpsert);
+        boolean isConcurrent = (verb.equals("BEGIN") || verb.equals("PRAGMA")) && tokens.contains("CONCURRENT");
+        return new Sql(text, verb, unquote(subject), countParameters(tokens), isUpsert, isConcurrent);
     }
 
     private static String verbOf(List<String> tokens) {

@@ -20,6 +20,7 @@ final class Transaction {
     String unsentBegin;
     boolean mayHaveWritten;
     boolean isConcurrent;
+    boolean wasReopened;
 
     /** Null: it began with BEGIN, so no RELEASE commits it. */
     private final List<String> savepoints;
