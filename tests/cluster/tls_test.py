@@ -415,6 +415,24 @@ def test_a_cluster_with_everything():
         wait_for(lambda: leader.rows("SELECT count(*) FROM t", level="none") == [[2]], "caught up")
 
 
+def test_a_download_does_not_stay_in_memory():
+    def memory_mib():
+        with open("/proc/%d/status" % node.process.pid) as status:
+            return int(re.search(r"RssAnon:\s*(\d+)", status.read())[1]) >> 10
+
+    series = "WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s LIMIT 16000)"
+    with folder() as (base, nodes):
+        ours = Authority(base, "ours")
+        cert, key = ours.issue("server")
+        node = make(base, nodes, "n1", ["-http-cert", cert, "-http-key", key, "-memory-limit", "256MiB"], ca=ours.ca)
+        node.start(prefix=["env", "ASAN_OPTIONS=quarantine_size_mb=1"]).wait_ready()
+        with contextlib.closing(node.connect()) as connection:
+            connection.request("POST", "/db/query", '["%s SELECT hex(zeroblob(5000)) FROM s"]' % series)
+            response = connection.getresponse()
+            samples = [memory_mib() for _ in iter(lambda: response.read(1 << 20), b"")]
+        assert len(samples) > 150 and max(samples) - samples[0] < 50, samples
+
+
 def main():
     run_tests("tls", globals())
 

@@ -107,7 +107,7 @@ bool AnswerWriter::send() {
   error_code error;
   const std::size_t size = stream_.write_some(std::string_view(out_).substr(out_at_), error);
   if (error && error != net::error::would_block && error != net::error::try_again) return false;
-  out_at_ += error ? 0 : size;
+  consume(error ? 0 : size);
   if (unsent()) {
     writing_ = true;
     last_write_ = std::chrono::steady_clock::now();  // since now it stalls, if it does
@@ -115,19 +115,23 @@ bool AnswerWriter::send() {
                              [connection = connection_.shared_from_this()](const error_code& result, std::size_t done) {
                                connection->on_written(result, done);
                              });
-    return true;
   }
+  return true;
+}
+
+void AnswerWriter::consume(std::size_t size) {
+  out_at_ += size;
+  if (unsent()) return;
   out_at_ = 0;
   if (out_.capacity() > kKeptBuffer && !streaming_)
     std::string().swap(out_);
   else
     out_.clear();
-  return true;
 }
 
 void AnswerWriter::written(std::size_t size) {
   writing_ = false;
-  out_at_ += size;
+  consume(size);
   last_write_ = std::chrono::steady_clock::now();
 }
 

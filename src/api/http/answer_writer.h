@@ -59,6 +59,7 @@ class AnswerWriter {
 
  private:
   bool unsent() const { return out_at_ < out_.size(); }
+  void consume(std::size_t size);  // so many bytes were sent
   void compose(const HttpExchange& exchange, const Response& answer);
   void append_chunk(std::string_view bytes);
   void append_number(std::size_t value, int base = 10);
