@@ -208,11 +208,11 @@ void Actor::restore(raft::SnapshotDescriptor&& descriptor) {
 }
 
 void Actor::reads(Index index, std::vector<replica::TimedRead>&& reads) {
-  for (auto& [done, deadline] : reads) {
+  for (replica::TimedRead& read : reads) {
     if (applied_ >= index)
-      done(index);
+      read.done(index);
     else
-      reads_waiting_.emplace_back(index, std::move(done));
+      reads_waiting_.emplace_back(index, std::move(read.done));
   }
 }
 

@@ -94,6 +94,7 @@ constexpr Row kRows[] = {
     {Mutant::AnswerAfterHold, "answer-after-hold",
      "a leader that was deposed during a hold still acknowledges writes", 65},
     {Mutant::ReadAfterHold, "read-after-hold", "a deposed leader serves the reads that waited for apply", 106},
+    {Mutant::QueryBeforeOwnTerm, "query-before-own-term", "a new leader serves queries before its first entry"},
     {Mutant::FollowerReadsEarly, "follower-reads-early", "a follower reads before it has the leader's position", 5},
     {Mutant::FollowerSkipsConfirmation, "follower-unconfirmed", "a follower delivers a read ahead of the leader",
      62},

@@ -102,6 +102,7 @@ enum class Mutant : std::uint8_t {
   HoldOlderTerm,
   AnswerAfterHold,
   ReadAfterHold,
+  QueryBeforeOwnTerm,
   FollowerReadsEarly,
   FollowerSkipsConfirmation,
   // concurrent transactions

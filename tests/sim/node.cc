@@ -950,22 +950,7 @@ void Node::applied_until(Index index) {
     if (!shared_.is(Mutant::IgnoreGap)) shared_.found(shared_.checks.chain(index, executor_->status().chain, engine_));
     if (index.value % kCompareEvery == 0) shared_.found(shared_.checks.state(index, content_hash()));
   }
-  auto waiting = std::exchange(reads_waiting_, {});
-  for (auto& [wanted, done] : waiting) {
-    if (wanted <= index)
-      done(wanted);
-    else
-      reads_waiting_.emplace_back(wanted, std::move(done));
-  }
-}
-
-void Node::reads(Index index, std::vector<replica::TimedRead>&& reads) {
-  for (auto& [done, deadline] : reads) {
-    if (applied() >= index || shared_.is(Mutant::ReadBeforeApplied))
-      done(index);
-    else
-      reads_waiting_.emplace_back(index, while_leading(std::move(done)));
-  }
+  release_reads();
 }
 
 void Node::strong_reads(std::span<executor::StrongRead> reads) {

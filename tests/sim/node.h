@@ -351,6 +351,8 @@ class Node final : public replica::Outputs {
   raft::Supervisor* supervisor() const;
   Result<> admit(Index index);
   void fail_doubtful(replica::ApplyItem& item);
+  void wait_applied(Index index, replica::ReadDone done);
+  void release_reads();
   replica::ReadDone while_leading(replica::ReadDone done);
   void end_supervised(Index index);
   void forge_reports();
@@ -436,7 +438,7 @@ class Node final : public replica::Outputs {
   Term applied_term_;  // of the last entry that was applied here
   std::optional<Error> apply_error_;
   bool poisoned_ = false;
-  std::vector<std::pair<Index, replica::ReadDone>> reads_waiting_;
+  std::vector<std::pair<Index, replica::TimedRead>> reads_waiting_;
   Index restore_index_;  // newest received snapshot: what it holds is not applied
   Index log_cut_at_;
   std::unique_ptr<Fetch> install_, state_;

@@ -56,7 +56,7 @@ class Node::FollowerRead : public std::enable_shared_from_this<FollowerRead> {
       });
     };
     if (step == Step::Confirm) return respond(Index{});
-    leader.driver_->read_index(respond, leader.clock_.now() + milliseconds(250));
+    leader.driver_->confirm_query(respond, leader.clock_.now() + milliseconds(250), node_.raft_id_);
   }
 
   void heard(Step step, Term term, const Position& leader) {
@@ -70,7 +70,7 @@ class Node::FollowerRead : public std::enable_shared_from_this<FollowerRead> {
       self->take(index ? self->steps_.caught_up(position_of(self->node_).stopped_entries) : Step::Forward);
     };
     if (node_.applied() >= wanted_ || node_.shared_.is(Mutant::FollowerReadsEarly)) return applied(wanted_);
-    node_.reads_waiting_.emplace_back(wanted_, applied);
+    node_.wait_applied(wanted_, applied);
   }
 
   void read() {

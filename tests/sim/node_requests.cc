@@ -16,6 +16,33 @@ void Node::read_now(const std::shared_ptr<Call>& call) {
   call->finish(std::move(outcome));
 }
 
+void Node::release_reads() {
+  for (auto& [index, read] : std::exchange(reads_waiting_, {})) {
+    if (read.may_run(index, applied(), clock_.now()))
+      read.done(std::min(index, applied()));
+    else
+      reads_waiting_.emplace_back(index, std::move(read));
+  }
+}
+
+void Node::wait_applied(Index index, replica::ReadDone done) {
+  reads_waiting_.emplace_back(index, replica::TimedRead{.done = std::move(done)});
+}
+
+void Node::reads(Index index, std::vector<replica::TimedRead>&& reads) {
+  for (replica::TimedRead& read : reads) {
+    // Safety must not depend on the wait for the commit index, which would hide most violations.
+    if (read.patient_until != SteadyTime::max() && index.value % 2 == 0) read.patient_until = clock_.now();
+    if (shared_.is(Mutant::QueryBeforeOwnTerm)) read.sufficient = {};
+    if (read.may_run(index, applied(), clock_.now()) || shared_.is(Mutant::ReadBeforeApplied)) {
+      read.done(std::min(index, applied()));
+    } else {
+      read.done = while_leading(std::move(read.done));
+      reads_waiting_.emplace_back(index, std::move(read));
+    }
+  }
+}
+
 void Node::serve(const std::shared_ptr<Call>& call) {
   if (!up()) return;
   const bool has_follower_reads = learns_outcomes() || shared_.is(Mutant::FollowerReadsEarly) ||
@@ -88,7 +115,7 @@ void Node::run(const std::shared_ptr<Call>& call) {
       if (!index) return call->failed(index.error());
       read_now(call);
     };
-    driver_->read_index(done, clock_.now() + milliseconds(2000));
+    driver_->confirm_query(done, clock_.now() + milliseconds(2000));
   });
 }
 
@@ -196,7 +223,7 @@ void Node::resolve(const std::shared_ptr<Call>& call, const std::shared_ptr<Watc
   const auto pass = [this, decide, life = life_](const executor::Barrier& barrier) {
     if (life != life_ || !up()) return;
     if (applied() >= barrier.commit) return decide(barrier);
-    reads_waiting_.emplace_back(barrier.commit, [decide, barrier](const Result<Index>& index) {
+    wait_applied(barrier.commit, [decide, barrier](const Result<Index>& index) {
       if (index) decide(barrier);
     });
   };

@@ -93,7 +93,7 @@ void Session::know_leadership() {
     replica::Driver& driver = self->node_.driver();
     if (!driver.leads()) return self->over({Errc::NotLeader, {}});
     self->term_ = driver.engine().term();
-    driver.read_index(
+    driver.confirm_query(
         [self](const Result<Index>& index) {
           if (!index) return self->over(index.error());
           self->since_ = *index;

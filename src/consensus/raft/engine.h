@@ -109,6 +109,7 @@ struct Message {
   std::string context;  // of heartbeats and reads
   std::vector<Entry> entries;
   std::optional<SnapshotDescriptor> snapshot;
+  bool congested = false;  // for the transport, and not sent: many bytes are on their way to the receiver
 };
 
 enum class Role : std::uint8_t { Follower, Candidate, PreCandidate, Leader };

@@ -28,6 +28,7 @@ constexpr auto kSyncHangs = std::chrono::seconds(3);
 constexpr std::chrono::nanoseconds kCommitPatience = std::chrono::seconds(30);
 // When the leader is known to be dead the voters stand for election this far apart: at once they would split the votes.
 constexpr auto kRankDelay = std::chrono::milliseconds(50);
+constexpr auto kCloserBy = std::chrono::milliseconds(5);  // a smaller difference between round trips is noise
 
 constexpr std::size_t kRoutineBytes = 256u << 10;
 
@@ -288,14 +289,6 @@ void Driver::fail_waiting(const Error& unproposed, const Error& proposed) {
       if (waiter) waiter->failed(proposed);
 }
 
-// ---- reads
-
-void Driver::read_index(ReadDone done, SteadyTime deadline) {
-  if (broken_) return done(fail(*broken_));
-  if (!leads()) return done(fail(leader() ? Errc::NotLeader : Errc::LeaderNotFound));
-  reads_.add(std::move(done), deadline);
-}
-
 // ---- what is quick
 
 bool Driver::is_routine(SteadyTime now) const {
@@ -347,9 +340,12 @@ void Driver::carry_out() {
 void Driver::send(std::vector<raft::Message>&& messages) {
   if (messages.empty()) return;
   const std::vector<RaftId> delivered = feeding_.pass(messages, now_);
+  in_flight_.send(messages, now_);
+  // Overlapping rounds do not show which voters respond first, so all are asked.
+  const std::size_t to_ask = reads_.overlaps() ? conf_.voters.size() : conf_.voters.size() / 2;
   // A member that is being removed must hear of the commit while it is still connected.
   if (last_role_ == raft::Role::Leader && !changes_membership())
-    deferral_.filter(messages, conf_.voters.size() / 2, !waiting_.empty() || newest_group_ > engine_->commit(), now_);
+    deferral_.filter(messages, to_ask, !waiting_.empty() || newest_group_ > engine_->commit(), now_);
   if (!messages.empty()) outputs_.send(std::move(messages));
   for (const RaftId peer : delivered) engine_->report_snapshot(peer, true);
 }
@@ -379,14 +375,7 @@ void Driver::carry_out(raft::Ready&& ready) {
     outputs_.persist(std::move(item));
   }
   hand_over(std::move(ready.committed));
-  for (raft::ReadState& read : ready.reads) {
-    std::optional<ReadRounds::Round> round = reads_.answered(read);
-    if (!round) continue;
-    const auto waited = clock_.now() - round->issued;
-    stats_.read_index.record(waited);
-    stats_.last_read_index_us.set(std::chrono::duration_cast<std::chrono::microseconds>(waited).count());
-    outputs_.reads(read.index, std::move(round->reads));
-  }
+  for (const raft::ReadState& read : ready.reads) on_confirmed(read);
   for (const raft::FetchRequest& fetch : ready.fetches) outputs_.fetch(fetch);
   // Nothing of it awaits the disk: as good as persisted once all Readys before it are.
   if (nothing_to_write && unpersisted_ready_ <= persisted_ready_) note_persisted(ready.number);
@@ -654,6 +643,7 @@ void Driver::restored(Index index) { check(engine_->snapshot_installed(index)); 
 void Driver::note_contact(const raft::Message& message, SteadyTime now) {
   if (leads()) contacts_[message.from] = now;
   if (leads() && message.type == raft::MessageType::AppendResponse && !message.reject) wrote_[message.from] = now;
+  if (message.type == raft::MessageType::AppendResponse) in_flight_.responded(message, clock_.now());
   if (message.type == raft::MessageType::HeartbeatResponse && conf_.is_voter(message.from))
     deferral_.responded(message.from);
   if (message.from == engine_->leader()) last_leader_contact_ = now;
@@ -744,13 +734,18 @@ void Driver::on_role() {
   last_role_ = status.role;
   last_leader_ = status.leader;
   last_term_ = status.term;
-  if (won || lost) deferral_ = {};
+  if (won || lost) {
+    deferral_ = {};
+    in_flight_ = {};
+  }
   if (won) {
+    term_start_ = status.last_index;
     led_since_ = now_;
     contacts_.clear();
     wrote_.clear();
   }
   if (lost) {
+    term_start_.reset();
     pace_.forget();
     newest_group_ = {};
     // What never entered the log may be tried elsewhere; the fate of what did is open.
@@ -807,7 +802,9 @@ RaftId Driver::best_successor() const {
   RaftId best;
   Index match;
   for (const raft::PeerStatus& peer : engine_->status().peers) {
-    if (peer.learner || !conf_.is_voter(peer.id) || !heard(peer.id) || (best && peer.match <= match)) continue;
+    if (peer.learner || !conf_.is_voter(peer.id) || !heard(peer.id) || peer.match < match) continue;
+    const bool is_closer = in_flight_.round_trip(peer.id) + kCloserBy < in_flight_.round_trip(best);
+    if (best && peer.match == match && !is_closer) continue;
     best = peer.id;
     match = peer.match;
   }

@@ -26,6 +26,7 @@
 #include "raft/state_machine.h"
 #include "replica/deferral.h"
 #include "replica/feeding.h"
+#include "replica/in_flight.h"
 #include "replica/membership.h"
 #include "replica/outputs.h"
 #include "replica/pace.h"
@@ -105,7 +106,11 @@ class Driver {
   Result<> bootstrap(MembershipRecord record, raft::ConfState conf);
 
   void propose(Proposal&& proposal);  // the waiter hears of everything that goes wrong
+  // Done when all entries that were committed before the call are applied.
   void read_index(ReadDone done, SteadyTime deadline);
+  // Done when all writes that were acknowledged before the call are applied, so it does not wait for a long one.
+  // `follower`: 0, or the member that asks. It must discard the result unless it is in this leader's term afterward.
+  void confirm_query(ReadDone done, SteadyTime deadline, RaftId follower = {});
   void step(std::vector<raft::Message>&& messages);
   void persisted(std::uint64_t engine, std::uint64_t ready_number);  // of an engine that was replaced: ignored
   void restored(Index index);
@@ -199,6 +204,10 @@ class Driver {
   void run_holds(bool tick);
   void expire_waiting(SteadyTime now);
   void tell_uncommitted(SteadyTime now);
+  void add_read(TimedRead&& read);
+  bool is_quorum_with(RaftId follower) const;
+  void on_confirmed(const raft::ReadState& read);
+  void serve_reads(Index index, std::vector<TimedRead>&& reads);
   void carry_out();
   void carry_out(raft::Ready&& ready);
   std::uint64_t covered() const;
@@ -265,6 +274,12 @@ class Driver {
 
   Feeding feeding_;
   ReadRounds reads_;
+  std::optional<Index> term_start_;  // leader: its first entry
+  struct Lag {                       // reads have found the state machine at this index, before the commit index
+    Index applied;
+    SteadyTime since;
+  };
+  std::optional<Lag> lag_;
   std::shared_ptr<Holds> holds_;
 
   std::deque<ConfWait> conf_waits_;
@@ -287,6 +302,7 @@ class Driver {
   std::optional<SteadyTime> last_leader_contact_;
   std::optional<SteadyTime> campaign_at_;
   Deferral deferral_;
+  InFlight in_flight_;
   Index newest_conf_entry_, handed_over_;
   int probes_left_ = 0;  // ticks after the start at which it asks for pre-votes
   Term probed_term_;

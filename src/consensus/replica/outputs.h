@@ -38,7 +38,19 @@ struct PersistItem {
   bool must_sync = false;
 };
 
-using TimedRead = std::pair<ReadDone, SteadyTime>;  // and when it is too late
+// A read that waits for an index to be applied. A query waits for it only until `patient_until`, and from then on for
+// `sufficient` (docs/design/0032-slow-networks.md).
+struct TimedRead {
+  ReadDone done;
+  SteadyTime deadline;
+  bool is_query = false;
+  SteadyTime patient_until = SteadyTime::max();
+  Index sufficient;
+
+  bool may_run(Index index, Index applied, SteadyTime now) const {
+    return applied >= index || (now >= patient_until && applied >= sufficient);
+  }
+};
 
 class Outputs {
  public:
@@ -54,7 +66,7 @@ class Outputs {
   // Driver::snapshot_made(). release_snapshot(): nobody needs it any more.
   virtual void make_snapshot() = 0;
   virtual void release_snapshot(std::uint64_t id) = 0;
-  // Call `done` of each once `index` is applied, or its time is up.
+  // Call `done` of each once it may run, or its time is up.
   virtual void reads(Index index, std::vector<TimedRead>&& reads) = 0;
   virtual void fetch(const raft::FetchRequest& request) = 0;  // then: Driver::fetched()
   virtual void membership(const MembershipRecord& record, const raft::ConfState& conf, Index index) = 0;

@@ -21,15 +21,15 @@ std::uint64_t context_number(std::string_view bytes) {
 
 }  // namespace
 
-void ReadRounds::add(ReadDone done, SteadyTime deadline) {
-  if (waiting_.size() >= waiting_max_) return done(fail(Errc::Busy, "too many reads wait"));
-  waiting_.emplace_back(std::move(done), deadline);
+void ReadRounds::add(TimedRead&& read) {
+  if (waiting_.size() >= waiting_max_) return read.done(fail(Errc::Busy, "too many reads wait"));
+  waiting_.push_back(std::move(read));
 }
 
 void ReadRounds::issue(raft::RaftEngine& engine, bool leads, SteadyTime now) {
   const auto late = [now](auto& read) {
-    if (now < read.second) return false;
-    read.first(fail(Errc::Timeout, "timeout waiting for leadership confirmation"));
+    if (now < read.deadline) return false;
+    read.done(fail(Errc::Timeout, "timeout waiting for leadership confirmation"));
     return true;
   };
   // A round may have been lost, or only be slow: another one is begun, and the answer to either will do.
@@ -41,24 +41,25 @@ void ReadRounds::issue(raft::RaftEngine& engine, bool leads, SteadyTime now) {
   }
   std::erase_if(issued_, [](const auto& round) { return round.second.reads.empty(); });
   std::erase_if(waiting_, late);
-  if (waiting_.empty() || !issued_.empty() || !leads) return;
+  if (waiting_.empty() || issued_.size() >= overlap_.rounds_max() || !leads) return;
   const std::uint64_t number = ++context_;
   if (!engine.read_index(context_bytes(number))) return;  // before the own-term commit: held, tried again
   issued_.emplace(number, Round{std::exchange(waiting_, {}), now + kReissue, now});
 }
 
-std::optional<ReadRounds::Round> ReadRounds::answered(const raft::ReadState& answer) {
+std::optional<ReadRounds::Round> ReadRounds::answered(const raft::ReadState& answer, SteadyTime now) {
   const auto round = issued_.begin();
   if (round == issued_.end() || round->first > context_number(answer.context)) return std::nullopt;
   std::optional<Round> served = std::move(round->second);
   issued_.erase(round);
+  overlap_.round_took(now - served->issued);
   return served;
 }
 
 void ReadRounds::fail_all(const Error& error) {
   auto reads = std::exchange(waiting_, {});
   for (auto& [number, round] : std::exchange(issued_, {})) std::ranges::move(round.reads, std::back_inserter(reads));
-  for (auto& read : reads) read.first(fail(error));
+  for (auto& read : reads) read.done(fail(error));
 }
 
 }  // namespace rq::replica

@@ -97,15 +97,15 @@ class Replica::Shell final : public Outputs {
   void reads(Index index, std::vector<TimedRead>&& reads) override {
     const Holds& holds = replica_.holds();
     const Term term = holds.leader_term();
-    for (auto& [callback, deadline] : reads) {
-      auto applied = [&holds, term, index, done = std::move(callback)](const Result<Index>& result) {
+    for (TimedRead& read : reads) {
+      read.done = [&holds, term, index, done = std::move(read.done)](const Result<Index>& result) {
         if (result && (!term || holds.leader_term() != term)) return done(fail(Errc::NotLeader));
         if (result || result.error().code != Errc::Timeout) return done(result);
         done(fail({.code = Errc::Timeout,
                    .detail = "index " + std::to_string(index.value) + ": timeout waiting for fsm",
                    .cause = Cause::NotApplied}));
       };
-      replica_.wait_applied(index, deadline, std::move(applied));
+      replica_.wait_applied(index, std::move(read));
     }
   }
 
@@ -319,7 +319,10 @@ void Replica::handle(RaftInput& input) {
                  },
                  [&](std::vector<raft::Message>& messages) { driver_->step(std::move(messages)); },
                  [&](Persisted& done) { driver_->persisted(done.engine, done.ready); },
-                 [&](Read& read) { driver_->read_index(std::move(read.done), read.deadline); },
+                 [&](Read& read) {
+                   if (read.is_query) return driver_->confirm_query(std::move(read.done), read.deadline, read.follower);
+                   driver_->read_index(std::move(read.done), read.deadline);
+                 },
                  [&](Work& work) { work(*driver_); },
                  [&](Fetched& fetched) { driver_->fetched(fetched.peer, std::move(fetched.entries)); },
                  [&](Restored& restored) { driver_->restored(restored.index); },
@@ -421,22 +424,34 @@ void Replica::propose(std::vector<Proposal>&& proposals) {
 }
 
 void Replica::read_index(ReadDone done, SteadyTime deadline) {
-  RaftInput input(Read{std::move(done), deadline});
+  post_read({.done = std::move(done), .deadline = deadline});
+}
+
+void Replica::confirm_query(ReadDone done, SteadyTime deadline, RaftId follower) {
+  post_read({.done = std::move(done), .deadline = deadline, .is_query = true, .follower = follower});
+}
+
+void Replica::post_read(Read&& read) {
+  RaftInput input(std::move(read));
   if (!raft_inbox_.post_soon(std::move(input))) std::get<Read>(input).done(fail(Errc::NotOpen));
 }
 
 void Replica::wait_applied(Index index, SteadyTime deadline, ReadDone done) {
-  if (applied() >= index) return done(index);
+  wait_applied(index, {.done = std::move(done), .deadline = deadline});
+}
+
+void Replica::wait_applied(Index index, TimedRead&& read) {
+  if (applied() >= index) return read.done(index);
   bool over = false;
   {
     const std::lock_guard lock(waits_mutex_);
     over = waits_over_;
     if (!over) {
-      applied_waits_.push_back({index, deadline, std::move(done)});
+      applied_waits_.push_back({index, std::move(read)});
       anybody_waits_.store(true);
     }
   }
-  if (over) return done(fail(Errc::NotOpen));
+  if (over) return read.done(fail(Errc::NotOpen));
   if (applied_.load() >= index.value) release_waits(false);  // it was applied meanwhile
 }
 
@@ -972,19 +987,19 @@ void Replica::release_waits(bool all) {
     const std::lock_guard lock(waits_mutex_);
     waits_over_ |= all;
     std::erase_if(applied_waits_, [&](AppliedWait& wait) {
-      const bool over = all || wait.index <= applied() || now >= wait.deadline;
+      const bool over = all || wait.read.may_run(wait.index, applied(), now) || now >= wait.read.deadline;
       if (over) due.push_back(std::move(wait));
       return over;
     });
     anybody_waits_.store(!applied_waits_.empty());
   }
   for (AppliedWait& wait : due) {
-    if (wait.index <= applied())
-      wait.done(wait.index);
+    if (wait.read.may_run(wait.index, applied(), now))
+      wait.read.done(std::min(wait.index, applied()));
     else if (all)
-      wait.done(fail(Errc::NotOpen));
+      wait.read.done(fail(Errc::NotOpen));
     else
-      wait.done(fail(Errc::Timeout, "timeout"));
+      wait.read.done(fail(Errc::Timeout, "timeout"));
   }
 }
 

@@ -103,7 +103,8 @@ class Replica {
   void propose(Proposal&& proposal);
   // In this order and at one moment, so that they share an entry if they fit. Each may still fail alone.
   void propose(std::vector<Proposal>&& proposals);
-  void read_index(ReadDone done, SteadyTime deadline);  // done when this node may serve the read
+  void read_index(ReadDone done, SteadyTime deadline);  // these two: as in Driver
+  void confirm_query(ReadDone done, SteadyTime deadline, RaftId follower = {});
   void wait_applied(Index index, SteadyTime deadline, ReadDone done);
   void step(std::vector<raft::Message>&& messages);
   void peer_dead(RaftId peer);
@@ -209,6 +210,8 @@ class Replica {
   struct Read {
     ReadDone done;
     SteadyTime deadline;
+    bool is_query = false;
+    RaftId follower;
   };
   struct Restored {
     Index index;
@@ -247,8 +250,7 @@ class Replica {
   };
   struct AppliedWait {
     Index index;
-    SteadyTime deadline;
-    ReadDone done;
+    TimedRead read;
   };
   struct ApplyWork {
     std::function<void()> run;
@@ -288,6 +290,8 @@ class Replica {
   void apply_entry(const raft::Entry& entry, std::span<std::shared_ptr<raft::Waiter>> waiters);
   Result<> try_apply(const raft::Entry& entry, std::span<const std::shared_ptr<raft::Waiter>> waiters);
   void set_applied(Index index, Term term);
+  void post_read(Read&& read);
+  void wait_applied(Index index, TimedRead&& read);
   void release_waits(bool all);
   void answer_behind(const Error& why, bool sound = false);
 

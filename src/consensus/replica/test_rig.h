@@ -137,12 +137,14 @@ class Remembered final : public Outputs {
   void release_snapshot(std::uint64_t id) override { released.push_back(id); }
   void reads(Index index, std::vector<TimedRead>&& reads) override {
     served.emplace_back(index, reads.size());
-    for (auto& [done, deadline] : reads) done(index);
+    for (const TimedRead& read : reads) read.done(index);
+    last_reads = std::move(reads);
   }
   void fetch(const raft::FetchRequest&) override {}
   void membership(const MembershipRecord&, const raft::ConfState&, Index) override { ++memberships; }
   void role(const raft::Status& status) override { role_told = status; }
   raft::Status role_told;
+  std::vector<TimedRead> last_reads;
 };
 
 struct Fate final : raft::Waiter {

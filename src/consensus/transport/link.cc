@@ -298,6 +298,7 @@ void Link::close() {
     socket_.shutdown(Tcp::socket::shutdown_both, ignored);
     socket_.close(ignored);
   }
+  if (bypass) bypass->close();
   (void)hold(0);
   on_frame = nullptr;
   on_batch_end = nullptr;

@@ -79,6 +79,7 @@ class Link : public std::enable_shared_from_this<Link> {
   std::function<bool(MessageFrame&&)> next_on_frame;  // takes on_frame's place when that returns
   std::function<void()> on_batch_end;
   std::function<void(const error_code&, const std::string& why)> on_end;
+  std::shared_ptr<Link> bypass;  // a second connection to the same peer, which is closed with this one
   FrameReader reader;
   bool heard = false;         // a whole message came
   std::atomic<bool> more_frames = false;  // have arrived after the one that is being handled

@@ -37,6 +37,14 @@ constexpr auto kProbeEvery = Milliseconds(500), kProbeTime = Milliseconds(1500);
 constexpr auto kRedialAfter = std::chrono::seconds(1);  // TCP doubles its own pauses
 constexpr auto kCallerLook = Milliseconds(100);        // at whether the answer to a call is still waited for
 constexpr auto kIdleCloseAsking = std::chrono::seconds(45);
+constexpr std::uint32_t kRaftStream = 1, kBypassStream = 2;
+constexpr auto kStalledAfter = std::chrono::seconds(1);  // without a byte on a Raft link, its bypass is ignored
+
+bool may_overtake(raft::MessageType type) {
+  using enum raft::MessageType;
+  return type == Heartbeat || type == HeartbeatResponse || type == RequestVote || type == RequestVoteResponse ||
+         type == RequestPreVote || type == RequestPreVoteResponse;
+}
 
 bool leads(raft::MessageType type) {
   return type == raft::MessageType::Append || type == raft::MessageType::Heartbeat ||
@@ -81,6 +89,7 @@ class TransportImpl final : public Transport, public Endpoint {
     Backoff retry{kRetryFirst, kRetryMax};
     std::unique_ptr<Timer> timer;
     SteadyTime unreachable_told;
+    SteadyTime bypass_dialed = SteadyTime::min();
     std::uint64_t generation = 0;
     std::uint64_t presented_key = 0;  // in its last hello
     std::uint64_t sent_key = 0;       // in our last hello on `link`
@@ -140,11 +149,15 @@ class TransportImpl final : public Transport, public Endpoint {
     return own == 0 || key == own;
   }
   std::uint64_t key_for(const Peer& peer) const;
+  std::string hello_for(const Peer& peer) const;
   void send_hello(Peer& peer);
   void update_hello(Peer& peer);
   void raft_link_ended(RaftId id);
   void unreachable(RaftId id);
   bool send_on(Link& link, const raft::Message& message);
+  void overtake(const raft::Message& message);
+  void dial_bypass(RaftId id, const std::string& addr, const std::weak_ptr<Link>& of);
+  bool is_stalled(RaftId from, const Link* bypass) const;
 
   void add_call(Call&& call);
   std::vector<std::uint32_t> calls_of(const TransportImpl& caller) const;
@@ -304,7 +317,7 @@ void TransportImpl::serve_raft(const std::shared_ptr<Link>& link, const Hello& h
   const std::lock_guard lock(mutex_);
   const bool former = former_.contains(from);
   link->next_on_frame = [this, from, remote = link->remote(), removed = former, addr = hello.from_addr,
-                         key = hello.peer_key](MessageFrame&& frame) mutable {
+                         key = hello.peer_key, self = link.get()](MessageFrame&& frame) mutable {
     if (frame.type == FrameType::Hello) {  // the peer has learned the key since it connected
       const Result<Hello> again = decode_hello(frame.payload);
       if (!again || !accepts(again->peer_key)) return false;
@@ -315,6 +328,7 @@ void TransportImpl::serve_raft(const std::shared_ptr<Link>& link, const Hello& h
     }
     if (frame.type != FrameType::Raft) return false;
     if (!accepts(key)) return true;  // dropped: a member sends its second hello shortly, and Raft retries
+    if (frame.stream == kBypassStream && is_stalled(from, self)) return true;
     Result<raft::Message> message = decode_message(frame.payload);
     if (!message || message->from != from) {
       port_->complain(remote,
@@ -399,13 +413,18 @@ std::uint64_t TransportImpl::key_for(const Peer& peer) const {
   return own != 0 && peer.addr == peer.table_addr ? own : peer.presented_key;
 }
 
-void TransportImpl::send_hello(Peer& peer) {
-  peer.sent_key = key_for(peer);
+std::string TransportImpl::hello_for(const Peer& peer) const {
   std::string bytes;
   append_frames(bytes, FrameType::Hello, 0,
                 encode(Hello{Channel::Raft, cluster_to_name(), self_, peer.id, options_.advertised_addr, peer.sent_key,
                              database_}));
-  peer.link->send(std::move(bytes), kMessageMax);
+  return bytes;
+}
+
+void TransportImpl::send_hello(Peer& peer) {
+  peer.sent_key = key_for(peer);
+  peer.link->send(hello_for(peer), kMessageMax);
+  if (peer.link->bypass) peer.link->bypass->send(hello_for(peer), kMessageMax);
 }
 
 void TransportImpl::update_hello(Peer& peer) {
@@ -547,11 +566,11 @@ void TransportImpl::raft_link_ended(RaftId id) {
 bool TransportImpl::send_on(Link& link, const raft::Message& message) {
   const auto is_large = [](const raft::Entry& entry) { return entry.payload->size() > kFramePayloadMax; };
   if (std::ranges::any_of(message.entries, is_large))
-    return link.send(LargeMessage(FrameType::Raft, 1, encode_parts(message)), options_.raft_queue_bytes_max);
+    return link.send(LargeMessage(FrameType::Raft, kRaftStream, encode_parts(message)), options_.raft_queue_bytes_max);
   std::string bytes;
   const std::string payload = encode(message);
   bytes.reserve(payload.size() + (payload.size() / kFramePayloadMax + 1) * kFrameHeaderBytes);
-  append_frames(bytes, FrameType::Raft, 1, payload);
+  append_frames(bytes, FrameType::Raft, kRaftStream, payload);
   return link.send(std::move(bytes), options_.raft_queue_bytes_max);
 }
 
@@ -565,8 +584,56 @@ void TransportImpl::send(std::vector<raft::Message>&& messages) {
       to = message.to;
       link = peer == peers_.end() ? nullptr : peer->second.link;
     }
+    if (link && (message.congested || (may_overtake(message.type) && link->queued() != 0))) overtake(message);
     if (!link || !send_on(*link, message)) unreachable(message.to);
   }
+}
+
+// Sends a copy on the bypass, which the first congestion of a link opens (docs/design/0032-slow-networks.md).
+void TransportImpl::overtake(const raft::Message& message) {
+  const std::lock_guard lock(mutex_);
+  const auto found = peers_.find(message.to);
+  if (found == peers_.end() || !found->second.link) return;
+  Peer& peer = found->second;
+  if (!peer.link->bypass) {
+    const SteadyTime now = std::chrono::steady_clock::now();
+    if (now < peer.bypass_dialed + kRedialAfter) return;
+    peer.bypass_dialed = now;
+    net::post(context_, while_open([this, id = peer.id, addr = peer.addr, of = std::weak_ptr(peer.link)] {
+                dial_bypass(id, addr, of);
+              }));
+  } else if (may_overtake(message.type)) {
+    std::string bytes;
+    append_frames(bytes, FrameType::Raft, kBypassStream, encode(message));
+    peer.link->bypass->send(std::move(bytes), kFramePayloadMax);
+  }
+}
+
+void TransportImpl::dial_bypass(RaftId id, const std::string& addr, const std::weak_ptr<Link>& of) {
+  dial(addr, kRaftConnectTimeout, [this, id, of](const DialError&, std::shared_ptr<Link> bypass) {
+    if (!bypass) return;
+    const std::lock_guard lock(mutex_);
+    const auto peer = peers_.find(id);
+    const std::shared_ptr<Link> link = of.lock();
+    if (!link || peer == peers_.end() || peer->second.link != link || link->bypass) return bypass->close();
+    bypass->on_end = [this, of](const error_code&, const std::string&) {
+      const std::lock_guard guard(mutex_);
+      if (const std::shared_ptr<Link> bypassed = of.lock()) bypassed->bypass.reset();
+    };
+    if (!options_.tls_client) bypass->start();  // else it was for the handshake
+    bypass->end_when_silent(kRaftSilence);
+    bypass->send(hello_for(peer->second), kMessageMax);
+    link->bypass = std::move(bypass);
+  });
+}
+
+// A leader whose entries do not arrive must be replaced, even if its heartbeats do.
+bool TransportImpl::is_stalled(RaftId from, const Link* bypass) const {
+  const SteadyTime since = std::chrono::steady_clock::now() - kStalledAfter;
+  const auto links = incoming_.find(from);
+  return links == incoming_.end() || std::ranges::none_of(links->second, [&](const std::shared_ptr<Link>& link) {
+           return link.get() != bypass && link->last_used > since;
+         });
 }
 
 void TransportImpl::unreachable(RaftId id) {

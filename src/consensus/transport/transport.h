@@ -8,6 +8,8 @@
 // it never touches another. Byte format: docs/formats/peer-wire.md. The messages are ours, encoded by protobuf-lite
 // (transport/wire.proto, C++); the crate `raft` never decodes bytes of the network.
 //
+// A congested Raft connection gets a second one, so heartbeats and votes can arrive early and twice.
+//
 // With TLS (Options::tls_server, tls_client) the same bytes travel inside; the hello then comes after the handshake.
 // Who has not said hello within its time is cut off; when too many are on their way there, the oldest goes first, so
 // that silent strangers don't keep members out. Call connections that nobody uses end: on the asking side before the

@@ -181,6 +181,9 @@ class Store {
   std::optional<Error> apply_error() const { return replica_->apply_error(); }
   const replica::MembershipRecord& stored_record() const { return replica_->stored_record(); }
   void read_index(replica::ReadDone done, SteadyTime deadline) { replica_->read_index(std::move(done), deadline); }
+  void confirm_query(replica::ReadDone done, SteadyTime deadline, RaftId follower) {
+    replica_->confirm_query(std::move(done), deadline, follower);
+  }
   void wait_applied(Index index, SteadyTime deadline, replica::ReadDone done) {
     replica_->wait_applied(index, deadline, std::move(done));
   }

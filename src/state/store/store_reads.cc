@@ -117,7 +117,7 @@ void Store::read_linearizable(const std::shared_ptr<SqlJob>& job) {
   if (!replica_->is_leader()) return job->finish(fail(no_leader_here()));
   const SteadyTime deadline = clock_.now() + job->options.linearizable_timeout;
   list(*job, Waits::Apply);
-  replica_->read_index(
+  replica_->confirm_query(
       [this, job, term = read_term_of(*replica_)](const Result<Index>& index) {
         if (!index) {
           if (index.error().code == Errc::Timeout && index.error().cause != Cause::NotApplied)

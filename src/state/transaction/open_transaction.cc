@@ -333,19 +333,24 @@ bool OpenTransaction::know_leadership() {
 }
 
 void OpenTransaction::ask_leadership() {
-  ground_.replica.read_index(
-      [self = shared_from_this(), asked = ground_.clock.now()](const Result<Index>& index) {
-        if (index) self->ground_.current_as_of = asked;  // it serves all transactions that were open by then
-        {
-          const std::lock_guard lock(self->mutex_);
-          // An error that nobody waits for is old news: it is asked once more.
-          const Leadership after = index ? Leadership::Known : Leadership::Open;
-          if (std::exchange(self->leadership_, after) != Leadership::Awaited) return;
-        }
-        self->asked_ = index ? Result<>() : fail(index.error());
-        self->answered();
-      },
-      ground_.clock.now() + leadership_timeout_);
+  // A transaction that has read the old schema would fail at its first write, so it waits for the new one.
+  const bool schema_may_change = ground_.gate.schema_may_change();
+  const bool waits_for_schema = schema_may_change && !read_only_;
+  const bool serves_all = waits_for_schema || !schema_may_change;  // transactions that are open by now
+  const SteadyTime asked = ground_.clock.now();
+  auto confirmed = [self = shared_from_this(), asked, serves_all](const Result<Index>& index) {
+    if (index && serves_all) self->ground_.current_as_of = asked;
+    {
+      const std::lock_guard lock(self->mutex_);
+      // An error that nobody waits for is old news: it is asked once more.
+      const Leadership after = index ? Leadership::Known : Leadership::Open;
+      if (std::exchange(self->leadership_, after) != Leadership::Awaited) return;
+    }
+    self->asked_ = index ? Result<>() : fail(index.error());
+    self->answered();
+  };
+  if (waits_for_schema) return ground_.replica.read_index(std::move(confirmed), asked + leadership_timeout_);
+  ground_.replica.confirm_query(std::move(confirmed), asked + leadership_timeout_);
 }
 
 bool OpenTransaction::take_connection() {

@@ -251,6 +251,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
 
   // Of whoever is on it.
   Opens kind_;
+  const bool read_only_ = kind_ == Opens::ReadOnly;  // for any thread
   bool fell_back_ = false;  // it was concurrent, and has become a locking one
   Meeting meeting_;
   Step step_ = nullptr;

@@ -1,0 +1,59 @@
+// The linearizable reads of the Driver: who confirms them, and what they wait for afterward.
+#include "replica/driver.h"
+
+namespace rq::replica {
+namespace {
+
+// So that a query usually sees what a follower has already shown, as in its change stream.
+constexpr auto kQueryWaitsForCommit = std::chrono::milliseconds(50);
+
+}  // namespace
+
+void Driver::read_index(ReadDone done, SteadyTime deadline) {
+  add_read({.done = std::move(done), .deadline = deadline});
+}
+
+void Driver::confirm_query(ReadDone done, SteadyTime deadline, RaftId follower) {
+  TimedRead read{.done = std::move(done), .deadline = deadline, .is_query = true};
+  if (!is_quorum_with(follower)) return add_read(std::move(read));
+  std::vector<TimedRead> reads;
+  reads.push_back(std::move(read));
+  serve_reads(engine_->commit(), std::move(reads));
+}
+
+void Driver::add_read(TimedRead&& read) {
+  if (broken_) return read.done(fail(*broken_));
+  if (!leads()) return read.done(fail(leader() ? Errc::NotLeader : Errc::LeaderNotFound));
+  reads_.add(std::move(read));
+}
+
+// The follower's own check of its term takes the place of its response to a heartbeat.
+bool Driver::is_quorum_with(RaftId follower) const {
+  return follower && follower != self_ && !broken_ && leads() && term_start_ && engine_->commit() >= *term_start_ &&
+         !conf_.joint() && conf_.voters.size() <= 3 && conf_.is_voter(self_) && conf_.is_voter(follower);
+}
+
+void Driver::on_confirmed(const raft::ReadState& read) {
+  const SteadyTime now = clock_.now();
+  while (std::optional<ReadRounds::Round> round = reads_.answered(read, now)) {
+    const auto waited = now - round->issued;
+    stats_.read_index.record(waited);
+    stats_.last_read_index_us.set(std::chrono::duration_cast<std::chrono::microseconds>(waited).count());
+    serve_reads(read.index, std::move(round->reads));
+  }
+}
+
+// Writes of earlier terms precede term_start_, and those of this term are acknowledged after they are applied here.
+void Driver::serve_reads(Index index, std::vector<TimedRead>&& reads) {
+  if (term_start_ && applied_ < index) {
+    if (!lag_ || lag_->applied != applied_) lag_ = {applied_, clock_.now()};
+    for (TimedRead& read : reads) {
+      if (!read.is_query) continue;
+      read.patient_until = lag_->since + kQueryWaitsForCommit;
+      read.sufficient = *term_start_;
+    }
+  }
+  outputs_.reads(index, std::move(reads));
+}
+
+}  // namespace rq::replica
