@@ -9,6 +9,7 @@ import threading
 from pathlib import Path
 
 from harness import LONG, Cluster, require_tracing, run_tests, wait_for
+from history_harness import shifted_clock
 from secure_nodes import basic
 
 PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT, WAIT_ALL = 17, 0x4206, 0x4207, 0x40000000
@@ -88,6 +89,57 @@ def test_a_follower_that_is_behind_or_ahead_returns_the_state_of_the_leader():
             assert follower.rows(READ) == [[1]]
         write.join()
         assert follower.rows(READ) == [[2]]
+
+
+def test_reads_do_not_wait_for_a_write_that_the_leader_has_yet_to_apply():
+    require_tracing()
+    with Cluster(3) as cluster:
+        leader, follower = with_counter(cluster)
+        leader.execute("UPDATE t SET v = 1")
+        with apply_thread_stopped(leader):
+            write = threading.Thread(target=leader.execute, args=["UPDATE t SET v = 2"])
+            write.start()
+            wait_for(lambda: follower.rows(READ, "none") == [[2]], "the write to be committed")
+            for node in (leader, follower):
+                assert node.rows(READ, "linearizable") == [[1]]
+                for path, statements in (("query?tx=readonly", [READ]), ("session", ["BEGIN", READ])):
+                    assert node.json("POST", "/db/" + path, statements)["results"][-1]["values"] == [[1]]
+        write.join()
+        assert follower.rows(READ, "linearizable") == [[2]]
+
+
+def test_only_a_transaction_that_may_write_waits_for_a_schema_change():
+    require_tracing()
+    with Cluster(3) as cluster:
+        leader, follower = with_counter(cluster)
+        with apply_thread_stopped(leader):
+            write = threading.Thread(target=leader.execute, args=["ALTER TABLE t ADD w"])
+            write.start()
+            wait_for(lambda: follower.rows("SELECT * FROM t", "none") == [[0, None]], "the change to be committed")
+            assert leader.json("POST", "/db/query?tx=readonly", [READ])["results"][0]["values"] == [[0]]
+            body = leader.request("POST", "/db/session?linearizable_timeout=2s", ["BEGIN", READ])[1]
+            assert "timeout waiting for fsm" in body, body
+        write.join()
+
+
+def test_a_follower_reads_with_the_time_of_the_leader():
+    def age_of_row(level):
+        return follower.rows("SELECT unixepoch('subsec') - v FROM t", level)[0][0]
+
+    def reads_itself(level):
+        before = served_itself(follower)
+        ages.append(age_of_row(level))
+        return served_itself(follower) > before
+
+    with Cluster(2) as cluster:
+        leader, follower = cluster.nodes
+        leader.start().wait_ready().execute("CREATE TABLE t AS SELECT unixepoch('subsec') AS v")
+        follower.start(join=[leader.raft_addr], prefix=shifted_clock("-2h")).wait_ready()
+        ages = []
+        wait_for(lambda: reads_itself("weak") and reads_itself("linearizable"), "reads on the follower")
+        assert all(0 <= age < 3600 for age in ages), ages
+        assert age_of_row("none") < -3600
+        follower.stop()  # libfaketime then removes its shared memory
 
 
 def test_long_reads_and_pragmas_still_run_on_the_leader():

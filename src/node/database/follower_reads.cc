@@ -1,12 +1,14 @@
 #include "database/follower_reads.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "cluster/peer_call.h"
 #include "database/sql_permission.h"
 #include "replica/holds.h"
 #include "routing/follower_read.h"
+#include "sql/fixed_time.h"
 
 namespace rq::database {
 namespace {
@@ -38,8 +40,10 @@ int add_client(pb::ReadRoundRequest& request, const session::Credentials& creden
 
 struct FollowerReads::Round {
   std::string leader_address;
+  SteadyTime begun;
   std::vector<std::pair<std::shared_ptr<Read>, int>> reads;  // with their places among the clients
   routing::FollowerRead::Position leader;                    // from the response
+  std::int64_t leader_time_ms = 0;                           // 0: the leader is of Release 4
 };
 
 // It owns the call's request until it finishes or forwards the call.
@@ -71,18 +75,25 @@ class FollowerReads::Read final : public store::SqlJob {
 
   void run() {
     begun = all_.clock_.now();
+    time_.emplace(round->leader_time_ms);
     all_.store_.read_here(*this);
   }
 
   void finished(Result<command::Outcome>&& result) override {
+    const bool used_time = time_ && time_->was_used();
+    time_.reset();
     if (!result || result->failed != 0) return take(Step::Forward);
     outcome_ = *std::move(result);
-    take(steps.has_read(all_.store_.replica().holds().position().visible));
+    const Step step = steps.has_read(all_.store_.replica().holds().position().visible);
+    // A state that is newer than the round can have rows with a later time.
+    const bool had_wrong_time = used_time && (step == Step::Confirm || round->leader_time_ms == 0);
+    take(had_wrong_time ? Step::Forward : step);
   }
 
   FollowerReads& all_;
   const Call call_;
   command::Outcome outcome_;
+  std::optional<sql::FixedTime> time_;  // while it runs
 };
 
 FollowerReads::FollowerReads(const cluster::View& view, store::Store& store, transport::Transport& transport,
@@ -113,10 +124,11 @@ void FollowerReads::serve(const pb::ReadRoundRequest& request, const cluster::Pe
     response.set_applied(position.applied.value);
     response.set_visible(position.visible.value);
     response.set_stopped_entries(position.stopped_entries);
+    response.set_unix_ms(unix_ms(clock_.wall()));
     responder->reply(response.SerializeAsString());
   };
   if (!request.linearizable()) return respond(Index{});
-  store_.read_index(std::move(respond), clock_.now() + kRoundTime);
+  store_.confirm_query(std::move(respond), clock_.now() + kRoundTime, RaftId{request.reader().raft_id()});
 }
 
 // ---- on a follower
@@ -133,25 +145,26 @@ void FollowerReads::read(const Call& call) {
 }
 
 void FollowerReads::enqueue(Level level, std::shared_ptr<Read> read) {
-  {
-    const std::lock_guard lock(mutex_);
-    Queue& queue = queues_.at(static_cast<std::size_t>(level));
-    queue.waiting.push_back(std::move(read));
-    if (std::exchange(queue.asking, true)) return;
-  }
-  schedule_round(level);
+  std::unique_lock lock(mutex_);
+  queue_of(level).waiting.push_back(std::move(read));
+  schedule_round(level, std::move(lock));
+}
+
+void FollowerReads::round_ended(Level level, std::chrono::nanoseconds took) {
+  std::unique_lock lock(mutex_);
+  --queue_of(level).rounds;
+  queue_of(level).overlap.round_took(took);
+  schedule_round(level, std::move(lock));
 }
 
 // A round begins when the net thread has parsed the requests that it has now. Begun at once, it would serve only a few.
-void FollowerReads::schedule_round(Level level) {
-  unsigned thread = 0;
-  {
-    const std::lock_guard lock(mutex_);
-    Queue& queue = queues_.at(static_cast<std::size_t>(level));
-    queue.asking = !queue.waiting.empty();
-    if (!queue.asking) return;
-    thread = queue.waiting.front()->call().net_thread;
-  }
+void FollowerReads::schedule_round(Level level, std::unique_lock<std::mutex> lock) {
+  Queue& queue = queue_of(level);
+  if (queue.waiting.empty() || queue.scheduled || queue.rounds >= queue.overlap.rounds_max()) return;
+  queue.scheduled = true;
+  ++queue.rounds;
+  const unsigned thread = queue.waiting.front()->call().net_thread;
+  lock.unlock();
   if (!node_.on_net_thread(thread, [this, level] { begin_round(level); })) begin_round(level);
 }
 
@@ -159,15 +172,16 @@ void FollowerReads::begin_round(Level level) {
   Reads reads;
   {
     const std::lock_guard lock(mutex_);
-    reads.swap(queues_.at(static_cast<std::size_t>(level)).waiting);
+    reads.swap(queue_of(level).waiting);
+    queue_of(level).scheduled = false;
   }
   const std::optional<cluster::View::Leader> leader = view_.leader();
   if (!leader || leader->self || clock_.now() < paused_until_.load()) {
-    schedule_round(level);
+    round_ended(level, {});
     for (const std::shared_ptr<Read>& read : reads) read->take(Step::Forward);
     return;
   }
-  const auto round = std::make_shared<Round>(Round{.leader_address = leader->member.raft_addr});
+  const auto round = std::make_shared<Round>(Round{.leader_address = leader->member.raft_addr, .begun = clock_.now()});
   pb::ReadRoundRequest request;
   cluster::fill(*request.mutable_reader(), view_);
   request.set_linearizable(level == Level::Linearizable);
@@ -176,16 +190,18 @@ void FollowerReads::begin_round(Level level) {
     round->reads.emplace_back(std::move(read), client);
   }
   transport_.call(round->leader_address, transport::CallType::ReadRound, request.SerializeAsString(),
-                  clock_.now() + kRoundTime, std::bind_front(&FollowerReads::end_round, this, level, round));
+                  round->begun + kRoundTime, std::bind_front(&FollowerReads::end_round, this, level, round));
 }
 
 void FollowerReads::end_round(Level level, const std::shared_ptr<Round>& round, const Result<std::string>& bytes) {
   pb::ReadRoundResponse response;
+  // The leader may count on this comparison of terms for its quorum.
   if (!bytes || !response.ParseFromString(*bytes) || Term{response.term()} != store_.replica().term()) {
     paused_until_ = clock_.now() + kPauseAfterFailure;
     response.Clear();
   }
-  schedule_round(level);
+  round_ended(level, clock_.now() - round->begun);
+  round->leader_time_ms = response.unix_ms();
   round->leader = {Index{response.applied()}, Index{response.visible()},
                    static_cast<std::uint16_t>(response.stopped_entries())};
   Reads to_run;

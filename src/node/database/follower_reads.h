@@ -17,6 +17,7 @@
 
 #include "cluster/peer_door.h"
 #include "cluster/view.h"
+#include "replica/overlap.h"
 #include "session/backend.h"
 #include "store/store.h"
 #include "transport/transport.h"
@@ -48,12 +49,16 @@ class FollowerReads {
   enum class Level : std::uint8_t { Weak, Linearizable };
   struct Queue {
     Reads waiting;
-    bool asking = false;  // a round is in progress, and its end begins the next
+    bool scheduled = false;  // a round will take the waiting reads
+    std::size_t rounds = 0;  // scheduled or in progress
+    replica::Overlap overlap;
   };
 
   void serve(const pb::ReadRoundRequest& request, const cluster::PeerDoor::Responder& responder);
   void enqueue(Level level, std::shared_ptr<Read> read);
-  void schedule_round(Level level);
+  Queue& queue_of(Level level) { return queues_.at(static_cast<std::size_t>(level)); }
+  void schedule_round(Level level, std::unique_lock<std::mutex> lock);
+  void round_ended(Level level, std::chrono::nanoseconds took);
   void begin_round(Level level);
   void end_round(Level level, const std::shared_ptr<Round>& round, const Result<std::string>& bytes);
   void run_when_applied(Reads reads, const std::shared_ptr<const Round>& round);

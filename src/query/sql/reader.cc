@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/contain.h"
+#include "sql/fixed_time.h"
 #include "sql/heap_meter.h"
 #include "sql/parameters.h"
 #include "sql/result_writer.h"
@@ -75,8 +76,9 @@ Result<std::unique_ptr<Connection>> Reader::connect() {
                                                                 : std::pair<std::uint64_t, ConnectionSettings>();
   RQ_TRY(const Extensions extensions,
          options_.settings != nullptr ? find_extensions(settings.extensions) : own_extensions());
+  const std::string vfs = options_.vfs.empty() ? FixedTime::vfs_name() : options_.vfs;
   RQ_TRY(auto connection, Connection::open(Purpose::Reader, {.path = options_.path,
-                                                             .vfs = options_.vfs,
+                                                             .vfs = vfs,
                                                              .clock = options_.clock,
                                                              .cache_kib = options_.cache_kib,
                                                              .busy_timeout_ms = options_.busy_timeout_ms,

@@ -18,6 +18,7 @@
 #include "sql/functions.h"
 #include "sql/pattern_cache.h"
 #include "sql/pattern_compatibility.h"
+#include "sql/vfs_copy.h"
 
 namespace rq::sql {
 namespace {
@@ -227,12 +228,11 @@ Uuid random_uuid(const FunctionCall& call, int version) {
 
 // The time that SQLite's 'now' has: on the writer, that of the entry.
 std::int64_t unix_ms(sqlite3* db) {
-  constexpr std::int64_t kUnixEpochJulianMs = 210866760000000;
   sqlite3_vfs* vfs = nullptr;
   sqlite3_file_control(db, "main", SQLITE_FCNTL_VFS_POINTER, static_cast<void*>(&vfs));
-  sqlite3_int64 julian_ms = kUnixEpochJulianMs;
+  sqlite3_int64 julian_ms = kJulianEpochMs;
   vfs->xCurrentTimeInt64(vfs, &julian_ms);
-  return julian_ms - kUnixEpochJulianMs;
+  return julian_ms - kJulianEpochMs;
 }
 
 void uuid4(const FunctionCall& call) { return_uuid(call, random_uuid(call, 4)); }

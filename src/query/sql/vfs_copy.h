@@ -5,6 +5,8 @@
 
 namespace rq::sql {
 
+inline constexpr sqlite3_int64 kJulianEpochMs = 210866760000000;  // 1970-01-01, as xCurrentTimeInt64 counts
+
 // The struct contains the link of SQLite's list of VFSes, which changes whenever a database opens or closes.
 inline sqlite3_vfs copy_of(const sqlite3_vfs& registered) {
   sqlite3_mutex* const list = sqlite3_mutex_alloc(SQLITE_MUTEX_STATIC_MAIN);

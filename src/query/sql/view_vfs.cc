@@ -22,7 +22,6 @@ namespace {
 constexpr std::size_t kMemoryMax = 1u << 20, kMemoryKept = 256u << 10;  // of a journal
 constexpr std::size_t kWriteMax = 64u << 10;
 constexpr std::uint32_t kStampStep = 1u << 20;
-constexpr sqlite3_int64 kJulianEpochMs = 210866760000000;
 constexpr const char* kVfsName = "rq-view";
 constexpr const char* kPrefix = "/private-view/";
 constexpr std::string_view kJournal = "-journal";
