@@ -11,7 +11,6 @@ import (
 	"sort"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -61,16 +60,14 @@ func (p *patience) wait(failure string) error {
 // cluster sends a request to some node of the list, until one has taken it. All connections of a pool share it.
 type cluster struct {
 	*settings
+	*choice
 	probes        *http.Transport
 	authorization string // empty without a user
-
-	mutex  sync.Mutex
-	chosen string // empty: the next request looks for the leader
-	failed string // the node that was left last
 }
 
 func newCluster(s *settings) *cluster {
-	c := &cluster{settings: s, probes: &http.Transport{TLSClientConfig: s.tls, DisableKeepAlives: true}}
+	c := &cluster{settings: s, choice: choiceFor(s),
+		probes: &http.Transport{TLSClientConfig: s.tls, DisableKeepAlives: true}}
 	if password, _ := s.user.Password(); s.user != nil {
 		c.authorization = "Basic " + base64.StdEncoding.EncodeToString([]byte(s.user.Username()+":"+password))
 	}
@@ -89,7 +86,7 @@ type response struct {
 func (c *cluster) send(p *patience, over *link, target string, body []byte, key string) ([]byte, error) {
 	failures, untrusted := map[string]string{}, map[string]bool{}
 	for {
-		node := c.choose(p.ctx)
+		node := c.choose(p.ctx, over)
 		p.node = node
 		response, err := c.post(p.ctx, over, node, target, body, key)
 		if err == nil && response.status == http.StatusOK {
@@ -102,7 +99,7 @@ func (c *cluster) send(p *patience, over *link, target string, body []byte, key 
 			return nil, err
 		}
 		if p.ctx.Err() == nil {
-			c.leave(node)
+			c.leave(node, over)
 		}
 		if isLost(err) {
 			return nil, lostError(node + ": " + err.Error())
@@ -160,7 +157,8 @@ func (r *response) failure(p *patience) error {
 	return newError("SQLITE_ERROR", text)
 }
 
-func (c *cluster) leave(node string) {
+func (c *cluster) leave(node string, over *link) {
+	over.pinned = false
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	if c.chosen == node {
@@ -169,10 +167,13 @@ func (c *cluster) leave(node string) {
 }
 
 // choose prefers the leader, and then a node that responds. It begins after the one that has failed.
-func (c *cluster) choose(ctx context.Context) string {
+func (c *cluster) choose(ctx context.Context, over *link) string {
 	c.mutex.Lock()
 	best, failed := c.chosen, c.failed
 	c.mutex.Unlock()
+	if over.pinned && over.node != failed {
+		return over.node
+	}
 	if best != "" {
 		return best
 	}
@@ -191,7 +192,7 @@ func (c *cluster) choose(ctx context.Context) string {
 	}
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	c.chosen = best
+	c.prefer(best, bestStatus == http.StatusOK)
 	return best
 }
 
@@ -214,6 +215,9 @@ func (c *cluster) probe(ctx context.Context, node, target string) (status int, e
 		return 0, err
 	}
 	response.Body.Close()
+	if response.StatusCode == http.StatusOK && response.Header.Get("X-Rqlite-Effect") != "" { // the body has an error
+		return http.StatusServiceUnavailable, nil
+	}
 	return response.StatusCode, nil
 }
 
@@ -229,15 +233,15 @@ func (c *cluster) post(ctx context.Context, over *link, node, target string, bod
 			request = append(request, header[0]+": "+header[1]+"\r\n"...)
 		}
 	}
-	probeAt, isSilent := time.Now().Add(silenceTime), false
+	var probe *sharedProbe
+	since := time.Now()
 	response, err := over.exchange(ctx, append(append(request, "\r\n"...), body...), func() error {
-		if isSilent { // nor has the response arrived during the probe
+		if probe != nil && probe.isSilent.Load() {
 			return errors.New("the node does not respond")
 		}
-		if ctx.Err() == nil && time.Now().After(probeAt) {
-			// A refusal is no failure: a node that is shutting down still finishes its requests.
-			_, err := c.probe(ctx, node, "/readyz?noleader")
-			probeAt, isSilent = time.Now().Add(silenceTime), errors.Is(err, context.DeadlineExceeded)
+		if (probe == nil || probe.isAlive.Load()) && time.Since(since) >= silenceTime {
+			probe = c.recentProbe(node)
+			since = probe.begun
 		}
 		return ctx.Err()
 	})

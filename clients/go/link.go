@@ -21,6 +21,7 @@ type link struct {
 	socket *watchedSocket
 	stream net.Conn // the socket, or TLS over it
 	reader *bufio.Reader
+	pinned bool // a transaction uses it, so it does not follow the leader
 }
 
 // watchedSocket calls check while it waits, and fails with its error.

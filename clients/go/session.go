@@ -88,6 +88,9 @@ func (s *session) execute(ctx context.Context, statement *statement, body []byte
 	if s.aborted != nil {
 		return s.executeAfterAbort(statement)
 	}
+	if s.tx == nil {
+		s.link.pinned = false
+	}
 	if s.statementTimeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, s.statementTimeout)
@@ -135,7 +138,7 @@ func (s *session) request(p *patience, body []byte, token, query, key string) (*
 	}
 	content, err := s.send(p, &s.link, target, body, key)
 	if isStale(err) {
-		s.leave(p.node)
+		s.leave(p.node, &s.link)
 	}
 	if err != nil {
 		return nil, err
@@ -145,8 +148,10 @@ func (s *session) request(p *patience, body []byte, token, query, key string) (*
 		s.link.close()
 		return nil, err
 	}
+	s.observe(p.node, r.term)
+	s.link.pinned = s.tx != nil && s.link.node != ""
 	if s.term = r.term; r.Code == OutcomeUnknown || r.cause == "unavailable" {
-		s.leave(p.node)
+		s.leave(p.node, &s.link)
 	}
 	if r.Code == OutcomeUnknown {
 		return nil, lostError(r.Error)

@@ -26,6 +26,7 @@ type settings struct {
 	prefix           string   // of every path; it selects the database
 	user             *url.Userinfo
 	tls              *tls.Config // nil: plain HTTP
+	tlsFiles         string      // equal for equivalent configurations; empty without TLS
 	failoverTimeout  time.Duration
 	statementTimeout time.Duration // 0: none
 	level            string
@@ -75,6 +76,7 @@ func parseURL(text string) (*settings, error) {
 	ca, cert, key := options.Get("ca"), options.Get("cert"), options.Get("key")
 	var err error
 	if match[1] != "" {
+		s.tlsFiles = fmt.Sprintf("%q %q %q", ca, cert, key)
 		s.tls, err = loadTLS(ca, cert, key)
 	} else if ca+cert+key != "" {
 		err = errors.New("ca, cert and key need TLS, which rqlites:// enables")

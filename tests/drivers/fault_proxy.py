@@ -9,11 +9,14 @@ import threading
 class FaultProxy:
     def __init__(self, nodes):
         self.faults, self.delayed, self.lock = [], [], threading.Lock()
+        self.requests = []  # (node, path, body)
+        self.before_get = lambda node: None
         self.servers = [http.server.ThreadingHTTPServer(("127.0.0.1", 0), self.handler_for(node)) for node in nodes]
         self.hosts = ",".join(f"127.0.0.1:{server.server_port}" for server in self.servers)
 
     def __enter__(self):
         for server in self.servers:
+            server.socket.listen(128)
             server.handle_error = lambda *_: None  # clients hang up
             threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         return self
@@ -32,6 +35,10 @@ class FaultProxy:
 
     def deliver_delayed(self):
         return [forward()[2].decode() for forward in self.delayed]
+
+    def receivers(self, text):
+        """The node of each request so far that has this text in its path or its body."""
+        return [node for node, path, body in self.requests if text in path or text in body]
 
     def take_fault(self, body):
         with self.lock:
@@ -52,6 +59,9 @@ class FaultProxy:
 
             def do_POST(self):
                 body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+                proxy.requests.append((node, self.path, body.decode(errors="replace")))
+                if self.command == "GET":
+                    proxy.before_get(node)
 
                 def forward():
                     with contextlib.closing(http.client.HTTPConnection(node.host, node.http, timeout=60)) as there:

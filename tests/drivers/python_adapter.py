@@ -6,6 +6,7 @@ import itertools
 import json
 import signal
 import sys
+import threading
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "clients/python"))
@@ -38,6 +39,12 @@ async def execute(connection, command):
         signal.setitimer(signal.ITIMER_REAL, 0)
 
 
+async def on_new_connection(connect, url, sql):
+    connection = await result_of(connect(url, autocommit=True))
+    await result_of(connection.execute(sql))
+    await result_of(connection.close())
+
+
 async def main(mode, url):
     connect = rqlitepp.aio.connect if mode == "asyncio" else rqlitepp.connect
     try:
@@ -52,6 +59,9 @@ async def main(mode, url):
         try:
             if "insert_id_of" in command:
                 response = {"insert_id": cursors[command["insert_id_of"]].lastrowid}
+            elif "background" in command:
+                work, response = on_new_connection(connect, url, command["background"]), {}
+                threading.Thread(target=asyncio.run, args=(work,)).start()
             else:
                 cursor = await execute(connection, command)
                 cursors.append(cursor)

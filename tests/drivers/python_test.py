@@ -21,7 +21,7 @@ HERE = Path(__file__).resolve().parent
 sys.path += [str(HERE.parent / "cluster"), str(HERE.parents[1] / "clients/python")]
 import rqlitepp.aio  # noqa: E402
 from harness import Cluster, run_tests, wait_for  # noqa: E402
-from rqlitepp import _http, _statement  # noqa: E402
+from rqlitepp import _http, _probes, _statement, _url  # noqa: E402
 
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
 VALUES = [None, 0, -(2**63), 2**63 - 1, 2**63, True, 1.0, -0.0, 1e22, 5e-324, 0.1 + 0.2, float("inf"), -float("inf")]
@@ -265,6 +265,23 @@ def test_a_child_process_shares_neither_the_socket_nor_the_transaction():
     assert query("parent") and os.waitpid(child, 0)[1] == 0
     connection.commit()
     assert connection.execute("SELECT * FROM t").fetchall() == [("parent",)]
+
+
+def test_a_probe_is_shared_neither_with_a_child_process_nor_across_tls_settings():
+    def probe(scheme):
+        settings = _url.parse(f"{scheme}://{node().http_addr}", {})
+        return _probes._recent_probe(settings.nodes[0], settings)
+
+    secure, plain = probe("rqlites"), probe("rqlite")
+    wait_for(lambda: secure.is_alive is not None and plain.is_alive is not None, "both probes")
+    assert secure is not plain
+    if (child := os.fork()) == 0:
+        status = 1
+        try:
+            status = probe("rqlite") is plain
+        finally:
+            os._exit(status)
+    assert os.waitpid(child, 0)[1] == 0
 
 
 def test_a_canceled_task_rolls_its_transaction_back():

@@ -8,7 +8,8 @@ an error. It then responds to each line of JSON with another:
   {"insert_id_of": HANDLE}            ->  {"insert_id": ID}
   either                              ->  {"error": CODE_NAME, "retryable": BOOLEAN, "message": TEXT}
 
-With "cancel_after_ms", it interrupts the statement in the usual way of its language.
+With "cancel_after_ms", it interrupts the statement in the usual way of its language. {"background": TEXT} starts a
+statement on a new connection and thread, and responds with {} immediately.
 """
 
 import contextlib
@@ -17,6 +18,7 @@ import json
 import signal
 import sqlite3
 import sys
+import threading
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -107,6 +109,10 @@ def test_tls_users_and_named_databases():
             shop.run("CREATE TABLE t(v)")
             assert shop.run("SELECT ?", "x" * 3_000_000)["rows"] == [["x" * 3_000_000]]
             assert main.error("SELECT * FROM t") == ("SQLITE_ERROR", False)
+            shop.run("BEGIN")
+            shop.run(INSERT, "holder")
+            with Driver(trusting + "&failover_timeout=0&statement_timeout=1.7") as waiter:  # its probes need TLS too
+                assert "does not respond" not in waiter.ask({"sql": INSERT, "parameters": ["waiter"]})["message"]
         assert "the option ca" in failure_of(url)["message"]
         assert failure_of(trusting.replace("p%40", "x"))["error"] == "SQLITE_AUTH"
 
@@ -395,6 +401,96 @@ def test_a_transaction_continues_when_its_leader_stops_crashes_or_freezes():
             assert name != "stop" or leader.process.wait(30) == 0
             revive(cluster)
         assert stored(cluster) == [f"{name} {number}" for name in faults for number in (1, 2, 3)]
+
+
+def start_waiters(proxy, driver, count):
+    for number in range(count):
+        driver.ask({"background": f"INSERT INTO t(v) VALUES('waiter {number}')"})
+    wait_for(lambda: len(proxy.receivers("waiter")) >= count, "all writes to be sent")
+
+
+def test_waiting_connections_share_their_probes():
+    with scenario() as (cluster, proxy, driver):
+        begun = time.monotonic()
+        driver.run("BEGIN IMMEDIATE")
+        driver.run("DELETE FROM t")
+        start_waiters(proxy, driver, 16)
+        wait_for(lambda: len(proxy.receivers("/readyz")) >= 4, "some probes")
+        driver.run("COMMIT")
+        assert len(proxy.receivers("/readyz")) <= 2 * (time.monotonic() - begun)  # a slow machine only raises the limit
+        wait_for(lambda: len(stored(cluster)) == 16, "all writes")
+
+
+def test_all_waiters_leave_a_silent_node_although_the_first_was_canceled():
+    with scenario() as (cluster, proxy, driver), Driver("rqlite://" + cluster.leader().http_addr) as holder:
+        leader, released = cluster.leader(), threading.Event()
+        holder.run("BEGIN IMMEDIATE")
+        holder.run("DELETE FROM t")
+        proxy.before_get = lambda node: node is leader and released.wait(60)
+        assert "error" in driver.ask({"sql": "DELETE FROM t WHERE 0", "parameters": [], "cancel_after_ms": 600})
+        start_waiters(proxy, driver, 4)
+        wait_for(lambda: sum(node is not leader for node in proxy.receivers("waiter")) >= 4, "all to leave")
+        released.set()
+        holder.run("ROLLBACK")
+        wait_for(lambda: len(stored(cluster)) == 4, "all writes")
+
+
+def transfer_leadership(cluster, node):
+    def leads():
+        node.request("POST", "/leader?wait", {"id": node.id})
+        return cluster.leader() is node
+
+    wait_for(leads, node.id + " to lead")
+
+
+def node_of(proxy, driver):
+    driver.run("SELECT 'existing'")
+    return proxy.receivers("existing")[-1]
+
+
+def node_of_new_connection(proxy, driver):
+    before = len(proxy.receivers("SELECT 'new'"))
+    driver.ask({"background": "SELECT 'new'"})
+    return wait_for(lambda: proxy.receivers("SELECT 'new'")[before:], "the statement")[0]
+
+
+def test_connections_follow_the_leader_between_transactions():
+    with scenario() as (cluster, proxy, driver):
+        old, new, released = cluster.leader(), cluster.followers()[-1], threading.Event()
+        proxy.before_get = lambda node: node is not old and node is not new and released.wait(60)
+        transfer_leadership(cluster, new)
+        driver.run("BEGIN")
+        driver.run(INSERT, "moved")
+        wait_for(lambda: node_of(proxy, driver) and node_of_new_connection(proxy, driver) is new, "a new one to move")
+        assert node_of(proxy, driver) is old
+        driver.run("COMMIT")
+        assert node_of(proxy, driver) is new and stored(cluster) == ["moved"]
+        released.set()
+
+
+def test_a_connection_returns_to_the_leader_after_a_lost_response():
+    with scenario() as (cluster, proxy, driver):
+        proxy.inject("existing", "lose_response")
+        assert node_of(proxy, driver) is not cluster.leader()
+        wait_for(lambda: node_of(proxy, driver) is cluster.leader(), "the return")
+
+
+def test_the_search_for_an_unreachable_leader_ends():
+    with scenario() as (cluster, proxy, driver):
+        old, new, released = cluster.leader(), cluster.followers()[0], threading.Event()
+        proxy.before_get = lambda node: node is new and released.wait(60)
+        with FaultProxy([old]) as only, Driver("rqlite://" + only.hosts) as single:
+            transfer_leadership(cluster, new)
+
+            def searches():
+                assert node_of(proxy, driver) is node_of(only, single) is old
+                return proxy.receivers("redirect&level").count(new)
+
+            wait_for(lambda: searches() >= 3, "three searches")
+            end = time.monotonic() + 2.5  # a fourth would be due
+            wait_for(lambda: searches() > 3 or time.monotonic() > end, "the next pause to pass")
+            assert searches() == 3 and not only.receivers("redirect")
+        released.set()
 
 
 def test_a_slow_statement_is_no_failure_unless_it_exceeds_the_timeout():

@@ -3,7 +3,6 @@
 import contextlib
 import dataclasses
 import os
-import ssl
 import threading
 import time
 from collections.abc import Callable
@@ -13,18 +12,8 @@ from . import _url
 from ._cluster import Cluster, Patience
 from ._connection import LEGACY_TRANSACTION_CONTROL, Connection, Converters
 from ._errors import InterfaceError, OutcomeUnknown
-from ._http import (
-    PROBE,
-    PROBE_SECONDS,
-    SILENCE_SECONDS,
-    Exchange,
-    Interrupted,
-    Lost,
-    NotSent,
-    Response,
-    ResponseReader,
-    Steps,
-)
+from ._http import Exchange, Interrupted, Lost, NotSent, Response, ResponseReader, Steps
+from ._probes import Silence
 from ._session import Session
 from ._socket import Broken, Silent, Socket
 
@@ -41,7 +30,7 @@ def connect(
 ) -> Connection:
     """`isolation_level` and `autocommit` are those of `sqlite3`. The other options override those of the URL."""
     settings = _url.parse(url, options)
-    return Connection(BlockingTransport(settings.tls), Session(settings), isolation_level, autocommit, converters or {})
+    return Connection(BlockingTransport(settings), Session(settings), isolation_level, autocommit, converters or {})
 
 
 def create_database(url: str, **options: object) -> None:
@@ -60,7 +49,7 @@ def _manage(method: str, settings: _url.Settings) -> None:
     cluster = Cluster(dataclasses.replace(settings, database=""))
     patience = Patience(settings.failover_timeout)
     steps = cluster.send(method, "/databases/" + settings.database, b"", "", patience, reports_effects=False)
-    with contextlib.closing(BlockingTransport(settings.tls)) as transport:
+    with contextlib.closing(BlockingTransport(settings)) as transport:
         try:
             transport.run(steps)
         except (Lost, Interrupted) as error:
@@ -70,8 +59,8 @@ def _manage(method: str, settings: _url.Settings) -> None:
 class BlockingTransport:
     """Keeps one connection, to the node that it used last."""
 
-    def __init__(self, tls: ssl.SSLContext | None) -> None:
-        self._tls = tls
+    def __init__(self, settings: _url.Settings) -> None:
+        self._settings = settings
         self._lock = threading.RLock()  # a generator of parameters may use the connection
         self._idle: Socket | None = None  # only between two exchanges, so an unfinished one is never continued
         self._interrupted = False
@@ -127,7 +116,7 @@ class BlockingTransport:
             self.close()
         connection, self._idle = self._idle, None
         try:
-            connection = connection or Socket(exchange.node, self._tls, exchange.connect_seconds)
+            connection = connection or Socket(exchange.node, self._settings.tls, exchange.connect_seconds)
         except (Broken, Silent) as error:
             raise NotSent(error) from error.__cause__
         try:
@@ -140,30 +129,21 @@ class BlockingTransport:
 
     def _await_response(self, connection: Socket, exchange: Exchange) -> Response:
         reader, unsent = ResponseReader(), memoryview(exchange.request)
-        deadline = time.monotonic() + exchange.seconds
+        deadline, silence = time.monotonic() + exchange.seconds, Silence(exchange.node, self._settings)
         while True:
-            seconds = min(SILENCE_SECONDS, deadline - time.monotonic())
+            seconds = min(silence.seconds, deadline - time.monotonic())
             try:
                 if unsent:
                     unsent = unsent[connection.send(unsent[: 1 << 20], seconds) :]
                 elif response := reader.feed(connection.receive(seconds)):
                     return response
+                silence.reset()
             except Silent:
                 self._check_interrupted()
                 if time.monotonic() >= deadline:
                     raise Interrupted("statement_timeout has passed") from None
-                self._probe(exchange.node)
+                silence.check()
             except Broken as error:
                 if not unsent:
                     raise Lost(error) from error
                 unsent = memoryview(b"")  # the node may have responded without reading all of it
-
-    def _probe(self, node: _url.Node) -> None:
-        try:
-            with contextlib.closing(Socket(node, self._tls, PROBE_SECONDS)) as connection:
-                connection.send(memoryview(PROBE % str(node).encode()), PROBE_SECONDS)
-                connection.receive(PROBE_SECONDS)
-        except (Broken, Silent) as error:
-            # A node that is shutting down still finishes its requests; one that has exited has closed ours.
-            if not isinstance(error.__cause__, ConnectionError):
-                raise Lost("the node does not respond") from error

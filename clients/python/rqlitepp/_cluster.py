@@ -1,14 +1,15 @@
-"""Sends a request to some node of the list, until one has taken it. It does no I/O of its own (_http.py)."""
+"""Sends a request to some node of the list, until one has taken it. It never waits for I/O itself (_http.py)."""
 
 import ssl
 import time
 
 from ._errors import Error, OperationalError, error_named
-from ._http import PROBE_SECONDS, Exchange, Interrupted, Lost, NotSent, Response, Steps, T
+from ._http import PROBE_SECONDS, Exchange, Interrupted, Lost, NotSent, Response, Steps, T, request_for
+from ._probes import Choice
 from ._url import Node, Settings
 
-# The node that each list of hosts last chose, so that a new connection need not search for the leader again.
-_chosen: dict[tuple[tuple[Node, ...], str], Node] = {}
+_LEADER_PROBE = "/db/query?redirect&timeout=100ms&q=SELECT+1"
+_choices: dict[object, Choice] = {}
 
 
 class Unavailable(OperationalError):
@@ -71,9 +72,10 @@ def within(seconds: float, steps: Steps[T]) -> Steps[T]:
 class Cluster:
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
-        self.prefix = f"/d/{settings.database}" if settings.database else ""
-        self._key = (settings.nodes, settings.database)
-        self._node = _chosen.get(self._key)
+        # A user has a default database.
+        key = (settings.nodes, settings.database, settings.authorization, settings.tls_files)
+        self._choice = _choices.setdefault(key, Choice())
+        self._node = self._choice.node
         self._failed: Node | None = None
 
     def send(
@@ -85,7 +87,7 @@ class Cluster:
         untrusted = set()
         while True:
             node = self._node or (yield from self._choose())
-            request = self._request(node, method, target, body, headers)
+            request = request_for(self.settings, node, method, target, body, headers)
             try:
                 response: Response = yield Exchange(node, request, self.settings.statement_timeout)
             except NotSent as error:
@@ -125,10 +127,19 @@ class Cluster:
             return text
         raise _refusal(status, text)
 
+    def observe(self, term: int) -> None:
+        if self._node:
+            self._choice.observe(self._node, term, self.settings)
+
+    def follow_leader(self) -> None:
+        """Only between transactions."""
+        if self._choice.is_leader:
+            self._node = self._choice.node
+
     def leave(self) -> None:
         """The next request goes to another node."""
-        if _chosen.get(self._key) == self._node:
-            _chosen.pop(self._key, None)
+        if self._choice.node == self._node:
+            self._choice.set(None, is_leader=False)
         self._node, self._failed = None, self._node
 
     def _choose(self) -> Steps[Node]:
@@ -138,19 +149,16 @@ class Cluster:
         others = [node for node in nodes[first:] + nodes[:first] if node != self._failed] or list(nodes)
         statuses: dict[Node, int] = {}
         for node in others if len(others) > 1 else ():
-            request = self._request(node, "GET", self.prefix + "/db/query?redirect&timeout=100ms&q=SELECT+1", b"", "")
+            request = request_for(self.settings, node, "GET", self.settings.prefix + _LEADER_PROBE)
             try:
                 statuses[node] = (yield Exchange(node, request, PROBE_SECONDS)).status
             except (NotSent, Lost, Interrupted):
                 continue
             if statuses[node] == 200:
                 break
-        self._node = _chosen[self._key] = min(statuses, key=statuses.__getitem__, default=others[0])
-        return self._node
-
-    def _request(self, node: Node, method: str, target: str, body: bytes, headers: str) -> bytes:
-        head = f"{method} {target} HTTP/1.1\r\nHost: {node}\r\n{self.settings.authorization}{headers}"
-        return f"{head}Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
+        self._node = best = min(statuses, key=statuses.__getitem__, default=others[0])
+        self._choice.set(best, is_leader=statuses.get(best) == 200)
+        return best
 
 
 def _refusal(status: int, text: str) -> Error:

@@ -8,7 +8,7 @@ from collections.abc import Generator
 from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeVar
 
-from ._url import Node
+from ._url import Node, Settings
 
 CONNECT_SECONDS = 2.0
 SILENCE_SECONDS = 0.5  # of a node, after which the transport checks on another connection that it is alive
@@ -50,6 +50,13 @@ class Response:
 
 T = TypeVar("T")
 Steps = Generator[Exchange | float, Any, T]
+
+
+def request_for(
+    settings: Settings, node: Node, method: str, target: str, body: bytes = b"", headers: str = ""
+) -> bytes:
+    head = f"{method} {target} HTTP/1.1\r\nHost: {node}\r\n{settings.authorization}{headers}"
+    return f"{head}Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
 
 
 class ResponseReader:

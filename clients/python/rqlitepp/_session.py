@@ -82,7 +82,7 @@ class Session:
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
         self._cluster = Cluster(settings)
-        self._target = f"{self._cluster.prefix}/db/session?exact&raft_index&timeout=24h&level={settings.level}"
+        self._target = f"{settings.prefix}/db/session?exact&raft_index&timeout=24h&level={settings.level}"
         self._token = ""
         self._token_issued = 0.0
         self._term = 0  # of the latest response
@@ -121,6 +121,8 @@ class Session:
         patience = Patience(self.settings.failover_timeout)
         if self._aborted:
             return self._execute_after_abort(statement, self._aborted)
+        if self._transaction is None:
+            self._cluster.follow_leader()
         if self._unsettled and not (statement.only_reads and self.settings.level not in ("linearizable", "strong")):
             yield from self._settle(self._unsettled, patience)
         if self._transaction is None and statement.verb in ("BEGIN", "SAVEPOINT"):
@@ -183,6 +185,7 @@ class Session:
             (yield from self._cluster.send("POST", target, body, headers, patience)).body, self._request_number
         )
         self._term = reply.term
+        self._cluster.observe(reply.term)
         if reply.code == "OUTCOME_UNKNOWN" or reply.cause == "unavailable":
             self._cluster.leave()
         if reply.code == "OUTCOME_UNKNOWN":
@@ -364,7 +367,7 @@ class Session:
         def attempt() -> Steps[object]:
             if isinstance(write, _Transaction):
                 return self._discard(write, patience)
-            target = self._cluster.prefix + "/db/execute?timeout=1s"
+            target = self.settings.prefix + "/db/execute?timeout=1s"
             return self._cluster.send("POST", target, b'["SELECT 1"]', write, patience)
 
         try:

@@ -3,23 +3,12 @@
 import asyncio
 import contextlib
 import os
-import ssl
 from collections.abc import Callable
 from typing import TypeVar
 
-from ._http import (
-    PROBE,
-    PROBE_SECONDS,
-    SILENCE_SECONDS,
-    Exchange,
-    Interrupted,
-    Lost,
-    NotSent,
-    Response,
-    ResponseReader,
-    Steps,
-)
-from ._url import Node
+from ._http import PROBE_SECONDS, Exchange, Interrupted, Lost, NotSent, Response, ResponseReader, Steps
+from ._probes import Silence
+from ._url import Node, Settings
 
 T = TypeVar("T")
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
@@ -31,8 +20,8 @@ _inherited: list[Streams] = []
 class StreamTransport:
     """Keeps one connection, to the node that it used last."""
 
-    def __init__(self, tls: ssl.SSLContext | None) -> None:
-        self._tls = tls
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
         self._lock = asyncio.Lock()
         self._streams: Streams | None = None
         self._node: Node | None = None
@@ -86,40 +75,27 @@ class StreamTransport:
             except OSError as error:
                 raise NotSent(str(error) or "timed out") from error
         (incoming, outgoing), reader, now = self._streams, ResponseReader(), asyncio.get_running_loop().time
-        deadline = now() + exchange.seconds
+        deadline, silence = now() + exchange.seconds, Silence(exchange.node, self._settings, PROBE_SECONDS)
         outgoing.write(exchange.request)
         while True:
             try:
-                async with asyncio.timeout(min(SILENCE_SECONDS, deadline - now())):
+                async with asyncio.timeout(min(silence.seconds, deadline - now())):
                     data = await incoming.read(1 << 16)
             except TimeoutError:
                 if now() >= deadline:
                     raise Interrupted("statement_timeout has passed") from None
-                await self._probe(exchange.node)
+                silence.check()
                 continue
             except OSError as error:
                 raise Lost(error) from error
+            silence.reset()
             if response := reader.feed(data):
                 if response.closes:
                     self.close()
                 return response
 
-    async def _probe(self, node: Node) -> None:
-        try:
-            async with asyncio.timeout(PROBE_SECONDS):
-                incoming, outgoing = await self._connect(node)
-                try:
-                    outgoing.write(PROBE % str(node).encode())
-                    await incoming.read(1)
-                finally:
-                    outgoing.transport.abort()
-        except ConnectionError:
-            pass  # a node that is shutting down still finishes its requests; one that has exited has closed ours
-        except OSError as error:
-            raise Lost("the node does not respond") from error
-
     async def _connect(self, node: Node) -> Streams:
-        return await asyncio.open_connection(node.host, node.port, ssl=self._tls)
+        return await asyncio.open_connection(node.host, node.port, ssl=self._settings.tls)
 
 
 def _is_closed(streams: Streams) -> bool:

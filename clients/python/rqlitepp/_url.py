@@ -33,10 +33,16 @@ class Settings:
     database: str  # percent-encoded; empty: the user's default database
     authorization: str = field(repr=False)  # a header line, or empty
     tls: ssl.SSLContext | None
+    tls_files: tuple[str | None, ...]  # equal for equivalent contexts; empty without TLS
     failover_timeout: float
     statement_timeout: float  # may be infinite
     level: str
     replay: bool
+
+    @property
+    def prefix(self) -> str:
+        """Of every path. It selects the database."""
+        return f"/d/{self.database}" if self.database else ""
 
 
 def join(hosts: str, database: str | None, user: str | None, password: str | None, tls: object) -> str:
@@ -75,6 +81,7 @@ def parse(url: str, overrides: Mapping[str, object]) -> Settings:
         database=quote(unquote(database), safe=""),
         authorization=f"Authorization: Basic {login}\r\n" if credentials else "",
         tls=_tls_context(*files) if uses_tls else None,
+        tls_files=tuple(files) if uses_tls else (),
         failover_timeout=_seconds("failover_timeout", options.get("failover_timeout", "30")),
         statement_timeout=_seconds("statement_timeout", options.get("statement_timeout", "0")) or math.inf,
         level=level,

@@ -80,7 +80,7 @@ class Connection(BaseConnection):
 
     def __init__(self, session: Session, isolation_level: str | None, autocommit: int, converters: Converters) -> None:
         super().__init__(session, isolation_level, autocommit, converters)
-        self._transport = StreamTransport(session.settings.tls)
+        self._transport = StreamTransport(session.settings)
 
     def cursor(self) -> Cursor:
         return Cursor(self)

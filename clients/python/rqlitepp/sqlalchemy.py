@@ -128,7 +128,7 @@ class _AsyncConnection(rqlitepp.Connection):
 
 def _connect_async(url: str, *, isolation_level: str = "", autocommit: int, **options: object) -> rqlitepp.Connection:
     settings = _url.parse(url, options)
-    transport = _GreenletTransport(StreamTransport(settings.tls))
+    transport = _GreenletTransport(StreamTransport(settings))
     return _AsyncConnection(transport, Session(settings), isolation_level, autocommit, {})
 
 

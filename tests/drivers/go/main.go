@@ -16,6 +16,7 @@ type object = map[string]any
 
 type command struct {
 	SQL         string
+	Background  string
 	Parameters  []any
 	InsertIDOf  *int          `json:"insert_id_of"`
 	CancelAfter time.Duration `json:"cancel_after_ms"`
@@ -28,6 +29,10 @@ type adapter struct {
 }
 
 func (a *adapter) serve(c command) (object, error) {
+	if c.Background != "" {
+		go onNewConnection(c.Background)
+		return object{}, nil
+	}
 	if c.InsertIDOf != nil {
 		id, err := a.results[*c.InsertIDOf].LastInsertId()
 		return object{"insert_id": id}, err
@@ -55,6 +60,17 @@ func (a *adapter) serve(c command) (object, error) {
 	encoded, _ := json.Marshal(result)
 	err = json.Unmarshal(encoded, &fields)
 	return object{"rows": fields.Values, "affected": affected, "result": len(a.results) - 1}, err
+}
+
+func onNewConnection(sql string) {
+	conn, err := rqlitepp.Driver{}.Open(os.Args[1])
+	if err == nil {
+		defer conn.Close()
+		_, err = (&adapter{conn: conn}).serve(command{SQL: sql})
+	}
+	if err != nil {
+		panic(err)
+	}
 }
 
 func respond(response object, err error) {

@@ -21,9 +21,11 @@ public final class Adapter {
     private static final Gson GSON = new Gson();
     private static final List<PreparedStatement> STATEMENTS = new ArrayList<>();
     private static volatile PreparedStatement latest;
+    private static String url;
 
     public static void main(String[] arguments) throws IOException {
-        try (Connection connection = DriverManager.getConnection("jdbc:" + arguments[0])) {
+        url = "jdbc:" + arguments[0];
+        try (Connection connection = DriverManager.getConnection(url)) {
             System.out.println("{}");
             BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
             for (String line = input.readLine(); line != null; line = input.readLine()) {
@@ -45,6 +47,10 @@ public final class Adapter {
     }
 
     private static Map<String, Object> serve(Connection connection, JsonObject command) throws SQLException {
+        if (command.has("background")) {
+            new Thread(() -> onNewConnection(command.get("background").getAsString())).start();
+            return Map.of();
+        }
         if (command.has("insert_id_of")) {
             ResultSet keys = STATEMENTS.get(command.get("insert_id_of").getAsInt()).getGeneratedKeys();
             return Map.of("insert_id", rowsOf(keys).get(0).get(0));
@@ -61,6 +67,14 @@ public final class Adapter {
         STATEMENTS.add(statement);
         int affected = Math.max(statement.getUpdateCount(), rows.size()); // JDBC has no count beside a result set
         return Map.of("rows", rows, "affected", affected, "result", STATEMENTS.size() - 1);
+    }
+
+    private static void onNewConnection(String sql) {
+        try (Connection connection = DriverManager.getConnection(url)) {
+            connection.createStatement().execute(sql);
+        } catch (SQLException e) {
+            throw new IllegalStateException(e);
+        }
     }
 
     /** Repeats it while this is the latest statement, because it has no effect before the execution begins. */

@@ -23,6 +23,7 @@ import java.util.TreeMap;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
 import javax.net.ssl.SSLHandshakeException;
 
 /** Sends a request to some node of the list, until one has taken it. It belongs to one session. */
@@ -33,18 +34,27 @@ final class Cluster {
     private static final long PROBE_MILLIS = 1000;
     private static final String RETRIES_POSTS = "jdk.httpclient.enableAllMethodRetry";
     private static final String LEADER_PROBE = "/db/query?redirect&timeout=100ms&q=SELECT+1";
+    /** A leader that was replaced without noticing it would still serve a weak read. */
+    private static final String LEADER_CHECK = "/db/query?redirect&level=linearizable&q=SELECT+1";
     private static final int NO_RESPONSE = 1000;
     private static final int REFUSED = 999;
 
     /** A client has threads and cannot be closed, so all connections with the same files share one. */
     private static final Map<TlsFiles, HttpClient> CLIENTS = new HashMap<>();
-    /** The node that each list of hosts last chose, so that a new connection need not search for the leader. */
-    private static final Map<String, String> CHOSEN = new ConcurrentHashMap<>();
+    /** By client and node. All connections that wait for the node share it, and none of them can cancel it. */
+    private static final Map<List<Object>, Probe> LATEST_PROBES = new ConcurrentHashMap<>();
 
     private final Settings settings;
     private final HttpClient client;
+    private final Choice choice;
     private String node;
     private String failed;
+
+    private record Probe(long begun, CompletableFuture<Integer> status) {
+        long millisUntilNext() {
+            return SILENCE_MILLIS - TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - begun);
+        }
+    }
 
     Cluster(Settings settings) throws SQLException {
         this.settings = settings;
@@ -52,7 +62,8 @@ final class Cluster {
             throw Settings.invalid("the system property " + RETRIES_POSTS + " could run a statement twice; remove it");
         }
         client = clientFor(settings.tls);
-        node = CHOSEN.get(settings.urlWithoutSecrets);
+        choice = Choice.of(settings);
+        node = choice.node();
         for (String address : settings.nodes) {
             if (URI.create("http://" + address).getHost() == null) {
                 throw Settings.invalid("Java does not accept the host name " + address);
@@ -109,13 +120,26 @@ final class Cluster {
             throws Failure {
         CompletableFuture<HttpResponse<String>> response =
                 client.sendAsync(request.build(), HttpResponse.BodyHandlers.ofString(UTF_8));
-        while (!patience.await(response, SILENCE_MILLIS)) {
-            // A refusal is no failure: a node that is shutting down still finishes its requests.
-            if (probe(patience, address, "/readyz?noleader") == NO_RESPONSE && response.cancel(true)) {
-                throw patience.isInterrupted() ? Failure.lost("no response yet") : lose("the node does not respond");
+        long millis = SILENCE_MILLIS;
+        while (!patience.await(response, millis)) {
+            if (patience.isInterrupted() && response.cancel(true)) {
+                throw Failure.lost("no response yet");
             }
+            Probe probe = recentProbe(address);
+            patience.await(CompletableFuture.anyOf(response, probe.status()), Long.MAX_VALUE);
+            // A refusal is no failure: a node that is shutting down still finishes its requests.
+            if (probe.status().getNow(0) == NO_RESPONSE && response.cancel(true)) {
+                throw lose("the node does not respond");
+            }
+            millis = probe.millisUntilNext();
         }
         return response.join();
+    }
+
+    private Probe recentProbe(String address) {
+        return LATEST_PROBES.compute(List.of(client, address), (key, latest) ->
+                latest != null && latest.millisUntilNext() > 0 ? latest
+                        : new Probe(System.nanoTime(), probe(address, "/readyz?noleader")));
     }
 
     /** Throws unless the request can be sent again. */
@@ -153,9 +177,31 @@ final class Cluster {
         return Failure.lost(failed + ": " + why);
     }
 
+    /** Takes the term of a response, and starts a search in the background if the leader may be elsewhere. */
+    void observe(long term) {
+        if (term != 0 && settings.nodes.size() > 1 && choice.observe(node, term)) {
+            search(0, term);
+        }
+    }
+
+    private void search(int index, long term) {
+        probe(settings.nodes.get(index), settings.prefix + LEADER_CHECK).thenAccept(status -> {
+            if (status == 200) {
+                choice.setLeader(settings.nodes.get(index), term);
+            } else if (index + 1 < settings.nodes.size()) {
+                search(index + 1, term);
+            }
+        });
+    }
+
+    /** Only between transactions. */
+    void followLeader() {
+        node = choice.leaderOr(node);
+    }
+
     /** The next request goes to another node. */
     void leave() {
-        CHOSEN.remove(settings.urlWithoutSecrets, node);
+        choice.leave(node);
         failed = node;
         node = null;
     }
@@ -173,21 +219,26 @@ final class Cluster {
         node = others.get(0);
         int best = NO_RESPONSE;
         for (int i = 0; others.size() > 1 && i < others.size() && best != 200; i++) {
-            int status = probe(patience, others.get(i), settings.prefix + LEADER_PROBE);
+            CompletableFuture<Integer> probe = probe(others.get(i), settings.prefix + LEADER_PROBE);
+            int status = patience.await(probe, PROBE_MILLIS) ? probe.join() : NO_RESPONSE;
             node = status < best ? others.get(i) : node;
             best = Math.min(best, status);
         }
-        CHOSEN.put(settings.urlWithoutSecrets, node);
+        choice.set(node, best == 200);
         return node;
     }
 
-    private int probe(Patience patience, String address, String target) {
+    private CompletableFuture<Integer> probe(String address, String target) {
         CompletableFuture<HttpResponse<Void>> response =
                 client.sendAsync(request(address, target).build(), HttpResponse.BodyHandlers.discarding());
-        if (!patience.await(response, PROBE_MILLIS) && response.cancel(true)) {
-            return NO_RESPONSE;
-        }
-        return response.isCompletedExceptionally() ? REFUSED : response.join().statusCode();
+        return response.handle((head, error) -> error == null ? statusOf(head) : REFUSED)
+                .completeOnTimeout(NO_RESPONSE, PROBE_MILLIS, TimeUnit.MILLISECONDS)
+                .whenComplete((status, error) -> response.cancel(true));
+    }
+
+    private static int statusOf(HttpResponse<Void> probe) {
+        boolean hasError = probe.headers().firstValue("X-Rqlite-Effect").isPresent();
+        return probe.statusCode() == 200 && hasError ? 503 : probe.statusCode();
     }
 
     private HttpRequest.Builder request(String address, String target) {

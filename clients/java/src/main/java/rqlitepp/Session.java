@@ -74,6 +74,9 @@ final class Session {
         if (aborted != null) {
             return executeAfterAbort(sql);
         }
+        if (transaction == null) {
+            cluster.followLeader();
+        }
         if (!sql.onlyReads() || settings.level.equals("linearizable") || settings.level.equals("strong")) {
             settle(patience);
         }
@@ -111,6 +114,7 @@ final class Session {
                 + "&request_number=" + ++requestNumber + (session.isEmpty() ? "" : "&session=" + session);
         Reply reply = Reply.parse(cluster.send(patience, target, body, key), requestNumber);
         term = reply.term();
+        cluster.observe(term);
         if (reply.last().code.equals(Failure.UNKNOWN) || reply.cause().equals("unavailable")) {
             cluster.leave();
         }
