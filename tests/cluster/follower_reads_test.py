@@ -6,6 +6,7 @@ import ctypes
 import json
 import os
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from harness import LONG, Cluster, require_tracing, run_tests, wait_for
@@ -102,24 +103,27 @@ def test_reads_do_not_wait_for_a_write_that_the_leader_has_yet_to_apply():
             wait_for(lambda: follower.rows(READ, "none") == [[2]], "the write to be committed")
             for node in (leader, follower):
                 assert node.rows(READ, "linearizable") == [[1]]
-                for path, statements in (("query?tx=readonly", [READ]), ("session", ["BEGIN", READ])):
+                for path, statements in (
+                    ("query?tx=readonly", [READ]),
+                    ("session?linearizable_timeout=2s", ["BEGIN", READ]),
+                ):
                     assert node.json("POST", "/db/" + path, statements)["results"][-1]["values"] == [[1]]
         write.join()
         assert follower.rows(READ, "linearizable") == [[2]]
 
 
-def test_only_a_transaction_that_may_write_waits_for_a_schema_change():
+def test_a_transaction_that_may_write_waits_for_a_committed_write():
     require_tracing()
-    with Cluster(3) as cluster:
+    with Cluster(3) as cluster, ThreadPoolExecutor(2) as pool:
         leader, follower = with_counter(cluster)
         with apply_thread_stopped(leader):
-            write = threading.Thread(target=leader.execute, args=["ALTER TABLE t ADD w"])
-            write.start()
-            wait_for(lambda: follower.rows("SELECT * FROM t", "none") == [[0, None]], "the change to be committed")
-            assert leader.json("POST", "/db/query?tx=readonly", [READ])["results"][0]["values"] == [[0]]
-            body = leader.request("POST", "/db/session?linearizable_timeout=2s", ["BEGIN", READ])[1]
-            assert "timeout waiting for fsm" in body, body
-        write.join()
+            pool.submit(leader.execute, "UPDATE t SET v = 1")
+            wait_for(lambda: follower.rows(READ, "none") == [[1]], "the write to be committed")
+            transaction = pool.submit(leader.json, "POST", "/db/session", ["BEGIN", READ])
+            wait_for(lambda: leader.json("GET", "/activity")["transactions"], "the transaction to begin")
+            for _ in range(10):
+                assert leader.rows(READ, "linearizable") == [[0]]
+        assert transaction.result()["results"][-1]["values"] == [[1]]
 
 
 def test_a_follower_reads_with_the_time_of_the_leader():

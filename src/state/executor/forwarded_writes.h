@@ -20,7 +20,7 @@
 
 namespace rq::executor {
 
-// What a leader reports after a linearizable read.
+// What a leader reports after Replica::read_index().
 struct Barrier {
   Term term;
   Index applied;  // the index of that read: no entry up to here can be stopped any more

@@ -276,11 +276,6 @@ void Gate::with_state(Change&& change) {
   make(std::move(calls));
 }
 
-bool Gate::schema_may_change() const {
-  const std::lock_guard lock(state_->mutex);
-  return state_->all_under_way > 0;
-}
-
 Gate::Mark Gate::mark() const {
   const std::lock_guard lock(state_->mutex);
   const std::uint64_t counted = counted_.load();

@@ -96,7 +96,6 @@ class Gate {
   Gate(const Gate&) = delete;
 
   Mark mark() const;
-  bool schema_may_change() const;  // by a write that has entered and is not applied yet
 
   // ---- writes of one request
   // Of rows only (not the schema, settings, the file). nullopt: somebody has the turn, so its tables must be known.

@@ -12,6 +12,7 @@
 #include "command/render.h"
 #include "command/unit.h"
 #include "executor/settings.h"
+#include "replica/holds.h"
 #include "sql/result_writer.h"
 #include "sql/short_reads.h"
 #include "sql/statement_facts.h"
@@ -332,14 +333,17 @@ bool OpenTransaction::know_leadership() {
   return meeting_.is_second();
 }
 
+// A transaction that may write waits for the committed writes as long as it can. If it read the state before one of
+// them, its own first write could fail.
 void OpenTransaction::ask_leadership() {
-  // A transaction that has read the old schema would fail at its first write, so it waits for the new one.
-  const bool schema_may_change = ground_.gate.schema_may_change();
-  const bool waits_for_schema = schema_may_change && !read_only_;
-  const bool serves_all = waits_for_schema || !schema_may_change;  // transactions that are open by now
+  replica::Replica& replica = ground_.replica;
   const SteadyTime asked = ground_.clock.now();
-  auto confirmed = [self = shared_from_this(), asked, serves_all](const Result<Index>& index) {
-    if (index && serves_all) self->ground_.current_as_of = asked;
+  auto confirmed = [self = shared_from_this(), &replica, asked, commit = replica.commit(),
+                    term = replica.holds().leader_term()](Result<Index> index) {
+    const bool only_lags = !index && index.error().cause == Cause::NotApplied && term &&
+                           term == replica.applied_term() && term == replica.holds().leader_term();
+    if (only_lags) index = replica.applied();
+    if (index && *index >= commit) self->ground_.current_as_of = asked;  // for all that were open by then
     {
       const std::lock_guard lock(self->mutex_);
       // An error that nobody waits for is old news: it is asked once more.
@@ -349,8 +353,8 @@ void OpenTransaction::ask_leadership() {
     self->asked_ = index ? Result<>() : fail(index.error());
     self->answered();
   };
-  if (waits_for_schema) return ground_.replica.read_index(std::move(confirmed), asked + leadership_timeout_);
-  ground_.replica.confirm_query(std::move(confirmed), asked + leadership_timeout_);
+  if (read_only_) return replica.confirm_query(std::move(confirmed), asked + leadership_timeout_);
+  replica.read_index(std::move(confirmed), asked + leadership_timeout_);
 }
 
 bool OpenTransaction::take_connection() {
