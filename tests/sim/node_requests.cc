@@ -115,6 +115,9 @@ void Node::run(const std::shared_ptr<Call>& call) {
       if (!index) return call->failed(index.error());
       read_now(call);
     };
+    // The full barrier, as for a transaction that may write. Only it waits long enough for that mutant.
+    if (world_.seed % 8 == 0 || shared_.is(Mutant::ReadAfterHold))
+      return driver_->read_index(done, clock_.now() + milliseconds(2000));
     driver_->confirm_query(done, clock_.now() + milliseconds(2000));
   });
 }

@@ -1,8 +1,11 @@
 #include "replica/in_flight.h"
 
-#include <utility>
-
 namespace rq::replica {
+namespace {
+
+constexpr auto kRoundTripMax = std::chrono::milliseconds(500);  // an earlier response may be to an earlier Append
+
+}  // namespace
 
 void InFlight::send(std::vector<raft::Message>& messages, SteadyTime now) {
   for (raft::Message& message : messages) {
@@ -16,8 +19,11 @@ void InFlight::send(std::vector<raft::Message>& messages, SteadyTime now) {
 void InFlight::send_entries(Follower& follower, raft::Message& append, SteadyTime now) {
   std::size_t bytes = 0;
   for (const raft::Entry& entry : append.entries) bytes += entry.payload->size();
-  if (bytes >= kBulkBytes && std::exchange(follower.awaited_bulk, append.index) == append.index)
-    return append.entries.clear();
+  if (bytes >= kBulkBytes) {
+    if (follower.awaited_bulk == append.index) return append.entries.clear();
+    follower.awaited_bulk = append.index;
+    follower.bulk_sent = now;
+  }
   const Index last = append.entries.back().index;
   follower.bytes += bytes;
   // Repeated entries follow all others on the link.
@@ -31,7 +37,7 @@ void InFlight::responded(const raft::Message& append_response, SteadyTime now) {
   const auto found = followers_.find(append_response.from);
   if (found == followers_.end()) return;
   Follower& follower = found->second;
-  follower.awaited_bulk.reset();
+  if (now - follower.bulk_sent >= kRoundTripMax) follower.awaited_bulk.reset();
   if (append_response.reject) return;
   while (!follower.appends.empty() && follower.appends.front().last <= append_response.index) {
     const Append& append = follower.appends.front();

@@ -23,8 +23,8 @@ class InFlight {
  public:
   static constexpr std::size_t kBulkBytes = std::size_t{32} << 10;  // a quarter of a second at 1 Mbit/s
 
-  // Sets Message::congested. A large Append that is repeated before any response loses its entries: the response to it
-  // shows whether they must be sent again.
+  // Sets Message::congested. A large Append that is repeated loses its entries, until the response to such an
+  // empty one shows that they are no longer on their way.
   void send(std::vector<raft::Message>& messages, SteadyTime now);
   void responded(const raft::Message& append_response, SteadyTime now);
 
@@ -40,7 +40,8 @@ class InFlight {
   struct Follower {
     std::deque<Append> appends;         // by index
     std::size_t bytes = 0;              // their sum
-    std::optional<Index> awaited_bulk;  // Message::index of the last large Append, until the next response
+    std::optional<Index> awaited_bulk;  // Message::index of the last large Append, until a response
+    SteadyTime bulk_sent;
     std::chrono::nanoseconds round_trip{0};
   };
   static void send_entries(Follower& follower, raft::Message& append, SteadyTime now);

@@ -39,12 +39,13 @@ TEST(InFlight, AFollowerIsCongestedUntilItAcknowledgesTheBytes) {
   EXPECT_FALSE(congested(2));
 }
 
-TEST(InFlight, LargeEntriesAreRepeatedOnlyAfterAResponse) {
+TEST(InFlight, LargeEntriesAreRepeatedOnlyAfterALateResponse) {
   InFlight in_flight;
   const raft::Message large = append_to(2, 5, InFlight::kBulkBytes);
   EXPECT_EQ(as_sent(in_flight, large).entries.size(), 1U);
+  in_flight.responded(acknowledgment(2, 4), SteadyTime(80ms));
   EXPECT_EQ(as_sent(in_flight, large).entries.size(), 0U);
-  in_flight.responded(acknowledgment(2, 4), {});
+  in_flight.responded(acknowledgment(2, 4), SteadyTime(1s));
   EXPECT_EQ(as_sent(in_flight, large).entries.size(), 1U);
 }
 
