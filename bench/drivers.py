@@ -28,7 +28,7 @@ def program() -> str:
     """It is built outside of the source tree, because it needs modules from the network."""
     folder = Path(TOP, "build/bench-go")
     folder.mkdir(exist_ok=True)
-    shutil.copy(Path(__file__).parent / "go/tpcb.go", folder)
+    shutil.copytree(Path(__file__).parent / "go", folder, dirs_exist_ok=True)
     (folder / "go.mod").write_text(MODULE)
     for command in (["mod", "tidy"], ["build", "-buildvcs=false", "-o", "tpcb", "."]):
         subprocess.run(["go", *command], cwd=folder, env=os.environ | {"CGO_ENABLED": "0"}, check=True)

@@ -63,7 +63,8 @@ class Postgres:
             "PGPASSWORD": secrets.token_hex(16),  # other local users must not get a superuser session
         }
 
-    def start(self) -> None:
+    def start(self, replication_port: int | None = None) -> None:
+        """The standbys connect to `replication_port`, if a relay to the primary listens there."""
         self._prepare_folder()
         password = self.environment["PGPASSWORD"]
         with open(os.path.join(self.folder, "password"), "w") as file:
@@ -72,8 +73,9 @@ class Postgres:
         with open(os.path.join(self.folder, "primary/postgresql.conf"), "a") as file:
             file.write(SETTINGS + (self._tls_settings() if self.tls else ""))
         self._start_server("primary", self.port)
+        source = f"--port={replication_port or self.port}"
         for name in STANDBYS:
-            self.run("pg_basebackup", "--no-sync", "--checkpoint=fast", "-R", "-C", "--slot", name, "-D", name)
+            self.run("pg_basebackup", source, "--no-sync", "--checkpoint=fast", "-R", "-C", "--slot", name, "-D", name)
             self._start_server(name, free_port())
         wait_for(lambda: self._count_standbys("true") == len(STANDBYS), "for the synchronous standbys")
 
@@ -83,9 +85,10 @@ class Postgres:
         shutil.chown(security.key, os.stat(self.folder).st_uid)
         return f"ssl = on\nssl_cert_file = '{security.certificate}'\nssl_key_file = '{security.key}'\n"
 
-    def url(self) -> str:
+    def url(self, port: int | None = None) -> str:
         mode = "require" if self.tls else "disable"
-        return f"postgres://postgres:{self.environment['PGPASSWORD']}@127.0.0.1:{self.port}/postgres?sslmode={mode}"
+        password = self.environment["PGPASSWORD"]
+        return f"postgres://postgres:{password}@127.0.0.1:{port or self.port}/postgres?sslmode={mode}"
 
     def _prepare_folder(self) -> None:
         os.mkdir(self.folder, 0o700)

@@ -56,6 +56,7 @@ class Node:
         self.binary, self.folder, self.security = binary, folder, security
         self.flags = (*flags, *security.flags()) if security else flags
         self.headers = {"Authorization": security.authorization} if security else {}
+        self.environment: dict[str, str] = {}  # in addition to ours
         self.http, self.raft = free_port(), free_port()
         self.process: subprocess.Popen[bytes] | None = None
 
@@ -72,7 +73,8 @@ class Node:
         if join:
             command += ["-join", "127.0.0.1:%d" % join.raft]
         with open(self.folder + ".log", "ab") as log:
-            self.process = subprocess.Popen([*command, self.folder], stdout=log, stderr=log)
+            environment = os.environ | self.environment
+            self.process = subprocess.Popen([*command, self.folder], stdout=log, stderr=log, env=environment)
 
     def ready(self) -> bool:
         if self.process is None or self.process.poll() is not None:

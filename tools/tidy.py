@@ -65,6 +65,7 @@ BANNED = {
         "tests/",
     ),
     r"sleep_for": (
+        "bench/slow_",  # the delays are their purpose
         "src/platform/base/contain.cc",
         "src/platform/io/posix_disk.cc",
         "src/consensus/replica/replica.cc",

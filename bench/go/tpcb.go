@@ -1,6 +1,7 @@
 // tpcb DRIVER URL CLIENTS SCALE PAUSE_US WARMUP_SECONDS SECONDS runs pgbench's TPC-B transaction through database/sql
 // with prepared statements, and prints the result as JSON, as tpcb.cc does. DRIVER is rqlitepp or pgx. A transaction
 // that conflicts is retried with the same values, and its latency includes all attempts. bench/drivers.py builds it.
+// A further argument selects one of the smaller works of works.go instead.
 package main
 
 import (
@@ -36,6 +37,7 @@ var texts = []string{
 
 type workload struct {
 	db          *sql.DB
+	other       func(w *workload, account int) error // nil: TPC-B
 	statements  []*sql.Stmt
 	scale       int
 	pause       time.Duration
@@ -47,6 +49,9 @@ type workload struct {
 }
 
 func (w *workload) attempt(account, teller, branch, delta int) error {
+	if w.other != nil {
+		return w.other(w, account)
+	}
 	tx, err := w.db.Begin()
 	if err != nil {
 		return err
@@ -119,14 +124,15 @@ func argument(place int) int {
 }
 
 func main() {
-	if len(os.Args) != 8 {
-		log.Fatal("usage: tpcb DRIVER URL CLIENTS SCALE PAUSE_US WARMUP_SECONDS SECONDS")
+	if len(os.Args) != 8 && (len(os.Args) != 9 || works[os.Args[8]] == nil) {
+		log.Fatal("usage: tpcb DRIVER URL CLIENTS SCALE PAUSE_US WARMUP_SECONDS SECONDS [WORK]")
 	}
 	db, err := sql.Open(os.Args[1], os.Args[2])
 	check(err)
 	clients := argument(3)
 	db.SetMaxIdleConns(clients)
 	w := &workload{db: db, scale: argument(4), pause: time.Duration(argument(5)) * time.Microsecond}
+	w.other = works[os.Args[len(os.Args)-1]]
 	for _, text := range texts {
 		statement, err := db.Prepare(text)
 		check(err)
