@@ -1,5 +1,7 @@
 #include "replica/in_flight.h"
 
+#include <algorithm>
+
 namespace rq::replica {
 namespace {
 
@@ -41,7 +43,8 @@ void InFlight::responded(const raft::Message& append_response, SteadyTime now) {
   if (append_response.reject) return;
   while (!follower.appends.empty() && follower.appends.front().last <= append_response.index) {
     const Append& append = follower.appends.front();
-    follower.round_trip += (now - append.sent - follower.round_trip) / 4;
+    const std::chrono::nanoseconds took = now - append.sent;
+    follower.round_trip = std::min(took, (3 * follower.round_trip + took) / 4);
     follower.bytes -= append.bytes;
     follower.appends.pop_front();
   }

@@ -28,7 +28,8 @@ class InFlight {
   void send(std::vector<raft::Message>& messages, SteadyTime now);
   void responded(const raft::Message& append_response, SteadyTime now);
 
-  // Until it acknowledges an entry, smoothed. 0: unknown.
+  // Until it acknowledges an entry. It rises slowly and falls at once, so an outage is not taken for distance.
+  // 0: unknown.
   [[nodiscard]] std::chrono::nanoseconds round_trip(RaftId follower) const;
 
  private:
