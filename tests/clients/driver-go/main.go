@@ -132,7 +132,9 @@ func schemaChanges(db *gorm.DB) {
 		nullable, _ := column.Nullable()
 		fmt.Println(column.Name(), strings.ToLower(column.DatabaseTypeName()), nullable)
 	}
-	printAll(db, "SELECT sql FROM sqlite_schema WHERE name NOT LIKE 'sqlite%' ORDER BY name")
+	// GORM writes the two constraints of book_tags in the random order of a map.
+	printAll(db, "SELECT iif(name = 'book_tags', length(sql), sql) FROM sqlite_schema WHERE name NOT LIKE 'sqlite%' ORDER BY name")
+	printAll(db, `SELECT "table", "from", "to", on_delete FROM pragma_foreign_key_list('book_tags') ORDER BY 1`)
 	printAll(db, "SELECT * FROM books")
 	err := db.Migrator().DropColumn(&Tag{}, "name")
 	fmt.Println("drop column:", err, len(must(gorm.G[map[string]any](db).Table("book_tags").Find(context.Background()))))
