@@ -95,6 +95,8 @@ Result<> SqlExecutor::checkpoint() {
 void SqlExecutor::checkpoint_if_due() {
   const SteadyTime now = options_.clock->now();
   const bool too_large = shim_->wal_bytes() >= options_.wal_bytes_hard;
+  // In this order: if a pass ended in between, its result would be taken for that of the next one.
+  const bool busy = checkpointer_->busy();
   if (auto result = checkpointer_->take_result(); result) {
     ++checkpoints_;
     if (!*result) {
@@ -106,9 +108,9 @@ void SqlExecutor::checkpoint_if_due() {
     if (now < next_pass_) return;
     const std::uint64_t rest = shim_->wal_bytes() - std::min(shim_->wal_bytes(), wal_bytes_at_pass_);
     if (rest > kRestBytesMax && !too_large) return begin_checkpoint();
-  } else if (now < next_pass_ || (checkpointer_->busy() && !too_large)) {
+  } else if (now < next_pass_ || (busy && !too_large)) {
     return;
-  } else if (!checkpointer_->busy() && !options_.checkpoint_inline) {
+  } else if (!busy && !options_.checkpoint_inline) {
     return begin_checkpoint();
   }
   if (auto moved = checkpoint(); !moved) log::warn("executor", "checkpoint failed: " + moved.error().text());
