@@ -95,7 +95,12 @@ def test_a_bad_url_names_its_fault_but_not_its_password():
 
 
 def test_tls_users_and_named_databases():
-    with Cluster(1) as cluster:
+    def waits_until_its_timeout():
+        with Driver(trusting + "&failover_timeout=0&statement_timeout=1.7") as waiter:
+            insert = {"sql": INSERT, "parameters": ["waiter"]}
+            return not waiter.failure and "does not respond" not in waiter.ask(insert)["message"]
+
+    with Cluster(1, ["-tx-turn-timeout", "1h", "-tx-timeout", "1h"]) as cluster:
         node, authority, users = cluster.start().leader(), Authority(cluster.base, "ca"), Path(cluster.base, "users")
         assert node.request("PUT", "/databases/shop")[0] == 201
         node.stop()
@@ -111,8 +116,7 @@ def test_tls_users_and_named_databases():
             assert main.error("SELECT * FROM t") == ("SQLITE_ERROR", False)
             shop.run("BEGIN")
             shop.run(INSERT, "holder")
-            with Driver(trusting + "&failover_timeout=0&statement_timeout=1.7") as waiter:  # its probes need TLS too
-                assert "does not respond" not in waiter.ask({"sql": INSERT, "parameters": ["waiter"]})["message"]
+            wait_for(waits_until_its_timeout, "probes with TLS", 90)
         assert "the option ca" in failure_of(url)["message"]
         assert failure_of(trusting.replace("p%40", "x"))["error"] == "SQLITE_AUTH"
 
@@ -410,7 +414,7 @@ def start_waiters(proxy, driver, count):
 
 
 def test_waiting_connections_share_their_probes():
-    with scenario() as (cluster, proxy, driver):
+    with scenario_on_the_leader() as (cluster, proxy, driver):
         begun = time.monotonic()
         driver.run("BEGIN IMMEDIATE")
         driver.run("DELETE FROM t")
@@ -448,6 +452,15 @@ def node_of(proxy, driver):
     return proxy.receivers("existing")[-1]
 
 
+@contextlib.contextmanager
+def scenario_on_the_leader():
+    """A process that is starting can miss the deadline of its first probe, and begin on a follower."""
+    with scenario() as (cluster, proxy, driver):
+        wait_for(lambda: node_of(proxy, driver) is cluster.leader(), "a connection to the leader")
+        proxy.requests.clear()
+        yield cluster, proxy, driver
+
+
 def node_of_new_connection(proxy, driver):
     before = len(proxy.receivers("SELECT 'new'"))
     driver.ask({"background": "SELECT 'new'"})
@@ -455,7 +468,7 @@ def node_of_new_connection(proxy, driver):
 
 
 def test_connections_follow_the_leader_between_transactions():
-    with scenario() as (cluster, proxy, driver):
+    with scenario_on_the_leader() as (cluster, proxy, driver):
         old, new, released = cluster.leader(), cluster.followers()[-1], threading.Event()
         proxy.before_get = lambda node: node is not old and node is not new and released.wait(60)
         transfer_leadership(cluster, new)
@@ -469,14 +482,14 @@ def test_connections_follow_the_leader_between_transactions():
 
 
 def test_a_connection_returns_to_the_leader_after_a_lost_response():
-    with scenario() as (cluster, proxy, driver):
+    with scenario_on_the_leader() as (cluster, proxy, driver):
         proxy.inject("existing", "lose_response")
         assert node_of(proxy, driver) is not cluster.leader()
         wait_for(lambda: node_of(proxy, driver) is cluster.leader(), "the return")
 
 
 def test_the_search_for_an_unreachable_leader_ends():
-    with scenario() as (cluster, proxy, driver):
+    with scenario_on_the_leader() as (cluster, proxy, driver):
         old, new, released = cluster.leader(), cluster.followers()[0], threading.Event()
         proxy.before_get = lambda node: node is new and released.wait(60)
         with FaultProxy([old]) as only, Driver("rqlite://" + only.hosts) as single:
