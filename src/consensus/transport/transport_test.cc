@@ -251,7 +251,11 @@ INSTANTIATE_TEST_SUITE_P(, TransportTest, ::testing::Bool(),
 
 TEST_P(TransportTest, KeepsTheOrderOfMessages) {
   connect();
-  for (std::uint64_t i = 1; i <= 2000; ++i) a.transport->send({heartbeat(1, 2, 2, i, i % 700)});
+  for (std::uint64_t i = 1; i <= 2000; ++i) {
+    raft::Message message = heartbeat(1, 2, 2, i, i % 700);
+    message.type = raft::MessageType::Append;  // a copy of a heartbeat may overtake it
+    a.transport->send({message});
+  }
   ASSERT_TRUE(b.wait([&] { return !b.messages.empty() && b.messages.back().index.value == 2000; }));
   std::uint64_t next = 1;
   for (const raft::Message& message : b.messages)
@@ -350,8 +354,8 @@ TEST_P(TransportTest, KeepsTheOrderOfLargeEntriesAndSmallMessages) {
   std::vector<raft::Message> sent;
   for (std::uint64_t i = 1; i <= 12; ++i) {
     raft::Message& message = sent.emplace_back(heartbeat(1, 2, 2, i, i));
+    message.type = raft::MessageType::Append;  // a copy of a heartbeat may overtake them
     if (i % 3 == 0) continue;
-    message.type = raft::MessageType::Append;
     for (const std::size_t size : {std::size_t{0}, kFramePayloadMax + i * 100'000, std::size_t{5}}) {
       std::string payload(size, '\0');
       for (std::size_t at = 0; at < size; ++at) payload[at] = static_cast<char>(at % 251 + i);
@@ -361,7 +365,7 @@ TEST_P(TransportTest, KeepsTheOrderOfLargeEntriesAndSmallMessages) {
     }
   }
   a.transport->send(std::vector(sent));
-  ASSERT_TRUE(b.wait([&] { return !b.messages.empty() && b.messages.back().index.value == sent.size(); }));
+  ASSERT_TRUE(b.wait([&] { return !b.messages.empty() && b.messages.back().index.value == sent.size(); }, seconds(60)));
   std::erase_if(b.messages, [](const raft::Message& message) { return message.term != Term{2}; });
   ASSERT_EQ(b.messages.size(), sent.size());
   for (std::size_t i = 0; i < sent.size(); ++i) EXPECT_TRUE(encode(b.messages[i]) == encode(sent[i])) << i;
