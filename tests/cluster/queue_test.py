@@ -67,10 +67,7 @@ class Relayed(Cluster):
     def __init__(self):
         super().__init__(3, SHORT_TIMEOUTS)
         self.relays = network.Proxies()
-        for number, node in enumerate(self.nodes, 1):
-            node.number = number
-            self.relays.attach(node)
-            node.args += node.raft_args
+        self.relays.attach_all(self.nodes)
 
     def __enter__(self):
         self.start()

@@ -355,10 +355,7 @@ def test_a_partitioned_node_that_applied_a_stopped_write_resynchronizes():
     with contextlib.ExitStack() as stack:
         relays = stack.enter_context(contextlib.closing(network.Proxies()))
         c = stack.enter_context(Cluster(3, [*LATE_HOLD, "-watch"]))
-        for number, node in enumerate(c.nodes, 1):
-            node.number = number
-            relays.attach(node)
-            node.args += node.raft_args
+        relays.attach_all(c.nodes)
         leader = c.start().leader()
         leader.execute("CREATE TABLE t(v)")
         c.settle()

@@ -43,10 +43,7 @@ def throttled_leader():
         ThreadPoolExecutor(1) as pool,
         Cluster(3, raft_timeouts(LEASE)) as cluster,
     ):
-        for number, node in enumerate(cluster.nodes, 1):
-            node.number = number
-            links.attach(node)
-            node.args += node.raft_args
+        links.attach_all(cluster.nodes)
         leader = cluster.start().leader()
         leader.execute("CREATE TABLE t(v)")
         cluster.settle()

@@ -173,6 +173,13 @@ class Proxies:
             asyncio.start_server(lambda r, w: self.relay(r, w, node, real), "127.0.0.1", node.raft), self.loop
         ).result(10)
 
+    def attach_all(self, nodes):
+        """For those of a harness.Cluster, before it starts."""
+        for number, node in enumerate(nodes, 1):
+            node.number = number
+            self.attach(node)
+            node.args += node.raft_args
+
     def owner(self, port):
         """Number of the node whose process has the socket with this local port."""
         with open("/proc/net/tcp") as f:

@@ -6,6 +6,7 @@
 #include "http/api_answers.h"
 #include "http/body_parser.h"
 #include "http/idempotency_key.h"
+#include "routing/route.h"
 
 namespace rq::http {
 namespace {
@@ -40,12 +41,6 @@ int status_of(Errc code) {
   }
 }
 
-// Whether the request itself is to blame: the same again would come to the same.
-bool is_last_word(Errc code) {
-  return code == Errc::DisallowedPragma || code == Errc::DeadlineExceeded || code == Errc::OpenTransaction ||
-         code == Errc::Sql;
-}
-
 bool is_plain_text(std::string_view content_type) { return content_type.starts_with("text/plain"); }
 
 }  // namespace
@@ -76,7 +71,7 @@ void Api::DbCall::done(SqlReply&& reply) {
   if (!transaction.ticket.empty() && reply.failure && reply.failure->code == Errc::LeadershipLost)
     return api_.respond_error(*exchange_, 503, kNotKnownYet);
   if (for_good && reply.failure && status_of(reply.failure->code) == 200 && reply.redirect_to.empty() &&
-      !is_last_word(reply.failure->code))
+      !rq::routing::blames_request(reply.failure->code))
     return api_.respond_error(*exchange_, 503, reply.failure->text());
   api_.sql_answered(exchange_, request.render(), type_, path_, query_, std::move(reply));
 }

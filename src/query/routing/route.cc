@@ -21,13 +21,6 @@ constexpr auto kElectionTime = std::chrono::milliseconds(500);
 
 constexpr const char* kResponseLost = "a response of the transaction was lost between nodes; retry the transaction";
 
-// Whether an earlier copy of the request would have been rejected in the same way.
-bool blames_request(Errc code) {
-  return code == Errc::BadRequest || code == Errc::Unauthorized || code == Errc::TooLarge || code == Errc::KeyReused ||
-         code == Errc::DisallowedPragma || code == Errc::DeadlineExceeded || code == Errc::OpenTransaction ||
-         code == Errc::Sql;
-}
-
 // Whether the next leader may succeed. From this node's own store, the last codes mean that it is stopping.
 bool is_transient(Errc code, State where) {
   if (awaits_leader(code) || code == Errc::LeadershipLost) return true;
@@ -157,6 +150,12 @@ State Route::report(Error error) {
 
 bool lost_leader(Errc code) {
   return code == Errc::Closed || code == Errc::Canceled || code == Errc::LeadershipLost || code == Errc::Unreachable;
+}
+
+bool blames_request(Errc code) {
+  return code == Errc::BadRequest || code == Errc::Unauthorized || code == Errc::TooLarge || code == Errc::KeyReused ||
+         code == Errc::DisallowedPragma || code == Errc::DeadlineExceeded || code == Errc::OpenTransaction ||
+         code == Errc::Sql;
 }
 
 WriteEffect effect_of_refusal(Errc why, const Request& request) {

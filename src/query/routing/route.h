@@ -109,6 +109,9 @@ class Route {
 // Whether the leader, or the connection to it, went away during an attempt.
 bool lost_leader(Errc code);
 
+// Whether any copy of the request would be rejected in the same way.
+bool blames_request(Errc code);
+
 // The effect to report for a request that was not executed because of `why`.
 WriteEffect effect_of_refusal(Errc why, const Request& request);
 

@@ -11,13 +11,13 @@
 #include "import/image.h"
 #include "sql/connection.h"
 #include "sql/parameters.h"
+#include "sql/vfs_copy.h"
 
 namespace rq::import {
 namespace {
 
 constexpr std::int64_t kCacheKib = 16 * 1024;
 constexpr int kLengthMax = 1'000'000'000;  // of a value: rqlite's limit is SQLite's own
-constexpr std::int64_t kUnixEpochInJulianMs = 210866760000000;
 constexpr std::size_t kStreamsMax = 16;  // chunked loads under way at once
 
 // The base VFS with another clock.
@@ -33,11 +33,11 @@ class TimedVfs {
   ~TimedVfs() { sqlite3_vfs_unregister(&vfs_); }
   TimedVfs(const TimedVfs&) = delete;
   const std::string& name() const { return name_; }
-  void set_time(std::int64_t unix_ms) { vfs_.julian_ms = unix_ms + kUnixEpochInJulianMs; }
+  void set_time(std::int64_t unix_ms) { vfs_.julian_ms = unix_ms + sql::kJulianEpochMs; }
 
  private:
   struct Vfs : sqlite3_vfs {
-    std::int64_t julian_ms = kUnixEpochInJulianMs;
+    std::int64_t julian_ms = sql::kJulianEpochMs;
   };
   explicit TimedVfs(const sqlite3_vfs& base)
       : name_("import-" + std::to_string(reinterpret_cast<std::uintptr_t>(this))) {
