@@ -96,11 +96,11 @@ auto Api::by() {
 
 void Api::add_own_routes() {
   using enum Match;
-  add({"/db/execute", Prefix, {"POST"}, {"execute"}, by<&Api::execute>(), {.packs = true}});
+  add({"/db/execute", Prefix, {"POST"}, {"execute"}, by<&Api::execute>(), {.packs = true, .any_thread = true}});
   add({"/db/query", Prefix, {"GET", "POST"}, {"query"}, by<&Api::query>(),
-       {.only_asks = true, .has_levels = true, .packs = true}});
+       {.only_asks = true, .has_levels = true, .packs = true, .any_thread = true}});
   add({"/db/request", Prefix, {"POST"}, {"query", "execute"}, by<&Api::request>(),
-       {.has_levels = true, .packs = true}});
+       {.has_levels = true, .packs = true, .any_thread = true}});
   add({"/db/backup", Prefix, {"GET"}, {"backup"}, by<&Api::backup>(), {.typed = false}});
   add({"/db/load", Prefix, {"POST"}, {"load"}, nullptr, {.opener = by<&Api::load>(), .typed = false}});
   add({"/boot", Exact, {"POST"}, {"load"}, nullptr, {.opener = by<&Api::boot>(), .typed = false}});
@@ -542,7 +542,17 @@ std::shared_ptr<BodySink> Api::open(const std::shared_ptr<Exchange>& exchange) {
 }
 
 // A route that takes its body in pieces gets it whole if the request's database was not known when its head arrived.
+// Parsing a large body would delay all other connections of the net thread. A queued write needs that thread's timers.
 void Api::run(const Route& route, Call& call) {
+  constexpr std::size_t kLargeBody = 256U << 10;
+  const bool is_large = call.exchange->request.body.size() >= kLargeBody;
+  if (is_large && route.traits.any_thread && !call.target.parameters.queue &&
+      workers_.post([this, &route, call]() mutable { run_here(route, call); }))
+    return;
+  run_here(route, call);
+}
+
+void Api::run_here(const Route& route, Call& call) {
   if (const std::optional<std::size_t> cost = excessive_cost(call.exchange->request.body)) {
     if (!route.traits.packs || !backend_.supports_packed_parameters()) {
       // A node that is starting does not know the cluster's feature version yet, and clients do not retry after 413.

@@ -20,6 +20,7 @@
 #include "base/database_name.h"
 #include "base/json_tree.h"
 #include "base/metrics.h"
+#include "base/workers.h"
 #include "http/backend.h"
 #include "http/origin.h"
 #include "http/rope_response.h"
@@ -96,6 +97,7 @@ class Api final : public Service {
 
   void status(JsonTree& tree) const;  // writes the member `http` of /status
 
+  void stop_workers() { workers_.stop(); }  // before the server stops; all handlers then run on net threads
   bool stop_queue(std::chrono::milliseconds within) { return queue_.stop(within); }
   const std::vector<std::unique_ptr<EndpointStats>>& stats() const { return stats_; }
   const WriteQueue& queue() const { return queue_; }
@@ -123,6 +125,7 @@ class Api final : public Service {
   auto by();
   Result<Target> target_of(const Request& request) const;  // Target::path is without the prefix
   void run(const Route& route, Call& call);
+  void run_here(const Route& route, Call& call);
   void refuse_for_memory(Exchange& exchange, const Route& route, const Error& why) const;
   const Entry* find(std::string_view path, bool web_socket = false) const;
   EndpointStats& stats_of(const Entry* entry, const Parameters& parameters) const;
@@ -186,6 +189,7 @@ class Api final : public Service {
   std::vector<Entry> entries_;
   std::vector<std::string> opened_paths_;  // of the routes that take bodies piece by piece
   WriteQueue queue_;
+  Workers workers_{"request", 4};  // RouteTraits::any_thread
 };
 
 }  // namespace rq::http

@@ -41,6 +41,7 @@ struct RouteTraits {
   bool only_asks = false;   // changes nothing, whatever the method: pages of other sites may send it
   bool has_levels = false;  // statistics are kept for each read level
   bool packs = false;       // the handler honors Call::packing
+  bool any_thread = false;  // the handler of a large body may run on a worker thread
   bool logs_in = false;     // does nothing without the password in its body
   bool any = false;         // one of the permissions is enough
   bool dry_run = false;     // the handler honors dry_run; otherwise a request with it is refused, unless it only reads

@@ -323,6 +323,7 @@ void Database::interrupt() {
   for (const auto& part : std::views::reverse(parts_)) part->stop();
   node_->stop_parking();
   if (store_) store_->interrupt();
+  if (api_) api_->stop_workers();
 }
 
 void Database::close() {

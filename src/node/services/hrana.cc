@@ -102,7 +102,11 @@ class Hrana final : public Part {
                       {"POST"},
                       {"query", "execute"},
                       [this, &path](http::Call& call) { ask(call, path); },
-                      {.any = true, .refuse = refuse, .cross_origin = kEverywhere, .preflight = kPreflight}});
+                      {.any_thread = path.form != Form::Cursor,
+                       .any = true,
+                       .refuse = refuse,
+                       .cross_origin = kEverywhere,
+                       .preflight = kPreflight}});
     for (const std::string_view version : {"/v2", "/v3"})
       around.api.add({std::string(version),
                       http::Match::Exact,

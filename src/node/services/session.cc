@@ -396,7 +396,7 @@ class SessionRoute final : public Part {
                     {"POST"},
                     {"query", "execute"},
                     [&kept](http::Call& call) { handle(kept, call); },
-                    {.any = true}});
+                    {.any_thread = true, .any = true}});
   }
 
  private:

@@ -351,7 +351,8 @@ std::optional<std::string> decode_base64(std::string_view text) {
     text.remove_suffix(1);
     ++padding;
   }
-  std::string out;
+  std::string out(text.size() * 3 / 4, '\0');
+  char* next = out.data();
   unsigned group = 0;
   int bits = 0;
   for (const char c : text) {
@@ -361,7 +362,7 @@ std::optional<std::string> decode_base64(std::string_view text) {
     bits += 6;
     if (bits < 8) continue;
     bits -= 8;
-    out += static_cast<char>(group >> bits & 0xff);
+    *next++ = static_cast<char>(group >> bits & 0xff);
   }
   return out;
 }

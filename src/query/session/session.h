@@ -2,9 +2,10 @@
 //
 // It turns statements into requests to the node (plan.h) and keeps the connection's State up to date with the replies.
 //
-// Threads: a session is used by one net thread at a time. Its calls either finish at once, or
-// return Progress::Waiting and call `resume` later, on that net thread. `resume` must keep the session, the statements
-// and their texts alive. Crashes: the session holds nothing durable; an open transaction ends by its timeout.
+// Threads: a session is used by one thread at a time. Its calls either finish at once, or return Progress::Waiting and
+// call `resume` on the client's net thread, possibly before they return. `resume` must keep the session, the
+// statements and their texts alive.
+// Crashes: the session holds nothing durable; an open transaction ends by its timeout.
 #pragma once
 
 #include <chrono>
