@@ -3,6 +3,7 @@
 
 import asyncio
 import contextlib
+import json
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -89,6 +90,35 @@ def test_a_leader_that_can_send_only_heartbeats_is_replaced():
         pool.submit(leader.execute, [LARGE[0], MARK * 5000])  # TCP sees no fault, because its buffers hold all of it
         wait_for(lambda: any(node.state() == "Leader" for node in followers), "another leader")
         followers[0].execute("INSERT INTO t VALUES(1)")
+
+
+def test_a_distant_leader_transfers_its_leadership():
+    with contextlib.closing(network.Proxies()) as links, Cluster(3) as cluster:
+        links.attach_all(cluster.nodes)
+        far = cluster.nodes[0]
+        links.late[far.number] = 0.05
+        cluster.start()
+        wait_for(lambda: "far from a quorum" in far.log(), "its decision", 120)
+        wait_for(lambda: cluster.leader() is not far, "the transfer")
+
+
+def test_network_threads_do_not_parse_large_bodies():
+    def cpu_ticks(stat):
+        return sum(map(int, stat.read_text().rpartition(")")[2].split()[11:13]))
+
+    sql, text = "SELECT length(?)", "\u20ac" * 4_000_000  # JSON escapes it
+    libsql = {"stmt": {"sql": sql, "args": [{"type": "text", "value": text}]}}
+    for route, body in (("/db/query", [[sql, text]]), ("/db/session", [[sql, text]]), ("/v1/execute", libsql)):
+        with Cluster(1) as cluster:
+            node, body = cluster.start().leader(), json.dumps(body).encode()
+            process = Path(f"/proc/{node.process.pid}")
+            while cpu_ticks(process / "stat") < 60:
+                assert "4000000" in node.request("POST", route, body)[1]
+            on_network_threads = 0
+            for stat in process.glob("task/*/stat"):
+                with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # idle workers exit
+                    on_network_threads += cpu_ticks(stat) if "(net-" in stat.read_text() else 0
+            assert 0 < on_network_threads < 0.7 * cpu_ticks(process / "stat"), (route, on_network_threads)
 
 
 if __name__ == "__main__":

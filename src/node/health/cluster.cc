@@ -109,8 +109,13 @@ std::string roomier_leader(const Cluster& cluster, const Database& database) {
   return best != nullptr ? best->id : "";
 }
 
+bool leads_any(const Node& node) {
+  return std::ranges::any_of(node.databases(), [](const Database& database) { return database.copy().leads(); });
+}
+
 bool is_poor_leader(const Node& node) {
-  return node.avoids_leading() || node.disk().room() < node.disk().reserve() || node.disk().slow_sync_ms() != 0;
+  return node.avoids_leading() || node.distant() || node.disk().room() < node.disk().reserve() ||
+         node.disk().slow_sync_ms() != 0;
 }
 
 std::string better_leader(const Cluster& cluster, const Database& database, const Node& before) {

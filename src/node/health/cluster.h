@@ -67,7 +67,9 @@ std::int64_t quorum_advantage(const Cluster& cluster, const Database& database);
 // The voter that should lead instead of the collecting node, whose disk is full; empty: none.
 std::string roomier_leader(const Cluster& cluster, const Database& database);
 
-// Whether leadership should not be moved to the node: it avoids leading, or its disk is full or slow.
+bool leads_any(const Node& node);
+
+// Whether leadership should not be moved to the node: it avoids leading, is distant, or its disk is full or slow.
 bool is_poor_leader(const Node& node);
 
 // The voter that can lead now instead of the collecting node; empty: none. It is not a poor leader, and has every entry

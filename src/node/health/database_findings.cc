@@ -7,6 +7,7 @@
 #include "base/database_name.h"
 #include "base/go_text.h"
 #include "base/strings.h"
+#include "health/distance.h"
 
 namespace rq::health {
 namespace {
@@ -32,6 +33,7 @@ class DatabaseCheck {
     check_blocking_write();
     if (!check_state()) return;
     check_quorum();
+    check_distance();
     check_move();
     check_quota();
     if (group_.leading != nullptr && !group_.leading->divergence().empty())
@@ -90,6 +92,17 @@ class DatabaseCheck {
             std::to_string(copy->applied_index() + 1) +
             (copy->running_statement().empty() ? "" : ": " + copy->running_statement()),
         "to stop it, run `rqlite -D " + name_ + "`, find its ID with `.activity` and run `.cancel ID`; otherwise wait");
+  }
+
+  void check_distance() {
+    const std::optional<CloserVoter> closer = closer_voter(cluster_, group_, group_.leader, Load::Included);
+    if (!closer) return;
+    const auto in_ms = [](std::int64_t microseconds) { return std::to_string((microseconds + 999) / 1000) + " ms"; };
+    add(Level::Warning, "leader_distant",
+        "the leader " + group_.leader + " needs " + in_ms(closer->given_us) +
+            " for a round trip to a quorum, and node " + closer->id + " only " + in_ms(closer->its_us),
+        "check whether its network is saturated; otherwise run `.stepdown " + closer->id + "` in `rqlite -D " + name_ +
+            "`");
   }
 
   // Returns whether it is ready.

@@ -17,6 +17,7 @@ constexpr auto kJoiningInterval = std::chrono::milliseconds(100);
 constexpr auto kResponseTime = std::chrono::seconds(2);
 constexpr auto kCatchUpTime = std::chrono::milliseconds(200);  // for a follower to get what was committed a moment ago
 constexpr auto kTransferAgain = std::chrono::seconds(5);
+constexpr auto kMicrosecond = std::chrono::microseconds(1);
 constexpr int kPassesBeforeLog = 5;
 // The causes of the other findings have log lines of their own.
 constexpr std::array<std::string_view, 8> kLoggedCodes = {"removed",     "disk_full",   "disk_low",     "disk_slow",
@@ -32,14 +33,14 @@ void Monitor::start(const Process& process, Database& main, Databases& databases
   main.node().door().add<pb::health::Request>(
       {.type = transport::CallType::Health,
        .serve = [this](pb::health::Request& request, const cluster::PeerDoor::Responder& responder) {
-         loop_.post([this, request, responder] { serve(request, responder); });
+         loop_.post([this, request, arrived = now(), responder] { serve(request, arrived, responder); });
        }});
   main.node().set_stop_check([this](const http::ReplyFn& reply) {
     const coordination::Once<http::TextReply> once([reply](Result<http::TextReply> text) {
       reply(text ? *std::move(text) : cluster::text_reply(503, "[+]node ok\n[+]stop not ok: the node is stopping"));
     });
     loop_.post([this, once] {
-      check_stop(std::make_shared<const health::Node>(collector_->read({})), now() + kCatchUpTime,
+      check_stop(std::make_shared<const health::Node>(read_own({})), now() + kCatchUpTime,
                  [once](http::TextReply&& text) { once(std::move(text)); });
     });
   });
@@ -48,31 +49,43 @@ void Monitor::start(const Process& process, Database& main, Databases& databases
 
 SteadyTime Monitor::pass() {
   if (now() < next_pass_) return next_pass_;
-  own_ = std::make_shared<const health::Node>(collector_->read({}));
+  own_ = std::make_shared<const health::Node>(read_own({}));
   collector_->follow_trends(*own_);
   degraded_ = health::is_poor_leader(*own_);
   const std::vector<replica::Member> members = others();
   {
     const std::lock_guard lock(mutex_);
-    std::erase_if(peers_, [&members](const auto& peer) {
+    const auto has_left = [&members](const auto& peer) {
       return std::ranges::count(members, peer.first, &replica::Member::raft_id) == 0;
-    });
+    };
+    std::erase_if(peers_, has_left);
+    std::erase_if(round_trips_, has_left);
   }
   publish_users();
   for (const replica::Member& member : members)
     if (asking_.insert(member.raft_id).second) ask(member, false, [this, id = member.raft_id] { asking_.erase(id); });
   const health::Cluster cluster = with_peers(own_);
   share_disk_space(cluster);
-  if (own_->avoids_leading() && !stopping_) give_up_leadership();
+  distant_ = health::is_distant(cluster);
+  if ((own_->avoids_leading() || distant_) && !stopping_) give_up_leadership();
   const bool is_member = !main_->node().view().members().empty();
   if (is_member) log_changes(diagnose(cluster));
   return next_pass_ = now() + (is_member ? kInterval : kJoiningInterval);
 }
 
+health::Node Monitor::read_own(const Collector::Scope& scope) {
+  health::Node node = collector_->read(scope);
+  node.set_distant(distant_);
+  const std::lock_guard lock(mutex_);
+  for (const auto& [peer, round_trips] : round_trips_) *node.add_links() = round_trips.link();
+  return node;
+}
+
 // ---- the exchange
 
-void Monitor::serve(const pb::health::Request& request, const cluster::PeerDoor::Responder& responder) {
-  health::Node node = request.fresh() || !own_ ? collector_->read({.fresh_files = true}) : *own_;
+void Monitor::serve(const pb::health::Request& request, SteadyTime arrived,
+                    const cluster::PeerDoor::Responder& responder) {
+  health::Node node = request.fresh() || !own_ ? read_own({.fresh_files = true}) : *own_;
   for (health::Database& database : *node.mutable_databases()) {
     if (!database.has_copy()) continue;
     database.mutable_copy()->clear_counters();
@@ -85,6 +98,7 @@ void Monitor::serve(const pb::health::Request& request, const cluster::PeerDoor:
   node.mutable_access()->set_digest(users->digest());
   node.mutable_access()->set_admits_strangers(users->admits_strangers());
   if (users->digest() != request.users_digest()) *node.mutable_access()->mutable_users() = users->users();
+  node.set_response_us((now() - arrived) / kMicrosecond);
   responder->reply(node.SerializeAsString());
 }
 
@@ -94,10 +108,12 @@ void Monitor::ask(const replica::Member& member, bool fresh, std::function<void(
   cluster::fill(*request.mutable_reader(), main_->node().view());
   request.set_fresh(fresh);
   request.set_users_digest(users->digest());
+  const SteadyTime sent = now();
   main_->transport().call(member.raft_addr, transport::CallType::Health, request.SerializeAsString(),
-                          now() + kResponseTime, [=, this, done = std::move(done)](Result<std::string> response) {
-                            loop_.post([=, this, response = std::move(response)] {
+                          sent + kResponseTime, [=, this, done = std::move(done)](Result<std::string> response) {
+                            loop_.post([=, this, took = now() - sent, response = std::move(response)] {
                               heard(member, response, *users);
+                              if (!fresh) measured(member.raft_id, took);
                               done();
                             });
                           });
@@ -125,6 +141,12 @@ void Monitor::heard(const replica::Member& member, const Result<std::string>& re
   }
   removed_ = health::is_removed(with_peers(own_));
   publish_users();
+}
+
+void Monitor::measured(RaftId peer, std::chrono::nanoseconds call) {
+  const std::lock_guard lock(mutex_);
+  if (const std::shared_ptr<const health::Node>& status = peers_.at(peer).member.status)
+    round_trips_[peer].add((call / kMicrosecond) - status->response_us(), *own_, *status);
 }
 
 void Monitor::publish_users() {
@@ -162,15 +184,14 @@ health::Cluster Monitor::with_peers(std::shared_ptr<const health::Node> own) con
 // ---- for requests
 
 health::Cluster Monitor::recent(std::string_view only) {
-  return with_peers(std::make_shared<const health::Node>(collector_->read({.requests = true, .only = only})));
+  return with_peers(std::make_shared<const health::Node>(read_own({.requests = true, .only = only})));
 }
 
 void Monitor::survey(std::function<void(const Result<health::Cluster>&)> done) {
   loop_.post([this, once = coordination::Once<health::Cluster>(std::move(done))] {
     const std::vector<replica::Member> members = others();
     const auto finish = [this, once, waiting = std::make_shared<std::size_t>(members.size() + 1)] {
-      if (--*waiting == 0)
-        once(with_peers(std::make_shared<const health::Node>(collector_->read({.fresh_files = true}))));
+      if (--*waiting == 0) once(with_peers(std::make_shared<const health::Node>(read_own({.fresh_files = true}))));
     };
     for (const replica::Member& member : members) ask(member, true, finish);
     finish();
@@ -219,8 +240,7 @@ void Monitor::share_disk_space(const health::Cluster& cluster) {
 
 // The statuses must be fresh: the former leader may have transferred its leadership because it is shutting down.
 void Monitor::give_up_leadership() {
-  const auto leads = [](const health::Database& database) { return database.copy().leads(); };
-  if (!giving_up_.expired() || std::ranges::none_of(own_->databases(), leads)) return;
+  if (!giving_up_.expired() || !health::leads_any(*own_)) return;
   const auto attempt = std::make_shared<bool>();
   giving_up_ = attempt;
   survey([this, attempt, before = own_](const Result<health::Cluster>& cluster) {
@@ -228,7 +248,8 @@ void Monitor::give_up_leadership() {
     for_each_open(*cluster, [&](Database& database, const health::Database& status) {
       const std::string successor = better_leader(*cluster, status, *before);
       if (successor.empty()) return;
-      log::info("health", "transferring the leadership to node " + successor + ", because of -raft-avoid-leader");
+      log::info("health", "transferring the leadership to node " + successor + ", because " +
+                              (before->avoids_leading() ? "of -raft-avoid-leader" : "this node is far from a quorum"));
       database.node().step_down(successor, /*wait=*/true, {}, [attempt](http::TextReply&&) {});
     });
   });

@@ -17,6 +17,7 @@
 
 #include "base/loop.h"
 #include "health/default_databases.h"
+#include "health/distance.h"
 #include "health/findings.h"
 #include "hosting/collector.h"
 
@@ -51,9 +52,11 @@ class Monitor {
   };
 
   SteadyTime pass();
-  void serve(const pb::health::Request& request, const cluster::PeerDoor::Responder& responder);
+  health::Node read_own(const Collector::Scope& scope);
+  void serve(const pb::health::Request& request, SteadyTime arrived, const cluster::PeerDoor::Responder& responder);
   void ask(const replica::Member& member, bool fresh, std::function<void()> done);
   void heard(const replica::Member& member, const Result<std::string>& response, const pb::health::Access& own_users);
+  void measured(RaftId peer, std::chrono::nanoseconds call);
   void publish_users();
   [[nodiscard]] std::vector<replica::Member> others() const;
   [[nodiscard]] health::Cluster with_peers(std::shared_ptr<const health::Node> own) const;
@@ -70,9 +73,10 @@ class Monitor {
   Databases* databases_ = nullptr;
   std::optional<Collector> collector_;
   health::DefaultDatabases default_databases_;
-  std::atomic<bool> degraded_{false}, removed_{false}, stopping_{false};
-  mutable std::mutex mutex_;  // guards peers_, which only the loop changes
+  std::atomic<bool> degraded_{false}, distant_{false}, removed_{false}, stopping_{false};
+  mutable std::mutex mutex_;  // guards the next two, which only the loop changes
   std::map<RaftId, Peer> peers_;
+  std::map<RaftId, health::RoundTrips> round_trips_;
 
   // Of the loop.
   std::shared_ptr<const health::Node> own_;
