@@ -112,18 +112,28 @@ def test_reads_do_not_wait_for_a_write_that_the_leader_has_yet_to_apply():
         assert follower.rows(READ, "linearizable") == [[2]]
 
 
-def test_a_transaction_that_may_write_waits_for_a_committed_write():
+def test_a_transaction_that_may_write_waits_only_for_a_schema_change():
+    def begin():
+        return leader.json("POST", "/db/session?linearizable_timeout=1h&close", ["BEGIN", READ])["results"][-1][
+            "values"
+        ]
+
     require_tracing()
-    with Cluster(3) as cluster, ThreadPoolExecutor(2) as pool:
+    with Cluster(3) as cluster, ThreadPoolExecutor(3) as pool:
         leader, follower = with_counter(cluster)
         with apply_thread_stopped(leader):
             pool.submit(leader.execute, "UPDATE t SET v = 1")
             wait_for(lambda: follower.rows(READ, "none") == [[1]], "the write to be committed")
-            transaction = pool.submit(leader.json, "POST", "/db/session", ["BEGIN", READ])
+            assert begin() == [[0]]
+        cluster.settle()
+        with apply_thread_stopped(leader):
+            pool.submit(leader.execute, "CREATE TABLE u(v)", "UPDATE t SET v = 2")
+            wait_for(lambda: follower.rows(READ, "none") == [[2]], "the write to be committed")
+            transaction = pool.submit(begin)
             wait_for(lambda: leader.json("GET", "/activity")["transactions"], "the transaction to begin")
             for _ in range(10):
-                assert leader.rows(READ, "linearizable") == [[0]]
-        assert transaction.result()["results"][-1]["values"] == [[1]]
+                assert leader.rows(READ, "linearizable") == [[1]]
+        assert transaction.result() == [[2]]
 
 
 def test_a_follower_reads_with_the_time_of_the_leader():

@@ -282,6 +282,11 @@ Gate::Mark Gate::mark() const {
   return {.counted = static_cast<std::uint32_t>((counted >> 32) - (counted & kUnderWay)), .named = state_->left};
 }
 
+bool Gate::may_change_schema() const {
+  const std::lock_guard lock(state_->mutex);
+  return state_->all_under_way != 0;
+}
+
 std::optional<Gate::Pass> Gate::enter() {
   if ((counted_.load(std::memory_order_relaxed) & kTaken) != 0) return std::nullopt;
   if ((counted_.fetch_add(kEntered + 1) & kTaken) == 0) return Pass(this, 0);

@@ -96,6 +96,7 @@ class Gate {
   Gate(const Gate&) = delete;
 
   Mark mark() const;
+  bool may_change_schema() const;  // a write that is in progress
 
   // ---- writes of one request
   // Of rows only (not the schema, settings, the file). nullopt: somebody has the turn, so its tables must be known.

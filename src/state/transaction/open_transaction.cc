@@ -333,8 +333,8 @@ bool OpenTransaction::know_leadership() {
   return meeting_.is_second();
 }
 
-// A transaction that may write waits for the committed writes as long as it can. If it read the state before one of
-// them, its own first write could fail.
+// A transaction that may write waits for a pending schema change as long as it can. If it read the old schema, its
+// first write would fail.
 void OpenTransaction::ask_leadership() {
   replica::Replica& replica = ground_.replica;
   const SteadyTime asked = ground_.clock.now();
@@ -353,7 +353,8 @@ void OpenTransaction::ask_leadership() {
     self->asked_ = index ? Result<>() : fail(index.error());
     self->answered();
   };
-  if (read_only_) return replica.confirm_query(std::move(confirmed), asked + leadership_timeout_);
+  if (read_only_ || !ground_.gate.may_change_schema())
+    return replica.confirm_query(std::move(confirmed), asked + leadership_timeout_);
   replica.read_index(std::move(confirmed), asked + leadership_timeout_);
 }
 
