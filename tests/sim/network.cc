@@ -16,4 +16,12 @@ void Network::send(unsigned from, unsigned to, std::function<void()> deliver) {
   world_.after(delay(), std::move(deliver));
 }
 
+void Network::send_entries(unsigned from, unsigned to, std::size_t bytes, std::function<void()> deliver) {
+  if (calm_ || settings_.link_time_per_kib == Instant{0}) return send(from, to, std::move(deliver));
+  Instant& busy_until = busy_until_[{from, to}];
+  if (busy_until > world_.now() + milliseconds(3000)) return;  // the sender's queue is full
+  busy_until = std::max(busy_until, world_.now()) + settings_.link_time_per_kib * std::int64_t(bytes) / 1024;
+  world_.after(busy_until - world_.now(), [=, this, deliver = std::move(deliver)] { send(from, to, deliver); });
+}
+
 }  // namespace rq::sim

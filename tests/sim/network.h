@@ -6,6 +6,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <set>
 #include <utility>
 
@@ -20,6 +21,8 @@ class Network {
 
   // `deliver` runs on arrival: never, once, or twice.
   void send(unsigned from, unsigned to, std::function<void()> deliver);
+  // The same for an Append. On a thin link it waits for the earlier ones, and all other messages overtake it.
+  void send_entries(unsigned from, unsigned to, std::size_t bytes, std::function<void()> deliver);
   bool reaches(unsigned from, unsigned to) const { return !cuts_.contains({from, to}); }
   void cut(unsigned from, unsigned to) { cuts_.insert({from, to}); }
   void heal() { cuts_.clear(); }
@@ -36,6 +39,7 @@ class Network {
   World& world_;
   const Settings& settings_;
   std::set<std::pair<unsigned, unsigned>> cuts_;
+  std::map<std::pair<unsigned, unsigned>, Instant> busy_until_;
   bool calm_ = false;
 };
 

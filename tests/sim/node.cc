@@ -544,18 +544,22 @@ void Node::send(std::vector<raft::Message>&& messages) {
     }
     const RaftId to = message.to;
     auto parcel = std::make_shared<raft::Message>(std::move(message));
-    shared_.network.send(slot_, target->slot(),
-                         [this, target, to, parcel, life = life_, from_address = member().raft_addr] {
-                           if (target->up() && target->raft_id() == to) {
-                             if (member().raft_addr == from_address) target->note_address(parcel->from, from_address);
-                             if (parcel->type == raft::MessageType::Snapshot)
-                               return target->receive_snapshot(raft::Message(*parcel));
-                             std::vector<raft::Message> one{*parcel};
-                             target->receive(std::move(one));
-                           } else if (life == life_ && up()) {
-                             input([this, to] { driver_->unreachable(to); });
-                           }
-                         });
+    auto deliver = [this, target, to, parcel, life = life_, from_address = member().raft_addr] {
+      if (target->up() && target->raft_id() == to) {
+        if (member().raft_addr == from_address) target->note_address(parcel->from, from_address);
+        if (parcel->type == raft::MessageType::Snapshot) return target->receive_snapshot(raft::Message(*parcel));
+        std::vector<raft::Message> one{*parcel};
+        target->receive(std::move(one));
+      } else if (life == life_ && up()) {
+        input([this, to] { driver_->unreachable(to); });
+      }
+    };
+    std::size_t bytes = 0;
+    for (const raft::Entry& entry : parcel->entries) bytes += entry.payload->size();
+    if (parcel->type == raft::MessageType::Append)
+      shared_.network.send_entries(slot_, target->slot(), bytes, std::move(deliver));
+    else
+      shared_.network.send(slot_, target->slot(), std::move(deliver));
   }
 }
 

@@ -145,6 +145,11 @@ Settings Settings::draw(std::uint64_t seed) {
   s.delivery_interval = milliseconds(pick(rng, {100, 300, 1000}));
   s.sessions = seed >= kNinthGeneration;
   if (seed >= kTenthGeneration) draw_concurrent_transactions(s, rng);
+  if (seed >= kThinLinkSeeds) {
+    s.link_time_per_kib = Instant(pick(rng, {80, 800, 8000}));  // 100 to 1 Mbit/s
+    s.net_delay = milliseconds(pick(rng, {1, 5, 20}));
+    s.disks_only = false;
+  }
   if (seed >= kHoldSeeds && seed < kHoldSeedsEnd) draw_long_writes(s, rng);
   if (seed >= kNamedSeeds && seed < kNamedSeedsEnd) draw_named_database(s, rng);
   if (seed < kUpgradeSeeds || seed >= kUpgradeSeedsEnd) return s;

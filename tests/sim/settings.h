@@ -25,11 +25,12 @@ inline constexpr std::uint64_t kHoldSeeds = 1u << 30, kHoldSeedsEnd = 1u << 31;
 inline constexpr std::uint64_t kNamedSeeds = std::uint64_t{1} << 31, kNamedSeedsEnd = std::uint64_t{1} << 32;
 inline constexpr std::uint64_t kNinthGeneration = 20'812'000'000;  // and requests of sessions
 inline constexpr std::uint64_t kTenthGeneration = 20'812'500'000;  // and concurrent transactions
+inline constexpr std::uint64_t kThinLinkSeeds = std::uint64_t{1} << 40;
 // Where each range begins, and where the last one ends.
 inline constexpr std::uint64_t kSeedRanges[] = {
     1, kSecondGeneration, kThirdGeneration, kFourthGeneration, kFifthGeneration, kSixthGeneration, kSeventhGeneration,
     kEighthGeneration, kUpgradeSeeds, kHoldSeeds, kNamedSeeds, kNamedSeedsEnd, kNinthGeneration, kTenthGeneration,
-    std::uint64_t{1} << 48};
+    kThinLinkSeeds, std::uint64_t{1} << 48};
 
 struct Settings {
   // the cluster
@@ -51,6 +52,7 @@ struct Settings {
 
   // how long things take
   Instant net_delay{500}, disk_delay{1000}, apply_delay{200};
+  Instant link_time_per_kib{0};  // of entries; 0: links have no limit
   Instant storm = seconds(8), calm = seconds(60);
 
   // the work

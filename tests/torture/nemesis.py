@@ -192,10 +192,15 @@ class Nemesis:
             self.network.mend(*pair)
 
     def slow_network(self):
+        """With an entry that takes seconds on a thin link."""
         hit = self.some()
         for node in hit:
             self.network.slow(node, self.rng)
         self.mark()
+        write = ["CREATE TABLE IF NOT EXISTS big(b)", ["INSERT INTO big VALUES(?)", "x" * 500_000]]
+        node = self.rng.choice([node for node in self.cluster.members() if node not in hit] or hit)
+        with contextlib.suppress(OSError, harness.http.client.HTTPException):
+            node.request("POST", self.route() + "/db/execute", write, timeout=1)
         self.pause(*SHORT)
         for node in hit:
             self.network.mend_slow(node)
