@@ -90,6 +90,7 @@ func (c *cluster) send(p *patience, over *link, target string, body []byte, key 
 		p.node = node
 		response, err := c.post(p.ctx, over, node, target, body, key)
 		if err == nil && response.status == http.StatusOK {
+			c.responded(node)
 			return response.body, nil
 		}
 		if err == nil {
@@ -98,7 +99,7 @@ func (c *cluster) send(p *patience, over *link, target string, body []byte, key 
 		if _, refused := err.(*Error); refused {
 			return nil, err
 		}
-		if p.ctx.Err() == nil {
+		if p.ctx.Err() == nil && !(errors.Is(err, context.DeadlineExceeded) && c.isOnlyBusy(node)) {
 			c.leave(node, over)
 		}
 		if isLost(err) {
@@ -166,7 +167,6 @@ func (c *cluster) leave(node string, over *link) {
 	}
 }
 
-// choose prefers the leader, and then a node that responds. It begins after the one that has failed.
 func (c *cluster) choose(ctx context.Context, over *link) string {
 	c.mutex.Lock()
 	best, failed := c.chosen, c.failed
@@ -175,6 +175,23 @@ func (c *cluster) choose(ctx context.Context, over *link) string {
 		return over.node
 	}
 	if best != "" {
+		return best
+	}
+	select {
+	case c.choosing <- struct{}{}:
+		defer func() { <-c.choosing }()
+		return c.chooseForAll(ctx)
+	case <-ctx.Done():
+		return c.nodes[0]
+	}
+}
+
+// chooseForAll prefers the leader, and then a node that responds. It begins after the one that has failed.
+func (c *cluster) chooseForAll(ctx context.Context) string {
+	c.mutex.Lock()
+	best, failed := c.chosen, c.failed
+	c.mutex.Unlock()
+	if best != "" { // by another connection, while this one waited
 		return best
 	}
 	others := c.nodes

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"sync"
 	"time"
 )
 
@@ -60,6 +61,11 @@ func (s *watchedSocket) Write(data []byte) (written int, err error) {
 	}
 }
 
+// A pool has no limit by default, and a node closes the oldest of too many simultaneous TLS handshakes.
+const connectingMax = 64
+
+var connecting sync.Map // a semaphore for each node
+
 // connect keeps the present connection if it leads to this node, and the node has not closed it.
 func (l *link) connect(ctx context.Context, node string, config *tls.Config) error {
 	if err := ctx.Err(); err != nil || l.node == node && isIdle(l.socket.TCPConn) {
@@ -68,6 +74,13 @@ func (l *link) connect(ctx context.Context, node string, config *tls.Config) err
 	l.close()
 	ctx, cancel := context.WithTimeout(ctx, connectTime)
 	defer cancel()
+	slots, _ := connecting.LoadOrStore(node, make(chan struct{}, connectingMax))
+	select {
+	case slots.(chan struct{}) <- struct{}{}:
+		defer func() { <-slots.(chan struct{}) }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	dialed, err := new(net.Dialer).DialContext(ctx, "tcp", node)
 	if err != nil {
 		return err

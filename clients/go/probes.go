@@ -42,7 +42,8 @@ func (c *cluster) recentProbe(node string) *sharedProbe {
 	latestProbes[key] = probe
 	go func() {
 		// A refusal is no failure: a node that is shutting down still finishes its requests.
-		if _, err := c.probe(context.Background(), node, "/readyz?noleader"); errors.Is(err, context.DeadlineExceeded) {
+		_, err := c.probe(context.Background(), node, "/readyz?noleader")
+		if errors.Is(err, context.DeadlineExceeded) && !c.isOnlyBusy(node) {
 			probe.isSilent.Store(true)
 		} else {
 			probe.isAlive.Store(true)
@@ -60,6 +61,9 @@ type choice struct {
 	latestTerm uint64
 	searches   int // in that term
 	nextSearch time.Time
+
+	responses map[string]time.Time // the latest of each node
+	choosing  chan struct{}        // a lock whose wait can be canceled
 }
 
 func choiceFor(s *settings) *choice {
@@ -67,9 +71,22 @@ func choiceFor(s *settings) *choice {
 	defer sharedMutex.Unlock()
 	key := fmt.Sprintf("%q %q %q %q", s.nodes, s.prefix, s.user.Username(), s.tlsFiles) // a user has a default database
 	if choices[key] == nil {
-		choices[key] = &choice{}
+		choices[key] = &choice{responses: map[string]time.Time{}, choosing: make(chan struct{}, 1)}
 	}
 	return choices[key]
+}
+
+func (c *choice) responded(node string) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	c.responses[node] = time.Now()
+}
+
+// isOnlyBusy explains a slow handshake. If all connections left the node, their handshakes would overload the next.
+func (c *choice) isOnlyBusy(node string) bool {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	return time.Since(c.responses[node]) < probeTime
 }
 
 // prefer needs the mutex.

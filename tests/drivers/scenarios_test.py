@@ -425,6 +425,18 @@ def test_waiting_connections_share_their_probes():
         wait_for(lambda: len(stored(cluster)) == 16, "all writes")
 
 
+def test_connections_that_lose_their_node_share_the_search_for_another():
+    with scenario_on_the_leader() as (cluster, proxy, driver):
+        driver.run("BEGIN IMMEDIATE")
+        driver.run("DELETE FROM t")
+        start_waiters(proxy, driver, 16)
+        begun = time.monotonic()
+        proxy.before_get = lambda _: time.sleep(0.25)  # a slow link, so the searches would overlap
+        cluster.leader().kill()
+        wait_for(lambda: len(stored(cluster)) == 16, "all writes")
+        assert len(proxy.receivers("timeout=100ms")) <= 4 + 4 * (time.monotonic() - begun)
+
+
 def test_all_waiters_leave_a_silent_node_although_the_first_was_canceled():
     with scenario() as (cluster, proxy, driver), Driver("rqlite://" + cluster.leader().http_addr) as holder:
         leader, released = cluster.leader(), threading.Event()

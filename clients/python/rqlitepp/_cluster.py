@@ -8,6 +8,7 @@ from ._http import PROBE_SECONDS, Exchange, Interrupted, Lost, NotSent, Response
 from ._probes import Choice
 from ._url import Node, Settings
 
+_CHOICE_POLL_SECONDS = 0.01
 _LEADER_PROBE = "/db/query?redirect&timeout=100ms&q=SELECT+1"
 _choices: dict[object, Choice] = {}
 
@@ -143,6 +144,18 @@ class Cluster:
         self._node, self._failed = None, self._node
 
     def _choose(self) -> Steps[Node]:
+        choice = self._choice
+        while time.monotonic() < choice.choosing_until:
+            yield _CHOICE_POLL_SECONDS
+            if (node := choice.node) and node != self._failed and not choice.choosing_until:
+                self._node = node
+                return node
+        try:
+            return (yield from self._choose_for_all())
+        finally:
+            choice.choosing_until = 0.0
+
+    def _choose_for_all(self) -> Steps[Node]:
         """The leader, or else the first node that responds, beginning after the one that has failed."""
         nodes = self.settings.nodes
         first = nodes.index(self._failed) + 1 if self._failed else 0
@@ -150,6 +163,7 @@ class Cluster:
         statuses: dict[Node, int] = {}
         for node in others if len(others) > 1 else ():
             request = request_for(self.settings, node, "GET", self.settings.prefix + _LEADER_PROBE)
+            self._choice.choosing_until = time.monotonic() + 2 * PROBE_SECONDS
             try:
                 statuses[node] = (yield Exchange(node, request, PROBE_SECONDS)).status
             except (NotSent, Lost, Interrupted):

@@ -79,6 +79,7 @@ class Choice:
     def __init__(self) -> None:
         self.node: Node | None = None
         self.is_leader = False
+        self.choosing_until = 0.0  # so long, other connections wait for the one that is choosing
         self._term = 0
         self._searches = 0  # in that term
         self._next_search = 0.0

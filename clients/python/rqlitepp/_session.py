@@ -100,8 +100,10 @@ class Session:
         return self._transaction is not None or self._aborted is not None
 
     def check(self) -> Steps[None]:
-        """Fails unless some node accepts the user and the database."""
-        yield from self._renew_token(Patience(self.settings.failover_timeout))
+        """The first request. It fails unless some node accepts the user and the database."""
+        foreign_keys = self.settings.foreign_keys
+        body = b"" if foreign_keys is None else b'["PRAGMA foreign_keys=%d"]' % foreign_keys
+        yield from self._renew_token(Patience(self.settings.failover_timeout), body)
 
     def execute(self, statement: Statement, elements: Sequence[bytes]) -> Steps[Reply | None]:
         """More than one element only in a transaction. None: there is no result."""
@@ -202,8 +204,8 @@ class Session:
 
     # ---- outside of a transaction
 
-    def _renew_token(self, patience: Patience) -> Steps[None]:
-        self._accept((yield from _until_responded(lambda: self._send(b"", patience, self._token), patience)))
+    def _renew_token(self, patience: Patience, body: bytes = b"") -> Steps[None]:
+        self._accept((yield from _until_responded(lambda: self._send(body, patience, self._token), patience)))
 
     def _autocommit(self, statement: Statement, body: bytes, patience: Patience) -> Steps[Reply | None]:
         key = f"Idempotency-Key: {secrets.token_hex(16)}\r\n"

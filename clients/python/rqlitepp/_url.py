@@ -16,7 +16,7 @@ _URL = re.compile(r"(rqlites?)://(?:([^/?#]*)@)?([^/?#@]+)(?:/([^/?#@]*)/?)?(?:\
 _HOST = re.compile(r"(?:\[([0-9a-fA-F:.]+)\]|([\w.-]+))(?::(\d{1,5}))?", re.ASCII)
 _LEVELS = ("linearizable", "strong", "weak", "none", "auto")
 _SWITCHES = {"on": True, "true": True, "1": True, "yes": True, "off": False, "false": False, "0": False, "no": False}
-_OPTIONS = ("failover_timeout", "statement_timeout", "level", "replay", "ca", "cert", "key")
+_OPTIONS = ("failover_timeout", "statement_timeout", "level", "replay", "foreign_keys", "ca", "cert", "key")
 
 
 class Node(NamedTuple):
@@ -38,6 +38,7 @@ class Settings:
     statement_timeout: float  # may be infinite
     level: str
     replay: bool
+    foreign_keys: bool | None  # None: as the database has it
 
     @property
     def prefix(self) -> str:
@@ -86,6 +87,7 @@ def parse(url: str, overrides: Mapping[str, object]) -> Settings:
         statement_timeout=_seconds("statement_timeout", options.get("statement_timeout", "0")) or math.inf,
         level=level,
         replay=_switch("replay", options.get("replay", "on")),
+        foreign_keys=_switch("foreign_keys", options["foreign_keys"]) if "foreign_keys" in options else None,
     )
 
 

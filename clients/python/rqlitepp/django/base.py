@@ -115,12 +115,12 @@ class DatabaseWrapper(base.DatabaseWrapper):
         self.transaction_mode = mode and mode.upper()
         options.pop("tls", None)
         options.pop("init_command", None)
-        return {"url": url_of(self.settings_dict), **options}
+        return {"url": url_of(self.settings_dict), "foreign_keys": True, **options}
 
     @async_unsafe
     def get_new_connection(self, parameters: dict[str, Any]) -> rqlitepp.Connection:
         connection = rqlitepp.connect(**parameters, converters=_CONVERTERS)
-        connection.executescript("PRAGMA foreign_keys = ON;" + self.settings_dict["OPTIONS"].get("init_command", ""))
+        connection.executescript(self.settings_dict["OPTIONS"].get("init_command", ""))
         return connection
 
     def create_cursor(self, name: str | None = None) -> Cursor:

@@ -4,13 +4,18 @@ import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicReference;
 
 /** The preferred node for one database and list of hosts. All connections of the process share it. */
 final class Choice {
     private static final long SEARCH_PAUSE_NANOS = Duration.ofSeconds(2).toNanos();
     private static final int SEARCHES_PER_TERM = 3;
     private static final Map<List<Object>, Choice> ALL = new ConcurrentHashMap<>();
+
+    /** The result of the connection that is choosing a node now; null: none is. */
+    final AtomicReference<CompletableFuture<String>> choosing = new AtomicReference<>();
 
     private String node;
     private boolean isLeader;

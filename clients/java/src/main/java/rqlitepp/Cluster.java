@@ -206,11 +206,25 @@ final class Cluster {
         node = null;
     }
 
-    /** Prefers the leader, and then a node that responds. It begins after the one that has failed. */
     private String choose(Patience patience) {
         if (node != null) {
             return node;
         }
+        CompletableFuture<String> own = new CompletableFuture<>();
+        CompletableFuture<String> earlier = choice.choosing.compareAndExchange(null, own);
+        if (earlier != null && patience.await(earlier, PROBE_MILLIS * settings.nodes.size())) {
+            node = earlier.join();
+        }
+        try {
+            return node != null && !node.equals(failed) ? node : chooseForAll(patience);
+        } finally {
+            choice.choosing.compareAndSet(own, null);
+            own.complete(node);
+        }
+    }
+
+    /** Prefers the leader, and then a node that responds. It begins after the one that has failed. */
+    private String chooseForAll(Patience patience) {
         List<String> others = new ArrayList<>(settings.nodes);
         if (failed != null && others.size() > 1) {
             Collections.rotate(others, -others.indexOf(failed));
