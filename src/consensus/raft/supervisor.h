@@ -47,8 +47,9 @@ class Run {
   };
   struct Progress {
     StatementId statement;
-    bool batch = false;  // the statements of this request belong to different clients
-    bool timed = true;   // the write timeout applies to this request
+    bool batch = false;            // the statements of this request belong to different clients
+    bool timed = true;             // the write timeout applies to this request
+    std::uint32_t timeout_ms = 0;  // replaces that timeout, unless it is 0
   };
 
   virtual Progress progress() const = 0;

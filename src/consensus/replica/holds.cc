@@ -425,9 +425,11 @@ void Holds::sample() {
 
 bool Holds::timed_out() const {
   const Current& current = *current_;
-  if (options_.write_timeout.count() <= 0 || current.kind != Kind::Stoppable || current.wanted) return false;
+  if (current.kind != Kind::Stoppable || current.wanted) return false;
   if (current.run == nullptr || abandoned() || !current.sample || !current.sample->timed) return false;
   std::chrono::nanoseconds limit = options_.write_timeout;
+  if (current.sample->timeout_ms != 0) limit = std::chrono::milliseconds(current.sample->timeout_ms);
+  if (limit.count() <= 0) return false;
   for (const raft::Stop& stop : current.stops) {
     if (current.sample->statement <= stop.statement) return false;  // it has already run within its time
     const bool same_request = stop.statement.proposal == current.sample->statement.proposal && !current.sample->batch;

@@ -1,2 +1,2 @@
-component(command DEPS base LIBS rq_command_pb)
+component(command DEPS base LIBS rq_command_pb dep_zstd)
 messages(rq_command_pb command.proto)

@@ -110,7 +110,7 @@ struct ViewFile::Parts {
   int check_room(std::uint64_t more);
   int count_page();
 
-  const std::uint64_t bytes_max;
+  std::uint64_t bytes_max;
   sqlite3* reader = nullptr;
   std::uint32_t stamp = 0;  // the change counter that this snapshot shows
   unsigned page_bytes = 0, pages = 0;
@@ -131,7 +131,9 @@ int ViewFile::Parts::check_room(std::uint64_t more) {
   if (journal.size() + spill.size() + more <= bytes_max) return SQLITE_OK;
   const std::string limit = bytes_max % (1u << 20) == 0 ? std::to_string(bytes_max >> 20) + " MiB"
                                                         : std::to_string(bytes_max) + " bytes";
-  if (!error) error = Error{Errc::TooLarge, "the transaction changes more than " + limit + " of the database"};
+  if (!error)
+    error = Error{Errc::TooLarge, "the transaction changes more than " + limit + " of the database; with PRAGMA " +
+                                      "migration_timeout, a session may use all free disk space"};
   return SQLITE_FULL;
 }
 
@@ -345,6 +347,8 @@ void ViewFile::limit_pages(std::size_t pages) {
   parts_->exceeded_pages = false;
 }
 bool ViewFile::exceeded_pages() const { return parts_->exceeded_pages; }
+
+void ViewFile::set_bytes_max(std::uint64_t bytes) { parts_->bytes_max = bytes; }
 
 void ViewFile::set_time(std::int64_t unix_ms) { now_ms = unix_ms + kJulianEpochMs; }
 std::optional<Error> ViewFile::take_error() { return std::exchange(parts_->error, std::nullopt); }

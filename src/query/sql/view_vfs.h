@@ -34,6 +34,7 @@ class ViewFile {
   // connection on it is in a transaction. SQLite notices by itself that pages it has cached are old.
   void pin(Connection& reader);
   void unpin();
+  void set_bytes_max(std::uint64_t bytes);
 
   // After so many more pages, the next one to be read or written fails once, with Errc::Canceled. This stops what
   // SQLite does within a single step, such as emptying a table.

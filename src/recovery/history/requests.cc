@@ -4,6 +4,7 @@
 #include <cmath>
 
 #include "base/go_text.h"
+#include "command/unit_parts.h"
 #include "base/hex.h"
 #include "command/packed_parameters.h"
 #include "history/proposals.h"
@@ -61,6 +62,18 @@ std::string literal(const pb::Value& value) {
   return out;
 }
 
+Result<> expand_parts(pb::Request& request) {
+  if (request.unit().parts().empty()) return {};
+  google::protobuf::RepeatedPtrField<pb::Statement> all;
+  for (const std::string& bytes : request.unit().parts()) {
+    RQ_TRY(const pb::Request part, command::decompress_part(bytes));
+    all.MergeFrom(part.statements());
+  }
+  all.MergeFrom(request.statements());
+  request.mutable_statements()->Swap(&all);
+  return {};
+}
+
 }  // namespace
 
 Result<std::vector<Write>> writes_of(const Cursor::Entry& entry) {
@@ -72,6 +85,7 @@ Result<std::vector<Write>> writes_of(const Cursor::Entry& entry) {
     pb::Proposal proposal;
     if (!proposal.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
       return fail(Errc::Corrupt, "cannot decode a request of entry " + std::to_string(entry.mark.index.value));
+    RQ_CHECK(expand_parts(*proposal.mutable_request()));
     if (proposal.request().statements().empty()) continue;
     const bool stopped = entry.stored->skipped() || proposal.request().timed_out_unit() != 0 ||
                          std::ranges::any_of(entry.stored->stops(), [position](const pb::Hold::Stop& stop) {

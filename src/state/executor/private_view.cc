@@ -1,5 +1,5 @@
 // Invariants
-//   1. steps_ is what the unit would do; past_ is all that was run since begin().
+//   1. steps_ is what the unit would do; past_ is all that was run since begin(), until drop_transcript().
 //   2. The writer's schema and statistics in memory are those of the snapshot, as the writer of the database has them:
 //      with others SQLite may find other rows first.
 #include "executor/private_view.h"
@@ -122,7 +122,12 @@ class SqlPrivateView final : public PrivateView {
   sql::Counters counters() const override { return counters_of(*writer_); }
   std::uint64_t schema() const override { return schema_; }
   const ledger::Registers& settings() const override { return begun_with_; }
-  std::size_t texts() const override { return past_.size(); }
+  std::size_t texts() const override { return dropped_texts_ + past_.size(); }
+  void drop_transcript() override;
+  bool has_transcript() const override { return has_transcript_; }
+  Size kept_bytes() const override {
+    return has_transcript_ ? Size{text_bytes_} : Size{steps_.uncompressed_bytes(), steps_.compressed_bytes()};
+  }
   std::size_t text_bytes() const override { return text_bytes_; }
   sql::TableUse uses_of(const pb::Request& request) override { return uses_->of(request); }
   sql::Connection& connection() override { return writer_->connection(); }
@@ -152,7 +157,8 @@ class SqlPrivateView final : public PrivateView {
   std::uint64_t schema_stamp_ = 0;  // when it began
   UnitSteps steps_;
   std::vector<Past> past_;
-  std::size_t text_bytes_ = 0;
+  std::size_t text_bytes_ = 0, dropped_texts_ = 0;
+  bool has_transcript_ = true;
 };
 
 Result<> SqlPrivateView::begin(sql::Reader& reader, const Setting& setting) {
@@ -208,13 +214,21 @@ void SqlPrivateView::end() {
   }
   statistics_ = false;
   file_.unpin();
+  file_.set_bytes_max(options_.changed_bytes_max);
   forget_texts();
 }
 
 void SqlPrivateView::forget_texts() {
   steps_ = {};
   past_.clear();
-  text_bytes_ = 0;
+  text_bytes_ = dropped_texts_ = 0;
+  has_transcript_ = true;
+}
+
+void SqlPrivateView::drop_transcript() {
+  RQ_ASSERT(!abandoned_);
+  dropped_texts_ += std::exchange(past_, {}).size();
+  has_transcript_ = false;
 }
 
 SqlPrivateView::Past& SqlPrivateView::add_text(pb::Request&& request, const Context& context, bool setting) {
@@ -229,13 +243,14 @@ SqlPrivateView::Past& SqlPrivateView::add_text(pb::Request&& request, const Cont
 Result<PrivateView::Ran> SqlPrivateView::run(pb::Request request, const Context& context, const Limits& limits,
                                              bool setting) {
   if (abandoned_) RQ_CHECK(restore(limits));
+  if (!has_transcript_) drop_transcript();
   return run(add_text(std::move(request), context, setting), limits);
 }
 
 Result<std::optional<PrivateView::Ran>> SqlPrivateView::run_if_short(pb::Request& request, const Context& context,
                                                                      bool setting) {
   const std::size_t hash = std::hash<std::string>()(request.statements(0).sql());
-  if (long_texts_.contains(hash)) return std::nullopt;
+  if (!has_transcript_ || long_texts_.contains(hash)) return std::nullopt;
   const std::size_t bytes_before = text_bytes_;
   Past& past = add_text(std::move(request), context, setting);
   const AnswerClock clock(*options_.clock, past.instants);
@@ -274,6 +289,7 @@ Result<PrivateView::Ran> SqlPrivateView::run(Past& past, const Limits& limits) {
   const AnswerClock clock(*options_.clock, past.instants);
   EntryRun entry{*writer_, clock, options_.steps_max, limits.cancellation, options_.encoders};
   entry.deadline = limits.deadline;
+  file_.set_bytes_max(std::max(options_.changed_bytes_max, limits.changed_bytes));
   return run(past, entry);
 }
 
@@ -324,6 +340,7 @@ Result<bool> SqlPrivateView::run_again(Past then, const Limits& limits) {
 }
 
 Result<bool> SqlPrivateView::repeat(const PrivateView& earlier, const Limits& limits) {
+  if (!earlier.has_transcript()) return false;
   text_bytes_ = earlier.text_bytes();
   for (const Past& then : static_cast<const SqlPrivateView&>(earlier).past_) {
     RQ_TRY(const bool same, run_again(then, limits));
@@ -333,6 +350,7 @@ Result<bool> SqlPrivateView::repeat(const PrivateView& earlier, const Limits& li
 }
 
 PrivateView::Transcript SqlPrivateView::take_transcript() {
+  RQ_ASSERT(has_transcript_);
   const sql::Counters counters{begun_with_.last_insert_rowid, begun_with_.changes, begun_with_.total_changes};
   Transcript transcript{.schema = schema_, .setting = {begun_with_, counters}, .texts = std::move(past_)};
   end();

@@ -61,6 +61,7 @@ class PrivateView {
   struct Limits {
     SteadyTime deadline = SteadyTime::max();
     const sql::Cancellation* cancellation = nullptr;
+    std::uint64_t changed_bytes = 0;  // raises Options::changed_bytes_max
   };
 
   enum class Went : std::uint8_t {
@@ -147,7 +148,14 @@ class PrivateView {
   // idempotency record do not change.
   virtual std::uint64_t schema() const = 0;
   virtual const ledger::Registers& settings() const = 0;
-  // What is kept for unit() and repeat(), for limits: texts that were run, and about how many bytes they are.
+  // From now on it keeps only what unit() needs. repeat() of it is false, and take_transcript() is not allowed.
+  virtual void drop_transcript() = 0;
+  virtual bool has_transcript() const = 0;
+  struct Size {
+    std::size_t plain = 0, compressed = 0;
+  };
+  virtual Size kept_bytes() const = 0;
+  // For limits: texts that were run, and about how many bytes they are.
   virtual std::size_t texts() const = 0;
   virtual std::size_t text_bytes() const = 0;
   // The tables that a request would use here. Only between begin() and end().

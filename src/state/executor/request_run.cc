@@ -16,6 +16,7 @@
 #include "command/counters.h"
 #include "command/render.h"
 #include "command/unit.h"
+#include "command/unit_parts.h"
 #include "executor/once.h"
 #include "executor/settings.h"
 #include "executor/supervised_run.h"
@@ -110,11 +111,48 @@ Result<RequestRun::End> RequestRun::run() {
     RQ_CHECK(writer_.savepoint(0));
     transaction_ = Transaction::Whole;
   }
+  RQ_TRY(Went went, run_parts());
+  if (went == Went::Well) {
+    RQ_TRY(went, run_statements(request_, whole || session));
+  }
+  if (went == Went::Lost) return End::Lost;
+  if (open_ != nullptr) {
+    names_.swap(open_->names);
+    dropped_.swap(open_->dropped);
+    open_->change_begun = change_begun_;
+    return End::Done;
+  }
+  if (!entry_.dry) RQ_CHECK(finish(went == Went::Failed));
+  if (session) {
+    outcome_.counters = counters_of(writer_);
+    set_counters(writer_, of_cluster);
+  }
+  if (apply_rules(settings) >= kScopedSettings && !settings_kept_) writer_.restore_settings(settings);
+  // For OnceTable::add(). The start of a result never spills, so this reads from memory.
+  if (stored_ && command::results_size(outcome_) <= entry_.stored_bytes_max)
+    RQ_CHECK(command::gather_results(outcome_));
+  return End::Done;
+}
+
+Result<RequestRun::Went> RequestRun::run_parts() {
+  if (!unit_ || apply_rules(writer_.settings()) < kUnitParts) return Went::Well;
+  for (const std::string& bytes : request_.unit().parts()) {
+    RQ_TRY(const pb::Request part, command::decompress_part(bytes));
+    RQ_TRY(const Went went, run_statements(part, true));
+    if (went != Went::Well) return went;
+    trail_.clear();  // a unit that SQLite undoes is refused as a whole
+  }
+  return Went::Well;
+}
+
+// Returns what became of the last one that ran.
+Result<RequestRun::Went> RequestRun::run_statements(const pb::Request& list, bool stops_at_error) {
   bool failed = false;
   const command::ProgressScope progress(entry_.progress, outcome_, entry_.clock);
-  for (int i = 0; i < request_.statements_size(); ++i) {
-    number_ = static_cast<std::uint32_t>(i) + 1;
-    const std::string& text = request_.statements(i).sql();
+  for (int i = 0; i < list.statements_size(); ++i) {
+    ++number_;
+    statement_ = &list.statements(i);
+    const std::string& text = statement_->sql();
     if (text.empty()) continue;
     progress.begin(i);
     text_begin_ = command::end_of(outcome_);
@@ -125,35 +163,20 @@ Result<RequestRun::End> RequestRun::run() {
     } else if (answer_if_stopped(text)) {
       failed = true;
     } else {
-      if (unit_) begin_step(request_.unit().steps(i));
+      if (unit_) begin_step(list.unit().steps(i));
       RQ_TRY(const Went went, run_text(text));
-      if (went == Went::Lost) return End::Lost;
+      if (went == Went::Lost) return went;
       failed = went == Went::Failed;
-      if (unit_) failed = !is_as_seen(request_.unit().steps(i), failed);
+      if (unit_) failed = !is_as_seen(list.unit().steps(i), failed);
     }
     if (failed)
       unsettled_ = {command::end_of(outcome_), 0};
     else
       ++unsettled_.texts;
-    if (timed_out_ != 0 || ((whole || session) && failed)) break;
+    if (timed_out_ != 0 || (stops_at_error && failed)) break;
   }
   progress.end();
-  if (open_ != nullptr) {
-    names_.swap(open_->names);
-    dropped_.swap(open_->dropped);
-    open_->change_begun = change_begun_;
-    return End::Done;
-  }
-  if (!entry_.dry) RQ_CHECK(finish(failed));
-  if (session) {
-    outcome_.counters = counters_of(writer_);
-    set_counters(writer_, of_cluster);
-  }
-  if (apply_rules(settings) >= kScopedSettings && !settings_kept_) writer_.restore_settings(settings);
-  // For OnceTable::add(). The start of a result never spills, so this reads from memory.
-  if (stored_ && command::results_size(outcome_) <= entry_.stored_bytes_max)
-    RQ_CHECK(command::gather_results(outcome_));
-  return End::Done;
+  return failed ? Went::Failed : Went::Well;
 }
 
 Result<> RequestRun::finish(bool failed) {
@@ -241,7 +264,7 @@ Result<RequestRun::Went> RequestRun::run_text(const std::string& text) {
   piece_of_text_ = 0;
   text_reads_ = false;
   answered_ = false;
-  if (request_.statements(static_cast<int>(number_) - 1).describe()) {
+  if (statement_->describe()) {
     RQ_CHECK(describe(text));
     return Went::Well;
   }
@@ -256,7 +279,7 @@ Result<RequestRun::Went> RequestRun::run_text(const std::string& text) {
 Result<std::optional<RequestRun::Went>> RequestRun::run_as_read(const std::string& text) {
   if (!entry_.undone_pieces.empty() && entry_.undone_pieces.contains({proposal_, piece_})) return std::nullopt;
   const command::Mark begin = command::end_of(outcome_);
-  sql::ParameterFeed feed(request_.statements(static_cast<int>(number_) - 1), sql::Missing::Error);
+  sql::ParameterFeed feed(*statement_, sql::Missing::Error);
   failure_ = {};
   if (render_) watch_ = sql::Stopwatch::started(entry_.clock, format_.render);
   Result<> done = feed.check_names();
@@ -299,7 +322,7 @@ Result<std::optional<RequestRun::Went>> RequestRun::run_as_read(const std::strin
 }
 
 Result<RequestRun::Went> RequestRun::run_pieces(const std::string& text) {
-  const pb::Statement& statement = request_.statements(static_cast<int>(number_) - 1);
+  const pb::Statement& statement = *statement_;
   sql::ParameterFeed feed(statement, is_query() ? sql::Missing::Error : sql::Missing::Null);
   for (std::size_t next = 0;;) {
     if (!entry_.undone_pieces.empty()) {

@@ -108,6 +108,8 @@ class RequestRun {
     std::uint32_t texts = 0;
   };
 
+  Result<Went> run_parts();
+  Result<Went> run_statements(const pb::Request& list, bool stops_at_error);
   Result<Went> run_text(const std::string& text);
   Result<std::optional<Went>> run_as_read(const std::string& text);
   Result<Went> run_pieces(const std::string& text);
@@ -174,6 +176,7 @@ class RequestRun {
   std::vector<Trail> trail_;
   DroppedParents dropped_;    // by the open transaction
   bool wrote_alone_ = false;  // a statement that writes was begun outside a transaction, or one was committed
+  const pb::Statement* statement_ = nullptr;
   std::uint32_t number_ = 0;  // of the statement, from 1
   std::uint32_t piece_ = 0;   // of the request, from 0
   std::uint32_t piece_of_text_ = 0;

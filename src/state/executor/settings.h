@@ -69,6 +69,7 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //      loads are counted.
 //  13: the idempotency record of a transaction has its last_insert_rowid().
 //  14: pb::Session.since; loaded idempotency records do not count as expired; leaders honor pb::Request.relay_id.
+//  15: pb::Unit.parts; temporary tables and triggers; the exact check of rebuilds; ALTER COLUMN of only a type name.
 inline constexpr std::uint32_t kNewestApplyRules = 15;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
@@ -106,6 +107,7 @@ inline constexpr std::uint32_t kRequestAges = 14;          // the first that kno
 inline constexpr std::uint32_t kRelayedWrites = 14;        // the first whose members all have relayed_writes.h
 inline constexpr std::uint32_t kExactRebuildCheck = 15;    // the first that refuses only a rebuild that loses rows
 inline constexpr std::uint32_t kTemporaryObjects = 15;     // the first with temporary tables and triggers
+inline constexpr std::uint32_t kUnitParts = 15;            // the first that knows pb::Unit.parts
 inline constexpr std::uint32_t kTypeOnlyAlter = 15;        // the first whose ALTER COLUMN skips a needless check
 
 // How often an image has replaced the database, as by a load or a rewind, modulo kLoadCounts.

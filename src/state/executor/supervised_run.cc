@@ -93,11 +93,13 @@ raft::Run::Progress SupervisedRun::progress() const {
   const pb::Request& running = request(statement.proposal);
   return {.statement = statement,
           .batch = running.once().batch() != 0,
-          .timed = !running.load() && running.maintenance() == 0};
+          .timed = !running.load() && running.maintenance() == 0,
+          .timeout_ms = std::max(running.session().migration_timeout_ms(), running.unit().migration_timeout_ms())};
 }
 
 std::string SupervisedRun::describe(raft::StatementId statement) const {
   if (dry_run_ == nullptr && proposals_[statement.proposal]->has_load_image()) return "(load of a database file)";
+  if (!request(statement.proposal).unit().parts().empty()) return "(commit of a large transaction)";
   const auto& statements = request(statement.proposal).statements();
   const auto number = static_cast<int>(statement.statement);
   return number < statements.size() ? sql::without_values(statements[number].sql(), kDescriptionMax) : "";

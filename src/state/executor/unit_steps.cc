@@ -1,14 +1,20 @@
 #include "executor/unit_steps.h"
 
 #include <algorithm>
+#include <memory>
+#include <ranges>
 
 #include "base/assert.h"
 #include "command/counters.h"
+#include "command/unit_parts.h"
 #include "executor/random.h"
 #include "executor/settings.h"
 
 namespace rq::executor {
 namespace {
+
+constexpr int kStepsPerPart = 1000;
+constexpr std::size_t kBytesPerPart = 1U << 20;
 
 // Those of one statement among several: as many places as it took, and all names.
 void put(const sql::Parameters& all, int from, int count, pb::Statement& to) {
@@ -53,40 +59,69 @@ void UnitSteps::begin_statement(Writer& writer, std::uint32_t number) {
 
 void UnitSteps::add(Writer& writer, Kind kind, std::string_view sql, const sql::Parameters& parameters, int from,
                     int count) {
-  Step& step = steps_.emplace_back();
-  step.kind = kind == Kind::Setting && !has_only_settings(sql) ? Kind::Done : kind;  // PRAGMA optimize writes
-  step.statement.set_sql(std::string(sql));
-  put(parameters, from, count, step.statement);
-  step.how.set_wall_ms(wall_ms_);
-  step.how.set_seed(statement_seed_);
-  command::put(before_, *step.how.mutable_before());
-  command::put(counters_of(writer), *step.how.mutable_after());
-  step.how.set_fails(kind == Kind::Failed);
+  const bool is_full = latest_.statements_size() >= kStepsPerPart || latest_bytes_ >= kBytesPerPart;
+  if (is_full && apply_rules(writer.settings()) >= kUnitParts) compress_latest();
+  is_setting_.push_back(kind == Kind::Setting && has_only_settings(sql));  // PRAGMA optimize writes
+  pb::Statement& statement = *latest_.add_statements();
+  statement.set_sql(std::string(sql));
+  put(parameters, from, count, statement);
+  latest_bytes_ += statement.ByteSizeLong();
+  pb::Unit::Step& step = *latest_.mutable_unit()->add_steps();
+  step.set_wall_ms(wall_ms_);
+  step.set_seed(statement_seed_);
+  command::put(before_, *step.mutable_before());
+  command::put(counters_of(writer), *step.mutable_after());
+  step.set_fails(kind == Kind::Failed);
+}
+
+void UnitSteps::compress_latest() {
+  part_bytes_ += parts_.emplace_back(command::compress_part(latest_)).size();
+  latest_ = pb::Request();
+  latest_bytes_ = 0;
+}
+
+void UnitSteps::reopen_last_part() {
+  Result<pb::Request> part = command::decompress_part(parts_.back());
+  RQ_ASSERT(part && latest_.statements().empty());
+  latest_ = *std::move(part);
+  for (const pb::Statement& statement : latest_.statements()) latest_bytes_ += statement.ByteSizeLong();
+  part_bytes_ -= parts_.back().size();
+  parts_.pop_back();
 }
 
 void UnitSteps::savepoint(std::size_t place) {
   RQ_ASSERT(place <= savepoints_.size());  // those above it were released
   savepoints_.resize(place);
-  savepoints_.push_back(steps_.size());
+  savepoints_.push_back(is_setting_.size());
 }
 
 void UnitSteps::rolled_back_to(std::size_t place) {
   RQ_ASSERT(place < savepoints_.size());
   savepoints_.resize(place + 1);
-  const auto from = steps_.begin() + static_cast<std::ptrdiff_t>(savepoints_.back());
-  steps_.erase(std::remove_if(from, steps_.end(), [](const Step& step) { return step.kind != Kind::Setting; }),
-               steps_.end());
+  std::vector<std::pair<pb::Statement, pb::Unit::Step>> settings;  // newest first
+  for (; is_setting_.size() > savepoints_.back(); is_setting_.pop_back()) {
+    if (latest_.statements().empty()) reopen_last_part();
+    const std::unique_ptr<pb::Statement> statement(latest_.mutable_statements()->ReleaseLast());
+    const std::unique_ptr<pb::Unit::Step> step(latest_.mutable_unit()->mutable_steps()->ReleaseLast());
+    if (is_setting_.back())
+      settings.emplace_back(*statement, *step);
+    else
+      latest_bytes_ -= statement->ByteSizeLong();
+  }
+  for (auto& [statement, step] : std::views::reverse(settings)) {
+    *latest_.add_statements() = std::move(statement);
+    *latest_.mutable_unit()->add_steps() = std::move(step);
+    is_setting_.push_back(true);
+  }
 }
 
 bool UnitSteps::changes_data() const {
-  return std::ranges::any_of(steps_, [](const Step& step) { return step.kind != Kind::Setting; });
+  return std::find(is_setting_.begin(), is_setting_.end(), false) != is_setting_.end();
 }
 
 void UnitSteps::put_into(pb::Request& request) const {
-  for (const Step& step : steps_) {
-    *request.add_statements() = step.statement;
-    *request.mutable_unit()->add_steps() = step.how;
-  }
+  for (const std::string& part : parts_) request.mutable_unit()->add_parts(part);
+  request.MergeFrom(latest_);
 }
 
 }  // namespace rq::executor

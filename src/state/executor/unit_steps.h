@@ -48,6 +48,8 @@ class UnitSteps {
   bool changes_data() const;  // settings alone do not
   // Statements and steps of the unit, in order.
   void put_into(pb::Request& request) const;
+  std::size_t compressed_bytes() const { return part_bytes_; }
+  std::size_t uncompressed_bytes() const { return latest_bytes_; }  // of the other steps
 
   // As RequestRun left them for the next request.
   std::vector<std::string> names;  // of savepoints
@@ -55,12 +57,13 @@ class UnitSteps {
   DroppedParents dropped;
 
  private:
-  struct Step {
-    pb::Statement statement;
-    pb::Unit::Step how;
-    Kind kind;
-  };
-  std::vector<Step> steps_;
+  void compress_latest();
+  void reopen_last_part();
+
+  std::vector<std::string> parts_;  // command/unit_parts.h
+  pb::Request latest_;              // the steps after them, in the same form
+  std::vector<bool> is_setting_;    // of all steps
+  std::size_t part_bytes_ = 0, latest_bytes_ = 0;
   std::vector<std::size_t> savepoints_;  // by place: how many steps there were
   End end_ = End::None;
   bool more_ = false;
