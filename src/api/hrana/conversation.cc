@@ -284,6 +284,8 @@ Conversation::Progress Conversation::run_script() {
   const std::string* const script = stream().texts.text_of(current().sql);
   if (script == nullptr) return failed(std::string(kNotStored));
   const bool closes = at_ + 1 < requests_.size() && requests_[at_ + 1].type == Request::Type::Close;
+  if (const Result<> room = closes ? Result<>() : session::reserve_for_script(*script, script_memory_); !room)
+    return failed(room.error().text());
   session::Nesting nesting;
   statements_ = closes ? session::split_merging_inserts(*script, nesting) : session::split(*script);
   return called(session_.run(statements_, command::kHrana, closes ? OnError::Rollback : OnError::Stop, resume()));

@@ -117,6 +117,7 @@ class Conversation : public std::enable_shared_from_this<Conversation> {
 
   const bool takes_pieces_;
   const bool resent_by_relay_;
+  MemoryBudget::Reservation script_memory_{process_budget(), MemoryBudget::Use::Transaction};
   session::Session session_;
   std::vector<Request> requests_;
   Done done_;

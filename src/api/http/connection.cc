@@ -39,6 +39,7 @@ void HttpExchange::bind(const std::shared_ptr<Service>& to) {
 void HttpExchange::take(Response&& response) {
   responded = true;
   answer = std::move(response);
+  connection->set_on_disconnect(keep_alive ? std::move(on_disconnect) : nullptr);
   connection->answered();
 }
 
@@ -128,7 +129,9 @@ void Http1Connection::on_read(const error_code& error, std::size_t size) {
     drained_ += size;
     return error || drained_ > kDrained ? close() : reader_.drain();
   }
+  const std::function<void()> on_disconnect = std::exchange(on_disconnect_, nullptr);
   if (error) {
+    if (on_disconnect) on_disconnect();
     if (stream_.handshaking() && !stream_.failure().empty()) owner_.handshake_failed(client(), stream_.failure());
     for (const auto& exchange : exchanges_) exchange->gone.store(true, std::memory_order_relaxed);
     // A client that only shut its sending side down still waits for its answers.
@@ -140,6 +143,10 @@ void Http1Connection::on_read(const error_code& error, std::size_t size) {
   reader_.arrived(size);
   parse();
   if (!closed_ && !parting_) reader_.read();
+}
+
+void Http1Connection::set_on_disconnect(std::function<void()> work) {
+  if (std::exchange(has_responded_, true)) on_disconnect_ = std::move(work);
 }
 
 void Http1Connection::on_sink(bool lost) {

@@ -100,6 +100,9 @@ void RequestParser::on_field_impl(Field field, Text name, Text value, error_code
       protocols += (protocols.empty() ? "" : ",") + trimmed(value);
       return;
     }
+    case Field::keep_alive:
+      request_.owns_connection = value == "rqlite-session";
+      return;
     case Field::forwarded:
       request_.proxied = true;
       return;

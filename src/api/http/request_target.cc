@@ -119,6 +119,8 @@ Result<> read_parameters(const Pairs& pairs, Parameters& out) {
   if (const std::string* id = find(pairs, "transaction_id")) out.transaction_id = lower_case(*id);
   if (const std::string* term = find(pairs, "transaction_term")) out.transaction_term = *term;
   if (const std::string* number = find(pairs, "request_number")) out.request_number = *number;
+  if (const std::string* generation = find(pairs, "read_committed")) out.read_committed = *generation;
+  out.lock = flag("lock");
   out.close = flag("close");
   out.brief = flag("brief");
   out.repeat = flag("repeat");

@@ -88,6 +88,7 @@ struct Request {
   bool has_content_length = false;
   bool websocket = false;                     // the client wants to speak that from here on
   bool proxied = false;                       // it has Forwarded or X-Forwarded-For
+  bool owns_connection = false;               // Keep-Alive: rqlite-session, which HTTP proxies remove
   std::shared_ptr<RareHeaders> rare_headers;  // may be null
 };
 
@@ -152,6 +153,9 @@ class Exchange {
   // What a response with an error status says in X-Rqlite-Effect. The service clears it when a handler takes over.
   std::optional<WriteEffect> effect = WriteEffect::None;
   std::weak_ptr<Service> service;  // if bound
+  // Set before respond(). Called on the net thread if the client then closes a connection that it has used for several
+  // requests, without having begun another.
+  std::function<void()> on_disconnect;
   EndpointStats* stats = nullptr;
   std::string_view cross_origin;  // noted by the service: RouteTraits
   std::chrono::steady_clock::time_point begun;

@@ -163,6 +163,7 @@ class Http1Connection final : public std::enable_shared_from_this<Http1Connectio
 
   // What the halves asked for is done.
   void on_read(const error_code& error, std::size_t size);
+  void set_on_disconnect(std::function<void()> work);  // Exchange::on_disconnect, with each response
   void on_sink(bool lost);
   void on_written(const error_code& error, std::size_t size);
   void on_piece(Result<Piece>&& piece);
@@ -189,6 +190,8 @@ class Http1Connection final : public std::enable_shared_from_this<Http1Connectio
   RequestReader reader_{*this, owner_, stream_, limits_, exchanges_};
   AnswerWriter writer_{*this, owner_, stream_};
   std::shared_ptr<UpgradedConnection> upgraded_;  // refers back to this object; close() breaks the cycle
+  std::function<void()> on_disconnect_;
+  bool has_responded_ = false;
   bool closed_ = false;
   bool parsing_ = false;  // answers that come meanwhile are sent afterwards, together
   bool parting_ = false;  // refused: the answer is sent, the client may still be sending

@@ -8,7 +8,7 @@ void fill(wire::RequestHead& out, const http::Request& request) {
   // A structured binding stops compiling when a field is added, which would otherwise be lost on the way.
   const auto& [method, target, body, host, content_type, content_encoding, authorization, accept, accept_encoding,
                origin, min_index, idempotency_key, last_event_id, fetch_site, cookies, csrf_token, by_console,
-               has_content_length, websocket, proxied, rare_headers] = request;
+               has_content_length, websocket, proxied, owns_connection, rare_headers] = request;
   out.set_method(method);
   out.set_target(target);
   out.set_host(host);

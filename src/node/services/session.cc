@@ -44,6 +44,7 @@ struct Recovery {
   Term transaction_term;
   std::optional<std::string> idempotency_key;
   std::optional<std::uint64_t> request_number;
+  std::optional<std::uint64_t> read_committed;  // the generation that its queries have seen, or 0
 };
 
 using Origin = session::State::Origin;
@@ -59,6 +60,23 @@ std::optional<std::uint32_t> load_count_of(const Origin& token, const Origin& he
   if (token.group == 0 || here.group == 0) return std::nullopt;
   return token.group == here.group ? token.load_count : executor::kLoadCounts;
 }
+
+// An Origin without its index, as one number that JSON can carry.
+std::uint64_t generation_of(const Origin& origin) {
+  return (std::uint64_t{origin.group} * executor::kLoadCounts) + origin.load_count;
+}
+
+Origin origin_of(std::uint64_t generation) {
+  return {.group = static_cast<std::uint32_t>(generation / executor::kLoadCounts),
+          .load_count = static_cast<std::uint32_t>(generation % executor::kLoadCounts)};
+}
+
+// Tells the leader that a driver has closed its connection in the middle of a transaction.
+class Disconnection final : public session::SqlCall {
+ public:
+  void done(session::SqlReply&& /*reply*/) override {}
+  [[nodiscard]] bool canceled() const override { return false; }
+};
 
 // Why no retry can find out what an earlier attempt did: the database was replaced, or the record has expired.
 std::optional<std::string> why_unknowable(const session::Outcome& outcome) {
@@ -81,6 +99,7 @@ struct Script {
   std::vector<Origin> origins;
   bool merges = false;  // session::split_merging_inserts()
   session::Nesting nesting;
+  MemoryBudget::Reservation memory{process_budget(), MemoryBudget::Use::Transaction};
 
   void add(std::string_view sql, int text, const session::Parameters* parameters) {
     const bool merging = merges && (parameters == nullptr || parameters->empty());
@@ -101,6 +120,7 @@ Result<> read_script(http::Request& request, bool transaction, Script& script) {
   if (transaction) script.add("BEGIN", -1, nullptr);
   for (int i = 0; i < script.texts.statements_size(); ++i) {
     const pb::Statement& text = script.texts.statements(i);
+    if (!script.merges) RQ_CHECK(session::reserve_for_script(text.sql(), script.memory));
     const std::size_t before = script.statements.size();
     script.add(text.sql(), i, &text.parameters());
     if (!text.parameters().empty() && script.statements.size() - before > 1)
@@ -138,6 +158,7 @@ Result<std::optional<std::uint64_t>> read_number(const std::string& name, const 
 Result<Recovery> read_recovery(const http::Call& call, const store::Store& store) {
   Recovery recovery;
   RQ_TRY(recovery.request_number, read_number("request_number", call.target.parameters.request_number));
+  RQ_TRY(recovery.read_committed, read_number("read_committed", call.target.parameters.read_committed));
   RQ_TRY(const auto term, read_number("transaction_term", call.target.parameters.transaction_term));
   recovery.transaction_term = Term{term.value_or(0)};
   if (const std::optional<std::string>& id = call.target.parameters.transaction_id) {
@@ -188,7 +209,10 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     script_.merges = parameters_.brief && on_error && *on_error == OnError::Rollback;
     const Result<> read = on_error ? read_script(exchange_->request, parameters_.transaction, script_)
                                    : fail(on_error.error());
-    if (!read) return around_.api.respond_error(*exchange_, 400, read.error().text());
+    if (!read && read.error().code == Errc::Busy) return around_.api.respond_busy(*exchange_, read.error().text());
+    if (!read)
+      return around_.api.respond_error(*exchange_, read.error().code == Errc::TooLarge ? 413 : 400,
+                                       read.error().text());
     session::State& state = session_.state();
     if (recovery_.idempotency_key && (script_.statements.size() != 1 || state.nesting.open()))
       return around_.api.respond_error(*exchange_, 400, kKeyNeedsOneStatement);
@@ -217,6 +241,7 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     // Other clients cannot renew their token, so an idle one would fail after a load.
     const bool checks_age = options.numbered && recovery_.idempotency_key;
     const bool may_be_resent = checks_age || parameters_.repeat || !first_ticket_.empty();
+    const Origin seen = may_be_resent ? first_origin_ : origin_of(recovery_.read_committed.value_or(0));
     return {.permission = permission,
             .routing = {.timeout = parameters_.timeout,
                         .credentials = call.credentials,
@@ -228,7 +253,9 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
             .may_resend = true,
             .transaction_secret = recovery_.transaction ? recovery_.transaction->secret : "",
             .replays = parameters_.repeat,
-            .load_count = may_be_resent ? load_count_of(first_origin_, origin_) : std::nullopt,
+            .read_committed = recovery_.read_committed.has_value(),
+            .locks = parameters_.lock,
+            .load_count = load_count_of(seen, origin_),
             .since = checks_age ? first_origin_.index : Index{},
             .once_of = once_of(call),
             .net_thread = thread,
@@ -313,8 +340,30 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     body.append(R"(],"statements":[)");
     append_state(statements += ']');
     body.append(statements);
+    roll_back_on_disconnect();
     around_.api.respond(exchange_, 200, http::kJson, std::move(body),
                         parameters_.pretty ? http::Indent::Json : http::Indent::No);
+  }
+
+  void roll_back_on_disconnect() {
+    const session::State& state = session_.state();
+    if (!exchange_->request.owns_connection || exchange_->request.proxied || state.next_step == 0 ||
+        state.ticket.empty())
+      return;
+    exchange_->on_disconnect = [&node = around_.node, bound = exchange_->bound, service = exchange_->service,
+                                thread = exchange_->net_thread, kind = session_.client().permission,
+                                credentials = session_.client().routing.credentials, ticket = state.ticket,
+                                step = state.next_step] {
+      const std::shared_ptr<http::Service> database = service.lock();
+      if (bound && !database) return;
+      const auto call = std::make_shared<Disconnection>();
+      call->request.set_kind(kind);
+      call->request.mutable_session()->set_disconnected_at(step);
+      call->routing.credentials = credentials;
+      call->transaction.ticket = ticket;
+      call->net_thread = thread;
+      node.sql(call);
+    };
   }
 
   void append_origin(std::string& out, std::size_t i) const {
@@ -361,6 +410,7 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
     if (recovery_.request_number) {
       const store::Store* const store = around_.node.store_if_open();
       out.append(R"(,"request_number":)").append(std::to_string(*recovery_.request_number));
+      out.append(R"(,"generation":)").append(std::to_string(generation_of(origin_)));
       out.append(R"(,"term":)").append(std::to_string(store != nullptr ? store->term().value : 0));
     }
     if (parameters_.timings) {

@@ -148,7 +148,8 @@ void declare_database(FlagSet& flags, Options& o) {
   flags.duration("tx-drain-timeout", o.tx_drain_timeout,
                  "How long a leadership transfer or a shutdown waits for open transactions");
   flags.integer("tx-max-open", o.tx_max_open, "Maximum number of open transactions");
-  flags.integer("tx-max-statements", o.tx_max_statements, "Maximum number of statements in a transaction");
+  flags.integer("tx-max-statements", o.tx_max_statements,
+                "Maximum number of statements in a transaction. 0 means no limit");
   flags.unsigned_integer("tx-max-size", o.tx_max_size, "Maximum size of a transaction's statements, in bytes");
   flags.unsigned_integer("tx-max-changes", o.tx_max_changes, "Maximum size of a transaction's changes, in bytes");
 

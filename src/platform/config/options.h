@@ -57,8 +57,8 @@ struct Options {
   bool write_queue_tx = false;
   Duration tx_timeout = std::chrono::seconds(60), tx_turn_timeout = std::chrono::seconds(5);
   Duration tx_drain_timeout = std::chrono::seconds(5);
-  std::int64_t tx_max_open = 128, tx_max_statements = 10'000;
-  std::uint64_t tx_max_size = 64u << 20, tx_max_changes = std::uint64_t{1} << 30;
+  std::int64_t tx_max_open = 128, tx_max_statements = 0;
+  std::uint64_t tx_max_size = std::uint64_t{4} << 30, tx_max_changes = std::uint64_t{1} << 30;
   std::uint64_t memory_limit = 0;  // bytes; 0: what the system allows
   Duration write_timeout{0};       // 0: none
   std::string trace_profile;

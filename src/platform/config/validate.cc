@@ -145,7 +145,7 @@ Problem check_limits(const Options& o) {
         Bound{"-bootstrap-expect", o.bootstrap_expect, 0, INT_MAX},
         Bound{"-db-max-ro-conns", o.db_max_ro_conns, INT_MIN, INT_MAX},
         Bound{"-databases-open-max", o.databases_open_max, 0, INT_MAX},
-        Bound{"-tx-max-open", o.tx_max_open, 0, INT_MAX}, Bound{"-tx-max-statements", o.tx_max_statements, 1, INT_MAX},
+        Bound{"-tx-max-open", o.tx_max_open, 0, INT_MAX}, Bound{"-tx-max-statements", o.tx_max_statements, 0, INT_MAX},
         Bound{"-write-queue-capacity", o.write_queue_capacity, 1, INT_MAX},
         Bound{"-write-queue-batch-size", o.write_queue_batch_size, 1, INT_MAX}}) {
     if (bound.value < bound.least) return std::string(bound.name) + " must be at least " + std::to_string(bound.least);

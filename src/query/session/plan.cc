@@ -65,7 +65,8 @@ bool violates_query_only(const State& state, const Statement& statement) {
 bool can_follow(const State& state, const Statement& statement) {
   const bool disallowed = statement.kind == Kind::Write && statement.facts.verb == Verb::Pragma &&
                           (sql::examine(statement.facts.text) & sql::kPragmaDisallowed) != 0;
-  return !disallowed && !is_pragma(statement, "query_only") && !violates_query_only(state, statement);
+  return !disallowed && !is_pragma(statement, "query_only") && !is_pragma(statement, "migration_timeout") &&
+         !violates_query_only(state, statement);
 }
 
 // What the node runs for a statement.
@@ -78,6 +79,10 @@ std::string text_of(const State& state, const Statement& statement, bool in_tran
   if (statement.kind == Kind::Begin) return "BEGIN";  // SQLite does not know READONLY and CONCURRENT
   if (is_pragma(statement, "query_only") && facts.pragma_form == sql::PragmaForm::Read)
     return state.query_only ? "SELECT 1 AS query_only" : "SELECT 0 AS query_only";
+  if (is_pragma(statement, "migration_timeout") && facts.pragma_form == sql::PragmaForm::Read)
+    return "SELECT " + std::to_string(state.migration_timeout_ms) + " AS migration_timeout";
+  if (is_pragma(statement, "busy_timeout") && facts.pragma_form == sql::PragmaForm::Read && state.busy_timeout_ms != 0)
+    return "SELECT " + std::to_string(state.busy_timeout_ms) + " AS timeout";
   if (in_transaction && statement.kind == Kind::Setting && is_pragma(statement, "foreign_keys") &&
       !statement.may_switch_foreign_keys)
     return std::string(kNoOperation);  // the node would honor it at the start of a transaction
@@ -262,6 +267,10 @@ Step plan(const Situation& situation, Statements statements) {
   if (!state.aborted.empty()) return plan_aborted(situation, first);
   if (violates_query_only(state, first)) return local_error(SQLITE_READONLY, "attempt to write a readonly database");
   if (first.kind == Kind::Setting && is_pragma(first, "query_only")) return {};
+  if (is_pragma(first, "migration_timeout") && first.facts.pragma_form != sql::PragmaForm::Read) {
+    if (first.kind == Kind::Setting && milliseconds_of(first)) return {};
+    return local_error(SQLITE_ERROR, "migration_timeout must be a whole number of milliseconds, or 0 for the default");
+  }
   if (state.nesting.open()) return plan_inside(situation, statements);
   if (is_pragma(first, sql::kConcurrentPragma))
     return local_error(SQLITE_ERROR, "PRAGMA concurrent applies to one transaction; run it directly after BEGIN");

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/letters.h"
+#include "base/strings.h"
 #include "sql/tuning.h"
 
 namespace rq::session {
@@ -28,6 +29,7 @@ constexpr auto kSettings = std::to_array<SettingRule>({
     {"ignore_check_constraints", false},
     {"legacy_alter_table", false},
     {"max_page_count", false},
+    {"migration_timeout", false},
     {"query_only", false},
     {"recursive_triggers", false},
     {"reverse_unordered_selects", true},
@@ -103,6 +105,21 @@ std::vector<Statement> split_merging_inserts(std::string_view script, Nesting& n
       statements.push_back(std::move(statement));
   }
   return statements;
+}
+
+Result<> reserve_for_script(std::string_view script, MemoryBudget::Reservation& memory) {
+  constexpr std::size_t kBytesPerStatement = 600;  // measured, with its result
+  if (script.size() <= kUnreservedBytes) return {};
+  std::size_t bytes = 0;
+  sql::StatementScanner scanner(script);
+  for (sql::StatementFacts facts; scanner.next(facts);) bytes += facts.verb == Verb::Empty ? 0 : kBytesPerStatement;
+  const std::size_t total = memory.bytes() + bytes + request_cost(script.size());
+  if (total <= process_budget().largest() && memory.try_grow(bytes)) return {};
+  return fail(process_budget().refuse(total));
+}
+
+std::optional<std::uint32_t> milliseconds_of(const Statement& pragma) {
+  return to_number<std::uint32_t>(pragma.facts.pragma_value);
 }
 
 bool mentions(const Statement& statement, std::string_view word) {

@@ -5,10 +5,13 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/memory_budget.h"
+#include "base/result.h"
 #include "command/command.pb.h"
 #include "sql/statement_facts.h"
 
@@ -44,6 +47,13 @@ Statement classify(const sql::StatementFacts& facts);
 
 // The statements of a script, without empty ones.
 std::vector<Statement> split(std::string_view script);
+
+// Adds what the statements of split() and their outcomes need beyond the request_cost() of the text. `memory` is of
+// Use::Transaction. Errors: those of MemoryBudget::refuse().
+Result<> reserve_for_script(std::string_view script, MemoryBudget::Reservation& memory);
+
+// The value of a PRAGMA that sets a timeout; nullopt: it is not valid.
+std::optional<std::uint32_t> milliseconds_of(const Statement& pragma);
 
 // Whether the word, given in lower case, occurs anywhere in the statement.
 bool mentions(const Statement& statement, std::string_view word);

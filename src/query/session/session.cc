@@ -34,8 +34,9 @@ bool stops(const command::StatementResult& result) { return result.error && !res
 
 // The outcomes of a step's own statements, up to the first error. An error in a setting, or of the request as a whole,
 // becomes the error of the statement that was due.
-std::vector<Outcome> outcomes_of(command::Outcome&& reply, const std::shared_ptr<Rope>& bytes, std::size_t settings) {
+std::vector<Outcome> outcomes_of(command::Outcome reply, const std::shared_ptr<Rope>& bytes, std::size_t settings) {
   std::vector<Outcome> outcomes;
+  outcomes.reserve(reply.statements.size() + 2);  // take_whole() adds BEGIN and COMMIT
   for (std::size_t i = 0; i < reply.statements.size(); ++i) {
     const bool failed = stops(reply.statements[i]);
     if (i >= settings || failed) outcomes.push_back({.result = std::move(reply.statements[i]), .bytes = bytes});
@@ -143,6 +144,7 @@ Session::Progress Session::start(Task task, std::span<const Statement> statement
   on_error_ = on_error;
   resume_ = std::move(resume);
   report_ = {};
+  report_.outcomes.reserve(statements.size());
   stopped_ = began_ = false;
   rolls_back_ = task == Task::Close;
   const Progress progress = proceed();
@@ -197,7 +199,12 @@ pb::Request Session::request_of(Step& step, std::uint32_t format) const {
   request.set_render(format);
   request.set_level(client_.level);
   request.set_db_timeout_ns(client_.db_timeout.count());
-  command::put(state_.counters, *request.mutable_session()->mutable_counters());
+  pb::Session& session = *request.mutable_session();
+  command::put(state_.counters, *session.mutable_counters());
+  session.set_migration_timeout_ms(state_.migration_timeout_ms);
+  session.set_busy_timeout_ms(state_.busy_timeout_ms);
+  session.set_read_committed(client_.read_committed);
+  session.set_locks(client_.locks);
   return request;
 }
 
@@ -312,7 +319,8 @@ void Session::record(Outcome&& outcome) {
     // In a transaction SQLite ignores foreign_keys, and the transaction itself keeps defer_foreign_keys.
     const bool of_transaction = sql::same_name(statement.facts.pragma_name, "foreign_keys") ||
                                 sql::same_name(statement.facts.pragma_name, "defer_foreign_keys");
-    if (statement.kind == Kind::Setting && !(was_open && of_transaction)) state_.set(statement);
+    if (statement.kind == Kind::Tuning || (statement.kind == Kind::Setting && !(was_open && of_transaction)))
+      state_.set(statement);
     state_.nesting.apply(statement);
     if (was_open != state_.nesting.open()) began_ = !was_open;
     if (was_open && !state_.nesting.open()) state_.end_transaction();

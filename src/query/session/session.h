@@ -43,8 +43,9 @@ struct Client {
   bool ends_later = false;         // a later call for the same request ends the transaction
   std::string transaction_secret;  // SqlTransaction::secret of the first interactive transaction that is opened
   bool replays = false;            // pb::Session::replay
-  std::optional<std::uint32_t> load_count;  // pb::Session::load_count
-  Index since;                              // pb::Session::since
+  bool read_committed = false, locks = false;  // as in pb::Session
+  std::optional<std::uint32_t> load_count;     // pb::Session::load_count
+  Index since;                                 // pb::Session::since
   // Makes a write outside of a transaction idempotent. May be null; only for a call with one statement.
   std::function<pb::Once(const pb::Request&)> once_of;
   unsigned net_thread = 0;
@@ -114,6 +115,7 @@ class Session {
   // The request for a query that needs nothing but a read-only transaction, so that its rows can be fetched in parts.
   [[nodiscard]] std::optional<pb::Request> streamable(const Statement& statement, std::uint32_t format) const;
 
+  [[nodiscard]] const Client& client() const { return client_; }
   [[nodiscard]] State& state() { return state_; }
 
  private:

@@ -12,6 +12,7 @@ namespace rq::session {
 namespace {
 
 constexpr std::size_t kChecksumBytes = 4;
+constexpr std::uint32_t kDefaultBusyTimeoutMs = 5000;
 
 // A truncated token would still parse, and might have lost its transaction.
 std::string checksum(std::string_view bytes) {
@@ -29,6 +30,16 @@ void remove(std::vector<Setting>& settings, std::string_view name) {
 
 void State::set(const Statement& statement) {
   const std::string name = lower_case(statement.facts.pragma_name);
+  if (statement.kind == Kind::Tuning) {
+    // Programs that set a shorter one have always waited for the default.
+    const std::uint32_t milliseconds = milliseconds_of(statement).value_or(0);
+    if (name == "busy_timeout") busy_timeout_ms = milliseconds > kDefaultBusyTimeoutMs ? milliseconds : 0;
+    return;
+  }
+  if (name == "migration_timeout") {
+    migration_timeout_ms = milliseconds_of(statement).value_or(0);
+    return;
+  }
   if (name == "query_only") {
     query_only = sql::pragma_truth(statement.facts.pragma_value);
     return;

@@ -31,8 +31,9 @@ struct State {
     Index index;                   // was committed by then; 0: not known
   };
 
-  std::vector<Setting> settings;  // without query_only
+  std::vector<Setting> settings;  // without the next three, which SQLite never sees
   bool query_only = false;
+  std::uint32_t migration_timeout_ms = 0, busy_timeout_ms = 0;  // 0: the default
   command::Counters counters;
   Nesting nesting;     // open also while the transaction is aborted
   std::string ticket;  // of the transaction on the leader; kept after an abort only if it may have been committed
@@ -46,7 +47,7 @@ struct State {
   Origin origin;
   std::uint32_t next_step = 0;  // command::Options::step of the transaction's next request
 
-  // `statement` is a Kind::Setting.
+  // `statement` is a Kind::Setting or a Kind::Tuning.
   void set(const Statement& statement);
   // PRAGMA defer_foreign_keys lasts until the next commit or rollback.
   void end_deferral();
@@ -58,6 +59,9 @@ template <class Message>
 void save(const State& state, Message& message) {
   for (const Setting& setting : state.settings) message.add_settings(setting.sql);
   if (state.query_only) message.add_settings("PRAGMA query_only=1");
+  if (state.migration_timeout_ms != 0)
+    message.add_settings("PRAGMA migration_timeout=" + std::to_string(state.migration_timeout_ms));
+  if (state.busy_timeout_ms != 0) message.add_settings("PRAGMA busy_timeout=" + std::to_string(state.busy_timeout_ms));
   command::put(state.counters, message);
   message.set_transaction(state.ticket);
   for (const std::string& name : state.nesting.savepoints()) message.add_savepoints(name);
@@ -73,7 +77,7 @@ State load(const Message& message) {
               .conflicted = message.conflicted()};
   for (const std::string& sql : message.settings())
     for (const Statement& statement : split(sql))
-      if (statement.kind == Kind::Setting) state.set(statement);
+      if (statement.kind == Kind::Setting || statement.kind == Kind::Tuning) state.set(statement);
   if (!state.ticket.empty() || !state.aborted.empty())
     state.nesting = Nesting({message.savepoints().begin(), message.savepoints().end()});
   return state;

@@ -15,10 +15,10 @@ void Store::expect_replay(std::chrono::nanoseconds time) {
 }
 
 void Store::open_transactions() {
-  const auto propose = [this](const pb::Request& request, SteadyTime begun,
-                              std::shared_ptr<executor::SqlWaiter> waiter) {
-    const bool alone = needs_own_entry(sql::examine(request));
-    replica_->propose({.bytes = proposal_bytes(request), .alone = alone, .waiter = std::move(waiter), .begun = begun});
+  const auto propose = [this](pb::Request request, SteadyTime begun, std::shared_ptr<executor::SqlWaiter> waiter) {
+    const bool alone = needs_own_entry(sql::examine(request)) || !request.unit().parts().empty();
+    std::string bytes = proposal_bytes(pb::Request(std::move(request)));  // which frees the message
+    replica_->propose({.bytes = std::move(bytes), .alone = alone, .waiter = std::move(waiter), .begun = begun});
   };
   // Their only PRAGMAs are settings, which end with the unit, so they can share an entry.
   const auto propose_batch = [this](std::vector<transaction::Committer::Unit> units) {
@@ -42,6 +42,7 @@ void Store::open_transactions() {
     connections_->admit();
     return done;
   };
+  const auto disk_room = [this] { return disk_share_ ? disk_share_->last_room().here : 0; };
   transactions_ = std::make_unique<transaction::Transactions>(
       options_.transactions,
       transaction::Transactions::Surroundings{.replica = *replica_,
@@ -55,6 +56,7 @@ void Store::open_transactions() {
                                               .refuses_writes = [this] { return writes_refused(); },
                                               .wal_bytes = [this] { return executor_->status().wal_bytes; },
                                               .record_bytes = [this] { return executor_->status().record_bytes; },
+                                              .disk_room = disk_room,
                                               .checkpoint = checkpoint,
                                               .propose = propose,
                                               .propose_batch = propose_batch,

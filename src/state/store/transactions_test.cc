@@ -187,7 +187,9 @@ TEST_F(TransactionsTest, AWriteThatExceedsTheWriteTimeoutEndsItsTransaction) {
   const std::string endless = "WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c) SELECT max(i) FROM c";
   const Answer stopped = send(ticket(), {"CREATE TABLE t AS " + endless}, Opens::Deferred).get();
   ASSERT_TRUE(stopped.error) << stopped.results;
-  EXPECT_EQ(stopped.error->detail, "the transaction was rolled back: a statement exceeded -write-timeout");
+  EXPECT_EQ(stopped.error->detail,
+            "the transaction was rolled back: a statement exceeded -write-timeout; PRAGMA migration_timeout extends "
+            "that for a session");
   EXPECT_FALSE(stopped.open);
 }
 

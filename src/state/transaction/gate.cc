@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <set>
 #include <unordered_map>
 #include <vector>
 
@@ -36,7 +37,8 @@ struct Party {  // a transaction that wants or has the turn
   enum class At : std::uint8_t { Idle, Waits, Has, Commits, Over } at = At::Idle;
   std::function<void(const Error&)> lost;
   std::function<void(const Result<>&)> taken;
-  SteadyTime until;  // Waits: then it is refused
+  SteadyTime until;  // Waits: then it is refused, by State::idle_time()
+  bool works = false;
   sql::TableUse held;
   int moves = 0;
   struct Hold {  // asked, not answered yet
@@ -62,7 +64,10 @@ struct Gate::State {
   std::uint64_t newest_id = 0;
   std::unordered_map<std::uint64_t, Party> parties;
   std::uint64_t holder = 0;  // 0: nobody has the turn
-  SteadyTime held_since;
+  SteadyTime held_since;  // by idle_time()
+  std::chrono::nanoseconds paused_for{0};
+  std::optional<SteadyTime> paused_at;
+  std::set<std::pair<SteadyTime, std::uint64_t>> expiries;  // Party::until of those in the queue
   std::optional<SteadyTime> reserved_until;
   std::deque<std::uint64_t> queue;
   std::deque<HeldBack> held_back;
@@ -89,8 +94,24 @@ struct Gate::State {
     const auto found = parties.find(id);
     return found == parties.end() ? nullptr : &found->second;
   }
-  std::deque<std::uint64_t>::const_iterator first_to_expire() const {
-    return std::ranges::find_if(queue, [this](std::uint64_t id) { return parties.at(id).until != SteadyTime::max(); });
+  Party& dequeue(std::uint64_t id) {
+    queue.erase(std::ranges::find(queue, id));
+    Party& party = parties.at(id);
+    expiries.erase({party.until, id});
+    return party;
+  }
+  // A clock that stands still while the holder works or waits for earlier writes.
+  SteadyTime idle_time() const { return (paused_at ? *paused_at : clock.now()) - paused_for; }
+  void pause_or_resume() {
+    const Party* const party = this->party(holder);
+    const bool pauses = party != nullptr && (party->works || party->hold);
+    if (pauses && !paused_at) paused_at = clock.now();
+    if (!pauses && paused_at) paused_for += clock.now() - *std::exchange(paused_at, std::nullopt);
+  }
+  // When idle_time() can reach `time`. It assumes that a pause ends now, so that its end need not wake the owner.
+  SteadyTime earliest(SteadyTime time) const {
+    if (!paused_at) return time + paused_for;
+    return clock.now() + std::max<std::chrono::nanoseconds>(time - idle_time(), kLookAgain);
   }
   bool anybody_waits() const { return !queue.empty() || !held_back.empty(); }
 
@@ -126,11 +147,11 @@ struct Gate::State {
   }
   SteadyTime next_deadline() const {
     SteadyTime next = SteadyTime::max();
-    if (const auto first = first_to_expire(); first != queue.end()) next = parties.at(*first).until;
+    if (!expiries.empty() && expiries.begin()->first != SteadyTime::max()) next = earliest(expiries.begin()->first);
     if (holder == 0) return next;
     if (reserved_until) return std::min(next, *reserved_until);
     const Party& party = parties.at(holder);
-    if (party.at == Party::At::Has && anybody_waits()) next = std::min(next, held_since + limits.turn);
+    if (party.at == Party::At::Has && anybody_waits()) next = std::min(next, earliest(held_since + limits.turn));
     if (party.hold && !open.empty()) next = std::min(next, clock.now() + kLookAgain);
     return next;
   }
@@ -195,8 +216,8 @@ void Gate::State::drop_withdrawn(Calls& calls) {
 
 // First the holder: those who have waited as long as its turn may have theirs now.
 void Gate::State::end_overdue(Gate& gate, Calls& calls) {
-  const SteadyTime now = clock.now();
-  if (reserved_until && now >= *reserved_until) pass_on(gate, calls);
+  if (reserved_until && clock.now() >= *reserved_until) pass_on(gate, calls);
+  const SteadyTime now = idle_time();
   if (holder != 0 && anybody_waits() && parties.at(holder).at == Party::At::Has &&
       (now - held_since >= limits.turn || held_back.size() > limits.held_back_max)) {
     ++stats.turns_lost;
@@ -205,10 +226,8 @@ void Gate::State::end_overdue(Gate& gate, Calls& calls) {
           "the transaction was rolled back: it held the write lock for too long while other writers were waiting"},
          calls);
   }
-  for (auto first = first_to_expire(); first != queue.end() && parties.at(*first).until <= now;
-       first = first_to_expire()) {
-    Party& party = parties.at(*first);
-    queue.erase(first);
+  while (!expiries.empty() && expiries.begin()->first <= now) {
+    Party& party = dequeue(expiries.begin()->second);
     party.at = Party::At::Over;
     calls.push_back([taken = std::move(party.taken)] {
       taken(fail({.code = Errc::Busy,
@@ -243,12 +262,12 @@ void Gate::State::pass_on(Gate& gate, Calls& calls) {
     return;
   }
   give_turn(queue.front(), calls);
-  queue.pop_front();
+  dequeue(queue.front());
 }
 
 void Gate::State::give_turn(std::uint64_t id, Calls& calls) {
   holder = id;
-  held_since = clock.now();
+  held_since = idle_time();
   ++stats.turns;
   Party& party = parties.at(holder);
   party.at = Party::At::Has;
@@ -271,6 +290,7 @@ void Gate::with_state(Change&& change) {
     change(*state_, calls);
     if (!state_->open.empty()) counted_.fetch_sub(state_->end_open(log_.applied()));
     state_->settle_hold(counted_.load(), calls);
+    state_->pause_or_resume();
     if (state_->sooner && state_->next_deadline() < before) calls.push_back(state_->sooner);
   }
   make(std::move(calls));
@@ -352,8 +372,8 @@ void Gate::drained() {
 void Gate::end_all(const Error& why) {
   with_state([&](State& state, Calls& calls) {
     for (State::Open& one : state.open) one.until = Index{};  // what is left of them is in every view of a later term
-    for (const std::uint64_t id : std::exchange(state.queue, {})) {
-      Party& party = state.parties.at(id);
+    while (!state.queue.empty()) {
+      Party& party = state.dequeue(state.queue.front());
       party.at = Party::At::Over;
       calls.push_back([taken = std::move(party.taken), why] { taken(fail(why)); });
     }
@@ -367,8 +387,8 @@ void Gate::reserve(std::chrono::nanoseconds time) {
     counted_.fetch_or(kTaken);
     state.holder = ++state.newest_id;
     state.parties[state.holder] = {.at = Party::At::Has, .held = sql::TableUse::everything()};
-    state.held_since = state.clock.now();
-    state.reserved_until = state.held_since + time;
+    state.held_since = state.idle_time();
+    state.reserved_until = state.clock.now() + time;
   });
 }
 
@@ -427,15 +447,18 @@ Gate::Turn::~Turn() {
   gate_.state_->parties.erase(id_);
 }
 
-void Gate::Turn::take(std::function<void(const Result<>&)> told) { queue_up(Place::Last, std::move(told)); }
-void Gate::Turn::take_next(std::function<void(const Result<>&)> told) { queue_up(Place::First, std::move(told)); }
-void Gate::Turn::take_reserved(std::function<void(const Result<>&)> told) {
-  queue_up(Place::Reserved, std::move(told));
+void Gate::Turn::take(std::function<void(const Result<>&)> told, std::chrono::nanoseconds wait) {
+  queue_up(Place::Last, wait, std::move(told));
+}
+void Gate::Turn::take_next(std::function<void(const Result<>&)> told) { queue_up(Place::First, {}, std::move(told)); }
+void Gate::Turn::take_reserved(std::function<void(const Result<>&)> told, std::chrono::nanoseconds wait) {
+  queue_up(Place::Reserved, wait, std::move(told));
 }
 
-void Gate::Turn::queue_up(Place place, std::function<void(const Result<>&)> told) {
+void Gate::Turn::queue_up(Place place, std::chrono::nanoseconds wait, std::function<void(const Result<>&)> told) {
   gate_.with_state([&](State& state, Calls& calls) {
     Party& party = state.parties.at(id_);
+    if (party.at == Party::At::Over) return calls.push_back([told = std::move(told)] { told(fail(Errc::Canceled)); });
     RQ_ASSERT(party.at == Party::At::Idle);
     party.at = Party::At::Waits;
     party.taken = std::move(told);
@@ -444,7 +467,8 @@ void Gate::Turn::queue_up(Place place, std::function<void(const Result<>&)> told
       party.held.used.add_all();
       return state.give_turn(id_, calls);
     }
-    party.until = place == Place::First ? SteadyTime::max() : state.clock.now() + state.limits.wait;
+    party.until = place == Place::First ? SteadyTime::max() : state.idle_time() + std::max(wait, state.limits.wait);
+    state.expiries.emplace(party.until, id_);
     state.queue.insert(place == Place::First ? state.queue.begin() : state.queue.end(), id_);
     if (state.holder != 0) return state.end_overdue(gate_, calls);
     gate_.counted_.fetch_or(kTaken);
@@ -467,6 +491,14 @@ void Gate::Turn::hold(const sql::TableUse& uses, const std::optional<Mark>& view
   });
 }
 
+void Gate::Turn::set_activity(Activity activity) {
+  gate_.with_state([&](State& state, Calls&) {
+    if (state.holder != id_) return;
+    state.parties.at(id_).works = activity != Activity::Idle;
+    if (activity == Activity::Progressing) state.paused_for += state.idle_time() - state.held_since;
+  });
+}
+
 Result<Gate::Pass> Gate::Turn::commit() {
   const std::lock_guard lock(gate_.state_->mutex);
   Party& party = gate_.state_->parties.at(id_);
@@ -483,7 +515,7 @@ void Gate::Turn::end() {
     calls.push_back([unused = std::move(party.lost)] {});  // what it owns goes when the mutex is free
     const Error canceled{Errc::Canceled, {}};
     if (at == Party::At::Waits) {
-      std::erase(state.queue, id_);
+      state.dequeue(id_);
       calls.push_back([taken = std::move(party.taken), canceled] { taken(fail(canceled)); });
     }
     if (at != Party::At::Has && at != Party::At::Commits) return;

@@ -5,8 +5,9 @@
 // no other write may enter the log that changes a table which the transaction has used. So
 //   - one transaction at a time has the turn to write; others wait for it in order, `wait` at most (Errc::Busy);
 //   - the tables that its statements use are held: writes to them wait here until the turn ends;
-//   - a turn that lasts longer than `turn` ends as soon as anybody waits, busy or idle. Those who wait with a plain
-//     write go first. So they wait for one turn at most, and never fail here.
+//   - a turn that lasts longer than `turn` ends as soon as anybody waits. Those who wait with a plain write go first.
+//     So they wait for one turn at most, and never fail here;
+//   - neither time runs while the holder waits in hold(), or is working (Turn::set_activity()).
 //
 // Whatever enters the log and changes data passes here: enter() before Replica::propose(), and the Pass is kept until
 // its waiter is told: then leave() or failed(). While nobody has the turn that costs one atomic counter each way.
@@ -145,23 +146,26 @@ class Gate {
   const std::unique_ptr<State> state_;
 };
 
-// The part of one transaction. Any thread, one at a time.
+// The part of one transaction. Any thread, one at a time, except that end() may interrupt it.
 class Gate::Turn {
  public:
   ~Turn();  // as end()
   Turn(const Turn&) = delete;
 
-  // Told {} when it has the turn. Errc::Busy: others had it for too long.
-  void take(std::function<void(const Result<>&)> told);
+  // Told {} when it has the turn. Errc::Busy: others had it for too long. `wait` can raise Limits::wait.
+  void take(std::function<void(const Result<>&)> told, std::chrono::nanoseconds wait = {});
   // The same for the committer of concurrent transactions: it goes before the transactions that wait, and waits without
   // a limit. It ends one turn before it asks for the next, so the two kinds alternate.
   void take_next(std::function<void(const Result<>&)> told);
   // As take(), but if the turn is reserved it gets it at once. The writes that were held back then wait for its end.
-  void take_reserved(std::function<void(const Result<>&)> told);
+  void take_reserved(std::function<void(const Result<>&)> told, std::chrono::nanoseconds wait = {});
   // From now on nobody changes `uses` (and what was held before). Told when the writes to them that were under way are
   // applied: whether the view of that mark shows them as they are. The third Move of a view holds all tables, so that
   // it is the last. Errc::Timeout: the turn is lost, what was done in it is to be forgotten.
   void hold(const sql::TableUse& uses, const std::optional<Mark>& view, std::function<void(const Result<View>&)> told);
+  // Of the holder, which begins as Idle. Progressing is Working, and also cancels its earlier idle time for everybody.
+  enum class Activity : std::uint8_t { Idle, Working, Progressing };
+  void set_activity(Activity activity);
   // For the write that carries the transaction. Errc::Timeout: lost.
   Result<Pass> commit();
   // Whoever waits goes on. What it waits for itself is told Errc::Canceled. May be called twice.
@@ -171,7 +175,7 @@ class Gate::Turn {
   friend class Gate;
   Turn(Gate& gate, std::uint64_t id) : gate_(gate), id_(id) {}
   enum class Place : std::uint8_t { First, Last, Reserved };
-  void queue_up(Place place, std::function<void(const Result<>&)> told);
+  void queue_up(Place place, std::chrono::nanoseconds wait, std::function<void(const Result<>&)> told);
   Gate& gate_;
   const std::uint64_t id_;
 };

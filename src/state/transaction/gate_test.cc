@@ -97,6 +97,31 @@ TEST_F(GateTest, WritesAreOnlyCountedWhileNobodyHasTheTurn) {
   EXPECT_TRUE(gate_.enter());
 }
 
+TEST_F(GateTest, OnlyTheIdleTimeOfTheHolderCounts) {
+  using Activity = Gate::Turn::Activity;
+  write("earlier", writes("a"));
+  Transaction holder(gate_), next(gate_), patient(gate_), last(gate_);
+  holder.take();
+  holder.hold(writes("a"));
+  next.take();
+  patient.turn->take(patient.note_taken(), seconds(60));
+  last.take();
+  pass_time(seconds(100));
+  passes_.clear();
+  for (const Activity activity : {Activity::Progressing, Activity::Working}) {
+    pass_time(seconds(4));
+    holder.turn->set_activity(activity);
+    pass_time(seconds(100));
+    holder.turn->set_activity(Activity::Idle);
+  }
+  EXPECT_FALSE(holder.lost);
+  EXPECT_EQ(next.taken + patient.taken + last.taken, "");
+  EXPECT_EQ(gate_.next_deadline(), clock_.now_ + seconds(1));
+  pass_time(seconds(1));
+  EXPECT_TRUE(holder.lost);
+  EXPECT_EQ(next.taken + "," + patient.taken + "," + last.taken, "yes,,busy");
+}
+
 TEST_F(GateTest, AReservedTurnGoesBeforeAllWhoWaitedForIt) {
   gate_.reserve(milliseconds(500));
   EXPECT_FALSE(gate_.enter());

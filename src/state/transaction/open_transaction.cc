@@ -11,6 +11,7 @@
 #include "base/random_bytes.h"
 #include "command/render.h"
 #include "command/unit.h"
+#include "executor/once.h"
 #include "executor/settings.h"
 #include "replica/holds.h"
 #include "sql/result_writer.h"
@@ -32,12 +33,15 @@ constexpr std::string_view kChanged =
 constexpr std::string_view kClientGone = "the transaction was rolled back: its client disconnected";
 constexpr std::string_view kRevoked =
     "the transaction was rolled back: its user logged out, or the user's password or permissions changed";
-constexpr std::string_view kWriteTimeout = "the transaction was rolled back: a statement exceeded -write-timeout";
+constexpr std::string_view kWriteTimeout =
+    "the transaction was rolled back: a statement exceeded -write-timeout; PRAGMA migration_timeout extends that for "
+    "a session";
 constexpr std::string_view kCanceled = "the transaction was rolled back: an operator canceled one of its writes";
 constexpr std::string_view kTooManySteps = "the transaction was rolled back: a write exceeded the limit on steps";
-constexpr std::string_view kTooMuch = "the transaction has too many statements: commit it, or roll it back";
-constexpr std::string_view kTooLarge =
-    "the statements of the transaction would exceed -tx-max-size: commit it, or roll it back";
+constexpr std::string_view kTooMuch = "the transaction has too many statements for -tx-max-statements";
+constexpr std::string_view kTooLarge = "the statements of the transaction would exceed -tx-max-size";
+constexpr std::string_view kReplaced = "the transaction was rolled back: the database was replaced after it began";
+constexpr std::string_view kNoMemory = "too many transactions are open for the leader's -memory-limit; retry later";
 
 constexpr std::string_view kPragmaTooLate =
     "PRAGMA concurrent must come before the first read or write of the transaction";
@@ -63,17 +67,6 @@ bool asks_for_concurrent(const pb::Request& request) {
 
 Error not_committed(const Error& why) {
   return command::rolled_back(command::rollback_cause(why), "the transaction was not committed: " + why.text());
-}
-
-Error lack_of_memory(std::size_t statement_bytes) {
-  MemoryBudget& budget = process_budget();
-  if (budget.refuse(request_cost(statement_bytes)).code == Errc::Busy)
-    return command::rolled_back(
-        Cause::Memory,
-        "the transaction was rolled back: other large transactions are using the memory that it needs; retry it");
-  return command::rolled_back(Cause::Memory, "the transaction was rolled back: its statements exceed the " +
-                                     std::to_string(budget.largest() / request_cost(1) >> 20) +
-                                     " MiB that the leader's -memory-limit allows; split it, or raise the limit");
 }
 
 // Whether something stands behind the end of the transaction.
@@ -174,9 +167,12 @@ OpenTransaction::OpenTransaction(const TransactionGround& ground, const Transact
                                  std::function<void(const std::optional<Error>&)> over)
     : ground_(ground), key_(first.ticket.key(first.user)), user_(first.user), opened_(first.begun),
       leadership_timeout_(first.options.linearizable_timeout), told_over_(std::move(over)), begun_with_(first.counters),
-      replayable_(first.request.session().replayable()), since_(first.ticket.since),
-      begun_anew_(opened_.time_since_epoch().count()),
-      kind_(first.opens == Opens::Immediate && asks_for_concurrent(first.request) ? Opens::Concurrent : first.opens),
+      replayable_(first.request.session().replayable()),
+      read_committed_(first.request.session().read_committed() && first.opens == Opens::Immediate),
+      since_(first.ticket.since), started_(read_committed_ ? SteadyTime::max() : opened_),
+      kind_(first.opens == Opens::Immediate && !read_committed_ && asks_for_concurrent(first.request)
+                ? Opens::Concurrent
+                : first.opens),
       counters_(first.counters) {}
 
 OpenTransaction::~OpenTransaction() { release(); }
@@ -256,6 +252,8 @@ bool OpenTransaction::run(const std::shared_ptr<TransactionCall>& call) {
   at_ = 0;
   view_is_old_ = static_cast<bool>(view_);
   step_ = &OpenTransaction::begin_request;
+  update_time_limit();
+  set_working(true);
   const bool changed = view_ && view_->changed();
   if (reader_ && !changed && call_->request.kind() != pb::Request::EXECUTE && is_commit(call_->request)) {
     commit_nothing();
@@ -303,7 +301,7 @@ bool OpenTransaction::begin_statement() {
 
 bool OpenTransaction::become_concurrent(const sql::StatementFacts& pragma) {
   if (!is_on(pragma)) return fail_statement(kPragmaValue, SQLITE_ERROR);
-  if (kind_ == Opens::Deferred || kind_ == Opens::Immediate) {
+  if (kind_ == Opens::Deferred || (kind_ == Opens::Immediate && !read_committed_)) {
     if (!uses_.used.empty()) return fail_statement(kPragmaTooLate, SQLITE_ERROR);
     kind_ = Opens::Concurrent;
     leave_turn();
@@ -364,6 +362,7 @@ bool OpenTransaction::take_connection() {
     if (error.code == Errc::Timeout && error.cause != Cause::NotApplied) error = {Errc::LeaderNotFound, {}};
     return give_up(std::move(error));
   }
+  if (!reserve_connections()) return give_up({Errc::Busy, std::string(kNoMemory)});
   step_ = &OpenTransaction::begin_reading;
   if (here_ && ground_.wal_limit.admits(WalLimit::Reader::Transaction)) {
     if (Result<sql::PinnedRead> pinned = ground_.pool.pin()) {
@@ -446,7 +445,7 @@ bool OpenTransaction::read() {
 // Rows of a read whose client takes them as they come.
 bool OpenTransaction::read_on() {
   const pb::Request& request = call_->request;
-  begun_anew_ = ground_.clock.now().time_since_epoch().count();
+  started_ = ground_.clock.now();
   sql::ResultWriter writer = results();
   call_->progress.begin(at_, outcome_, ground_.clock.now());
   const Result<bool> more = [&] {
@@ -501,11 +500,14 @@ bool OpenTransaction::find_uses() {
   sets_ = settings_only_ && setting;
   settings_only_ = sets_;
   const bool ends = (facts & sql::kTransactionControl) != 0;
-  if (!ends && view_->texts() >= ground_.limits.statements) return fail_statement(kTooMuch, SQLITE_FULL);
+  if (!ends && ground_.limits.statements != 0 && view_->texts() >= ground_.limits.statements)
+    return fail_statement(kTooMuch, SQLITE_FULL);
   const std::size_t bytes = ends ? 0 : view_->text_bytes() + text.ByteSizeLong();
   if (bytes > ground_.limits.bytes) return fail_statement(kTooLarge, SQLITE_FULL);
+  const Room room = ends ? Room::Enough : reserve_for(text);
+  if (room == Room::OnlyWithoutTranscript) return drop_transcript();
   // It ends the transaction, because a script that continues after errors would commit a part that depends on the load.
-  if (bytes > kUnreservedBytes && !memory_.try_resize(request_cost(bytes))) return give_up(lack_of_memory(bytes));
+  if (room == Room::None) return give_up(lack_of_room(text));
   if (ends && (facts & sql::kMany) != 0 && goes_on_behind_end(text.sql()))
     return fail_statement(kBehindEnd, SQLITE_ERROR);
   if (setting) return then(&OpenTransaction::execute);
@@ -523,13 +525,28 @@ bool OpenTransaction::find_uses() {
   const bool held = holds_all_ && uses_.covers(use);
   use_ = use;
   if (turn_ && !held) return hold_tables();
-  if (turn_ || !writes) return then(&OpenTransaction::execute);
+  const bool locks = call_->request.session().locks() && kind_ != Opens::ReadOnly;
+  if (turn_ || !(writes || locks)) return then(&OpenTransaction::execute);
   // More than rows cannot be repeated within a batch, and a returned key would nearly always differ in the repeat.
   const bool returns_key = use.returns_new_key ||
                            (use.generates_rowid && command::needs_insert_id(statement_.render()));
-  if (kind_ == Opens::Concurrent && !use.written.is_all() && !returns_key) return write_concurrently();
+  if (kind_ == Opens::Concurrent && !use.written.is_all() && !returns_key && !locks && view_->has_transcript())
+    return write_concurrently();
   turn_for_this_ = true;
   return take_turn();
+}
+
+// Without its transcript, a view cannot move to a newer state. A writer therefore first holds all tables.
+bool OpenTransaction::drop_transcript() {
+  if ((turn_ || writes_ != 0) && !(holds_all_ && uses_.used.is_all())) {
+    uses_.used.add_all();
+    use_ = {};
+    widened_ = true;
+    turn_for_this_ = !turn_;
+    return turn_ ? hold_tables() : take_turn();
+  }
+  view_->drop_transcript();
+  return then(&OpenTransaction::find_uses);
 }
 
 bool OpenTransaction::write_concurrently() {
@@ -572,18 +589,26 @@ bool OpenTransaction::take_turn() {
     return fail_statement("database is locked: " + refusal->text(), SQLITE_BUSY);
   }
   turn_ = new_turn();
+  {
+    const std::lock_guard lock(mutex_);
+    latest_turn_ = turn_;
+  }
+  if (is_over()) return give_up({});
   return wait(&OpenTransaction::turn_taken, [this] {
     auto told = [self = shared_from_this()](const Result<>& taken) {
       self->asked_ = taken;
       self->answered();
     };
-    call_->request.session().replay() ? turn_->take_reserved(std::move(told)) : turn_->take(std::move(told));
+    call_->request.session().replay() ? turn_->take_reserved(std::move(told), lock_wait())
+                                      : turn_->take(std::move(told), lock_wait());
   });
 }
 
 bool OpenTransaction::turn_taken() {
   if (asked_) {
     has_turn_ = true;
+    if (read_committed_) started_ = ground_.clock.now();
+    set_working(true);
     if (kind_ == Opens::Concurrent) {
       kind_ = Opens::Deferred;
       fell_back_ = true;
@@ -611,16 +636,20 @@ bool OpenTransaction::hold_tables() {
 
 bool OpenTransaction::tables_held() {
   if (!held_) return give_up({Errc::TransactionTimeout, held_.error().detail});
+  // The gate also counts writes without tables, but nothing has changed since it began to hold all.
+  if (!view_->has_transcript() && holds_all_ && uses_.used.is_all()) held_ = Gate::View::Good;
   if (here_ && *held_ == Gate::View::Move && view_->texts() != 0) return elsewhere(&OpenTransaction::tables_held);
   holds_all_ = true;
   const bool just_taken = std::exchange(turn_for_this_, false);
+  // drop_transcript() comes here before the tables of the statement are known.
+  if (*held_ == Gate::View::Good && std::exchange(widened_, false)) return then(&OpenTransaction::find_uses);
   if (*held_ == Gate::View::Good) return then(&OpenTransaction::execute);
   if (view_->texts() == 0) {
     if (const Result<> begun = renew_view(); !begun) return give_up(begun.error());
     return then(&OpenTransaction::find_uses);
   }
   ++ground_.counts.moved;
-  Result<std::optional<Error>> conflict = move_view(Schema::Same);
+  Result<std::optional<Error>> conflict = move_view(uses_.used.empty() ? Schema::Any : Schema::Same);
   if (!conflict) return give_up(conflict.error());
   if (!*conflict) return then(&OpenTransaction::find_uses);
   if (fell_back_) return give_up(**std::move(conflict));
@@ -640,7 +669,7 @@ Result<std::optional<Error>> OpenTransaction::move_view(Schema schema) {
     RQ_CHECK(view->begin(pinned->reader(), {ground_.settings(), begun_with_}));
     if (schema == Schema::Same && view->schema() != view_->schema()) return schema_conflict();
     if (fell_back_ && !executor::same_settings(view->settings(), view_->settings())) return schema_conflict();
-    RQ_TRY(const bool same, view->repeat(*view_, {.deadline = opened_ + ground_.limits.total}));
+    RQ_TRY(const bool same, view->repeat(*view_, view_limits()));
     return same ? std::nullopt : std::optional(conflict_at(view->last_sql()));
   }();
   if (conflict && !*conflict) {
@@ -659,6 +688,8 @@ executor::PrivateView::Context OpenTransaction::new_context() const {
 }
 
 bool OpenTransaction::execute() {
+  if (read_committed_ && executor::spans_load(call_->request, ground_.settings()))
+    return give_up(command::rolled_back(Cause::Unspecified, std::string(kReplaced)));
   short_ = short_ && !use_.written.is_all();
   if (!short_) return elsewhere(&OpenTransaction::execute_in_pool);
   const command::Outcome none;
@@ -672,16 +703,21 @@ bool OpenTransaction::execute() {
 }
 
 bool OpenTransaction::execute_in_pool() {
-  const SteadyTime end = opened_ + ground_.limits.total;
-  const bool limited = ground_.write_timeout.count() > 0 && !use_.written.empty();
+  executor::PrivateView::Limits limits = view_limits();
+  const SteadyTime end = limits.deadline;
+  const bool limited = ground_.write_timeout.count() > 0 && !use_.written.empty() && migration_timeout().count() == 0;
+  const bool is_work = !use_.written.empty() || uses_.written.is_all() || extended_;
   const SteadyTime deadline = limited ? std::min(end, ground_.clock.now() + ground_.write_timeout) : end;
   const command::Outcome none;
   call_->progress.begin(at_, none, ground_.clock.now());
   Result<executor::PrivateView::Ran> ran = [&] {
     const Cancellation cancellation(*this, *call_);
-    return view_->run(std::move(statement_), new_context(), {.deadline = deadline, .cancellation = &cancellation},
-                      sets_);
+    limits.deadline = deadline;
+    limits.cancellation = &cancellation;
+    if (!is_work) set_working(false);
+    return view_->run(std::move(statement_), new_context(), limits, sets_);
   }();
+  if (!is_work) set_working(true);
   call_->progress.end(ran ? ran->outcome : none, ground_.clock.now());
   const bool lost = !ran || ran->went == executor::PrivateView::Went::Lost;
   if (lost && deadline < end && ground_.clock.now() >= deadline)
@@ -701,6 +737,7 @@ bool OpenTransaction::execute_in_pool() {
 bool OpenTransaction::executed(Result<executor::PrivateView::Ran>&& ran) {
   using Went = executor::PrivateView::Went;
   if (!ran) return give_up(ran.error());
+  writes_ += use_.written.empty() ? 0U : 1U;
   uses_.add(std::exchange(use_, {}));
   // It may have met pages that were lost meanwhile.
   if (std::optional<Error> refusal = ground_.refuses()) return give_up(*std::move(refusal));
@@ -744,6 +781,9 @@ bool OpenTransaction::commit() {
   if (!pass) return give_up({Errc::TransactionTimeout, pass.error().detail});
   pb::Request unit = view_->unit(term_, key_);
   unit.mutable_unit()->set_replayable(replayable_);
+  unit.mutable_unit()->set_migration_timeout_ms(call_->request.session().migration_timeout_ms());
+  // A large one frees its copy of the statements before the log makes others.
+  if (!unit.unit().parts().empty()) ground_.views.give_back(std::exchange(view_, {}));
   {
     const std::lock_guard lock(mutex_);
     committing_ = !over_;
@@ -846,6 +886,8 @@ void OpenTransaction::answer_failure(Error why) {
 // The request is answered, and the transaction goes on.
 bool OpenTransaction::finish() {
   if (call_->canceled()) return give_up(command::rolled_back(Cause::Disconnect, std::string(kClientGone)));
+  set_working(false);
+  measure_schema();
   std::shared_ptr<TransactionCall> call;
   command::Outcome outcome = std::move(outcome_);
   const command::Counters counters = counters_;
@@ -901,7 +943,12 @@ bool OpenTransaction::end(Error why) {
     }
     over_ = why;
     over_now_ = true;
-    if (call_) return true;  // who is on it sees it
+    if (call_) {  // who is on it sees it, unless it waits for the lock or for earlier writes
+      const std::shared_ptr<Gate::Turn> turn = latest_turn_.lock();
+      lock.unlock();
+      if (turn) turn->end();
+      return true;
+    }
   }
   count_failure(why.code);
   leave_turn();
@@ -936,6 +983,20 @@ void OpenTransaction::end_if_revoked() {
     end(command::rolled_back(Cause::Revoked, std::string(kRevoked)));
 }
 
+void OpenTransaction::end_if_disconnected() {
+  std::unique_lock lock(mutex_);
+  const bool is_gone = call_ && !committing_ && call_->options.numbered && call_->canceled();
+  lock.unlock();
+  if (is_gone) end(command::rolled_back(Cause::Disconnect, std::string(kClientGone)));
+}
+
+void OpenTransaction::end_if_disconnected_at(std::uint32_t step) {
+  std::unique_lock lock(mutex_);
+  const bool is_gone = !call_ && step == last_step_ + 1;
+  lock.unlock();
+  if (is_gone) end(command::rolled_back(Cause::Disconnect, std::string(kClientGone)));
+}
+
 void OpenTransaction::leave_turn() {
   has_turn_ = false;
   holds_all_ = false;
@@ -947,6 +1008,7 @@ void OpenTransaction::release() {
   if (view_) ground_.views.give_back(std::exchange(view_, {}));
   rows_.reset();
   reader_.reset();
+  connection_memory_.release();
   reads_ = false;
 }
 

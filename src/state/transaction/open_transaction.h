@@ -75,7 +75,8 @@ class TransactionCall {
   command::Progress progress;  // out
 };
 
-inline constexpr const char* kTooLong = "the transaction was open for too long and was rolled back";
+inline constexpr const char* kTooLong =
+    "the transaction was open for too long and was rolled back; PRAGMA migration_timeout extends that for a session";
 
 // The error for a transaction that the log has not committed, from the outcome of its unit or of a question.
 Error never_done(const command::Outcome& outcome);
@@ -101,6 +102,12 @@ struct TransactionFacts {
   bool holds_write_lock = false;
 };
 
+// The memory of one connection's copy of the schema, as last measured.
+struct SchemaSize {
+  std::atomic<std::int64_t> version{-1};
+  std::atomic<std::size_t> bytes{0};
+};
+
 // What transactions stand on; outlives them.
 struct TransactionGround {
   replica::Replica& replica;
@@ -116,8 +123,10 @@ struct TransactionGround {
   TransactionCounts& counts;
   // All writes that were acknowledged before this time have been applied here.
   std::atomic<SteadyTime>& current_as_of;
+  SchemaSize& schema_size;
   const TransactionLimits& limits;
   std::chrono::nanoseconds write_timeout;
+  std::function<std::int64_t()> disk_room;
   std::function<ledger::Registers()> settings;
   std::function<std::optional<Error>()> refuses;         // why nothing is served here
   std::function<std::optional<Error>()> refuses_writes;  // why nothing may be put into the log
@@ -143,14 +152,19 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   TransactionFacts facts() const;
   // Ends it if its owner has lost the access that one of its requests needed. run() checks this, too.
   void end_if_revoked();
+  // Ends it with Errc::TransactionTimeout. A driver may replay one that is idle and has only read.
+  void expire(std::string why);
+  // These end it if its driver has closed the connection: during a request, or before it sent the given step.
+  void end_if_disconnected();
+  void end_if_disconnected_at(std::uint32_t step);
 
   Index since() const { return since_; }           // of its ticket
   bool replayable() const { return replayable_; }  // its client has chosen the ID
   bool rolled_back_by_client() const { return rolled_back_by_client_; }
   SteadyTime opened() const { return opened_; }
-  SteadyTime until() const {  // then its time is over
-    return SteadyTime(SteadyTime::duration(begun_anew_.load(std::memory_order_relaxed))) + ground_.limits.total;
-  }
+  SteadyTime until() const;  // then its time is over
+  bool is_read_committed() const { return read_committed_; }  // it holds nothing until it has the write lock
+  bool is_extended() const { return extended_.load(); }        // a migration or an import, with more time
   bool reads() const { return reads_.load(std::memory_order_relaxed); }  // holds a state of the database fast
   bool came_through(RaftId node) const { return via_.load() == node || relay_.load() == node; }  // its last request
   bool has_turn() const { return has_turn_.load(std::memory_order_relaxed); }
@@ -181,6 +195,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   bool read_on();
   bool begin_view();
   bool find_uses();
+  bool drop_transcript();
   bool write_concurrently();
   bool take_turn();
   bool turn_taken();
@@ -196,6 +211,18 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   bool end_here();
   bool give_up(Error why);
   bool fail_statement(std::string_view text, int code);
+
+  // Time and memory (open_transaction_limits.cc).
+  enum class Room : std::uint8_t { Enough, OnlyWithoutTranscript, None };
+  Room reserve_for(const pb::Statement& text);
+  Error lack_of_room(const pb::Statement& text) const;
+  bool reserve_connections();
+  void measure_schema();
+  void update_time_limit();
+  std::chrono::nanoseconds migration_timeout() const;
+  std::chrono::nanoseconds lock_wait() const;
+  executor::PrivateView::Limits view_limits();
+  void set_working(bool working);
 
   void ask_leadership();
   bool is_current() const { return ground_.current_as_of.load() > opened_; }
@@ -227,18 +254,19 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   const std::chrono::nanoseconds leadership_timeout_;
   std::function<void(const std::optional<Error>&)> told_over_;
   const command::Counters begun_with_;
-  const bool replayable_;
+  const bool replayable_, read_committed_;
   const Index since_;
 
   // Whether this node led at a moment since the transaction began.
   enum class Leadership : std::uint8_t { Open, Asked, Awaited, Known };
 
-  mutable std::mutex mutex_;               // guards these eight
+  mutable std::mutex mutex_;               // guards these nine
   std::string last_sql_;                   // for facts()
   std::shared_ptr<TransactionCall> call_;  // under way; null: it is idle
   std::optional<Error> over_;              // it was ended, and why
   bool committing_ = false;                // or it is past that
   std::weak_ptr<Committer::Commit> submitted_;
+  std::weak_ptr<Gate::Turn> latest_turn_;  // for end()
   Leadership leadership_ = Leadership::Open;
   std::uint32_t last_step_ = 0;  // command::Options::step
   // Of the first request of each kind: the kind decides which permissions a request needs.
@@ -247,7 +275,10 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   std::atomic<bool> over_now_{false};  // over_ is set: for those who hold no lock
   std::atomic<bool> reads_{false}, has_turn_{false}, rolled_back_by_client_{false};
   std::atomic<RaftId> via_, relay_;
-  std::atomic<SteadyTime::rep> begun_anew_;  // with each piece of rows
+  // Its time starts again with each piece of rows. For read committed it starts with the lock, and is max until then.
+  std::atomic<SteadyTime> started_;
+  std::atomic<std::chrono::nanoseconds> time_limit_{ground_.limits.total};
+  std::atomic<bool> extended_{false};
 
   // Of whoever is on it.
   Opens kind_;
@@ -267,13 +298,17 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   Gate::Mark mark_;                           // of the view
   std::shared_ptr<Gate::Turn> turn_;          // null: it has none
   bool holds_all_ = false;                    // the gate keeps others from changing uses_
+  bool widened_ = false;                      // drop_transcript() has asked for all tables
   bool turn_for_this_ = false;                // it was asked for by the statement under way
   sql::TableUse uses_;                        // of all statements so far
   sql::TableUse use_;                         // of the one under way
   bool settings_only_ = true, sets_ = false;  // so far; the one under way is a setting at the very beginning
   bool view_is_old_ = false;                  // it was begun by an earlier request
   bool has_read_ = false;                     // something was read without a view
+  std::int64_t disk_allowance_ = 0;           // of a migration
+  std::size_t writes_ = 0;                    // statements
   command::Counters counters_;
+  MemoryBudget::Reservation connection_memory_{process_budget(), MemoryBudget::Use::Transaction};
   // Until just before the response that ends it, because the client's next transaction may need the same memory.
   MemoryBudget::Reservation memory_{process_budget(), MemoryBudget::Use::Transaction};
 

@@ -9,8 +9,8 @@ namespace rq::transaction {
 
 struct TransactionLimits {
   std::chrono::nanoseconds total = std::chrono::seconds(60);  // from its opening to COMMIT
-  std::size_t statements = 10'000;
-  std::size_t bytes = 64u << 20;  // of them, with their parameters
+  std::size_t statements = 0;                                 // 0: no limit
+  std::size_t bytes = std::size_t{4} << 30;                   // of them, with their parameters
 };
 
 struct TransactionOptions {

@@ -60,6 +60,9 @@ class Question final : public executor::SqlWaiter {
     const command::Fate fate = command::fate_of(outcome);
     const bool asked = call_->asks || is_commit(call_->request);
     if (fate != command::Fate::Done && why_) return refuse(*call_, *why_);
+    // A driver sends no statement after its COMMIT, so this one has only been idle for long.
+    if (fate == command::Fate::Forgotten && call_->options.step != 0 && !has_commit(call_->request))
+      return refuse(*call_, command::rolled_back(Cause::Disconnect, std::string(kUnknown)));
     if (fate == command::Fate::Forgotten) return call_->finished(fail(Errc::TransactionLost, outcome.error));
     if (fate != command::Fate::Done && executor::spans_load(call_->request, around_.settings())) {
       if (!asked && !has_commit(call_->request))
@@ -124,8 +127,10 @@ Transactions::Transactions(const TransactionOptions& options, Surroundings aroun
               .statements = around_.statements,
               .counts = counts_,
               .current_as_of = current_as_of_,
+              .schema_size = schema_size_,
               .limits = options_.limits,
               .write_timeout = options_.write_timeout,
+              .disk_room = around_.disk_room,
               .settings = around_.settings,
               .refuses = around_.refuses,
               .refuses_writes = around_.refuses_writes,
@@ -150,6 +155,10 @@ void Transactions::run(std::shared_ptr<TransactionCall> call) {
       transaction = found->second;
     else if (const auto remembered = ended_.find(key); remembered != ended_.end())
       ended = remembered->second;
+  }
+  if (const std::uint32_t step = call->request.session().disconnected_at(); step != 0) {
+    if (transaction) transaction->end_if_disconnected_at(step);
+    return acknowledge(*call, around_.encoders);
   }
   if (!transaction) return report_end(std::move(call), key, std::move(ended));
   // A client that has given up on a request must still be able to roll back, even if it never got the ticket.
@@ -204,10 +213,11 @@ void Transactions::open(const std::shared_ptr<TransactionCall>& call, const std:
       refusal = Error{Errc::NotOpen, {}};
     else if (!pause_.expired())
       refusal = Error{Errc::TransferInProgress, {}};
-    else if (open_.size() >= options_.open_max)
+    else if ((transaction->is_read_committed() ? 0 : open_.size() - read_committed_) >= options_.open_max)
       refusal = Error{Errc::Busy, "too many transactions are open; retry later"};
     else
       is_new = !ended_.contains(key) && open_.emplace(key, transaction).second;
+    if (is_new && transaction->is_read_committed()) ++read_committed_;
   }
   if (refusal) return refuse(*call, *std::move(refusal));
   // It came twice, or too late. If this is the response that the client gets, the first copy must not keep the lock.
@@ -229,6 +239,7 @@ void Transactions::over(const std::string& key, Index since, const std::optional
   if (found == open_.end()) return;
   gone = std::move(found->second);
   open_.erase(found);
+  if (gone->is_read_committed()) --read_committed_;
   if (open_.empty() && !drains_.empty()) loop_.wake();
   // Else nothing has happened, and the same request may come again.
   if (!why || command::ends_transaction(why->code))
@@ -389,8 +400,11 @@ SteadyTime Transactions::look() {
       if (end > now) next = std::min(next, end);
     }
   }
-  for (const auto& transaction : late) transaction->end({Errc::TransactionTimeout, kTooLong});
-  for (const auto& transaction : in_time) transaction->end_if_revoked();
+  for (const auto& transaction : late) transaction->expire(kTooLong);
+  for (const auto& transaction : in_time) {
+    transaction->end_if_revoked();
+    transaction->end_if_disconnected();
+  }
   next = std::min(next, now + look_at_wal(now, in_time));
   end_drains(now);
   views_.drop_unused(now - kViewsKept);
@@ -410,9 +424,10 @@ std::chrono::nanoseconds Transactions::look_at_wal(SteadyTime now,
                        .oldest_read = around_.pool.stats().oldest_use});
   for (const auto& transaction : open) {
     if (!verdict.roll_back_long_transactions || !transaction->reads()) continue;
+    // The holder of the write lock has its own time limits, and may only be waiting for the write that filled the WAL.
+    if (transaction->has_turn() && (transaction->is_extended() || transaction->is_read_committed())) continue;
     if (now - transaction->opened() < options_.wal_patience) continue;
-    transaction->end({Errc::TransactionTimeout,
-                      "the transaction was rolled back: the write-ahead log grew too large while it was open"});
+    transaction->expire("the transaction was rolled back: the write-ahead log grew too large while it was open");
   }
   return verdict.look_again;
 }

@@ -41,6 +41,7 @@ class Transactions {
     std::function<std::optional<Error>()> refuses_writes;
     std::function<std::uint64_t()> wal_bytes;
     std::function<std::uint64_t()> record_bytes = {};  // as in executor::Status
+    std::function<std::int64_t()> disk_room;
     std::function<Result<>()> checkpoint = {};  // called on the apply thread
     std::function<void(pb::Request request, SteadyTime begun, std::shared_ptr<executor::SqlWaiter> waiter)> propose;
     std::function<void(std::vector<Committer::Unit> units)> propose_batch;
@@ -112,10 +113,12 @@ class Transactions {
   const std::shared_ptr<Committer> committer_;
   TransactionCounts counts_;
   std::atomic<SteadyTime> current_as_of_{SteadyTime::min()};
+  SchemaSize schema_size_;
   const TransactionGround ground_;
 
   mutable std::mutex mutex_;  // guards all below
   Table open_;
+  std::size_t read_committed_ = 0;  // of open_; they do not count toward its limit
   std::unordered_map<std::string, Ended> ended_;
   std::deque<std::pair<SteadyTime, std::string>> ended_order_;
   std::vector<std::function<void()>> soon_;
