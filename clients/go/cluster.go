@@ -245,6 +245,7 @@ func (c *cluster) post(ctx context.Context, over *link, node, target string, bod
 	}
 	request := append(make([]byte, 0, 512+len(target)+len(body)), "POST "+target+" HTTP/1.1\r\n"...)
 	for _, header := range [][2]string{{"Host", node}, {"Authorization", c.authorization}, {"Idempotency-Key", key},
+		{"Keep-Alive", "rqlite-session"}, // the node rolls back when the socket closes
 		{"Content-Type", "application/json"}, {"Content-Length", strconv.Itoa(len(body))}} {
 		if header[1] != "" {
 			request = append(request, header[0]+": "+header[1]+"\r\n"...)

@@ -6,6 +6,8 @@ function(driver_test name script)
 endfunction()
 
 driver_test(python python_test.py)
+driver_test(python_waiting waiting_test.py)
+driver_test(python_bulk bulk_test.py)
 driver_test(go_and_java compiled_test.py)
 driver_test(python_partitions partitions_test.py)
 foreach(driver python python_asyncio go java)

@@ -272,6 +272,36 @@ def test_a_canceled_write_that_waits_for_the_lock_is_withdrawn():
                 assert stored(cluster) == []
 
 
+def test_the_lock_of_a_process_that_has_died_is_released():
+    with scenario() as (cluster, _, _):
+        for node in (cluster.leader(), cluster.followers()[0]):
+            with Driver("rqlite://" + node.http_addr) as dying:
+                dying.run("BEGIN")
+                for number in range(3):
+                    dying.run(INSERT, number)
+            wait_for(lambda: not cluster.leader().json("GET", "/activity")["transactions"], "the rollback")
+        assert stored(cluster) == []
+
+
+def test_a_reader_survives_being_idle_if_what_it_saw_is_unchanged():
+    def outlive():
+        wait_for(lambda: not cluster.leader().json("GET", "/activity")["transactions"], "its timeout")
+
+    with Cluster(1, ["-tx-timeout", "2s"]) as cluster, Driver("rqlite://" + cluster.start().any().http_addr) as driver:
+        driver.run("CREATE TABLE t(v)")
+        for sql, change, survives in [
+            ("SELECT count(*) FROM t", "DELETE FROM t", True),
+            ("SELECT count(*) FROM t", "INSERT INTO t(v) VALUES(1)", False),
+            ("DELETE FROM t", "SELECT 1", False),
+        ]:
+            driver.run("BEGIN")
+            driver.run(sql)
+            outlive()
+            cluster.leader().execute(change)
+            assert ("error" not in driver.ask({"sql": "SELECT 2", "parameters": []})) == survives, sql
+            driver.run("ROLLBACK")
+
+
 def test_a_silent_follower_does_not_keep_the_write_lock():
     with scenario() as (cluster, _, driver):
         follower = cluster.followers()[0]

@@ -10,28 +10,34 @@ from typing import Any, Protocol, Self, TypeVar
 from ._cluster import Patience
 from ._errors import Error, ProgrammingError
 from ._http import Steps
+from ._read_committed import MODE as READ_COMMITTED
 from ._reply import Reply
 from ._session import Session
 from ._statement import Parameters, Statement, examine, split
 
 LEGACY_TRANSACTION_CONTROL = -1
-_MODES = ("", "DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT")
-_ELEMENTS_PER_REQUEST = 1000
+_MODES = ("", "DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT", READ_COMMITTED)
+_ELEMENTS_PER_REQUEST, _BYTES_PER_REQUEST = 1000, 1 << 20
+_BATCH_SECONDS = 0.1  # the rows of a slow generator are not held back
+_BATCH_MIN = 4  # in autocommit mode, a batch takes three round trips
 
 T = TypeVar("T")
 Row = tuple[Any, ...]
 Converters = Mapping[str, Callable[[Any], Any]]  # by the first word of a column's declared type, in lower case
 
 
-def _batches(elements: Iterator[bytes], size: int) -> Iterator[list[bytes]]:
+def _batches(elements: Iterator[bytes]) -> Iterator[list[bytes]]:
     """As in sqlite3, the elements before one that cannot be produced are still executed."""
     batch: list[bytes] = []
+    size, begun = 0, time.monotonic()
     try:
         for element in elements:
             batch.append(element)
-            if len(batch) == size:
+            size += len(element)
+            is_full = len(batch) == _ELEMENTS_PER_REQUEST or size >= _BYTES_PER_REQUEST
+            if is_full or time.monotonic() >= begun + _BATCH_SECONDS:
                 yield batch
-                batch = []
+                batch, size, begun = [], 0, time.monotonic()
     except Exception:
         if batch:
             yield batch
@@ -61,6 +67,9 @@ class BaseConnection:
     def in_transaction(self) -> bool:
         return self._session.in_transaction
 
+    def _connect(self) -> Steps[None]:
+        return self._session.check(self._isolation_level == READ_COMMITTED)
+
     def _check_open(self) -> None:
         if self._closed:
             raise ProgrammingError("Cannot operate on a closed database.")
@@ -69,14 +78,28 @@ class BaseConnection:
         if self.in_transaction or statement.verb in ("BEGIN", "COMMIT", "ROLLBACK", "VACUUM"):
             return False
         if self._autocommit == LEGACY_TRANSACTION_CONTROL:
-            return self._isolation_level is not None and statement.changes_rows
+            return self._isolation_level is not None and (statement.changes_rows or statement.locks)
         # In a transaction, SQLite would ignore it.
         return not self._autocommit and (statement.verb, statement.subject) != ("PRAGMA", "FOREIGN_KEYS")
 
     def _execute(self, statement: Statement, elements: list[bytes]) -> Steps[Reply | None]:
         if self._begins_before(statement):
             yield from self._session.run(f"BEGIN {self._isolation_level or ''}")
+        if statement.is_bare_begin and self._isolation_level == READ_COMMITTED:
+            statement = examine("BEGIN " + READ_COMMITTED)
         return (yield from self._session.execute(statement, elements))
+
+    def _execute_batch(self, statement: Statement, batch: list[bytes]) -> Steps[int]:
+        """Returns the number of changed rows."""
+        is_inside = self.in_transaction or self._begins_before(statement)
+        is_together = is_inside or statement.changes_rows and len(batch) >= _BATCH_MIN
+        if is_together and (reply := (yield from self._execute(statement, batch))):
+            return reply.rows_affected()
+        count = 0
+        for element in batch:
+            reply = yield from self._execute(statement, [element])
+            count += reply.rows_affected() if reply else 0
+        return count
 
     def _end(self, sql: str) -> Steps[None]:
         self._check_open()
@@ -148,11 +171,9 @@ class BaseCursor:
         statement = self._start(sql)
         if statement.only_reads or statement.controls_transaction or not statement.verb:
             raise ProgrammingError("executemany() takes only statements that write")
-        connection, elements, count = self._connection, map(statement.element, all_parameters), 0
-        size = _ELEMENTS_PER_REQUEST if connection.in_transaction or connection._begins_before(statement) else 1
-        for batch in _batches(elements, size):
-            if reply := (yield from connection._execute(statement, batch)):
-                count += reply.rows_affected()
+        count = 0
+        for batch in _batches(map(statement.element, all_parameters)):
+            count += yield from self._connection._execute_batch(statement, batch)
         self.rowcount = count if statement.changes_rows else -1
 
     def _execute_script(self, script: str) -> Steps[None]:
@@ -224,7 +245,7 @@ class Connection(BaseConnection):
         super().__init__(session, isolation_level, autocommit, converters)
         self._transport = transport
         try:
-            self._run(session.check())
+            self._run(self._connect())
         except BaseException:
             transport.close()
             raise
@@ -304,9 +325,10 @@ class Connection(BaseConnection):
 
 
 def _checked_mode(mode: str | None) -> str | None:
-    if mode is not None and mode.upper() not in _MODES:
+    mode = mode and mode.upper().replace("_", " ")
+    if mode is not None and mode not in _MODES:
         raise ValueError("isolation_level must be None, '', " + ", ".join(_MODES[1:]))
-    return mode and mode.upper()
+    return mode
 
 
 def _converted(reply: Reply, converters: Converters) -> list[Row]:

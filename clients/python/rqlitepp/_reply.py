@@ -9,7 +9,7 @@ from ._http import Lost
 
 
 class Reply:
-    """The response to one request, whose elements are executions of the same statement, perhaps after a BEGIN."""
+    """The response to one request, whose elements are executions of the same statement."""
 
     def __init__(self, body: bytes, request_number: int) -> None:
         self.size = len(body)
@@ -24,6 +24,8 @@ class Reply:
         if self._json.get("request_number", request_number) != request_number:  # Release 4 does not echo it
             raise Lost("the response belongs to another request")
         self.term: int = self._json.get("term", 0)
+        self.generation: int = self._json.get("generation", 0)
+        self.preceding = 0  # elements before those, such as a BEGIN
         self.is_concurrent = False  # its transaction is
         self.count = len(self._results)
         self.cause: str | None = self._json.get("cause")
@@ -51,7 +53,7 @@ class Reply:
         return [tuple(base64.b64decode(one["blob"]) if type(one) is dict else one for one in row) for row in rows]
 
     def rows_affected(self) -> int:
-        return sum(part.get("rows_affected", 0) for part in self._results + self._facts)
+        return sum(part.get("rows_affected", 0) for part in self._results[self.preceding :] + self._facts)
 
     def read_insert_id(self) -> int:
         if self._insert_id() is None and self.is_concurrent:
@@ -61,6 +63,7 @@ class Reply:
 
     def adopt(self, replayed: "Reply", counts_rows: bool) -> bool:
         """Whether the application could not tell the two apart. It then gets the new insert ID."""
+        replayed.preceding = self.preceding
         if self._seen(counts_rows) != replayed._seen(counts_rows):
             return False
         if self._insert_id_was_read:

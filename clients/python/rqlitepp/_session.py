@@ -12,58 +12,22 @@ import os
 import secrets
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
-from typing import Any
 
 from ._cluster import Cluster, Patience, Stale, Unavailable, within
-from ._errors import Error, OperationalError, OutcomeUnknown, TransactionAborted, error_named
+from ._errors import Error, NotSupportedError, OperationalError, OutcomeUnknown, TransactionAborted, error_named
 from ._http import Interrupted, Lost, Steps, T
+from ._read_committed import Savepoints
 from ._reply import Reply
 from ._statement import Statement, examine
+from ._transaction import Transaction
 from ._url import Settings
 
-_RECORDED_BYTES_MAX = 16 << 20
 _CLEANUP_SECONDS, _CLEANUP_AFTER_CANCEL_SECONDS = 2.0, 0.25
 # The server can check a write for at least 300 s after it has issued the token.
 _TOKEN_RENEWAL_SECONDS, _RECORD_SECONDS = 60.0, 240.0
 _REPLAYED_CAUSES = ("failover", "disconnect")
 _REPEAT = "&repeat"  # marks a resend or a replay
-
-
-@dataclass
-class _Transaction:
-    token_before: str
-    savepoints: list[str] | None  # None: it began with BEGIN, so no RELEASE commits it
-    identity: str  # as parameters of a request
-    history: list[tuple[Statement, bytes, Reply]] | None = field(default_factory=list[Any])  # None: no replay
-    recorded_bytes: int = 0
-    has_begun: bool = False
-    unsent_begin: bytes = b""  # the element of a BEGIN that goes with the first statement
-    may_have_written: bool = False
-    is_concurrent: bool = False
-    was_reopened: bool = False
-
-    def is_committed_by(self, statement: Statement) -> bool:
-        if statement.verb == "RELEASE" and self.savepoints:
-            return self.savepoints[0] == statement.subject and statement.subject not in self.savepoints[1:]
-        return statement.verb == "COMMIT"
-
-    def record(self, statement: Statement, body: bytes, reply: Reply, replay: bool) -> None:
-        self.has_begun, self.unsent_begin = True, b""
-        reply.is_concurrent = self.is_concurrent
-        self.may_have_written |= not statement.only_reads and not statement.controls_transaction
-        self.recorded_bytes += len(body) + reply.size
-        if self.history is None or not replay or self.recorded_bytes > _RECORDED_BYTES_MAX:
-            self.history = None
-        else:
-            self.history.append((statement, body, reply))
-        if self.savepoints is None or reply.code:
-            return
-        if statement.verb == "SAVEPOINT":
-            self.savepoints.append(statement.subject)
-        elif statement.verb in ("RELEASE", "ROLLBACK TO") and statement.subject in self.savepoints:
-            newest = len(self.savepoints) - self.savepoints[::-1].index(statement.subject)
-            del self.savepoints[newest - (statement.verb == "RELEASE") :]
+_OWN_CONNECTION = "Keep-Alive: rqlite-session\r\n"  # the node rolls back when the socket closes
 
 
 def _until_responded(request: Callable[[], Steps[T]], patience: Patience) -> Steps[T]:
@@ -82,7 +46,8 @@ class Session:
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
         self._cluster = Cluster(settings)
-        self._target = f"{settings.prefix}/db/session?exact&raft_index&timeout=24h&level={settings.level}"
+        self._target = f"{settings.prefix}/db/session?exact&raft_index&timeout=24h"
+        self._foreign_keys_are_set = False
         self._token = ""
         self._token_issued = 0.0
         self._term = 0  # of the latest response
@@ -91,22 +56,24 @@ class Session:
         self._commit_was_interrupted = False
         self._unfinished: Statement | None = None  # it is running, or an exception of the application has ended it
         self._was_autocommit = True  # before that statement
-        self._unsettled: str | _Transaction | None = None  # a write (by its key header) that may still take effect
-        self._transaction: _Transaction | None = None
+        self._unsettled: str | Transaction | None = None  # a write (by its key header) that may still take effect
+        self._transaction: Transaction | None = None
         self._aborted: TransactionAborted | None = None
 
     @property
     def in_transaction(self) -> bool:
         return self._transaction is not None or self._aborted is not None
 
-    def check(self) -> Steps[None]:
+    def check(self, read_committed: bool) -> Steps[None]:
         """The first request. It fails unless some node accepts the user and the database."""
-        foreign_keys = self.settings.foreign_keys
+        foreign_keys = True if read_committed and self.settings.foreign_keys is None else self.settings.foreign_keys
+        self._foreign_keys_are_set = foreign_keys is not None
         body = b"" if foreign_keys is None else b'["PRAGMA foreign_keys=%d"]' % foreign_keys
         yield from self._renew_token(Patience(self.settings.failover_timeout), body)
 
     def execute(self, statement: Statement, elements: Sequence[bytes]) -> Steps[Reply | None]:
-        """More than one element only in a transaction. None: there is no result."""
+        """None: there is no result. For several elements outside of a transaction, it means that none has taken effect,
+        and that they must be executed one by one."""
         yield from self.abandon()
         self._unfinished, self._was_autocommit = statement, not self.in_transaction
         self._commit_was_interrupted = False
@@ -127,13 +94,28 @@ class Session:
             self._cluster.follow_leader()
         if self._unsettled and not (statement.only_reads and self.settings.level not in ("linearizable", "strong")):
             yield from self._settle(self._unsettled, patience)
+        if self._transaction is None and len(elements) > 1:
+            return (yield from self._batch(statement, elements, patience))
+        if self._transaction is None and statement.is_read_committed:
+            yield from self._begin_read_committed(patience)
+            return None
         if self._transaction is None and statement.verb in ("BEGIN", "SAVEPOINT"):
             savepoints: list[str] | None = [] if statement.verb == "SAVEPOINT" else None
-            self._transaction = _Transaction(self._token, savepoints, self._new_identity())
+            self._transaction = Transaction(self._token, savepoints, self._new_identity())
         transaction = self._transaction
         if transaction is None:
+            self._foreign_keys_are_set |= statement.subject == "FOREIGN_KEYS" and not statement.inspects
             return (yield from self._autocommit(statement, body, patience))
-        transaction.is_concurrent |= statement.is_concurrent
+        if statement.verb == "BEGIN" and (statement.is_read_committed or transaction.read_committed):
+            raise error_named("SQLITE_ERROR", "cannot start a transaction within a transaction")
+        if not transaction.read_committed:
+            transaction.is_concurrent |= statement.is_concurrent
+        elif statement.nowait:
+            raise NotSupportedError("NOWAIT is not supported, because one lock covers all rows of the database")
+        elif transaction.read_committed.take(statement, elements[0]):
+            return None
+        elif transaction.unsent_begin and (reply := (yield from self._before_lock(transaction, statement, body))):
+            return reply
         if statement.is_plain and not transaction.has_begun:
             transaction.has_begun, transaction.unsent_begin = True, elements[0]
             return None
@@ -183,6 +165,8 @@ class Session:
     def _send(self, body: bytes, patience: Patience, token: str, query: str = "", headers: str = "") -> Steps[Reply]:
         self._request_number += 1
         target = f"{self._target}&request_number={self._request_number}{query}" + (token and f"&session={token}")
+        target += "&level=" + ("linearizable" if self._transaction else self.settings.level)
+        headers += _OWN_CONNECTION if self._transaction else ""
         reply = Reply(
             (yield from self._cluster.send("POST", target, body, headers, patience)).body, self._request_number
         )
@@ -243,21 +227,36 @@ class Session:
             raise
         self._unsettled = earlier
         if reply.code == "RESPONSE_TOO_LARGE" and reply.had_no_effect and reply.was_logged:
-            return (yield from self._in_own_transaction(statement, body[1:-1], patience))
+            return (yield from self._in_own_transaction(statement, [body[1:-1]], patience))
         return self._accept(reply)
 
-    def _in_own_transaction(self, statement: Statement, element: bytes, patience: Patience) -> Steps[Reply | None]:
-        """For a write whose response is too large to be stored with its key."""
+    def _batch(self, statement: Statement, elements: Sequence[bytes], patience: Patience) -> Steps[Reply | None]:
+        """After an error, only separate commits keep exactly the rows that SQLite would."""
+        try:
+            return (yield from self._in_own_transaction(statement, elements, patience))
+        except (OutcomeUnknown, Unavailable):
+            raise
+        except TransactionAborted as error:
+            if error.cause in ("canceled", "unavailable"):
+                raise
+        except Error:
+            pass
+        return None
+
+    def _in_own_transaction(
+        self, statement: Statement, elements: Sequence[bytes], patience: Patience
+    ) -> Steps[Reply | None]:
+        """For a batch, or a write whose response is too large to be stored with its key."""
         while True:
             try:
                 yield from self._execute(examine("BEGIN IMMEDIATE"), [b'"BEGIN IMMEDIATE"'])
-                reply = yield from self._execute(statement, [element])
+                reply = yield from self._execute(statement, elements)
                 yield from self._execute(examine("COMMIT"), [b'"COMMIT"'])
                 return reply
             except Error as error:
                 if self.in_transaction:
                     yield from self._execute(examine("ROLLBACK"), [b'"ROLLBACK"'])
-                if not isinstance(error, TransactionAborted) or not error.retryable:
+                if not isinstance(error, TransactionAborted) or not error.retryable or len(elements) > 1:
                     raise
                 yield from patience.wait(error)
 
@@ -265,14 +264,45 @@ class Session:
         statement = examine(sql)
         yield from self.execute(statement, [statement.element(())])
 
+    # ---- READ COMMITTED, until it takes the write lock
+
+    def _begin_read_committed(self, patience: Patience) -> Steps[None]:
+        if not self._foreign_keys_are_set:
+            yield from self._renew_token(patience, b'["PRAGMA foreign_keys=1"]')
+            self._foreign_keys_are_set = True
+        self._transaction = Transaction(
+            self._token,
+            None,
+            self._new_identity(),
+            has_begun=True,
+            unsent_begin=b'"BEGIN IMMEDIATE"',
+            read_committed=Savepoints(),
+        )
+
+    def _before_lock(self, transaction: Transaction, statement: Statement, body: bytes) -> Steps[Reply | None]:
+        """Runs a query outside of the server's transaction. None: the statement is for that transaction."""
+        if statement.locks or not (statement.only_reads or statement.inspects):
+            return None
+        # No node can commit what a function writes then. The setting is discarded with the response's token.
+        body = b'["PRAGMA query_only=1",' + body[1:]
+        patience = Patience(self.settings.failover_timeout)
+        reply = yield from _until_responded(lambda: self._send(body, patience, self._token), patience)
+        transaction.generation = transaction.generation or reply.generation
+        if reply.generation not in (0, transaction.generation):
+            error = TransactionAborted("the transaction was rolled back: the database was replaced after it began")
+            raise (yield from self._abort(transaction, error))
+        if reply.code and reply.code != "SQLITE_READONLY":
+            raise error_named(reply.code, reply.message)
+        return None if reply.code else reply
+
     # ---- in a transaction
 
-    def _inside(self, transaction: _Transaction, statement: Statement, body: bytes, patience: Patience) -> Steps[Reply]:
-        if begin := transaction.unsent_begin:
-            body = b"[" + begin + b"," + body[1:]
+    def _inside(self, transaction: Transaction, statement: Statement, body: bytes, patience: Patience) -> Steps[Reply]:
+        if unsent := transaction.unsent():
+            body = b"[" + b",".join([*unsent, body[1:]])
         try:
             while True:
-                query = "" if transaction.has_begun and not begin else transaction.identity
+                query = transaction.query(statement, opens=not transaction.has_begun or bool(transaction.unsent_begin))
                 try:
                     reply = yield from self._send(body, patience, self._token, query)
                 except Lost as error:
@@ -281,8 +311,10 @@ class Session:
                 if reply.code != "TRANSACTION_ABORTED":
                     break
                 yield from self._replay(transaction, reply.cause or "other", reply.message, patience)
-            if begin and reply.count == 1:
-                raise TransactionAborted(f"the transaction could not begin: {reply.message}")
+            reply.preceding = len(unsent)
+            if unsent and reply.count <= len(unsent):
+                what = "the transaction could not begin" if transaction.unsent_begin else "a savepoint has failed"
+                raise TransactionAborted(f"{what}: {reply.message}")
         except (TransactionAborted, Unavailable, Interrupted) as error:
             aborted = yield from self._abort(transaction, error)
             raise aborted from None
@@ -301,7 +333,7 @@ class Session:
             self._aborted = TransactionAborted(f"the transaction was rolled back: {reply.message}")
         return self._accept(reply)
 
-    def _commit(self, transaction: _Transaction, body: bytes, patience: Patience) -> Steps[Reply | None]:
+    def _commit(self, transaction: Transaction, body: bytes, patience: Patience) -> Steps[Reply | None]:
         in_doubt = False
         try:
             while True:
@@ -341,7 +373,7 @@ class Session:
             return None
         return self._accept(reply)
 
-    def _roll_back(self, transaction: _Transaction, body: bytes) -> Steps[Reply | None]:
+    def _roll_back(self, transaction: Transaction, body: bytes) -> Steps[Reply | None]:
         """No COMMIT was sent, so the transaction is over for the application even if no node hears of it."""
         try:
             reply = yield from self._send(body, Patience(_CLEANUP_SECONDS), self._token)
@@ -363,11 +395,11 @@ class Session:
 
     # ---- recovery
 
-    def _settle(self, write: str | _Transaction, patience: Patience) -> Steps[None]:
+    def _settle(self, write: str | Transaction, patience: Patience) -> Steps[None]:
         """Afterward, the write has taken effect or never will. Any other request with its key achieves that."""
 
         def attempt() -> Steps[object]:
-            if isinstance(write, _Transaction):
+            if isinstance(write, Transaction):
                 return self._discard(write, patience)
             target = self.settings.prefix + "/db/execute?timeout=1s"
             return self._cluster.send("POST", target, b'["SELECT 1"]', write, patience)
@@ -383,7 +415,7 @@ class Session:
                 raise
         self._unsettled = None
 
-    def _abort(self, transaction: _Transaction, error: Exception) -> Steps[Error]:
+    def _abort(self, transaction: Transaction, error: Exception) -> Steps[Error]:
         """Ends the transaction, and returns the error for the application."""
         if isinstance(error, TransactionAborted):
             aborted = error
@@ -398,7 +430,7 @@ class Session:
             self._unsettled = None
         return aborted
 
-    def _discard(self, transaction: _Transaction, patience: Patience) -> Steps[str]:
+    def _discard(self, transaction: Transaction, patience: Patience) -> Steps[str]:
         """Rolls the transaction back, even if its BEGIN has not arrived yet. Returns why it had ended."""
         query = "&close" + transaction.identity
         while True:
@@ -410,7 +442,7 @@ class Session:
             except Lost as error:
                 yield from patience.wait(error)
 
-    def _replay(self, transaction: _Transaction, cause: str | None, why: str, patience: Patience) -> Steps[None]:
+    def _replay(self, transaction: Transaction, cause: str | None, why: str, patience: Patience) -> Steps[None]:
         """Opens the transaction again with all that it has done. `cause` is None if it may still be open."""
         while True:
             try:
@@ -427,8 +459,8 @@ class Session:
                 yield from patience.wait(why)
             transaction.was_reopened = True
             transaction.identity, self._token = self._new_identity(), transaction.token_before
-            query = transaction.identity
-            for statement, body, seen in transaction.history:
+            for number, (statement, body, seen) in enumerate(transaction.history):
+                query = transaction.query(statement, opens=number == 0)
                 try:
                     reply = yield from self._send(body, patience, self._token, query + _REPEAT)
                 except Lost as error:
@@ -447,6 +479,6 @@ class Session:
                     raise TransactionAborted(
                         "the transaction was lost, and its replay gave other results; retry it", cause
                     )
-                self._token, query = reply.token, ""
+                self._token = reply.token
             else:
                 return

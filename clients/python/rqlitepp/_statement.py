@@ -22,6 +22,14 @@ _TOKEN = re.compile(
 _CHANGES = ("INSERT", "REPLACE", "UPDATE", "DELETE")
 _CONTROL = ("BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "ROLLBACK TO")
 _PLAIN = re.compile(r"(?ai)(BEGIN|COMMIT|END|ROLLBACK)( TRANSACTION)?|BEGIN (DEFERRED|CONCURRENT|TRANSACTION READONLY)")
+_INSPECTS = re.compile(
+    r"(?ai)PRAGMA (\S+ \. )?(?!query_only|concurrent)"
+    r"(\w+|(table_\w+|index_\w+|foreign_key_(list|check)|(integrity|quick)_check) .*)"
+)
+# In these tokens, every name of a table is one word.
+_LOCKING_CLAUSE = re.compile(
+    r"FOR (UPDATE|NO KEY UPDATE|SHARE|KEY SHARE)( OF \w+( [.,] \w+)*)?(?P<nowait> NOWAIT)?( SKIP LOCKED)?(?= |$)"
+)
 _PARAMETERS_MAX = 250_000  # above SQLite's limit
 _CACHED_BYTES = 4096
 _json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), check_circular=False).encode
@@ -29,12 +37,17 @@ _json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), check_circul
 
 @dataclass(frozen=True)
 class Statement:
-    sql: str
+    sql: str  # without FOR UPDATE, which SQLite does not know
     verb: str  # the keyword after any WITH clause, "COMMIT" for END, or "ROLLBACK TO"; empty: there is no statement
     subject: str  # the savepoint or the PRAGMA, in upper case
     names: tuple[str | None, ...]  # of its parameters by position, with their prefixes
     is_plain: bool  # a well-formed COMMIT, ROLLBACK, or BEGIN that takes no lock: it need not be sent at once
     is_concurrent: bool  # it makes its transaction a concurrent one
+    is_read_committed: bool  # BEGIN READ COMMITTED, which only the driver knows
+    is_bare_begin: bool  # without a mode
+    inspects: bool  # a PRAGMA that sets nothing
+    locks: bool  # it had FOR UPDATE or FOR SHARE
+    nowait: bool
 
     @property
     def only_reads(self) -> bool:
@@ -99,7 +112,37 @@ def _examine(sql: str) -> Statement:
     named = tokens[1] if verb == "PRAGMA" and len(tokens) > 1 else tokens[-1]
     is_plain = verb in _CONTROL and _PLAIN.fullmatch(" ".join(tokens)) is not None
     is_concurrent = verb in ("BEGIN", "PRAGMA") and "CONCURRENT" in (token.upper() for token in tokens)
-    return Statement(sql, verb, _unquoted(named), _parameter_names(tokens), is_plain, is_concurrent)
+    mode = " ".join(tokens[1:]).upper() if verb == "BEGIN" else None
+    may_lock = verb in ("SELECT", "EXPLAIN", *_CHANGES) and "FOR" in map(str.upper, tokens)
+    plain_sql, nowait = _without_locking_clauses(sql) if may_lock else (sql, False)
+    return Statement(
+        plain_sql,
+        verb,
+        _unquoted(named),
+        _parameter_names(tokens),
+        is_plain,
+        is_concurrent,
+        is_read_committed=mode == "READ COMMITTED",
+        is_bare_begin=mode in ("", "TRANSACTION"),
+        inspects=verb == "PRAGMA" and _INSPECTS.fullmatch(" ".join(tokens)) is not None,
+        locks=plain_sql != sql,
+        nowait=nowait,
+    )
+
+
+def _without_locking_clauses(sql: str) -> tuple[str, bool]:
+    """Also returns whether one had NOWAIT."""
+    tokens = [token for token in _TOKEN.finditer(sql) if token[1]]
+    words = [one[1].upper() if one[1].isalpha() or len(one[1]) == 1 else "NAME" for one in tokens]
+    nowait = False
+    for first in reversed(range(1, len(words))):
+        # SQLite allows a column or table named "for", which an alias "share" could follow.
+        if words[first] != "FOR" or words[first - 1] in ("SELECT", "DISTINCT", "FROM", "JOIN", ",", "."):
+            continue
+        if clause := _LOCKING_CLAUSE.match(" ".join(words[first:])):
+            sql = sql[: tokens[first].start()] + sql[tokens[first + clause[0].count(" ")].end() :]
+            nowait |= bool(clause["nowait"])
+    return sql, nowait
 
 
 _examine_cached = functools.lru_cache(maxsize=512)(_examine)

@@ -30,7 +30,7 @@ async def connect(
     session = Session(_url.parse(url, options))
     connection = Connection(session, isolation_level, autocommit, converters or {})
     try:
-        await connection._run(session.check())
+        await connection._run(connection._connect())
     except BaseException:
         connection._transport.close()
         raise

@@ -3,18 +3,19 @@
 sqlite+rqlitepp://USER:PASSWORD@HOST1:4001/DATABASE?host=HOST2:4001&host=HOST3:4001&tls=on&OPTION=VALUE
 """
 
+import warnings
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any, TypeVar
 
 from sqlalchemy import pool
-from sqlalchemy.dialects.sqlite.base import SQLiteCompiler, SQLiteDialect, SQLiteExecutionContext
+from sqlalchemy.dialects.sqlite.base import SQLiteCompiler, SQLiteDDLCompiler, SQLiteDialect, SQLiteExecutionContext
 from sqlalchemy.engine import URL
 from sqlalchemy.util import await_only
 
 import rqlitepp
 
-from . import _url
+from . import _read_committed, _url
 from ._http import Steps
 from ._session import Session
 from ._streams import StreamTransport
@@ -23,15 +24,32 @@ T = TypeVar("T")
 
 
 class _Compiler(SQLiteCompiler):
-    """The server's REGEXP does not return NULL, so its negation would match rows that have none."""
+    def for_update_clause(self, select: Any, **options: Any) -> str:
+        """There is only one lock, so the other options make no difference."""
+        return " FOR UPDATE NOWAIT" if select._for_update_arg.nowait else " FOR UPDATE"
 
     def visit_regexp_match_op_binary(self, binary: Any, operator: Any, **options: Any) -> str:
+        """The server's REGEXP does not return NULL, so its negation would match rows that have none."""
         text, pattern = (self.process(side, **options) for side in (binary.left, binary.right))
         match = super().visit_regexp_match_op_binary(binary, operator, **options)
         return f"CASE WHEN ({text}) IS NOT NULL AND ({pattern}) IS NOT NULL THEN {match} END"
 
     def visit_not_regexp_match_op_binary(self, binary: Any, operator: Any, **options: Any) -> str:
         return f"(NOT {self.visit_regexp_match_op_binary(binary, operator, **options)})"
+
+
+class _DDLCompiler(SQLiteDDLCompiler):
+    def visit_create_table(self, create: Any, **options: Any) -> Any:
+        """Like a sequence, AUTOINCREMENT never issues an ID twice, which READ COMMITTED relies on."""
+        key, of_table = create.element.autoincrement_column, create.element.dialect_options["sqlite"]
+        is_rowid = key is not None and of_table["with_rowid"] and key.type.compile(self.dialect) == "INTEGER"
+        if not self.dialect.is_read_committed or not is_rowid or of_table["autoincrement"]:
+            return super().visit_create_table(create, **options)
+        of_table["autoincrement"] = True
+        try:
+            return super().visit_create_table(create, **options)
+        finally:
+            del of_table["autoincrement"]
 
 
 class _ExecutionContext(SQLiteExecutionContext):
@@ -49,6 +67,9 @@ class _ExecutionContext(SQLiteExecutionContext):
 class Dialect(SQLiteDialect):
     execution_ctx_cls = _ExecutionContext
     statement_compiler = _Compiler
+    ddl_compiler = _DDLCompiler
+    _serializable_mode = ""
+    is_read_committed = False  # by default
     driver = "rqlitepp"
     default_paramstyle = "qmark"
     supports_statement_cache = True
@@ -73,19 +94,34 @@ class Dialect(SQLiteDialect):
     def connect(self, *arguments: Any, **options: Any) -> Any:
         connection = super().connect(*arguments, **options)
         self.favor_returning_over_lastrowid = connection.isolation_level == "CONCURRENT"  # which has no lastrowid
+        self._serializable_mode = (
+            "" if connection.isolation_level == _read_committed.MODE else connection.isolation_level
+        )
         return connection
+
+    def initialize(self, connection: Any) -> None:
+        super().initialize(connection)
+        self.is_read_committed = self.default_isolation_level == _read_committed.MODE
+        if self.is_read_committed and (
+            tables := connection.exec_driver_sql(_read_committed.TABLES_THAT_REUSE_IDS).scalars().all()
+        ):
+            warnings.warn(_read_committed.reuse_warning(tables), stacklevel=1)
 
     def _get_server_version_info(self, connection: Any) -> tuple[int, ...]:
         return tuple(map(int, connection.exec_driver_sql("SELECT sqlite_version()").scalar().split(".")))
 
     def get_isolation_level_values(self, dbapi_connection: rqlitepp.Connection) -> list[str]:
-        return ["SERIALIZABLE", "AUTOCOMMIT"]
+        return ["SERIALIZABLE", _read_committed.MODE, "AUTOCOMMIT"]
 
     def get_isolation_level(self, dbapi_connection: rqlitepp.Connection) -> str:
-        return "SERIALIZABLE"
+        return _read_committed.MODE if dbapi_connection.isolation_level == _read_committed.MODE else "SERIALIZABLE"
 
     def set_isolation_level(self, dbapi_connection: rqlitepp.Connection, level: str) -> None:
         dbapi_connection.autocommit = level == "AUTOCOMMIT"
+        if level == _read_committed.MODE:
+            dbapi_connection.isolation_level = level
+        elif level == "SERIALIZABLE" and dbapi_connection.isolation_level == _read_committed.MODE:
+            dbapi_connection.isolation_level = self._serializable_mode
 
     def detect_autocommit_setting(self, dbapi_connection: rqlitepp.Connection) -> bool:
         return dbapi_connection.autocommit is True

@@ -132,6 +132,13 @@ public final class JdbcTest {
         equal(((BatchUpdateException) fails("23505", insert::executeBatch)).getUpdateCounts(), new int[] {1});
         db.commit();
         equal(committed().subList(2499, committed().size()), List.of(2499, -1));
+        db.setAutoCommit(true);
+        for (int value = 1; value <= 1010; value++) {
+            insert.setInt(1, value == 1006 ? 7 : 10_000 + value);
+            insert.addBatch();
+        }
+        equal(((BatchUpdateException) fails("23505", insert::executeBatch)).getUpdateCounts().length, 1005);
+        equal(committed().subList(3504, committed().size()), List.of(11_004, 11_005));
     }
 
     private static void transactions() throws SQLException {

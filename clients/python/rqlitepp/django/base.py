@@ -6,15 +6,18 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Self
 
+from django.apps import apps
+from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.db.backends.base.client import BaseDatabaseClient
+from django.db.backends.base.validation import BaseDatabaseValidation
 from django.db.backends.sqlite3 import base, features, introspection
 from django.utils.asyncio import async_unsafe
 from django.utils.dateparse import parse_date, parse_datetime, parse_time
 
 import rqlitepp
 
-from .. import _url
+from .. import _read_committed, _url
 from .._statement import Parameters
 from .creation import DatabaseCreation
 from .operations import DatabaseOperations
@@ -57,6 +60,29 @@ class DatabaseFeatures(features.DatabaseFeatures):
     can_clone_databases = False
     supports_json_field = True
     test_db_allows_multiple_connections = True
+
+    @property
+    def has_select_for_update(self) -> bool:
+        """With it, Django refuses the clause outside of atomic(), which the other modes allow (compiler.py)."""
+        return _mode_of(self.connection.settings_dict) == _read_committed.MODE
+
+    has_select_for_update_of = has_select_for_update_skip_locked = has_select_for_no_key_update = has_select_for_update
+
+
+class DatabaseValidation(BaseDatabaseValidation):
+    def check(self, **options: Any) -> list[checks.CheckMessage]:
+        if _mode_of(self.connection.settings_dict) != _read_committed.MODE:
+            return []
+        generated = {model._meta.db_table for model in apps.get_models(True) if model._meta.auto_field}
+        with self.connection.cursor() as cursor:
+            cursor.execute(_read_committed.TABLES_THAT_REUSE_IDS)
+            tables = [name for (name,) in cursor.fetchall() if name in generated]
+        return [checks.Warning(_read_committed.reuse_warning(tables), id="rqlitepp.W001")] if tables else []
+
+
+def _mode_of(settings: Mapping[str, Any]) -> str | None:
+    mode = settings["OPTIONS"].get("transaction_mode")
+    return None if mode is None else str(mode).upper().replace("_", " ")
 
 
 class DatabaseIntrospection(introspection.DatabaseIntrospection):
@@ -104,15 +130,17 @@ class DatabaseWrapper(base.DatabaseWrapper):
     features_class = DatabaseFeatures
     introspection_class = DatabaseIntrospection
     ops_class = DatabaseOperations
-    transaction_modes = frozenset(["DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT"])
+    validation_class = DatabaseValidation
+    transaction_modes = frozenset(["DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT", _read_committed.MODE])
     transaction_mode: str | None
 
     def get_connection_params(self) -> dict[str, Any]:
         options = dict(self.settings_dict["OPTIONS"])
-        mode = options.pop("transaction_mode", None)
-        if mode is not None and mode.upper() not in self.transaction_modes:
+        mode = _mode_of(self.settings_dict)
+        if mode is not None and mode not in self.transaction_modes:
             raise ImproperlyConfigured("transaction_mode must be one of " + ", ".join(sorted(self.transaction_modes)))
-        self.transaction_mode = mode and mode.upper()
+        self.transaction_mode = mode
+        options.pop("transaction_mode", None)
         options.pop("tls", None)
         options.pop("init_command", None)
         return {"url": url_of(self.settings_dict), "foreign_keys": True, **options}
@@ -125,6 +153,11 @@ class DatabaseWrapper(base.DatabaseWrapper):
 
     def create_cursor(self, name: str | None = None) -> Cursor:
         return Cursor(self.connection)
+
+    def _set_autocommit(self, autocommit: bool) -> None:
+        super()._set_autocommit(autocommit)
+        if not autocommit and self.transaction_mode == _read_committed.MODE:
+            self.connection.isolation_level = self.transaction_mode
 
     def is_in_memory_db(self) -> bool:
         return False

@@ -29,6 +29,12 @@ _SECONDS_BEFORE_1970 = 62135596800  # from the year 1, so that integer division 
 
 
 class SQLCompiler(compiler.SQLCompiler):
+    def as_sql(self, *arguments: Any, **options: Any) -> Sql:
+        sql, parameters = super().as_sql(*arguments, **options)
+        if self.query.select_for_update and not self.connection.features.has_select_for_update:
+            sql += "" if self.connection.get_autocommit() else " FOR UPDATE"
+        return sql, parameters
+
     def compile(self, node: Any) -> Sql:
         if isinstance(node, DurationExpression):
             return self._duration_arithmetic(node)

@@ -90,6 +90,7 @@ final class Cluster {
             }
             String chosen = choose(patience);
             HttpRequest.Builder request = request(chosen, target).header("Content-Type", "application/json")
+                    .header("Keep-Alive", "rqlite-session") // the node rolls back when the socket closes
                     .POST(HttpRequest.BodyPublishers.ofString(body));
             try {
                 HttpResponse<String> response =

@@ -53,6 +53,17 @@ final class JdbcConnection extends ConnectionDefaults {
         return session.inTransaction() || !autoCommit && !needsNone;
     }
 
+    /** As {@link Session#executeBatch}. */
+    synchronized Reply executeBatch(Patience patience, Sql sql, String body) throws SQLException {
+        checkOpen();
+        running = patience;
+        try {
+            return session.executeBatch(patience, sql, body);
+        } catch (Failure e) {
+            throw e.toSqlException();
+        }
+    }
+
     /** As {@link Session#execute}. */
     synchronized Reply execute(Patience patience, Sql sql, String body, boolean mayBegin) throws SQLException {
         checkOpen();

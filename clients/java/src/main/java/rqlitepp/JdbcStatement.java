@@ -16,6 +16,9 @@ import java.util.stream.Collectors;
 /** A string may have several statements. They run in turn until one fails, and each has a result. */
 class JdbcStatement extends StatementDefaults {
     private static final int ELEMENTS_PER_REQUEST = 1000;
+    private static final int CHARACTERS_PER_REQUEST = 1 << 20;
+    /** In auto-commit mode, a batch takes three round trips. */
+    private static final int BATCH_MIN = 4;
 
     final JdbcConnection connection;
     final List<Call> batch = new ArrayList<>();
@@ -88,12 +91,31 @@ class JdbcStatement extends StatementDefaults {
             if (first.element().size() - 1 != first.sql().parameterCount()) {
                 throw new SQLException("a statement with parameters needs prepareStatement()", "07001");
             }
-            int most = first.sql().changesRows() && connection.isTransactional(first.sql()) ? ELEMENTS_PER_REQUEST : 1;
-            JsonArray body = new JsonArray();
-            for (; end < calls.size() && end - begin < most && calls.get(end).sql() == first.sql(); end++) {
-                body.add(calls.get(end).element());
+            int most = first.sql().changesRows() ? ELEMENTS_PER_REQUEST : 1;
+            List<String> elements = new ArrayList<>();
+            for (long size = 0; end < calls.size() && end - begin < most && size < CHARACTERS_PER_REQUEST
+                    && calls.get(end).sql() == first.sql(); end++) {
+                elements.add(calls.get(end).element().toString());
+                size += elements.get(end - begin).length();
             }
-            take(first, connection.execute(running, first.sql(), body.toString(), mayBegin));
+            sendTogether(first, elements, mayBegin);
+        }
+    }
+
+    private void sendTogether(Call call, List<String> elements, boolean mayBegin) throws SQLException {
+        String body = "[" + String.join(",", elements) + "]";
+        Reply reply = null;
+        if (elements.size() == 1 || connection.isTransactional(call.sql())) {
+            reply = connection.execute(running, call.sql(), body, mayBegin);
+        } else if (elements.size() >= BATCH_MIN) {
+            reply = connection.executeBatch(running, call.sql(), body);
+        }
+        if (reply != null) {
+            take(call, reply);
+            return;
+        }
+        for (String element : elements) {
+            take(call, connection.execute(running, call.sql(), "[" + element + "]", mayBegin));
         }
     }
 

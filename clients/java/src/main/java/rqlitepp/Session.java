@@ -187,20 +187,41 @@ final class Session {
     private Reply inOwnTransaction(Patience patience, Sql sql, String body) throws Failure {
         while (true) {
             try {
-                run(patience, "BEGIN IMMEDIATE");
-                Reply reply = execute(patience, sql, body);
-                reply.check();
-                run(patience, "COMMIT");
-                return reply;
+                return commitAlone(patience, sql, body);
             } catch (Failure e) {
-                if (inTransaction()) {
-                    run(patience, "ROLLBACK");
-                }
                 if (!e.isRetryableAbort()) {
                     throw e;
                 }
                 patience.waitAfter(e.getMessage());
             }
+        }
+    }
+
+    private Reply commitAlone(Patience patience, Sql sql, String body) throws Failure {
+        try {
+            run(patience, "BEGIN IMMEDIATE");
+            Reply reply = execute(patience, sql, body);
+            reply.check();
+            run(patience, "COMMIT");
+            return reply;
+        } catch (Failure e) {
+            if (inTransaction()) {
+                run(patience, "ROLLBACK");
+            }
+            throw e;
+        }
+    }
+
+    /** Outside of a transaction. Null: no element has taken effect, and they must be executed one by one. */
+    Reply executeBatch(Patience patience, Sql sql, String body) throws Failure {
+        try {
+            return commitAlone(patience, sql, body);
+        } catch (Failure e) {
+            if (e.kind != Kind.REPORTED || e.name.equals(Failure.UNKNOWN) || e.abortCause.equals("canceled")
+                    || e.abortCause.equals("unavailable")) {
+                throw e;
+            }
+            return null; // only separate commits keep exactly the rows that SQLite would
         }
     }
 

@@ -1,0 +1,60 @@
+"""What a session remembers of its open transaction, mainly in order to replay it. Pure."""
+
+from dataclasses import dataclass, field
+from typing import Any
+
+from ._read_committed import Savepoints
+from ._reply import Reply
+from ._statement import Statement
+
+_RECORDED_BYTES_MAX = 16 << 20
+
+
+@dataclass
+class Transaction:
+    token_before: str
+    savepoints: list[str] | None  # None: it began with BEGIN, so no RELEASE commits it
+    identity: str  # as parameters of a request
+    history: list[tuple[Statement, bytes, Reply]] | None = field(default_factory=list[Any])  # None: no replay
+    recorded_bytes: int = 0
+    has_begun: bool = False
+    unsent_begin: bytes = b""  # the element of a BEGIN that goes with the first statement
+    may_have_written: bool = False
+    is_concurrent: bool = False
+    was_reopened: bool = False
+    read_committed: Savepoints | None = None
+    generation: int = 0  # of the database, as its queries before the write lock have seen it
+
+    def unsent(self) -> list[bytes]:
+        """The elements that precede the next statement."""
+        begin = [self.unsent_begin] if self.unsent_begin else []
+        return begin + (self.read_committed.unsent() if self.read_committed else [])
+
+    def query(self, statement: Statement, opens: bool) -> str:
+        """The parameters of the statement's request."""
+        mode = f"&read_committed={self.generation}" if self.read_committed else ""
+        return (self.identity + mode if opens else "") + ("&lock" if statement.locks else "")
+
+    def is_committed_by(self, statement: Statement) -> bool:
+        if statement.verb == "RELEASE" and self.savepoints:
+            return self.savepoints[0] == statement.subject and statement.subject not in self.savepoints[1:]
+        return statement.verb == "COMMIT"
+
+    def record(self, statement: Statement, body: bytes, reply: Reply, replay: bool) -> None:
+        self.has_begun, self.unsent_begin = True, b""
+        if self.read_committed:
+            self.read_committed.mark_sent()
+        reply.is_concurrent = self.is_concurrent
+        self.may_have_written |= not statement.only_reads and not statement.controls_transaction
+        self.recorded_bytes += len(body) + reply.size
+        if self.history is None or not replay or self.recorded_bytes > _RECORDED_BYTES_MAX:
+            self.history = None
+        else:
+            self.history.append((statement, body, reply))
+        if self.savepoints is None or reply.code:
+            return
+        if statement.verb == "SAVEPOINT":
+            self.savepoints.append(statement.subject)
+        elif statement.verb in ("RELEASE", "ROLLBACK TO") and statement.subject in self.savepoints:
+            newest = len(self.savepoints) - self.savepoints[::-1].index(statement.subject)
+            del self.savepoints[newest - (statement.verb == "RELEASE") :]
