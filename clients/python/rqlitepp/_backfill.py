@@ -1,0 +1,97 @@
+"""Updates or deletes the rows of a large table in short batches, so that other writes can run in between."""
+
+import time
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple
+
+from ._cluster import Patience
+from ._connection import Connection
+from ._definition import quoted
+from ._errors import Error, OutcomeUnknown, ProgrammingError
+from ._migration import execute, query, stored_table
+from ._statement import examine
+
+_BATCH_SECONDS = 0.05
+# The maximum limits the first batch that has work after a range in which no row matched.
+_ROWS_FIRST, _ROWS_MAX = 100, 20_000
+
+
+class BackfillProgress(NamedTuple):
+    first: int  # this rowid and those up to `last` remain
+    last: int
+    changed: int  # rows, since the call began
+
+
+def backfill(
+    connection: Connection,
+    table: str,
+    sql: str,
+    parameters: Mapping[str, Any] | None = None,
+    *,
+    first: int | None = None,
+    last: int | None = None,
+    progress: Callable[[BackfillProgress], object] | None = None,
+) -> int:
+    """Runs `sql`, which contains `rowid BETWEEN :first AND :last`, for consecutive ranges of the rowids of `table`, and
+    returns the number of changed rows. `first` and `last` default to the table's present bounds.
+
+    Each batch commits on its own, exactly once, and then `progress` is called. An exception has a note that says how
+    to resume. The statement must not change rowids or depend on other rows of its table."""
+    parameters = parameters or {}
+    _check(connection, table, sql, parameters)
+    table = quoted(table)
+    [(lowest, highest)] = query(
+        connection, f"SELECT (SELECT min(rowid) FROM {table}), (SELECT max(rowid) FROM {table})"
+    )
+    if lowest is None:
+        return 0
+    at = BackfillProgress(lowest if first is None else first, highest if last is None else last, 0)
+    find_end = f"SELECT rowid FROM {table} WHERE rowid BETWEEN ? AND ? ORDER BY rowid LIMIT 1 OFFSET ?"
+    size, end = _ROWS_FIRST, at.first - 1
+    try:
+        while at.first <= at.last:
+            [(end,)] = query(connection, find_end, at.first, at.last, size - 1) or [(at.last,)]
+            changed, seconds = _write(connection, sql, {**parameters, "first": at.first, "last": end})
+            at = BackfillProgress(end + 1, at.last, at.changed + changed)
+            if progress:
+                progress(at)
+            if seconds > _BATCH_SECONDS and at.first <= at.last:
+                # Smaller batches would not shorten the wait for the network, the disk or other writers.
+                seconds -= _write(connection, f"DELETE FROM {table} WHERE 0", {})[1]
+            factor = max(_BATCH_SECONDS / max(seconds, _BATCH_SECONDS / 2), 0.5)
+            size = min(max(round(size * factor), 1), _ROWS_MAX)
+    except BaseException as error:
+        if end >= at.first and (isinstance(error, OutcomeUnknown) or not isinstance(error, Error)):
+            error.add_note(f"Check the rowids {at.first} to {end}: if that batch has committed, use first={end + 1}.")
+        error.add_note(f"To resume the backfill, pass first={at.first}, last={at.last}.")
+        raise
+    return at.changed
+
+
+def _check(connection: Connection, table: str, sql: str, parameters: Mapping[str, Any]) -> None:
+    if not isinstance(connection, Connection):
+        raise TypeError("backfill() takes a connection of rqlitepp.connect(), not that of asyncio or of a framework")
+    if connection.in_transaction:
+        raise ProgrammingError("backfill() commits each batch, so it cannot run inside a transaction")
+    statement = examine(sql)
+    if not statement.changes_rows or not {":first", ":last"} <= set(statement.names):
+        raise ProgrammingError("backfill() needs a statement that changes rows WHERE rowid BETWEEN :first AND :last")
+    if parameters.keys() & {"first", "last"}:
+        raise ProgrammingError("backfill() supplies :first and :last; give your parameters other names")
+    column = stored_table(connection, table).column("rowid")
+    if column and not (column.type.upper() == "INTEGER" and column.clause("PRIMARY")):
+        raise ProgrammingError(f"backfill() cannot use the rowids of {table}, because a column has the name rowid")
+
+
+def _write(connection: Connection, sql: str, parameters: Mapping[str, Any]) -> tuple[int, float]:
+    """The number of changed rows, and the duration in seconds."""
+    deadline = Patience(connection._session.settings.failover_timeout)
+    while True:
+        begun = time.monotonic()
+        try:
+            reply = execute(connection, sql, parameters)
+            return reply.rows_affected() if reply else 0, time.monotonic() - begun
+        except Error as error:
+            if not error.retryable or (pause := deadline.next_pause()) is None:
+                raise
+            time.sleep(pause)
