@@ -24,6 +24,10 @@ EXPECTED_FAILURES = {"lookup.tests.LookupTests.test_regex_backreferencing"} | {
     for case in ("DateFunctionTests", "DateFunctionWithTimeZoneTests")
     for lookup in ("exact", "greaterthan", "lessthan")
 }
+EXPECTED_FAILURES |= {
+    f"schema.tests.SchemaTests.test_add_{case}"
+    for case in ("field_default_dropped", "field_default_nullable", "textfield_default_nullable")
+}
 SETTINGS = """
 DATABASES = {alias: %s for alias in ("default", "other")}
 SECRET_KEY = "test"

@@ -239,6 +239,8 @@ CLIENTS = {
     "urllib": StandardLibrary("http_test.py"),
     "rqlitepp-sqlalchemy": PythonDriver("driver_sqlalchemy_test.py", "sqlalchemy", "greenlet", "alembic", "pytest"),
     "rqlitepp-django": PythonDriver("driver_django_test.py", "django", source="django"),
+    "rqlitepp-migrations": PythonDriver("driver_django_migrations_test.py", "django"),
+    "rqlitepp-alembic": PythonDriver("driver_alembic_test.py", "alembic", "greenlet"),
     "rqlitepp-workers": PythonDriver("driver_workers_test.py", "django"),
     "rqlitepp-go": GoDriver(),
     "rqlitepp-java": JavaDriver(),

@@ -1,0 +1,238 @@
+"""The schema editor. It alters a table in place where Django's SQLite backend would copy it (docs/large-tables.md)."""
+
+import contextlib
+import re
+from collections.abc import Iterator
+from types import TracebackType
+from typing import Any, Self
+
+from django.db import NotSupportedError
+from django.db.backends import ddl_references
+from django.db.backends.base.schema import BaseDatabaseSchemaEditor
+from django.db.backends.sqlite3 import schema
+from django.db.backends.utils import strip_quotes
+from django.db.models import CheckConstraint, Index
+
+from .._definition import Column, Table
+from .._migration import migration_timeout, query, stored_table
+from .._statement import Statement
+
+# Writes that cannot violate a foreign key. Any other spelling only costs a check.
+_HARMLESS = re.compile(
+    r"""\s*(CREATE\s | ANALYZE\b | (INSERT\ INTO|DELETE\ FROM)\ "django_migrations"\s
+        | ALTER\ TABLE\ (\w+|"[^"]+")\ (RENAME\s | DROP\ (COLUMN|CONSTRAINT)\s
+                                       | ADD\s(?!(?=.*REFERENCES).*\b(DEFAULT|AS)\b))
+        )""",
+    re.IGNORECASE | re.DOTALL | re.VERBOSE,
+)
+
+
+class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
+    _needs_foreign_key_check = False
+
+    def __enter__(self) -> Self:
+        if not self.connection.disable_constraint_checking():
+            raise NotSupportedError(
+                "the schema editor must turn foreign keys off, which is not possible in a transaction; "
+                "use it outside of transaction.atomic()"
+            )
+        with contextlib.ExitStack() as stack, self.connection.wrap_database_errors:
+            stack.callback(self.connection.enable_constraint_checking)
+            self._observed = self.connection.connection
+            if not self.collect_sql:
+                stack.enter_context(migration_timeout(self._observed))
+                stack.enter_context(self.connection.immediate_transactions())
+            # Unlike an execute wrapper, it also sees what RunPython sends through the driver's own connection.
+            self._observed._session.observers.append(self._observe)
+            stack.callback(self._observed._session.observers.remove, self._observe)
+            BaseDatabaseSchemaEditor.__enter__(self)
+            if self.atomic_migration:
+                stack.push(self.atomic)
+            self._cleanup = stack.pop_all()
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        if kind:
+            self._cleanup.__exit__(kind, error, trace)
+            return
+        with self._cleanup:  # a failure here must also release the write lock
+            for sql in self.deferred_sql:
+                self.execute(sql, None)
+            if self._needs_foreign_key_check or self.connection.connection is not self._observed:
+                self.connection.check_constraints()
+
+    def execute(self, sql: Any, params: Any = ()) -> None:
+        if isinstance(sql, ddl_references.Statement) and sql.template.startswith("CREATE") and not self.collect_sql:
+            self._avoid_taken_name(sql)
+        super().execute(sql, params)
+
+    def add_field(self, model: Any, field: Any) -> None:
+        column = self._column_to_add(model, field)
+        if column is None:
+            super().add_field(model, field)
+            return
+        # Existing rows do not store the column, so dropping the default afterward would rewrite them all.
+        self._alter_table(model, f"ADD COLUMN {column}")
+        self.deferred_sql.extend(self._field_indexes_sql(model, field))
+        self._run_deferred_sql()
+
+    def _alter_field(self, model: Any, old_field: Any, new_field: Any, *arguments: Any, **options: Any) -> None:
+        columns = self._columns_to_alter(model, old_field, new_field)
+        if columns is None:
+            super()._alter_field(model, old_field, new_field, *arguments, **options)
+            return
+        old, new = columns
+        self._run_deferred_sql()
+        if old_field.null and not new_field.null:
+            self._fill_nulls(model, new_field)
+        with self._harmless():
+            if not new.is_equivalent(old):
+                self._alter_table(model, f"ALTER COLUMN {new.name} TO {new}")
+            self._alter_field_index(model, old_field, new_field)
+        if new.clause("REFERENCES") not in ("", old.clause("REFERENCES")) and not self.collect_sql:
+            self._needs_foreign_key_check = True
+
+    def add_constraint(self, model: Any, constraint: Any) -> None:
+        if isinstance(constraint, CheckConstraint) and (self.collect_sql or not self._has_check(model, constraint)):
+            BaseDatabaseSchemaEditor.add_constraint(self, model, constraint)
+            self._run_deferred_sql()
+        else:
+            super().add_constraint(model, constraint)
+
+    def remove_constraint(self, model: Any, constraint: Any) -> None:
+        if isinstance(constraint, CheckConstraint) and (self.collect_sql or self._has_check(model, constraint)):
+            self.execute(constraint.remove_sql(model, self), None)
+            self._run_deferred_sql()
+        else:
+            super().remove_constraint(model, constraint)
+
+    def remove_index(self, model: Any, index: Any) -> None:
+        with self._harmless():  # it is not unique, so no foreign key depends on it
+            super().remove_index(model, index)
+
+    def _observe(self, statement: Statement, *_: object) -> None:
+        writes = not statement.only_reads and not statement.controls_transaction and statement.verb != "PRAGMA"
+        if writes and not _HARMLESS.match(statement.sql):
+            self._needs_foreign_key_check = True
+
+    @contextlib.contextmanager
+    def _harmless(self) -> Iterator[None]:
+        before = self._needs_foreign_key_check
+        yield
+        self._needs_foreign_key_check = before
+
+    def _column_to_add(self, model: Any, field: Any) -> Column | None:
+        """None unless the field has a literal default and ADD COLUMN accepts it."""
+        if field.many_to_many or field.unique or not (column := self._definition(model, field)):
+            return None
+        if not field.has_db_default() and (default := self.effective_default(field)) is not None:
+            column = column.with_clause("DEFAULT", "DEFAULT " + self.prepare_default(default))
+        if not column.has_literal_default or not self.collect_sql and self._stored(model).column(field.column):
+            return None
+        return column
+
+    def _columns_to_alter(self, model: Any, old_field: Any, new_field: Any) -> tuple[Column, Column] | None:
+        """The present and the new definition, or None if the change is left to Django."""
+        declared, new = self._definition(model, old_field), self._definition(model, new_field)
+        if not declared or not new or old_field.column != new_field.column or not new.is_stored_like(declared):
+            return None
+        table = self._stored(model)
+        stored = table.column(strip_quotes(old_field.column))
+        if stored and not declared.clause("DEFAULT") and not new.clause("DEFAULT"):  # add_field() may have kept one
+            declared, new = (column.with_clause("DEFAULT", stored.clause("DEFAULT")) for column in (declared, new))
+        old = declared if self.collect_sql else stored  # for sqlmigrate, the database may be at any migration
+        if not old or not new.is_stored_like(old) or old_field.remote_field and table.has_foreign_key_constraint:
+            return None
+        if new_field.primary_key and not new.is_equivalent(old):
+            return None
+        if old_field.rel_db_type(self.connection) != new_field.rel_db_type(self.connection) and _is_target(new_field):
+            return None
+        if old_field.null and not new_field.null and old.clause("CHECK") not in ("", new.clause("CHECK")):
+            return None  # the old check could reject the value that replaces NULL
+        return old, new
+
+    def _definition(self, model: Any, field: Any) -> Column | None:
+        """As in CREATE TABLE. None for a generated field and for one without a column."""
+        sql, parameters = (None, None) if field.generated else self.column_sql(model, field)
+        if sql is None or parameters:
+            return None
+        parts = [self.quote_name(field.column), sql]
+        if check := field.db_parameters(connection=self.connection)["check"]:
+            parts.append(self.sql_check_constraint % {"check": check})
+        parts.append(field.db_type_suffix(connection=self.connection) or "")
+        if field.remote_field and field.db_constraint:
+            target = field.remote_field.model._meta
+            names = {"to_table": target.db_table, "to_column": target.get_field(field.remote_field.field_name).column}
+            reference = {key: self.quote_name(name) for key, name in names.items()}
+            if hasattr(self, "_create_on_delete_sql"):  # since Django 6.1
+                reference["on_delete_db"] = self._create_on_delete_sql(model, field)
+            parts.append(self.sql_create_inline_fk % reference)
+        return Column.parse(" ".join(parts))
+
+    def _fill_nulls(self, model: Any, field: Any) -> None:
+        if field.has_db_default():
+            default, _ = self.db_default_sql(field)
+        else:
+            default = self.prepare_default(self.effective_default(field))
+        if default == "NULL":
+            return
+        table = model._meta.db_table
+        names = {"table": self.quote_name(table), "column": self.quote_name(field.column)}
+        sql = "SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE"
+        may_violate = field.remote_field or self._stored(model).has_foreign_key_constraint or self._exists(sql, table)
+        with contextlib.nullcontext() if may_violate else self._harmless():
+            self.execute(self.sql_update_with_default % {**names, "default": default}, None)
+
+    def _alter_field_index(self, model: Any, old_field: Any, new_field: Any) -> None:
+        had_index, needs_index = (self._field_should_be_indexed(model, field) for field in (old_field, new_field))
+        if needs_index and not had_index:
+            self.execute(self._create_index_sql(model, fields=[new_field]), None)
+        elif had_index and not needs_index:
+            declared = {index.name for index in model._meta.indexes}
+            wanted = {"index": True, "unique": False, "type_": Index.suffix, "exclude": declared}
+            names = self._constraint_names(model, [old_field.column], **wanted)
+            if self.collect_sql and not names:
+                names = [self._create_index_name(model._meta.db_table, [old_field.column])]
+            for name in names:
+                self.execute(self._delete_index_sql(model, name), None)
+
+    def _avoid_taken_name(self, create_index: Any) -> None:
+        """The index of a renamed table or column keeps its generated name until the table is rebuilt. Migrations that
+        were written for SQLite may rely on such a rebuild, and generate the name again."""
+        name = create_index.parts.get("name")
+        if not isinstance(name, ddl_references.IndexName):
+            return
+        generated = self._create_index_name(name.table, name.columns, name.suffix)
+        if strip_quotes(str(name)) == generated:
+            while self._exists("SELECT 1 FROM sqlite_schema WHERE name = ?", generated):
+                generated += "_"
+                create_index.parts["name"] = self.quote_name(generated)
+
+    def _run_deferred_sql(self) -> None:
+        """A rebuild does so too, and later operations may rely on these indexes."""
+        while self.deferred_sql:
+            self.execute(self.deferred_sql.pop(0), None)
+
+    def _alter_table(self, model: Any, change: str) -> None:
+        self.execute(f"ALTER TABLE {self.quote_name(model._meta.db_table)} {change}", None)
+
+    def _has_check(self, model: Any, constraint: Any) -> bool:
+        return self._stored(model).has_check(constraint.name)
+
+    def _stored(self, model: Any) -> Table:
+        self.connection.ensure_connection()
+        with self.connection.wrap_database_errors:
+            return stored_table(self.connection.connection, strip_quotes(model._meta.db_table))
+
+    def _exists(self, sql: str, name: str) -> bool:
+        self.connection.ensure_connection()
+        with self.connection.wrap_database_errors:
+            return bool(query(self.connection.connection, sql, strip_quotes(name)))
+
+
+def _is_target(field: Any) -> bool:
+    """Whether foreign keys may take their type from this field."""
+    relations = field.model._meta.related_objects if field.unique else []
+    return field.primary_key or any(getattr(relation, "field_name", None) == field.name for relation in relations)
