@@ -5,6 +5,7 @@
 
 import datetime
 
+from ._backfill import BackfillProgress, backfill
 from ._blocking import connect, create_database, drop_database
 from ._connection import LEGACY_TRANSACTION_CONTROL, Connection, Cursor
 from ._errors import (
@@ -35,6 +36,7 @@ Timestamp = datetime.datetime
 
 __all__ = [
     "LEGACY_TRANSACTION_CONTROL",
+    "BackfillProgress",
     "Binary",
     "Connection",
     "Cursor",
@@ -54,6 +56,7 @@ __all__ = [
     "TransactionAborted",
     "Warning",
     "apilevel",
+    "backfill",
     "connect",
     "create_database",
     "drop_database",

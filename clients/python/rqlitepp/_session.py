@@ -45,6 +45,8 @@ def _until_responded(request: Callable[[], Steps[T]], patience: Patience) -> Ste
 class Session:
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
+        # Each is called after every statement, with its elements and its result.
+        self.observers: list[Callable[[Statement, Sequence[bytes], Reply | Error | None], None]] = []
         self._cluster = Cluster(settings)
         self._target = f"{settings.prefix}/db/session?exact&raft_index&timeout=24h"
         self._foreign_keys_are_set = False
@@ -79,11 +81,16 @@ class Session:
         self._commit_was_interrupted = False
         try:
             reply = yield from self._execute(statement, elements)
-        except Error:
-            self._unfinished = None
+        except Error as error:
+            self._finish(statement, elements, error)
             raise
-        self._unfinished = None
+        self._finish(statement, elements, reply)
         return reply
+
+    def _finish(self, statement: Statement, elements: Sequence[bytes], result: Reply | Error | None) -> None:
+        self._unfinished = None
+        for observer in self.observers:
+            observer(statement, elements, result)
 
     def _execute(self, statement: Statement, elements: Sequence[bytes]) -> Steps[Reply | None]:
         body = b"[" + b",".join(elements) + b"]"

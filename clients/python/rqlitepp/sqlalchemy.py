@@ -3,6 +3,8 @@
 sqlite+rqlitepp://USER:PASSWORD@HOST1:4001/DATABASE?host=HOST2:4001&host=HOST3:4001&tls=on&OPTION=VALUE
 """
 
+import contextlib
+import importlib
 import warnings
 from collections.abc import Callable
 from types import SimpleNamespace
@@ -21,6 +23,9 @@ from ._session import Session
 from ._streams import StreamTransport
 
 T = TypeVar("T")
+
+with contextlib.suppress(ImportError):  # Alembic is optional, and the application may import it later
+    importlib.import_module("rqlitepp._alembic")
 
 
 class _Compiler(SQLiteCompiler):

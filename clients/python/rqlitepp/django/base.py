@@ -21,6 +21,7 @@ from .. import _read_committed, _url
 from .._statement import Parameters
 from .creation import DatabaseCreation
 from .operations import DatabaseOperations
+from .schema import DatabaseSchemaEditor
 
 _PLACEHOLDER = re.compile(r"%(?:s|%|\((\w+)\)s)")
 
@@ -125,6 +126,7 @@ def url_of(settings: Mapping[str, Any]) -> str:
 class DatabaseWrapper(base.DatabaseWrapper):
     display_name = "rqlite++"
     Database = rqlitepp
+    SchemaEditorClass = DatabaseSchemaEditor
     client_class = DatabaseClient
     creation_class = DatabaseCreation
     features_class = DatabaseFeatures
