@@ -65,7 +65,7 @@ void rq_keep_row_ids(sqlite3* db, int on) {
 
 sqlite3_uint64 rq_cascade_settings(sqlite3* db) { return db->flags & (SQLITE_ForeignKeys | SQLITE_RecTriggers); }
 
-int rq_foreign_keys_violated(sqlite3* db) { return db->nDeferredCons + db->nDeferredImmCons != 0; }
+sqlite3_int64 rq_foreign_keys_violated(sqlite3* db) { return db->nDeferredCons + db->nDeferredImmCons; }
 
 void rq_defer_foreign_keys(sqlite3* db) { db->flags |= SQLITE_DeferFKs; }
 

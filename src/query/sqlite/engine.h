@@ -72,8 +72,8 @@ sqlite3_uint64 rq_schema_stamp(sqlite3* db);
 /* The schema's version in the database, as the transaction under way sees it; -1: it has not touched the database. */
 sqlite3_int64 rq_schema_version(sqlite3* db);
 
-/* What a COMMIT would look at: deferred foreign key violations. SQLITE_DBSTATUS_DEFERRED_FKS doesn't tell all. */
-int rq_foreign_keys_violated(sqlite3* db);
+/* What COMMIT looks at: the count of deferred foreign key violations. SQLITE_DBSTATUS_DEFERRED_FKS doesn't tell all. */
+sqlite3_int64 rq_foreign_keys_violated(sqlite3* db);
 /* PRAGMA defer_foreign_keys=1, at run time (the PRAGMA takes effect when it is compiled). */
 void rq_defer_foreign_keys(sqlite3* db);
 /* What COMMIT and ROLLBACK do with both. Whether it was on: SQLite compiles it into statements, so those from before

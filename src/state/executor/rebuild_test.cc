@@ -14,8 +14,10 @@ using Script = std::vector<std::string>;
 
 constexpr std::string_view kRebuildRefused = "cannot rebuild table users";
 
-class Rebuild : public ::testing::Test {
+// The parameter is the feature version.
+class Rebuild : public ::testing::TestWithParam<std::uint32_t> {
  protected:
+  Rebuild() { rig.options().apply_rules = GetParam(); }
   void start(const std::string& action = "CASCADE") {
     rig.options().foreign_keys = true;
     rig.open();
@@ -43,8 +45,9 @@ class Rebuild : public ::testing::Test {
 
   test::Rig rig;
 };
+INSTANTIATE_TEST_SUITE_P(Versions, Rebuild, ::testing::Values(kExactRebuildCheck - 1, kExactRebuildCheck));
 
-TEST_F(Rebuild, ADropIsRefusedWhileAReplacementIsReady) {
+TEST_P(Rebuild, ADropIsRefusedWhileAReplacementIsReady) {
   start();
   EXPECT_TRUE(is_refused(rebuild("anything", "*")));
   rig.run(test::execute({"DROP TABLE anything"}));
@@ -52,7 +55,7 @@ TEST_F(Rebuild, ADropIsRefusedWhileAReplacementIsReady) {
   EXPECT_TRUE(is_intact());
 }
 
-TEST_F(Rebuild, ATransactionThatHasLostChildRowsCannotCommit) {
+TEST_P(Rebuild, ATransactionThatHasLostChildRowsCannotCommit) {
   start("SET NULL");
   Script script = rebuild("anything", "id, age + 1, name");
   EXPECT_TRUE(is_refused(script, {.transaction = true}));
@@ -63,7 +66,7 @@ TEST_F(Rebuild, ATransactionThatHasLostChildRowsCannotCommit) {
   EXPECT_TRUE(has("count(*) FROM sqlite_schema", 2));
 }
 
-TEST_F(Rebuild, ItIsFoundInTheOtherOrdersToo) {
+TEST_P(Rebuild, ItIsFoundInTheOtherOrdersToo) {
   start();
   const std::string create = "CREATE TABLE users(id INTEGER PRIMARY KEY, age NOT NULL, name)";
   EXPECT_TRUE(is_refused(in_transaction({"CREATE TABLE saved AS SELECT * FROM users", "DROP TABLE users", create,
@@ -75,15 +78,16 @@ TEST_F(Rebuild, ItIsFoundInTheOtherOrdersToo) {
   EXPECT_TRUE(is_intact());
 }
 
-TEST_F(Rebuild, TheCopyMayBeConvertedOrFiltered) {
+TEST_P(Rebuild, TheCopyMayBeConvertedOrFiltered) {
   start();
   const std::string create = "CREATE TABLE users(id INTEGER PRIMARY KEY, age NOT NULL, name)";
   for (const Script& script : std::vector<Script>{
            {"ALTER TABLE users RENAME TO users_old", create,
             "INSERT INTO users SELECT id, age, upper(name) FROM users_old WHERE id = 1", "DROP TABLE users_old"},
-           {"CREATE TABLE users_backup AS SELECT * FROM users WHERE id = 1", "DROP TABLE users", create},
+           {"CREATE TABLE users_backup AS SELECT * FROM users WHERE id = 1", "DROP TABLE users", create,
+            "INSERT INTO users SELECT * FROM users_backup"},
            {"CREATE TABLE new_users AS SELECT * FROM users", "DROP TABLE users", create,
-            "ALTER TABLE pets RENAME TO animals"}}) {
+            "INSERT INTO users SELECT * FROM new_users", "ALTER TABLE pets RENAME TO animals"}}) {
     EXPECT_TRUE(is_refused(in_transaction(script))) << script.front();
     EXPECT_TRUE(is_intact());
   }
@@ -95,14 +99,14 @@ TEST_F(Rebuild, TheCopyMayBeConvertedOrFiltered) {
   EXPECT_TRUE(is_intact());
 }
 
-TEST_F(Rebuild, TheNameOfTheTableMayOccurInTheSuffix) {
+TEST_P(Rebuild, TheNameOfTheTableMayOccurInTheSuffix) {
   start();
   rig.run(test::execute({"ALTER TABLE users RENAME TO p"}));
   const Script script{"CREATE TABLE p_tmp(id UNIQUE)", "INSERT INTO p_tmp VALUES(1)", "DROP TABLE p"};
   EXPECT_NE(rig.run(test::execute(script)).find("cannot rebuild table p"), std::string::npos);
 }
 
-TEST_F(Rebuild, ATransactionMayRestoreOrDropTheChildRows) {
+TEST_P(Rebuild, ATransactionMayRestoreOrDropTheChildRows) {
   start();
   Script script = rebuild("new_users", "*");
   script.insert(script.begin(), "CREATE TABLE saved AS SELECT * FROM pets");
@@ -115,7 +119,7 @@ TEST_F(Rebuild, ATransactionMayRestoreOrDropTheChildRows) {
   EXPECT_TRUE(has("count(*) FROM sqlite_schema", 2));
 }
 
-TEST_F(Rebuild, APlainDropCascadesAsInSqlite) {
+TEST_P(Rebuild, APlainDropCascadesAsInSqlite) {
   start();
   rig.run(test::execute({"CREATE TABLE backup AS SELECT * FROM users",
                          "CREATE TABLE teams(id INTEGER PRIMARY KEY, age, name)",
@@ -125,13 +129,13 @@ TEST_F(Rebuild, APlainDropCascadesAsInSqlite) {
   EXPECT_TRUE(has("count(*) FROM pets", 0));
 }
 
-TEST_F(Rebuild, ATableCanBeDroppedAndCreatedAgain) {
+TEST_P(Rebuild, ATableCanBeDroppedAndCreatedAgain) {
   start();
   EXPECT_FALSE(is_refused(in_transaction({"DROP TABLE users", "CREATE TABLE users(id)", "ALTER TABLE users ADD x"})));
   EXPECT_TRUE(has("count(*) FROM pets", 0));
 }
 
-TEST_F(Rebuild, ItWorksWithoutForeignKeysOrWithoutChildRows) {
+TEST_P(Rebuild, ItWorksWithoutForeignKeysOrWithoutChildRows) {
   start();
   Script script = in_transaction(rebuild("new_users", "*"));
   script.insert(script.begin(), "PRAGMA foreign_keys=OFF");
@@ -142,14 +146,30 @@ TEST_F(Rebuild, ItWorksWithoutForeignKeysOrWithoutChildRows) {
   EXPECT_TRUE(has("count(*) FROM sqlite_schema", 2));
 }
 
-TEST_F(Rebuild, AnEarlierFeatureVersionStillCascades) {
+TEST_P(Rebuild, SavedChildRowsCountFromVersion15On) {
+  start();
+  rig.run(test::execute({"CREATE TABLE saved AS SELECT * FROM pets"}));
+  EXPECT_EQ(is_refused(rebuild("new_users", "*")), GetParam() < kExactRebuildCheck);
+}
+
+TEST_P(Rebuild, GrandchildrenCountFromVersion15On) {
+  start();
+  rig.run(
+      test::execute({"CREATE UNIQUE INDEX one ON pets(owner)", "CREATE TABLE saved AS SELECT * FROM pets",
+                     "CREATE TABLE toys(pet REFERENCES pets(owner) ON DELETE CASCADE)", "INSERT INTO toys VALUES(1)"}));
+  Script script = rebuild("new_users", "*");
+  script.emplace_back("INSERT INTO pets SELECT * FROM saved");
+  EXPECT_EQ(is_refused(in_transaction(script)), GetParam() >= kExactRebuildCheck);
+}
+
+TEST_P(Rebuild, AnEarlierFeatureVersionStillCascades) {
   rig.options().apply_rules = kGuardedRebuilds - 1;
   start();
   EXPECT_FALSE(is_refused(in_transaction(rebuild("new_users", "*"))));
   EXPECT_TRUE(has("count(*) FROM pets", 0));
 }
 
-TEST_F(Rebuild, ACopyThatExceedsTheStepLimitEndsItsTransaction) {
+TEST_P(Rebuild, ACopyThatExceedsTheStepLimitEndsItsTransaction) {
   rig.options().steps_max = 100'000;
   start("NO ACTION");
   rig.run(test::execute({"DELETE FROM pets"}));

@@ -95,7 +95,7 @@ RequestRun::RequestRun(EntryRun& entry, std::uint32_t proposal, const pb::Reques
   if (open_ == nullptr) return;
   transaction_ = Transaction::Whole;
   names_.swap(open_->names);
-  dropped_.swap(open_->dropped);
+  std::swap(dropped_, open_->dropped);
   change_begun_ = open_->change_begun;
 }
 
@@ -118,11 +118,13 @@ Result<RequestRun::End> RequestRun::run() {
   if (went == Went::Lost) return End::Lost;
   if (open_ != nullptr) {
     names_.swap(open_->names);
-    dropped_.swap(open_->dropped);
+    std::swap(dropped_, open_->dropped);
     open_->change_begun = change_begun_;
     return End::Done;
   }
   if (!entry_.dry) RQ_CHECK(finish(went == Went::Failed));
+  RQ_TRY(const bool refused, refuse_lossy_rebuild());
+  if (refused) return End::Lost;
   if (session) {
     outcome_.counters = counters_of(writer_);
     set_counters(writer_, of_cluster);
@@ -179,6 +181,15 @@ Result<RequestRun::Went> RequestRun::run_statements(const pb::Request& list, boo
   return failed ? Went::Failed : Went::Well;
 }
 
+// The statements have committed one by one, so the entry has to run again without this request.
+Result<bool> RequestRun::refuse_lossy_rebuild() {
+  const Result<> checked = entry_.dry ? Result<>() : dropped_.check_request(writer_);
+  if (checked) return false;
+  if (gives_up(checked.error())) return fail(checked.error());
+  entry_.refused[proposal_] = {.code = SQLITE_CONSTRAINT_FOREIGNKEY, .message = checked.error().text()};
+  return true;
+}
+
 Result<> RequestRun::finish(bool failed) {
   if (transaction_ == Transaction::None) return {};
   const Result<> allowed = transaction_ == Transaction::Whole && !failed ? check_before_commit() : Result<>();
@@ -189,6 +200,7 @@ Result<> RequestRun::finish(bool failed) {
   if (outcome_.rolled_back) RQ_CHECK(writer_.rollback_to(0));
   RQ_CHECK(writer_.release(0));
   writer_.end_deferral();
+  dropped_.end_transaction(!outcome_.rolled_back);
   if (violated) {
     outcome_.error = allowed.error().text();
     outcome_.error_code = SQLITE_CONSTRAINT_FOREIGNKEY;
@@ -434,7 +446,8 @@ Result<RequestRun::Went> RequestRun::run_piece(const std::string& text, std::str
     RQ_CHECK(writer_.begin());
     if (transaction_ == Transaction::User) transaction_ = Transaction::None;
     names_.clear();
-    dropped_.clear();
+    dropped_ = {};
+    deferred_keys_ = {};
   }
   return done ? Went::Well : Went::Failed;
 }
@@ -530,6 +543,7 @@ Result<> RequestRun::step(Piece& piece) {
     RQ_TRY(before, capture.before_ddl(connection, writer_.guard().altered()));
   }
   Result<> done = step_guarding_children(piece);
+  if (done && !piece.reads) done = note_write(piece);
   for (const std::string& table : writer_.guard().take_altered_inside()) {
     const bool shadow = before && std::ranges::find(before->uncaptured, table) != before->uncaptured.end();
     if (!shadow && writer_.in_transaction()) capture.table_altered(table);
@@ -537,6 +551,12 @@ Result<> RequestRun::step(Piece& piece) {
   if (!done || !before) return done;
   const Guard::Trusted trusted(writer_.guard());
   return capture.after_ddl(connection, *before);
+}
+
+Result<> RequestRun::note_write(const Piece& piece) {
+  RQ_CHECK(dropped_.note_write(writer_, sqlite3_sql(piece.statement.handle())));
+  if (!request_.load() || transaction_ == Transaction::None) return {};
+  return deferred_keys_.note_write(writer_, piece.statement, request_.statements(0).sql().size());
 }
 
 bool RequestRun::guards_children() const {
@@ -548,17 +568,22 @@ Result<> RequestRun::step_guarding_children(Piece& piece) {
     return step_statement(piece);
   sql::TokenCursor tokens(sqlite3_sql(piece.statement.handle()));
   if (!tokens.take("drop")) {
+    using Arrival = DroppedParents::Arrival;
     const Arrival arrival = tokens.take("alter") ? Arrival::Renamed : Arrival::Created;
     RQ_CHECK(step_statement(piece));
-    return note_arrival(writer_, dropped_, arrival);
+    return dropped_.note_arrival(writer_, arrival);
   }
   left_some_ = false;
   const std::string table(writer_.guard().altered());
-  RQ_TRY(DroppedParents drop, examine_drop(writer_, table));
-  if (transaction_ == Transaction::None) RQ_CHECK(as_violation(check_drop(drop)));
+  using Place = DroppedParents::Place;
+  const bool last = piece.last && static_cast<int>(number_) == request_.statements_size();
+  const Place place = transaction_ != Transaction::None ? Place::Transaction : last ? Place::Last : Place::Autocommit;
+  RQ_TRY(DroppedParents::Drop drop, DroppedParents::examine_drop(writer_, table, place));
+  RQ_CHECK(as_violation(DroppedParents::check_drop(writer_, drop, place)));
   RQ_CHECK(step_statement(piece));
-  if (transaction_ != Transaction::None) note_drop(dropped_, table, std::move(drop));
-  return {};
+  // execute_alone() is about to undo it.
+  if (transaction_ == Transaction::None && writer_.deferred_violation()) return {};
+  return dropped_.note_drop(writer_, table, std::move(drop));
 }
 
 Result<> RequestRun::as_violation(const Result<>& checked) {
@@ -568,8 +593,9 @@ Result<> RequestRun::as_violation(const Result<>& checked) {
 
 // After an error the transaction stays open.
 Result<> RequestRun::check_before_commit() {
-  if (writer_.deferred_violation()) return foreign_key_error();
-  return as_violation(check_commit(writer_, dropped_));
+  RQ_TRY(const bool violated, deferred_keys_.violated(writer_));
+  if (violated) return foreign_key_error();
+  return as_violation(dropped_.check_commit(writer_));
 }
 
 Result<> RequestRun::step_statement(Piece& piece) {
@@ -706,6 +732,7 @@ Result<> RequestRun::control(const Guard::Control& control) {
       RQ_CHECK(writer_.savepoint(names_.size() + 1));
       if (open_ != nullptr) open_->savepoint(names_.size());
       names_.push_back(control.name);
+      dropped_.savepoint(names_.size());
       return {};
     case Verb::Release:
       return to_savepoint(control.name, false);
@@ -718,6 +745,7 @@ Result<> RequestRun::control(const Guard::Control& control) {
 Result<> RequestRun::begin_user_transaction() {
   RQ_CHECK(writer_.savepoint(0));
   transaction_ = Transaction::User;
+  dropped_.savepoint(0);
   by_savepoint_ = false;
   text_begins_ = true;
   unsettled_ = {text_begin_, 0};
@@ -731,7 +759,8 @@ Result<> RequestRun::end_user_transaction(bool keep) {
   transaction_ = Transaction::None;
   names_.clear();
   trail_.clear();
-  dropped_.clear();
+  dropped_.end_transaction(keep);
+  deferred_keys_ = {};
   wrote_alone_ = wrote_alone_ || keep;
   writer_.end_deferral();
   return {};
@@ -746,7 +775,7 @@ Result<> RequestRun::to_savepoint(const std::string& name, bool roll_back) {
     names_.resize(place + 1);
     RQ_CHECK(writer_.rollback_to(place + 1));
     if (open_ != nullptr) open_->rolled_back_to(place);
-    return forget_restored(writer_, dropped_);
+    return dropped_.rolled_back_to(writer_, place + 1);
   }
   if (place == 0 && by_savepoint_) return end_user_transaction(true);
   names_.resize(place);
@@ -777,7 +806,10 @@ Result<> RequestRun::set(const Guard::Pragma& pragma, bool last) {
     // Alone it would end with its own commit.
     lasts_ = true;
     if (within && sql::pragma_truth(pragma.value)) writer_.defer_foreign_keys();
-    if (within && !sql::pragma_truth(pragma.value)) writer_.end_deferral();  // SQLite forgets violations, too
+    if (within && !sql::pragma_truth(pragma.value)) {  // SQLite forgets violations, too
+      writer_.end_deferral();
+      deferred_keys_ = {};
+    }
     return {};
   }
   const bool scoped = apply_rules(writer_.settings()) >= kScopedSettings;

@@ -23,6 +23,7 @@
 #include "base/result.h"
 #include "command/outcome.h"
 #include "command/progress.h"
+#include "executor/deferred_keys.h"
 #include "executor/unit_steps.h"
 #include "executor/writer.h"
 #include "sql/connection.h"
@@ -128,6 +129,8 @@ class RequestRun {
   Result<> step_guarding_children(Piece& piece);
   Result<> step_statement(Piece& piece);
   bool guards_children() const;
+  Result<> note_write(const Piece& piece);
+  Result<bool> refuse_lossy_rebuild();
   Result<> as_violation(const Result<>& checked);
   Result<> check_before_commit();
   void stop_transaction(std::string_view error);
@@ -174,7 +177,8 @@ class RequestRun {
   bool by_savepoint_ = false;       // the user's transaction was opened by SAVEPOINT: its RELEASE commits
   std::vector<std::string> names_;  // of the user's savepoints; names_[i] is at depth i + 1
   std::vector<Trail> trail_;
-  DroppedParents dropped_;    // by the open transaction
+  DroppedParents dropped_;
+  DeferredKeys deferred_keys_;
   bool wrote_alone_ = false;  // a statement that writes was begun outside a transaction, or one was committed
   const pb::Statement* statement_ = nullptr;
   std::uint32_t number_ = 0;  // of the statement, from 1
