@@ -1,11 +1,14 @@
 """What the tests of the shell against real nodes have in common."""
 
+import contextlib
+import http.client
 import os
 import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../cluster"))
 import harness
+from fake_server import Request
 
 SHELL = os.path.abspath(
     os.environ.get("RQLITE", os.path.join(os.path.dirname(__file__), "../../build/release/bin/rqlite"))
@@ -42,3 +45,11 @@ def write(node: harness.Node, name: str, content: str | bytes) -> str:
     with open(path, "wb") as file:
         file.write(content.encode() if isinstance(content, str) else content)
     return path
+
+
+def forward(node: harness.Node, request: Request) -> tuple[int, bytes]:
+    """Sends a request that a FakeServer has received to the node. Returns the status and the body."""
+    with contextlib.closing(http.client.HTTPConnection(node.host, node.http, timeout=60)) as connection:
+        connection.request(request.method, request.path, request.body.encode() or None, dict(request.headers))
+        response = connection.getresponse()
+        return response.status, response.read()

@@ -28,6 +28,12 @@ const std::vector<Session::Command>& Session::commands() {
   static const std::vector<std::string> kFile{"FILE"};
   static const std::vector<Command> kCommands{
       {".activity", "", "Show running statements and open transactions of all nodes", &Session::run_activity, {}, true},
+      {".backfill",
+       "[--from ROWID] [--to ROWID] [--rows N] TABLE STATEMENT",
+       "Run a write with 'rowid BETWEEN :first AND :last' in short batches",
+       &Session::run_backfill,
+       {"TABLE", "--from", "--to", "--rows"},
+       true},
       {".backup", "FILE", "Write database backup to FILE", &Session::run_backup, kFile},
       {".bail", "[on|off]", "Show setting, or stop scripts at the first error", &Session::run_bail, kOnOff, true},
       {".blobarray", "[on|off]", "Show setting, or set BLOB data display as byte arrays", &Session::run_blobarray,
@@ -109,7 +115,7 @@ const std::vector<Session::Command>& Session::commands() {
        "FILE",
        "Load using SQLite file or SQL dump contained in FILE",
        &Session::run_restore,
-       {"FILE", "--encoding"}},
+       {"FILE", "--encoding", "--offline"}},
       {".rewind",
        "POINT [--dry-run] [--timeline ID] [--unproven] [--no-undo]",
        "Restore the database on all nodes to an earlier POINT",

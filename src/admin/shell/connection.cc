@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/assert.h"
+#include "base/clock.h"
 #include "base/go_text.h"
 #include "base/json_writer.h"
 #include "base/letters.h"
@@ -19,6 +20,9 @@ namespace {
 // The outcome of a COMMIT whose response was lost is known as soon as there is a leader.
 constexpr std::chrono::seconds kCommitRetryTime{15};
 constexpr std::chrono::milliseconds kCommitRetryPause{200};
+
+// Well below the five minutes for which the cluster keeps an idempotency key.
+constexpr std::chrono::seconds kFailoverTime{60};
 
 constexpr std::size_t kGroupSize = 1000;  // statements
 
@@ -154,6 +158,37 @@ Result<Connection::Reply> Connection::try_atomically(const std::string& statemen
   }
   for (Element& element : reply.elements) element.text -= std::min<std::size_t>(element.text, 1);
   return reply;
+}
+
+Result<Connection::Reply> Connection::run_with_retries(const std::string& statement, Access access) {
+  RQ_ASSERT(!in_transaction());
+  const bool writes = access == Access::Write;
+  if (writes && query_only_) return fail_without_effect(Errc::Sql, "attempt to write a readonly database");
+  SystemRng random;
+  const Options options{.parameters = writes ? "&transaction&raft_index" : "&level=linearizable",
+                        .repeatable = true,
+                        .idempotency_key = writes ? hex_text(random.next()) + hex_text(random.next()) : ""};
+  const SystemClock clock;
+  const WallTime deadline = clock.wall() + kFailoverTime;  // the steady clock stops while the machine is suspended
+  WriteEffect effect = WriteEffect::None;                  // of all attempts
+  for (int interrupts = 0;;) {
+    if (!has_sessions_)  // such a server may ignore the key
+      return fail_without_effect(Errc::Unsupported, "the server is too old for this command; upgrade all nodes");
+    Result<Reply> reply = writes ? post_stateless("db/execute", settings_, statement, options)
+                                 : run_in_session(statement, "", options);
+    if (reply && reply->elements.size() != 1) return fail(Errc::Sql, "unexpected results length");
+    if (reply && !has_error(*reply)) return reply;
+    if (reply) return fail_without_effect(Errc::Sql, reply->elements[0].result["error"].text());
+    Error& error = reply.error();
+    if (writes && status_ == 200) return fail(error);  // the stored response
+    if (writes && error.effect != WriteEffect::None) effect = error.effect;
+    error.effect = effect;
+    // After the first Ctrl-C, one more attempt finds out what became of the write.
+    const bool again = !has_sessions_ || (error.code == Errc::Canceled
+                                              ? effect != WriteEffect::None && ++interrupts == 1
+                                              : (status_ == 0 || status_ >= 500) && client_.pause(kCommitRetryPause));
+    if (!again || clock.wall() > deadline) return fail(error);
+  }
 }
 
 void Connection::roll_back() {
@@ -316,6 +351,7 @@ Result<Connection::Reply> Connection::post_stateless(std::string_view route, con
   web::Request request{.target = target_of(route, options.parameters), .body = "[", .repeatable = options.repeatable};
   for (const auto& [name, text] : settings) request.body += json_string(text) + ",";
   request.body.append(statements) += ']';
+  if (!options.idempotency_key.empty()) request.headers.emplace_back("Idempotency-Key", options.idempotency_key);
   RQ_TRY(Json body, post(std::move(request), options.patience));
   Reply reply{.time = body["time"], .raft_index = number_of(body["raft_index"])};
   std::size_t index = 0;

@@ -4,7 +4,7 @@
 // Servers without sessions (rqlite v10, older releases, a rolling upgrade) get stateless requests instead. Those cannot
 // leave a transaction open, and the connection's settings are repeated at the start of each.
 //
-// A write is never sent twice. Only a COMMIT is retried, because the server then reports the outcome of the first one.
+// The only writes that are sent twice are a COMMIT and one with a key: the server reports the first one's outcome.
 // If any other request has an unknown effect, the open transaction is rolled back: nobody knows what it contains.
 #pragma once
 
@@ -37,6 +37,7 @@ class Connection {
     bool force_writes = false;  // queries go through the log
     bool edits_schema = false;  // a dump that sets writable_schema, which only /db/load allows
     Client::Patience patience = Client::Patience::Whole;
+    std::string idempotency_key = {};  // of a stateless request
   };
   static constexpr std::size_t kNoText = SIZE_MAX;  // the commit of run_atomically()
   struct Element {
@@ -65,6 +66,10 @@ class Connection {
   // `statements` are the elements of a JSON array. If one fails none has an effect, and an open transaction continues.
   // A reply with an error means that they may be sent again. Any other failure is an error, with its effect.
   Result<Reply> run_atomically(const std::string& statements, Options options);
+  // Runs one element of a JSON array atomically, outside a transaction, with one result. It is retried during a
+  // failover, which is safe because a write gets an idempotency key. A failed statement is an error, with its effect.
+  enum class Access : bool { Read, Write };
+  Result<Reply> run_with_retries(const std::string& statement, Access access);
 
   [[nodiscard]] bool in_transaction() const { return token_ != idle_token_; }
   void roll_back();  // if the server cannot be reached, its timeout does it

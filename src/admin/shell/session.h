@@ -191,6 +191,8 @@ class Session {
   void run_stepdown(const std::string& argument);
   void run_tables(const std::string& argument);
   void run_timer(const std::string& argument);
+  // backfill_command.cc
+  void run_backfill(const std::string& argument);
   // watch_command.cc
   void run_watch(const std::string& argument);
   // activity_commands.cc
@@ -233,6 +235,8 @@ class Session {
   class CsvImport;  // import_command.cc
   void run_import(const std::string& argument);
   void run_restore(const std::string& argument);
+  void report_restore(const web::Response& response, const std::string& path, bool is_image);
+  void restore_through_file(const std::string& path, const std::string& encoding, bool offline);  // large_restore.cc
   void note(std::string_view text);  // that something was understood in a way which people may not expect
   std::optional<web::Response> upload_database(web::Request request, bool is_image);  // nothing: an error was reported
   bool download(const std::string& target, const std::string& path, std::string_view what);

@@ -62,6 +62,7 @@ Result<> TextInput::look_through() {
   }
   if (problem_) return fail(*problem_);
   cr_lines_ = options_.lines_may_end_with_cr && ends.cr_alone();
+  text_size_ = size;
   plain_ = !unpacker_->packed() && decoder_->encoding() == "UTF-8" && size == bytes_ && !*cr_lines_;
   if (begin < 0 || ::lseek(fd_, begin, SEEK_SET) != begin) return fail(Errc::Io, std::strerror(errno));
   return restart();

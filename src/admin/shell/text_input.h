@@ -49,6 +49,7 @@ class TextInput {
 
   // The file has this text as it is: UTF-8 without mark, not packed. Only known of SQL in a regular file.
   bool is_plain() const { return plain_; }
+  std::uint64_t text_size() const { return text_size_; }  // as UTF-8; known in the same case
   const std::string& name() const { return name_; }  // for messages
   std::uint64_t bytes() const { return bytes_; }     // read of the file
   // 0: unknown, or no file
@@ -73,7 +74,7 @@ class TextInput {
   bool ended_ = false, plain_ = false;
   std::optional<bool> cr_lines_;  // lines end with CR alone
   std::optional<Error> problem_;
-  std::uint64_t bytes_ = 0, file_size_ = 0;
+  std::uint64_t bytes_ = 0, file_size_ = 0, text_size_ = 0;
 };
 
 }  // namespace rq::shell

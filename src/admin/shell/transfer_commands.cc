@@ -10,6 +10,7 @@ namespace rq::shell {
 namespace {
 
 constexpr std::string_view kSqliteHeader = "SQLite format";
+constexpr std::uint64_t kLoadedTextMax = 128u << 20;  // of /db/load
 
 // What .restore puts behind SQL text, so that a dump (which begins with PRAGMA foreign_keys=OFF) doesn't switch the
 // setting of the node off for good. Servers up to v7 tell it in one place, v8 and later in another; ours keeps it by
@@ -45,13 +46,19 @@ Result<Upload> upload_of(const std::string& path) {
 }
 
 // Looks through all of it: what can't be read is told with its place before anything is sent.
-Result<> read_sql(Upload& upload, const std::string& path, const std::string& encoding) {
-  constexpr std::size_t kTextMax = 512u << 20;  // no server takes more
-  RQ_TRY(const std::unique_ptr<TextInput> input, TextInput::open(path, {.encoding = encoding}));
+Result<std::unique_ptr<TextInput>> open_sql(const std::string& path, const std::string& encoding) {
+  RQ_TRY(std::unique_ptr<TextInput> input, TextInput::open(path, {.encoding = encoding}));
   constexpr std::size_t kHeadBytes = 64 * 1024;
-  if (const std::string_view head = input->peek(kHeadBytes); head.size() < kHeadBytes && is_blank_sql(head))
+  std::string head(input->peek(kHeadBytes));
+  text::end_comments(head);
+  if (head.size() < kHeadBytes && is_blank_sql(head))
     return fail(Errc::BadRequest, path + (head.empty() ? " is empty" : " contains no SQL statement") +
                                       "; nothing was restored. Check that the backup or export succeeded");
+  return input;
+}
+
+Result<> read_sql(Upload& upload, const std::string& path, std::unique_ptr<TextInput> input) {
+  constexpr std::size_t kTextMax = 512u << 20;  // no server takes more
   if (input->is_plain()) return {};
   std::string& text = upload.text.emplace();
   while (true) {
@@ -68,6 +75,14 @@ Result<> read_sql(Upload& upload, const std::string& path, const std::string& en
   if (input->problem()) return fail(*input->problem());
   text::end_comments(text);
   return {};
+}
+
+// Removes the option from `argument`, if it is one of several words.
+bool take_option(std::string& argument, const std::string& option) {
+  const std::size_t at = (" " + argument + " ").find(" " + option + " ");
+  if (at == std::string::npos || argument == option) return false;
+  argument.erase(at == 0 ? 0 : at - 1, option.size() + 1);
+  return true;
 }
 
 std::string restore_problem(const Json& result, const std::string& path) {
@@ -147,16 +162,24 @@ void Session::run_dump(const std::string& argument) {
 void Session::run_restore(const std::string& argument) {
   if (argument.empty()) return error("please specify an input file to restore from");
   if (refused_in_transaction(".restore")) return;
-  const auto [path, encoding] = file_argument(argument);
+  std::string rest = argument;
+  const bool offline = take_option(rest, "--offline");
+  auto [path, encoding] = file_argument(rest);
+  if (encoding.empty()) encoding = settings_.encoding;
   if (refused_as_database_and_file(".restore", path)) return;
   auto upload = upload_of(path);
   if (!upload) return error(upload.error());
   const bool is_image = upload->is_image;
-  if (!is_image)
-    if (auto read = read_sql(*upload, path, encoding.empty() ? settings_.encoding : encoding); !read)
-      return error(read.error());
+  Result<std::unique_ptr<TextInput>> input = is_image ? std::unique_ptr<TextInput>() : open_sql(path, encoding);
+  if (!input) return error(input.error());
   const auto status = request_json({.method = "GET", .target = "status"}, StatusForm::Colon);
   if (!status) return;
+  const bool limits_text = !is_image && status->has("memory");  // rqlite v10 has neither the field nor a limit
+  if (!is_image) {
+    if (offline || (limits_text && (*input)->text_size() > kLoadedTextMax))
+      return restore_through_file(path, encoding, offline);
+    if (auto read = read_sql(*upload, path, *std::move(input)); !read) return error(read.error());
+  }
   Progress progress("restore", settings_.style != Style::Piped);
   // With `exact` an error has its line. Piped output is that of rqlite v10, which names none.
   const bool wants_line = !is_image && settings_.style != Style::Piped;
@@ -175,15 +198,21 @@ void Session::run_restore(const std::string& argument) {
   }
   const auto response = upload_database(std::move(load), is_image);
   if (!response) return;
-  if (response->status != 200 && response->status != 204) {
-    error(response->status == 401 ? unauthorized() : status_problem(*response, StatusForm::Colon), 2);
-    return note_effect(effect_of(*response));
+  if (limits_text && response->status == 413 && effect_of(*response) == WriteEffect::None)
+    return restore_through_file(path, encoding, offline);
+  report_restore(*response, path, is_image);
+}
+
+void Session::report_restore(const web::Response& response, const std::string& path, bool is_image) {
+  if (response.status != 200 && response.status != 204) {
+    error(response.status == 401 ? unauthorized() : status_problem(response, StatusForm::Colon), 2);
+    return note_effect(effect_of(response));
   }
-  if (!response->body.empty()) {
-    const auto json = Json::parse(response->body);
+  if (!response.body.empty()) {
+    const auto json = Json::parse(response.body);
     if (!json) return error(json.error().text()), note_effect(WriteEffect::Unknown);
     if (const std::string& top = (*json)["error"].text(); !top.empty())
-      return error(top), note_effect(effect_of(*response, top));
+      return error(top), note_effect(effect_of(response, top));
     for (const Json& result : (*json)["results"].elements())
       if (result.has("error")) return result_error(restore_problem(result, path));
     if (json->has("warning")) note((*json)["warning"].text());
