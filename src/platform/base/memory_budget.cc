@@ -219,9 +219,12 @@ Error MemoryBudget::refuse(std::size_t bytes) {
   }
   if (bytes <= largest())
     return {Errc::Busy, "not enough memory: other large requests are in progress; nothing was executed, retry later"};
-  return {Errc::TooLarge, "request is too large for the memory of this node: it needs about " + mebibytes(bytes) +
-                              ", and one request may use " + mebibytes(largest()) + " of the limit of " +
-                              mebibytes(limit_) + "; split the request, or give the node more memory"};
+  // A body that is still arriving is refused as soon as it crosses the limit, so its real cost is unknown.
+  const std::string allowed = mebibytes(largest());
+  const std::string needed = mebibytes(bytes) == allowed ? "" : "at least " + mebibytes(bytes) + ", ";
+  return {Errc::TooLarge, "request is too large for the memory of this node: it needs " + needed + "more than the " +
+                              allowed + " that one request may use of the limit of " + mebibytes(limit_) +
+                              "; split the request, or give the node more memory"};
 }
 
 MemoryBudget::Stats MemoryBudget::stats() const {

@@ -15,6 +15,7 @@ constexpr std::string_view kImageStart = "SQLite format";
 constexpr std::size_t kVersions = 18;  // of the format, two bytes: 1, 1 DELETE mode, 2, 2 WAL mode
 constexpr std::string_view kDeleteMode("\1\1", 2), kWalMode("\2\2", 2);
 constexpr std::size_t kLooksBytes = 256;  // of a text that turns out to be none
+constexpr std::string_view kUseShell = ". The shell's .restore loads a dump of any size";
 constexpr std::string_view kNoDatabase =
     "the file is neither an SQLite database nor SQL text. If it is an encrypted database, export an unencrypted copy "
     "first (SQLCipher: ATTACH 'plain.db' AS plain KEY ''; SELECT sqlcipher_export('plain'))";
@@ -91,8 +92,9 @@ Result<> Upload::keep_text(std::string_view utf8) {
   const std::size_t size = bytes_ + sql_.size() + utf8.size();
   if (size > options_.sql_bytes_max)
     return fail(Errc::TooLarge, "SQL text is longer than " + std::to_string(options_.sql_bytes_max >> 20) +
-                                    " MiB: load an SQLite file instead, or split the text");
-  if (request_cost(size) > options_.budget->largest()) return fail(options_.budget->refuse(request_cost(size)));
+                                    " MiB: load an SQLite file instead, or split the text" + std::string(kUseShell));
+  if (request_cost(size) > options_.budget->largest())
+    return fail(Errc::TooLarge, options_.budget->refuse(request_cost(size)).detail + std::string(kUseShell));
   sql_ += utf8;
   // While a string grows, it and its successor of twice the size exist together.
   if (sql_.size() <= kUnreservedBytes || (!file_ && buffer_.try_resize(3 * sql_.capacity()))) return {};

@@ -98,7 +98,8 @@ TEST_F(UploadTest, TakesTextUpToItsLimit) {
   options_.sql_bytes_max = 1u << 20;
   EXPECT_EQ(error(std::string(1u << 20, 'x')), "none");
   EXPECT_EQ(error(std::string((1u << 20) + 1, 'x')),
-            "SQL text is longer than 1 MiB: load an SQLite file instead, or split the text");
+            "SQL text is longer than 1 MiB: load an SQLite file instead, or split the text. The shell's .restore "
+            "loads a dump of any size");
 }
 
 TEST_F(UploadTest, RefusesDamagedImages) {
