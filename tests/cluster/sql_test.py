@@ -213,5 +213,29 @@ def test_a_rolling_upgrade_enables_them_on_all_nodes_at_once():
         assert_equal_databases(c)
 
 
+def test_temporary_objects_have_the_same_effect_on_all_nodes():
+    """The table exceeds the page cache. The stored response shows which triggers ran before RETURNING."""
+    script = [
+        "CREATE TEMP TABLE s AS WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 5000) "
+        "SELECT randomblob(1000) AS v FROM n",
+        *(f"CREATE TEMP TRIGGER g{i} AFTER INSERT ON t BEGIN INSERT INTO log VALUES({i}); END" for i in range(20)),
+        "INSERT INTO t SELECT max(v) FROM s RETURNING (SELECT count(*) FROM log)",
+        *(f"DROP TRIGGER g{i}" for i in range(20)),
+        "DROP TABLE s",
+    ]
+    with Cluster(3) as c:
+        c.start()
+        node, restarted = c.followers()
+        node.execute("CREATE TABLE t(v)", "CREATE TABLE log(v)")
+        status, body = node.request("POST", "/db/request", script, headers={"Idempotency-Key": "k"})[:2]
+        assert status == 200 and "error" not in body, body
+        restarted.kill()
+        for mode in ("deferred", "concurrent"):
+            node.execute(*script, "COMMIT", query="?tx=" + mode)
+        restarted.start().wait_ready()
+        assert node.rows("SELECT count(*) FROM log") == [[60]]
+        assert_equal_databases(c)
+
+
 if __name__ == "__main__":
     harness.run_tests("sql", globals())

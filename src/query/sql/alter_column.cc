@@ -214,6 +214,7 @@ class Change {
 
   // Whether values were converted.
   Step<bool> run() {
+    RQ_CHECK(check_temporary());
     RQ_CHECK(plan());
     RQ_CHECK(check_structure());
     const bool retyped = from_.affinity != to_.affinity;
@@ -238,6 +239,15 @@ class Change {
   // With libSQL's wording.
   tl::unexpected<Failure> cannot(const std::string& why, int code = SQLITE_ERROR) const {
     return refuse("error in adding " + alter_.definition + " to " + alter_.table + ": " + why, code);
+  }
+
+  // Only the main schema is edited here, and SQLite cannot switch off temporary triggers.
+  Step<> check_temporary() const {
+    if (rq_wrote_temporary(connection_.handle()) == 0) return {};
+    RQ_TRY(const Rows objects,
+           query(connection_, "SELECT 1 FROM temp.sqlite_schema WHERE tbl_name = ?1 COLLATE NOCASE", alter_.table));
+    if (objects.empty()) return {};
+    return cannot("a temporary table has this name, or the table has a temporary trigger; drop that first");
   }
 
   Step<> plan() {

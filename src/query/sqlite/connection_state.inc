@@ -8,7 +8,9 @@ void rq_set_counters(sqlite3* db, sqlite3_int64 last_insert_rowid, sqlite3_int64
 
 sqlite3_uint64 rq_schema_stamp(sqlite3* db) {
   const Schema* schema = db->aDb[0].pSchema;
-  return (u64)(u32)schema->schema_cookie << 32 | (u32)schema->iGeneration;
+  /* The factor keeps a change of the main schema from making up for a discarded temporary one. */
+  const u32 cookies = (u32)schema->schema_cookie + (u32)db->aDb[1].pSchema->schema_cookie * 0x9e3779b1u;
+  return (u64)cookies << 32 | (u32)schema->iGeneration;
 }
 
 sqlite3_int64 rq_schema_version(sqlite3* db) {

@@ -17,6 +17,7 @@ static void draw_rowid(int bytes, void* out);
 static void draw_name(int bytes, void* out);
 static void note_place(const char* function);
 static int place_of_name(int* names, const char* name, int bytes);
+static int parse_depth(const struct Parse* parse);
 static void check_schema(struct Parse* parse, int pragma, const char* schema);
 static const struct sqlite3_api_routines* api_of_extensions(const struct sqlite3_api_routines* api);
 void rq_set_case_sensitive_like(struct sqlite3* db, int on);
@@ -91,6 +92,7 @@ static float with_nan_of_x86(float result, float x, float y) {
 #include "compile_time.inc"
 #include "full_text.inc"
 #include "statements.inc"
+#include "temporary.inc"
 #include "faults.inc"
 #include "searches.inc"
 #include "read_locks.inc"

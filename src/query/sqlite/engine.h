@@ -21,7 +21,8 @@
 ** the same on all nodes; and it can be told whether a statement calls a function of theirs that isn't deterministic.
 ** 10. The preupdate hook doesn't tell what the columns are called, nor what becomes of the rows that it told of.
 ** 11. What a read transaction sees is shown to a connection that writes: a private view.
-** 12. A short read locks and unlocks a file, which takes a tenth of its time. A server keeps these locks. */
+** 12. A short read locks and unlocks a file, which takes a tenth of its time. A server keeps these locks.
+** 13. Temporary objects must leave nothing in a connection that all clients share. */
 #ifndef RQ_SQLITE_ENGINE_H
 #define RQ_SQLITE_ENGINE_H
 
@@ -176,6 +177,12 @@ void rq_limit_compile_memory(sqlite3* db, int limit);
 void rq_begin_short_compiles(sqlite3_int64 bytes);
 void rq_end_short_compiles(void);
 int rq_short_compile_exceeded(void);
+
+/* Closes the temporary database with all that it contains, also within a transaction. Its next use finds it as a new
+** connection does. Returns whether it was open. No statement may be using it, and it has no virtual table. */
+int rq_discard_temporary(sqlite3* db);
+/* Whether the current transaction has begun to write to the temporary database. */
+int rq_wrote_temporary(sqlite3* db);
 
 /* Entries of the log from before points 7 and 8 know no mathematical functions, rank by the logarithm of the
 ** machine's library, and are compiled however long it takes: on, for the statements of this thread. */

@@ -151,5 +151,15 @@ TEST(CaptureDdl, RemembersThatAnEntryIsSplit) {
   }
 }
 
+TEST(CaptureOfTemporaryObjects, HasOnlyWhatTheyDoToPermanentTables) {
+  const std::string expected = record_of(execute({"INSERT INTO empty VALUES(3)"}));
+  EXPECT_EQ(record_of(execute({"CREATE TABLE temp.t AS SELECT 1 AS a", "CREATE VIEW temp.v AS SELECT 1",
+                               "ALTER TABLE t RENAME TO s", "ALTER TABLE s ADD b DEFAULT 1",
+                               "CREATE TEMP TRIGGER g AFTER INSERT ON s BEGIN INSERT INTO empty VALUES(new.a); END",
+                               "CREATE UNIQUE INDEX i ON s(a)", "INSERT INTO s(a) VALUES(2), (1)",
+                               "INSERT INTO s(a) VALUES(3)", "DROP VIEW v", "DROP TABLE s"})),
+            expected);
+}
+
 }  // namespace
 }  // namespace rq::executor

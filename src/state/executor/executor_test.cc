@@ -138,12 +138,8 @@ TEST_F(ExecutorTest, ExplainRunsNothing) {
 
 TEST_F(ExecutorTest, StateOfOneConnectionIsRefused) {
   run(execute({"CREATE TABLE u(v)"}));
-  EXPECT_EQ(run(execute({"ATTACH ':memory:' AS m", "DETACH m", "CREATE TEMP TABLE x(a)", "CREATE TABLE temp.x(a)",
-                         "CREATE TEMP VIEW v AS SELECT 1", "CREATE VIRTUAL TABLE temp.f USING fts5(a)",
-                         "CREATE TEMP TRIGGER g AFTER INSERT ON u BEGIN SELECT 1; END"})),
-            R"({"error":"not authorized"},{"error":"not authorized"},{"error":"temporary objects are not supported"},)"
-            R"({"error":"temporary objects are not supported"},{"error":"temporary objects are not supported"},)"
-            R"({"error":"temporary objects are not supported"},{"error":"temporary objects are not supported"})");
+  EXPECT_EQ(run(execute({"ATTACH ':memory:' AS m", "DETACH m"})),
+            R"({"error":"not authorized"},{"error":"not authorized"})");
   EXPECT_EQ(run(execute({"VACUUM INTO '/data/copy'", "SELECT load_extension('x')"})),
             R"({"error":"not authorized"},{"error":"not authorized"})");
   EXPECT_EQ(run(execute({"VACUUM INTO '/data/copy'"})), R"({"error":"not authorized"})");

@@ -10,6 +10,8 @@ namespace rq::executor {
 namespace {
 
 constexpr std::string_view kTemporary = "temporary objects are not supported";
+constexpr std::string_view kTemporaryVirtual =
+    "temporary objects are not supported as virtual tables; create a permanent one, and drop it after use";
 constexpr std::string_view kPages = "sqlite_dbpage";
 constexpr std::string_view kOnceTable = "sqlite_rq_once";
 constexpr std::string_view kOwnTable = "the table sqlite_rq_once is written by rqlited alone";
@@ -36,8 +38,6 @@ bool creates_temporary(int action) {
   }
 }
 
-// INSERT, UPDATE and DELETE in the temporary schema are what ALTER TABLE does to it; without temporary objects nobody
-// else can.
 bool creates(int action) {
   switch (action) {
     case SQLITE_CREATE_INDEX:
@@ -91,16 +91,25 @@ int Guard::authorize(sql::Connection& connection, int action, const char* first,
     const bool nameless = action == SQLITE_DETACH || (first && *first == '\0');
     return vacuuming_ && nameless ? SQLITE_OK : SQLITE_DENY;  // VACUUM INTO names a file
   }
-  if (creates_temporary(action) || (creates(action) && sql::same_name(text(schema), "temp"))) {
-    connection.refuse(kTemporary);
-    return SQLITE_DENY;
+  const bool temporary = sql::same_name(text(action == SQLITE_ALTER_TABLE ? first : schema), "temp");
+  // Every CREATE reports this. Nothing else reveals CREATE TRIGGER temp.name on a permanent table.
+  const bool adds_temporary = temporary && action == SQLITE_INSERT && rules_ >= kTemporaryObjects &&
+                              (text(first) == "sqlite_temp_master" || text(first) == "sqlite_master");
+  if (adds_temporary || creates_temporary(action) || (temporary && creates(action))) {
+    const bool allowed = rules_ >= kTemporaryObjects && !connection.additions().function_sql().stepping();
+    if (!allowed || action == SQLITE_CREATE_VTABLE) {  // a module keeps state until the entry's transaction ends
+      connection.refuse(allowed ? kTemporaryVirtual : kTemporary);
+      return SQLITE_DENY;
+    }
+    if (adds_temporary) connection.mark(kCreatesTemporary);
+    return SQLITE_OK;
   }
   if (action == SQLITE_CREATE_VTABLE && sql::same_name(text(second), kPages)) return SQLITE_DENY;
   if (action == SQLITE_CREATE_TABLE && !inside_ && !starts_with_name(text(first), "sqlite_")) {
     connection.mark(kCreates);
     created_ = text(first);
   }
-  if (action == SQLITE_ALTER_TABLE) note_altered(connection, second);
+  if (action == SQLITE_ALTER_TABLE && !temporary) note_altered(connection, second);
   if (action == SQLITE_DROP_TABLE || (!inside_ && (action == SQLITE_CREATE_VTABLE || action == SQLITE_CREATE_VIEW)))
     note_altered(connection, first);
   if (writes(action)) {

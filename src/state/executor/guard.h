@@ -1,7 +1,8 @@
 // The writer's authorizer: what statements may do, and what is to be known of them before they run.
 //
-// Refused: ATTACH and DETACH (`not authorized`), temporary objects, raw pages (sqlite_dbpage), PRAGMAs by the table in
-// settings.h. Recognised and marked, never executed as such: transaction control, PRAGMAs that set something.
+// Refused: ATTACH and DETACH (`not authorized`), raw pages (sqlite_dbpage), PRAGMAs by the table in settings.h, and
+// some temporary objects (temporary.h). Recognised and marked, never executed as such: transaction control, PRAGMAs
+// that set something.
 #pragma once
 
 #include <cstdint>
@@ -23,6 +24,7 @@ class Guard final : public sql::Authorizer {
     kStatistics = 8,
     kCreates = 16,  // a table: see created()
     kAlters = 32,   // drops or alters a table, or creates a virtual table or a view: see altered()
+    kCreatesTemporary = 64,
   };
   struct Control {
     enum class Verb : std::uint8_t { Begin, Commit, Rollback, Savepoint, Release, RollbackTo } verb = Verb::Begin;

@@ -330,8 +330,8 @@ TEST_F(PrivateViews, PragmasShowTheDatabaseAndNotTheView) {
   node_.begin();
   EXPECT_NE(node_.show("PRAGMA journal_mode").find(R"([["wal"]])"), std::string::npos);
   EXPECT_EQ(node_.show("PRAGMA database_list").find("private"), std::string::npos);
-  for (const char* sql : {"VACUUM", "ATTACH ':memory:' AS x", "CREATE TEMP TABLE x(y)", "SELECT * FROM sqlite_dbpage",
-                          "DELETE FROM sqlite_rq_once"})
+  for (const char* sql :
+       {"VACUUM", "ATTACH ':memory:' AS x", "SELECT * FROM sqlite_dbpage", "DELETE FROM sqlite_rq_once"})
     EXPECT_EQ(node_.run(mixed({sql})).went, Went::Failed) << sql;
   EXPECT_FALSE(node_.view().changed());
   node_.end();

@@ -34,6 +34,8 @@ constexpr std::string_view kNested = "cannot start a transaction within a transa
 constexpr std::string_view kFunctionWrites =
     "a function in a SELECT cannot write to the database in an interactive transaction; run it outside of one";
 constexpr std::string_view kAfterRollback = "the transaction was rolled back; this statement was not executed";
+constexpr std::string_view kTemporaryInQueue = "temporary objects are not supported in queued writes";
+constexpr std::string_view kAfterTemporary = "a temporary object was refused; this statement was not executed";
 constexpr std::size_t kNoMore = std::string_view::npos;
 // What a restart would decide anew, and on all tables rather than on those that this connection has used.
 constexpr const char* kOptimize = "PRAGMA optimize(0x10012)";
@@ -101,6 +103,7 @@ RequestRun::RequestRun(EntryRun& entry, std::uint32_t proposal, const pb::Reques
 
 Result<RequestRun::End> RequestRun::run() {
   rq_follow_first_rules(apply_rules(writer_.registers()) < 2 ? 1 : 0);
+  if (open_ == nullptr) writer_.discard_temporary();  // an earlier feature version may have left state there
   const Guard::Storing storing(writer_.guard(), stored_);
   const bool whole = request_.transaction() && !is_query();
   const ledger::Registers settings = writer_.settings();
@@ -133,7 +136,7 @@ Result<RequestRun::End> RequestRun::run() {
   // For OnceTable::add(). The start of a result never spills, so this reads from memory.
   if (stored_ && command::results_size(outcome_) <= entry_.stored_bytes_max)
     RQ_CHECK(command::gather_results(outcome_));
-  return End::Done;
+  return entry_.dry ? End::Done : end_temporary();
 }
 
 Result<RequestRun::Went> RequestRun::run_parts() {
@@ -175,6 +178,7 @@ Result<RequestRun::Went> RequestRun::run_statements(const pb::Request& list, boo
       unsettled_ = {command::end_of(outcome_), 0};
     else
       ++unsettled_.texts;
+    if (failed && temporary_) temporary_->failed = true;
     if (timed_out_ != 0 || (stops_at_error && failed)) break;
   }
   progress.end();
@@ -192,7 +196,7 @@ Result<bool> RequestRun::refuse_lossy_rebuild() {
 
 Result<> RequestRun::finish(bool failed) {
   if (transaction_ == Transaction::None) return {};
-  const Result<> allowed = transaction_ == Transaction::Whole && !failed ? check_before_commit() : Result<>();
+  const Result<> allowed = transaction_ == Transaction::Whole && !failed ? check_last_commit() : Result<>();
   if (!allowed && gives_up(allowed.error())) return allowed;
   const bool violated = !allowed;
   const bool left_open = transaction_ == Transaction::User;
@@ -203,7 +207,7 @@ Result<> RequestRun::finish(bool failed) {
   dropped_.end_transaction(!outcome_.rolled_back);
   if (violated) {
     outcome_.error = allowed.error().text();
-    outcome_.error_code = SQLITE_CONSTRAINT_FOREIGNKEY;
+    outcome_.error_code = failure_.code;
   }
   if (unit_ && (failed || violated)) outcome_.error = command::kRefused;
   if (left_open && !is_query()) tell_left_open();  // on a query nothing is lost by it
@@ -256,6 +260,38 @@ Result<> RequestRun::timed_out_element(const std::string& text) {
   failure_ = {.code = SQLITE_INTERRUPT};
   answer_error({Errc::Sql, read ? "query timeout" : "execute timeout"}, read);
   return {};
+}
+
+// --- temporary objects
+
+// For a commit after which no statement could drop a temporary object.
+Result<> RequestRun::check_last_commit() {
+  RQ_CHECK(check_before_commit());
+  RQ_TRY(const std::optional<std::string> leftover, find_leftover_temporary(writer_));
+  return leftover ? sql_error(*leftover) : Result<>();
+}
+
+Result<> RequestRun::admit_temporary() {
+  if (request_.once().batch() != 0) return sql_error(kTemporaryInQueue, SQLITE_AUTH);  // it combines several clients
+  if (const auto at = entry_.temporary_refusals.find(proposal_); at != entry_.temporary_refusals.end()) {
+    if (at->second.stops_request) rest_stopped_ = kAfterTemporary;
+    return sql_error(at->second.message, SQLITE_AUTH);
+  }
+  if (!temporary_) temporary_ = TemporaryUse();
+  return limit_temporary_size(writer_);
+}
+
+// A request that leaves a temporary object runs again and may create none, as in earlier feature versions. If an error
+// may have prevented its DROP, the request itself may be correct, and must not continue without the object.
+Result<RequestRun::End> RequestRun::end_temporary() {
+  RQ_TRY(std::optional<std::string> leftover, find_leftover_temporary(writer_));
+  writer_.discard_temporary();
+  if (!leftover || !temporary_) return End::Done;
+  if (temporary_->failed) *leftover += "; a later statement failed";
+  if (!temporary_->last_error.empty()) *leftover += ": " + temporary_->last_error;
+  entry_.temporary_refusals[proposal_] = {.message = *std::move(leftover), .stops_request = temporary_->failed};
+  std::erase_if(entry_.undone_pieces, [this](const auto& piece) { return piece.first.first == proposal_; });
+  return End::Lost;
 }
 
 // --- one SQL string
@@ -458,6 +494,7 @@ Result<> RequestRun::execute(Piece& piece) {
     if ((piece.marks & Guard::kSetting) != 0) return set(writer_.guard().pragma(), piece.last);
   }
   if (is_query() && !piece.reads) return sql_error(kQueryChanges, SQLITE_READONLY);
+  if ((piece.marks & Guard::kCreatesTemporary) != 0 && !piece.reads) RQ_CHECK(admit_temporary());
   // VACUUM cannot run in the entry's transaction. In the user's own it fails, as in SQLite.
   const Vacuum vacuum = piece.reads || transaction_ != Transaction::None ? Vacuum::No : vacuum_of(piece.statement);
   if (vacuum != Vacuum::No && apply_rules(writer_.settings()) >= kDeferredVacuum) {
@@ -711,7 +748,7 @@ Result<> RequestRun::control(const Guard::Control& control) {
   const bool whole = transaction_ == Transaction::Whole;
   if (open_ != nullptr && (control.verb == Verb::Commit || control.verb == Verb::Rollback)) {
     const bool keep = control.verb == Verb::Commit;
-    if (keep) RQ_CHECK(check_before_commit());
+    if (keep) RQ_CHECK(check_last_commit());
     open_->end(keep ? UnitSteps::End::Commit : UnitSteps::End::Rollback);
     return {};
   }
@@ -897,6 +934,7 @@ void RequestRun::answer(const Piece& piece) {
 }
 
 void RequestRun::answer_error(const Error& error, bool read) {
+  if (temporary_ && !failure_.took_effect) temporary_->last_error = error.text();  // encoding fails only on some nodes
   if (!render_) return;
   wrote_ = true;
   const bool as_read = is_query() || (read && !is_execute());

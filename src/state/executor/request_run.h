@@ -24,6 +24,7 @@
 #include "command/outcome.h"
 #include "command/progress.h"
 #include "executor/deferred_keys.h"
+#include "executor/temporary.h"
 #include "executor/unit_steps.h"
 #include "executor/writer.h"
 #include "sql/connection.h"
@@ -66,6 +67,7 @@ struct EntryRun {
   // an end behind each proposal: what fails there is refused, and nobody else.
   bool end_each_proposal = false;
   std::map<std::uint32_t, command::StatementError> refused;
+  std::map<std::uint32_t, TemporaryRefusal> temporary_refusals;  // by proposal
   std::size_t stored_bytes_max = 0;  // OnceLimits::answer_bytes
   SupervisedRun* supervised = nullptr;    // null in a private view
   command::Progress* progress = nullptr;  // of the request that runs; null: nobody wants to know
@@ -144,6 +146,9 @@ class RequestRun {
   Result<> end_user_transaction(bool keep);
   Result<> finish(bool failed);
   void tell_left_open();
+  Result<> check_last_commit();
+  Result<> admit_temporary();
+  Result<End> end_temporary();
   Result<> end_failed_block(std::string_view rest);
   bool answer_if_stopped(const std::string& text);
   Result<> timed_out_element(const std::string& text);
@@ -199,6 +204,11 @@ class RequestRun {
   bool lasts_ = false;          // the piece under way has done something that a unit has to do again
   sql::Failure failure_;        // of the piece under way, if it fails
   sql::Stopwatch watch_;
+  struct TemporaryUse {  // since the first statement that creates a temporary object
+    bool failed = false;
+    std::string last_error;  // empty if the statement rolled back the entry's transaction
+  };
+  std::optional<TemporaryUse> temporary_;
 };
 
 }  // namespace rq::executor

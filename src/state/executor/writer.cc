@@ -150,7 +150,13 @@ Result<> Writer::limit_size() {
 
 Result<> Writer::lift_quota() { return run_trusted(("PRAGMA max_page_count=" + std::to_string(pages_max(0))).c_str()); }
 
+void Writer::discard_temporary() {
+  if (apply_rules(settings_) >= kTemporaryObjects && rq_discard_temporary(connection_->handle()) != 0)
+    connection_->clear_cache();
+}
+
 void Writer::rollback() {
+  discard_temporary();
   if (!in_transaction()) return;
   if (auto done = control(rollback_.get()); !done && in_transaction()) {
     // ROLLBACK reports errors of pages it could not read back, but the transaction ends in any case.

@@ -64,6 +64,7 @@ class Writer {
   // Errc::Sql: something that SQLite does at commit failed by the statements' own fault; still in the transaction.
   Result<> commit() { return control(commit_.get()); }
   void rollback();  // never fails to leave the transaction
+  void discard_temporary();  // all that temporary objects have left (temporary.h); between statements
   Result<> savepoint(std::size_t depth);
   Result<> release(std::size_t depth);      // and those above it
   Result<> rollback_to(std::size_t depth);  // keeps it
