@@ -80,6 +80,14 @@ std::vector<std::string_view> expression_of(std::string_view definition) {
   return tokens;
 }
 
+// The expressions of a column's CHECK constraints, as written. The keyword cannot be an unquoted name.
+std::vector<std::string_view> checks_of(std::string_view definition) {
+  std::vector<std::string_view> checks;
+  for (TokenCursor cursor(definition); !cursor.at_end(); cursor.advance())
+    if (cursor.take("check") && cursor.take("(")) checks.push_back(cursor.take_element());
+  return checks;
+}
+
 bool is_name_of(std::string_view token, std::string_view column) {
   return equal_but_case(TokenCursor(token).take_name().value_or(""), column);
 }
@@ -102,11 +110,11 @@ Affinity affinity_of(std::string_view declared, bool strict) {
 struct Shape {
   std::string schema_row, sql;  // in sqlite_schema
   Rows names, primary_key, unique, generated;
-  bool without_rowid = false;
+  bool without_rowid = false, strict = false;
   std::size_t column = 0;
   std::string type, default_value, collation;
   Affinity affinity = Affinity::Blob;
-  bool in_primary_key = false, is_generated = false;
+  bool in_primary_key = false, is_generated = false, not_null = false;
 };
 
 Step<Shape> shape_of(Connection& connection, const AlterColumn& alter) {
@@ -132,7 +140,7 @@ Step<Shape> shape_of(Connection& connection, const AlterColumn& alter) {
   RQ_TRY(shape.primary_key, indexes("pk"));  // none if the key is the rowid
   RQ_TRY(const Rows key, columns("cid, pk", "pk"));
   shape.primary_key.insert(shape.primary_key.end(), key.begin(), key.end());
-  RQ_TRY(const Rows own, columns("type, dflt_value, pk, hidden", "cid = " + std::to_string(shape.column)));
+  RQ_TRY(const Rows own, columns("type, dflt_value, pk, hidden, \"notnull\"", "cid = " + std::to_string(shape.column)));
   RQ_TRY(
       const Rows table,
       query(connection, "SELECT rowid, sql FROM main.sqlite_schema WHERE type = 'table' AND name = ?1 COLLATE NOCASE",
@@ -140,17 +148,17 @@ Step<Shape> shape_of(Connection& connection, const AlterColumn& alter) {
   if (table.empty()) return refuse("no such table: " + alter.table);
   shape.schema_row = table[0][0];
   shape.sql = table[0][1];
-  bool strict = false;
   for (TokenCursor cursor(shape.sql); !cursor.at_end(); cursor.advance()) {  // the options follow the last parenthesis
     const std::string word = lower_case(cursor.token());
-    strict = word != ")" && (strict || word == "strict");
+    shape.strict = word != ")" && (shape.strict || word == "strict");
     shape.without_rowid = word != ")" && (shape.without_rowid || word == "without");
   }
   shape.type = own[0][0];
-  shape.affinity = affinity_of(shape.type, strict);
+  shape.affinity = affinity_of(shape.type, shape.strict);
   shape.default_value = own[0][1];
   shape.in_primary_key = own[0][2] != "0";
   shape.is_generated = own[0][3] != "0";
+  shape.not_null = own[0][4] != "0";
   const char* collation = "";
   int autoincrement = 0;
   const int code = sqlite3_table_column_metadata(connection.handle(), "main", alter.table.c_str(), alter.column.c_str(),
@@ -213,7 +221,7 @@ class Change {
         column_(quoted_name(alter.column)) {}
 
   // Whether values were converted.
-  Step<bool> run() {
+  Step<bool> run(RowCheck check) {
     RQ_CHECK(check_temporary());
     RQ_CHECK(plan());
     RQ_CHECK(check_structure());
@@ -231,7 +239,7 @@ class Change {
     const bool was_real = retyped && from_.affinity == Affinity::Real;
     const std::string as_real = "iif(typeof(" + column_ + ") = 'integer', " + column_ + " + 0.0, " + column_ + ")";
     if (was_real || converts) RQ_CHECK(rewrite(was_real ? as_real : column_));
-    RQ_CHECK(check_constraints());
+    if (check == RowCheck::Always || reordered || may_add_constraint()) RQ_CHECK(check_constraints());
     return converts;
   }
 
@@ -359,6 +367,12 @@ class Change {
     return {};
   }
 
+  bool may_add_constraint() const {
+    const std::vector<std::string_view> checks = checks_of(alter_.definition);
+    return to_.strict || (to_.not_null && !from_.not_null) ||
+           (!checks.empty() && checks != checks_of(old_elements_[from_.column]));
+  }
+
   // As SQLite does for ADD COLUMN. Other findings are about this node's file, and not for a statement to report.
   Step<> check_constraints() const {
     RQ_TRY(const Rows findings, query(connection_, "PRAGMA main.quick_check(" + quoted_name(alter_.table) + ")"));
@@ -401,13 +415,13 @@ std::optional<AlterColumn> parse_alter_column(std::string_view sql) {
                      .bytes = cursor.token() == ";" ? cursor.end() : sql.size()};
 }
 
-AlterOutcome alter_column(Connection& connection, const AlterColumn& alter) {
+AlterOutcome alter_column(Connection& connection, const AlterColumn& alter, RowCheck check) {
   sqlite3* const db = connection.handle();
   const std::int64_t rowid = sqlite3_last_insert_rowid(db), changes = sqlite3_changes64(db),
                      total_changes = sqlite3_total_changes64(db);
   if (const auto begun = query(connection, "SAVEPOINT \"rq alter\""); !begun)
     return {.code = begun.error().code, .message = begun.error().message};
-  Step<bool> done = Change(connection, alter).run();
+  Step<bool> done = Change(connection, alter).run(check);
   // Some errors roll back the whole transaction. If the savepoint cannot be ended, we do that.
   const char* const end = done ? "RELEASE \"rq alter\"" : "ROLLBACK TO \"rq alter\"; RELEASE \"rq alter\"";
   if (connection.in_transaction()) {

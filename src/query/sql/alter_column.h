@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -35,8 +36,14 @@ struct AlterOutcome {
   bool converted = false;  // values have another storage class than before
 };
 
+// When all rows are read to check the table's constraints.
+enum class RowCheck : std::uint8_t {
+  Always,    // so a row that already violates one fails the statement
+  IfNeeded,  // only if the new definition could reject a row that the old one accepts
+};
+
 // Atomic, within a savepoint of its own; it leaves the connection's counters and settings as they were. It runs
 // statements that the authorizer must allow, and rewrites rows, which the preupdate hook must ignore.
-AlterOutcome alter_column(Connection& connection, const AlterColumn& alter);
+AlterOutcome alter_column(Connection& connection, const AlterColumn& alter, RowCheck check = RowCheck::IfNeeded);
 
 }  // namespace rq::sql

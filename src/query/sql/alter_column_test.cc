@@ -133,6 +133,32 @@ TEST(AlterColumn, ValuesGetTheNewTypeAndIndexesFindThem) {
   EXPECT_EQ(altered(table("REAL"), "a TO a", show), "1.0");
 }
 
+// Whether the statement takes at least one step for each row.
+bool scans_rows(const std::string& table, const std::string& alter) {
+  const test::Database db;
+  EXPECT_EQ(
+      db.rows("CREATE TABLE t" + table +
+              "; WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 20000) INSERT INTO t SELECT i FROM n"),
+      "");
+  db->arm({.max_steps = 20000});
+  const std::string error = db.rows("ALTER TABLE t " + alter);
+  EXPECT_EQ(error.empty(), db->stopped() == Stop::None) << error;
+  return !error.empty();
+}
+
+TEST(AlterColumn, ScansRowsOnlyIfTheDefinitionCouldRejectOne) {
+  const std::string table = "(a varchar(9) DEFAULT 'x' NOT NULL CHECK(a NOT IN ('', ')')))";
+  EXPECT_FALSE(scans_rows(table, "ALTER a TO a varchar(20) CHECK (a NOT IN ('', ')')) NOT NULL DEFAULT 'x'"));
+  EXPECT_FALSE(scans_rows(table, "ALTER a TO a text DEFAULT 'x'"));
+  EXPECT_FALSE(scans_rows(table, "ADD COLUMN b bool NOT NULL DEFAULT 0"));
+  EXPECT_FALSE(scans_rows("(a int)", "ALTER a TO a bigint"));
+  EXPECT_TRUE(scans_rows("(a int)", "ALTER a TO a bigint NOT NULL"));
+  EXPECT_TRUE(scans_rows("(a int CHECK(a > -1))", "ALTER a TO a int CHECK(a > 0)"));
+  EXPECT_TRUE(scans_rows("(a int CHECK(a > 0))", "ALTER a TO a int CHECK(a > 0)CHECK(a < 1e9)"));
+  EXPECT_TRUE(scans_rows("(a text CHECK(a <> 'x'))", "ALTER a TO a text COLLATE NOCASE CHECK(a <> 'x')"));
+  EXPECT_TRUE(scans_rows("(a int) STRICT", "ALTER a TO a integer"));
+}
+
 TEST(AlterColumn, IsUndoneWithItsTransaction) {
   const test::Database db;
   EXPECT_EQ(db.rows("CREATE TABLE t(a DEFAULT 1); BEGIN; SAVEPOINT s; ALTER TABLE t ALTER a TO a DEFAULT 2;"

@@ -82,7 +82,8 @@ Result<> Writer::configure(const WriterOptions& options) {
   connection_->additions().set_alter([this](const sql::AlterColumn& alter) {
     const Guard::Trusted altering(guard_);
     const Capture::Paused paused(capture_);
-    sql::AlterOutcome outcome = sql::alter_column(*connection_, alter);
+    const auto check = apply_rules(settings_) >= kTypeOnlyAlter ? sql::RowCheck::IfNeeded : sql::RowCheck::Always;
+    sql::AlterOutcome outcome = sql::alter_column(*connection_, alter, check);
     if (outcome.converted) capture_.table_altered(alter.table);
     return outcome;
   });
