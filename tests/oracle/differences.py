@@ -6,6 +6,8 @@ Each has a test of a statement and its result on SQLite. A step that meets one i
 import os
 import re
 
+from program import ATOMIC
+
 MANUAL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../docs/sessions.md")
 
 
@@ -68,6 +70,11 @@ def without_session(program, step, statement, result):
     return statement.kind in ("savepoint", "pragma journal_mode") or (is_write and result.locked)
 
 
+def outlives_transaction(program, step, statement, result):
+    commits = step.on_error == ATOMIC and statement is step.statements[-1]
+    return result.has_temporary and (result.autocommit or commits)
+
+
 def not_removed(program, step, statement, result):
     """The generator never writes it, or the client in forms.py allows for it."""
     return False
@@ -88,7 +95,9 @@ DIFFERENCES = {
     "Reading any PRAGMA in a transaction starts the transaction's snapshot, as reading a table does.": early_snapshot,
     "SQLite's internal writes, for `VACUUM` or a full-text index, may not appear in the counters, and `query_only` "
     "does not make them fail.": writes_by_itself,
-    "Temporary tables and `ATTACH` are rejected. PRAGMAs for caches, journals and locks have no effect.": not_removed,
+    "Create a [temporary object](sql.md#temporary-tables-and-triggers) in a transaction, and drop it before "
+    "`COMMIT`.": outlives_transaction,
+    "`ATTACH` is rejected. PRAGMAs for caches, journals and locks have no effect.": not_removed,
     "The conditional `ROLLBACK` at the end of a libSQL batch succeeds even if the transaction has "
     "already ended.": not_removed,
     "A libSQL client can [switch foreign keys](libsql.md#foreign-keys) at the start of a "

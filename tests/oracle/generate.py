@@ -1,6 +1,7 @@
 """Random programs. Each uses a random subset of the features, so that a frequent fault does not hide a rare one."""
 
 import random
+from dataclasses import replace
 
 from program import ATOMIC, CONTINUE, ROLLBACK, SKIP, STOP, Program, Statement, Step
 
@@ -135,11 +136,33 @@ TEMPLATES = {  # feature: (weight, statements)
     "vacuum": (1, "VACUUM", "VACUUM", "VACUUM main"),
     "explain": (1, "EXPLAIN QUERY PLAN DELETE FROM log", "EXPLAIN QUERY PLAN COMMIT", "EXPLAIN QUERY PLAN BEGIN"),
 }
+# What a transaction does with temporary objects. The temporary table log hides the permanent one.
+TEMPORARY_TABLES = (
+    "CREATE TEMP TABLE s(id INTEGER PRIMARY KEY, u UNIQUE{on_conflict}, v)",
+    "CREATE TABLE temp.s(id PRIMARY KEY, u REFERENCES s(id){action}{deferred}, v) WITHOUT ROWID",
+    "CREATE TEMP TABLE s AS SELECT id, u, v FROM {table} ORDER BY 1, 2, 3",
+)
+TEMPORARY_USES = (
+    "CREATE TEMP TABLE log(id, u, v)",
+    "CREATE TEMP VIEW sv AS SELECT id FROM s UNION SELECT id FROM p",
+    "CREATE UNIQUE INDEX si ON s({column})",
+    "CREATE TEMP TRIGGER sg AFTER {event} ON {table} BEGIN INSERT INTO s VALUES({key}, {counter}, 1); END",
+    "CREATE TRIGGER temp.sg BEFORE {event} ON {table} BEGIN SELECT RAISE({raised}); END",
+    "CREATE TEMP TRIGGER sg AFTER INSERT ON s BEGIN DELETE FROM p WHERE id = new.id; END",
+    "ALTER TABLE s ADD COLUMN z DEFAULT 5",
+    "INSERT{conflict} INTO s(id, u, v) VALUES({key}, {key}, 1), ({key}, {key}, 2){returning}",
+    "INSERT{conflict} INTO {table}(u, v) SELECT u, v FROM s ORDER BY 1, 2",
+    "DELETE FROM {table} WHERE id IN (SELECT id FROM s)",
+    "SELECT * FROM s ORDER BY 1, 2, 3",
+    "SELECT * FROM sv ORDER BY 1",
+    "SELECT type, name, sql FROM temp.sqlite_schema ORDER BY name",
+)
+TEMPORARY_DROPS = ("TRIGGER IF EXISTS sg", "VIEW IF EXISTS sv", "TABLE IF EXISTS temp.log", "TABLE s")
 # The chance that a program has a feature. Those that TEMPLATES lacks modify statements or steps.
 FEATURES = dict.fromkeys(TEMPLATES, 0.3) | {"read": 0.9, "write": 0.95, "counters": 0.5, "settings": 0.5}
 FEATURES |= {"transactions": 0.75, "savepoints": 0.4, "conflicts": 0.5, "returning": 0.4, "total_changes": 0.4}
 FEATURES |= {"spelling": 0.3, "users": 0.15, "close": 0.3, "foreign keys": 0.4, "vacuum": 0.15, "explain": 0.1}
-FEATURES |= {"full text": 0.1, "odd values": 0.2}
+FEATURES |= {"full text": 0.1, "odd values": 0.2, "temporary": 0.25}
 VALUES = (1, 2, 3, 4, 5, 6, 1, 2, 5, None, "a", "A", 2.5)
 ODD_VALUES = (0, -1, 2**53 + 1, -(2**62), 1.0, 0.1, "", "1", 'it\'s; "ü" 🙂', "-- /*", "\\<&>")
 # /db/request has no connection state: its settings and counters are those of the cluster.
@@ -302,6 +325,25 @@ class Generator:
             self.open.discard(connection)
         return Step(connection, node, via, tuple(statements), on_error, close)
 
+    def temporary_steps(self, connection):
+        """A transaction with temporary objects, in one request or several."""
+        shape = self.step(connection, self.pick(*self.nodes))
+        body = [Statement(self.pick(*TEMPORARY_TABLES).format_map(self))]
+        for _ in range(self.random.randint(2, 10)):
+            use = Statement(self.pick(*TEMPORARY_USES).format_map(self))
+            other = self.plain(shape.via)
+            body.append(use if self.chance(0.6) or other.sql.endswith("(") else other)
+        body += [Statement("DROP " + each) for each in TEMPORARY_DROPS]
+        self.open.discard(connection)
+        if shape.on_error == ATOMIC:
+            return [replace(shape, statements=tuple(body))]
+        if self.chance(0.3):
+            first, last = sorted(self.random.sample(range(len(body)), 2))
+            body[first:last] = [Statement("SAVEPOINT t"), *body[first:last], Statement("ROLLBACK TO t")]
+        body = [Statement(self.begin()), *body, Statement(self.pick("COMMIT", "COMMIT", "ROLLBACK"))]
+        size = len(body) if shape.close else self.pick(1, 3, len(body))
+        return [replace(shape, statements=tuple(body[at : at + size])) for at in range(0, len(body), size)]
+
     def program(self):
         count = self.pick(1, 2, 2, 3)
         users = [self.pick("all", "query", "execute") if "users" in self.features else "all" for _ in range(count)]
@@ -316,7 +358,10 @@ class Generator:
         for _ in range(self.random.randint(1, 3) if self.form == "shell" else self.random.randint(4, 24)):
             if self.chance(0.4):
                 connection = self.random.randrange(count)
-            steps.append(self.step(connection, self.pick(*self.nodes)))
+            if "temporary" in self.features and not self.open and self.chance(0.3):
+                steps += self.temporary_steps(connection)
+            else:
+                steps.append(self.step(connection, self.pick(*self.nodes)))
         return Program(self.form, tuple(users), tuple(sql.format_map(self) for sql in setup), tuple(steps))
 
 

@@ -121,6 +121,7 @@ class Result:
     deferring: bool = False  # PRAGMA defer_foreign_keys was on
     has_snapshot: bool = False  # afterwards
     has_written: bool = False  # an earlier write of its transaction has succeeded
+    has_temporary: bool = False  # afterwards, the connection has a temporary table, view or trigger
     locked: bool = False  # another connection is in a transaction that has tried to write
     outdated: bool = False  # others have written since this transaction first read or tried to write
 

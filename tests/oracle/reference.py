@@ -66,6 +66,7 @@ class Connection:
         self.db, self.user = c_void_p(), user
         self.peers = {} if peers is None else peers  # the connections of the program
         self.wrote = self.has_written = self.outdated = False  # of the open transaction
+        self.used_temporary = False
         flags = OPEN_READONLY if user == "query" else OPEN_READWRITE_CREATE
         assert open_v2(path.encode(), byref(self.db), flags, None) == 0
         extended_result_codes(self.db, 1)
@@ -101,6 +102,13 @@ class Connection:
     def is_on(self, pragma):
         return self.execute("PRAGMA " + pragma).rows == [[1]]
 
+    def has_temporary(self):
+        deferring = self.is_on("defer_foreign_keys")
+        found = bool(self.execute("SELECT 1 FROM temp.sqlite_schema").rows)
+        if deferring:  # the query may have ended it
+            self.execute("PRAGMA defer_foreign_keys=ON")
+        return found
+
     def observe(self, statement):
         """Executes a statement, and records how it meets the transactions of other connections."""
         others = [peer for peer in self.peers.values() if peer is not self]
@@ -113,7 +121,9 @@ class Connection:
             self.execute("PRAGMA defer_foreign_keys=ON")
         read_only = self.user == "query" or self.is_on("query_only")
         result = self.execute(statement.sql, statement.args)
-        result.deferring, result.has_snapshot = deferring, txn_state(self.db, None) != 0
+        result.deferring, result.has_snapshot = deferring, txn_state(self.db, b"main") != 0
+        self.used_temporary |= "TEMP" in statement.words
+        result.has_temporary = self.used_temporary and self.has_temporary()
         result.has_written = self.has_written
         self.has_written |= bool(statement.changes_rows and not result.code)
         if self.user == "execute" and "RETURNING" not in statement.words:
@@ -124,7 +134,7 @@ class Connection:
         result.may_write |= self.user == "execute" and not statement.controls_transaction
         self.wrote |= result.may_write
         for peer in others:
-            peer.outdated |= self.wrote and self.autocommit and (peer.wrote or txn_state(peer.db, None) != 0)
+            peer.outdated |= self.wrote and self.autocommit and (peer.wrote or txn_state(peer.db, b"main") != 0)
         return result
 
     def holds(self, condition, results):
