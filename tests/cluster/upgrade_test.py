@@ -223,6 +223,19 @@ def test_a_directory_under_the_fifth_rules():
             node.execute("INSERT INTO t(v) SELECT uuid4() WHERE 'a' REGEXP 'a'")
 
 
+def test_a_directory_of_feature_version_14():
+    """In its log, a temporary table is still refused, and ALTER COLUMN still checks every row."""
+    script = ["CREATE TEMP TABLE s AS SELECT 'new'; INSERT INTO t SELECT * FROM s; DROP TABLE s"]
+    for power_cut in (False, True):
+        with Cluster(1) as c:
+            node = open_old(c, "dd34114", power_cut)
+            wait_for(lambda: proof(c)["apply_rules"] > 14, "the current feature version")
+            assert "not supported" in node.request("POST", "/db/execute", script, headers={"Idempotency-Key": "k"})[1]
+            assert node.rows("SELECT v, type FROM t, pragma_table_info('t')") == [["", "varchar(5)"]]
+            node.execute(*script, "ALTER TABLE t ALTER COLUMN v TO v varchar(9)")
+            assert node.rows("SELECT v FROM t") == [[""], ["new"]]
+
+
 def test_a_directory_of_feature_version_12():
     """In its log, the idempotency record of a transaction still has no rowid."""
     for power_cut in (False, True):
