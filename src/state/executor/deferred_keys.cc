@@ -10,7 +10,6 @@
 namespace rq::executor {
 namespace {
 
-constexpr std::uint32_t kLinearLoads = 15;  // the feature version
 // Checking this many bytes of a database costs about as much as loading one byte of SQL, or scanning one row.
 constexpr std::uint64_t kCheckedBytesPerUnit = 8;
 

@@ -145,6 +145,20 @@ Result<bool> has_unique_key(Writer& writer, const std::string& table) {
                  table);
 }
 
+// Whether a temporary table has rows, and most of the columns of `table` or a name derived from it.
+Result<bool> has_temporary_copy(Writer& writer, const std::string& table) {
+  RQ_TRY(const Names own, columns_of(writer, table));
+  RQ_TRY(const Names tables, query(writer, "SELECT name FROM temp.sqlite_schema WHERE type = 'table'"));
+  for (const std::string& candidate : tables) {
+    RQ_TRY(Names shared, query(writer, "SELECT name FROM pragma_table_info(?1, 'temp')", candidate));
+    std::erase_if(shared, [&own](const std::string& name) { return !contains(own, name); });
+    if (2 * shared.size() <= own.size() && !is_named_as_replacement(candidate, table)) continue;
+    RQ_TRY(const bool filled, has_row(writer, "SELECT 1 FROM temp." + quoted_name(candidate)));
+    if (filled) return true;
+  }
+  return false;
+}
+
 enum class Likeness : std::uint8_t { None, Backup, Archive, Replacement };
 
 // `candidate` is a copy of `table`, which has `rows` rows, in two cases:
@@ -338,7 +352,8 @@ Result<Drop> DroppedParents::examine_drop(Writer& writer, const std::string& tab
                "SELECT name FROM main.sqlite_schema WHERE type = 'table' AND rootpage > 0 AND rowid > (SELECT rowid "
                "FROM main.sqlite_schema WHERE type = 'table' AND name = ?1 COLLATE NOCASE) ORDER BY rowid",
                table));
-  Likeness closest = Likeness::None;
+  RQ_TRY(const bool copied, checks_exactly(writer) ? has_temporary_copy(writer, table) : false);
+  Likeness closest = copied ? Likeness::Archive : Likeness::None;  // a rebuild only if the table is created again
   for (const std::string& candidate : newer) {
     RQ_TRY(const Likeness likeness, likeness_of(writer, candidate, table, rows));
     closest = std::max(closest, likeness);

@@ -108,6 +108,7 @@ inline constexpr std::uint32_t kRelayedWrites = 14;        // the first whose me
 inline constexpr std::uint32_t kExactRebuildCheck = 15;    // the first that refuses only a rebuild that loses rows
 inline constexpr std::uint32_t kTemporaryObjects = 15;     // the first with temporary tables and triggers
 inline constexpr std::uint32_t kUnitParts = 15;            // the first that knows pb::Unit.parts
+inline constexpr std::uint32_t kLinearLoads = 15;          // the first whose loads count violations at the commit
 inline constexpr std::uint32_t kTypeOnlyAlter = 15;        // the first whose ALTER COLUMN skips a needless check
 
 // How often an image has replaced the database, as by a load or a rewind, modulo kLoadCounts.

@@ -122,6 +122,20 @@ TEST_F(TemporaryObjects, AlterColumnNeitherFiresTheirTriggersNorAltersAHiddenTab
   EXPECT_EQ(rig().dump(), before);
 }
 
+// As Doctrine's migrations do it.
+TEST_F(TemporaryObjects, ARebuildThroughATemporaryCopyCannotDeleteChildRows) {
+  run({"PRAGMA foreign_keys=ON"});
+  run({"CREATE TABLE child(id REFERENCES t ON DELETE CASCADE)", "INSERT INTO t VALUES(1, 1)",
+       "INSERT INTO child VALUES(1)"});
+  for (const bool transaction : {true, false}) {
+    const pb::Request rebuild = execute({"CREATE TEMP TABLE __temp__t AS SELECT * FROM t", "DROP TABLE t", kCreate,
+                                         "INSERT INTO t SELECT * FROM __temp__t", "DROP TABLE __temp__t"},
+                                        {.transaction = transaction});
+    EXPECT_PRED_FORMAT2(IsSubstring, "cannot rebuild table t", rig().run(rebuild));
+    EXPECT_EQ(rig().rows("SELECT * FROM child"), "1\n");
+  }
+}
+
 // One replica has clients and trial runs. The other has neither, and restarts after every entry.
 TEST_F(TemporaryObjects, ReplicasStayEqualWhateverTheirConnectionsHaveRun) {
   constexpr std::array kStatements = {
