@@ -230,6 +230,15 @@ paths:
           in: query
           description: Echoed in the response. The node then refuses duplicate, reordered and outdated requests.
           schema: {type: integer, minimum: 0}
+        - name: lock
+          in: query
+          description: In a transaction, the statements take the write lock even if they only read.
+          allowEmptyValue: true
+          schema: {type: boolean}
+        - name: read_committed
+          in: query
+          description: A `BEGIN IMMEDIATE` waits as in that mode. The value is an earlier `generation`, or 0.
+          schema: {type: integer, minimum: 0}
         - name: repeat
           in: query
           description: The request is a resend, or part of the replay of a transaction.
@@ -1573,6 +1582,7 @@ components:
         session: {type: string, description: The token for the next request.}
         transaction: {type: string, enum: [none, open, aborted]}
         reason: {type: string, description: Why the transaction was aborted.}
+        generation: {type: integer, description: "With `request_number`. It changes when the database is replaced."}
         request_number: {type: integer, description: That of the request.}
         term: {type: integer, description: "With `request_number`, the Raft term of the node."}
         rolled_back: {type: boolean, description: A transaction was rolled back other than by `ROLLBACK`.}
