@@ -233,8 +233,7 @@ paths:
         - name: lock
           in: query
           description: In a transaction, the statements take the write lock even if they only read.
-          allowEmptyValue: true
-          schema: {type: boolean}
+          schema: {$ref: "#/components/schemas/Switch"}
         - name: read_committed
           in: query
           description: A `BEGIN IMMEDIATE` waits as in that mode. The value is an earlier `generation`, or 0.

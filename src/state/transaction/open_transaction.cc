@@ -705,7 +705,7 @@ bool OpenTransaction::execute() {
 bool OpenTransaction::execute_in_pool() {
   executor::PrivateView::Limits limits = view_limits();
   const SteadyTime end = limits.deadline;
-  const bool limited = ground_.write_timeout.count() > 0 && !use_.written.empty() && migration_timeout().count() == 0;
+  const bool limited = ground_.write_timeout.count() > 0 && !use_.written.empty() && migration_timeout_ms_ == 0;
   const bool is_work = !use_.written.empty() || uses_.written.is_all() || extended_;
   const SteadyTime deadline = limited ? std::min(end, ground_.clock.now() + ground_.write_timeout) : end;
   const command::Outcome none;
@@ -781,7 +781,7 @@ bool OpenTransaction::commit() {
   if (!pass) return give_up({Errc::TransactionTimeout, pass.error().detail});
   pb::Request unit = view_->unit(term_, key_);
   unit.mutable_unit()->set_replayable(replayable_);
-  unit.mutable_unit()->set_migration_timeout_ms(call_->request.session().migration_timeout_ms());
+  unit.mutable_unit()->set_migration_timeout_ms(migration_timeout_ms_);
   // A large one frees its copy of the statements before the log makes others.
   if (!unit.unit().parts().empty()) ground_.views.give_back(std::exchange(view_, {}));
   {

@@ -219,7 +219,6 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   bool reserve_connections();
   void measure_schema();
   void update_time_limit();
-  std::chrono::nanoseconds migration_timeout() const;
   std::chrono::nanoseconds lock_wait() const;
   executor::PrivateView::Limits view_limits();
   void set_working(bool working);
@@ -305,6 +304,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   bool settings_only_ = true, sets_ = false;  // so far; the one under way is a setting at the very beginning
   bool view_is_old_ = false;                  // it was begun by an earlier request
   bool has_read_ = false;                     // something was read without a view
+  std::uint32_t migration_timeout_ms_ = 0;    // the last one that its session has set
   std::int64_t disk_allowance_ = 0;           // of a migration
   std::size_t writes_ = 0;                    // statements
   command::Counters counters_;

@@ -22,20 +22,17 @@ constexpr std::size_t kCopiesOfParts = 3;          // at the peak of its commit
 
 // ---- time
 
-std::chrono::nanoseconds OpenTransaction::migration_timeout() const {
-  return std::chrono::milliseconds(call_->request.session().migration_timeout_ms());
-}
-
 // It never falls back, because a client may reset its migration_timeout before COMMIT.
 void OpenTransaction::update_time_limit() {
-  if (migration_timeout().count() != 0)
-    time_limit_ = migration_timeout();
-  else if (!extended_ && writes_ >= kImportWrites && ground_.limits.statements == 0)
-    time_limit_ = std::max(ground_.limits.total, kImportTimeFactor * std::min<std::chrono::nanoseconds>(
-                                                                         ground_.limits.total, std::chrono::days(1)));
-  else
-    return;
-  extended_ = true;
+  if (const std::uint32_t milliseconds = call_->request.session().migration_timeout_ms(); milliseconds != 0) {
+    migration_timeout_ms_ = milliseconds;
+    time_limit_ = std::chrono::milliseconds(milliseconds);
+    extended_ = true;
+  } else if (!extended_ && writes_ >= kImportWrites && ground_.limits.statements == 0) {
+    const bool may_overflow = ground_.limits.total > std::chrono::years(1);
+    time_limit_ = ground_.limits.total * (may_overflow ? 1 : kImportTimeFactor);
+    extended_ = true;
+  }
 }
 
 SteadyTime OpenTransaction::until() const {
@@ -49,7 +46,7 @@ std::chrono::nanoseconds OpenTransaction::lock_wait() const {
 }
 
 executor::PrivateView::Limits OpenTransaction::view_limits() {
-  const std::int64_t room = migration_timeout().count() != 0 ? ground_.disk_room() : 0;
+  const std::int64_t room = migration_timeout_ms_ != 0 ? ground_.disk_room() : 0;
   disk_allowance_ = std::max(disk_allowance_, room);  // its own files reduce the room
   return {.deadline = until(), .changed_bytes = static_cast<std::uint64_t>(disk_allowance_)};
 }
