@@ -7,6 +7,7 @@ endfunction()
 
 driver_test(python python_test.py)
 driver_test(python_waiting waiting_test.py)
+driver_test(python_interleavings interleavings_test.py)
 driver_test(python_bulk bulk_test.py)
 driver_test(python_migrations migration_test.py)
 driver_test(go_and_java compiled_test.py)
