@@ -1,0 +1,231 @@
+"""A Django shop with one transaction per request and no retries, on three nodes and on PostgreSQL with two standbys.
+
+Rates are successful requests per second, as medians of alternating runs. Failures include those of the warm-up.
+"""
+
+import argparse
+import contextlib
+import multiprocessing
+import os
+import random
+import statistics
+import sys
+import tempfile
+import time
+from collections import Counter
+from concurrent.futures import ProcessPoolExecutor
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import django
+from django.conf import settings
+from django.db import DatabaseError, connections, models, transaction
+from django.db.models import Count, F, Sum
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "bench"))
+from postgres import Postgres  # noqa: E402
+from servers import BIN, Cluster  # noqa: E402
+
+WORKERS, PAUSE_SECONDS, WARMUP_SECONDS = 16, 0.01, 2
+PRODUCTS, CUSTOMERS, TAGS = 100, 1000, 1000
+MIXES = [("90 % reads", 0.9, 0.9), ("70 % reads", 0.7, 0.55), ("Only writes", 0, 0.15)]  # the share of reads, the goal
+OURS, THEIRS = "default", "postgres"
+CONTROL = ("BEGIN", "SAVEPOINT", "RELEASE", "ROLLBACK")
+
+settings.configure(
+    DATABASES={OURS: {"ENGINE": "rqlitepp.django"}, THEIRS: {"ENGINE": "django.db.backends.postgresql"}},
+    INSTALLED_APPS=["__main__"],
+    DEFAULT_AUTO_FIELD="django.db.models.BigAutoField",
+)
+django.setup()
+
+
+class Product(models.Model):
+    sold = models.IntegerField(default=0)
+
+
+class Customer(models.Model):
+    is_subscribed = models.BooleanField(default=False)
+    credit = models.IntegerField(default=0)
+
+
+class Order(models.Model):
+    customer = models.ForeignKey(Customer, models.CASCADE)
+
+
+class Item(models.Model):
+    order = models.ForeignKey(Order, models.CASCADE)
+    product = models.ForeignKey(Product, models.CASCADE)
+
+
+class Review(models.Model):
+    product = models.ForeignKey(Product, models.CASCADE)
+
+
+class Tag(models.Model):
+    number = models.IntegerField(unique=True)
+
+
+MODELS = [Product, Customer, Order, Item, Review, Tag]
+
+
+# Each request returns what it has written, as keys of stored().
+
+
+def browse(db, dice):
+    customer = Customer.objects.using(db).get(id=dice.randint(1, CUSTOMERS))
+    Product.objects.using(db).get(id=dice.randint(1, PRODUCTS))
+    list(customer.order_set.order_by("-id")[:10])
+    return []
+
+
+def order(db, dice):
+    product = Product.objects.using(db).get(id=dice.randint(1, PRODUCTS))
+    new = Order.objects.using(db).create(customer_id=dice.randint(1, CUSTOMERS))
+    new.item_set.create(product=product)
+    Product.objects.using(db).filter(id=product.id).update(sold=F("sold") + 1)
+    return [("order", new.id, new.customer_id, product.id), ("sold", product.id)]
+
+
+def subscribe(db, dice):
+    customer = Customer.objects.using(db).get(id=dice.randint(1, CUSTOMERS))
+    customer.is_subscribed = True
+    customer.save(update_fields=["is_subscribed"])
+    return [("subscribed", customer.id)]
+
+
+def add_credit(db, dice):
+    customer = Customer.objects.using(db).select_for_update().get(id=dice.randint(1, CUSTOMERS))
+    customer.credit += 1
+    customer.save()
+    return [("credit", customer.id)]
+
+
+def tag(db, dice):
+    found, created = Tag.objects.using(db).get_or_create(number=dice.randrange(TAGS))
+    return [("tag", found.id, found.number)] if created else []
+
+
+def review(db, dice):
+    product = Product.objects.using(db).get(id=dice.randint(1, PRODUCTS))
+    new = product.review_set.create()
+    assert new in product.review_set.order_by("-id")[:100], "a request did not see its own write"
+    return [("review", new.id, product.id)]
+
+
+WRITES = [order, subscribe, add_credit, tag, review]
+
+
+def stored(db):
+    queries = {
+        "order": Order.objects.values_list("id", "customer", "item__product").annotate(n=Count("*")),
+        "sold": Product.objects.values_list("id").annotate(n=Sum("sold")),
+        "subscribed": Customer.objects.filter(is_subscribed=True).values_list("id").annotate(n=Count("*")),
+        "credit": Customer.objects.values_list("id").annotate(n=Sum("credit")),
+        "tag": Tag.objects.values_list("id", "number").annotate(n=Count("*")),
+        "review": Review.objects.values_list("id", "product").annotate(n=Count("*")),
+    }
+    return Counter({(kind, *key): count for kind, query in queries.items() for *key, count in query.using(db)})
+
+
+def verify(db, written):
+    expected = Counter({key: 1 if key[0] == "subscribed" else count for key, count in written.items()})
+    if (found := stored(db)) != expected:
+        sys.exit(f"{connections[db].display_name} lacks {expected - found}, and should not have {found - expected}")
+
+
+@dataclass
+class Outcome:
+    rate: float = 0
+    written: Counter = field(default_factory=Counter)
+    errors: Counter = field(default_factory=Counter)
+
+    def __add__(self, other):
+        return Outcome(self.rate + other.rate, self.written + other.written, self.errors + other.errors)
+
+
+def pause(execute, sql, *arguments):
+    if not sql.startswith(CONTROL):
+        time.sleep(PAUSE_SECONDS)
+    return execute(sql, *arguments)
+
+
+def work(db, reads, seed, start, options):
+    dice, outcome, end = random.Random(seed), Outcome(), start + options.seconds
+    with contextlib.closing(connections[db]), connections[db].execute_wrapper(pause):
+        while time.monotonic() < end:
+            request = browse if dice.random() < reads else dice.choice(WRITES)
+            try:
+                with transaction.atomic(db):
+                    written = request(db, dice)
+                    if options.pause_commit:
+                        time.sleep(PAUSE_SECONDS)
+            except DatabaseError as error:
+                outcome.errors[f"{request.__name__}: {error}"] += 1
+            else:
+                outcome.written.update(written)
+                outcome.rate += (start <= time.monotonic() < end) / options.seconds
+    return outcome
+
+
+def measure(db, servers, reads, run, options):
+    with connections[db].schema_editor() as editor:
+        for model in MODELS:
+            editor.create_model(model)
+    for model, count in ((Product, PRODUCTS), (Customer, CUSTOMERS)):
+        model.objects.using(db).bulk_create(model() for _ in range(count))
+    connections.close_all()  # the workers must not inherit a connection
+    servers.settle()
+    start = time.monotonic() + WARMUP_SECONDS
+    with ProcessPoolExecutor(WORKERS, multiprocessing.get_context("fork")) as pool:
+        workers = [pool.submit(work, db, reads, run * WORKERS + number, start, options) for number in range(WORKERS)]
+    outcome = sum((worker.result() for worker in workers), Outcome())
+    verify(db, outcome.written)
+    with connections[db].schema_editor() as editor:
+        for model in reversed(MODELS):
+            editor.delete_model(model)
+    return outcome
+
+
+def start_servers(folder, cleanup, options):
+    os.chmod(folder, 0o755)  # PostgreSQL may run as nobody
+    postgres = Postgres(folder + "/postgres")
+    cleanup.callback(postgres.stop)
+    postgres.start()
+    login = {name: postgres.environment["PG" + name] for name in ("HOST", "PORT", "USER", "PASSWORD")}
+    connections[THEIRS].settings_dict.update(login, NAME="postgres")
+    cluster = Cluster(os.environ.get("RQLITED", BIN + "/rqlited"), folder + "/rqlite", 3)
+    cleanup.callback(cluster.stop)
+    hosts = [f"127.0.0.1:{node.http}" for node in cluster.nodes]
+    connections[OURS].settings_dict.update(HOST=hosts, OPTIONS={"transaction_mode": options.mode})
+    return {OURS: cluster, THEIRS: postgres}
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="./dev bench django", description=__doc__)
+    parser.add_argument("--seconds", type=int, default=8, help="of each run (default: 8)")
+    parser.add_argument("--runs", type=int, default=3, help="of each mix on each system (default: 3)")
+    parser.add_argument("--mode", default="READ COMMITTED", help="our transaction_mode (default: READ COMMITTED)")
+    parser.add_argument("--pause-commit", action="store_true", help="also pause before COMMIT")
+    parser.add_argument("--check", action="store_true", help="exit with status 1 if a goal is missed")
+    parser.add_argument("--dir", default="/var/tmp", help="where the data goes (default: /var/tmp)")
+    options, all_errors, missed = parser.parse_args(), Counter(), False
+    with tempfile.TemporaryDirectory(dir=options.dir) as folder, contextlib.ExitStack() as cleanup:
+        systems = start_servers(folder, cleanup, options)
+        print("| Mix | rqlite++ | Failed | PostgreSQL | Failed | Ratio | Goal |\n" + "|---" * 7 + "|")
+        for name, reads, goal in MIXES:
+            runs = [{db: measure(db, systems[db], reads, n, options) for db in systems} for n in range(options.runs)]
+            rates = {db: statistics.median(run[db].rate for run in runs) for db in systems}
+            errors = {db: sum((run[db].errors for run in runs), Counter()) for db in systems}
+            ratio = rates[OURS] / rates[THEIRS]
+            is_met = ratio >= goal and not errors[OURS]
+            cells = " | ".join(f"{rates[db]:.0f}/s | {errors[db].total()}" for db in systems)
+            print(f"| {name} | {cells} | {ratio:.3f} | {goal}: {'met' if is_met else 'missed'} |", flush=True)
+            all_errors, missed = sum(errors.values(), all_errors), missed or not is_met
+    for message, count in all_errors.most_common(5):
+        print(f"{count} times: {message}")
+    return int(options.check and missed)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
