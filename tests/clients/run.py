@@ -242,6 +242,8 @@ CLIENTS = {
     "rqlitepp-migrations": PythonDriver("driver_django_migrations_test.py", "django"),
     "rqlitepp-alembic": PythonDriver("driver_alembic_test.py", "alembic", "greenlet"),
     "rqlitepp-workers": PythonDriver("driver_workers_test.py", "django"),
+    "rqlitepp-dj-locks": PythonDriver("driver_django_locks_test.py", "django"),
+    "rqlitepp-sqla-locks": PythonDriver("driver_sqlalchemy_locks_test.py", "sqlalchemy", "greenlet", "alembic"),
     "rqlitepp-go": GoDriver(),
     "rqlitepp-java": JavaDriver(),
     "pyrqlite": Python("pyrqlite_test.py", "pyrqlite"),
