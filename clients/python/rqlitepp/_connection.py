@@ -78,11 +78,15 @@ class BaseConnection:
         if self.in_transaction or statement.verb in ("BEGIN", "COMMIT", "ROLLBACK", "VACUUM"):
             return False
         if self._autocommit == LEGACY_TRANSACTION_CONTROL:
+            if statement.verb == "SAVEPOINT":  # by itself, it would begin a DEFERRED transaction
+                return self._isolation_level == READ_COMMITTED
             return self._isolation_level is not None and (statement.changes_rows or statement.locks)
         # In a transaction, SQLite would ignore it.
         return not self._autocommit and (statement.verb, statement.subject) != ("PRAGMA", "FOREIGN_KEYS")
 
     def _execute(self, statement: Statement, elements: list[bytes]) -> Steps[Reply | None]:
+        if self._isolation_level != READ_COMMITTED and not statement.is_read_committed:
+            yield from self._session.leave_read_committed()
         if self._begins_before(statement):
             yield from self._session.run(f"BEGIN {self._isolation_level or ''}")
         if statement.is_bare_begin and self._isolation_level == READ_COMMITTED:

@@ -50,6 +50,7 @@ class Session:
         self._cluster = Cluster(settings)
         self._target = f"{settings.prefix}/db/session?exact&raft_index&timeout=24h"
         self._foreign_keys_are_set = False
+        self._foreign_keys_were_off = False  # until a READ COMMITTED transaction began
         self._token = ""
         self._token_issued = 0.0
         self._term = 0  # of the latest response
@@ -111,7 +112,8 @@ class Session:
             self._transaction = Transaction(self._token, savepoints, self._new_identity())
         transaction = self._transaction
         if transaction is None:
-            self._foreign_keys_are_set |= statement.subject == "FOREIGN_KEYS" and not statement.inspects
+            if statement.subject == "FOREIGN_KEYS" and not statement.inspects:
+                self._foreign_keys_are_set, self._foreign_keys_were_off = True, False
             return (yield from self._autocommit(statement, body, patience))
         if statement.verb == "BEGIN" and (statement.is_read_committed or transaction.read_committed):
             raise error_named("SQLITE_ERROR", "cannot start a transaction within a transaction")
@@ -195,8 +197,8 @@ class Session:
 
     # ---- outside of a transaction
 
-    def _renew_token(self, patience: Patience, body: bytes = b"") -> Steps[None]:
-        self._accept((yield from _until_responded(lambda: self._send(body, patience, self._token), patience)))
+    def _renew_token(self, patience: Patience, body: bytes = b"") -> Steps[Reply]:
+        return self._accept((yield from _until_responded(lambda: self._send(body, patience, self._token), patience)))
 
     def _autocommit(self, statement: Statement, body: bytes, patience: Patience) -> Steps[Reply | None]:
         key = f"Idempotency-Key: {secrets.token_hex(16)}\r\n"
@@ -273,9 +275,18 @@ class Session:
 
     # ---- READ COMMITTED, until it takes the write lock
 
+    def leave_read_committed(self) -> Steps[None]:
+        """The next user of a pooled connection must not inherit its foreign keys."""
+        if self._foreign_keys_were_off and not self.in_transaction:
+            yield from self._renew_token(Patience(self.settings.failover_timeout), b'["PRAGMA foreign_keys=0"]')
+            self._foreign_keys_are_set = self._foreign_keys_were_off = False
+
     def _begin_read_committed(self, patience: Patience) -> Steps[None]:
         if not self._foreign_keys_are_set:
-            yield from self._renew_token(patience, b'["PRAGMA foreign_keys=1"]')
+            before = yield from self._renew_token(patience, b'["PRAGMA foreign_keys"]')
+            if before.rows() != [(1,)]:
+                yield from self._renew_token(patience, b'["PRAGMA foreign_keys=1"]')
+                self._foreign_keys_were_off = True
             self._foreign_keys_are_set = True
         self._transaction = Transaction(
             self._token,
@@ -293,7 +304,15 @@ class Session:
         # No node can commit what a function writes then. The setting is discarded with the response's token.
         body = b'["PRAGMA query_only=1",' + body[1:]
         patience = Patience(self.settings.failover_timeout)
-        reply = yield from _until_responded(lambda: self._send(body, patience, self._token), patience)
+
+        def attempt() -> Steps[Reply]:
+            reply = yield from self._send(body, patience, self._token)
+            if reply.code == "SQLITE_BUSY":  # as without a leader; only a request's first statement gets status 503
+                self._cluster.leave()
+                raise Lost(reply.message)
+            return reply
+
+        reply = yield from _until_responded(attempt, patience)
         transaction.generation = transaction.generation or reply.generation
         if reply.generation not in (0, transaction.generation):
             error = TransactionAborted("the transaction was rolled back: the database was replaced after it began")

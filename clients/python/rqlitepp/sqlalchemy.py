@@ -44,17 +44,16 @@ class _Compiler(SQLiteCompiler):
 
 
 class _DDLCompiler(SQLiteDDLCompiler):
-    def visit_create_table(self, create: Any, **options: Any) -> Any:
-        """Like a sequence, AUTOINCREMENT never issues an ID twice, which READ COMMITTED relies on."""
-        key, of_table = create.element.autoincrement_column, create.element.dialect_options["sqlite"]
-        is_rowid = key is not None and of_table["with_rowid"] and key.type.compile(self.dialect) == "INTEGER"
-        if not self.dialect.is_read_committed or not is_rowid or of_table["autoincrement"]:
-            return super().visit_create_table(create, **options)
-        of_table["autoincrement"] = True
-        try:
-            return super().visit_create_table(create, **options)
-        finally:
-            del of_table["autoincrement"]
+    def visit_primary_key_constraint(self, constraint: Any, **options: Any) -> Any:
+        """Like a sequence, AUTOINCREMENT never issues an ID twice, which READ COMMITTED relies on. The option
+        sqlite_autoincrement would drop the constraint's name and conflict clause."""
+        text = super().visit_primary_key_constraint(constraint, **options)
+        if not text or not self.dialect.is_read_committed or len(constraint.columns) != 1:
+            return text
+        # Also with autoincrement=False: the warning sees only the schema.
+        (key,), of_table = constraint.columns, constraint.table.dialect_options["sqlite"]
+        is_rowid = of_table["with_rowid"] and key.type.compile(self.dialect) == "INTEGER"
+        return " AUTOINCREMENT)".join(text.rsplit(")", 1)) if is_rowid and not key.foreign_keys else text
 
 
 class _ExecutionContext(SQLiteExecutionContext):
@@ -74,6 +73,7 @@ class Dialect(SQLiteDialect):
     statement_compiler = _Compiler
     ddl_compiler = _DDLCompiler
     _serializable_mode = ""
+    _has_checked_ids = False
     is_read_committed = False  # by default
     driver = "rqlitepp"
     default_paramstyle = "qmark"
@@ -94,6 +94,8 @@ class Dialect(SQLiteDialect):
         first = [str(_url.Node(url.host, url.port or 4001))] if url.host else []
         hosts = ",".join([*first, *url.normalized_query.get("host", ())]) or "localhost"
         address = _url.join(hosts, url.database, url.username, url.password, options.pop("tls", False))
+        if (self._on_connect_isolation_level or "").upper().replace("_", " ") == _read_committed.MODE:
+            options.setdefault("foreign_keys", "on")  # also for connections at another level
         return [address], {"autocommit": False, **options}
 
     def connect(self, *arguments: Any, **options: Any) -> Any:
@@ -107,9 +109,18 @@ class Dialect(SQLiteDialect):
     def initialize(self, connection: Any) -> None:
         super().initialize(connection)
         self.is_read_committed = self.default_isolation_level == _read_committed.MODE
-        if self.is_read_committed and (
-            tables := connection.exec_driver_sql(_read_committed.TABLES_THAT_REUSE_IDS).scalars().all()
-        ):
+        if self.is_read_committed:
+            self._warn_about_reused_ids(connection.connection.dbapi_connection)
+
+    def _warn_about_reused_ids(self, connection: rqlitepp.Connection) -> None:
+        if self._has_checked_ids:
+            return
+        was_in_transaction = connection.in_transaction
+        tables = [name for (name,) in connection.execute(_read_committed.TABLES_THAT_REUSE_IDS)]
+        if not was_in_transaction:
+            connection.rollback()
+        self._has_checked_ids = True
+        if tables:
             warnings.warn(_read_committed.reuse_warning(tables), stacklevel=1)
 
     def _get_server_version_info(self, connection: Any) -> tuple[int, ...]:
@@ -125,8 +136,13 @@ class Dialect(SQLiteDialect):
         dbapi_connection.autocommit = level == "AUTOCOMMIT"
         if level == _read_committed.MODE:
             dbapi_connection.isolation_level = level
+            self._warn_about_reused_ids(dbapi_connection)
         elif level == "SERIALIZABLE" and dbapi_connection.isolation_level == _read_committed.MODE:
             dbapi_connection.isolation_level = self._serializable_mode
+
+    def reset_isolation_level(self, dbapi_connection: rqlitepp.Connection) -> None:
+        self.set_isolation_level(dbapi_connection, self.default_isolation_level)  # AUTOCOMMIT alone keeps the mode
+        super().reset_isolation_level(dbapi_connection)
 
     def detect_autocommit_setting(self, dbapi_connection: rqlitepp.Connection) -> bool:
         return dbapi_connection.autocommit is True
