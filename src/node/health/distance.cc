@@ -58,7 +58,11 @@ bool is_distant(const Cluster& cluster) {
   for (const Database& database : cluster.self().status->databases()) {
     const Group group(cluster, database);
     if (group.voters.size() < 3 || !group.voters.contains(cluster.self().id)) continue;
-    if (!closer_voter(cluster, group, cluster.self().id, Load::Excluded)) return false;
+    const auto is_measured = [&](const std::string& id) {
+      return group.live.contains(id) && distance_of(*cluster.find(id), group, Load::Included);
+    };
+    const bool stays = cluster.self().status->distant() && !std::ranges::all_of(group.voters, is_measured);
+    if (!stays && !closer_voter(cluster, group, cluster.self().id, Load::Excluded)) return false;
     votes = true;
   }
   return votes;

@@ -40,7 +40,8 @@ enum class Load : std::uint8_t { Included, Excluded };
 std::optional<CloserVoter> closer_voter(const Cluster& cluster, const Group& group, const std::string& given,
                                         Load load);
 
-// Whether each database in which the collecting node votes has a closer voter, whatever the node's own load.
+// Whether each database in which the collecting node votes has a closer voter, whatever the node's own load. A
+// distant node stays so while another voter is down or has just started, or it would be given leaderships again.
 bool is_distant(const Cluster& cluster);
 
 }  // namespace rq::health

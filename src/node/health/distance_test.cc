@@ -66,6 +66,8 @@ TEST_F(DistanceTest, TheCloserVotersMustBeAQuorumAndWillingToLead) {
   node(2).set_avoids_leading(false);
   stop(3);
   EXPECT_FALSE(is_distant(cluster));
+  node(1).set_distant(true);
+  EXPECT_TRUE(is_distant(cluster));
 }
 
 }  // namespace

@@ -51,7 +51,6 @@ SteadyTime Monitor::pass() {
   if (now() < next_pass_) return next_pass_;
   own_ = std::make_shared<const health::Node>(read_own({}));
   collector_->follow_trends(*own_);
-  degraded_ = health::is_poor_leader(*own_);
   const std::vector<replica::Member> members = others();
   {
     const std::lock_guard lock(mutex_);
@@ -67,7 +66,9 @@ SteadyTime Monitor::pass() {
   const health::Cluster cluster = with_peers(own_);
   share_disk_space(cluster);
   distant_ = health::is_distant(cluster);
-  if ((own_->avoids_leading() || distant_) && !stopping_) give_up_leadership();
+  degraded_ = distant_ || health::is_poor_leader(*own_);
+  // A distant node waits for one pass, so that the coordinator hears of it first and does not return a leadership.
+  if ((own_->avoids_leading() || (distant_ && own_->distant())) && !stopping_) give_up_leadership();
   const bool is_member = !main_->node().view().members().empty();
   if (is_member) log_changes(diagnose(cluster));
   return next_pass_ = now() + (is_member ? kInterval : kJoiningInterval);
