@@ -83,6 +83,16 @@ def test_foreign_keys_and_virtual_tables_work():
         assert node.rows("SELECT id FROM book") == [[2]] and node.rows("PRAGMA foreign_keys") == [[1]]
 
 
+def test_the_actions_of_foreign_keys_run_but_a_drop_loses_no_child_rows():
+    with harness.Cluster(1, ["-fk"]) as cluster:
+        (node,) = cluster.start().nodes
+        node.execute("CREATE TABLE p(k UNIQUE); CREATE TABLE c(k REFERENCES p(k) ON UPDATE CASCADE ON DELETE CASCADE)")
+        node.execute("INSERT INTO p VALUES(1); INSERT INTO c VALUES(1)")
+        assert restore(node, "INSERT INTO p VALUES(1) ON CONFLICT DO UPDATE SET k = 2;") == RESTORED
+        assert "the rows of c" in str(restore(node, "DROP TABLE p; CREATE TABLE p(k UNIQUE);"))
+        assert node.rows("SELECT k FROM c") == [[2]]
+
+
 def test_a_write_during_the_conversion_cancels_it():
     def relay(handler, request):
         response = forward(node, request)

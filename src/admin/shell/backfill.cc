@@ -1,7 +1,6 @@
 #include "shell/backfill.h"
 
 #include <algorithm>
-#include <charconv>
 #include <vector>
 
 #include "base/strings.h"
@@ -26,7 +25,7 @@ Result<> take_backfill_options(std::string_view& rest, BackfillArguments& argume
   for (rest = trimmed(rest); rest.starts_with('-');) {
     const std::string option = take_word();
     if (option != "--from" && option != "--to" && option != "--rows") return backfill_usage("unknown option " + option);
-    const std::optional<std::int64_t> value = parse_rowid(take_word());
+    const std::optional<std::int64_t> value = to_number<std::int64_t>(take_word());
     if (!value) return backfill_usage(option + " needs an integer");
     if (option == "--rows" && *value < 1) return backfill_usage("--rows must be at least 1");
     if (option == "--rows")
@@ -74,12 +73,6 @@ Result<> check_batch_condition(const BackfillArguments& arguments) {
 }
 
 }  // namespace
-
-std::optional<std::int64_t> parse_rowid(std::string_view text) {
-  std::int64_t value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  return error == std::errc() && end == text.data() + text.size() ? std::optional(value) : std::nullopt;
-}
 
 Result<BackfillArguments> parse_backfill(std::string_view argument) {
   BackfillArguments arguments;

@@ -21,8 +21,6 @@ struct BackfillArguments {
 // Errc::BadRequest also for a statement that is evidently not limited to its batch.
 Result<BackfillArguments> parse_backfill(std::string_view argument);
 
-std::optional<std::int64_t> parse_rowid(std::string_view text);
-
 // Aims at 50 ms of work per batch. The time of the fastest batch is taken as that of the network and the disk, which
 // smaller batches would not reduce.
 class BatchSize {

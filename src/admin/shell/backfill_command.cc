@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/strings.h"
 #include "base/json_writer.h"
 #include "shell/backfill.h"
 #include "shell/effect.h"
@@ -41,7 +42,7 @@ class Backfill {
     const auto started = std::chrono::steady_clock::now();
     RQ_TRY(const Connection::Reply reply, connection_.run_with_retries(statement, Connection::Access::Write));
     size_.adjust(std::chrono::steady_clock::now() - started);
-    affected_ += parse_rowid(reply.elements.front().result["rows_affected"].text()).value_or(0);
+    affected_ += to_number<std::int64_t>(reply.elements.front().result["rows_affected"].text()).value_or(0);
     ++batches_;
     raft_index_ = reply.raft_index;
     if (batch_end_ == end_) return false;
@@ -101,7 +102,7 @@ class Backfill {
     RQ_TRY(const Connection::Reply reply, connection_.run_with_retries(statement, Connection::Access::Read));
     const std::vector<Json>& rows = reply.elements.front().result["values"].elements();
     if (rows.empty() || rows.front().elements().empty()) return std::nullopt;
-    return parse_rowid(rows.front().elements().front().text());
+    return to_number<std::int64_t>(rows.front().elements().front().text());
   }
 
   Connection& connection_;

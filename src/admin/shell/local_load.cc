@@ -69,6 +69,8 @@ class LocalLoad final : private sql::Authorizer, private sql::Cancellation {
   // As on a node, a dump reaches neither other files nor the memory of the process.
   int authorize(sql::Connection& /*connection*/, int action, const char* first, const char* second,
                 const char* /*schema*/, const char* /*trigger*/) override {
+    changes_rows_ |= action == SQLITE_UPDATE || action == SQLITE_DELETE;
+    if (action == SQLITE_DROP_TABLE) dropped_ = first;
     if (action == SQLITE_ATTACH) return first != nullptr && *first == '\0' ? SQLITE_OK : SQLITE_DENY;  // for VACUUM
     return action == SQLITE_FUNCTION && sql::same_name(second, sql::kTokenizerFunction) ? SQLITE_DENY : SQLITE_OK;
   }
@@ -103,9 +105,29 @@ class LocalLoad final : private sql::Authorizer, private sql::Cancellation {
     return sql::count_violations(*connection_, [](int /*code*/, const Error& error) { return error; });
   }
 
+  // A node tells a harmless drop from a rebuild that loses rows (executor/rebuild.h). Here both are refused.
+  Result<> check_drop(const std::string& table) {
+    const std::string sql =
+        "SELECT t.name FROM sqlite_schema t, pragma_foreign_key_list(t.name) k WHERE t.type = 'table' AND "
+        "k.\"table\" = ?1 COLLATE NOCASE AND t.name <> ?1 AND k.on_delete NOT IN ('NO ACTION', 'RESTRICT')";
+    RQ_TRY(sql::Statement children, connection_->prepare(sql, sql::Connection::Reuse::Fresh));
+    sqlite3_bind_text(children.handle(), 1, table.c_str(), -1, nullptr);
+    const int code = children.step();
+    if (code != SQLITE_ROW) return code == SQLITE_DONE ? Result<>() : fail(connection_->error(code));
+    return fail(Errc::Sql, "dropping " + table + " would delete or change the rows of " +
+                               std::string(children.text(0)) +
+                               "; drop that first, or begin the dump with PRAGMA foreign_keys=OFF");
+  }
+
   Result<> execute(const std::string& text) {
+    changes_rows_ = false;
+    dropped_.clear();
     RQ_TRY(sql::Statement statement, connection_->prepare(text, sql::Connection::Reuse::Fresh));
     if (statement.empty()) return {};
+    if (foreign_keys_ && !dropped_.empty()) RQ_CHECK(check_drop(dropped_));
+    // An upsert or a trigger needs the actions after all. SQLite then compiles the statement again.
+    if (foreign_keys_ && changes_rows_)
+      sqlite3_db_config(connection_->handle(), SQLITE_DBCONFIG_ENABLE_FKEY, 1, nullptr);
     connection_->arm({.cancellation = this});
     int code = statement.step();
     while (code == SQLITE_ROW) code = statement.step();
@@ -115,6 +137,8 @@ class LocalLoad final : private sql::Authorizer, private sql::Cancellation {
 
   const std::unique_ptr<sql::Connection> connection_;
   bool foreign_keys_;
+  bool changes_rows_ = false;  // these two: of the statement that was compiled last
+  std::string dropped_;
   bool batching_ = false;                           // the open transaction is not the dump's
   bool wrote_ = false;                              // in the dump's open transaction
   std::optional<std::int64_t> earlier_violations_;  // set while inserted rows are unchecked
