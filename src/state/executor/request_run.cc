@@ -579,6 +579,8 @@ Result<> RequestRun::step(Piece& piece) {
     const Guard::Trusted trusted(writer_.guard());
     RQ_TRY(before, capture.before_ddl(connection, writer_.guard().altered()));
   }
+  // DeferredKeys must not see earlier executions of a cached statement, which differ between nodes.
+  if (request_.load()) sqlite3_stmt_status(piece.statement.handle(), SQLITE_STMTSTATUS_FULLSCAN_STEP, 1);
   Result<> done = step_guarding_children(piece);
   if (done && !piece.reads) done = note_write(piece);
   for (const std::string& table : writer_.guard().take_altered_inside()) {
