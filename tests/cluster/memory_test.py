@@ -238,7 +238,7 @@ def test_open_transactions_share_the_limit():
     def fill(rows):
         transaction = Transaction(node, "begin", "PRAGMA concurrent")
         for _ in range(rows):
-            transaction.run(node, ["INSERT INTO t VALUES(?)", "x" * 50_000])
+            transaction.run(node, ["INSERT INTO t VALUES(?)", os.urandom(25_000).hex()])
         return transaction
 
     def refusal(rows):
@@ -252,7 +252,7 @@ def test_open_transactions_share_the_limit():
         node = cluster.start().leader()
         node.execute("CREATE TABLE t(v)")
         most = node.status()["memory"]["capacity"] // 6 // 51_000
-        assert "that the leader's -memory-limit allows" in refusal(2 * most)
+        assert "that the leader's -memory-limit allows" in refusal(5 * most)  # it compresses to a half
         first = fill(most)
         assert "other large transactions" in refusal(most)
         first.run(node, "COMMIT")

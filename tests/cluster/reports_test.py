@@ -176,7 +176,7 @@ def test_a_statement_says_why_its_transaction_was_aborted():
     with started(1, "-tx-turn-timeout", "300ms") as cluster:
         node = cluster.leader()
         for client in (Tx(node), Pipeline(node)):
-            reply = background.submit(succeed(client, "BEGIN").send, f"CREATE TABLE n AS SELECT {ENDLESS}")
+            reply = background.submit(succeed(client, "BEGIN", "DELETE FROM t").send, f"SELECT {ENDLESS}")
             running(node, "RECURSIVE")
             node.execute(insert(1))
             assert reply.result().effect == NONE and "rolled back" in reply.result().text, reply.result()

@@ -108,7 +108,7 @@ std::vector<Statement> split_merging_inserts(std::string_view script, Nesting& n
 }
 
 Result<> reserve_for_script(std::string_view script, MemoryBudget::Reservation& memory) {
-  constexpr std::size_t kBytesPerStatement = 600;  // measured, with its result
+  constexpr std::size_t kBytesPerStatement = 700;  // measured, with its result
   if (script.size() <= kUnreservedBytes) return {};
   std::size_t bytes = 0;
   sql::StatementScanner scanner(script);

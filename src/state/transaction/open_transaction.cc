@@ -783,7 +783,7 @@ bool OpenTransaction::commit() {
   unit.mutable_unit()->set_replayable(replayable_);
   unit.mutable_unit()->set_migration_timeout_ms(migration_timeout_ms_);
   // A large one frees its copy of the statements before the log makes others.
-  if (!unit.unit().parts().empty()) ground_.views.give_back(std::exchange(view_, {}));
+  if (!unit.unit().parts().empty()) release_view();
   {
     const std::lock_guard lock(mutex_);
     committing_ = !over_;
@@ -845,6 +845,7 @@ bool OpenTransaction::end_here() {
     committing_ = true;  // end() has nothing to do any more
   }
   leave_turn();
+  if (!short_) release_view();
   answer();
   release();
   return false;
@@ -886,6 +887,7 @@ void OpenTransaction::answer_failure(Error why) {
 // The request is answered, and the transaction goes on.
 bool OpenTransaction::finish() {
   if (call_->canceled()) return give_up(command::rolled_back(Cause::Disconnect, std::string(kClientGone)));
+  update_time_limit();
   set_working(false);
   measure_schema();
   std::shared_ptr<TransactionCall> call;
@@ -920,6 +922,7 @@ bool OpenTransaction::give_up(Error why) {
     why = command::rolled_back(command::rollback_cause(why), "the transaction was rolled back: " + why.text());
   count_failure(why.code);
   leave_turn();
+  release_view();
   answer_failure(without_effect(std::move(why)));
   release();
   return false;
@@ -1003,9 +1006,14 @@ void OpenTransaction::leave_turn() {
   if (const std::shared_ptr<Gate::Turn> turn = std::exchange(turn_, nullptr)) turn->end();
 }
 
+// Its files may have filled the disk, so a long transaction frees them before its client can write again.
+void OpenTransaction::release_view() {
+  if (view_) ground_.views.give_back(std::exchange(view_, {}));
+}
+
 void OpenTransaction::release() {
   leave_turn();
-  if (view_) ground_.views.give_back(std::exchange(view_, {}));
+  release_view();
   rows_.reset();
   reader_.reset();
   connection_memory_.release();

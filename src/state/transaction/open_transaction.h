@@ -235,6 +235,7 @@ class OpenTransaction : public std::enable_shared_from_this<OpenTransaction> {
   executor::PrivateView::Context new_context() const;
   std::shared_ptr<Gate::Turn> new_turn();
   void leave_turn();
+  void release_view();
   void release();
   void committed(const command::Outcome& outcome);
   void commit_failed(const Error& error);

@@ -10,8 +10,9 @@
 namespace rq::transaction {
 namespace {
 
-// A transaction with so many writes is an import, and gets that multiple of its time.
-constexpr std::size_t kImportWrites = 1000;
+// A transaction whose client has sent so many rows is an import, and gets that multiple of its time.
+constexpr std::int64_t kImportRows = 1000;
+constexpr std::size_t kImportBytes = 8U << 10;
 constexpr int kImportTimeFactor = 10;
 
 constexpr std::size_t kTranscriptTextsMax = 10'000, kTranscriptBytesMax = 64U << 20;
@@ -28,7 +29,9 @@ void OpenTransaction::update_time_limit() {
     migration_timeout_ms_ = milliseconds;
     time_limit_ = std::chrono::milliseconds(milliseconds);
     extended_ = true;
-  } else if (!extended_ && writes_ >= kImportWrites && ground_.limits.statements == 0) {
+  } else if (!extended_ && ground_.limits.statements == 0 && view_ && view_->text_bytes() >= kImportBytes &&
+             std::max(static_cast<std::int64_t>(writes_), counters_.total_changes - begun_with_.total_changes) >=
+                 kImportRows) {
     const bool may_overflow = ground_.limits.total > std::chrono::years(1);
     time_limit_ = ground_.limits.total * (may_overflow ? 1 : kImportTimeFactor);
     extended_ = true;
@@ -109,8 +112,8 @@ void OpenTransaction::measure_schema() {
   if (ground_.schema_size.version.exchange(version) == version) return;
   int bytes = 0, unused = 0;
   sqlite3_db_status(view_ ? view_->connection().handle() : reader, SQLITE_DBSTATUS_SCHEMA_USED, &bytes, &unused, 0);
-  ground_.schema_size.bytes = static_cast<std::size_t>(bytes) / 4 *
-                              9;  // measured, with its pages and malloc's overhead
+  // Measured, with its pages and the overhead of malloc.
+  ground_.schema_size.bytes = static_cast<std::size_t>(bytes) / 2 * 5;
 }
 
 }  // namespace rq::transaction
