@@ -74,14 +74,23 @@ def test_backfill_refuses_what_it_cannot_split():
         ("t", "UPDATE t SET n = 1 -- :first :last"),
         ("t", "SELECT :first, :last"),
         ("t", INCREMENT, {"first": "Ada"}),
-        ("shadowed", INCREMENT),
-        ("keyed", INCREMENT),
-        ("missing", INCREMENT),
+        ("t", INCREMENT + " OR n = 0"),
+        ("sqlite_schema", INCREMENT),
+        *((table, INCREMENT.replace(" t ", f" {table} ")) for table in ("shadowed", "keyed", "missing")),
     ):
         raised(rqlitepp.DatabaseError, rqlitepp.backfill, connection, *arguments)
     connection.execute("BEGIN")
     raised(rqlitepp.ProgrammingError, rqlitepp.backfill, connection, "t", INCREMENT)
     assert query(connection, "SELECT n FROM t") == [(0,)]
+
+
+def test_a_rebuild_does_not_issue_a_deleted_id_again():
+    connection, columns = rqlitepp.connect(new_database()), "(id INTEGER PRIMARY KEY AUTOINCREMENT)"
+    connection.executescript(f"CREATE TABLE t{columns}; INSERT INTO t VALUES(1), (7); DELETE FROM t WHERE id = 7")
+    with rqlitepp._migration.keeping_sequence(connection, "t"):
+        connection.executescript(f"CREATE TABLE n{columns}; INSERT INTO n SELECT * FROM t")
+        connection.executescript("DROP TABLE t; ALTER TABLE n RENAME TO t")
+    assert connection.execute("INSERT INTO t DEFAULT VALUES").lastrowid == 8
 
 
 def test_removing_a_clause_keeps_the_others_according_to_sqlite():

@@ -20,7 +20,7 @@ from alembic.runtime.migration import MigrationContext
 from ._connection import Connection
 from ._definition import Column, Table, quoted
 from ._errors import Error
-from ._migration import MigrationTransaction, has_child_rows, query, stored_table
+from ._migration import MigrationTransaction, has_child_rows, keeping_sequence, query, stored_table
 from ._statement import _tokens, _unquoted, examine
 
 # A rebuild applies a whole batch at once, so a batch may name a column before it adds it.
@@ -275,6 +275,8 @@ def _flush(batch: Any) -> None:
                 stack.enter_context(batch.impl.connection.begin())  # as the original would
             stack.enter_context(batch.impl.transactions.atomic())
             batch.impl.plan(batch)
+            if batch._should_recreate():
+                stack.enter_context(keeping_sequence(batch.impl.transactions.driver, batch.table_name))
         _original_flush(batch)
 
 

@@ -6,10 +6,10 @@ from typing import Any, NamedTuple
 
 from ._cluster import Patience
 from ._connection import Connection
-from ._definition import quoted
+from ._definition import _terms, quoted
 from ._errors import Error, OutcomeUnknown, ProgrammingError
 from ._migration import execute, query, stored_table
-from ._statement import examine
+from ._statement import _tokens, _unquoted, examine
 
 _BATCH_SECONDS = 0.05
 # The maximum limits the first batch that has work after a range in which no row matched.
@@ -78,6 +78,11 @@ def _check(connection: Connection, table: str, sql: str, parameters: Mapping[str
         raise ProgrammingError("backfill() needs a statement that changes rows WHERE rowid BETWEEN :first AND :last")
     if parameters.keys() & {"first", "last"}:
         raise ProgrammingError("backfill() supplies :first and :last; give your parameters other names")
+    if _unquoted(quoted(table)) not in map(_unquoted, _tokens(sql)):
+        raise ProgrammingError(f"the statement of backfill() does not use the table {table}")
+    terms = [term.strip().upper() for term in _terms(sql)]
+    if "WHERE" in terms and "OR" in terms[terms.index("WHERE") :]:
+        raise ProgrammingError("put the conditions with OR in parentheses, or every batch would change their rows")
     column = stored_table(connection, table).column("rowid")
     if column and not (column.type.upper() == "INTEGER" and column.clause("PRIMARY")):
         raise ProgrammingError(f"backfill() cannot use the rowids of {table}, because a column has the name rowid")

@@ -52,6 +52,16 @@ def migration_timeout(connection: Connection) -> Iterator[None]:
                 execute(connection, "PRAGMA migration_timeout=0")
 
 
+@contextlib.contextmanager
+def keeping_sequence(connection: Connection, table: str) -> Iterator[None]:
+    """A rebuilt table would continue after its highest remaining ID, and so issue those of deleted rows again."""
+    exists = query(connection, "SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'")
+    rows = query(connection, "SELECT seq FROM sqlite_sequence WHERE name = ? COLLATE NOCASE", table) if exists else []
+    yield
+    for (last,) in rows:
+        execute(connection, "UPDATE sqlite_sequence SET seq = max(seq, ?) WHERE name = ? COLLATE NOCASE", (last, table))
+
+
 @dataclass(frozen=True)
 class _Executed:
     statement: Statement

@@ -14,7 +14,7 @@ from django.db.backends.utils import strip_quotes
 from django.db.models import CheckConstraint, Index
 
 from .._definition import Column, Table
-from .._migration import migration_timeout, query, stored_table
+from .._migration import keeping_sequence, migration_timeout, query, stored_table
 from .._statement import Statement
 
 # Writes that cannot violate a foreign key. Any other spelling only costs a check.
@@ -111,6 +111,13 @@ class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
     def remove_index(self, model: Any, index: Any) -> None:
         with self._harmless():  # it is not unique, so no foreign key depends on it
             super().remove_index(model, index)
+
+    def _remake_table(self, model: Any, *arguments: Any, **options: Any) -> None:
+        with contextlib.ExitStack() as stack:
+            if not self.collect_sql:
+                stack.enter_context(self.connection.wrap_database_errors)
+                stack.enter_context(keeping_sequence(self.connection.connection, strip_quotes(model._meta.db_table)))
+            super()._remake_table(model, *arguments, **options)
 
     def _observe(self, statement: Statement, *_: object) -> None:
         writes = not statement.only_reads and not statement.controls_transaction and statement.verb != "PRAGMA"
