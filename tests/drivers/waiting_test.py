@@ -43,6 +43,8 @@ def insert(connection, number):
 def test_queries_before_the_first_write_see_each_commit_and_hold_nothing():
     with started() as (cluster, node):
         db = connect(cluster)
+        db.execute("PRAGMA busy_timeout=9000")
+        assert value(db, "PRAGMA busy_timeout") == 9000
         for count in range(3):
             db.execute("SAVEPOINT s")
             assert db.execute("PRAGMA main.table_info(t)").fetchall() and value(db, "PRAGMA foreign_keys") == 1
@@ -97,7 +99,7 @@ def test_a_failed_wait_leaves_the_transaction_open():
     with started(flags="-tx-turn-timeout 1h -tx-timeout 5s") as (cluster, node):
         holder, db = connect(cluster), connect(cluster)
         holder.execute("PRAGMA migration_timeout=3600000")
-        holder.execute(COUNT)
+        holder.execute(COUNT + " FOR UPDATE")
         db.execute("SAVEPOINT s")
         assert raised(rqlitepp.OperationalError, db.execute, INSERT, [1]).sqlite_errorname == "SQLITE_BUSY"
         insert(holder, 0)

@@ -3,7 +3,7 @@
 import contextlib
 import itertools
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sized
 from types import TracebackType
 from typing import Any, Protocol, Self, TypeVar
 
@@ -19,14 +19,15 @@ LEGACY_TRANSACTION_CONTROL = -1
 _MODES = ("", "DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT", READ_COMMITTED)
 _ELEMENTS_PER_REQUEST, _BYTES_PER_REQUEST = 1000, 1 << 20
 _BATCH_SECONDS = 0.1  # the rows of a slow generator are not held back
-_BATCH_MIN = 4  # in autocommit mode, a batch takes three round trips
+_ELEMENTS_IN_AUTOCOMMIT = 100  # their results must fit into an idempotency record
+_PRAGMAS_OF_TRANSACTIONS = ("USER_VERSION", "APPLICATION_ID", "DEFER_FOREIGN_KEYS", "MAIN")
 
 T = TypeVar("T")
 Row = tuple[Any, ...]
 Converters = Mapping[str, Callable[[Any], Any]]  # by the first word of a column's declared type, in lower case
 
 
-def _batches(elements: Iterator[bytes]) -> Iterator[list[bytes]]:
+def _batches(elements: Iterator[bytes], count: int) -> Iterator[list[bytes]]:
     """As in sqlite3, the elements before one that cannot be produced are still executed."""
     batch: list[bytes] = []
     size, begun = 0, time.monotonic()
@@ -34,7 +35,7 @@ def _batches(elements: Iterator[bytes]) -> Iterator[list[bytes]]:
         for element in elements:
             batch.append(element)
             size += len(element)
-            is_full = len(batch) == _ELEMENTS_PER_REQUEST or size >= _BYTES_PER_REQUEST
+            is_full = len(batch) == count or size >= _BYTES_PER_REQUEST
             if is_full or time.monotonic() >= begun + _BATCH_SECONDS:
                 yield batch
                 batch, size, begun = [], 0, time.monotonic()
@@ -81,6 +82,8 @@ class BaseConnection:
             if statement.verb == "SAVEPOINT":  # by itself, it would begin a DEFERRED transaction
                 return self._isolation_level == READ_COMMITTED
             return self._isolation_level is not None and (statement.changes_rows or statement.locks)
+        if statement.verb == "PRAGMA" and self._isolation_level == READ_COMMITTED:  # a setting must not take the lock
+            return not self._autocommit and statement.subject in _PRAGMAS_OF_TRANSACTIONS
         # In a transaction, SQLite would ignore it.
         return not self._autocommit and (statement.verb, statement.subject) != ("PRAGMA", "FOREIGN_KEYS")
 
@@ -95,9 +98,7 @@ class BaseConnection:
 
     def _execute_batch(self, statement: Statement, batch: list[bytes]) -> Steps[int]:
         """Returns the number of changed rows."""
-        is_inside = self.in_transaction or self._begins_before(statement)
-        is_together = is_inside or statement.changes_rows and len(batch) >= _BATCH_MIN
-        if is_together and (reply := (yield from self._execute(statement, batch))):
+        if len(batch) > 1 and (reply := (yield from self._execute(statement, batch))):
             return reply.rows_affected()
         count = 0
         for element in batch:
@@ -175,9 +176,13 @@ class BaseCursor:
         statement = self._start(sql)
         if statement.only_reads or statement.controls_transaction or not statement.verb:
             raise ProgrammingError("executemany() takes only statements that write")
-        count = 0
-        for batch in _batches(map(statement.element, all_parameters)):
-            count += yield from self._connection._execute_batch(statement, batch)
+        connection, count, size = self._connection, 0, 1
+        if connection.in_transaction or connection._begins_before(statement):
+            size = _ELEMENTS_PER_REQUEST
+        elif statement.changes_rows and isinstance(all_parameters, Sized):  # a generator may rely on each commit
+            size = _ELEMENTS_IN_AUTOCOMMIT
+        for batch in _batches(map(statement.element, all_parameters), size):
+            count += yield from connection._execute_batch(statement, batch)
         self.rowcount = count if statement.changes_rows else -1
 
     def _execute_script(self, script: str) -> Steps[None]:

@@ -27,6 +27,7 @@ _CLEANUP_SECONDS, _CLEANUP_AFTER_CANCEL_SECONDS = 2.0, 0.25
 _TOKEN_RENEWAL_SECONDS, _RECORD_SECONDS = 60.0, 240.0
 _REPLAYED_CAUSES = ("failover", "disconnect")
 _REPEAT = "&repeat"  # marks a resend or a replay
+_BATCH_REFUSED = "Idempotency-Key only for one statement"  # as by Release 4
 _OWN_CONNECTION = "Keep-Alive: rqlite-session\r\n"  # the node rolls back when the socket closes
 
 
@@ -102,8 +103,6 @@ class Session:
             self._cluster.follow_leader()
         if self._unsettled and not (statement.only_reads and self.settings.level not in ("linearizable", "strong")):
             yield from self._settle(self._unsettled, patience)
-        if self._transaction is None and len(elements) > 1:
-            return (yield from self._batch(statement, elements, patience))
         if self._transaction is None and statement.is_read_committed:
             yield from self._begin_read_committed(patience)
             return None
@@ -114,7 +113,7 @@ class Session:
         if transaction is None:
             if statement.subject == "FOREIGN_KEYS" and not statement.inspects:
                 self._foreign_keys_are_set, self._foreign_keys_were_off = True, False
-            return (yield from self._autocommit(statement, body, patience))
+            return (yield from self._autocommit(statement, body, len(elements) > 1, patience))
         if statement.verb == "BEGIN" and (statement.is_read_committed or transaction.read_committed):
             raise error_named("SQLITE_ERROR", "cannot start a transaction within a transaction")
         if not transaction.read_committed:
@@ -200,7 +199,7 @@ class Session:
     def _renew_token(self, patience: Patience, body: bytes = b"") -> Steps[Reply]:
         return self._accept((yield from _until_responded(lambda: self._send(body, patience, self._token), patience)))
 
-    def _autocommit(self, statement: Statement, body: bytes, patience: Patience) -> Steps[Reply | None]:
+    def _autocommit(self, statement: Statement, body: bytes, is_batch: bool, patience: Patience) -> Steps[Reply | None]:
         key = f"Idempotency-Key: {secrets.token_hex(16)}\r\n"
         writes, in_doubt, begun = not statement.only_reads, False, time.monotonic()
         needs_token = writes and begun - self._token_issued > _TOKEN_RENEWAL_SECONDS
@@ -233,39 +232,26 @@ class Session:
             if in_doubt or writes and patience.ended_in_doubt:
                 raise OutcomeUnknown(f"the outcome of the statement is unknown: {error}") from error
             self._unsettled = earlier
+            if is_batch and _BATCH_REFUSED in str(error):
+                return None
             raise
         self._unsettled = earlier
         if reply.code == "RESPONSE_TOO_LARGE" and reply.had_no_effect and reply.was_logged:
-            return (yield from self._in_own_transaction(statement, [body[1:-1]], patience))
+            return None if is_batch else (yield from self._in_own_transaction(statement, body[1:-1], patience))
         return self._accept(reply)
 
-    def _batch(self, statement: Statement, elements: Sequence[bytes], patience: Patience) -> Steps[Reply | None]:
-        """After an error, only separate commits keep exactly the rows that SQLite would."""
-        try:
-            return (yield from self._in_own_transaction(statement, elements, patience))
-        except (OutcomeUnknown, Unavailable):
-            raise
-        except TransactionAborted as error:
-            if error.cause in ("canceled", "unavailable"):
-                raise
-        except Error:
-            pass
-        return None
-
-    def _in_own_transaction(
-        self, statement: Statement, elements: Sequence[bytes], patience: Patience
-    ) -> Steps[Reply | None]:
-        """For a batch, or a write whose response is too large to be stored with its key."""
+    def _in_own_transaction(self, statement: Statement, element: bytes, patience: Patience) -> Steps[Reply | None]:
+        """For a write whose response is too large to be stored with its key."""
         while True:
             try:
                 yield from self._execute(examine("BEGIN IMMEDIATE"), [b'"BEGIN IMMEDIATE"'])
-                reply = yield from self._execute(statement, elements)
+                reply = yield from self._execute(statement, [element])
                 yield from self._execute(examine("COMMIT"), [b'"COMMIT"'])
                 return reply
             except Error as error:
                 if self.in_transaction:
                     yield from self._execute(examine("ROLLBACK"), [b'"ROLLBACK"'])
-                if not isinstance(error, TransactionAborted) or not error.retryable or len(elements) > 1:
+                if not isinstance(error, TransactionAborted) or not error.retryable:
                     raise
                 yield from patience.wait(error)
 

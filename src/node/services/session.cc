@@ -214,7 +214,11 @@ class SessionCall : public std::enable_shared_from_this<SessionCall> {
       return around_.api.respond_error(*exchange_, read.error().code == Errc::TooLarge ? 413 : 400,
                                        read.error().text());
     session::State& state = session_.state();
-    if (recovery_.idempotency_key && (script_.statements.size() != 1 || state.nesting.open()))
+    const auto is_one_request = [&] {
+      return script_.statements.size() == 1 ||
+             (recovery_.request_number && *on_error == OnError::Stop && session::is_one_batch(script_.statements));
+    };
+    if (recovery_.idempotency_key && (!is_one_request() || state.nesting.open()))
       return around_.api.respond_error(*exchange_, 400, kKeyNeedsOneStatement);
     const bool begins_replay = parameters_.repeat && recovery_.transaction && !parameters_.close;
     if (begins_replay && load_count_of(first_origin_, origin_).value_or(origin_.load_count) != origin_.load_count)

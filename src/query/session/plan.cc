@@ -299,6 +299,14 @@ Step plan(const Situation& situation, Statements statements) {
   return plan_autocommit(situation, statements);
 }
 
+bool is_one_batch(Statements statements) {
+  const auto is_ordinary_write = [](const Statement& one) {
+    return one.kind == Kind::Write && one.facts.verb != Verb::Vacuum && one.facts.verb != Verb::Pragma;
+  };
+  return !statements.empty() && is_ordinary_write(statements.front()) &&
+         leading(statements, is_ordinary_write).size() == statements.size();
+}
+
 Step plan_description(const Situation& situation, const Statement& statement) {
   const bool inside = situation.state.nesting.open() && situation.state.aborted.empty();
   Step step{.mode = inside ? Mode::Inside : Mode::Autocommit, .ticket = inside ? situation.state.ticket : ""};

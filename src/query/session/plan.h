@@ -56,6 +56,9 @@ struct Step {
 // `statements` is not empty. Those after the first are included only if they are to run when all before succeeded.
 Step plan(const Situation& situation, std::span<const Statement> statements);
 
+// Whether they are writes that run as one request with a commit each, so that one idempotency key can cover them.
+bool is_one_batch(std::span<const Statement> statements);
+
 // The step that compiles a statement without running it.
 Step plan_description(const Situation& situation, const Statement& statement);
 

@@ -46,7 +46,7 @@ struct Client {
   bool read_committed = false, locks = false;  // as in pb::Session
   std::optional<std::uint32_t> load_count;     // pb::Session::load_count
   Index since;                                 // pb::Session::since
-  // Makes a write outside of a transaction idempotent. May be null; only for a call with one statement.
+  // Makes a write outside of a transaction idempotent. May be null; only for one statement, or is_one_batch().
   std::function<pb::Once(const pb::Request&)> once_of;
   unsigned net_thread = 0;
   std::function<void(std::function<void()>)> on_net_thread;

@@ -17,8 +17,8 @@ import java.util.stream.Collectors;
 class JdbcStatement extends StatementDefaults {
     private static final int ELEMENTS_PER_REQUEST = 1000;
     private static final int CHARACTERS_PER_REQUEST = 1 << 20;
-    /** In auto-commit mode, a batch takes three round trips. */
-    private static final int BATCH_MIN = 4;
+    /** Their results must fit into an idempotency record. */
+    private static final int ELEMENTS_IN_AUTOCOMMIT = 100;
 
     final JdbcConnection connection;
     final List<Call> batch = new ArrayList<>();
@@ -91,7 +91,8 @@ class JdbcStatement extends StatementDefaults {
             if (first.element().size() - 1 != first.sql().parameterCount()) {
                 throw new SQLException("a statement with parameters needs prepareStatement()", "07001");
             }
-            int most = first.sql().changesRows() ? ELEMENTS_PER_REQUEST : 1;
+            int together = connection.isTransactional(first.sql()) ? ELEMENTS_PER_REQUEST : ELEMENTS_IN_AUTOCOMMIT;
+            int most = first.sql().changesRows() ? together : 1;
             List<String> elements = new ArrayList<>();
             for (long size = 0; end < calls.size() && end - begin < most && size < CHARACTERS_PER_REQUEST
                     && calls.get(end).sql() == first.sql(); end++) {
@@ -104,12 +105,9 @@ class JdbcStatement extends StatementDefaults {
 
     private void sendTogether(Call call, List<String> elements, boolean mayBegin) throws SQLException {
         String body = "[" + String.join(",", elements) + "]";
-        Reply reply = null;
-        if (elements.size() == 1 || connection.isTransactional(call.sql())) {
-            reply = connection.execute(running, call.sql(), body, mayBegin);
-        } else if (elements.size() >= BATCH_MIN) {
-            reply = connection.executeBatch(running, call.sql(), body);
-        }
+        Reply reply = elements.size() == 1 || connection.isTransactional(call.sql())
+                ? connection.execute(running, call.sql(), body, mayBegin)
+                : connection.executeBatch(running, call.sql(), body);
         if (reply != null) {
             take(call, reply);
             return;

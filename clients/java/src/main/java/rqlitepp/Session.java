@@ -84,7 +84,8 @@ final class Session {
             transaction = new Transaction(token, sql, newIdentity());
         }
         if (transaction == null) {
-            return autocommit(patience, sql, body);
+            Reply reply = autocommit(patience, sql, body);
+            return reply != null ? reply : inOwnTransaction(patience, sql, body);
         }
         transaction.isConcurrent |= sql.isConcurrent();
         if (sql.isPlain() && !transaction.hasBegun) {
@@ -140,6 +141,21 @@ final class Session {
         return reply;
     }
 
+    /** Outside of a transaction. Null: no element has taken effect, and they must be executed one by one. */
+    Reply executeBatch(Patience patience, Sql sql, String body) throws Failure {
+        cluster.followLeader();
+        settle(patience);
+        try {
+            return autocommit(patience, sql, body);
+        } catch (Failure e) {
+            if (e.name.equals("SQLITE_ERROR") && e.getMessage().contains("Idempotency-Key only for one statement")) {
+                return null; // as from Release 4
+            }
+            throw e;
+        }
+    }
+
+    /** Null: it had no effect, because its response is too large to be stored with its key. */
     private Reply autocommit(Patience patience, Sql sql, String body) throws Failure {
         String key = Transaction.randomId();
         boolean inDoubt = false;
@@ -180,48 +196,27 @@ final class Session {
             throw unknownOutcome("the statement", e);
         }
         boolean notStored = reply.last().code.equals("RESPONSE_TOO_LARGE") && reply.last().hadNoEffect;
-        return notStored && reply.wasLogged() ? inOwnTransaction(patience, sql, body) : accept(reply);
+        return notStored && reply.wasLogged() ? null : accept(reply);
     }
 
     /** For a write whose response is too large to be stored with its key. */
     private Reply inOwnTransaction(Patience patience, Sql sql, String body) throws Failure {
         while (true) {
             try {
-                return commitAlone(patience, sql, body);
+                run(patience, "BEGIN IMMEDIATE");
+                Reply reply = execute(patience, sql, body);
+                reply.check();
+                run(patience, "COMMIT");
+                return reply;
             } catch (Failure e) {
+                if (inTransaction()) {
+                    run(patience, "ROLLBACK");
+                }
                 if (!e.isRetryableAbort()) {
                     throw e;
                 }
                 patience.waitAfter(e.getMessage());
             }
-        }
-    }
-
-    private Reply commitAlone(Patience patience, Sql sql, String body) throws Failure {
-        try {
-            run(patience, "BEGIN IMMEDIATE");
-            Reply reply = execute(patience, sql, body);
-            reply.check();
-            run(patience, "COMMIT");
-            return reply;
-        } catch (Failure e) {
-            if (inTransaction()) {
-                run(patience, "ROLLBACK");
-            }
-            throw e;
-        }
-    }
-
-    /** Outside of a transaction. Null: no element has taken effect, and they must be executed one by one. */
-    Reply executeBatch(Patience patience, Sql sql, String body) throws Failure {
-        try {
-            return commitAlone(patience, sql, body);
-        } catch (Failure e) {
-            if (e.kind != Kind.REPORTED || e.name.equals(Failure.UNKNOWN) || e.abortCause.equals("canceled")
-                    || e.abortCause.equals("unavailable")) {
-                throw e;
-            }
-            return null; // only separate commits keep exactly the rows that SQLite would
         }
     }
 
