@@ -115,9 +115,7 @@ def test_reads_do_not_wait_for_a_write_that_the_leader_has_yet_to_apply():
 def test_a_transaction_that_may_write_waits_only_for_a_schema_change():
     def begin():
         response = leader.json("POST", "/db/session?linearizable_timeout=1h&close", ["BEGIN", READ])
-        return response["results"][-1][
-            "values"
-        ]
+        return response["results"][-1]["values"]
 
     require_tracing()
     with Cluster(3) as cluster, ThreadPoolExecutor(3) as pool:

@@ -27,6 +27,7 @@ constexpr std::size_t kCopiesOfParts = 3;          // at the peak of its commit
 void OpenTransaction::update_time_limit() {
   if (const std::uint32_t milliseconds = call_->request.session().migration_timeout_ms(); milliseconds != 0) {
     migration_timeout_ms_ = milliseconds;
+    short_ = false;  // short statements do not get view_limits()
     time_limit_ = std::chrono::milliseconds(milliseconds);
     extended_ = true;
   } else if (!extended_ && ground_.limits.statements == 0 && view_ && view_->text_bytes() >= kImportBytes &&
