@@ -10,6 +10,7 @@ import shutil
 import signal
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from harness import BINARY, LONG, SHORT_TIMEOUTS, Node, only_if, run_tests, wait_for
@@ -74,6 +75,29 @@ def test_an_outage_within_the_backlog_loses_nothing():
             wait_for(
                 lambda n=node: model.write(n, insert(1)) and cut(n) > during, f"a compacted log on {node.id}", pause=0.2
             )
+
+
+def test_a_sync_continues_on_the_next_leader():
+    with archiving_cluster(3, kind="s3", interval="1m") as (cluster, archive, model), ThreadPoolExecutor() as pool:
+        for case in ("on the leader", "on a follower", "after a crash"):
+            leader, (successor, other) = cluster.leader(), cluster.followers()
+            with Blockade(archive.store, "PUT", "/log/") as blockade:
+                index = model.write(leader, insert(case))
+                synced = pool.submit(sync, leader if case == "on the leader" else other)
+                blockade.wait_caught()  # the sync has begun, because the interval has not passed
+                blockade.drop()
+                blockade.admit_new_requests()
+                if case == "after a crash":
+                    leader.kill()
+                else:
+                    transfer_leadership(cluster, successor)
+                assert synced.result()["restorable"]["index"] >= index, case
+        archive.check_latest(model)
+
+        cluster.leader().kill()
+        (last,) = cluster.live()
+        status, body = last.request("POST", "/db/history/sync?timeout=1h", timeout=60)
+        assert status == 503 and "leader not found" in body, (status, body)
 
 
 def test_a_failure_of_maintenance_is_no_longer_reported_soon_after_the_store_recovers():

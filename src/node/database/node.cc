@@ -160,6 +160,10 @@ void Node::try_later(std::function<void()> work) {
   loop_.wake_within(routing::kPause);
 }
 
+void Node::park(std::function<void()> retry) {
+  if (parking_ && (membership_.has_leader() || had_leader_within(routing::kWaitMax))) try_later(std::move(retry));
+}
+
 void Node::wake() { loop_.wake(); }
 
 // Parked requests are tried every few milliseconds: an election takes that long at least, and no event is missed.

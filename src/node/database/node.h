@@ -87,6 +87,8 @@ class Node final : public http::Backend, public replica::Replica::Events {
   void await_transactions(SteadyTime opened_by, SteadyTime deadline, transaction::Transactions::Leftovers leftovers);
   void await_backlog(SteadyTime deadline);  // of a leader that is about to stop; before stop_parking()
   void stop_parking() { parking_ = false; }  // a stop has begun: who waits for a leader is told that there is none
+  // Runs `retry` after a short pause. Drops it instead if the node stops, or has had no leader for routing::kWaitMax.
+  void park(std::function<void()> retry);
   // As cluster::Departure::leave(); before close().
   Result<> leave(const session::Credentials& credentials, std::chrono::nanoseconds moves_max);
   void close();  // before the store stops; parked requests fail. Twice is fine

@@ -92,6 +92,12 @@ pb::HistoryResponse history_refusal(int status, std::string_view text) {
   return history_error(status, text, WriteEffect::None);
 }
 
+pb::HistoryResponse history_unavailable(const Error& error) {
+  pb::HistoryResponse response = history_refusal(503, error.text());
+  response.set_interrupted(history::is_interruption(error));
+  return response;
+}
+
 pb::HistoryResponse unconfirmed_restore(const Error& error) {
   const std::string state = error.effect == WriteEffect::Committed ? "the restore has taken effect"
                                                                    : "the restore may or may not have taken effect";
@@ -113,7 +119,7 @@ void HistoryService::serve(const pb::HistoryRequest& request, const Respond& res
   const bool posted = syncs_.post([this, deadline, respond] {
     Result<> synced = archiver_.sync(Archiver::Goal::Restorable, deadline);
     if (synced && catalog_ != nullptr) synced = catalog_->sync(deadline, CatalogArchiver::Look::Again);
-    respond(synced ? show() : history_refusal(503, synced.error().text()));
+    respond(synced ? show() : history_unavailable(synced.error()));
   });
   if (!posted) respond(history_refusal(503, kBusy));
 }

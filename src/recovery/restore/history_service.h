@@ -24,6 +24,8 @@ namespace rq::restore {
 pb::HistoryResponse history_error(int status, std::string_view text, WriteEffect effect);
 // A failure that certainly left the database unchanged.
 pb::HistoryResponse history_refusal(int status, std::string_view text);
+// A refusal with status 503, marked as `interrupted` if the next leader may succeed.
+pb::HistoryResponse history_unavailable(const Error& error);
 // A restore that failed after it may have been proposed.
 pb::HistoryResponse unconfirmed_restore(const Error& error);
 

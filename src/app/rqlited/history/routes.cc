@@ -1,6 +1,7 @@
 #include "app/rqlited/history/routes.h"
 
 #include <algorithm>
+#include <memory>
 #include <optional>
 #include <set>
 
@@ -55,7 +56,10 @@ pb::HistoryResponse forwarded(const Result<std::string>& reply, const pb::Histor
   if (error.code == Errc::Unsupported)
     return restore::history_refusal(404, kDisabled);  // the leader runs an earlier release
   if (error.code == Errc::Unauthorized) return restore::history_refusal(401, error.text());
-  return restore::history_refusal(503, "no response from the leader: " + error.text());
+  response = restore::history_refusal(503, "no response from the leader: " + error.text());
+  response.set_interrupted(error.code == Errc::Closed || error.code == Errc::Unreachable ||
+                           history::is_interruption(error));
+  return response;
 }
 
 // nullopt for a success, and for a failure on a leader of an earlier release, whose clients have their own rules.
@@ -65,6 +69,19 @@ std::optional<WriteEffect> effect_in(const pb::HistoryResponse& response) {
   if (!body["effect"].is_string()) return {};
   return effect_named(body["effect"].c_str());
 }
+
+// A client's request on its way to the leader. One attempt runs at a time.
+struct Pending {
+  ~Pending() {
+    if (interruption) respond(*interruption);
+  }
+
+  pb::HistoryRequest request;
+  SteadyTime deadline;
+  restore::HistoryService::Respond respond;
+  http::ReplyFn redirect;                           // null unless the client prefers that to forwarding
+  std::optional<pb::HistoryResponse> interruption;  // the client's response if the retry is dropped
+};
 
 class Routes {
  public:
@@ -79,33 +96,54 @@ class Routes {
       api.respond(*exchange, static_cast<int>(response.status()), http::kJson,
                   pretty ? pretty_json(response.json()) : response.json());
     };
-    const std::chrono::nanoseconds timeout = std::clamp(parameters.timeout, {}, kTimeMax);
-    pb::HistoryRequest request;
+    const auto pending = std::make_shared<Pending>();
+    pb::HistoryRequest& request = pending->request;
     request.set_kind(kind);
-    request.set_timeout_ms(std::chrono::ceil<std::chrono::milliseconds>(timeout).count());
     const bool restores = kind == pb::HistoryRequest::RESTORE;
     if (const Result<> parsed = restores ? parse_restore(call.target.raw_query, request) : Result<>(); !parsed)
       return respond(restore::history_refusal(400, parsed.error().text()));
     if (node_.store_if_open() == nullptr) return respond(restore::history_refusal(503, fixed_text(Errc::NotOpen)));
-    const std::optional<cluster::View::Leader> leader = node_.view().leader();
-    if (!leader) return respond(restore::history_refusal(503, fixed_text(Errc::LeaderNotFound)));
-    if (leader->self) return serve(request, respond);
-    if (parameters.redirect) return api_.replier(call)({.status = 301, .redirect_to = leader->member.api_url()});
     cluster::fill(*request.mutable_credentials(), call.credentials);
-    node_.transport().call(
-        leader->member.raft_addr, transport::CallType::History, request.SerializeAsString(),
-        node_.clock().now() + (restores ? kTimeMax : timeout) + kResponseTime,
-        [request, respond](const Result<std::string>& response) { respond(forwarded(response, request)); });
+    pending->deadline = node_.clock().now() + std::clamp(parameters.timeout, {}, kTimeMax);
+    pending->respond = respond;
+    if (parameters.redirect) pending->redirect = api_.replier(call);
+    attempt(pending);
   }
 
   void serve(const pb::HistoryRequest& request, const restore::HistoryService::Respond& respond) const {
-    if (!node_.view().leads()) return respond(restore::history_refusal(503, fixed_text(Errc::NotLeader)));
+    if (!node_.view().leads()) return respond(restore::history_unavailable({Errc::NotLeader, {}}));
     restore::HistoryService* const service = service_();
     if (service == nullptr) return respond(restore::history_refusal(404, kDisabled));
     service->serve(request, respond);
   }
 
  private:
+  void attempt(const std::shared_ptr<Pending>& pending) const {
+    pending->interruption.reset();
+    const auto done = [*this, pending](const pb::HistoryResponse& response) { respond_or_retry(pending, response); };
+    const SteadyTime now = node_.clock().now();
+    const std::chrono::nanoseconds timeout = std::max(pending->deadline, now) - now;
+    pb::HistoryRequest request = pending->request;
+    request.set_timeout_ms(std::chrono::ceil<std::chrono::milliseconds>(timeout).count());
+    const std::optional<cluster::View::Leader> leader = node_.view().leader();
+    if (!leader) return done(restore::history_unavailable({Errc::LeaderNotFound, {}}));
+    if (leader->self) return serve(request, done);
+    if (pending->redirect) return pending->redirect({.status = 301, .redirect_to = leader->member.api_url()});
+    node_.transport().call(
+        leader->member.raft_addr, transport::CallType::History, request.SerializeAsString(),
+        now + (request.kind() == pb::HistoryRequest::RESTORE ? kTimeMax : timeout) + kResponseTime,
+        [request, done](const Result<std::string>& response) { done(forwarded(response, request)); });
+  }
+
+  // A sync is idempotent and can take hours, during which leadership also moves in a healthy cluster.
+  void respond_or_retry(const std::shared_ptr<Pending>& pending, const pb::HistoryResponse& response) const {
+    const bool retries = pending->request.kind() == pb::HistoryRequest::SYNC && response.interrupted() &&
+                         node_.clock().now() < pending->deadline;
+    if (!retries) return pending->respond(response);
+    pending->interruption = response;
+    node_.park([*this, pending] { attempt(pending); });
+  }
+
   database::Node& node_;
   http::Api& api_;
   const std::function<restore::HistoryService*()> service_;
