@@ -182,7 +182,9 @@ def test_a_wildcard_address_serves_ipv4_and_ipv6():
 def test_the_flags_of_an_earlier_release_keep_their_defaults():
     old, new = flags_in(run("-h", binary=OLD_BINARY)[1]), flags_in(run("-h")[1])
     check_accepted(old)
-    assert {name: new[name][1] for name in old} == {name: default for name, (_, default) in old.items()}
+    changed = {(name, default, new[name][1]) for name, (_, default) in old.items() if new[name][1] != default}
+    raised_limits = {("-tx-max-statements", "10000", ""), ("-tx-max-size", str(64 << 20), str(4 << 30))}
+    assert changed <= raised_limits, changed - raised_limits
 
 
 if __name__ == "__main__":
