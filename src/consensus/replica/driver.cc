@@ -661,6 +661,10 @@ void Driver::step(std::vector<raft::Message>&& messages) {
       continue;
     }
     note_contact(message, now_);
+    // A split vote would cost an election timeout. Only one of two rivals retries, so they cannot collide again.
+    const bool from_rival = message.type == raft::MessageType::RequestVote &&
+                            engine_->role() == raft::Role::Candidate && message.term == engine_->term();
+    if (from_rival && self_ < message.from) campaign_at_ = now_ + kRankDelay;
     check(engine_->step(std::move(message)));
   }
 }

@@ -607,6 +607,21 @@ TEST_F(DriverTest, VotersFollowADeadLeaderOneAfterTheOther) {
   EXPECT_EQ(engine->campaigns, 1);
 }
 
+TEST_F(DriverTest, ACandidateRetriesOnceWhenARivalSplitsTheVote) {
+  const auto campaigns_after_request = [this](std::uint64_t term) {
+    driver.step({{.type = raft::MessageType::RequestVote, .from = RaftId{2}, .term = Term{term}}});
+    for (int round = 0; round < 5; ++round) run(50ms);
+    return engine->campaigns;
+  };
+  start();
+  become(raft::Role::Follower, 3, 2);
+  become(raft::Role::Follower, 0, 2);
+  EXPECT_EQ(campaigns_after_request(2), 0);
+  become(raft::Role::Candidate, 0, 3);
+  EXPECT_EQ(campaigns_after_request(2), 0);
+  EXPECT_EQ(campaigns_after_request(3), 1);
+}
+
 TEST_F(DriverTest, ARestartedVoterAsksForPreVotesUntilItKnowsALeader) {
   start();
   for (int tick = 0; tick < timing.heartbeat_ticks; ++tick) run(timing.tick);
