@@ -15,9 +15,9 @@ def example(heading: str) -> str:
     return str(re.findall(r"^```\w+\n(.*?)^```$", section, re.M | re.S)[0])
 
 
-def driver_example(heading: str) -> str:
-    """The code of that section of docs/clients.md."""
-    _, section = (TOP / "docs/clients.md").read_text(encoding="utf-8").split(f"\n## {heading}\n")
+def driver_example(heading: str, page: str = "clients.md") -> str:
+    """The first code block after that heading of a page in docs/."""
+    _, section = (TOP / "docs" / page).read_text(encoding="utf-8").split(f"\n## {heading}\n")
     return str(re.findall(r"^```\w+\n(.*?)^```$", section, re.M | re.S)[0])
 
 

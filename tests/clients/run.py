@@ -11,84 +11,26 @@ import argparse
 import contextlib
 import json
 import os
-import re
 import shutil
 import subprocess
 import sys
 import tempfile
 import time
-from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "../cluster"))
+import stacks_go  # noqa: E402
+import stacks_java  # noqa: E402
+import stacks_postgresql  # noqa: E402
+import stacks_python  # noqa: E402
+import stacks_typescript  # noqa: E402
 from harness import BINARY, Cluster, Node  # noqa: E402
-from manual import driver_example, write_examples  # noqa: E402
+from installation import Missing, Python, build, call, tool  # noqa: E402
+from manual import write_examples  # noqa: E402
 from recorder import Recorder  # noqa: E402
 
 ISOLATED = os.path.join(HERE, "../../tools/isolated")
 FOLDER = os.path.abspath(os.environ.get("RQ_CLIENTS_DIR", os.path.join(HERE, "../../build/clients")))
-
-
-class Missing(Exception):
-    """Something that this machine doesn't have."""
-
-
-def tool(name):
-    path = shutil.which(name)
-    if not path:
-        raise Missing("no %s on this machine" % name)
-    return path
-
-
-def call(what, command, cwd):
-    """Runs a step of an installation; a package that is not to be had is not a failure of ours."""
-    try:
-        done = subprocess.run(command, cwd=cwd, capture_output=True, text=True, timeout=600, check=False)
-    except subprocess.TimeoutExpired:
-        raise Missing("%s did not end within ten minutes" % what) from None
-    if done.returncode != 0:
-        tail = (done.stderr.strip() or done.stdout.strip()).splitlines()[-8:]
-        raise Missing("%s failed:\n    %s" % (what, "\n    ".join(tail)))
-    return done.stdout
-
-
-class Python:
-    """PyPI packages in a virtual environment."""
-
-    def __init__(self, program, *packages):
-        self.program, self.packages = program, packages
-
-    def install(self, folder):
-        python = os.path.join(folder, "venv/bin/python")
-        if not os.path.exists(os.path.join(folder, "installed")):
-            call("python3 -m venv", [sys.executable, "-m", "venv", os.path.join(folder, "venv")], folder)
-            call("pip install", [python, "-m", "pip", "install", "-q", *self.packages], folder)
-            open(os.path.join(folder, "installed"), "w").close()
-        versions = {
-            p["name"].lower().replace("_", "-"): p["version"]
-            for p in json.loads(call("pip list", [python, "-m", "pip", "list", "--format=json"], folder))
-        }
-        name = self.packages[0].lower()
-        return [python, os.path.join(HERE, self.program)], versions.get(name, "?")
-
-
-class PythonDriver(Python):
-    """clients/python, built and installed anew outside the checkout. `source`: a package whose tests are needed."""
-
-    def __init__(self, program: str, *packages: str, source: str = "") -> None:
-        super().__init__(program, *packages)
-        self.source = source
-
-    def install(self, folder: str) -> tuple[list[str], str]:
-        command, version = super().install(folder)
-        pip = [command[0], "-m", "pip"]
-        with tempfile.TemporaryDirectory() as copy:
-            shutil.copytree(os.path.join(HERE, "../../clients/python"), copy, dirs_exist_ok=True)
-            build([*pip, "install", "-q", "--force-reinstall", "--no-deps", copy], folder)
-        if self.source and not os.path.exists(os.path.join(folder, f"{self.source}-{version}.tar.gz")):
-            sources = ["--no-deps", "--no-binary", self.source, f"{self.source}=={version}"]
-            call("pip download", [*pip, "download", "-q", *sources], folder)
-        return command, version
 
 
 class StandardLibrary:
@@ -162,49 +104,6 @@ class Go:
         return [os.path.join(folder, "program")], version
 
 
-class GoDriver:
-    """clients/go, copied out of the checkout, under a program that also runs on a SQLite file."""
-
-    def install(self, folder: str) -> tuple[list[str], str]:
-        go = tool("go")
-        shutil.copytree(os.path.join(HERE, "../../clients/go"), os.path.join(folder, "driver"), dirs_exist_ok=True)
-        shutil.copy(os.path.join(HERE, "driver-go/main.go"), folder)
-        os.makedirs(os.path.join(folder, "example"), exist_ok=True)
-        Path(folder, "example/main.go").write_text(driver_example("Go"))
-        if not os.path.exists(os.path.join(folder, "go.sum")):
-            Path(folder, "go.mod").write_text("module clients.test\n\nreplace rqlitepp => ./driver\n")
-            call("go mod tidy", [go, "mod", "tidy"], folder)
-        for name, package in (("flows", "."), ("manual", "./example")):
-            build([go, "build", "-buildvcs=false", "-o", name, package], folder)
-        modules = ["gorm.io/gorm", "github.com/pressly/goose/v3"]
-        versions = call("go list", [go, "list", "-m", "-f", "{{.Version}}", *modules], folder).split()
-        return [sys.executable, os.path.join(HERE, "driver_compare_test.py"), "go"], "GORM {}, goose {}".format(
-            *versions
-        )
-
-
-class JavaDriver:
-    """clients/java, installed with Maven, under a program that also runs on a SQLite file."""
-
-    def install(self, folder: str) -> tuple[list[str], str]:
-        maven = [tool("mvn"), "-q", "-B", "-Dmaven.repo.local=" + os.path.join(folder, "repository")]
-        shutil.copytree(os.path.join(HERE, "driver-java"), folder, dirs_exist_ok=True)
-        Path(folder, "Example.java").write_text(driver_example("Java"))
-        build([os.path.join(HERE, "../../clients/java/build"), "driver.jar"], folder)
-        install = "org.apache.maven.plugins:maven-install-plugin:3.1.3:install-file"
-        call(
-            "mvn",
-            [*maven, install, "-Dfile=driver.jar", "dependency:build-classpath", "-Dmdep.outputFile=path"],
-            folder,
-        )
-        path = Path(folder, "path").read_text()
-        build(["javac", "-encoding", "UTF-8", "-cp", path, "-d", "classes", "Flows.java", "Example.java"], folder)
-        versions = re.findall(r"/((?:hibernate|flyway)-core-[\d.]+\d)", path)
-        return [sys.executable, os.path.join(HERE, "driver_compare_test.py"), "java"], " ".join(versions).replace(
-            "-core", ""
-        )
-
-
 class Cargo:
     def __init__(self, source, crate):
         self.source, self.crate = source, crate
@@ -228,24 +127,13 @@ class Cargo:
         return [os.path.join(folder, "target/debug/clients-" + self.source)], version
 
 
-def build(command, folder):
-    """Our own program doesn't compile: that is a failure."""
-    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        raise AssertionError("%s:\n%s" % (" ".join(command), done.stderr[-3000:]))
-
-
 CLIENTS = {
     "urllib": StandardLibrary("http_test.py"),
-    "rqlitepp-sqlalchemy": PythonDriver("driver_sqlalchemy_test.py", "sqlalchemy", "greenlet", "alembic", "pytest"),
-    "rqlitepp-django": PythonDriver("driver_django_test.py", "django", source="django"),
-    "rqlitepp-migrations": PythonDriver("driver_django_migrations_test.py", "django"),
-    "rqlitepp-alembic": PythonDriver("driver_alembic_test.py", "alembic", "greenlet"),
-    "rqlitepp-workers": PythonDriver("driver_workers_test.py", "django"),
-    "rqlitepp-dj-locks": PythonDriver("driver_django_locks_test.py", "django"),
-    "rqlitepp-sqla-locks": PythonDriver("driver_sqlalchemy_locks_test.py", "sqlalchemy", "greenlet", "alembic"),
-    "rqlitepp-go": GoDriver(),
-    "rqlitepp-java": JavaDriver(),
+    **stacks_python.CLIENTS,
+    **stacks_go.CLIENTS,
+    **stacks_java.CLIENTS,
+    **stacks_typescript.CLIENTS,
+    **stacks_postgresql.CLIENTS,
     "pyrqlite": Python("pyrqlite_test.py", "pyrqlite"),
     "rqdb": Python("rqdb_test.py", "rqdb"),
     "sqlalchemy-rqlite": Python("sqlalchemy_test.py", "sqlalchemy-rqlite"),

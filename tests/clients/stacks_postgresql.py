@@ -1,0 +1,3 @@
+"""Applications that move from PostgreSQL with rqlite-pg-import."""
+
+CLIENTS = {}

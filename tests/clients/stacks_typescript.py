@@ -1,0 +1,3 @@
+"""The frameworks that run on the TypeScript driver."""
+
+CLIENTS = {}
