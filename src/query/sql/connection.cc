@@ -220,6 +220,7 @@ Result<> Connection::configure(Purpose purpose, const OpenOptions& options) {
       if (!told.exchange(true)) log::warn("store", loaded.error().detail + " (on a read-only connection)");
     }
     additions_->offer(Additions::Offer::All);
+    rq_hide_own_table(db_, 1);
     return run(pragmas.c_str());
   }
   if (extensions_->files.empty()) return {};

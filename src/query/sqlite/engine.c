@@ -6,6 +6,7 @@
 struct ExprList;
 struct FKey;
 struct Parse;
+struct Select;
 struct Table;
 struct Vdbe;
 struct WhereClause;
@@ -19,6 +20,8 @@ static void note_place(const char* function);
 static int place_of_name(int* names, const char* name, int bytes);
 static int parse_depth(const struct Parse* parse);
 static void check_schema(struct Parse* parse, int pragma, const char* schema);
+static const struct Table* hidden_table(struct sqlite3* db);
+static int omit_own_table(struct Parse* parse, struct Select* select);
 static const struct sqlite3_api_routines* api_of_extensions(const struct sqlite3_api_routines* api);
 void rq_set_case_sensitive_like(struct sqlite3* db, int on);
 static void charge_expr(struct sqlite3* db, const char* token);
@@ -93,6 +96,7 @@ static float with_nan_of_x86(float result, float x, float y) {
 #include "full_text.inc"
 #include "statements.inc"
 #include "temporary.inc"
+#include "own_table.inc"
 #include "faults.inc"
 #include "searches.inc"
 #include "read_locks.inc"

@@ -22,7 +22,8 @@
 ** 10. The preupdate hook doesn't tell what the columns are called, nor what becomes of the rows that it told of.
 ** 11. What a read transaction sees is shown to a connection that writes: a private view.
 ** 12. A short read locks and unlocks a file, which takes a tenth of its time. A server keeps these locks.
-** 13. Temporary objects must leave nothing in a connection that all clients share. */
+** 13. Temporary objects must leave nothing in a connection that all clients share.
+** 14. Our own table must not appear in lists of tables. */
 #ifndef RQ_SQLITE_ENGINE_H
 #define RQ_SQLITE_ENGINE_H
 
@@ -140,6 +141,9 @@ void rq_keep_row_ids(sqlite3* db, int on);
 ** it, and, with `make`, it may be created. Statements compiled before mean what they meant. */
 int rq_enter_own_tables(sqlite3* db, int make);
 void rq_leave_own_tables(sqlite3* db, int before);
+/* Whether statements that are compiled from now on miss sqlite_rq_once in sqlite_schema and PRAGMA table_list. They can
+** still read it by its name. Returns the previous setting. */
+int rq_hide_own_table(sqlite3* db, int on);
 
 /* Of a connection in a read transaction: pages of its database, bytes of one, and a part of one as the transaction sees
 ** it (an SQLite result code). */

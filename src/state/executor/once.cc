@@ -9,6 +9,7 @@
 #include <algorithm>
 
 #include "base/assert.h"
+#include "executor/whole_schema.h"
 
 namespace rq::executor {
 namespace {
@@ -85,6 +86,7 @@ Result<> OnceTable::load() {
   const Owner owner(writer_);
   const auto other = [] { return fail(Errc::Sql, "the table sqlite_rq_once of this database is of another program"); };
   {
+    const WholeSchema whole(writer_.connection().handle());
     RQ_TRY(const Handle schema, prepare("SELECT sql FROM main.sqlite_schema WHERE name = 'sqlite_rq_once'"));
     RQ_TRY(exists_, step(schema.get()));
     if (!exists_) return {};

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "executor/whole_schema.h"
+
 namespace rq::executor {
 namespace {
 
@@ -22,6 +24,7 @@ constexpr const char* kMisplaced =
 Result<std::string> text_of(Writer& writer, const char* sql) {
   const Guard::Trusted trusted(writer.guard());
   sql::Connection& connection = writer.connection();
+  const WholeSchema whole(connection.handle());
   auto statement = connection.prepare(sql, sql::Connection::Reuse::Fresh);
   if (!statement) return fail(writer.classify(connection.last_code(), statement.error()));
   const int code = statement->step();

@@ -273,6 +273,8 @@ void Writer::apply_settings(const ledger::Registers& to) {
   capture_.set_rules(apply_rules(to));
   rq_limit_compile_memory(connection_->handle(),
                           apply_rules(to) >= kCompileMemoryLimit ? compile_limit_ : RQ_COMPILE_UNLIMITED);
+  const int hide = apply_rules(to) >= kHiddenRecords ? 1 : 0;
+  if (rq_hide_own_table(connection_->handle(), hide) != hide) connection_->clear_cache();
   using Offer = sql::Additions::Offer;
   const Offer offer = apply_rules(to) >= kHashesAndStatistics ? Offer::All
                       : apply_rules(to) >= kSessions          ? Offer::WithoutHashesAndStatistics
