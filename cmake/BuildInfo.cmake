@@ -1,6 +1,6 @@
-# cmake -DSOURCE=... -DOUT=... -P BuildInfo.cmake: writes which commit this is into OUT, and touches it only when that
-# changed. The commit comes from git; without a checkout from the file COMMIT (hash, then the date), as in a source
-# archive; else it is "unknown".
+# cmake -DSOURCE=... -DRELEASE=... -DOUT=... -P BuildInfo.cmake: writes which release and commit this is into OUT, and
+# touches it only when that changed. The commit comes from git; without a checkout from the file COMMIT (hash, then the
+# date), as in a source archive; else it is "unknown".
 set(commit unknown)
 set(date unknown)
 find_package(Git QUIET)
@@ -18,6 +18,7 @@ if("${line}" MATCHES "^([0-9a-f]+) ([-0-9T:+Z]+)$")
   set(date ${CMAKE_MATCH_2})
 endif()
 set(text "#define RQ_COMMIT \"${commit}\"\n#define RQ_COMMIT_DATE \"${date}\"\n")
+string(APPEND text "#define RQ_RELEASE \"${RELEASE}\"\n")
 set(old "")
 if(EXISTS ${OUT})
   file(READ ${OUT} old)

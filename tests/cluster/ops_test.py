@@ -37,7 +37,7 @@ def test_version_and_help():
     assert (code, out) == (0, ""), (code, out)
     assert re.fullmatch(
         r"rqlited 10 linux \w+ (?:gcc|clang)-[\d.]+ sqlite3\.\d+\.\d+ "
-        r"\(commit ([0-9a-f]{40}|unknown), compiler g\+\+\)\n",
+        r"\(commit ([0-9a-f]{40}|unknown), compiler g\+\+\) rqlite\+\+ Release \d+\n",
         err,
     ), err
     for flag in ("-h", "-help", "--help"):

@@ -122,6 +122,7 @@ void SignIn::me(http::Call& call) {
     JsonTree tree;
     tree["node"] = options_.node;
     tree["version"] = options_.version;
+    tree["release"] = options_.release;
     tree["auth"] = api_.authority() != nullptr;
     tree["read_only"] = options_.read_only;
     tree["permissions"].set_raw(json_strings(permissions));

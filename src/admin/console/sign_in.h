@@ -18,7 +18,7 @@
 namespace rq::console {
 
 struct SignInOptions {
-  std::string node, version;
+  std::string node, version, release;
   bool https = false;      // the cookie is for HTTPS only
   bool read_only = false;  // -console-read-only
   std::function<std::vector<std::string>()> databases;  // the names of all; called on any thread

@@ -22,7 +22,7 @@ endif()
 # Looked up at each build: the commit changes more often than anything that makes CMake run again.
 add_custom_target(build_info
   COMMAND ${CMAKE_COMMAND} -DSOURCE=${CMAKE_SOURCE_DIR} -DOUT=${CMAKE_BINARY_DIR}/generated/build_info.inc
-    -P ${CMAKE_SOURCE_DIR}/cmake/BuildInfo.cmake
+    -DRELEASE=${RQ_RELEASE} -P ${CMAKE_SOURCE_DIR}/cmake/BuildInfo.cmake
   BYPRODUCTS ${CMAKE_BINARY_DIR}/generated/build_info.inc COMMENT "Looking up which commit this is" VERBATIM)
 add_dependencies(rqlited_parts build_info)
 

@@ -86,6 +86,7 @@ class Console final : public Part {
                                            around.options.data_dir + "/console-logouts");
     sign_in_.emplace(console::SignInOptions{.node = around.options.node_id,
                                             .version = std::string(kVersion),
+                                            .release = std::string(build_info().release),
                                             .https = !around.options.http_cert.empty(),
                                             .read_only = read_only_,
                                             .databases = [&all = around.databases] { return names_of(all); }},

@@ -53,7 +53,7 @@ int doctor(int argc, char** argv) {
   const config::Invocation invocation{.command = config::Invocation::Command::Doctor,
                                       .arguments = {argv + 1, argv + argc},
                                       .environment = config::process_environment(),
-                                      .version_line = version_line(),
+                                      .version_line = version_and_release(),
                                       .more = flags_of(parts)};
   const auto parsed = config::parse(invocation);
   if (const auto* exit = std::get_if<config::Exit>(&parsed)) {

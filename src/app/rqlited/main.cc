@@ -52,7 +52,7 @@ int main(int argc, char** argv) {
   std::vector<std::unique_ptr<app::Part>> parts = app::make_parts();
   const auto parsed = config::parse({.arguments = {argv + 1, argv + argc},
                                      .environment = config::process_environment(),
-                                     .version_line = app::version_line(),
+                                     .version_line = app::version_and_release(),
                                      .more = app::flags_of(parts)});
   if (const auto* exit = std::get_if<config::Exit>(&parsed)) {
     std::fputs(exit->text.c_str(), stderr);

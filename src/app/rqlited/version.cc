@@ -14,7 +14,8 @@ const BuildInfo& build_info() {
 #else
   static constexpr std::string_view kArchitecture = "unknown";
 #endif
-  static constexpr BuildInfo info{.commit = RQ_COMMIT,
+  static constexpr BuildInfo info{.release = "rqlite++ Release " RQ_RELEASE,
+                                  .commit = RQ_COMMIT,
                                   .date = RQ_COMMIT_DATE,
                                   .toolchain = RQ_COMPILER,
                                   .compiler = "g++",
@@ -28,5 +29,7 @@ std::string version_line() {
          std::string(info.toolchain) + " sqlite" + sqlite3_libversion() + " (commit " + std::string(info.commit) +
          ", compiler " + std::string(info.compiler) + ")";
 }
+
+std::string version_and_release() { return version_line() + " " + std::string(build_info().release); }
 
 }  // namespace rq::app

@@ -10,6 +10,7 @@ namespace rq::app {
 inline constexpr const char* kVersion = "10";
 
 struct BuildInfo {
+  std::string_view release;       // "rqlite++ Release 5"
   std::string_view commit;        // hash, or "unknown"
   std::string_view date;          // of the commit, RFC 3339, or "unknown"
   std::string_view toolchain;     // "clang-19.1.7" or "gcc-12.2.0"
@@ -18,6 +19,7 @@ struct BuildInfo {
 };
 const BuildInfo& build_info();
 
-std::string version_line();  // of -version, without line end
+std::string version_line();  // in the format of rqlite v10, without line end
+std::string version_and_release();  // of -version: that line, followed by our release
 
 }  // namespace rq::app

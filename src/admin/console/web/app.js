@@ -309,9 +309,9 @@ function drawFoot() {
   foot.replaceChildren(
     el(
       "div",
-      { class: "node", title: `Served by node ${session.node}, version ${session.version}` },
+      { class: "node", title: `Served by node ${session.node}, API version ${session.version}` },
       el("strong", { text: session.node }),
-      el("small", { text: `version ${session.version}` }),
+      el("small", { text: session.release }),
     ),
     el("div", { class: "foot-buttons" }, theme, who),
   );

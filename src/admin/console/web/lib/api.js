@@ -16,6 +16,7 @@ import { effectOf, kConsequences, kEffectHeader } from "./effect.js";
  * @typedef {object} Me
  * @property {string} node
  * @property {string} version
+ * @property {string} release
  * @property {boolean} auth  whether the node has users at all
  * @property {string | null} user
  * @property {string[]} permissions  `all` stands for every one; without those that a read-only console takes away
@@ -62,6 +63,7 @@ export class ApiError extends Error {
 const kNobody = {
   node: "",
   version: "",
+  release: "",
   auth: false,
   user: null,
   permissions: [],
