@@ -7,9 +7,10 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/clients"))
 clients = importlib.import_module("run")  # not the run.py of this directory
+stacks = importlib.import_module("stacks_python")
 
 if __name__ == "__main__":
     folder = Path(clients.FOLDER, "large-tables")
     folder.mkdir(parents=True, exist_ok=True)
-    (python, program), _ = clients.PythonDriver("large_tables.py", "django", "alembic").install(str(folder))
+    (python, program), _ = stacks.PythonDriver("large_tables.py", "django", "alembic").install(str(folder))
     sys.exit(subprocess.call([clients.ISOLATED, python, "-B", program, *sys.argv[1:]]))
