@@ -665,6 +665,12 @@ void Driver::step(std::vector<raft::Message>&& messages) {
     const bool from_rival = message.type == raft::MessageType::RequestVote &&
                             engine_->role() == raft::Role::Candidate && message.term == engine_->term();
     if (from_rival && self_ < message.from) campaign_at_ = now_ + kRankDelay;
+    // The sender cannot win our vote, and has ignored our request if it still trusted the leader then.
+    if (message.type == raft::MessageType::RequestPreVote && engine_->role() == raft::Role::PreCandidate) {
+      const raft::Status own = engine_->status();
+      if (std::pair(message.log_term, message.index) < std::pair(own.last_term, own.last_index))
+        campaign_at_ = now_ + kRankDelay;
+    }
     check(engine_->step(std::move(message)));
   }
 }

@@ -622,6 +622,20 @@ TEST_F(DriverTest, ACandidateRetriesOnceWhenARivalSplitsTheVote) {
   EXPECT_EQ(campaigns_after_request(3), 1);
 }
 
+TEST_F(DriverTest, APreCandidateRetriesWhenAVoterWithAShorterLogHasLostTheLeaderToo) {
+  const auto campaigns_after_request = [this](std::uint64_t last_index) {
+    driver.step({{.type = raft::MessageType::RequestPreVote, .from = RaftId{2}, .index = Index{last_index}}});
+    for (int round = 0; round < 5; ++round) run(50ms);
+    return engine->campaigns;
+  };
+  start();
+  become(raft::Role::Follower, 3, 2);
+  become(raft::Role::PreCandidate, 0, 2);
+  engine->now.last_index = Index{9};
+  EXPECT_EQ(campaigns_after_request(9), 0);
+  EXPECT_EQ(campaigns_after_request(8), 1);
+}
+
 TEST_F(DriverTest, ARestartedVoterAsksForPreVotesUntilItKnowsALeader) {
   start();
   for (int tick = 0; tick < timing.heartbeat_ticks; ++tick) run(timing.tick);
