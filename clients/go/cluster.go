@@ -78,12 +78,12 @@ type response struct {
 	status int
 	cause  string
 	effect string
-	body   []byte
+	body   *content
 }
 
 // send returns the body of a successful response. After any error but a lostError, the request has not run, unless
 // p has ended in doubt.
-func (c *cluster) send(p *patience, over *link, target string, body []byte, key string) ([]byte, error) {
+func (c *cluster) send(p *patience, over *link, target string, body []byte, key string) (*content, error) {
 	failures, untrusted := map[string]string{}, map[string]bool{}
 	for {
 		node := c.choose(p.ctx, over)
@@ -106,16 +106,27 @@ func (c *cluster) send(p *patience, over *link, target string, body []byte, key 
 			return nil, lostError(node + ": " + err.Error())
 		}
 		failures[node] = err.Error()
-		if errors.As(err, new(x509.UnknownAuthorityError)) || errors.As(err, new(x509.HostnameError)) {
-			untrusted[node] = true
+		if advice := certificateAdvice(err); advice != "" {
+			failures[node], untrusted[node] = err.Error()+" ("+advice+")", true
 		}
 		if len(untrusted) == len(c.nodes) {
-			return nil, newError(nameUnavailable, summary(failures)+"; the option ca names a certificate authority")
+			return nil, newError(nameUnavailable, summary(failures))
 		}
 		if err := p.wait(summary(failures)); err != nil {
 			return nil, err
 		}
 	}
+}
+
+// certificateAdvice is empty unless the node's certificate was rejected because of the URL.
+func certificateAdvice(err error) string {
+	switch {
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return "the option ca names a certificate authority"
+	case errors.As(err, new(x509.HostnameError)):
+		return "the host name in the URL must be one that the certificate lists"
+	}
+	return ""
 }
 
 func summary(failures map[string]string) string {
@@ -129,7 +140,7 @@ func summary(failures map[string]string) string {
 
 // failure returns an *Error for the application, a lostError, or another error if the request can be sent again.
 func (r *response) failure(p *patience) error {
-	text := fmt.Sprintf("%.500s", bytes.TrimSpace(r.body))
+	text := fmt.Sprintf("%.500s", bytes.TrimSpace(r.body.envelope))
 	if text == "" {
 		text = fmt.Sprint("status ", r.status)
 	}

@@ -3,7 +3,7 @@
 //	db, err := sql.Open("rqlitepp", "rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001,HOST3:4001/DATABASE")
 //
 // Nothing is lost or applied twice. A statement outside of a transaction succeeds. An open transaction is replayed on
-// another node, or fails with an error for which IsRetryable is true. The options of the URL are in docs/drivers.md.
+// another node, or fails with an error for which IsRetryable is true. The manual is docs/go.md.
 package rqlitepp
 
 import (
@@ -19,13 +19,7 @@ func init() { sql.Register("rqlitepp", Driver{}) }
 type Driver struct{}
 
 // OpenConnector checks the URL, but does not contact a node.
-func (Driver) OpenConnector(url string) (driver.Connector, error) {
-	settings, err := parseURL(url)
-	if err != nil {
-		return nil, err
-	}
-	return connector{newCluster(settings)}, nil
-}
+func (Driver) OpenConnector(url string) (driver.Connector, error) { return NewConnector(url) }
 
 // Open is for wrappers of drivers. database/sql calls OpenConnector.
 func (d Driver) Open(url string) (driver.Conn, error) {
@@ -36,26 +30,11 @@ func (d Driver) Open(url string) (driver.Conn, error) {
 	return connector.Connect(context.Background())
 }
 
-type connector struct{ cluster *cluster }
-
-func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
-	connection := &conn{newSession(c.cluster), context.Background()}
-	if err := connection.check(ctx); err != nil {
-		connection.link.close()
-		return nil, err
-	}
-	return connection, nil
-}
-
-func (connector) Driver() driver.Driver { return Driver{} }
-
 // conn never returns driver.ErrBadConn from a statement, which database/sql would then repeat.
 type conn struct {
 	*session
 	lastContext context.Context // of a statement; database/sql passes none when it discards the connection
 }
-
-func (c *conn) Ping(ctx context.Context) error { return c.check(ctx) }
 
 // IsValid makes the pool close a connection that comes back with a transaction, which its next user would continue.
 func (c *conn) IsValid() bool { return !c.inTransaction() }
@@ -74,6 +53,26 @@ func (c *conn) Close() error {
 }
 
 func (c *conn) Prepare(query string) (driver.Stmt, error) { return c.prepare(query) }
+
+func (c *conn) PrepareContext(_ context.Context, query string) (driver.Stmt, error) {
+	return c.prepare(query)
+}
+
+func (c *conn) ExecContext(ctx context.Context, query string, arguments []driver.NamedValue) (driver.Result, error) {
+	s, err := c.prepare(query)
+	if err != nil {
+		return nil, err
+	}
+	return s.ExecContext(ctx, arguments)
+}
+
+func (c *conn) QueryContext(ctx context.Context, query string, arguments []driver.NamedValue) (driver.Rows, error) {
+	s, err := c.prepare(query)
+	if err != nil {
+		return nil, err
+	}
+	return s.QueryContext(ctx, arguments)
+}
 
 func (c *conn) prepare(query string) (*stmt, error) {
 	statements, err := parseScript(query)
@@ -130,7 +129,12 @@ func (s *stmt) Close() error { return nil }
 func (s *stmt) NumInput() int { return -1 }
 
 func (s *stmt) ExecContext(ctx context.Context, arguments []driver.NamedValue) (driver.Result, error) {
-	return s.run(ctx, arguments)
+	last, err := s.run(ctx, arguments)
+	if err != nil {
+		return nil, err
+	}
+	last.values.close()
+	return last, nil
 }
 
 func (s *stmt) QueryContext(ctx context.Context, arguments []driver.NamedValue) (driver.Rows, error) {
@@ -138,7 +142,7 @@ func (s *stmt) QueryContext(ctx context.Context, arguments []driver.NamedValue) 
 	if err != nil {
 		return nil, err
 	}
-	return &rows{last.Columns, last.Types, last.Values}, nil
+	return &rows{reply: last}, nil
 }
 
 func (s *stmt) Exec(values []driver.Value) (driver.Result, error) {
@@ -154,6 +158,7 @@ func (s *stmt) run(ctx context.Context, arguments []driver.NamedValue) (*reply, 
 	bodies, err := bind(s.statements, arguments)
 	last, wasInTransaction := &reply{}, s.conn.inTransaction()
 	for i := 0; err == nil && i < len(bodies); i++ {
+		last.values.close()
 		last, err = s.conn.execute(ctx, s.statements[i], bodies[i])
 	}
 	if err != nil && !wasInTransaction { // or the pool's next user would continue a transaction that the script began

@@ -121,6 +121,13 @@ func TestCommitEndsWithTheContextOfItsTransaction(t *testing.T) {
 	expect(t, db, "2", "INSERT INTO t(v) VALUES(2); SELECT group_concat(v) FROM t")
 }
 
+func TestAByteOrderMarkIsWhiteSpace(t *testing.T) {
+	db := open(t)
+	_, err := db.Exec("\uFEFFBEGIN; INSERT INTO t(v) VALUES('\uFEFFa');\uFEFFCOMMIT;\uFEFF")
+	check(t, err)
+	expect(t, db, "\uFEFFa", "SELECT v FROM t")
+}
+
 func TestAReadOnlyTransactionCannotWrite(t *testing.T) {
 	tx, err := open(t).BeginTx(background, &sql.TxOptions{ReadOnly: true})
 	check(t, err)

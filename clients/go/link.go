@@ -22,7 +22,8 @@ type link struct {
 	socket *watchedSocket
 	stream net.Conn // the socket, or TLS over it
 	reader *bufio.Reader
-	pinned bool // a transaction uses it, so it does not follow the leader
+	buffer []byte // for copying a body
+	pinned bool   // a transaction uses it, so it does not follow the leader
 }
 
 // watchedSocket calls check while it waits, and fails with its error.
@@ -97,7 +98,7 @@ func (l *link) connect(ctx context.Context, node string, config *tls.Config) err
 		}
 		l.stream = secure
 	}
-	l.reader = bufio.NewReader(l.stream)
+	l.reader, l.buffer = bufio.NewReader(l.stream), make([]byte, 16<<10)
 	return nil
 }
 
@@ -110,11 +111,14 @@ func (l *link) exchange(ctx context.Context, request []byte, check func() error)
 		l.close()
 		return response{}, err
 	}
-	content, err := io.ReadAll(head.Body)
+	body := &content{envelope: make([]byte, 0, 512)}
+	if _, err = io.CopyBuffer(body, head.Body, l.buffer); err != nil {
+		body.values.close()
+	}
 	if err != nil || writeError != nil || head.Close || l.reader.Buffered() > 0 {
 		l.close()
 	}
-	return response{head.StatusCode, head.Header.Get("X-Rqlite-Cause"), head.Header.Get("X-Rqlite-Effect"), content}, err
+	return response{head.StatusCode, head.Header.Get("X-Rqlite-Cause"), head.Header.Get("X-Rqlite-Effect"), body}, err
 }
 
 func (l *link) close() {

@@ -1,10 +1,7 @@
 package rqlitepp
 
 import (
-	"bytes"
-	"database/sql/driver"
 	"encoding/json"
-	"io"
 	"reflect"
 )
 
@@ -12,7 +9,6 @@ import (
 type result struct {
 	Columns  []string
 	Types    []string
-	Values   [][]any
 	Error    string
 	Code     string
 	Effect   string
@@ -23,6 +19,7 @@ type result struct {
 // reply is the response to a statement, which a BEGIN may precede. It is the driver.Result of that statement.
 type reply struct {
 	result              // the last one
+	values              *spool
 	token, state, cause string
 	wasLogged           bool
 	size, count         int // of bytes and of results
@@ -31,7 +28,7 @@ type reply struct {
 	term                uint64
 }
 
-func parseReply(body []byte, requestNumber uint64) (*reply, error) {
+func parseReply(body *content, requestNumber uint64) (*reply, error) {
 	var results [2]result
 	response := struct {
 		Results, Statements         [2]*result // nil where the response has none
@@ -40,16 +37,14 @@ func parseReply(body []byte, requestNumber uint64) (*reply, error) {
 		RequestNumber               uint64 `json:"request_number"` // Release 4 does not echo it
 		Term                        uint64
 	}{Results: [2]*result{&results[0], &results[1]}, Statements: [2]*result{&results[0], &results[1]}}
-	decoder := json.NewDecoder(bytes.NewReader(body))
-	decoder.UseNumber()
-	if decoder.Decode(&response) != nil || response.Transaction == "" {
+	if json.Unmarshal(body.envelope, &response) != nil || response.Transaction == "" {
 		return nil, lostError("the response is not from rqlite++")
 	}
 	if response.RequestNumber != 0 && response.RequestNumber != requestNumber {
 		return nil, lostError("the response belongs to another request")
 	}
 	r := &reply{token: response.Session, state: response.Transaction, cause: response.Cause,
-		wasLogged: response.RaftIndex > 0, size: len(body), term: response.Term}
+		wasLogged: response.RaftIndex > 0, size: body.size, values: body.values, term: response.Term}
 	for ; r.count < len(results) && response.Results[r.count] != nil; r.count++ {
 		r.result = results[r.count]
 	}
@@ -73,7 +68,7 @@ func (r *reply) causeOr(fallback string) string {
 // adopt reports whether the application could not tell the two apart. It then gets the new insert ID.
 func (r *reply) adopt(replayed *reply, countsRows bool) bool {
 	same := r.state == replayed.state && r.Code == replayed.Code && r.Error == replayed.Error &&
-		reflect.DeepEqual(r.Columns, replayed.Columns) && reflect.DeepEqual(r.Values, replayed.Values) &&
+		reflect.DeepEqual(r.Columns, replayed.Columns) && r.values.digest() == replayed.values.digest() &&
 		(!countsRows || r.Affected == replayed.Affected) && (!r.insertIDWasRead || r.InsertID == replayed.InsertID)
 	if same {
 		r.InsertID = replayed.InsertID
@@ -91,32 +86,3 @@ func (r *reply) LastInsertId() (int64, error) {
 }
 
 func (r *reply) RowsAffected() (int64, error) { return r.Affected, nil }
-
-type rows struct {
-	columns, types []string
-	remaining      [][]any
-}
-
-func (r *rows) Columns() []string { return r.columns }
-
-func (r *rows) ColumnTypeDatabaseTypeName(column int) string { return upper(r.declaredType(column)) }
-
-func (r *rows) Close() error { return nil }
-
-func (r *rows) Next(row []driver.Value) (err error) {
-	if len(r.remaining) == 0 {
-		return io.EOF
-	}
-	for i := 0; i < len(row) && i < len(r.remaining[0]) && err == nil; i++ {
-		row[i], err = decode(r.remaining[0][i], r.declaredType(i))
-	}
-	r.remaining = r.remaining[1:]
-	return err
-}
-
-func (r *rows) declaredType(column int) string {
-	if column < len(r.types) {
-		return r.types[column]
-	}
-	return ""
-}

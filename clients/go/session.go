@@ -32,6 +32,7 @@ func repeatIf(inDoubt bool) string {
 type session struct {
 	*cluster
 	link    link
+	level   string // that of the URL, except during Ping
 	token   string
 	tx      *transaction
 	aborted *Error
@@ -47,12 +48,43 @@ func (s *session) inTransaction() bool { return s.tx != nil || s.aborted != nil 
 // newSession begins with a random number, so that its requests also differ from those of other sessions.
 func newSession(c *cluster) *session {
 	first, _ := strconv.ParseUint(randomID()[:12], 16, 64)
-	return &session{cluster: c, requestNumber: first}
+	return &session{cluster: c, level: c.level, requestNumber: first}
 }
 
 // check fails unless some node accepts the user and the database.
 func (s *session) check(ctx context.Context) error {
 	return s.renewToken(&patience{ctx: ctx, timeout: s.failoverTimeout})
+}
+
+// Ping fails unless a quorum confirms a read. With level=none, which is for reading without a quorum, one node is
+// enough. It sends no token, so it is not part of an open transaction.
+func (s *session) Ping(ctx context.Context) error {
+	if s.level != "none" {
+		s.level = "linearizable"
+		defer func() { s.level = s.settings.level }()
+	}
+	ctx, cancel := s.withStatementTimeout(ctx)
+	defer cancel()
+	p := &patience{ctx: ctx, timeout: s.failoverTimeout}
+	for {
+		r, err := s.request(p, []byte(`["SELECT 1"]`), "", "", "")
+		if err == nil {
+			return r.err()
+		}
+		if !isLost(err) {
+			return err
+		}
+		if err := p.wait(err.Error()); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *session) withStatementTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if s.statementTimeout == 0 {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, s.statementTimeout)
 }
 
 func (s *session) renewToken(p *patience) error {
@@ -91,11 +123,8 @@ func (s *session) execute(ctx context.Context, statement *statement, body []byte
 	if s.tx == nil {
 		s.link.pinned = false
 	}
-	if s.statementTimeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, s.statementTimeout)
-		defer cancel()
-	}
+	ctx, cancel := s.withStatementTimeout(ctx)
+	defer cancel()
 	p := &patience{ctx: ctx, timeout: s.failoverTimeout}
 	if !statement.onlyReads() || oneOf(s.level, "linearizable", "strong") {
 		if err := s.settle(p); err != nil {
@@ -145,6 +174,7 @@ func (s *session) request(p *patience, body []byte, token, query, key string) (*
 	}
 	r, err := parseReply(content, s.requestNumber)
 	if err != nil {
+		content.values.close()
 		s.link.close()
 		return nil, err
 	}
@@ -440,6 +470,9 @@ attempts:
 		query := tx.identity
 		for _, step := range tx.history {
 			r, err := s.request(p, step.body, s.token, query+repeat, "")
+			if err == nil {
+				r.values.close() // only their digest is compared
+			}
 			switch {
 			case isLost(err):
 				cause, why = "", err.Error()

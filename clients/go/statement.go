@@ -10,8 +10,8 @@ import (
 
 const parametersMax = 250_000 // above SQLite's limit
 
-var tokenPattern = regexp.MustCompile(`(?s)--[^\n]*|/\*.*?(?:\*/|\z)|(?:'[^']*')+|(?:"[^"]*")+|(?:` + "`[^`]*`" +
-	`)+|\[[^\]]*\]|\?[0-9]*|[:@$]?[\w[:^ascii:]][\w$[:^ascii:]]*|\S`)
+var tokenPattern = regexp.MustCompile(`(?s)\x{FEFF}|--[^\n]*|/\*.*?(?:\*/|\z)|(?:'[^']*')+|(?:"[^"]*")+|(?:` +
+	"`[^`]*`" + `)+|\[[^\]]*\]|\?[0-9]*|[:@$]?[\w[:^ascii:]][\w$[:^ascii:]]*|\S`)
 
 var plainPattern = regexp.MustCompile(
 	`^((BEGIN|COMMIT|END|ROLLBACK)( TRANSACTION)?|BEGIN (DEFERRED|CONCURRENT|TRANSACTION READONLY))$`)
@@ -52,6 +52,7 @@ func parseScript(text string) ([]*statement, error) {
 	for _, span := range tokenPattern.FindAllStringIndex(text, -1) {
 		switch token := text[span[0]:span[1]]; {
 		case strings.HasPrefix(token, "--") || strings.HasPrefix(token, "/*"):
+		case token == "\uFEFF": // SQLite takes a byte order mark for white space
 		case token == ";" && !isInTrigger(tokens):
 			finish(span[1])
 		default:

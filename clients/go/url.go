@@ -19,7 +19,7 @@ var (
 	hostPattern = regexp.MustCompile(`^(?:\[([0-9a-fA-F:.]+)\]|([\w.-]+))(?::(\d{1,5}))?$`)
 )
 
-const optionNames = "failover_timeout, statement_timeout, level, replay, transaction_mode, ca, cert, key"
+const optionNames = "failover_timeout, statement_timeout, level, replay, transaction_mode, foreign_keys, ca, cert, key"
 
 type settings struct {
 	nodes            []string // HOST:PORT
@@ -32,10 +32,21 @@ type settings struct {
 	level            string
 	replay           bool
 	transactionMode  string
+	pragmas          []string // for each new connection
 }
 
 // parseURL never repeats the URL in an error, because it may contain a password.
 func parseURL(text string) (*settings, error) {
+	s, err := parseSettings(text)
+	if _, options, _ := strings.Cut(text, "?"); err != nil && strings.Contains(options, "@") {
+		// What looks like an option may be the rest of a password.
+		return nil, errors.New("the URL is invalid and has @ after ?; percent-encode ? in a password (%3F), " +
+			"and @ in an option (%40)")
+	}
+	return s, err
+}
+
+func parseSettings(text string) (*settings, error) {
 	match := urlPattern.FindStringSubmatch(strings.TrimSpace(text))
 	if match == nil {
 		return nil, errors.New("the URL must look like rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001/DATABASE, " +
@@ -108,15 +119,24 @@ func (s *settings) set(name, value string) (err error) {
 	case "transaction_mode":
 		s.transactionMode, err = value, checkChoice(name, value, "deferred", "immediate", "exclusive", "concurrent")
 	case "replay":
-		s.replay = oneOf(value, "on", "true", "1", "yes")
-		if !s.replay && !oneOf(value, "off", "false", "0", "no") {
-			err = errors.New("replay must be on or off")
-		}
+		s.replay, err = parseSwitch(name, value)
+	case "foreign_keys":
+		var enforced bool
+		enforced, err = parseSwitch(name, value)
+		s.pragmas = append(s.pragmas, fmt.Sprint("PRAGMA foreign_keys=", enforced))
 	case "ca", "cert", "key":
 	default:
 		err = fmt.Errorf("unknown option %s; the options are %s", name, optionNames)
 	}
 	return err
+}
+
+func parseSwitch(name, value string) (bool, error) {
+	isOn := oneOf(value, "on", "true", "1", "yes")
+	if !isOn && !oneOf(value, "off", "false", "0", "no") {
+		return false, fmt.Errorf("%s must be on or off", name)
+	}
+	return isOn, nil
 }
 
 func checkChoice(name, value string, choices ...string) error {

@@ -100,9 +100,11 @@ func encode(value driver.Value) (any, error) {
 	return value, nil
 }
 
+func isTimeType(declared string) bool { return oneOf(declared, "date", "datetime", "timestamp") }
+
 // decode takes a value of a response, and the declared type of its column in lower case.
 func decode(value any, declared string) (driver.Value, error) {
-	isTime := oneOf(declared, "date", "datetime", "timestamp")
+	isTime := isTimeType(declared)
 	switch v := value.(type) {
 	case json.Number:
 		integer, err := v.Int64()

@@ -6,6 +6,7 @@ import (
 	"database/sql/driver"
 	"encoding/json"
 	"errors"
+	"io"
 	"os"
 	"time"
 
@@ -50,16 +51,28 @@ func (a *adapter) serve(c command) (object, error) {
 	if c.CancelAfter > 0 {
 		time.AfterFunc(c.CancelAfter*time.Millisecond, cancel)
 	}
-	result, err := statement.(driver.StmtExecContext).ExecContext(ctx, arguments)
+	rows, err := statement.(driver.StmtQueryContext).QueryContext(ctx, arguments)
 	if err != nil {
 		return nil, err
 	}
+	defer rows.Close()
+	result := rows.(driver.Result)
 	a.results = append(a.results, result)
 	affected, _ := result.RowsAffected()
-	var fields struct{ Values json.RawMessage }
-	encoded, _ := json.Marshal(result)
-	err = json.Unmarshal(encoded, &fields)
-	return object{"rows": fields.Values, "affected": affected, "result": len(a.results) - 1}, err
+	values, err := readAll(rows)
+	return object{"rows": values, "affected": affected, "result": len(a.results) - 1}, err
+}
+
+func readAll(rows driver.Rows) (values [][]driver.Value, err error) {
+	for {
+		row := make([]driver.Value, len(rows.Columns()))
+		if err := rows.Next(row); err == io.EOF {
+			return values, nil
+		} else if err != nil {
+			return nil, err
+		}
+		values = append(values, row)
+	}
 }
 
 func onNewConnection(sql string) {
@@ -86,9 +99,6 @@ func respond(response object, err error) {
 
 func main() {
 	conn, err := rqlitepp.Driver{}.Open(os.Args[1])
-	if err == nil {
-		err = conn.(driver.Pinger).Ping(context.Background())
-	}
 	respond(object{}, err)
 	a, input := adapter{conn: conn}, json.NewDecoder(os.Stdin)
 	for c := (command{}); input.Decode(&c) == nil; c = (command{}) {
