@@ -9,25 +9,46 @@ from installation import HERE, build, call, tool
 from manual import driver_example
 
 
+def create_module(source: str, folder: str, frameworks: dict[str, str]) -> str:
+    """Copies a program and clients/go out of the checkout. Returns the versions of the frameworks' modules."""
+    go = tool("go")
+    shutil.copytree(os.path.join(HERE, "../../clients/go"), os.path.join(folder, "driver"), dirs_exist_ok=True)
+    shutil.copytree(os.path.join(HERE, source), folder, dirs_exist_ok=True)
+    if not os.path.exists(os.path.join(folder, "go.sum")):
+        Path(folder, "go.mod").write_text("module clients.test\n\nreplace rqlitepp => ./driver\n")
+        call("go get", [go, "get", "."], folder)
+    versions = call("go list", [go, "list", "-m", "-f", "{{.Version}}", *frameworks.values()], folder).split()
+    return ", ".join(f"{name} {version}" for name, version in zip(frameworks, versions, strict=True))
+
+
 class GoDriver:
-    """clients/go, copied out of the checkout, under a program that also runs on a SQLite file."""
+    """A program that also runs on a SQLite file."""
 
     def install(self, folder: str) -> tuple[list[str], str]:
-        go = tool("go")
-        shutil.copytree(os.path.join(HERE, "../../clients/go"), os.path.join(folder, "driver"), dirs_exist_ok=True)
-        shutil.copy(os.path.join(HERE, "driver-go/main.go"), folder)
+        versions = create_module("driver-go", folder, {"GORM": "gorm.io/gorm", "goose": "github.com/pressly/goose/v3"})
         os.makedirs(os.path.join(folder, "example"), exist_ok=True)
-        Path(folder, "example/main.go").write_text(driver_example("Go"))
-        if not os.path.exists(os.path.join(folder, "go.sum")):
-            Path(folder, "go.mod").write_text("module clients.test\n\nreplace rqlitepp => ./driver\n")
-            call("go mod tidy", [go, "mod", "tidy"], folder)
+        Path(folder, "example/main.go").write_text(driver_example("Connect", "go.md"))
         for name, package in (("flows", "."), ("manual", "./example")):
-            build([go, "build", "-buildvcs=false", "-o", name, package], folder)
-        modules = ["gorm.io/gorm", "github.com/pressly/goose/v3"]
-        versions = call("go list", [go, "list", "-m", "-f", "{{.Version}}", *modules], folder).split()
-        return [sys.executable, os.path.join(HERE, "driver_compare_test.py"), "go"], "GORM {}, goose {}".format(
-            *versions
-        )
+            build(["go", "build", "-buildvcs=false", "-o", name, package], folder)
+        return [sys.executable, os.path.join(HERE, "driver_compare_test.py"), "go"], versions
 
 
-CLIENTS = {"rqlitepp-go": GoDriver()}
+class GoWorkers:
+    """A program that loses its leader. It is built without cgo, because golang-migrate would compile SQLite."""
+
+    def install(self, folder: str) -> tuple[list[str], str]:
+        frameworks = {
+            "River": "github.com/riverqueue/river",
+            "xorm": "xorm.io/xorm",
+            "golang-migrate": "github.com/golang-migrate/migrate/v4",
+            "sqlx": "github.com/jmoiron/sqlx",
+            "Bun": "github.com/uptrace/bun",
+        }
+        versions = create_module("driver-go-workers", folder, frameworks)
+        for name, heading in (("order.go", "Transactions and errors"), ("pool.go", "Pools and goroutines")):
+            Path(folder, name).write_text("package main\n\n" + driver_example(heading, "go.md"))
+        build(["env", "CGO_ENABLED=0", "go", "build", "-buildvcs=false", "-o", "workers", "."], folder)
+        return [sys.executable, os.path.join(HERE, "driver_go_workers_test.py")], versions
+
+
+CLIENTS = {"rqlitepp-go": GoDriver(), "rqlitepp-go-workers": GoWorkers()}
