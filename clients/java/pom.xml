@@ -5,6 +5,9 @@
   <artifactId>rqlitepp-jdbc</artifactId>
   <version>0.1.0</version>
   <description>A JDBC driver for rqlite++ that survives failovers</description>
+  <licenses>
+    <license><name>MIT</name></license>
+  </licenses>
 
   <properties>
     <maven.compiler.source>17</maven.compiler.source>
@@ -19,4 +22,16 @@
       <version>2.10.1</version>
     </dependency>
   </dependencies>
+
+  <build>
+    <plugins>
+      <plugin>
+        <artifactId>maven-jar-plugin</artifactId>
+        <version>3.4.2</version>
+        <configuration>
+          <archive><manifestFile>MANIFEST.MF</manifestFile></archive>
+        </configuration>
+      </plugin>
+    </plugins>
+  </build>
 </project>

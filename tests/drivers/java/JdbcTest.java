@@ -10,10 +10,13 @@ import java.sql.Statement;
 import java.sql.Timestamp;
 import java.time.LocalDateTime;
 import java.time.OffsetDateTime;
+import java.time.ZonedDateTime;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Map;
 import java.util.Objects;
+import java.util.Properties;
 import java.util.Random;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
@@ -24,6 +27,7 @@ import rqlitepp.Transactions;
 public final class JdbcTest {
     private static final String ENDLESS =
             "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n";
+    private static String url;
     private static Connection db;
     private static Connection other;
 
@@ -32,10 +36,12 @@ public final class JdbcTest {
     }
 
     public static void main(String[] arguments) throws SQLException {
-        db = DriverManager.getConnection(arguments[0]);
-        other = DriverManager.getConnection(arguments[0]);
+        url = arguments[0];
+        db = DriverManager.getConnection(url);
+        other = DriverManager.getConnection(url);
         for (Action test : List.<Action>of(JdbcTest::valuesKeepTheirType, JdbcTest::scripts, JdbcTest::batchesAndKeys,
-                JdbcTest::transactions, JdbcTest::cancellation, JdbcTest::retries, JdbcTest::anyTextCanBePrepared)) {
+                JdbcTest::transactions, JdbcTest::cancellation, JdbcTest::retries, JdbcTest::anyTextCanBePrepared,
+                JdbcTest::settings, JdbcTest::statements)) {
             db.setAutoCommit(true);
             run("DROP TABLE IF EXISTS t; CREATE TABLE t(id INTEGER PRIMARY KEY, v UNIQUE)");
             test.run();
@@ -84,12 +90,14 @@ public final class JdbcTest {
 
     private static void valuesKeepTheirType() throws SQLException {
         for (Object value : Arrays.asList(null, 1, Long.MIN_VALUE, Long.MAX_VALUE, 1.0, -0.0, 1e22, Double.MIN_VALUE,
-                Double.NEGATIVE_INFINITY, "", "x'41'", "ž\0🦀\\\"", new byte[0], new byte[] {0, -1})) {
+                Double.NEGATIVE_INFINITY, 10 * 0x1p64, 0x1p64, "", "x'41'", "ž\0🦀\\\"", new byte[0],
+                new byte[] {0, -1})) {
             equal(echo(value).getObject(1), value);
         }
         for (Object value : List.of(true, new BigDecimal("12345678901234567890.10"), UUID.randomUUID(),
                 LocalDateTime.parse("2026-03-29T02:30:00.123456789"), OffsetDateTime.parse("2026-01-02T03:04+05:45"),
-                new Timestamp(1_700_000_000_123L))) {
+                new Timestamp(1_700_000_000_123L), TimeUnit.DAYS,
+                ZonedDateTime.parse("2026-01-02T03:04+01:00[Europe/Prague]"))) {
             equal(echo(value).getObject(1, value.getClass()), value);
         }
         equal(echo(1.0).getString(2), "real");
@@ -97,6 +105,47 @@ public final class JdbcTest {
         fails("22018", () -> echo("one").getLong(1));
         fails("22021", () -> echo("\ud83e"));
         fails("07001", () -> db.prepareStatement("SELECT ?").executeQuery());
+    }
+
+    private static void settings() throws SQLException {
+        Properties properties = new Properties();
+        properties.putAll(Map.of("foreign_keys", false, "date_class", "text"));
+        try (Connection own = DriverManager.getConnection(url + "?foreign_keys=on", properties)) {
+            equal(column(own.createStatement().executeQuery("PRAGMA foreign_keys")), List.of(0));
+            equal(column(db.createStatement().executeQuery("PRAGMA foreign_keys")), List.of(1));
+            equal(own.getWarnings().getMessage().contains("date_class"), true);
+            own.setReadOnly(true);
+            for (Action ignored : List.<Action>of(() -> own.setSchema("shop"), () -> own.setClientInfo("a", "b"),
+                    () -> own.setHoldability(ResultSet.CLOSE_CURSORS_AT_COMMIT),
+                    () -> own.setTransactionIsolation(Connection.TRANSACTION_NONE),
+                    () -> own.createStatement().execute("DELETE FROM t"))) {
+                own.clearWarnings();
+                equal(own.getWarnings(), null);
+                ignored.run();
+                equal(own.getWarnings().getSQLState(), "01000");
+            }
+        }
+        fails("08001", () -> DriverManager.getConnection(url + "?foreign_keys=maybe"));
+        for (String bad : List.of(url.replace("//", "//app:12?secret@"), url + "?password=a&secret")) {
+            equal(fails("08001", () -> DriverManager.getConnection(bad)).getMessage().contains("secret"), false);
+        }
+    }
+
+    private static void statements() throws SQLException {
+        PreparedStatement insert = db.prepareStatement("INSERT INTO t VALUES(7, ?) RETURNING v", new String[] {"id"});
+        insert.setNull(1, insert.getParameterMetaData().getParameterType(1));
+        equal(insert.executeUpdate(), 1);
+        equal(column(insert.getGeneratedKeys()), List.of(7));
+        fails("HY000", () -> run("\uFEFFBEGIN; DELETE FROM t; DELETE FROM typo; COMMIT"));
+        Statement statement = db.createStatement();
+        statement.closeOnCompletion();
+        ResultSet first = statement.executeQuery("SELECT id FROM t; SELECT 2; SELECT 3");
+        statement.getMoreResults(Statement.KEEP_CURRENT_RESULT);
+        equal(column(first), List.of(7));
+        statement.getMoreResults(Statement.CLOSE_ALL_RESULTS);
+        equal(List.of(first.isClosed(), statement.isClosed()), List.of(true, false));
+        statement.getResultSet().close();
+        equal(statement.isClosed(), true);
     }
 
     private static void scripts() throws SQLException {
@@ -112,7 +161,7 @@ public final class JdbcTest {
         equal(List.of(statement.getMoreResults(), statement.getUpdateCount()), List.of(false, -1));
         fails("HY000", () -> run("BEGIN; DELETE FROM t; DELETE FROM typo; COMMIT"));
         statement.execute("INSERT INTO t VALUES(1, 'upserted') ON CONFLICT(id) DO UPDATE SET v = excluded.v");
-        fails("0A000", statement::getGeneratedKeys);
+        fails("HYC00", statement::getGeneratedKeys);
         equal(committed(), List.of("upserted", "end"));
     }
 

@@ -1,14 +1,15 @@
 package rqlitepp;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
 import java.net.ConnectException;
+import java.net.InetAddress;
 import java.net.URI;
+import java.net.UnknownHostException;
 import java.net.http.HttpClient;
 import java.net.http.HttpConnectTimeoutException;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.security.cert.CertificateException;
+import java.security.cert.CertificateExpiredException;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -65,8 +66,9 @@ final class Cluster {
         choice = Choice.of(settings);
         node = choice.node();
         for (String address : settings.nodes) {
-            if (URI.create("http://" + address).getHost() == null) {
-                throw Settings.invalid("Java does not accept the host name " + address);
+            if (settings.tls != null && URI.create("https://" + address).getHost() == null) {
+                throw Settings.invalid("Java cannot verify a certificate for " + address
+                        + "; use an IP address, or a host name of letters, digits, hyphens and dots");
             }
         }
     }
@@ -81,25 +83,30 @@ final class Cluster {
     }
 
     /** Returns the body of a successful response. Only after a LOST failure or a doubt may the request have run. */
-    String send(Patience patience, String target, String body, String key) throws Failure {
+    ResponseBody send(Deadline deadline, String target, String body, String key) throws Failure {
         Map<String, String> failures = new TreeMap<>();
         Set<String> untrusted = new HashSet<>();
         while (true) {
-            if (patience.isInterrupted()) {
-                patience.waitAfter("the statement has not completed");
+            if (deadline.isInterrupted()) {
+                deadline.waitAfter("the statement has not completed");
             }
-            String chosen = choose(patience);
-            HttpRequest.Builder request = request(chosen, target).header("Content-Type", "application/json")
-                    .header("Keep-Alive", "rqlite-session") // the node rolls back when the socket closes
-                    .POST(HttpRequest.BodyPublishers.ofString(body));
+            String chosen = choose(deadline);
             try {
-                HttpResponse<String> response =
-                        exchange(patience, chosen, key == null ? request : request.header("Idempotency-Key", key));
+                HttpRequest.Builder request = request(chosen, target).header("Content-Type", "application/json")
+                        .header("Keep-Alive", "rqlite-session") // the node rolls back when the socket closes
+                        .POST(HttpRequest.BodyPublishers.ofString(body));
+                HttpResponse<ResponseBody> response =
+                        exchange(deadline, chosen, key == null ? request : request.header("Idempotency-Key", key));
                 if (response.statusCode() == 200) {
                     return response.body();
                 }
-                failures.put(chosen, whyNotTaken(patience, response));
+                failures.put(chosen, whyNotTaken(deadline, response));
+            } catch (UnknownHostException e) {
+                failures.put(chosen, e.toString());
             } catch (CompletionException e) {
+                if (causeOf(e, OutOfMemoryError.class) instanceof OutOfMemoryError error) {
+                    throw error;
+                }
                 if (causeOf(e, ConnectException.class, HttpConnectTimeoutException.class) == null
                         && causeOf(e, SSLHandshakeException.class) == null) {
                     throw lose(e.getCause().toString());
@@ -107,27 +114,35 @@ final class Cluster {
                 Throwable certificate = causeOf(e, CertificateException.class);
                 failures.put(chosen, Objects.requireNonNullElse(certificate, e.getCause()).toString());
                 if (certificate != null && untrusted.add(chosen) && untrusted.size() == settings.nodes.size()) {
-                    throw Failure.named(Failure.UNAVAILABLE,
-                            failures + "; the option ca names a certificate authority");
+                    throw Failure.named(Failure.UNAVAILABLE, failures + "; " + remedyFor(certificate));
                 }
             }
             leave();
-            patience.waitAfter(failures.toString());
+            deadline.waitAfter(failures.toString());
         }
     }
 
+    /** The JDK has no exception class for a wrong host name, but uses subclasses for an invalid chain. */
+    private static String remedyFor(Throwable certificateError) {
+        if (causeOf(certificateError, CertificateExpiredException.class) != null) {
+            return "renew the node's certificate";
+        }
+        return certificateError.getClass() == CertificateException.class
+                ? "use a host name that the node's certificate lists" : "the option ca names a certificate authority";
+    }
+
     /** Waits for as long as the node is alive. */
-    private HttpResponse<String> exchange(Patience patience, String address, HttpRequest.Builder request)
+    private HttpResponse<ResponseBody> exchange(Deadline deadline, String address, HttpRequest.Builder request)
             throws Failure {
-        CompletableFuture<HttpResponse<String>> response =
-                client.sendAsync(request.build(), HttpResponse.BodyHandlers.ofString(UTF_8));
+        CompletableFuture<HttpResponse<ResponseBody>> response = client.sendAsync(request.build(),
+                head -> HttpResponse.BodySubscribers.fromSubscriber(new ResponseBody(), body -> body));
         long millis = SILENCE_MILLIS;
-        while (!patience.await(response, millis)) {
-            if (patience.isInterrupted() && response.cancel(true)) {
+        while (!deadline.await(response, millis)) {
+            if (deadline.isInterrupted() && response.cancel(true)) {
                 throw Failure.lost("no response yet");
             }
             Probe probe = recentProbe(address);
-            patience.await(CompletableFuture.anyOf(response, probe.status()), Long.MAX_VALUE);
+            deadline.await(CompletableFuture.anyOf(response, probe.status()), Long.MAX_VALUE);
             // A refusal is no failure: a node that is shutting down still finishes its requests.
             if (probe.status().getNow(0) == NO_RESPONSE && response.cancel(true)) {
                 throw lose("the node does not respond");
@@ -144,15 +159,18 @@ final class Cluster {
     }
 
     /** Throws unless the request can be sent again. */
-    private String whyNotTaken(Patience patience, HttpResponse<String> response) throws Failure {
+    private String whyNotTaken(Deadline deadline, HttpResponse<ResponseBody> response) throws Failure {
         int status = response.statusCode();
-        String text = response.body().isBlank() ? "status " + status : String.format("%.500s", response.body().strip());
+        String text;
+        try (ResponseBody body = response.body()) {
+            text = body.prefix().isBlank() ? "status " + status : String.format("%.500s", body.prefix().strip());
+        }
         String cause = response.headers().firstValue("X-Rqlite-Cause").orElse("");
         boolean mayPass = status >= 500 && status != 501 || status == 408 || status == 429;
         // A proxy can send any status after the node has run the request. A rejection counts when it is repeated.
         if (!response.headers().allValues("X-Rqlite-Effect").contains("none")) {
-            patience.rejections += mayPass ? 0 : 1;
-            if (mayPass || !patience.endedInDoubt()) {
+            deadline.rejections += mayPass ? 0 : 1;
+            if (mayPass || !deadline.endedInDoubt()) {
                 throw lose(text);
             }
         }
@@ -207,17 +225,17 @@ final class Cluster {
         node = null;
     }
 
-    private String choose(Patience patience) {
+    private String choose(Deadline deadline) {
         if (node != null) {
             return node;
         }
         CompletableFuture<String> own = new CompletableFuture<>();
         CompletableFuture<String> earlier = choice.choosing.compareAndExchange(null, own);
-        if (earlier != null && patience.await(earlier, PROBE_MILLIS * settings.nodes.size())) {
+        if (earlier != null && deadline.await(earlier, PROBE_MILLIS * settings.nodes.size())) {
             node = earlier.join();
         }
         try {
-            return node != null && !node.equals(failed) ? node : chooseForAll(patience);
+            return node != null && !node.equals(failed) ? node : chooseForAll(deadline);
         } finally {
             choice.choosing.compareAndSet(own, null);
             own.complete(node);
@@ -225,7 +243,7 @@ final class Cluster {
     }
 
     /** Prefers the leader, and then a node that responds. It begins after the one that has failed. */
-    private String chooseForAll(Patience patience) {
+    private String chooseForAll(Deadline deadline) {
         List<String> others = new ArrayList<>(settings.nodes);
         if (failed != null && others.size() > 1) {
             Collections.rotate(others, -others.indexOf(failed));
@@ -235,7 +253,7 @@ final class Cluster {
         int best = NO_RESPONSE;
         for (int i = 0; others.size() > 1 && i < others.size() && best != 200; i++) {
             CompletableFuture<Integer> probe = probe(others.get(i), settings.prefix + LEADER_PROBE);
-            int status = patience.await(probe, PROBE_MILLIS) ? probe.join() : NO_RESPONSE;
+            int status = deadline.await(probe, PROBE_MILLIS) ? probe.join() : NO_RESPONSE;
             node = status < best ? others.get(i) : node;
             best = Math.min(best, status);
         }
@@ -244,8 +262,12 @@ final class Cluster {
     }
 
     private CompletableFuture<Integer> probe(String address, String target) {
-        CompletableFuture<HttpResponse<Void>> response =
-                client.sendAsync(request(address, target).build(), HttpResponse.BodyHandlers.discarding());
+        CompletableFuture<HttpResponse<Void>> response;
+        try {
+            response = client.sendAsync(request(address, target).build(), HttpResponse.BodyHandlers.discarding());
+        } catch (UnknownHostException e) {
+            return CompletableFuture.completedFuture(NO_RESPONSE);
+        }
         return response.handle((head, error) -> error == null ? statusOf(head) : REFUSED)
                 .completeOnTimeout(NO_RESPONSE, PROBE_MILLIS, TimeUnit.MILLISECONDS)
                 .whenComplete((status, error) -> response.cancel(true));
@@ -256,10 +278,19 @@ final class Cluster {
         return probe.statusCode() == 200 && hasError ? 503 : probe.statusCode();
     }
 
-    private HttpRequest.Builder request(String address, String target) {
+    private HttpRequest.Builder request(String address, String target) throws UnknownHostException {
         String scheme = settings.tls == null ? "http://" : "https://";
-        HttpRequest.Builder request = HttpRequest.newBuilder(URI.create(scheme + address + target));
+        URI uri = URI.create(scheme + address + target);
+        HttpRequest.Builder request =
+                HttpRequest.newBuilder(uri.getHost() != null ? uri : URI.create(scheme + resolve(address) + target));
         return settings.authorization.isEmpty() ? request : request.header("Authorization", settings.authorization);
+    }
+
+    /** The HTTP client rejects names with underscores, which containers often have. */
+    private static String resolve(String address) throws UnknownHostException {
+        int colon = address.lastIndexOf(':');
+        String ip = InetAddress.getByName(address.substring(0, colon)).getHostAddress();
+        return (ip.contains(":") ? "[" + ip + "]" : ip) + address.substring(colon);
     }
 
     private static Throwable causeOf(Throwable error, Class<?>... kinds) {

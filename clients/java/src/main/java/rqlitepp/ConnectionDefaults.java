@@ -14,31 +14,50 @@ import java.sql.SQLXML;
 import java.sql.Struct;
 import java.util.Map;
 import java.util.Properties;
-import java.util.concurrent.Executor;
 
-/** The methods of a connection that need no state. Every transaction is serializable. */
+/** The methods of a connection that need no session. Every transaction is serializable. */
 abstract class ConnectionDefaults implements Connection, Unwrappable {
+    final Warnings warnings = new Warnings();
+
+    @Override public SQLWarning getWarnings() { return warnings.chain(); }
+    @Override public void clearWarnings() { warnings.clear(); }
+
     // Constants.
     @Override public String nativeSQL(String value) { return value; }
     @Override public String getCatalog() { return null; }
     @Override public int getTransactionIsolation() { return TRANSACTION_SERIALIZABLE; }
-    @Override public SQLWarning getWarnings() { return null; }
     @Override public Map<String, Class<?>> getTypeMap() { return Map.of(); }
     @Override public int getHoldability() { return ResultSet.HOLD_CURSORS_OVER_COMMIT; }
     @Override public String getClientInfo(String value) { return null; }
     @Override public Properties getClientInfo() { return new Properties(); }
     @Override public String getSchema() { return null; }
-    @Override public int getNetworkTimeout() { return 0; }
 
-    // Hints and settings without an effect.
-    @Override public void setCatalog(String value) { }
-    @Override public void setTransactionIsolation(int value) { }
-    @Override public void clearWarnings() { }
-    @Override public void setHoldability(int value) { }
-    @Override public void setClientInfo(String name, String value) { }
-    @Override public void setClientInfo(Properties value) { }
-    @Override public void setSchema(String value) { }
-    @Override public void setNetworkTimeout(Executor executor, int millis) { }
+    // Settings with one possible value. JDBC permits a stricter isolation level than the requested one.
+    @Override public void setCatalog(String name) { setSchema(name); }
+    @Override public void setSchema(String name) {
+        if (name != null && !name.isEmpty() && !name.equalsIgnoreCase("main")) {
+            warnings.add("setCatalog() and setSchema() have no effect; name the database in the URL");
+        }
+    }
+    @Override public void setTransactionIsolation(int level) {
+        if (level != TRANSACTION_READ_UNCOMMITTED && level != TRANSACTION_READ_COMMITTED
+                && level != TRANSACTION_REPEATABLE_READ && level != TRANSACTION_SERIALIZABLE) {
+            warnings.add("the isolation level " + level + " has no effect; every transaction is serializable");
+        }
+    }
+    @Override public void setHoldability(int holdability) {
+        if (holdability != getHoldability()) {
+            warnings.add("the holdability has no effect; result sets stay open after a commit");
+        }
+    }
+    @Override public void setClientInfo(String name, String value) {
+        warnings.add("the client information " + name + " is not stored or sent to the server");
+    }
+    @Override public void setClientInfo(Properties values) {
+        if (values != null) {
+            values.stringPropertyNames().forEach(name -> setClientInfo(name, values.getProperty(name)));
+        }
+    }
 
     // Not supported.
     @Override public CallableStatement prepareCall(String sql) throws SQLException {

@@ -28,7 +28,8 @@ public final class Driver implements java.sql.Driver {
         if (!acceptsURL(url)) {
             return null;
         }
-        return new JdbcConnection(new Settings(url, properties == null ? new Properties() : properties));
+        Settings settings = new Settings(url, properties == null ? new Properties() : properties);
+        return new JdbcConnection(settings, DriverManager.getLoginTimeout());
     }
 
     @Override
@@ -59,6 +60,6 @@ public final class Driver implements java.sql.Driver {
 
     @Override
     public Logger getParentLogger() throws SQLFeatureNotSupportedException {
-        throw new SQLFeatureNotSupportedException("the driver does not log");
+        return Logger.getLogger("rqlitepp");
     }
 }

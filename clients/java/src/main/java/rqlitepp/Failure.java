@@ -70,8 +70,17 @@ final class Failure extends Exception {
         return cause.equals("failover") || cause.equals("disconnect");
     }
 
+    /** The cause is an OutOfMemoryError, or the failure of a {@link Spool}. */
+    static Failure outOfSpace(Throwable cause) {
+        return cause instanceof OutOfMemoryError
+                ? named("SQLITE_NOMEM", "the Java heap is too small for the result; raise -Xmx or read smaller values")
+                : named("SQLITE_IOERR", "the client cannot keep the result in a temporary file; check the space and "
+                        + "the permissions of java.io.tmpdir: " + cause.getMessage());
+    }
+
+    /** HikariCP would close the connection on SQLSTATE 0A000, although frameworks expect to fall back and continue. */
     static SQLException unsupported(String what) {
-        return new SQLFeatureNotSupportedException(what + " is not supported", "0A000");
+        return new SQLFeatureNotSupportedException(what + " is not supported", "HYC00");
     }
 
     boolean isRetryableAbort() {

@@ -20,25 +20,34 @@ final class JdbcConnection extends ConnectionDefaults {
     private boolean autoCommit = true;
     private boolean readOnly;
     private int savepoints;
+    private volatile Duration networkTimeout = Duration.ZERO;
     private volatile boolean closed;
-    private volatile Patience running;
+    private volatile Deadline running;
 
     private record NamedSavepoint(int getSavepointId, String getSavepointName) implements Savepoint {
     }
 
-    JdbcConnection(Settings settings) throws SQLException {
+    JdbcConnection(Settings settings, int loginSeconds) throws SQLException {
         this.settings = settings;
         session = new Session(settings);
+        settings.unknownProperties.forEach(name -> warnings.add(
+                "the property " + name + " has no effect; the options are " + String.join(", ", Settings.OPTIONS)));
         try {
-            session.check(patience(Duration.ZERO));
+            session.open(deadline(shorter(Duration.ofSeconds(Math.max(loginSeconds, 0)), settings.statementTimeout)));
         } catch (Failure e) {
             throw e.toSqlException();
         }
     }
 
     /** Zero: that of the URL. */
-    Patience patience(Duration timeout) {
-        return new Patience(settings.failoverTimeout, timeout.isZero() ? settings.statementTimeout : timeout);
+    Deadline deadline(Duration timeout) {
+        Duration limit = timeout.isZero() ? settings.statementTimeout : timeout;
+        return new Deadline(settings.failoverTimeout, shorter(limit, networkTimeout));
+    }
+
+    /** Zero means no limit. */
+    private static Duration shorter(Duration first, Duration second) {
+        return second.isZero() || !first.isZero() && first.compareTo(second) < 0 ? first : second;
     }
 
     synchronized boolean inTransaction() {
@@ -54,29 +63,50 @@ final class JdbcConnection extends ConnectionDefaults {
     }
 
     /** As {@link Session#executeBatch}. */
-    synchronized Reply executeBatch(Patience patience, Sql sql, String body) throws SQLException {
-        checkOpen();
-        running = patience;
+    synchronized Reply executeBatch(Deadline deadline, Sql sql, String body) throws SQLException {
+        start(deadline, sql);
         try {
-            return session.executeBatch(patience, sql, body);
+            return session.executeBatch(deadline, sql, body);
         } catch (Failure e) {
-            throw e.toSqlException();
+            throw report(deadline, e);
         }
     }
 
     /** As {@link Session#execute}. */
-    synchronized Reply execute(Patience patience, Sql sql, String body, boolean mayBegin) throws SQLException {
-        checkOpen();
-        running = patience;
+    synchronized Reply execute(Deadline deadline, Sql sql, String body, boolean mayBegin) throws SQLException {
+        start(deadline, sql);
         try {
             if (mayBegin && !session.inTransaction() && isTransactional(sql)) {
                 String mode = readOnly ? "TRANSACTION READONLY" : settings.transactionMode.toUpperCase(Locale.ROOT);
-                session.run(patience, "BEGIN " + mode);
+                session.run(deadline, "BEGIN " + mode);
             }
-            return session.execute(patience, sql, body);
+            return session.execute(deadline, sql, body);
         } catch (Failure e) {
-            throw e.toSqlException();
+            throw report(deadline, e);
         }
+    }
+
+    private void start(Deadline deadline, Sql sql) throws SQLException {
+        checkOpen();
+        running = deadline;
+        if (readOnly && autoCommit && !sql.onlyReads() && !sql.controlsTransaction() && !sql.verb().equals("PRAGMA")) {
+            warnings.add("setReadOnly() does not prevent writes in auto-commit mode; use PRAGMA query_only=ON");
+        }
+    }
+
+    /** JDBC requires that an expired network timeout closes the connection. */
+    private SQLException report(Deadline deadline, Failure failure) {
+        SQLException error = failure.toSqlException();
+        if (!deadline.hasExceeded(networkTimeout)) {
+            return error;
+        }
+        try {
+            close();
+        } catch (SQLException e) {
+            error.addSuppressed(e);
+        }
+        return failure.name.equals(Failure.UNKNOWN) ? error : new SQLNonTransientConnectionException(
+                error.getMessage() + "; the network timeout has closed the connection", "08006", error);
     }
 
     void run(String text) throws SQLException {
@@ -111,6 +141,7 @@ final class JdbcConnection extends ConnectionDefaults {
 
     @Override
     public Statement createStatement(int type, int concurrency, int holdability) throws SQLException {
+        setHoldability(holdability);
         return createStatement(type, concurrency);
     }
 
@@ -139,6 +170,7 @@ final class JdbcConnection extends ConnectionDefaults {
     @Override
     public PreparedStatement prepareStatement(String sql, int type, int concurrency, int holdability)
             throws SQLException {
+        setHoldability(holdability);
         return prepareStatement(sql, type, concurrency);
     }
 
@@ -226,10 +258,29 @@ final class JdbcConnection extends ConnectionDefaults {
         return readOnly;
     }
 
-    /** A connection finds another node by itself, so a failover is no reason to replace it. */
+    /** Whether some node serves a read in time. A separate session leaves an open transaction undisturbed. */
     @Override
-    public boolean isValid(int seconds) {
-        return !closed;
+    public boolean isValid(int seconds) throws SQLException {
+        Deadline deadline = deadline(Duration.ofSeconds(JdbcStatement.notNegative(seconds)));
+        if (closed) {
+            return false;
+        }
+        try {
+            new Session(settings).run(deadline, "SELECT 1");
+            return true;
+        } catch (Failure e) {
+            return false;
+        }
+    }
+
+    @Override
+    public void setNetworkTimeout(Executor executor, int millis) throws SQLException {
+        networkTimeout = Duration.ofMillis(JdbcStatement.notNegative(millis));
+    }
+
+    @Override
+    public int getNetworkTimeout() {
+        return (int) networkTimeout.toMillis();
     }
 
     @Override
@@ -250,9 +301,9 @@ final class JdbcConnection extends ConnectionDefaults {
 
     @Override
     public void abort(Executor executor) throws SQLException {
-        Patience patience = running;
-        if (patience != null) {
-            patience.cancel();
+        Deadline deadline = running;
+        if (deadline != null) {
+            deadline.cancel();
         }
         close();
     }

@@ -1,5 +1,6 @@
 package rqlitepp;
 
+import java.io.UncheckedIOException;
 import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
@@ -47,8 +48,8 @@ final class JdbcDatabaseMetaData extends Capabilities {
         Result result = new Result();
         result.columns.addAll(List.of(columns.split(" ")));
         result.columns.forEach(column -> result.types.add(""));
-        result.rows.addAll(rows);
-        return new JdbcResultSet(null, result, 0);
+        rows.forEach(result.rows::add);
+        return new JdbcResultSet(null, result, result.rows, 0);
     }
 
     @Override
@@ -80,15 +81,35 @@ final class JdbcDatabaseMetaData extends Capabilities {
                 WHERE t.name LIKE coalesce(?, '%%') ESCAPE '\\' AND c.name LIKE coalesce(?, '%%') ESCAPE '\\'
                     AND c.hidden <> 1
                 ORDER BY t.name, c.cid""".formatted(TABLES), tablePattern, pattern);
+        try (found) {
+            return withJdbcTypes(found);
+        } catch (UncheckedIOException e) {
+            throw Failure.outOfSpace(e).toSqlException();
+        }
+    }
+
+    /** Fills in the columns that depend on the declared type. */
+    private ResultSet withJdbcTypes(JdbcResultSet found) throws SQLException {
+        Result result = new Result();
+        for (int column = 1; column <= found.getMetaData().getColumnCount(); column++) {
+            result.columns.add(found.getMetaData().getColumnLabel(column));
+            result.types.add(found.getMetaData().getColumnTypeName(column));
+        }
         while (found.next()) {
             String declared = found.getString("TYPE_NAME");
-            found.replace("DATA_TYPE", (long) Values.jdbcType(declared));
-            found.replace("TYPE_NAME", JdbcResultSetMetaData.nameOf(declared));
-            found.replace("COLUMN_SIZE", (long) JdbcResultSetMetaData.sizeIn(declared, 1));
-            found.replace("DECIMAL_DIGITS", (long) JdbcResultSetMetaData.sizeIn(declared, 2));
+            Object[] row = new Object[result.columns.size()];
+            for (int i = 0; i < row.length; i++) {
+                row[i] = switch (result.columns.get(i)) {
+                    case "DATA_TYPE" -> (long) Values.jdbcType(declared);
+                    case "TYPE_NAME" -> JdbcResultSetMetaData.nameOf(declared);
+                    case "COLUMN_SIZE" -> (long) JdbcResultSetMetaData.sizeIn(declared, 1);
+                    case "DECIMAL_DIGITS" -> (long) JdbcResultSetMetaData.sizeIn(declared, 2);
+                    default -> found.value(i + 1);
+                };
+            }
+            result.rows.add(row);
         }
-        found.beforeFirst();
-        return found;
+        return new JdbcResultSet(new JdbcStatement(connection), result, result.rows, 0);
     }
 
     @Override

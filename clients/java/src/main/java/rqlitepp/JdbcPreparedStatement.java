@@ -21,10 +21,7 @@ final class JdbcPreparedStatement extends JdbcStatement implements ParameterSett
 
     @Override
     public void setObject(int index, Object value) throws SQLException {
-        if (index < 1 || index > parameters.length) {
-            throw new SQLException("there is no parameter " + index + "; the statement has " + parameters.length,
-                    "07009");
-        }
+        getParameterMetaData().check(index);
         parameters[index - 1] = Values.toJson(value);
     }
 
@@ -44,7 +41,7 @@ final class JdbcPreparedStatement extends JdbcStatement implements ParameterSett
                 }
                 element.add(parameters[next]);
             }
-            calls[i] = new Call(call.sql(), element, call.returnsKeys());
+            calls[i] = new Call(call.sql(), element, call.keyCount());
         }
         return List.of(calls);
     }
@@ -84,5 +81,10 @@ final class JdbcPreparedStatement extends JdbcStatement implements ParameterSett
     @Override
     public ResultSetMetaData getMetaData() throws SQLException {
         return getResultSet() == null ? null : getResultSet().getMetaData();
+    }
+
+    @Override
+    public JdbcParameterMetaData getParameterMetaData() {
+        return new JdbcParameterMetaData(parameters.length);
     }
 }

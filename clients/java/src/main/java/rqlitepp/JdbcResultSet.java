@@ -6,6 +6,7 @@ import java.io.ByteArrayInputStream;
 import java.io.InputStream;
 import java.io.Reader;
 import java.io.StringReader;
+import java.io.UncheckedIOException;
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.sql.Blob;
@@ -22,8 +23,10 @@ import java.time.LocalDate;
 import java.time.LocalDateTime;
 import java.time.LocalTime;
 import java.time.OffsetDateTime;
+import java.time.OffsetTime;
 import java.time.ZoneId;
 import java.time.ZoneOffset;
+import java.time.ZonedDateTime;
 import java.util.Calendar;
 import java.util.List;
 import java.util.Map;
@@ -31,7 +34,7 @@ import java.util.UUID;
 import javax.sql.rowset.serial.SerialBlob;
 import javax.sql.rowset.serial.SerialClob;
 
-/** All rows are in memory, so it is scrollable and outlasts its transaction. */
+/** The client has all rows, so it is scrollable and outlasts its transaction. */
 final class JdbcResultSet extends ResultSetDefaults {
     private interface Getter {
         Object get(JdbcResultSet set, int column) throws SQLException;
@@ -58,11 +61,14 @@ final class JdbcResultSet extends ResultSetDefaults {
             Map.entry(LocalDateTime.class, JdbcResultSet::getLocal),
             Map.entry(LocalDate.class, (set, column) -> set.getLocal(column).toLocalDate()),
             Map.entry(LocalTime.class, (set, column) -> set.getLocal(column).toLocalTime()),
-            Map.entry(OffsetDateTime.class, JdbcResultSet::getWithOffset));
+            Map.entry(OffsetTime.class, (set, column) -> OffsetTime.parse(set.getString(column))),
+            Map.entry(OffsetDateTime.class, (set, column) -> set.getZoned(column).toOffsetDateTime()),
+            Map.entry(ZonedDateTime.class, JdbcResultSet::getZoned));
 
-    private final Statement statement;
+    private final JdbcStatement statement;
     private final List<String> columns;
-    private final List<Object[]> rows;
+    private final Rows rows;
+    private final int rowCount;
     private final JdbcResultSetMetaData metaData;
     /** From 0, before the first row, to one after the last. */
     private int position;
@@ -70,25 +76,26 @@ final class JdbcResultSet extends ResultSetDefaults {
     private boolean closed;
 
     /** `maxRows` is 0 for all. */
-    JdbcResultSet(Statement statement, Result result, int maxRows) {
+    JdbcResultSet(JdbcStatement statement, Result result, Rows rows, int maxRows) {
         this.statement = statement;
         columns = result.columns;
-        rows = maxRows > 0 && maxRows < result.rows.size() ? result.rows.subList(0, maxRows) : result.rows;
-        metaData = new JdbcResultSetMetaData(result);
+        this.rows = rows;
+        rowCount = maxRows > 0 ? Math.min(maxRows, rows.size()) : rows.size();
+        metaData = new JdbcResultSetMetaData(result, rows);
     }
 
-    private Object value(int column) throws SQLException {
+    /** The value as {@link Rows} has it. */
+    Object value(int column) throws SQLException {
         if (closed || getRow() == 0) {
             throw new SQLException(closed ? "the result set is closed" : "the result set is not on a row", "24000");
         }
-        Object value = rows.get(position - 1)[metaData.indexOf(column)];
-        wasNull = value == null;
-        return value;
-    }
-
-    /** For the driver's own queries: changes the present row. */
-    void replace(String label, Object value) throws SQLException {
-        rows.get(position - 1)[findColumn(label) - 1] = value;
+        try {
+            Object value = rows.get(position - 1)[metaData.indexOf(column)];
+            wasNull = value == null;
+            return value;
+        } catch (UncheckedIOException e) {
+            throw Failure.outOfSpace(e).toSqlException();
+        }
     }
 
     private long integer(int column, int bits) throws SQLException {
@@ -103,11 +110,11 @@ final class JdbcResultSet extends ResultSetDefaults {
         return LocalDateTime.ofInstant(Values.instant(value, null), ZoneId.systemDefault());
     }
 
-    private OffsetDateTime getWithOffset(int column) throws SQLException {
+    private ZonedDateTime getZoned(int column) throws SQLException {
         if (value(column) instanceof String text && text.matches(".*[T ].*[Z+-].*")) {
-            return OffsetDateTime.parse(text.replace(' ', 'T'));
+            return ZonedDateTime.parse(text.replace(' ', 'T'));
         }
-        return Values.instant(value(column), null).atOffset(ZoneOffset.UTC);
+        return Values.instant(value(column), null).atZone(ZoneOffset.UTC);
     }
 
     @Override
@@ -131,7 +138,10 @@ final class JdbcResultSet extends ResultSetDefaults {
 
     @Override
     public <T> T getObject(int column, Class<T> type) throws SQLException {
-        if (!GETTERS.containsKey(type)) {
+        if (type != null && type.isEnum()) {
+            return value(column) == null ? null : constantOf(type, getString(column));
+        }
+        if (type == null || !GETTERS.containsKey(type)) {
             throw Failure.unsupported("a conversion to " + type);
         }
         try {
@@ -139,6 +149,15 @@ final class JdbcResultSet extends ResultSetDefaults {
         } catch (RuntimeException e) {
             throw new SQLDataException("the value cannot be converted to " + type, "22018", e);
         }
+    }
+
+    private static <T> T constantOf(Class<T> type, String name) throws SQLException {
+        for (T constant : type.getEnumConstants()) {
+            if (((Enum<?>) constant).name().equals(name)) {
+                return constant;
+            }
+        }
+        throw new SQLDataException("the value is not the name of a constant of " + type, "22018");
     }
 
     @Override
@@ -236,39 +255,39 @@ final class JdbcResultSet extends ResultSetDefaults {
 
     @Override
     public boolean relative(int count) {
-        position = (int) Math.max(0, Math.min((long) position + count, rows.size() + 1));
+        position = (int) Math.max(0, Math.min((long) position + count, rowCount + 1));
         return getRow() != 0;
     }
 
     @Override
     public boolean absolute(int row) {
-        position = row < 0 ? rows.size() + 1 : 0;
+        position = row < 0 ? rowCount + 1 : 0;
         return relative(row);
     }
 
     @Override
     public void afterLast() {
-        position = rows.size() + 1;
+        position = rowCount + 1;
     }
 
     @Override
     public int getRow() {
-        return position <= rows.size() ? position : 0;
+        return position <= rowCount ? position : 0;
     }
 
     @Override
     public boolean isBeforeFirst() {
-        return position == 0 && !rows.isEmpty();
+        return position == 0 && rowCount > 0;
     }
 
     @Override
     public boolean isAfterLast() {
-        return position > rows.size() && !rows.isEmpty();
+        return position > rowCount && rowCount > 0;
     }
 
     @Override
     public boolean isLast() {
-        return position == rows.size() && !rows.isEmpty();
+        return position == rowCount && rowCount > 0;
     }
 
     @Override
@@ -283,7 +302,18 @@ final class JdbcResultSet extends ResultSetDefaults {
 
     @Override
     public void close() {
+        if (!closed) {
+            release();
+            if (statement != null) {
+                statement.onClose(this);
+            }
+        }
+    }
+
+    /** Closes it without notifying the statement. */
+    void release() {
         closed = true;
+        rows.close();
     }
 
     @Override

@@ -12,9 +12,11 @@ final class JdbcResultSetMetaData extends ResultSetMetaDataDefaults {
     private static final Pattern SIZE = Pattern.compile("\\(\\s*(\\d{1,9})\\s*(?:,\\s*(\\d{1,9}))?");
 
     private final Result result;
+    private final Rows rows;
 
-    JdbcResultSetMetaData(Result result) {
+    JdbcResultSetMetaData(Result result, Rows rows) {
         this.result = result;
+        this.rows = rows;
     }
 
     /** The first or the second number in a type such as DECIMAL(10, 2), or 0. */
@@ -56,10 +58,7 @@ final class JdbcResultSetMetaData extends ResultSetMetaDataDefaults {
     @Override
     public int getColumnType(int column) throws SQLException {
         int type = Values.jdbcType(declared(column));
-        int index = indexOf(column);
-        boolean wide = type == Types.INTEGER && result.rows.stream()
-                .anyMatch(row -> row[index] instanceof Long value && value != value.intValue());
-        return wide ? Types.BIGINT : type;
+        return type == Types.INTEGER && rows.needsLong(indexOf(column)) ? Types.BIGINT : type;
     }
 
     @Override

@@ -1,6 +1,7 @@
 package rqlitepp;
 
 import com.google.gson.JsonArray;
+import java.io.UncheckedIOException;
 import java.sql.BatchUpdateException;
 import java.sql.Connection;
 import java.sql.ResultSet;
@@ -25,23 +26,29 @@ class JdbcStatement extends StatementDefaults {
 
     private final Deque<Outcome> outcomes = new ArrayDeque<>();
     private final List<Outcome> withKeys = new ArrayList<>();
+    private final List<JdbcResultSet> openResultSets = new ArrayList<>();
     private JdbcResultSet resultSet;
     private Duration timeout = Duration.ZERO;
     private int maxRows;
+    private boolean closesOnCompletion;
     private boolean closed;
-    private volatile Patience running;
+    private volatile Deadline running;
 
-    /** A statement with its parameters. With `returnsKeys`, the driver has added a RETURNING clause. */
-    record Call(Sql sql, JsonArray element, boolean returnsKeys) {
+    /** A statement with its parameters. The driver has added `keyCount` columns to its RETURNING clause. */
+    record Call(Sql sql, JsonArray element, int keyCount) {
+        boolean returnsKeys() {
+            return keyCount > 0;
+        }
+
         /** Without parameters. */
         static List<Call> of(String script, String[] keyColumns) throws SQLException {
             List<Call> calls = new ArrayList<>();
             for (Sql sql : Sql.split(Values.checkedText(script))) {
                 boolean returnsKeys = keyColumns != null && keyColumns.length > 0 && sql.changesRows();
                 JsonArray element = new JsonArray();
-                element.add(!returnsKeys ? sql.text() : sql.text() + " RETURNING "
+                element.add(!returnsKeys ? sql.text() : sql.text() + (sql.hasReturning() ? ", " : " RETURNING ")
                         + Arrays.stream(keyColumns).map(Call::column).collect(Collectors.joining(", ")));
-                calls.add(new Call(sql, element, returnsKeys));
+                calls.add(new Call(sql, element, returnsKeys ? keyColumns.length : 0));
             }
             return calls;
         }
@@ -52,7 +59,7 @@ class JdbcStatement extends StatementDefaults {
         }
     }
 
-    private record Outcome(Call call, Result result) {
+    private record Outcome(Call call, Result result, Rows rows) {
         boolean hasRows() {
             return !result.columns.isEmpty() && !call.returnsKeys();
         }
@@ -69,10 +76,9 @@ class JdbcStatement extends StatementDefaults {
     /** Adds an outcome for each call that succeeds. */
     final boolean run(List<Call> calls, boolean mayBegin) throws SQLException {
         checkOpen();
-        closeResultSet();
-        outcomes.clear();
+        discardResults();
         withKeys.clear();
-        running = connection.patience(timeout);
+        running = connection.deadline(timeout);
         boolean isOutside = connection.getAutoCommit() && !connection.inTransaction();
         try {
             send(calls, mayBegin);
@@ -122,7 +128,7 @@ class JdbcStatement extends StatementDefaults {
             if (!result.code.isEmpty()) {
                 throw Failure.named(result.code, result.error).toSqlException();
             }
-            outcomes.add(new Outcome(call, result));
+            outcomes.add(new Outcome(call, result, result.takeRows()));
             boolean inserts = call.sql().verb().equals("INSERT") || call.sql().verb().equals("REPLACE");
             if (call.returnsKeys() || inserts && result.affected > 0) {
                 withKeys.add(outcomes.getLast());
@@ -181,7 +187,12 @@ class JdbcStatement extends StatementDefaults {
 
     @Override
     public int executeUpdate(String sql, String[] keyColumns) throws SQLException {
-        return Math.toIntExact(update(Call.of(sql, keyColumns)));
+        return Math.toIntExact(executeLargeUpdate(sql, keyColumns));
+    }
+
+    @Override
+    public long executeLargeUpdate(String sql, String[] keyColumns) throws SQLException {
+        return update(Call.of(sql, keyColumns));
     }
 
     @Override
@@ -224,26 +235,43 @@ class JdbcStatement extends StatementDefaults {
     /** The columns that were asked for by name, or else the last rowid of each INSERT. */
     @Override
     public ResultSet getGeneratedKeys() throws SQLException {
+        try {
+            Result keys = collectKeys();
+            return new JdbcResultSet(this, keys, keys.rows, 0);
+        } catch (UncheckedIOException e) {
+            throw Failure.outOfSpace(e).toSqlException();
+        }
+    }
+
+    private Result collectKeys() throws SQLException {
         Result keys = new Result();
         boolean byName = !withKeys.isEmpty() && withKeys.get(0).call().returnsKeys();
-        keys.columns.addAll(byName ? withKeys.get(0).result().columns : List.of("last_insert_rowid()"));
-        keys.types.addAll(byName ? withKeys.get(0).result().types : List.of("bigint"));
+        int count = byName ? withKeys.get(0).call().keyCount() : 1;
+        keys.columns.addAll(byName ? last(count, withKeys.get(0).result().columns) : List.of("last_insert_rowid()"));
+        keys.types.addAll(byName ? last(count, withKeys.get(0).result().types) : List.of("bigint"));
         for (Outcome outcome : withKeys) {
             if (byName) {
-                keys.rows.addAll(outcome.result().rows);
+                for (int i = 0; i < outcome.rows().size(); i++) {
+                    keys.rows.add(last(count, Arrays.asList(outcome.rows().get(i))).toArray());
+                }
             } else if (outcome.call().sql().isUpsert()) { // SQLite would report the rowid of an earlier INSERT
                 throw Failure.unsupported("getGeneratedKeys() of an upsert without column names");
             } else {
                 keys.rows.add(new Object[] {outcome.result().readInsertId()});
             }
         }
-        return new JdbcResultSet(this, keys, 0);
+        return keys;
+    }
+
+    private static <T> List<T> last(int count, List<T> list) {
+        return list.subList(list.size() - count, list.size());
     }
 
     @Override
     public ResultSet getResultSet() {
         if (resultSet == null && !outcomes.isEmpty() && outcomes.peek().hasRows()) {
-            resultSet = new JdbcResultSet(this, outcomes.peek().result(), maxRows);
+            resultSet = new JdbcResultSet(this, outcomes.peek().result(), outcomes.peek().rows(), maxRows);
+            openResultSets.add(resultSet);
         }
         return resultSet;
     }
@@ -265,25 +293,56 @@ class JdbcStatement extends StatementDefaults {
 
     @Override
     public boolean getMoreResults(int current) {
-        resultSet = current == KEEP_CURRENT_RESULT ? null : resultSet;
-        closeResultSet();
+        if (current == CLOSE_ALL_RESULTS) {
+            openResultSets.forEach(JdbcResultSet::release);
+            openResultSets.clear();
+        }
+        if (current != KEEP_CURRENT_RESULT && getResultSet() != null) {
+            resultSet.release();
+            openResultSets.remove(resultSet);
+        }
+        resultSet = null;
         outcomes.poll();
         return getResultSet() != null;
     }
 
-    private void closeResultSet() {
-        if (resultSet != null) {
-            resultSet.close();
-            resultSet = null;
+    private void discardResults() {
+        while (!outcomes.isEmpty()) {
+            getMoreResults();
+        }
+    }
+
+    /** The application has closed that result set. */
+    final void onClose(JdbcResultSet set) {
+        openResultSets.remove(set);
+        if (closesOnCompletion && openResultSets.isEmpty() && outcomes.size() <= 1) {
+            close();
+        }
+    }
+
+    @Override
+    public void closeOnCompletion() {
+        closesOnCompletion = true;
+    }
+
+    @Override
+    public boolean isCloseOnCompletion() {
+        return closesOnCompletion;
+    }
+
+    @Override
+    public void setEscapeProcessing(boolean on) {
+        if (on) {
+            connection.warnings.add("setEscapeProcessing() has no effect; use SQLite's syntax instead of JDBC escapes");
         }
     }
 
     /** From another thread: ends the statement as its timeout would. */
     @Override
     public void cancel() {
-        Patience patience = running;
-        if (patience != null) {
-            patience.cancel();
+        Deadline deadline = running;
+        if (deadline != null) {
+            deadline.cancel();
         }
     }
 
@@ -307,7 +366,7 @@ class JdbcStatement extends StatementDefaults {
         return maxRows;
     }
 
-    private static int notNegative(int limit) throws SQLException {
+    static int notNegative(int limit) throws SQLException {
         if (limit < 0) {
             throw new SQLException("the limit must not be negative", "HY024");
         }
@@ -321,13 +380,12 @@ class JdbcStatement extends StatementDefaults {
 
     @Override
     public void close() {
-        closeResultSet();
-        outcomes.clear();
+        discardResults();
         closed = true;
     }
 
     @Override
     public boolean isClosed() {
-        return closed;
+        return closed || connection.isClosed();
     }
 }

@@ -11,11 +11,11 @@ import java.sql.Blob;
 import java.sql.Clob;
 import java.sql.Date;
 import java.sql.NClob;
-import java.sql.ParameterMetaData;
 import java.sql.PreparedStatement;
 import java.sql.Ref;
 import java.sql.RowId;
 import java.sql.SQLException;
+import java.sql.SQLType;
 import java.sql.SQLXML;
 import java.sql.Time;
 import java.sql.Timestamp;
@@ -54,6 +54,12 @@ interface ParameterSetters extends PreparedStatement {
     @Override default void setNString(int index, String value) throws SQLException { setObject(index, value); }
     @Override default void setNClob(int index, NClob value) throws SQLException { setObject(index, value); }
     @Override default void setObject(int index, Object value, int type, int scale) throws SQLException {
+        setObject(index, value);
+    }
+    @Override default void setObject(int index, Object value, SQLType type) throws SQLException {
+        setObject(index, value);
+    }
+    @Override default void setObject(int index, Object value, SQLType type, int scale) throws SQLException {
         setObject(index, value);
     }
 
@@ -119,9 +125,6 @@ interface ParameterSetters extends PreparedStatement {
         throw Failure.unsupported("setArray");
     }
     @Override default void setURL(int index, URL value) throws SQLException { throw Failure.unsupported("setURL"); }
-    @Override default ParameterMetaData getParameterMetaData() throws SQLException {
-        throw Failure.unsupported("getParameterMetaData");
-    }
     @Override default void setRowId(int index, RowId value) throws SQLException {
         throw Failure.unsupported("setRowId");
     }

@@ -1,36 +1,72 @@
 package rqlitepp;
 
-import com.google.gson.JsonArray;
 import com.google.gson.JsonObject;
 import com.google.gson.JsonParser;
+import com.google.gson.stream.JsonReader;
+import com.google.gson.stream.JsonToken;
+import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.util.ArrayList;
 import java.util.List;
 
 /** The response to one request, whose elements are executions of the same statement. Only the last can have failed. */
-record Reply(List<Result> results, String token, String state, String cause, boolean wasLogged, int size, long term) {
+record Reply(List<Result> results, String token, String state, String cause, boolean wasLogged, long size, long term) {
     /** For a BEGIN, a COMMIT or a ROLLBACK that has succeeded without a response. */
     static final Reply NONE = new Reply(List.of(), "", "none", "", false, 0, 0);
 
-    static Reply parse(String body, long requestNumber) throws Failure {
+    /** Throws UncheckedIOException if a {@link Spool} fails. Only replies with digests can be compared. */
+    static Reply parse(ResponseBody body, long requestNumber, boolean withDigests) throws Failure {
+        List<Result> results = new ArrayList<>();
+        Reply reply = null;
         try {
-            JsonObject json = JsonParser.parseString(body).getAsJsonObject();
+            JsonObject json = readMembers(new JsonReader(body.reader()), results);
             // Release 4 does not echo it.
             if (json.has("request_number") && json.get("request_number").getAsLong() != requestNumber) {
                 throw Failure.lost("the response belongs to another request");
             }
-            JsonArray statements = json.getAsJsonArray("statements");
-            List<Result> results = new ArrayList<>();
-            for (int i = 0; i < statements.size(); i++) {
-                results.add(new Result());
-                results.get(i).add(json.getAsJsonArray("results").get(i).getAsJsonObject());
-                results.get(i).add(statements.get(i).getAsJsonObject());
+            if (withDigests) {
+                results.forEach(result -> result.digest = result.rows.digest());
             }
-            return new Reply(results, json.get("session").getAsString(), json.get("transaction").getAsString(),
-                    json.has("cause") ? json.get("cause").getAsString() : "", json.has("raft_index"), body.length(),
+            reply = new Reply(results, json.get("session").getAsString(), json.get("transaction").getAsString(),
+                    json.has("cause") ? json.get("cause").getAsString() : "", json.has("raft_index"), body.size(),
                     json.has("term") ? json.get("term").getAsLong() : 0);
-        } catch (RuntimeException e) {
+            return reply;
+        } catch (UncheckedIOException e) {
+            throw e;
+        } catch (IOException | RuntimeException e) {
             throw Failure.lost("the response is not from rqlite++");
+        } finally {
+            if (reply == null) {
+                results.forEach(result -> result.rows.close());
+            }
         }
+    }
+
+    /** Merges the arrays "results" and "statements" into the list, and returns the other members. */
+    private static JsonObject readMembers(JsonReader json, List<Result> results) throws IOException {
+        Result.ElementReader merge = index -> {
+            if (index == results.size()) {
+                results.add(new Result());
+            }
+            results.get(index).read(json);
+        };
+        JsonObject others = new JsonObject();
+        int resultCount = 0;
+        int statementCount = -1;
+        json.beginObject();
+        while (json.hasNext()) {
+            String name = json.nextName();
+            switch (name) {
+                case "results" -> resultCount = Result.readArray(json, merge);
+                case "statements" -> statementCount = Result.readArray(json, merge);
+                default -> others.add(name, JsonParser.parseReader(json));
+            }
+        }
+        json.endObject();
+        if (resultCount != statementCount || json.peek() != JsonToken.END_DOCUMENT) {
+            throw new IOException("malformed response");
+        }
+        return others;
     }
 
     Result last() {
@@ -58,6 +94,7 @@ record Reply(List<Result> results, String token, String state, String cause, boo
         for (int i = 0; same && i < results.size(); i++) {
             same = results.get(i).adopt(replayed.results.get(i), countsRows);
         }
+        replayed.results.forEach(result -> result.rows.close());
         return same;
     }
 }

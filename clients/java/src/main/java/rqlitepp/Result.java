@@ -1,19 +1,22 @@
 package rqlitepp;
 
-import com.google.gson.JsonArray;
-import com.google.gson.JsonElement;
-import com.google.gson.JsonObject;
+import com.google.gson.stream.JsonReader;
+import com.google.gson.stream.JsonToken;
+import java.io.IOException;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 
-/** The result of one statement. A value is null, Long, Double, String or byte[]. */
+/** The result of one statement. */
 final class Result {
     final List<String> columns = new ArrayList<>();
     /** As declared, in lower case. */
     final List<String> types = new ArrayList<>();
-    final List<Object[]> rows = new ArrayList<>();
+    /** Null after {@link #takeRows}. */
+    Rows rows = new Rows();
+    /** Of the rows, if a replay may have to compare them. */
+    byte[] digest;
     long affected;
     /** Empty: it has succeeded. */
     String code = "";
@@ -26,17 +29,35 @@ final class Result {
     private boolean insertIdWasRead;
 
     /** Adds an element of "results" or of "statements". */
-    void add(JsonObject part) {
-        array(part, "columns").forEach(name -> columns.add(name.getAsString()));
-        array(part, "types").forEach(type -> types.add(type.getAsString()));
-        for (JsonElement row : array(part, "values")) {
-            rows.add(row.getAsJsonArray().asList().stream().map(Values::fromJson).toArray());
+    void read(JsonReader json) throws IOException {
+        json.beginObject();
+        while (json.hasNext()) {
+            switch (json.nextName()) {
+                case "columns" -> readArray(json, index -> columns.add(json.nextString()));
+                case "types" -> readArray(json, index -> types.add(json.nextString()));
+                case "values" -> readArray(json, index -> readRow(json));
+                case "rows_affected" -> affected += json.nextLong();
+                case "last_insert_id" -> insertId = json.nextLong();
+                case "code" -> code = json.nextString();
+                case "error" -> error = json.nextString();
+                case "effect" -> hadNoEffect |= json.nextString().equals("none");
+                default -> json.skipValue();
+            }
         }
-        affected += part.has("rows_affected") ? part.get("rows_affected").getAsLong() : 0;
-        insertId = part.has("last_insert_id") ? part.get("last_insert_id").getAsLong() : insertId;
-        code = part.has("code") ? part.get("code").getAsString() : code;
-        error = part.has("error") ? part.get("error").getAsString() : error;
-        hadNoEffect |= part.has("effect") && part.get("effect").getAsString().equals("none");
+        json.endObject();
+    }
+
+    private void readRow(JsonReader json) throws IOException {
+        List<Object> row = new ArrayList<>(columns.size());
+        readArray(json, index -> row.add(Values.read(json)));
+        rows.add(row.toArray());
+    }
+
+    /** Passes the rows to the caller, so that the history of a transaction does not keep them in memory. */
+    Rows takeRows() {
+        Rows taken = rows;
+        rows = null;
+        return taken;
     }
 
     /** From now on, a replay of the transaction must produce the same ID. */
@@ -51,14 +72,29 @@ final class Result {
     /** Whether the application could not tell the two apart. It then gets the new insert ID. */
     boolean adopt(Result replayed, boolean countsRows) {
         boolean same = code.equals(replayed.code) && error.equals(replayed.error) && columns.equals(replayed.columns)
-                && Arrays.deepEquals(rows.toArray(), replayed.rows.toArray())
+                && Arrays.equals(digest, replayed.digest)
                 && (!countsRows || affected == replayed.affected)
                 && (!insertIdWasRead || insertId == replayed.insertId);
         insertId = same ? replayed.insertId : insertId;
         return same;
     }
 
-    private static JsonArray array(JsonObject part, String name) {
-        return part.get(name) instanceof JsonArray array ? array : new JsonArray();
+    interface ElementReader {
+        void read(int index) throws IOException;
+    }
+
+    /** Returns the number of elements. Null counts as an empty array. */
+    static int readArray(JsonReader json, ElementReader element) throws IOException {
+        if (json.peek() == JsonToken.NULL) {
+            json.nextNull();
+            return 0;
+        }
+        int count = 0;
+        json.beginArray();
+        while (json.hasNext()) {
+            element.read(count++);
+        }
+        json.endArray();
+        return count;
     }
 }

@@ -1,5 +1,6 @@
 package rqlitepp;
 
+import java.io.UncheckedIOException;
 import java.sql.SQLException;
 import java.time.Duration;
 import rqlitepp.Failure.Kind;
@@ -37,7 +38,7 @@ final class Session {
 
     /** One with an unknown outcome, which may still arrive. */
     private interface UnsettledWrite {
-        void exclude(Patience patience) throws Failure;
+        void exclude(Deadline deadline) throws Failure;
     }
 
     Session(Settings settings) throws SQLException {
@@ -49,28 +50,30 @@ final class Session {
         return transaction != null || aborted != null;
     }
 
-    /** Fails unless some node accepts the user and the database. Outside of a transaction, renews the token. */
-    void check(Patience patience) throws Failure {
+    /** Applies the settings. Fails unless some node accepts the user and the database. */
+    void open(Deadline deadline) throws Failure {
+        String body = settings.foreignKeys == null ? "" : "[\"PRAGMA foreign_keys=" + settings.foreignKeys + "\"]";
+        renewToken(deadline, body).check();
+    }
+
+    /** Only outside of a transaction. The body must be safe to repeat. */
+    private Reply renewToken(Deadline deadline, String body) throws Failure {
         while (true) {
             try {
-                Reply reply = request(patience, "", transaction == null ? token : "", "", null);
-                if (transaction == null) {
-                    accept(reply);
-                }
-                return;
+                return accept(request(deadline, body, token, "", null));
             } catch (Failure e) {
-                waitIfLost(patience, e);
+                waitIfLost(deadline, e);
             }
         }
     }
 
     /** For a statement of the driver's own. */
-    void run(Patience patience, String text) throws Failure {
-        execute(patience, Sql.split(text).get(0), "[\"" + text + "\"]").check();
+    void run(Deadline deadline, String text) throws Failure {
+        execute(deadline, Sql.split(text).get(0), "[\"" + text + "\"]").check();
     }
 
     /** The body has more than one element only in a transaction. An error of SQLite is in the reply. */
-    Reply execute(Patience patience, Sql sql, String body) throws Failure {
+    Reply execute(Deadline deadline, Sql sql, String body) throws Failure {
         if (aborted != null) {
             return executeAfterAbort(sql);
         }
@@ -78,14 +81,14 @@ final class Session {
             cluster.followLeader();
         }
         if (!sql.onlyReads() || settings.level.equals("linearizable") || settings.level.equals("strong")) {
-            settle(patience);
+            settle(deadline);
         }
         if (transaction == null && (sql.verb().equals("BEGIN") || sql.verb().equals("SAVEPOINT"))) {
             transaction = new Transaction(token, sql, newIdentity());
         }
         if (transaction == null) {
-            Reply reply = autocommit(patience, sql, body);
-            return reply != null ? reply : inOwnTransaction(patience, sql, body);
+            Reply reply = autocommit(deadline, sql, body);
+            return reply != null ? reply : inOwnTransaction(deadline, sql, body);
         }
         transaction.isConcurrent |= sql.isConcurrent();
         if (sql.isPlain() && !transaction.hasBegun) {
@@ -95,7 +98,7 @@ final class Session {
         }
         if (transaction.unsentBegin != null) {
             if (sql.verb().equals("BEGIN") || !sql.isPlain()) {
-                return inside(patience, sql, body);
+                return inside(deadline, sql, body);
             }
             transaction = null;
             return Reply.NONE;
@@ -103,17 +106,23 @@ final class Session {
         if (sql.verb().equals("ROLLBACK")) {
             return rollBack(body);
         }
-        return transaction.isCommittedBy(sql) ? commit(patience, body) : inside(patience, sql, body);
+        return transaction.isCommittedBy(sql) ? commit(deadline, body) : inside(deadline, sql, body);
     }
 
     private String newIdentity() {
         return "&transaction_id=" + Transaction.randomId() + "&transaction_term=" + term;
     }
 
-    private Reply request(Patience patience, String body, String session, String query, String key) throws Failure {
+    private Reply request(Deadline deadline, String body, String session, String query, String key) throws Failure {
         String target = settings.prefix + "/db/session?exact&raft_index&timeout=24h&level=" + settings.level + query
                 + "&request_number=" + ++requestNumber + (session.isEmpty() ? "" : "&session=" + session);
-        Reply reply = Reply.parse(cluster.send(patience, target, body, key), requestNumber);
+        Reply reply;
+        try (ResponseBody response = cluster.send(deadline, target, body, key)) {
+            reply = Reply.parse(response, requestNumber, transaction != null && transaction.canRecord(response.size()));
+        } catch (UncheckedIOException | OutOfMemoryError e) {
+            deadline.responseWasDropped = true;
+            throw Failure.outOfSpace(e);
+        }
         term = reply.term();
         cluster.observe(term);
         if (reply.last().code.equals(Failure.UNKNOWN) || reply.cause().equals("unavailable")) {
@@ -125,11 +134,11 @@ final class Session {
         return reply;
     }
 
-    private static void waitIfLost(Patience patience, Failure failure) throws Failure {
+    private static void waitIfLost(Deadline deadline, Failure failure) throws Failure {
         if (failure.kind != Kind.LOST) {
             throw failure;
         }
-        patience.waitAfter(failure.getMessage());
+        deadline.waitAfter(failure.getMessage());
     }
 
     private Reply accept(Reply reply) {
@@ -142,11 +151,11 @@ final class Session {
     }
 
     /** Outside of a transaction. Null: no element has taken effect, and they must be executed one by one. */
-    Reply executeBatch(Patience patience, Sql sql, String body) throws Failure {
+    Reply executeBatch(Deadline deadline, Sql sql, String body) throws Failure {
         cluster.followLeader();
-        settle(patience);
+        settle(deadline);
         try {
-            return autocommit(patience, sql, body);
+            return autocommit(deadline, sql, body);
         } catch (Failure e) {
             if (e.name.equals("SQLITE_ERROR") && e.getMessage().contains("Idempotency-Key only for one statement")) {
                 return null; // as from Release 4
@@ -156,31 +165,31 @@ final class Session {
     }
 
     /** Null: it had no effect, because its response is too large to be stored with its key. */
-    private Reply autocommit(Patience patience, Sql sql, String body) throws Failure {
+    private Reply autocommit(Deadline deadline, Sql sql, String body) throws Failure {
         String key = Transaction.randomId();
         boolean inDoubt = false;
         boolean wasRenewed = false;
         Reply reply = null;
         long begun = System.nanoTime();
         if (!sql.onlyReads() && begun - tokenIssued > TOKEN_RENEWAL_NANOS) {
-            check(patience);
+            renewToken(deadline, "");
         }
         try {
             while (reply == null) {
                 try {
-                    reply = request(patience, body, token, inDoubt ? REPEAT : "", key);
+                    reply = request(deadline, body, token, inDoubt ? REPEAT : "", key);
                 } catch (Failure e) {
                     boolean stale = e.name.equals(Failure.STALE);
                     inDoubt |= stale ? System.nanoTime() - begun > RECORD_NANOS
                             : e.kind == Kind.LOST && !sql.onlyReads();
                     if (stale && !inDoubt) {
                         if (wasRenewed) { // or else nothing has failed yet
-                            patience.waitAfter(e.getMessage());
+                            deadline.waitAfter(e.getMessage());
                         }
                         wasRenewed = true;
-                        check(patience);
+                        renewToken(deadline, "");
                     } else {
-                        waitIfLost(patience, e);
+                        waitIfLost(deadline, e);
                     }
                 }
             }
@@ -188,7 +197,7 @@ final class Session {
                 reply.check();
             }
         } catch (Failure e) {
-            if (!inDoubt && (sql.onlyReads() || !patience.endedInDoubt())) {
+            if (!inDoubt && (sql.onlyReads() || !deadline.endedInDoubt())) {
                 throw e;
             }
             // Any other request with its key excludes it.
@@ -200,27 +209,27 @@ final class Session {
     }
 
     /** For a write whose response is too large to be stored with its key. */
-    private Reply inOwnTransaction(Patience patience, Sql sql, String body) throws Failure {
+    private Reply inOwnTransaction(Deadline deadline, Sql sql, String body) throws Failure {
         while (true) {
             try {
-                run(patience, "BEGIN IMMEDIATE");
-                Reply reply = execute(patience, sql, body);
+                run(deadline, "BEGIN IMMEDIATE");
+                Reply reply = execute(deadline, sql, body);
                 reply.check();
-                run(patience, "COMMIT");
+                run(deadline, "COMMIT");
                 return reply;
             } catch (Failure e) {
                 if (inTransaction()) {
-                    run(patience, "ROLLBACK");
+                    run(deadline, "ROLLBACK");
                 }
                 if (!e.isRetryableAbort()) {
                     throw e;
                 }
-                patience.waitAfter(e.getMessage());
+                deadline.waitAfter(e.getMessage());
             }
         }
     }
 
-    private Reply inside(Patience patience, Sql sql, String ownBody) throws Failure {
+    private Reply inside(Deadline deadline, Sql sql, String ownBody) throws Failure {
         String begin = transaction.unsentBegin;
         String body = begin == null ? ownBody : begin.substring(0, begin.length() - 1) + "," + ownBody.substring(1);
         while (true) {
@@ -228,7 +237,7 @@ final class Session {
             String why;
             try {
                 String query = transaction.hasBegun && begin == null ? "" : transaction.identity;
-                Reply reply = request(patience, body, token, query, null);
+                Reply reply = request(deadline, body, token, query, null);
                 why = reply.last().error;
                 if (reply.last().code.equals(Failure.ABORTED)) {
                     cause = reply.causeOr("other");
@@ -250,7 +259,7 @@ final class Session {
                     throw abort(e);
                 }
                 if (e.kind == Kind.REPORTED) {
-                    if (patience.endedInDoubt()) {
+                    if (deadline.endedInDoubt()) {
                         abort(Failure.aborted("other", "the transaction was rolled back: " + e.getMessage()));
                     } else if (!transaction.hasBegun) {
                         transaction = null;
@@ -260,24 +269,24 @@ final class Session {
                 why = e.getMessage();
             }
             try {
-                replay(patience, cause, why);
+                replay(deadline, cause, why);
             } catch (Failure e) {
                 throw abort(e);
             }
         }
     }
 
-    private Reply commit(Patience patience, String body) throws Failure {
+    private Reply commit(Deadline deadline, String body) throws Failure {
         Transaction ending = transaction;
         boolean inDoubt = false;
         try {
             while (true) {
                 Reply reply;
                 try {
-                    reply = request(patience, body, token, inDoubt ? REPEAT : "", null);
+                    reply = request(deadline, body, token, inDoubt ? REPEAT : "", null);
                 } catch (Failure e) {
-                    inDoubt |= e.kind == Kind.LOST || patience.endedInDoubt();
-                    waitIfLost(patience, e);
+                    inDoubt |= e.kind == Kind.LOST || deadline.endedInDoubt();
+                    waitIfLost(deadline, e);
                     continue;
                 }
                 if (reply.last().code.equals("TRANSACTION_COMMITTED")) {
@@ -293,9 +302,9 @@ final class Session {
                     return Reply.NONE;
                 }
                 // If it is still open, the first COMMIT could arrive after the application has changed it.
-                String cause = wasAborted ? reply.causeOr("other") : discard(patience, ending);
+                String cause = wasAborted ? reply.causeOr("other") : discard(deadline, ending);
                 inDoubt = false;
-                replay(patience, cause, reply.last().error);
+                replay(deadline, cause, reply.last().error);
             }
         } catch (Failure e) {
             if (!inDoubt && e.kind == Kind.REPORTED && !e.name.equals(Failure.ABORTED)) {
@@ -313,7 +322,7 @@ final class Session {
     /** It succeeds even if no node hears of it, because no COMMIT was sent. */
     private Reply rollBack(String body) {
         try {
-            Reply reply = request(new Patience(settings.failoverTimeout, CLEANUP_TIME), body, token, "", null);
+            Reply reply = request(new Deadline(settings.failoverTimeout, CLEANUP_TIME), body, token, "", null);
             if (!reply.cause().equals("unavailable")) {
                 return accept(reply);
             }
@@ -326,14 +335,14 @@ final class Session {
     }
 
     /** Returns when a write with an unknown outcome has taken effect, or never will. */
-    private void settle(Patience patience) throws Failure {
+    private void settle(Deadline deadline) throws Failure {
         while (unsettled != null) {
             try {
-                unsettled.exclude(patience);
+                unsettled.exclude(deadline);
             } catch (Failure e) {
                 // An error of the server means that the write has used its key, or would be refused as well.
-                if (e.kind != Kind.REPORTED || patience.endedInDoubt()) {
-                    waitIfLost(patience, e);
+                if (e.kind != Kind.REPORTED || deadline.endedInDoubt()) {
+                    waitIfLost(deadline, e);
                     continue;
                 }
             }
@@ -366,7 +375,7 @@ final class Session {
         boolean interrupted = Thread.interrupted();
         try {
             Duration time = cause.equals("canceled") ? CLEANUP_TIME_AFTER_CANCEL : CLEANUP_TIME;
-            discard(new Patience(settings.failoverTimeout, time), ending);
+            discard(new Deadline(settings.failoverTimeout, time), ending);
         } catch (Failure e) { // the leader also ends it when another write waits
             unsettled = later -> discard(later, ending);
         }
@@ -377,30 +386,30 @@ final class Session {
     }
 
     /** Rolls the transaction back, even if its BEGIN has not arrived yet. Returns why it had ended. */
-    private String discard(Patience patience, Transaction ending) throws Failure {
+    private String discard(Deadline deadline, Transaction ending) throws Failure {
         while (true) {
             try {
-                Reply reply = request(patience, "", ending.tokenBefore, "&close" + ending.identity, null);
+                Reply reply = request(deadline, "", ending.tokenBefore, "&close" + ending.identity, null);
                 if (!reply.cause().equals("unavailable") && !reply.cause().equals("locked")) {
                     return reply.causeOr("disconnect");
                 }
-                patience.waitAfter("there is no leader");
+                deadline.waitAfter("there is no leader");
             } catch (Failure e) {
                 if (e.kind == Kind.REPORTED) {
                     throw Failure.aborted("other", "the transaction was lost: " + e.getMessage());
                 }
-                waitIfLost(patience, e);
+                waitIfLost(deadline, e);
             }
         }
     }
 
     /** Opens the transaction again with all that it has done. The cause is null if it may still be open. */
-    private void replay(Patience patience, String firstCause, String firstWhy) throws Failure {
+    private void replay(Deadline deadline, String firstCause, String firstWhy) throws Failure {
         String cause = firstCause;
         String why = firstWhy;
         attempts:
         while (true) {
-            cause = cause == null ? discard(patience, transaction) : cause;
+            cause = cause == null ? discard(deadline, transaction) : cause;
             if (!Failure.isReplayed(cause)) {
                 throw Failure.aborted(cause, "the transaction was aborted (" + cause + "): " + why);
             }
@@ -409,7 +418,7 @@ final class Session {
             }
             // An idle session's first ID can have an old term.
             if (!transaction.history.isEmpty() || transaction.wasReopened) {
-                patience.waitAfter(why);
+                deadline.waitAfter(why);
             }
             transaction.wasReopened = true;
             transaction.identity = newIdentity();
@@ -418,7 +427,7 @@ final class Session {
             for (Transaction.Step step : transaction.history) {
                 Reply reply;
                 try {
-                    reply = request(patience, step.body(), token, query + REPEAT, null);
+                    reply = request(deadline, step.body(), token, query + REPEAT, null);
                 } catch (Failure e) {
                     if (e.kind != Kind.LOST) {
                         throw e.kind == Kind.GAVE_UP ? e : Failure.aborted(cause,

@@ -15,13 +15,15 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Properties;
+import java.util.Set;
+import java.util.TreeSet;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /** A parsed URL. No error repeats the URL, which may contain a password. */
 final class Settings {
     static final List<String> OPTIONS = List.of("user", "password", "failover_timeout", "statement_timeout", "level",
-            "replay", "transaction_mode", "ca", "cert", "key");
+            "replay", "transaction_mode", "foreign_keys", "ca", "cert", "key");
 
     private static final Pattern URL = Pattern.compile(
             "(?i:jdbc:rqlite(s?))://(?:([^/?#]*)@)?([^/?#@]+)(?:/([^/?#@]*)/?)?(?:\\?([^#]*))?");
@@ -44,10 +46,13 @@ final class Settings {
     final String level;
     final String transactionMode;
     final boolean replay;
+    /** Null: as the database has it. */
+    final Boolean foreignKeys;
+    final Set<String> unknownProperties = new TreeSet<>();
 
     private final Map<String, String> options = new HashMap<>();
 
-    /** The properties override the URL. Unknown ones are ignored, because tools add their own. */
+    /** The properties override the URL. Unknown ones are not an error, because tools add their own. */
     Settings(String url, Properties properties) throws SQLException {
         Matcher match = URL.matcher(url.strip());
         if (!match.matches()) {
@@ -73,8 +78,11 @@ final class Settings {
         statementTimeout = duration("statement_timeout", "0");
         level = choice("level", "linearizable", "strong", "weak", "none", "auto");
         transactionMode = choice("transaction_mode", "deferred", "immediate", "exclusive", "concurrent");
-        replay = List.of("on", "true", "1", "yes")
-                .contains(choice("replay", "on", "off", "true", "false", "1", "0", "yes", "no"));
+        replay = isOn("replay");
+        foreignKeys = options.containsKey("foreign_keys") ? isOn("foreign_keys") : null;
+        unknownProperties.addAll(properties.stringPropertyNames());
+        properties.keySet().forEach(name -> unknownProperties.add(name.toString()));
+        unknownProperties.removeAll(OPTIONS);
     }
 
     static SQLException invalid(String message) {
@@ -101,7 +109,9 @@ final class Settings {
         for (String pair : query.isEmpty() ? new String[0] : query.split("&")) {
             String[] parts = pair.split("=", 2);
             if (!OPTIONS.contains(parts[0])) {
-                throw invalid("unknown option " + parts[0] + "; the options are " + String.join(", ", OPTIONS));
+                boolean mayBeSecret = query.contains("@") || query.contains("password=");
+                String name = mayBeSecret ? "(percent-encode ? and & in a password)" : parts[0];
+                throw invalid("unknown option " + name + "; the options are " + String.join(", ", OPTIONS));
             }
             if (options.put(parts[0], parts.length > 1 ? decode(parts[1]) : "") != null) {
                 throw invalid("the URL has the option " + parts[0] + " twice");
@@ -129,6 +139,11 @@ final class Settings {
             throw invalid(name + " must be a number of seconds, or a duration such as 500ms, 30s or 5m");
         }
         return Duration.ofNanos((long) (Double.parseDouble(match.group(1)) * NANOS.get(match.group(2))));
+    }
+
+    private boolean isOn(String name) throws SQLException {
+        return List.of("on", "true", "1", "yes")
+                .contains(choice(name, "on", "off", "true", "false", "1", "0", "yes", "no"));
     }
 
     /** The first one is the default. */

@@ -15,10 +15,11 @@ import java.util.regex.Pattern;
  * @param verb the keyword after any WITH clause, "COMMIT" for END, or "ROLLBACK TO"
  * @param subject the savepoint or the PRAGMA, in upper case
  */
-record Sql(String text, String verb, String subject, int parameterCount, boolean isUpsert, boolean isConcurrent) {
-    private static final Pattern TOKEN = Pattern.compile(
-            "--[^\\n]*+|/\\*.*?(?:\\*/|\\z)|((?:'[^']*+')++|(?:\"[^\"]*+\")++|(?:`[^`]*+`)++|\\[[^\\]]*+]|\\?[0-9]*+"
-                    + "|[:@$]?[\\w\\P{ASCII}][\\w$\\P{ASCII}]*+|\\S)", Pattern.DOTALL);
+record Sql(String text, String verb, String subject, int parameterCount, boolean isUpsert, boolean isConcurrent,
+        boolean hasReturning) {
+    private static final Pattern TOKEN = Pattern.compile("\\x{FEFF}|" // SQLite skips a byte order mark
+            + "--[^\\n]*+|/\\*.*?(?:\\*/|\\z)|((?:'[^']*+')++|(?:\"[^\"]*+\")++|(?:`[^`]*+`)++|\\[[^\\]]*+]|\\?[0-9]*+"
+            + "|[:@$]?[\\w\\P{ASCII}][\\w$\\P{ASCII}]*+|\\S)", Pattern.DOTALL);
     private static final Pattern TRIGGER =
             Pattern.compile("(EXPLAIN (QUERY PLAN )?)?CREATE (TEMP |TEMPORARY )?TRIGGER ");
     private static final Pattern PLAIN = Pattern.compile(
@@ -86,7 +87,8 @@ record Sql(String text, String verb, String subject, int parameterCount, boolean
         String subject = tokens.get(verb.equals("PRAGMA") && tokens.size() > 1 ? 1 : tokens.size() - 1);
         boolean isUpsert = Collections.indexOfSubList(tokens, List.of("DO", "UPDATE")) >= 0;
         boolean isConcurrent = (verb.equals("BEGIN") || verb.equals("PRAGMA")) && tokens.contains("CONCURRENT");
-        return new Sql(text, verb, unquote(subject), countParameters(tokens), isUpsert, isConcurrent);
+        return new Sql(text, verb, unquote(subject), countParameters(tokens), isUpsert, isConcurrent,
+                tokens.contains("RETURNING"));
     }
 
     private static String verbOf(List<String> tokens) {

@@ -46,6 +46,11 @@ final class Transaction {
                 || sql.verb().equals("RELEASE") && savepoints != null && savepoints.lastIndexOf(sql.subject()) == 0;
     }
 
+    /** False if a response of that size cannot be part of the history. */
+    boolean canRecord(long responseBytes) {
+        return history != null && responseBytes <= RECORDED_BYTES_MAX;
+    }
+
     void remember(Sql sql, String body, Reply reply, boolean replay) {
         hasBegun = true;
         unsentBegin = null;

@@ -24,7 +24,7 @@ public final class Transactions {
         if (own.inTransaction()) {
             throw new SQLException("Transactions.run() cannot run inside a transaction", "25001");
         }
-        Patience patience = new Patience(own.settings.failoverTimeout, Duration.ZERO);
+        Deadline deadline = new Deadline(own.settings.failoverTimeout, Duration.ZERO);
         boolean autoCommit = connection.getAutoCommit();
         connection.setAutoCommit(false);
         try {
@@ -36,7 +36,7 @@ public final class Transactions {
                     return value;
                 } catch (SQLException | RuntimeException e) {
                     own.end("ROLLBACK");
-                    if (!isRetryable(e) || !hasTime(patience)) {
+                    if (!isRetryable(e) || !hasTime(deadline)) {
                         throw e;
                     }
                 }
@@ -55,9 +55,9 @@ public final class Transactions {
                 || isRetryable(error.getCause()));
     }
 
-    private static boolean hasTime(Patience patience) {
+    private static boolean hasTime(Deadline deadline) {
         try {
-            patience.waitAfter("");
+            deadline.waitAfter("");
             return true;
         } catch (Failure e) {
             return false;

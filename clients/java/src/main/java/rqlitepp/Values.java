@@ -6,6 +6,8 @@ import com.google.gson.JsonArray;
 import com.google.gson.JsonElement;
 import com.google.gson.JsonNull;
 import com.google.gson.JsonPrimitive;
+import com.google.gson.stream.JsonReader;
+import java.io.IOException;
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.sql.Blob;
@@ -17,8 +19,8 @@ import java.time.Instant;
 import java.time.LocalDate;
 import java.time.LocalDateTime;
 import java.time.LocalTime;
-import java.time.OffsetDateTime;
 import java.time.ZoneId;
+import java.time.ZonedDateTime;
 import java.time.format.DateTimeParseException;
 import java.time.temporal.Temporal;
 import java.util.Base64;
@@ -52,6 +54,10 @@ final class Values {
             return toJson(blob.length() == 0 ? new byte[0] : blob.getBytes(1, Math.toIntExact(blob.length())));
         } else if (value instanceof Clob clob) {
             return toJson(clob.length() == 0 ? "" : clob.getSubString(1, Math.toIntExact(clob.length())));
+        } else if (value instanceof Enum<?> constant) {
+            return toJson(constant.name());
+        } else if (value instanceof Calendar calendar) {
+            return toJson(calendar.getTime());
         } else if (value instanceof Date date) {
             return new JsonPrimitive(date.getTime());
         } else if (value instanceof CharSequence || value instanceof Character || value instanceof BigDecimal
@@ -77,19 +83,28 @@ final class Values {
         return array;
     }
 
-    static Object fromJson(JsonElement json) {
-        if (json.isJsonNull()) {
-            return null;
-        } else if (json.isJsonObject()) {
-            return Base64.getDecoder().decode(json.getAsJsonObject().get("blob").getAsString());
+    static Object read(JsonReader json) throws IOException {
+        switch (json.peek()) {
+            case NULL:
+                json.nextNull();
+                return null;
+            case STRING:
+                return json.nextString();
+            case BEGIN_OBJECT:
+                json.beginObject();
+                if (!json.nextName().equals("blob")) {
+                    throw new IOException("unknown type of value");
+                }
+                byte[] bytes = Base64.getDecoder().decode(json.nextString());
+                json.endObject();
+                return bytes;
+            default:
+                String number = json.nextString();
+                if (number.contains(".") || number.contains("e")) {
+                    return Double.valueOf(number);
+                }
+                return Long.valueOf(number);
         }
-        String text = json.getAsString();
-        if (json.getAsJsonPrimitive().isString()) {
-            return text;
-        } else if (text.contains(".") || text.contains("e")) {
-            return Double.valueOf(text);
-        }
-        return Long.valueOf(text);
     }
 
     // The value is not null in the following.
@@ -128,7 +143,7 @@ final class Values {
             return Instant.ofEpochMilli(Long.parseLong(text));
         }
         try {
-            return text.matches(".*T.*[Z+-].*") ? OffsetDateTime.parse(text).toInstant()
+            return text.matches(".*T.*[Z+-].*") ? ZonedDateTime.parse(text).toInstant()
                     : local(text).atZone(zone).toInstant();
         } catch (DateTimeParseException e) {
             throw new SQLDataException("the value is not a date or a time in ISO 8601 format", "22007");

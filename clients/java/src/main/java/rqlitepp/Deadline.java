@@ -7,30 +7,32 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
-/** The time of one operation: in all, and for failures from the first one on. Any thread may cancel it. */
-final class Patience {
+/** Limits the total time of one operation, and the time since its first failure. Any thread may cancel it. */
+final class Deadline {
     private static final long PAUSE_MILLIS_MAX = 250;
     private static final long SLICE_MILLIS = 50;
 
     /** By a status that did not say whether the request had run. */
     int rejections;
+    /** The client had no memory or disk space for a response. */
+    boolean responseWasDropped;
 
-    private final Duration forFailures;
-    private final Duration inAll;
+    private final Duration failoverTimeout;
+    private final Duration timeout;
     private final long begun = System.nanoTime();
     private Long firstFailure;
     private long pauseMillis;
     private volatile boolean canceled;
 
-    /** A zero `inAll` means no limit. */
-    Patience(Duration forFailures, Duration inAll) {
-        this.forFailures = forFailures;
-        this.inAll = inAll;
+    /** A zero `timeout` means no limit. */
+    Deadline(Duration failoverTimeout, Duration timeout) {
+        this.failoverTimeout = failoverTimeout;
+        this.timeout = timeout;
     }
 
-    /** The second such rejection is REPORTED, although the request may have run. */
+    /** Whether the request may have run although its failure is REPORTED, as the second such rejection is. */
     boolean endedInDoubt() {
-        return rejections > 1;
+        return rejections > 1 || responseWasDropped;
     }
 
     void cancel() {
@@ -38,16 +40,20 @@ final class Patience {
     }
 
     boolean isInterrupted() {
-        return canceled || Thread.currentThread().isInterrupted()
-                || !inAll.isZero() && System.nanoTime() - begun >= inAll.toNanos();
+        return canceled || Thread.currentThread().isInterrupted() || hasExceeded(timeout);
+    }
+
+    /** Zero means no limit. */
+    boolean hasExceeded(Duration limit) {
+        return !limit.isZero() && System.nanoTime() - begun >= limit.toNanos();
     }
 
     /** Pauses before the next attempt, or throws why there is none. */
     void waitAfter(String failure) throws Failure {
         firstFailure = firstFailure == null ? System.nanoTime() : firstFailure;
-        if (!isInterrupted() && System.nanoTime() - firstFailure >= forFailures.toNanos()) {
+        if (!isInterrupted() && System.nanoTime() - firstFailure >= failoverTimeout.toNanos()) {
             throw Failure.gaveUp(Failure.UNAVAILABLE,
-                    "the cluster was unavailable for " + forFailures.toMillis() / 1000.0 + " s: " + failure);
+                    "the cluster was unavailable for " + failoverTimeout.toMillis() / 1000.0 + " s: " + failure);
         }
         await(new CompletableFuture<>(), pauseMillis);
         pauseMillis = Math.min(2 * pauseMillis + 10, PAUSE_MILLIS_MAX);

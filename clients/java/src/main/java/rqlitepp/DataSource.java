@@ -1,0 +1,56 @@
+package rqlitepp;
+
+import java.io.PrintWriter;
+import java.io.Serializable;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.Objects;
+import java.util.Properties;
+import java.util.logging.Logger;
+
+/** A JavaBean that opens connections to a URL of {@link Driver}. It is thread-safe, and does not pool them. */
+public final class DataSource implements javax.sql.DataSource, Unwrappable, Serializable {
+    private static final long serialVersionUID = 1;
+
+    private volatile String url;
+    private volatile String user;
+    private volatile String password;
+    private volatile int loginTimeout;
+    private transient volatile PrintWriter logWriter;
+
+    /** For containers, which then call {@link #setUrl}. */
+    public DataSource() {
+    }
+
+    public DataSource(String url) {
+        this.url = url;
+    }
+
+    @Override
+    public Connection getConnection() throws SQLException {
+        return getConnection(user, password);
+    }
+
+    /** The arguments override the URL, unless they are null or empty. */
+    @Override
+    public Connection getConnection(String otherUser, String otherPassword) throws SQLException {
+        if (url == null) {
+            throw Settings.invalid("the data source has no URL; call setUrl()");
+        }
+        Properties properties = new Properties();
+        properties.put("user", Objects.toString(otherUser, ""));
+        properties.put("password", Objects.toString(otherPassword, ""));
+        return new JdbcConnection(new Settings(url, properties), loginTimeout);
+    }
+
+    public String getUrl() { return url; }
+    public void setUrl(String value) { url = value; }
+    public String getUser() { return user; }
+    public void setUser(String value) { user = value; }
+    public void setPassword(String value) { password = value; }
+    @Override public int getLoginTimeout() { return loginTimeout; }
+    @Override public void setLoginTimeout(int seconds) { loginTimeout = seconds; }
+    @Override public PrintWriter getLogWriter() { return logWriter; }
+    @Override public void setLogWriter(PrintWriter writer) { logWriter = writer; }
+    @Override public Logger getParentLogger() { return Logger.getLogger("rqlitepp"); }
+}

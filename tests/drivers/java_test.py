@@ -1,0 +1,56 @@
+#!/usr/bin/env python3
+"""The JDBC driver with a small heap, no disk, no quorum, and unusual host names."""
+
+import functools
+import subprocess
+import sys
+from pathlib import Path
+
+from adapters import HERE, java_program
+
+sys.path.append(str(HERE.parent / "cluster"))
+from harness import Cluster, run_tests  # noqa: E402
+from secure_nodes import Authority  # noqa: E402
+
+program = functools.cache(java_program)
+
+
+def run(*arguments: str, jvm: tuple[str, ...] = (), error: str = "") -> None:
+    java, *rest = program("EnvironmentTest")
+    command = [java, "-ea", "-Xmx32m", *jvm, *rest, *arguments]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
+    assert bool(done.returncode) == bool(error) and error in done.stderr, done.stderr
+
+
+def test_a_million_rows_fit_into_a_small_heap() -> None:
+    with Cluster(1, ["-tx-timeout", "1h"]) as cluster:
+        run("large", "jdbc:rqlite://" + cluster.start().leader().http_addr)
+
+
+def test_a_lack_of_space_is_not_blamed_on_the_cluster() -> None:
+    with Cluster(1) as cluster:
+        url = "jdbc:rqlite://" + cluster.start().leader().http_addr
+        run("no-disk", url, jvm=(f"-Djava.io.tmpdir={cluster.base}/missing",))
+        run("no-memory", url)
+
+
+def test_a_connection_is_not_valid_without_a_quorum() -> None:
+    with Cluster(2) as cluster:
+        url = f"jdbc:rqlite://{cluster.start().leader().http_addr}?failover_timeout=1h"
+        run("quorum", url, str(cluster.followers()[0].process.pid))
+
+
+def test_host_names() -> None:
+    with Cluster(1) as cluster:
+        node, authority, hosts = cluster.start().leader(), Authority(cluster.base, "ca"), Path(cluster.base, "hosts")
+        hosts.write_text("127.0.0.1 shop_db_1 other\n")
+        jvm = (f"-Djdk.net.hosts.file={hosts}",)
+        run("connect", f"jdbc:rqlite://stopped_db,shop_db_1:{node.http}", jvm=jvm)
+        node.stop()
+        certificate, key = authority.issue("node")
+        node.start(extra=["-http-cert", certificate, "-http-key", key])
+        run("connect", f"jdbc:rqlites://other:{node.http}?ca={authority.ca}", jvm=jvm, error="use a host name that")
+
+
+if __name__ == "__main__":
+    run_tests("Java driver", globals())
