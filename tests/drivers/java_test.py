@@ -27,6 +27,12 @@ def test_a_million_rows_fit_into_a_small_heap() -> None:
         run("large", "jdbc:rqlite://" + cluster.start().leader().http_addr)
 
 
+def test_a_replay_compares_spooled_results() -> None:
+    with Cluster(3, ["-tx-timeout", "1h"]) as cluster:
+        url = "jdbc:rqlite://" + ",".join(node.http_addr for node in cluster.start().nodes)
+        run("replay", url, str(cluster.leader().process.pid))
+
+
 def test_a_lack_of_space_is_not_blamed_on_the_cluster() -> None:
     with Cluster(1) as cluster:
         url = "jdbc:rqlite://" + cluster.start().leader().http_addr

@@ -23,6 +23,7 @@ public final class EnvironmentTest {
             case "no-disk" -> lackOfSpace(ROWS.formatted(50_000), "SQLITE_IOERR");
             case "no-memory" -> lackOfSpace("SELECT hex(zeroblob(12000000))", "SQLITE_NOMEM");
             case "quorum" -> lossOfQuorum(ProcessHandle.of(Long.parseLong(arguments[2])).orElseThrow());
+            case "replay" -> replay(arguments[1], ProcessHandle.of(Long.parseLong(arguments[2])).orElseThrow());
             default -> query("SELECT 1");
         }
     }
@@ -79,6 +80,20 @@ public final class EnvironmentTest {
             }
         }
         return count;
+    }
+
+    /** Two transactions read many pages. Only the first row of one of them differs in the replay. */
+    private static void replay(String url, ProcessHandle leader) throws SQLException {
+        Connection unchanged = new DataSource(url).getConnection();
+        db.createStatement().execute("CREATE TABLE t AS SELECT 1 AS v");
+        db.setAutoCommit(false);
+        query("SELECT iif(i = 1, v, 0), n.* FROM t, (" + ROWS.formatted(30_000) + ") n").close();
+        unchanged.createStatement().execute("UPDATE t SET v = 2; BEGIN; SELECT * FROM t");
+        unchanged.createStatement().executeQuery(ROWS.formatted(30_000)).close();
+        leader.destroyForcibly();
+        unchanged.createStatement().execute("CREATE TABLE later(v); COMMIT");
+        SQLException error = failureOf("SELECT * FROM t");
+        assert error.getMessage().contains("its replay gave other results") : error;
     }
 
     private static void lackOfSpace(String large, String code) throws SQLException {

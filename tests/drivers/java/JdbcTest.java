@@ -41,7 +41,7 @@ public final class JdbcTest {
         other = DriverManager.getConnection(url);
         for (Action test : List.<Action>of(JdbcTest::valuesKeepTheirType, JdbcTest::scripts, JdbcTest::batchesAndKeys,
                 JdbcTest::transactions, JdbcTest::cancellation, JdbcTest::retries, JdbcTest::anyTextCanBePrepared,
-                JdbcTest::settings, JdbcTest::statements)) {
+                JdbcTest::settings, JdbcTest::statements, JdbcTest::constraintNames)) {
             db.setAutoCommit(true);
             run("DROP TABLE IF EXISTS t; CREATE TABLE t(id INTEGER PRIMARY KEY, v UNIQUE)");
             test.run();
@@ -90,8 +90,7 @@ public final class JdbcTest {
 
     private static void valuesKeepTheirType() throws SQLException {
         for (Object value : Arrays.asList(null, 1, Long.MIN_VALUE, Long.MAX_VALUE, 1.0, -0.0, 1e22, Double.MIN_VALUE,
-                Double.NEGATIVE_INFINITY, 10 * 0x1p64, 0x1p64, "", "x'41'", "ž\0🦀\\\"", new byte[0],
-                new byte[] {0, -1})) {
+                Double.NEGATIVE_INFINITY, "", "x'41'", "ž\0🦀\\\"", new byte[0], new byte[] {0, -1})) {
             equal(echo(value).getObject(1), value);
         }
         for (Object value : List.of(true, new BigDecimal("12345678901234567890.10"), UUID.randomUUID(),
@@ -99,6 +98,9 @@ public final class JdbcTest {
                 new Timestamp(1_700_000_000_123L), TimeUnit.DAYS,
                 ZonedDateTime.parse("2026-01-02T03:04+01:00[Europe/Prague]"))) {
             equal(echo(value).getObject(1, value.getClass()), value);
+        }
+        for (double real = 0x1p63; real < 1e30; real *= 10) { // Gson's integer scanner overflows to zero on these
+            equal(echo(real).getObject(1), real);
         }
         equal(echo(1.0).getString(2), "real");
         fails("22003", () -> echo(1L << 31).getInt(1));
@@ -146,6 +148,20 @@ public final class JdbcTest {
         equal(List.of(first.isClosed(), statement.isClosed()), List.of(true, false));
         statement.getResultSet().close();
         equal(statement.isClosed(), true);
+    }
+
+    private static void constraintNames() throws SQLException {
+        run("""
+                CREATE TABLE c(a CONSTRAINT "of a" REFERENCES t, "references" DEFAULT 'PRIMARY', /* REFERENCES */ b,
+                    constraint [Key] primary key(a), CONSTRAINT of_b FOREIGN KEY(b) REFERENCES t);
+                ALTER TABLE c ADD d CONSTRAINT positive CHECK(d > 0) REFERENCES t""");
+        List<String> names = new ArrayList<>();
+        for (ResultSet key = db.getMetaData().getImportedKeys(null, null, "c"); key.next();) {
+            names.add(key.getString("FKCOLUMN_NAME") + " " + key.getString("FK_NAME"));
+        }
+        equal(names, List.of("b of_b", "d c_fk1", "a of a"));
+        ResultSet key = db.getMetaData().getPrimaryKeys(null, null, "c");
+        equal(List.of(key.next(), key.getString(6), key.getMetaData().getColumnCount()), List.of(true, "Key", 6));
     }
 
     private static void scripts() throws SQLException {

@@ -40,7 +40,11 @@ public final class DataSource implements javax.sql.DataSource, Unwrappable, Seri
         Properties properties = new Properties();
         properties.put("user", Objects.toString(otherUser, ""));
         properties.put("password", Objects.toString(otherPassword, ""));
-        return new JdbcConnection(new Settings(url, properties), loginTimeout);
+        JdbcConnection connection = new JdbcConnection(new Settings(url, properties), loginTimeout);
+        if (logWriter != null) {
+            connection.warnings.add("setLogWriter() has no effect; the driver uses the logger rqlitepp");
+        }
+        return connection;
     }
 
     public String getUrl() { return url; }

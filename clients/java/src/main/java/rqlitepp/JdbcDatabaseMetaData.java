@@ -3,9 +3,12 @@ package rqlitepp;
 import java.io.UncheckedIOException;
 import java.sql.Connection;
 import java.sql.ResultSet;
+import java.sql.ResultSetMetaData;
 import java.sql.SQLException;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Map;
+import java.util.Objects;
 
 /** Reads the schema with PRAGMA functions. SQLite has no catalogs or schemas, so those arguments are ignored. */
 final class JdbcDatabaseMetaData extends Capabilities {
@@ -18,7 +21,7 @@ final class JdbcDatabaseMetaData extends Capabilities {
                 coalesce(k."to", (SELECT name FROM pragma_table_info(p.name) WHERE pk = k.seq + 1)) AS PKCOLUMN_NAME,
                 NULL AS FKTABLE_CAT, NULL AS FKTABLE_SCHEM, t.name AS FKTABLE_NAME, k."from" AS FKCOLUMN_NAME,
                 k.seq + 1 AS KEY_SEQ, %s AS UPDATE_RULE, %s AS DELETE_RULE, t.name || '_fk' || k.id AS FK_NAME,
-                NULL AS PK_NAME, 7 AS DEFERRABILITY
+                '' AS PK_NAME, 7 AS DEFERRABILITY, p.sql AS _parent, t.sql AS _child, k.id AS _id
             FROM %s t, pragma_foreign_key_list(t.name) k, %3$s p
             WHERE p.name = k."table" COLLATE NOCASE AND p.name = coalesce(?, p.name) COLLATE NOCASE
                 AND t.name = coalesce(?, t.name) COLLATE NOCASE
@@ -42,6 +45,41 @@ final class JdbcDatabaseMetaData extends Capabilities {
             statement.setObject(i + 1, parameters[i]);
         }
         return (JdbcResultSet) statement.executeQueryWithoutBegin();
+    }
+
+    private interface Derivation {
+        Object of(ResultSet row) throws SQLException;
+    }
+
+    /** Replaces the values that SQL cannot compute. The columns from the first that starts with _ are only input. */
+    private ResultSet derive(JdbcResultSet found, Map<String, Derivation> derivations) throws SQLException {
+        Result result = new Result();
+        ResultSetMetaData columns = found.getMetaData();
+        for (int i = 1; i <= columns.getColumnCount() && !columns.getColumnLabel(i).startsWith("_"); i++) {
+            result.columns.add(columns.getColumnLabel(i));
+            result.types.add(columns.getColumnTypeName(i));
+        }
+        try (found) {
+            while (found.next()) {
+                Object[] row = new Object[result.columns.size()];
+                for (int i = 0; i < row.length; i++) {
+                    Derivation derivation = derivations.get(result.columns.get(i));
+                    row[i] = derivation == null ? found.value(i + 1) : derivation.of(found);
+                }
+                result.rows.add(row);
+            }
+        } catch (UncheckedIOException e) {
+            throw Failure.outOfSpace(e).toSqlException();
+        }
+        return new JdbcResultSet(new JdbcStatement(connection), result, result.rows, 0);
+    }
+
+    private ResultSet foreignKeys(String parent, String child) throws SQLException {
+        return derive(query(FOREIGN_KEYS, parent, child), Map.of(
+                "PK_NAME", row -> ConstraintNames.of(row.getString("_parent")).primaryKey(),
+                "FK_NAME", row -> Objects.toString(
+                        ConstraintNames.of(row.getString("_child")).foreignKeys().get(row.getInt("_id")),
+                        row.getString("FK_NAME"))));
     }
 
     private static ResultSet table(String columns, List<Object[]> rows) {
@@ -81,44 +119,21 @@ final class JdbcDatabaseMetaData extends Capabilities {
                 WHERE t.name LIKE coalesce(?, '%%') ESCAPE '\\' AND c.name LIKE coalesce(?, '%%') ESCAPE '\\'
                     AND c.hidden <> 1
                 ORDER BY t.name, c.cid""".formatted(TABLES), tablePattern, pattern);
-        try (found) {
-            return withJdbcTypes(found);
-        } catch (UncheckedIOException e) {
-            throw Failure.outOfSpace(e).toSqlException();
-        }
-    }
-
-    /** Fills in the columns that depend on the declared type. */
-    private ResultSet withJdbcTypes(JdbcResultSet found) throws SQLException {
-        Result result = new Result();
-        for (int column = 1; column <= found.getMetaData().getColumnCount(); column++) {
-            result.columns.add(found.getMetaData().getColumnLabel(column));
-            result.types.add(found.getMetaData().getColumnTypeName(column));
-        }
-        while (found.next()) {
-            String declared = found.getString("TYPE_NAME");
-            Object[] row = new Object[result.columns.size()];
-            for (int i = 0; i < row.length; i++) {
-                row[i] = switch (result.columns.get(i)) {
-                    case "DATA_TYPE" -> (long) Values.jdbcType(declared);
-                    case "TYPE_NAME" -> JdbcResultSetMetaData.nameOf(declared);
-                    case "COLUMN_SIZE" -> (long) JdbcResultSetMetaData.sizeIn(declared, 1);
-                    case "DECIMAL_DIGITS" -> (long) JdbcResultSetMetaData.sizeIn(declared, 2);
-                    default -> found.value(i + 1);
-                };
-            }
-            result.rows.add(row);
-        }
-        return new JdbcResultSet(new JdbcStatement(connection), result, result.rows, 0);
+        return derive(found, Map.of(
+                "DATA_TYPE", row -> (long) Values.jdbcType(row.getString("TYPE_NAME")),
+                "TYPE_NAME", row -> JdbcResultSetMetaData.nameOf(row.getString("TYPE_NAME")),
+                "COLUMN_SIZE", row -> (long) JdbcResultSetMetaData.sizeIn(row.getString("TYPE_NAME"), 1),
+                "DECIMAL_DIGITS", row -> (long) JdbcResultSetMetaData.sizeIn(row.getString("TYPE_NAME"), 2)));
     }
 
     @Override
     public ResultSet getPrimaryKeys(String catalog, String schema, String table) throws SQLException {
-        return query("""
+        JdbcResultSet found = query("""
                 SELECT NULL AS TABLE_CAT, NULL AS TABLE_SCHEM, t.name AS TABLE_NAME, c.name AS COLUMN_NAME,
-                    c.pk AS KEY_SEQ, NULL AS PK_NAME
+                    c.pk AS KEY_SEQ, '' AS PK_NAME, t.sql AS _table
                 FROM %s t, pragma_table_info(t.name) c WHERE t.name = coalesce(?, t.name) COLLATE NOCASE AND c.pk
                 ORDER BY t.name, c.name""".formatted(TABLES), table);
+        return derive(found, Map.of("PK_NAME", row -> ConstraintNames.of(row.getString("_table")).primaryKey()));
     }
 
     @Override
@@ -136,18 +151,18 @@ final class JdbcDatabaseMetaData extends Capabilities {
 
     @Override
     public ResultSet getImportedKeys(String catalog, String schema, String table) throws SQLException {
-        return query(FOREIGN_KEYS, null, table);
+        return foreignKeys(null, table);
     }
 
     @Override
     public ResultSet getExportedKeys(String catalog, String schema, String table) throws SQLException {
-        return query(FOREIGN_KEYS, table, null);
+        return foreignKeys(table, null);
     }
 
     @Override
     public ResultSet getCrossReference(String parentCatalog, String parentSchema, String parent, String childCatalog,
             String childSchema, String child) throws SQLException {
-        return query(FOREIGN_KEYS, parent, child);
+        return foreignKeys(parent, child);
     }
 
     @Override

@@ -4,6 +4,7 @@ import java.util.ArrayList;
 import java.util.Collections;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Objects;
 import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -48,6 +49,11 @@ record Sql(String text, String verb, String subject, int parameterCount, boolean
 
     static String quote(String name) {
         return '"' + name.replace("\"", "\"\"") + '"';
+    }
+
+    /** As written, without comments. */
+    static List<String> tokens(String text) {
+        return TOKEN.matcher(text).results().map(match -> match.group(1)).filter(Objects::nonNull).toList();
     }
 
     /** The statements of a script, without empty ones. */
@@ -124,7 +130,7 @@ record Sql(String text, String verb, String subject, int parameterCount, boolean
         return count;
     }
 
-    private static String unquote(String name) {
+    static String unquote(String name) {
         String quote = name.substring(0, 1);
         if (name.length() < 2 || !"'\"`[".contains(quote)) {
             return name;
