@@ -32,7 +32,19 @@ def java_program(name):
 
 
 @functools.cache
+def typescript_project():
+    """A copy of the directory typescript, which gets the driver as a user does: from its package."""
+    folder = Path(shutil.copytree(HERE / "typescript", new_folder(), dirs_exist_ok=True))
+    subprocess.run([CLIENTS / "typescript/build", folder / "driver.tgz"], check=True)
+    options = ["--offline", "--no-audit", "--no-fund", "--loglevel=error", "--prefix=.", "--cache=cache"]
+    subprocess.run(["npm", "install", *options, "./driver.tgz"], cwd=folder, stdout=subprocess.DEVNULL, check=True)
+    return folder
+
+
+@functools.cache
 def command_of(driver):
+    if driver == "typescript":
+        return ["node", typescript_project() / "adapter.mjs"]
     if driver == "java":
         return java_program("Adapter")
     if driver == "go":

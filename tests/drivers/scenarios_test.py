@@ -15,6 +15,7 @@ statement on a new connection and thread, and responds with {} immediately.
 import contextlib
 import functools
 import json
+import os
 import signal
 import sqlite3
 import sys
@@ -237,7 +238,11 @@ def test_a_concurrent_transaction_invents_no_insert_id():
         for begin in (["BEGIN CONCURRENT"], ["BEGIN", "PRAGMA concurrent"]):
             for sql in begin:
                 driver.run(sql)
-            assert "at COMMIT" in driver.ask({"insert_id_of": driver.run(INSERT, "one")["result"]})["message"]
+            response = driver.ask({"insert_id_of": driver.run(INSERT, "one")["result"]})
+            if os.environ.get("RQ_DRIVER") == "typescript":  # Kysely reads the ID of every statement
+                assert response == {"insert_id": None}
+            else:
+                assert "at COMMIT" in response["message"]
             assert driver.insert_id(driver.run(INSERT + " RETURNING id", "two")) == 2
             driver.run("ROLLBACK")
         driver.run("BEGIN /* not concurrent */")

@@ -1,0 +1,75 @@
+// The public types. A Client is assignable to the Client of @libsql/client.
+
+export interface Config {
+  /** rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001/DATABASE?OPTION=VALUE, or rqlites:// for TLS. */
+  url: string;
+  intMode?: IntMode | undefined;
+  /** The limit on simultaneous reads, on writes, and on open transactions. The default is 20, and 0 is no limit. */
+  concurrency?: number | undefined;
+}
+
+/** How integers are returned. Beyond 2^53, the default "number" throws a RangeError, and "auto" returns a bigint. */
+export type IntMode = "number" | "bigint" | "string" | "auto";
+export type TransactionMode = "write" | "read" | "deferred" | "concurrent";
+
+export type Value = null | string | number | bigint | ArrayBuffer;
+export type InValue = Value | boolean | Uint8Array | Date;
+export type InArgs = InValue[] | Record<string, InValue>;
+export type InStatement = string | { sql: string; args?: InArgs | undefined; signal?: AbortSignal | undefined };
+export type BatchStatement = InStatement | [string, InArgs?];
+
+/** Values by position and by column name. Only the names are enumerable. */
+export interface Row {
+  length: number;
+  [index: number]: Value;
+  [name: string]: Value;
+}
+
+export interface ResultSet {
+  columns: string[];
+  columnTypes: string[];
+  rows: Row[];
+  rowsAffected: number;
+  /** Undefined if nothing was inserted, or if a concurrent transaction assigns the rowid at COMMIT. */
+  readonly lastInsertRowid: bigint | undefined;
+  toJSON(): unknown;
+}
+
+export interface Queryable {
+  execute(statement: InStatement, args?: InArgs): Promise<ResultSet>;
+  /** Runs the statements of a script until one fails. It adds no transaction. */
+  executeMultiple(sql: string): Promise<void>;
+  /** Yields the rows one by one. A large result stays in a temporary file until the loop ends. */
+  iterate(statement: InStatement, args?: InArgs): AsyncIterableIterator<Row>;
+  /** Lets running statements finish, and rolls back what is not committed. */
+  close(): void;
+  readonly closed: boolean;
+}
+
+/** Its calls run in the order in which they were made. */
+export interface Transaction extends Queryable {
+  /** Stops at the first error, and leaves the transaction open. */
+  batch(statements: BatchStatement[]): Promise<ResultSet[]>;
+  /** Closes the transaction, even if it fails. */
+  commit(): Promise<void>;
+  /** Does nothing if the transaction is closed. */
+  rollback(): Promise<void>;
+}
+
+/** A pool of connections, which any number of tasks may use at once. */
+export interface Client extends Queryable {
+  /** Runs the statements in one transaction, which it repeats after a retryable error. */
+  batch(statements: BatchStatement[], mode?: TransactionMode): Promise<ResultSet[]>;
+  /** A batch with foreign keys turned off. An element without arguments may be a script. */
+  migrate(statements: BatchStatement[]): Promise<ResultSet[]>;
+  transaction(mode?: TransactionMode): Promise<Transaction>;
+  /** Commits the work, and repeats it after a retryable error. It must have no effect outside of the database. */
+  runTransaction<T>(work: (transaction: Transaction) => Promise<T>, mode?: TransactionMode): Promise<T>;
+  /** Reserves one connection until it is closed. It accepts BEGIN, and its PRAGMAs affect no other connection. */
+  connect(): Promise<Queryable>;
+  /** Always fails, because there is no embedded replica. */
+  sync(): Promise<never>;
+  /** Closes all connections, and makes the client usable again with the settings of its URL. */
+  reconnect(): void;
+  readonly protocol: string;
+}

@@ -1,0 +1,75 @@
+import { type Deadline, untilAborted } from "./deadline";
+import { asError, GaveUp, INTERRUPTED, Lost, RqliteError, StaleToken, UNAVAILABLE } from "./errors";
+import { ConnectTimeout, type Link, type Request, type Response } from "./link";
+import { Choice } from "./probes";
+import type { Settings } from "./url";
+
+const STATUS_CODES: Record<number, string> = { 404: UNAVAILABLE, 413: "SQLITE_TOOBIG" };
+
+/** Sends a request to some node of the list, until one has taken it. */
+export class Cluster {
+  readonly choice: Choice;
+
+  constructor(private readonly settings: Settings) {
+    this.choice = Choice.of(settings);
+  }
+
+  /** After any error but Lost, the request has not run, unless the deadline has ended in doubt. */
+  async send(deadline: Deadline, link: Link, request: Request): Promise<void> {
+    const failures = new Map<string, string>();
+    const untrusted = new Set<string>();
+    for (;;) {
+      const node = await this.#choose(link, deadline.signal);
+      if (!node || deadline.signal?.aborted) throw new GaveUp("interrupted before a node was reached", INTERRUPTED);
+      deadline.node = node;
+      const watch = this.choice.watch(this.settings, node);
+      const response = await link.exchange(node, request, deadline.signal, watch).catch(asError);
+      if (!(response instanceof Error) && response.status === 200) return this.choice.responded(node);
+      if (response instanceof RqliteError) deadline.rejections = Infinity; // the response could not be stored
+      const error = response instanceof Error ? response : failureOf(request, response, deadline);
+      if (error instanceof RqliteError) throw error;
+      const isOnlyBusy = error instanceof ConnectTimeout && this.choice.isOnlyBusy(node);
+      if (!deadline.signal?.aborted && !isOnlyBusy) this.leave(node, link);
+      if (error instanceof Lost) throw new Lost(`${node}: ${error.message}`);
+
+      const { code = "" } = error as NodeJS.ErrnoException;
+      const advice = certificateAdvice(code);
+      failures.set(node, `${node}: ${error.message || code}${advice}`);
+      if (advice) untrusted.add(node);
+      const summary = [...failures.values()].sort().join("; ");
+      if (untrusted.size === this.settings.nodes.length) throw new RqliteError(summary, UNAVAILABLE);
+      await deadline.wait(summary);
+    }
+  }
+
+  leave(node: string, link: Link): void {
+    link.pinned = false;
+    this.choice.leave(node);
+  }
+
+  async #choose(link: Link, signal: AbortSignal | undefined): Promise<string | undefined> {
+    if (link.pinned && link.node !== this.choice.failed) return link.node;
+    return this.choice.chosen || untilAborted(signal, this.choice.choose(this.settings));
+  }
+}
+
+/** Returns an RqliteError for the application, Lost, or another error if the request can be sent again. */
+function failureOf(request: Request, { status, cause, effect }: Response, deadline: Deadline): Error {
+  const text = request.into.read(0, 500).toString().trim() || `status ${status}`;
+  const isTransient = (status >= 500 && status !== 501) || status === 408 || status === 429;
+  // A proxy can send any status after the node has run the request. A rejection counts when it is repeated.
+  if (effect !== "none" && !isTransient) deadline.rejections++;
+  if (effect !== "none" && (isTransient || !deadline.endedInDoubt)) return new Lost(text);
+  if (cause === "stale") return new StaleToken(text, "SQLITE_ERROR");
+  if (cause === "locked") return new RqliteError(text, "SQLITE_BUSY");
+  if (isTransient) return new Error(text);
+  if (status !== 401) return new RqliteError(text, STATUS_CODES[status] ?? "SQLITE_ERROR");
+  return new RqliteError("unauthorized: check the user, the password and the user's permissions", "SQLITE_AUTH");
+}
+
+function certificateAdvice(code: string): string {
+  if (code === "ERR_TLS_CERT_ALTNAME_INVALID") return " (use a host name that the certificate lists)";
+  return /SELF_SIGNED|^UNABLE_TO_(VERIFY|GET_ISSUER)/.test(code)
+    ? " (the option ca names a certificate authority)"
+    : "";
+}

@@ -1,0 +1,112 @@
+import http from "node:http";
+import https from "node:https";
+import { onAbort } from "./deadline";
+import { asError, Lost } from "./errors";
+import type { Spool } from "./spool";
+import type { Settings } from "./url";
+
+const CONNECT_MS = 2000;
+
+export interface Request {
+  target: string;
+  body?: string; // without one, it is a GET
+  key?: string;
+  into: Spool;
+}
+
+export interface Response {
+  status: number;
+  cause: string;
+  effect: string;
+}
+
+/** Watches the node while a request waits for it. Returns a function that stops watching. */
+export type Watch = (onSilence: () => void) => () => void;
+
+export class ConnectTimeout extends Error {}
+
+/** The HTTP connection of one session. While it is idle, it does not keep the process alive. */
+export class Link {
+  node = ""; // empty: it is closed
+  pinned = false; // a transaction uses it, so it does not follow the leader
+  #agent: http.Agent | undefined;
+
+  constructor(private readonly settings: Settings) {}
+
+  /** Sends the request once. Throws Lost if the node may have received it, and an RqliteError if the spool fails. */
+  async exchange(node: string, request: Request, signal?: AbortSignal, watch?: Watch): Promise<Response> {
+    const outgoing = this.#open(node, request);
+    const cleanups: (() => void)[] = [];
+    let wasSent = false;
+    request.into.close();
+    try {
+      return await new Promise((resolve, reject) => {
+        const fail = (error: Error) => reject(wasSent ? new Lost(error.message) : error);
+        const send = () => {
+          if (signal?.aborted || outgoing.destroyed) return;
+          wasSent = true;
+          outgoing.end(request.body);
+          if (watch) cleanups.push(watch(() => fail(new Error("the node does not respond"))));
+        };
+        cleanups.push(onAbort(signal, () => fail(new Error("the statement was canceled or has timed out"))));
+        outgoing.on("error", fail).on("socket", (socket) => {
+          if (outgoing.reusedSocket) return send();
+          const timer = setTimeout(() => wasSent || fail(new ConnectTimeout("connecting has timed out")), CONNECT_MS);
+          cleanups.push(() => clearTimeout(timer));
+          socket.once(this.settings.tls ? "secureConnect" : "connect", send);
+        });
+        outgoing.on("response", (incoming) => receive(incoming.on("error", fail), request.into).then(resolve, reject));
+      });
+    } catch (error) {
+      outgoing.destroy(); // the node then withdraws a write that still waits
+      this.close();
+      throw asError(error);
+    } finally {
+      for (const cleanup of cleanups) cleanup();
+    }
+  }
+
+  close(): void {
+    this.#agent?.destroy();
+    this.#agent = undefined;
+    this.node = "";
+    this.pinned = false;
+  }
+
+  #open(node: string, { target, body, key }: Request): http.ClientRequest {
+    if (node !== this.node) this.close();
+    const protocol = this.settings.tls ? https : http;
+    const options = { keepAlive: true, autoSelectFamily: true, secureContext: this.settings.tls };
+    this.#agent ??= new protocol.Agent(options);
+    this.node = node;
+    const headers = { ...this.settings.headers };
+    if (key) headers["Idempotency-Key"] = key;
+    if (body !== undefined) {
+      headers["Content-Type"] = "application/json";
+      headers["Keep-Alive"] = "rqlite-session"; // the node rolls back when the socket closes
+    }
+    const colon = node.lastIndexOf(":");
+    return protocol.request({
+      agent: this.#agent,
+      method: body === undefined ? "GET" : "POST",
+      host: node.slice(0, colon).replace(/[[\]]/g, ""),
+      port: node.slice(colon + 1),
+      path: target,
+      headers,
+    });
+  }
+}
+
+function receive(incoming: http.IncomingMessage, into: Spool): Promise<Response> {
+  const { "x-rqlite-cause": cause = "", "x-rqlite-effect": effect = "" } = incoming.headers;
+  return new Promise((resolve, reject) => {
+    incoming.on("end", () => resolve({ status: incoming.statusCode ?? 0, cause: `${cause}`, effect: `${effect}` }));
+    incoming.on("data", (chunk: Buffer) => {
+      try {
+        into.append(chunk);
+      } catch (error) {
+        reject(error);
+      }
+    });
+  });
+}

@@ -1,0 +1,136 @@
+// The URL of docs/drivers.md. No error repeats a part that could belong to a password.
+
+import { readFileSync } from "node:fs";
+import { createSecureContext, type SecureContext } from "node:tls";
+import { asError, RqliteError } from "./errors";
+
+const URL_PATTERN = /^rqlite(s?):\/\/(?:([^/?#]*)@)?([^/?#@]+)(?:\/([^/?#@]*)\/?)?(?:\?([^#]*))?$/i;
+const HOST_PATTERN = /^(\[[0-9a-f:.]+\]|[\w.-]+)(?::(\d{1,5}))?$/i;
+const OPTIONS = "failover_timeout statement_timeout level replay transaction_mode foreign_keys ca cert key".split(" ");
+const UNITS_MS: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
+const TIMER_MAX_MS = 2 ** 31 - 1; // a longer timer fires immediately
+const FORM =
+  "the URL must look like rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001/DATABASE, or begin with rqlites:// for TLS; " +
+  "percent-encode / ? and # in a password";
+
+export interface Settings {
+  nodes: string[]; // HOST:PORT
+  prefix: string; // of every path; it selects the database
+  user: string;
+  headers: Record<string, string>;
+  tls: SecureContext | undefined;
+  tlsFiles: string; // equal for equivalent configurations
+  failoverTimeoutMs: number;
+  statementTimeoutMs: number; // 0: none
+  level: string;
+  replay: boolean;
+  foreignKeys: boolean;
+  transactionMode: string | undefined;
+}
+
+type Options = Map<string, string>;
+
+export function parseUrl(url: string): Settings {
+  const match = URL_PATTERN.exec(String(url).trim());
+  if (!match) throw invalid(FORM);
+  const [, secure, login = "", hosts = "", database = "", query = ""] = match;
+  const options = parseOptions(query);
+  const [user = "", ...password] = login.split(":").map(decode);
+  const files = ["ca", "cert", "key"].map((name) => options.get(name));
+  if (!secure && files.some(Boolean)) throw invalid("ca, cert and key need TLS, which rqlites:// enables");
+  const credentials = Buffer.from(`${user}:${password.join(":")}`).toString("base64");
+  return {
+    nodes: [...new Set(hosts.split(",").map(parseNode))],
+    prefix: database && `/d/${encodeURIComponent(decode(database))}`,
+    user,
+    headers: login ? { Authorization: `Basic ${credentials}` } : {},
+    tls: secure ? loadTls(...files) : undefined,
+    tlsFiles: secure ? JSON.stringify(files) : "",
+    failoverTimeoutMs: duration(options, "failover_timeout") ?? 30_000,
+    statementTimeoutMs: duration(options, "statement_timeout") ?? 0,
+    level: choice(options, "level", ["linearizable", "strong", "weak", "none", "auto"]) ?? "linearizable",
+    replay: isOn(options, "replay"),
+    foreignKeys: isOn(options, "foreign_keys"),
+    transactionMode: choice(options, "transaction_mode", ["deferred", "immediate", "exclusive", "concurrent"]),
+  };
+}
+
+function invalid(message: string): RqliteError {
+  return new RqliteError(message, "URL_INVALID");
+}
+
+function decode(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    throw invalid("the URL is malformed; write % as %25");
+  }
+}
+
+function parseNode(text: string): string {
+  const [, host, port = "4001"] = HOST_PATTERN.exec(text.trim()) ?? [];
+  if (host && Number(port) > 0 && Number(port) < 65536) return `${host}:${Number(port)}`;
+  throw invalid("each host in the URL must be NAME, NAME:PORT or [IPV6]:PORT, separated by commas");
+}
+
+function parseOptions(query: string): Options {
+  const options: Options = new Map();
+  for (const [name, value] of new URLSearchParams(query)) {
+    if (!OPTIONS.includes(name)) {
+      throw invalid(query.includes("@") ? FORM : `unknown option ${name}; the options are ${OPTIONS.join(", ")}`);
+    }
+    if (options.has(name)) throw invalid(`the URL has the option ${name} twice`);
+    options.set(name, value);
+  }
+  return options;
+}
+
+function choice(options: Options, name: string, choices: string[]): string | undefined {
+  const value = options.get(name)?.toLowerCase();
+  if (value === undefined || choices.includes(value)) return value;
+  throw invalid(`${name} must be one of ${choices.join(", ")}`);
+}
+
+function isOn(options: Options, name: string): boolean {
+  const value = options.get(name) ?? "on";
+  if (/^(on|true|1|yes)$/i.test(value)) return true;
+  if (/^(off|false|0|no)$/i.test(value)) return false;
+  throw invalid(`${name} must be on or off`);
+}
+
+function duration(options: Options, name: string): number | undefined {
+  const text = options.get(name)?.toLowerCase();
+  if (text === undefined) return undefined;
+  let total = 0;
+  const rest = text.replace(/(\d*\.?\d+)(ms|s|m|h|$)/g, (_, count: string, unit: string) => {
+    total += Number(count) * (UNITS_MS[unit] ?? 1000);
+    return "";
+  });
+  if (rest || !text) throw invalid(`${name} must be a number of seconds, or a duration such as 500ms, 30s or 5m`);
+  return Math.min(total, TIMER_MAX_MS);
+}
+
+function loadTls(ca?: string, cert?: string, key?: string): SecureContext {
+  if (key && !cert) throw invalid("key needs cert");
+  const files = {
+    ca: readPem(ca, "CERTIFICATE"),
+    cert: readPem(cert, "CERTIFICATE"),
+    key: readPem(key || cert, "PRIVATE KEY"),
+  };
+  try {
+    return createSecureContext(files);
+  } catch (error) {
+    throw invalid(`cannot load ${cert} with ${key || cert}: ${asError(error).message}`);
+  }
+}
+
+function readPem(path: string | undefined, label: string): string | undefined {
+  if (!path) return undefined;
+  try {
+    const text = readFileSync(path, "utf8");
+    if (text.includes(`${label}-----`)) return text;
+  } catch (error) {
+    throw invalid(`cannot load ${path}: ${asError(error).message}`);
+  }
+  throw invalid(`cannot load ${path}: it has no ${label.toLowerCase()} in PEM format`);
+}
