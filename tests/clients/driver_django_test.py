@@ -13,12 +13,15 @@ from pathlib import Path
 
 import django
 import rqlitepp
-from flows import FOLLOWER, SINGLE, main
+from django.conf import settings as django_settings
+from django.db.utils import ConnectionHandler
+from flows import FOLLOWER, SINGLE, main, own_cluster
 from manual import driver_example
 from rqlitepp.django.time_zones import offset_template
 
 LABELS = "schema migrations transactions lookup aggregation aggregation_regress db_functions expressions".split()
-# Each passes on a file. docs/python.md has the reasons.
+# Each passes on a file. They use a backreference, look for the word "extract" in the SQL, or expect an added column to
+# lose its default (docs/large-tables.md).
 EXPECTED_FAILURES = {"lookup.tests.LookupTests.test_regex_backreferencing"} | {
     f"db_functions.datetime.test_extract_trunc.{case}.test_extract_year_{lookup}_lookup"
     for case in ("DateFunctionTests", "DateFunctionWithTimeZoneTests")
@@ -35,9 +38,10 @@ PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
 DEFAULT_AUTO_FIELD = "django.db.models.AutoField"
 USE_TZ = False
 """
-PROJECT_TESTS = """
+PROJECT_TESTS = r"""
+import functools, itertools, operator, re, unittest
 from django.contrib.auth.models import User
-from django.db import connection
+from django.db import connection, models
 from django.test import TestCase, TransactionTestCase
 from rqlitepp.django import run_transaction
 
@@ -46,6 +50,23 @@ class Users(TestCase):
         self.client.force_login(User.objects.create_superuser("ada"))
         self.assertContains(self.client.get("/admin/auth/user/"), "ada")
         self.assertEqual(connection.settings_dict["NAME"], "test-main")
+
+    def test_regex_classes_match_as_in_python(self):
+        names = ["Müller", "a_1", "٣", "a\u00a0b", "-", "\\w", "]"]
+        User.objects.bulk_create(User(username=name) for name in names)
+        for pattern in r"^\w+$ \W \d ^\D+$ \s ^\S+$ ^[\w.-]+$ ^[^\W\d_]+$ [\s\S] \\w []\d] ^\w{1,255}$".split():
+            found = {user.username for user in User.objects.filter(username__regex=pattern)}
+            self.assertEqual(found, set(filter(re.compile(pattern).search, names)), pattern)
+
+    @unittest.skipUnless(hasattr(models, "BitOr"), "needs Django 6.1")
+    def test_bit_aggregates(self):
+        keys = [-(2**63) + 5, -3, 7, 2**62 + 1]
+        User.objects.bulk_create(User(id=key, username=key) for key in keys)
+        operators = {models.BitOr: operator.or_, models.BitAnd: operator.and_, models.BitXor: operator.xor}
+        for kind, combine in operators.items():
+            self.assertEqual(User.objects.aggregate(v=kind("id"))["v"], functools.reduce(combine, keys))
+            running = User.objects.order_by("id").annotate(v=models.Window(kind("id"), order_by="id"))
+            self.assertEqual([user.v for user in running], list(itertools.accumulate(keys, combine)))
 
 class Commits(TransactionTestCase):
     def test_run_transaction(self):
@@ -87,11 +108,11 @@ def a_new_project_migrates_and_tests():
 
         python("-m", "django", "startproject", "site1", ".")
         with Path(folder, "site1", "settings.py").open("a") as settings:
-            settings.write(driver_example("Django").replace("localhost:4001", FOLLOWER))
+            settings.write(driver_example("Django", "python.md").replace("localhost:4001", FOLLOWER))
         Path(folder, "site1", "tests.py").write_text(PROJECT_TESTS)
         python("manage.py", "migrate")
         python("manage.py", "createsuperuser", "--noinput", "--username=real", "--email=real@example.com")
-        assert "Ran 2 tests" in python("manage.py", "test")
+        assert "Ran 4 tests" in python("manage.py", "test")
         assert "auth_user" in python("manage.py", "inspectdb")
         path = os.path.dirname(os.environ["RQLITED_PATH"]) + os.pathsep + os.environ["PATH"]
         shell = ["manage.py", "dbshell", "--", "-m", "csv", "-e", "SELECT username FROM auth_user"]
@@ -123,4 +144,15 @@ def time_zones_agree_with_zoneinfo():
             assert offset == instant.astimezone(zone).utcoffset().total_seconds(), (name, instant, offset)
 
 
-main([], [a_new_project_migrates_and_tests, time_zones_agree_with_zoneinfo, own_tests_of_django])
+def health_check() -> None:
+    django_settings.configure()
+    with own_cluster(1) as cluster:
+        database = {"ENGINE": "rqlitepp.django", "HOST": cluster.leader().http_addr, "OPTIONS": {"failover_timeout": 2}}
+        connection = ConnectionHandler({"default": database})["default"]
+        connection.ensure_connection()
+        assert connection.is_usable()
+        cluster.leader().kill()
+        assert not connection.is_usable()
+
+
+main([], [health_check, a_new_project_migrates_and_tests, time_zones_agree_with_zoneinfo, own_tests_of_django])

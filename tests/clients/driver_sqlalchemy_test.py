@@ -105,7 +105,7 @@ def compliance_suite_with_asyncio():
 
 
 def example_of_the_manual():
-    code = driver_example("SQLAlchemy").replace("localhost:4001", SINGLE)
+    code = driver_example("SQLAlchemy", "python.md").replace("localhost:4001", SINGLE)
     printed = subprocess.check_output([sys.executable, "-c", code], text=True)
     assert f"# prints {printed}" in code, printed
 

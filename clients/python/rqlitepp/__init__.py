@@ -4,6 +4,18 @@
 """
 
 import datetime
+from sqlite3 import (
+    PARSE_COLNAMES,
+    PARSE_DECLTYPES,
+    DateFromTicks,
+    PrepareProtocol,
+    Row,
+    TimeFromTicks,
+    TimestampFromTicks,
+    complete_statement,
+    register_adapter,
+    register_converter,
+)
 
 from ._backfill import BackfillProgress, backfill
 from ._blocking import connect, create_database, drop_database
@@ -36,6 +48,8 @@ Timestamp = datetime.datetime
 
 __all__ = [
     "LEGACY_TRANSACTION_CONTROL",
+    "PARSE_COLNAMES",
+    "PARSE_DECLTYPES",
     "BackfillProgress",
     "Binary",
     "Connection",
@@ -43,6 +57,7 @@ __all__ = [
     "DataError",
     "DatabaseError",
     "Date",
+    "DateFromTicks",
     "Error",
     "IntegrityError",
     "InterfaceError",
@@ -50,17 +65,24 @@ __all__ = [
     "NotSupportedError",
     "OperationalError",
     "OutcomeUnknown",
+    "PrepareProtocol",
     "ProgrammingError",
+    "Row",
     "Time",
+    "TimeFromTicks",
     "Timestamp",
+    "TimestampFromTicks",
     "TransactionAborted",
     "Warning",
     "apilevel",
     "backfill",
+    "complete_statement",
     "connect",
     "create_database",
     "drop_database",
     "paramstyle",
+    "register_adapter",
+    "register_converter",
     "sqlite_version",
     "sqlite_version_info",
     "threadsafety",

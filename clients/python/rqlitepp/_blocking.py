@@ -10,10 +10,11 @@ from typing import TypeVar
 
 from . import _url
 from ._cluster import Cluster, Patience
-from ._connection import LEGACY_TRANSACTION_CONTROL, Connection, Converters
+from ._connection import LEGACY_TRANSACTION_CONTROL, Connection
 from ._errors import InterfaceError, OutcomeUnknown
 from ._http import Exchange, Interrupted, Lost, NotSent, Response, ResponseReader, Steps
 from ._probes import Silence
+from ._rows import Converters
 from ._session import Session
 from ._socket import Broken, Silent, Socket
 
@@ -26,11 +27,13 @@ def connect(
     isolation_level: str | None = "",
     autocommit: int = LEGACY_TRANSACTION_CONTROL,
     converters: Converters | None = None,
+    detect_types: int = 0,
     **options: object,
 ) -> Connection:
-    """`isolation_level` and `autocommit` are those of `sqlite3`. The other options override those of the URL."""
+    """`isolation_level`, `autocommit` and `detect_types` are as in `sqlite3`. Other options override the URL's."""
     settings = _url.parse(url, options)
-    return Connection(BlockingTransport(settings), Session(settings), isolation_level, autocommit, converters or {})
+    transport, session = BlockingTransport(settings), Session(settings)
+    return Connection(transport, session, isolation_level, autocommit, converters or {}, detect_types)
 
 
 def create_database(url: str, **options: object) -> None:

@@ -85,7 +85,7 @@ class Cluster:
         """Returns a successful response. Raises Lost or Interrupted if the request may have run; after any Error, it
         has not, unless `patience` has ended in doubt."""
         failures: dict[Node, str] = {}
-        untrusted = set()
+        untrusted: dict[Node, str] = {}
         while True:
             node = self._node or (yield from self._choose())
             request = request_for(self.settings, node, method, target, body, headers)
@@ -94,7 +94,7 @@ class Cluster:
             except NotSent as error:
                 failures[node] = str(error)
                 if isinstance(error.__cause__, ssl.SSLCertVerificationError):
-                    untrusted.add(node)
+                    untrusted[node] = _certificate_advice(error.__cause__)
             except Lost as error:
                 self.leave()
                 raise Lost(f"{node}: {error}") from error
@@ -107,7 +107,7 @@ class Cluster:
             self.leave()
             summary = "; ".join(f"{where}: {why}" for where, why in failures.items())
             if len(untrusted) == len(self.settings.nodes):
-                raise OperationalError(summary + "; the option ca names a certificate authority", "SQLITE_CANTOPEN")
+                raise OperationalError("; ".join([summary, *sorted(set(untrusted.values()))]), "SQLITE_CANTOPEN")
             yield from patience.wait(summary)
 
     def _failure(self, node: Node, response: Response, patience: Patience) -> str:
@@ -173,6 +173,14 @@ class Cluster:
         self._node = best = min(statuses, key=statuses.__getitem__, default=others[0])
         self._choice.set(best, is_leader=statuses.get(best) == 200)
         return best
+
+
+def _certificate_advice(error: ssl.SSLCertVerificationError) -> str:
+    if error.verify_code in (62, 64):  # OpenSSL's codes for another host name and another IP address
+        return "use a host name that the node's certificate lists"
+    if error.verify_code in (9, 10):  # not yet valid, and expired
+        return "check this machine's clock, or renew the certificate"
+    return "the option ca names a certificate authority"
 
 
 def _refusal(status: int, text: str) -> Error:

@@ -2,16 +2,20 @@
 
 import contextlib
 import itertools
+import sqlite3
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sized
+import warnings
+from collections.abc import Callable, Iterable, Iterator, Sized
 from types import TracebackType
 from typing import Any, Protocol, Self, TypeVar
 
+from . import _errors
 from ._cluster import Patience
 from ._errors import Error, ProgrammingError
 from ._http import Steps
 from ._read_committed import MODE as READ_COMMITTED
-from ._reply import Reply
+from ._reply import Reply, Row
+from ._rows import Converter, Converters, RowFactory, built, column_converters, column_names, converted
 from ._session import Session
 from ._statement import Parameters, Statement, examine, split
 
@@ -21,10 +25,22 @@ _ELEMENTS_PER_REQUEST, _BYTES_PER_REQUEST = 1000, 1 << 20
 _BATCH_SECONDS = 0.1  # the rows of a slow generator are not held back
 _ELEMENTS_IN_AUTOCOMMIT = 100  # their results must fit into an idempotency record
 _PRAGMAS_OF_TRANSACTIONS = ("USER_VERSION", "APPLICATION_ID", "DEFER_FOREIGN_KEYS", "MAIN")
+_LIMITS = {  # of the server
+    sqlite3.SQLITE_LIMIT_LENGTH: 256 << 20,
+    sqlite3.SQLITE_LIMIT_SQL_LENGTH: 1_000_000_000,
+    sqlite3.SQLITE_LIMIT_COLUMN: 2000,
+    sqlite3.SQLITE_LIMIT_EXPR_DEPTH: 1000,
+    sqlite3.SQLITE_LIMIT_COMPOUND_SELECT: 500,
+    sqlite3.SQLITE_LIMIT_VDBE_OP: 250_000_000,
+    sqlite3.SQLITE_LIMIT_FUNCTION_ARG: 1000,
+    sqlite3.SQLITE_LIMIT_ATTACHED: 0,
+    sqlite3.SQLITE_LIMIT_LIKE_PATTERN_LENGTH: 50_000,
+    sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER: 32766,
+    sqlite3.SQLITE_LIMIT_TRIGGER_DEPTH: 1000,
+    sqlite3.SQLITE_LIMIT_WORKER_THREADS: 0,
+}
 
 T = TypeVar("T")
-Row = tuple[Any, ...]
-Converters = Mapping[str, Callable[[Any], Any]]  # by the first word of a column's declared type, in lower case
 
 
 def _batches(elements: Iterator[bytes], count: int) -> Iterator[list[bytes]]:
@@ -57,16 +73,71 @@ class Transport(Protocol):
 
 
 class BaseConnection:
-    def __init__(self, session: Session, isolation_level: str | None, autocommit: int, converters: Converters) -> None:
+    Warning = _errors.Warning
+    Error = _errors.Error
+    InterfaceError = _errors.InterfaceError
+    DatabaseError = _errors.DatabaseError
+    DataError = _errors.DataError
+    OperationalError = _errors.OperationalError
+    IntegrityError = _errors.IntegrityError
+    InternalError = _errors.InternalError
+    ProgrammingError = _errors.ProgrammingError
+    NotSupportedError = _errors.NotSupportedError
+
+    def __init__(
+        self,
+        session: Session,
+        isolation_level: str | None,
+        autocommit: int,
+        converters: Converters,
+        detect_types: int = 0,
+    ) -> None:
         self._session = session
         self._isolation_level = _checked_mode(isolation_level)
-        self._autocommit = autocommit
+        self._autocommit = _checked_autocommit(autocommit)
         self._converters = converters
+        self._detect_types = int(detect_types)
+        self.row_factory: RowFactory | None = None
+        self.text_factory: Converter = str
+        self._has_only_queried = False  # since the driver began the transaction
         self._closed = False
 
     @property
     def in_transaction(self) -> bool:
         return self._session.in_transaction
+
+    @property
+    def isolation_level(self) -> str | None:
+        return self._isolation_level
+
+    @isolation_level.setter
+    def isolation_level(self, mode: str | None) -> None:
+        if mode is None and self._autocommit == LEGACY_TRANSACTION_CONTROL and self.in_transaction:
+            self._commit_for_autocommit()
+        self._isolation_level = _checked_mode(mode)
+
+    @property
+    def autocommit(self) -> int:
+        return self._autocommit
+
+    @autocommit.setter
+    def autocommit(self, value: int) -> None:
+        if value is True and self.in_transaction:
+            self._commit_for_autocommit()
+        self._autocommit = _checked_autocommit(value)
+
+    def getlimit(self, category: int, /) -> int:
+        self._check_open()
+        if category not in _LIMITS:
+            raise ProgrammingError("the category must be one of sqlite3's constants SQLITE_LIMIT_*")
+        return _LIMITS[category]
+
+    def _commit_for_autocommit(self) -> None:
+        raise NotImplementedError
+
+    def _ping(self) -> Steps[None]:
+        self._check_open()
+        yield from self._session.run("SELECT 1")
 
     def _connect(self) -> Steps[None]:
         return self._session.check(self._isolation_level == READ_COMMITTED)
@@ -92,6 +163,8 @@ class BaseConnection:
             yield from self._session.leave_read_committed()
         if self._begins_before(statement):
             yield from self._session.run(f"BEGIN {self._isolation_level or ''}")
+            self._has_only_queried = self._isolation_level not in ("IMMEDIATE", "EXCLUSIVE")
+        self._has_only_queried &= (statement.only_reads or statement.inspects) and not statement.locks
         if statement.is_bare_begin and self._isolation_level == READ_COMMITTED:
             statement = examine("BEGIN " + READ_COMMITTED)
         return (yield from self._session.execute(statement, elements))
@@ -136,6 +209,8 @@ class BaseCursor:
         self.description: tuple[tuple[str, None, None, None, None, None, None], ...] | None = None
         self.rowcount = -1
         self.arraysize = 1
+        self.row_factory = connection.row_factory
+        self._converters: list[Converter | None] = []
 
     @property
     def lastrowid(self) -> int | None:
@@ -169,8 +244,10 @@ class BaseCursor:
         if statement.verb in ("INSERT", "REPLACE"):
             self._insert = reply
         if reply.columns:
-            self.description = tuple((name, None, None, None, None, None, None) for name in reply.columns)
-            self._rows = iter(_converted(reply, self._connection._converters))
+            names = column_names(reply, self._connection._detect_types)
+            self.description = tuple((name, None, None, None, None, None, None) for name in names)
+            self._converters = column_converters(reply, self._connection._converters, self._connection._detect_types)
+            self._rows = reply.rows()
 
     def _execute_many(self, sql: str, all_parameters: Iterable[Parameters]) -> Steps[None]:
         statement = self._start(sql)
@@ -197,9 +274,16 @@ class BaseCursor:
             elif statement.verb:
                 yield from connection._execute(statement, elements)
 
-    def _fetch(self, count: int | None) -> list[Row]:
+    def _fetch(self, count: int | None) -> list[Any]:
         self._check_open()
-        return list(itertools.islice(self._rows, count))
+        rows = itertools.islice(self._rows, count)
+        is_plain = not self._converters and self.row_factory is None and self._connection.text_factory is str
+        return list(rows) if is_plain else [self._presented(row) for row in rows]
+
+    def _presented(self, row: Row) -> Any:
+        if self._converters or self._connection.text_factory is not str:
+            row = converted(row, self._converters, self._connection.text_factory)
+        return row if self.row_factory is None else built(self.row_factory, self, row)
 
 
 class Cursor(BaseCursor):
@@ -219,14 +303,15 @@ class Cursor(BaseCursor):
         self.connection._run(self._execute_script(script))
         return self
 
-    def fetchone(self) -> Row | None:
+    def fetchone(self) -> Any:
         self._check_open()
-        return next(self._rows, None)
+        row = next(self._rows, None)
+        return None if row is None else self._presented(row)
 
-    def fetchmany(self, size: int | None = None) -> list[Row]:
+    def fetchmany(self, size: int | None = None) -> list[Any]:
         return self._fetch(self.arraysize if size is None else size)
 
-    def fetchall(self) -> list[Row]:
+    def fetchall(self) -> list[Any]:
         return self._fetch(None)
 
     def close(self) -> None:
@@ -235,9 +320,9 @@ class Cursor(BaseCursor):
     def __iter__(self) -> Self:
         return self
 
-    def __next__(self) -> Row:
+    def __next__(self) -> Any:
         self._check_open()
-        return next(self._rows)
+        return self._presented(next(self._rows))
 
 
 class Connection(BaseConnection):
@@ -250,8 +335,9 @@ class Connection(BaseConnection):
         isolation_level: str | None,
         autocommit: int,
         converters: Converters,
+        detect_types: int = 0,
     ) -> None:
-        super().__init__(session, isolation_level, autocommit, converters)
+        super().__init__(session, isolation_level, autocommit, converters, detect_types)
         self._transport = transport
         try:
             self._run(self._connect())
@@ -259,28 +345,8 @@ class Connection(BaseConnection):
             transport.close()
             raise
 
-    @property
-    def isolation_level(self) -> str | None:
-        return self._isolation_level
-
-    @isolation_level.setter
-    def isolation_level(self, mode: str | None) -> None:
-        if mode is None and self._autocommit == LEGACY_TRANSACTION_CONTROL and self.in_transaction:
-            self.commit()
-        self._isolation_level = _checked_mode(mode)
-
-    @property
-    def autocommit(self) -> int:
-        return self._autocommit
-
-    @autocommit.setter
-    def autocommit(self, value: int) -> None:
-        if value is True and self.in_transaction:
-            self.commit()
-        self._autocommit = value
-
-    def cursor(self) -> Cursor:
-        return Cursor(self)
+    def cursor(self, factory: Callable[["Connection"], Cursor] = Cursor) -> Cursor:
+        return factory(self)
 
     def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
         return self.cursor().execute(sql, parameters)
@@ -296,6 +362,27 @@ class Connection(BaseConnection):
 
     def rollback(self) -> None:
         self._run(self._end("ROLLBACK"))
+
+    def ping(self) -> None:
+        """Raises an Error unless a query succeeds within failover_timeout. It begins no transaction."""
+        self._run(self._ping())
+
+    def create_function(self, name: str, narg: int, func: object, *, deterministic: bool = False) -> None:
+        """The server cannot call Python. Applications register functions that most of their statements do not need, so
+        this only warns, unless the server would silently use another function of that name."""
+        self._check_open()
+        lookup = examine("PRAGMA function_list")
+        reply = self._run(self._session.execute(lookup, [lookup.element(())]))
+        if name.lower() == "regexp":  # plain SQLite has none, so applications supply it
+            effect = "REGEXP uses RE2's syntax instead"
+        elif reply and any(row[0].lower() == name.lower() for row in reply.rows()):
+            raise _errors.NotSupportedError(f"a Python function cannot replace the server's {name}()")
+        else:
+            effect = "statements that use it will fail"
+        warnings.warn(f"the server cannot call the Python function {name}(); {effect}", stacklevel=2)
+
+    def create_aggregate(self, name: str, n_arg: int, aggregate_class: object) -> None:
+        self.create_function(name, n_arg, aggregate_class)
 
     def run_transaction(self, function: Callable[[Self], T]) -> T:
         """Calls `function` in a transaction and commits it. After a retryable error it does so again, until
@@ -329,6 +416,9 @@ class Connection(BaseConnection):
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
         self._run(self._exit(failed=kind is not None))
 
+    def _commit_for_autocommit(self) -> None:
+        self.commit()
+
     def _run(self, steps: Steps[T]) -> T:
         return self._transport.run(steps, self._session.abandon)
 
@@ -340,15 +430,8 @@ def _checked_mode(mode: str | None) -> str | None:
     return mode
 
 
-def _converted(reply: Reply, converters: Converters) -> list[Row]:
-    rows = reply.rows()
-    chosen = [converters.get(name.replace("(", " ").partition(" ")[0]) for name in reply.types] if converters else []
-    if not any(chosen):
-        return rows
-    return [
-        tuple(
-            value if not convert or value is None else convert(value)
-            for convert, value in zip(chosen, row, strict=True)
-        )
-        for row in rows
-    ]
+def _checked_autocommit(value: int) -> int:
+    if value not in (True, False, LEGACY_TRANSACTION_CONTROL):
+        expected = "autocommit should be True, False or LEGACY_TRANSACTION_CONTROL"
+        warnings.warn(f"{expected}; {value!r} counts as {bool(value)}", stacklevel=3)
+    return value

@@ -1,13 +1,13 @@
-"""The exceptions of DB-API 2.0, with the attributes of those of `sqlite3`."""
+"""The exceptions of DB-API 2.0. They derive from those of `sqlite3`, which libraries such as pandas catch."""
 
 import sqlite3
 
 
-class Warning(Exception):
+class Warning(sqlite3.Warning):
     pass
 
 
-class Error(Exception):
+class Error(sqlite3.Error):
     def __init__(self, message: str, name: str = "SQLITE_ERROR") -> None:
         super().__init__(message)
         self.sqlite_errorname = name
@@ -19,35 +19,35 @@ class Error(Exception):
         return self.sqlite_errorname.startswith("SQLITE_BUSY")
 
 
-class InterfaceError(Error):
+class InterfaceError(Error, sqlite3.InterfaceError):
     pass
 
 
-class DatabaseError(Error):
+class DatabaseError(Error, sqlite3.DatabaseError):
     pass
 
 
-class DataError(DatabaseError):
+class DataError(DatabaseError, sqlite3.DataError):
     pass
 
 
-class OperationalError(DatabaseError):
+class OperationalError(DatabaseError, sqlite3.OperationalError):
     pass
 
 
-class IntegrityError(DatabaseError):
+class IntegrityError(DatabaseError, sqlite3.IntegrityError):
     pass
 
 
-class InternalError(DatabaseError):
+class InternalError(DatabaseError, sqlite3.InternalError):
     pass
 
 
-class ProgrammingError(DatabaseError):
+class ProgrammingError(DatabaseError, sqlite3.ProgrammingError):
     pass
 
 
-class NotSupportedError(DatabaseError):
+class NotSupportedError(DatabaseError, sqlite3.NotSupportedError):
     pass
 
 

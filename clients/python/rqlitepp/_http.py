@@ -1,4 +1,4 @@
-"""The effects that the protocol asks a transport for, and the part of HTTP/1.1 that both transports need. Pure.
+"""The effects that the protocol asks a transport for, and the part of HTTP/1.1 that both transports need.
 
 The protocol is a generator. It yields an Exchange or a number of seconds to pause. The transport sends the response of
 an Exchange back in, or throws one of the exceptions below.
@@ -8,6 +8,7 @@ from collections.abc import Generator
 from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeVar
 
+from ._spool import Spool
 from ._url import Node, Settings
 
 CONNECT_SECONDS = 2.0
@@ -15,6 +16,7 @@ SILENCE_SECONDS = 0.5  # of a node, after which the transport checks on another 
 PROBE_SECONDS = 1.0
 PROBE = b"GET /readyz?noleader HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n"
 _HEAD_MAX = 1 << 20
+_UNSPOOLED_BYTES_MAX = 1 << 20
 
 
 class NotSent(Exception):
@@ -41,6 +43,7 @@ class Response:
     status: int
     headers: dict[str, str]  # names in lower case
     body: bytes = b""
+    spool: Spool | None = None  # has the rows, which the body then lacks
 
     @property
     def closes(self) -> bool:
@@ -64,6 +67,8 @@ class ResponseReader:
 
     def __init__(self) -> None:
         self._buffer = bytearray()
+        self._body = bytearray()
+        self._spool: Spool | None = None
         self._ended = False
         self._parser = self._parse()
 
@@ -89,19 +94,19 @@ class ResponseReader:
         fields = (line.partition(":") for line in lines)
         response = Response(int(first.split(" ")[1]), {name.lower(): value.strip() for name, _, value in fields})
         if response.headers.get("transfer-encoding", "").lower() == "chunked":
-            chunks = []
             while size := int((yield from self._until(b"\r\n")).partition(b";")[0], 16):
-                chunks.append((yield from self._take(size)))
+                yield from self._take(size)
                 yield from self._until(b"\r\n")
             while (yield from self._until(b"\r\n")):  # trailers
                 pass
-            response.body = b"".join(chunks)
         elif "content-length" in response.headers:
-            response.body = yield from self._take(int(response.headers["content-length"]))
+            yield from self._take(int(response.headers["content-length"]))
         elif response.status != 204:
             while not self._ended:
+                yield from self._take(len(self._buffer))
                 yield
-            response.body = bytes(self._buffer)
+        response.body = bytes(self._body) if self._spool is None else self._spool.finish()
+        response.spool = self._spool
         return response
 
     def _until(self, separator: bytes) -> Generator[None, None, bytes]:
@@ -113,11 +118,19 @@ class ResponseReader:
         del self._buffer[: at + len(separator)]
         return line
 
-    def _take(self, size: int) -> Generator[None, None, bytes]:
+    def _take(self, size: int) -> Generator[None, None, None]:
+        """Adds that many bytes to the body."""
         if size < 0:
             raise ValueError(size)
-        while len(self._buffer) < size:
+        while True:
+            count = min(size, len(self._buffer))
+            self._body += self._buffer[:count]
+            del self._buffer[:count]
+            if self._spool is None and len(self._body) > _UNSPOOLED_BYTES_MAX:
+                self._spool = Spool()
+            if self._spool is not None:
+                self._spool.write(bytes(self._body))
+                self._body.clear()
+            if not (size := size - count):
+                return
             yield
-        taken = bytes(self._buffer[:size])
-        del self._buffer[:size]
-        return taken

@@ -5,10 +5,10 @@ import hashlib
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from ._connection import Connection, Row
+from ._connection import Connection
 from ._definition import Table, quoted
 from ._errors import Error, IntegrityError, OperationalError, TransactionAborted
-from ._reply import Reply
+from ._reply import Reply, Row
 from ._statement import Parameters, Statement, examine
 
 _TIMEOUT_MILLISECONDS = 600_000
@@ -24,7 +24,7 @@ def execute(connection: Connection, sql: str, parameters: Parameters = ()) -> Re
 
 def query(connection: Connection, sql: str, *parameters: object) -> list[Row]:
     reply = execute(connection, sql, parameters)
-    return reply.rows() if reply else []
+    return list(reply.rows()) if reply else []
 
 
 def stored_table(connection: Connection, name: str) -> Table:
@@ -191,11 +191,14 @@ class MigrationTransaction:
 
 
 def _outcome(statement: Statement, result: Reply | Error | None) -> bytes:
+    digest = hashlib.sha256()
     seen: list[object] = [str(result)] if isinstance(result, Error) else []
     if isinstance(result, Reply):
-        seen += result.rows()
+        for row in result.rows():
+            digest.update(repr(row).encode())
         if statement.changes_rows:
             seen.append(result.rows_affected())
         if statement.verb in ("INSERT", "REPLACE"):
             seen.append(result._insert_id())
-    return hashlib.sha256(repr(seen).encode()).digest()
+    digest.update(repr(seen).encode())
+    return digest.digest()

@@ -175,9 +175,7 @@ class Session:
         target = f"{self._target}&request_number={self._request_number}{query}" + (token and f"&session={token}")
         target += "&level=" + ("linearizable" if self._transaction else self.settings.level)
         headers += _OWN_CONNECTION if self._transaction else ""
-        reply = Reply(
-            (yield from self._cluster.send("POST", target, body, headers, patience)).body, self._request_number
-        )
+        reply = Reply((yield from self._cluster.send("POST", target, body, headers, patience)), self._request_number)
         self._term = reply.term
         self._cluster.observe(reply.term)
         if reply.code == "OUTCOME_UNKNOWN" or reply.cause == "unavailable":
@@ -270,7 +268,7 @@ class Session:
     def _begin_read_committed(self, patience: Patience) -> Steps[None]:
         if not self._foreign_keys_are_set:
             before = yield from self._renew_token(patience, b'["PRAGMA foreign_keys"]')
-            if before.rows() != [(1,)]:
+            if list(before.rows()) != [(1,)]:
                 yield from self._renew_token(patience, b'["PRAGMA foreign_keys=1"]')
                 self._foreign_keys_were_off = True
             self._foreign_keys_are_set = True

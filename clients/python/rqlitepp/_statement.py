@@ -15,7 +15,7 @@ from ._errors import ProgrammingError
 Parameters = Sequence[Any] | Mapping[str, Any]
 
 _TOKEN = re.compile(
-    r"""--[^\n]*|/\*.*?(?:\*/|\Z)|"""
+    r"""\ufeff|--[^\n]*|/\*.*?(?:\*/|\Z)|"""
     r"""((?:'[^']*')+|(?:"[^"]*")+|(?:`[^`]*`)+|\[[^\]]*\]|\?[0-9]*|[:@$]?[\w\x80-\U0010ffff][\w$\x80-\U0010ffff]*|\S)""",
     re.DOTALL | re.ASCII,
 )
@@ -188,7 +188,7 @@ def _parameter_names(tokens: list[str]) -> tuple[str | None, ...]:
 def _encode(value: Any) -> Any:
     if value is None:
         return None
-    if type(value) not in (int, float, str):
+    if type(value) not in (int, float, str) or (type(value), sqlite3.PrepareProtocol) in sqlite3.adapters:
         value = sqlite3.adapt(value, sqlite3.PrepareProtocol, value)
     if isinstance(value, str):
         return ["text", value] if "'" in value else value  # the server would take x'41' for a BLOB

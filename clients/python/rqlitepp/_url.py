@@ -17,6 +17,10 @@ _HOST = re.compile(r"(?:\[([0-9a-fA-F:.]+)\]|([\w.-]+))(?::(\d{1,5}))?", re.ASCI
 _LEVELS = ("linearizable", "strong", "weak", "none", "auto")
 _SWITCHES = {"on": True, "true": True, "1": True, "yes": True, "off": False, "false": False, "0": False, "no": False}
 _OPTIONS = ("failover_timeout", "statement_timeout", "level", "replay", "foreign_keys", "ca", "cert", "key")
+_MALFORMED = (
+    "the URL must look like rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001/DATABASE, or begin with rqlites:// "
+    "for TLS; percent-encode / ? and # in a password"
+)
 
 
 class Node(NamedTuple):
@@ -57,15 +61,23 @@ def parse(url: str, overrides: Mapping[str, object]) -> Settings:
     """No message repeats the URL, which may contain a password."""
     match = _URL.fullmatch(url.strip())
     if not match:
-        raise InterfaceError(
-            "the URL must look like rqlite://USER:PASSWORD@HOST1:4001,HOST2:4001/DATABASE, or begin with rqlites:// "
-            "for TLS; percent-encode / ? and # in a password"
-        )
+        raise InterfaceError(_MALFORMED)
+    try:
+        return _settings(match, overrides)
+    except InterfaceError:
+        if "@" not in (match[5] or ""):
+            raise
+    raise InterfaceError(_MALFORMED + ", and check the options")  # which may be the rest of a password
+
+
+def _settings(match: re.Match[str], overrides: Mapping[str, object]) -> Settings:
     scheme, credentials, hosts, database, query = match.groups("")
     pairs = parse_qsl(query, keep_blank_values=True)
     if len(dict(pairs)) != len(pairs):
         raise InterfaceError("the URL has an option twice")
     options = dict(pairs) | {name: str(value) for name, value in overrides.items() if value is not None}
+    if _switch("check_same_thread", options.pop("check_same_thread", "off")):
+        raise InterfaceError("check_same_thread must be False, because threads can always share a connection")
     if unknown := sorted(options.keys() - _OPTIONS):
         raise InterfaceError(f"unknown option {unknown[0]}; the options are {', '.join(_OPTIONS)}")
     level = options.get("level", "linearizable").lower()

@@ -2,15 +2,17 @@
 
 import asyncio
 import contextlib
+import warnings
 from collections.abc import Awaitable, Callable, Iterable
 from types import TracebackType
-from typing import Self, TypeVar
+from typing import Any, Self, TypeVar
 
 from . import _url
 from ._cluster import Patience
-from ._connection import LEGACY_TRANSACTION_CONTROL, BaseConnection, BaseCursor, Converters, Row
+from ._connection import LEGACY_TRANSACTION_CONTROL, BaseConnection, BaseCursor
 from ._errors import Error, OutcomeUnknown
 from ._http import Steps
+from ._rows import Converters
 from ._session import Session
 from ._statement import Parameters
 from ._streams import StreamTransport
@@ -24,11 +26,12 @@ async def connect(
     isolation_level: str | None = "",
     autocommit: int = LEGACY_TRANSACTION_CONTROL,
     converters: Converters | None = None,
+    detect_types: int = 0,
     **options: object,
 ) -> "Connection":
     """Takes the arguments of rqlitepp.connect()."""
     session = Session(_url.parse(url, options))
-    connection = Connection(session, isolation_level, autocommit, converters or {})
+    connection = Connection(session, isolation_level, autocommit, converters or {}, detect_types)
     try:
         await connection._run(connection._connect())
     except BaseException:
@@ -54,13 +57,13 @@ class Cursor(BaseCursor):
         await self.connection._run(self._execute_script(script))
         return self
 
-    async def fetchone(self) -> Row | None:
+    async def fetchone(self) -> Any:
         return next(iter(self._fetch(1)), None)
 
-    async def fetchmany(self, size: int | None = None) -> list[Row]:
+    async def fetchmany(self, size: int | None = None) -> list[Any]:
         return self._fetch(self.arraysize if size is None else size)
 
-    async def fetchall(self) -> list[Row]:
+    async def fetchall(self) -> list[Any]:
         return self._fetch(None)
 
     async def close(self) -> None:
@@ -69,17 +72,25 @@ class Cursor(BaseCursor):
     def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self) -> Row:
-        if (row := await self.fetchone()) is None:
-            raise StopAsyncIteration
-        return row
+    async def __anext__(self) -> Any:
+        self._check_open()
+        for row in self._rows:
+            return self._presented(row)
+        raise StopAsyncIteration
 
 
 class Connection(BaseConnection):
     """Tasks may share it, but then also share its transaction."""
 
-    def __init__(self, session: Session, isolation_level: str | None, autocommit: int, converters: Converters) -> None:
-        super().__init__(session, isolation_level, autocommit, converters)
+    def __init__(
+        self,
+        session: Session,
+        isolation_level: str | None,
+        autocommit: int,
+        converters: Converters,
+        detect_types: int = 0,
+    ) -> None:
+        super().__init__(session, isolation_level, autocommit, converters, detect_types)
         self._transport = StreamTransport(session.settings)
 
     def cursor(self) -> Cursor:
@@ -99,6 +110,10 @@ class Connection(BaseConnection):
 
     async def rollback(self) -> None:
         await self._run(self._end("ROLLBACK"))
+
+    async def ping(self) -> None:
+        """As rqlitepp.Connection.ping()."""
+        await self._run(self._ping())
 
     async def run_transaction(self, function: Callable[[Self], Awaitable[T]]) -> T:
         """As rqlitepp.Connection.run_transaction()."""
@@ -128,6 +143,9 @@ class Connection(BaseConnection):
     async def __aexit__(self, kind: type[BaseException] | None, error: object, _: TracebackType | None) -> None:
         """Commits, or rolls back after an exception. As in `sqlite3`, the connection stays open."""
         await self._run(self._exit(failed=kind is not None))
+
+    def _commit_for_autocommit(self) -> None:
+        warnings.warn("the open transaction continues until you await commit() or rollback()", stacklevel=3)
 
     async def _run(self, steps: Steps[T]) -> T:
         return await self._transport.run(steps, self._session.abandon)

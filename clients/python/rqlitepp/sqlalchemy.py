@@ -57,6 +57,10 @@ class _DDLCompiler(SQLiteDDLCompiler):
 
 
 class _ExecutionContext(SQLiteExecutionContext):
+    def create_server_side_cursor(self) -> Any:
+        """For stream() and yield_per. Every cursor parses its rows incrementally."""
+        return self._dbapi_connection.cursor()
+
     def get_lastrowid(self) -> Any:
         """SQLAlchemy also asks for it if the key was given."""
         try:
@@ -78,6 +82,7 @@ class Dialect(SQLiteDialect):
     driver = "rqlitepp"
     default_paramstyle = "qmark"
     supports_statement_cache = True
+    supports_server_side_cursors = True
     returns_native_bytes = True
 
     @classmethod
@@ -147,9 +152,15 @@ class Dialect(SQLiteDialect):
     def detect_autocommit_setting(self, dbapi_connection: rqlitepp.Connection) -> bool:
         return dbapi_connection.autocommit is True
 
+    def do_execute(self, cursor: rqlitepp.Cursor, statement: str, parameters: Any, context: Any = None) -> None:
+        """Queries begin no transaction in `sqlite3`, so libraries such as Celery send their own BEGIN after them."""
+        connection = cursor.connection
+        if connection._has_only_queried and connection.in_transaction and statement.lstrip()[:5].upper() == "BEGIN":
+            connection.commit()
+        cursor.execute(statement, parameters)
+
     def do_ping(self, dbapi_connection: rqlitepp.Connection) -> bool:
-        """A connection finds another node by itself."""
-        dbapi_connection.cursor()
+        dbapi_connection.ping()
         return True
 
     def is_disconnect(self, error: Exception, connection: object, cursor: object) -> bool:
@@ -179,8 +190,8 @@ class _AsyncCursor(rqlitepp.Cursor):
 
 
 class _AsyncConnection(rqlitepp.Connection):
-    def cursor(self) -> rqlitepp.Cursor:
-        return _AsyncCursor(self)
+    def cursor(self, factory: Callable[[rqlitepp.Connection], rqlitepp.Cursor] = _AsyncCursor) -> rqlitepp.Cursor:
+        return factory(self)
 
 
 def _connect_async(url: str, *, isolation_level: str = "", autocommit: int, **options: object) -> rqlitepp.Connection:

@@ -59,6 +59,8 @@ class DatabaseFeatures(features.DatabaseFeatures):
     can_alter_table_drop_column = True
     can_return_columns_from_insert = True
     can_clone_databases = False
+    supports_aggregate_order_by_clause = True
+    supports_uuid7_function = True
     supports_json_field = True
     test_db_allows_multiple_connections = True
 
@@ -165,9 +167,9 @@ class DatabaseWrapper(base.DatabaseWrapper):
         return False
 
     def is_usable(self) -> bool:
-        """A connection finds another node by itself, but must not carry a transaction over to the next request."""
+        """The cluster must respond, and the connection must not carry a transaction over to the next request."""
         try:
-            self.connection.cursor()
+            self.connection.ping()
         except rqlitepp.Error:
             return False
         return self.in_atomic_block or not self.autocommit or not self.connection.in_transaction

@@ -1,13 +1,15 @@
 """Compiles the expressions for which Django's SQLite backend would call a Python function, other than dates."""
 
+import copy
 from typing import Any
 
 from django.core.exceptions import FieldError
-from django.db.models import functions, lookups
+from django.db.models import Aggregate, Value, Window, functions, lookups
 from django.db.models.expressions import CombinedExpression, DurationExpression
 from django.db.models.sql import compiler
 
 from .operations import microseconds
+from .patterns import with_unicode_classes
 from .templates import Sql, fill
 
 _REPEAT = "CASE WHEN {count} IS NOT NULL THEN replace(hex(zeroblob({count})), '00', {text}) END"
@@ -24,6 +26,9 @@ _FUNCTIONS = {  # {a}, {b} and {c} are the arguments
     ),
     functions.RPad: f"substr({{a}} || {_PADDING}, 1, {{b}})",
 }
+if hasattr(functions, "UUID4"):  # since Django 6.1
+    _FUNCTIONS |= {functions.UUID4: "replace(uuid4(), '-', '')", functions.UUID7: "replace(uuid7(), '-', '')"}
+_AGGREGATES_OF_ONE_BIT = {"BIT_AND": "min", "BIT_OR": "max", "BIT_XOR": "sum"}
 _TEMPORAL = ("DateField", "DateTimeField", "TimeField")
 _SECONDS_BEFORE_1970 = 62135596800  # from the year 1, so that integer division never sees a negative number
 
@@ -40,18 +45,37 @@ class SQLCompiler(compiler.SQLCompiler):
             return self._duration_arithmetic(node)
         if isinstance(node, CombinedExpression) and node.connector == node.BITXOR:
             return fill("(({a} | {b}) - ({a} & {b}))", a=self.compile(node.lhs), b=self.compile(node.rhs))
-        if isinstance(node, lookups.Regex):  # the server's REGEXP does not return NULL
-            value, pattern = node.process_lhs(self, self.connection), node.process_rhs(self, self.connection)
-            match = super().compile(node)
-            return fill(
-                "CASE WHEN {a} IS NOT NULL AND {b} IS NOT NULL THEN {match} END", a=value, b=pattern, match=match
-            )
+        if isinstance(node, lookups.Regex):
+            return self._regex(node)
+        aggregate = node.source_expression if isinstance(node, Window) else node
+        if isinstance(aggregate, Aggregate) and aggregate.function in _AGGREGATES_OF_ONE_BIT:
+            return self._bit_aggregate(node, _AGGREGATES_OF_ONE_BIT[aggregate.function])
+        if isinstance(node, Aggregate) and node.function == "ANY_VALUE":
+            node = _with_function(node, "MIN")
         if template := next((_FUNCTIONS[kind] for kind in type(node).__mro__ if kind in _FUNCTIONS), None):
+            if node.function == "UUIDV7":
+                super().compile(node)  # Django refuses a shift
             if _type_of(node) == "DecimalField":  # a Decimal is sent as text, and is compared as a number only so
                 template = f"CAST({template} AS NUMERIC)"
             return fill(template, **dict(zip("abc", map(self.compile, node.get_source_expressions()), strict=False)))
         compiled: Sql = super().compile(node)
         return compiled
+
+    def _regex(self, node: lookups.Regex) -> Sql:
+        text = node.rhs.value if isinstance(node.rhs, Value) else node.rhs
+        if isinstance(text, str):
+            node = copy.copy(node)
+            node.rhs = with_unicode_classes(text)
+        value, pattern = node.process_lhs(self, self.connection), node.process_rhs(self, self.connection)
+        match = super().compile(node)  # the server's REGEXP does not return NULL
+        return fill("CASE WHEN {a} IS NOT NULL AND {b} IS NOT NULL THEN {match} END", a=value, b=pattern, match=match)
+
+    def _bit_aggregate(self, node: Aggregate | Window, function: str) -> Sql:
+        """Aggregates each of the 64 bits separately, with the same filter and window."""
+        sql, parameters = super().compile(_with_function(node, function))
+        calls = (sql.replace(f"{function}(", f"{function}(0 <> (1 << {bit}) & ", 1) for bit in range(64))
+        bits = " | ".join(f"(({call} & 1) << {bit})" for bit, call in enumerate(calls))
+        return f"({bits})", tuple(parameters) * 64
 
     def _duration_arithmetic(self, node: DurationExpression) -> Sql:
         super().compile(node)  # Django's checks of the operands
@@ -67,6 +91,15 @@ class SQLCompiler(compiler.SQLCompiler):
         function = "time" if kind == "TimeField" else "datetime"
         whole = f"{function}({{total}} / 1000000 - {_SECONDS_BEFORE_1970}, 'unixepoch')"
         return fill(f"({whole} || replace(printf('.%06d', {{total}} % 1000000), '.000000', ''))", total=total)
+
+
+def _with_function(node: Aggregate | Window, function: str) -> Any:
+    node = node.copy()
+    if isinstance(node, Window):
+        node.source_expression = _with_function(node.source_expression, function)
+    else:
+        node.function = function
+    return node
 
 
 def _type_of(expression: Any) -> str:
