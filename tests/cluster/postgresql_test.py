@@ -41,8 +41,8 @@ def unprivileged(folder):
 
 
 @functools.cache
-def postgresql():
-    """Starts the server on a socket in a private directory, and returns the environment of its clients."""
+def postgresql(port=None):
+    """Starts the server on a private socket, and on loopback if given a port. Returns its clients' environment."""
     folder = tempfile.mkdtemp(prefix="rq-pg-")
     atexit.register(shutil.rmtree, folder)
     prefix, account = unprivileged(folder)
@@ -55,10 +55,12 @@ def postgresql():
     programs = os.path.dirname(max(glob.glob(f"{root}/{PROGRAMS}/postgres")))
     path = os.pathsep.join([os.path.dirname(BINARY), programs, os.environ["PATH"]])
     env = {"PATH": path, "PGHOST": folder, "PGUSER": "postgres", "PGCLIENTENCODING": "UTF8"}
+    env["PGPORT"] = str(port or 5432)
     how = {"cwd": folder, "env": env, "stdout": subprocess.DEVNULL, **account}
     initdb = ["initdb", "--no-sync", "--no-locale", "-E", "UTF8", "-U", "postgres", "-A", "trust", "data"]
     subprocess.run(prefix + initdb, check=True, **how)
-    options = ["-D", "data", "-F", "-k", folder, "-h", "", "--jit=off", "--log_min_messages=panic"]
+    options = ["-D", "data", "-F", "-k", folder, "--jit=off", "--log_min_messages=panic"]
+    options += ["-h", "127.0.0.1" if port else ""]
     server = subprocess.Popen([*prefix, "postgres", *options], **how)
     atexit.register(lambda: (server.send_signal(signal.SIGQUIT), server.wait()))
     wait_for(lambda: subprocess.run(["pg_isready", "-q"], env=env, check=False).returncode == 0, "PostgreSQL", 120)
@@ -75,9 +77,9 @@ def pg_dump(database, *options):
 
 
 def run_manual(node):
-    section = (TOP / "docs/migrating.md").read_text().split("\n## From PostgreSQL\n")[1]
-    (block,) = re.findall(r"```sh\n(.*?)```", section, re.S)
-    commands = textwrap.dedent(block).replace("localhost:4001", node.http_addr)
+    """Without --for: tests/clients/move_test.py judges the encodings of the stacks."""
+    (block,) = re.findall(r"```sh\n(.*?)```", (TOP / "docs/postgresql.md").read_text(), re.S)
+    commands = textwrap.dedent(block).replace("localhost:4001", node.http_addr).replace(" --for django", "")
     folder = os.path.dirname(node.dir)
     return subprocess.run(["sh", "-c", commands], cwd=folder, env=postgresql(), capture_output=True, text=True)
 
@@ -222,12 +224,12 @@ def test_the_manual_copies_every_cell():
     expected = create_cells()
     with Cluster(1, ["-fk"]) as cluster:
         (node,) = cluster.start().nodes
-        node.execute(*TABLES[:-1])
+        node.execute(*TABLES[:-1], "CREATE TABLE parts(other)")
         done = run_manual(node)
-        assert done.returncode == 1 and "table public.parts: the SQLite file has no such table" in done.stderr, done
+        assert done.returncode == 1 and "table public.parts: the SQLite table has no column id" in done.stderr, done
         assert node.rows("SELECT count(*) FROM cells") == [[0]]
 
-        node.execute(TABLES[-1])
+        node.execute("DROP TABLE parts", TABLES[-1])
         psql("mydb", "ALTER DATABASE mydb SET timezone = 'Asia/Kolkata'")
         done = run_manual(node)
         assert done.returncode == 0 and done.stdout.endswith('{"results":[]}'), done
@@ -247,21 +249,28 @@ def test_the_manual_copies_every_cell():
         assert done.returncode == 0, done
         check_cells(path, expected)
 
+    # The same cells in tables that the program creates.
+    inexact = ("double precision", "numeric", "date")
+    types = [f"--type=cells.c{i}=TEXT" for i, c in enumerate(COLUMNS) if c[0] in inexact and c[1] == "TEXT"]
+    with imported("", pg_dump("mydb"), *types) as (done, path):
+        assert done.returncode == 0 and b"parts: 2 rows (created)" in done.stdout, done
+        check_cells(path, expected)
+
 
 @contextlib.contextmanager
-def imported(schema, dump):
+def imported(schema, dump, *options):
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "target.sqlite")
         with contextlib.closing(sqlite3.connect(path)) as db:
             db.executescript("PRAGMA synchronous=OFF;" + schema)
         before = path.read_bytes()
-        done = subprocess.run([IMPORT, path], input=dump, capture_output=True, check=False)
+        done = subprocess.run([IMPORT, *options, path], input=dump, capture_output=True, check=False)
         assert done.returncode == 0 or path.read_bytes() == before
         yield done, path
 
 
-def check_refused(schema, dump, message):
-    with imported(schema, dump) as (done, _):
+def check_refused(schema, dump, message, *options):
+    with imported(schema, dump, *options) as (done, _):
         assert done.returncode == 1 and message in done.stderr.decode(), (schema, message, done.stderr)
 
 

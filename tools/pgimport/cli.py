@@ -1,0 +1,107 @@
+"""Copies a PostgreSQL dump into an SQLite file, and creates the file and the tables if they are missing.
+
+Each stored value is verified. If one cannot be converted, FILE stays unchanged and the exit code is 1. The output ends
+with what was not carried over or will behave differently. The manual (docs/postgresql.md) describes the conversions.
+"""
+
+import argparse
+import contextlib
+import datetime
+import re
+import sqlite3
+import sys
+import zoneinfo
+from pathlib import Path
+
+from .columns import Options
+from .dump import Dump, Refusal
+from .importer import Import
+from .stacks import PLAIN, STACKS
+
+
+def time_zone(name: str) -> datetime.tzinfo:
+    try:
+        return datetime.timezone.utc if name == "UTC" else zoneinfo.ZoneInfo(name)
+    except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError):
+        raise argparse.ArgumentTypeError(f"{name} is not in tzdata; use a name such as Europe/Berlin") from None
+
+
+def type_choice(text: str) -> tuple[str, str]:
+    if not (match := re.fullmatch(r"(.+)=([A-Za-z]\w*(?:\([\d, ]+\))?)", text)):
+        raise argparse.ArgumentTypeError(f"{text} is not of the form orders.total=TEXT or uuid=BLOB")
+    return match[1], match[2]
+
+
+def parse_arguments() -> tuple[str, Options]:
+    parser = argparse.ArgumentParser(
+        prog="rqlite-pg-import",
+        usage="pg_dump --encoding=UTF8 --load-via-partition-root DATABASE | %(prog)s [OPTIONS] FILE",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+        allow_abbrev=False,
+    )
+    parser.add_argument("file", metavar="FILE", help="the SQLite file; tables that it already has must be empty")
+    parser.add_argument("--for", dest="stack", type=str.lower, choices=STACKS, help="store values as this stack does")
+    parser.add_argument(
+        "--time-zone",
+        type=time_zone,
+        metavar="ZONE",
+        help="for jdbc, the JVM's time zone; for django, TIME_ZONE if USE_TZ is False",
+    )
+    parser.add_argument(
+        "--type",
+        type=type_choice,
+        action="append",
+        default=[],
+        metavar="WHAT=TYPE",
+        help="in new tables, the SQLite type of a column (orders.total=TEXT) or of a type (uuid=BLOB); repeatable",
+    )
+    words = sys.argv[1:]
+    if len(words) == 1 and not re.fullmatch("-h|--(help|for|time-zone|type)(=.*)?", words[0]):
+        words.insert(0, "--")  # a file's name may begin with a dash
+    arguments = parser.parse_args(words)
+    if arguments.time_zone and arguments.stack not in ("jdbc", "django"):
+        parser.error("--time-zone applies only to --for jdbc and --for django")
+    return arguments.file, Options(STACKS.get(arguments.stack, PLAIN), arguments.time_zone, dict(arguments.type))
+
+
+def import_into(path: Path, dump: Dump, options: Options) -> tuple[Import, bool]:
+    """Also returns whether the rows have reached the main file."""
+    if sqlite3.sqlite_version_info < (3, 35):
+        raise Refusal(f"Python uses SQLite {sqlite3.sqlite_version}; run this program where it has 3.35 or later")
+    with contextlib.ExitStack() as on_failure:
+        with contextlib.suppress(FileExistsError):
+            path.touch(exist_ok=False)
+            on_failure.callback(path.unlink)
+        with contextlib.closing(sqlite3.connect(path, isolation_level=None)) as db:
+            db.execute("PRAGMA foreign_keys = OFF")  # they are checked at the end
+            db.execute("BEGIN IMMEDIATE")
+            work = Import(dump, db, options, path.parent)
+            work.run()
+            db.execute("COMMIT")
+            on_failure.pop_all()
+            # Only the main file is uploaded, and closing does not empty the WAL while another connection is open.
+            is_busy = db.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchone()[0]
+    return work, not is_busy
+
+
+def main() -> int:
+    path, options = parse_arguments()
+    dump = Dump(sys.stdin.buffer)
+    try:
+        work, is_complete = import_into(Path(path).resolve(), dump, options)
+    except (Refusal, sqlite3.Error, OSError, OverflowError) as error:
+        place = f"line {dump.line_number} of the dump" if dump.line_number else path
+        print(f"rqlite-pg-import: {place}: {error}\n{path} was not changed", file=sys.stderr)
+        return 1
+    for table, count in work.counts.items():
+        print(f"{table[-1]}: {count} {'row' if count == 1 else 'rows'}{' (created)' if table in work.created else ''}")
+    sys.stdout.flush()
+    print(*work.report.lines(), sep="\n", file=sys.stderr)
+    if not is_complete:
+        print(
+            f"rqlite-pg-import: the rows are still in {path}-wal, because another program is reading the "
+            "file; close that program before you load the file",
+            file=sys.stderr,
+        )
+    return 0 if is_complete else 1

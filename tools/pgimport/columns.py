@@ -1,0 +1,77 @@
+"""Chooses the SQLite type of a column, and converts its values for that type and the user's options."""
+
+import datetime
+from dataclasses import dataclass
+
+from .catalog import Table, Type
+from .dump import PG_DUMP, Refusal
+from .stacks import Destination, Stack, unpadded
+from .values import NeedsText, Value, converter
+
+DECLARED = {
+    **{kind: kind.upper() for kind in "smallint integer bigint real numeric boolean date time timestamp".split()},
+    "oid": "BIGINT",
+    "double precision": "DOUBLE",
+    "timestamptz": "TIMESTAMP",
+    "bytea": "BLOB",
+    "varchar": "VARCHAR",
+    "char": "CHAR",
+}
+DIGITS_OF_REAL = 15
+
+
+@dataclass(frozen=True)
+class Options:
+    stack: Stack
+    zone: datetime.tzinfo | None
+    types: dict[str, str]  # by TABLE.COLUMN or kind
+
+    def chosen_type(self, table: Table, column: str) -> str | None:
+        return self.types.get(f"{table.name[-1]}.{column}") or self.types.get(table.columns[column].type.kind)
+
+    def usual_type(self, source: Type) -> str:
+        declared = (DECLARED | self.stack.declared).get(source.kind, "TEXT")
+        if (
+            source.kind not in ("numeric", "varchar", "char")
+            or not source.modifiers
+            or not self.stack.has_type_modifiers
+        ):
+            return declared
+        if source.kind == "numeric" and "numeric" not in self.stack.declared:
+            if source.modifiers[0] <= DIGITS_OF_REAL and source.modifiers[-1] > 0:
+                return "REAL"  # NUMERIC would store 5.00 as an integer, half of which is 2
+        return f"{declared}({', '.join(map(str, source.modifiers))})"
+
+
+class Column:
+    def __init__(self, name: str, source: Type, declared: str, options: Options) -> None:
+        self.name = name
+        self.destination = Destination(source.kind, declared.upper(), options.zone)
+        if source.kind == "numeric" and not options.stack.has_type_modifiers:
+            if "(" in declared and not self.destination.is_text:
+                raise Refusal(f"your driver can drop the fractions of column {name}; declare it as plain DECIMAL")
+        self.encoder = options.stack.encoders.get(source.kind)
+        self._plain = converter(source, self.destination.is_text)
+
+    def remove_padding(self) -> None:
+        """For a table of the application, which lacks the collation that ignores the padding of char(n)."""
+        if self.destination.kind == "char":
+            self.encoder = unpadded
+
+    def value(self, text: str | None) -> Value:
+        if text is None:
+            return None
+        try:
+            return self.encoder(text, self.destination) if self.encoder else self._plain(text)
+        except (NeedsText, OverflowError):
+            if self.destination.is_text:
+                self.destination.count("kept as PostgreSQL's text")
+                return text
+            raise Refusal(
+                f"column {self.name} cannot hold {text:.60} exactly; declare it as TEXT "
+                f"(for a new table, with --type TABLE.{self.name}=TEXT)"
+            ) from None
+        except Refusal as refusal:
+            raise Refusal(f"column {self.name}: {refusal}") from None
+        except (ValueError, ArithmeticError):
+            raise Refusal(f"column {self.name} has the malformed value {text!r:.60}; {PG_DUMP}") from None

@@ -1,0 +1,138 @@
+"""The order of an import, within the caller's transaction.
+
+Rows of existing tables are inserted as they arrive. Those of missing tables wait in a temporary file, because pg_dump
+writes the constraints after the rows, and SQLite needs them in CREATE TABLE.
+"""
+
+import contextlib
+import re
+import sqlite3
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import IO
+
+from . import rows
+from .catalog import Catalog, Table
+from .columns import Options
+from .dump import PG_DUMP, Dump, Refusal
+from .report import Report
+from .sequences import continue_sequences
+from .stacks import PLAIN
+from .syntax import QUALIFIED, Name, names_in
+from .tables import NewTable, exists
+
+
+@contextlib.contextmanager
+def naming(table: Table) -> Iterator[None]:
+    try:
+        yield
+    except (Refusal, sqlite3.Error, OverflowError) as error:
+        raise Refusal(f"table {'.'.join(table.name)}: {error}") from None
+
+
+class Import:
+    def __init__(self, dump: Dump, db: sqlite3.Connection, options: Options, directory: Path) -> None:
+        self.dump, self.db, self.options, self.directory = dump, db, options, directory
+        self.catalog = Catalog()
+        self.report = Report(options.stack)
+        self.counts: dict[Name, int] = {}  # rows by table
+        self.created: dict[Name, NewTable] = {}
+        self._waiting: list[tuple[Table, Name, int]] = []  # with the columns and the line of each COPY
+
+    def run(self) -> None:
+        with tempfile.TemporaryFile(dir=self.directory) as spool:
+            for statement in self.dump.statements():
+                self._read(statement, spool)
+            self._create_tables()
+            spool.seek(0)
+            for table, names, line_number in self._waiting:
+                with naming(table):
+                    self._insert(table, names, self.dump.saved_rows(spool, line_number))
+        if not self.counts:
+            raise Refusal(f"the dump contains no table data; {PG_DUMP}")
+        for new in self.created.values():
+            with naming(new.table):
+                new.create_indexes(self.db)
+        tables = [self.catalog.tables[name] for name in self.counts]
+        continue_sequences(self.db, self.catalog, tables, self.report)
+        for table in tables:
+            rows.check_foreign_keys(self.db, table.name[-1])
+            self.report.describe_columns(table)
+            if table.name not in self.created:
+                self.report.general.add("existing tables keep their own defaults, constraints and indexes")
+        self.report.describe_other_objects(self.catalog)
+
+    def _read(self, statement: str, spool: IO[bytes]) -> None:
+        if match := re.fullmatch(r"SET client_encoding = '(?!UTF8')(.*)';", statement):
+            raise Refusal(f"the dump is encoded in {match[1]}; {PG_DUMP}")
+        if match := re.fullmatch(rf"COPY ({QUALIFIED}) \((.*)\) FROM stdin;", statement, re.S):
+            name = names_in(match[1])
+            table = self.catalog.tables.get(name, Table(name))
+            self._copy(table if exists(self.db, name[-1]) else self.catalog.root(table), names_in(match[2]), spool)
+        elif statement.startswith("SELECT pg_catalog.lo_"):
+            raise Refusal("large objects are not supported; copy them into a bytea column and use pg_dump --no-blobs")
+        elif match := re.match("COPY|INSERT INTO", statement):
+            raise Refusal(f"this {match[0]} statement is not supported; {PG_DUMP}")
+        else:
+            self.catalog.read(statement)
+
+    def _copy(self, table: Table, names: Name, spool: IO[bytes]) -> None:
+        with naming(table):
+            rows.check_types(table, names)
+            is_present = exists(self.db, table.name[-1])
+            if table.name not in self.counts:  # each partition has its own COPY
+                if other := self._namesake(table):
+                    raise Refusal(f"{'.'.join(other)} has the same name in SQLite; rename or exclude one of them")
+                if is_present:
+                    rows.check_target(self.db, table.name[-1])
+                self.counts[table.name] = 0
+            if is_present:
+                self._insert(table, names, self.dump.rows())
+            else:
+                self._waiting.append((table, names, self.dump.line_number))
+                self.dump.save_rows(spool)
+
+    def _namesake(self, table: Table) -> Name:
+        folded = table.name[-1].encode().lower()
+        return next((name for name in self.counts if name != table.name and name[-1].encode().lower() == folded), ())
+
+    def _create_tables(self) -> None:
+        unused_types = set(self.options.types)
+        for table in self.catalog.tables.values():
+            if exists(self.db, table.name[-1]) and not self._namesake(table):
+                continue
+            if table.partition_of:
+                root = self.catalog.root(table)
+                for name in {*table.indexes, *table.constraints} - self.catalog.attached_indexes - {*root.constraints}:
+                    self.report.add(root, "", f"{name} of the partition {table.name[-1]} was not carried over")
+            elif table.name in self.counts or (table.is_ordinary and table.columns and not self._namesake(table)):
+                with naming(table):
+                    self._create_table(table)
+                for name, column in table.columns.items():
+                    unused_types -= {f"{table.name[-1]}.{name}", column.type.kind}
+            else:
+                self.report.general.add(f"the table {'.'.join(table.name)} has no rows in the dump and was not created")
+        if unused_types:
+            raise Refusal(f"--type {min(unused_types)} matches no column of a new table; correct or remove it")
+
+    def _create_table(self, table: Table) -> None:
+        new = NewTable(table, self.catalog, self.options, self.report)
+        try:
+            new.create(self.db)
+        except sqlite3.OperationalError as error:
+            if table.name in self.counts or not self.db.in_transaction:
+                raise Refusal(f"{error}; create the table yourself, or use pg_dump --exclude-table") from None
+            self.report.add(table, "", f"the table has no rows in the dump and was not created: {error}")
+        else:
+            self.counts[table.name], self.created[table.name] = 0, new
+
+    def _insert(self, table: Table, names: Name, values: Iterator[list[str | None]]) -> None:
+        columns = rows.columns_of(self.db, table, names, self.options)
+        if self.options.stack is not PLAIN and table.name not in self.created:
+            for column in columns:
+                column.remove_padding()
+        self.counts[table.name] += rows.insert(self.db, table.name[-1], columns, values)
+        for column in columns:
+            for change, count in column.destination.changes.items():
+                self.report.changes[f"{table.name[-1]}.{column.name}", change] += count
