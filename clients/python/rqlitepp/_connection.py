@@ -99,7 +99,6 @@ class BaseConnection:
         self._detect_types = int(detect_types)
         self.row_factory: RowFactory | None = None
         self.text_factory: Converter = str
-        self._has_only_queried = False  # since the driver began the transaction
         self._closed = False
 
     @property
@@ -163,8 +162,7 @@ class BaseConnection:
             yield from self._session.leave_read_committed()
         if self._begins_before(statement):
             yield from self._session.run(f"BEGIN {self._isolation_level or ''}")
-            self._has_only_queried = self._isolation_level not in ("IMMEDIATE", "EXCLUSIVE")
-        self._has_only_queried &= (statement.only_reads or statement.inspects) and not statement.locks
+            self._session.has_only_queried = self._isolation_level not in ("IMMEDIATE", "EXCLUSIVE")
         if statement.is_bare_begin and self._isolation_level == READ_COMMITTED:
             statement = examine("BEGIN " + READ_COMMITTED)
         return (yield from self._session.execute(statement, elements))

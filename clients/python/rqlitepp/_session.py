@@ -48,6 +48,7 @@ class Session:
         self.settings = settings
         # Each is called after every statement, with its elements and its result.
         self.observers: list[Callable[[Statement, Sequence[bytes], Reply | Error | None], None]] = []
+        self.has_only_queried = False  # set after an implicit BEGIN; any statement but a plain query clears it
         self._cluster = Cluster(settings)
         self._target = f"{settings.prefix}/db/session?exact&raft_index&timeout=24h"
         self._foreign_keys_are_set = False
@@ -81,6 +82,7 @@ class Session:
         yield from self.abandon()
         self._unfinished, self._was_autocommit = statement, not self.in_transaction
         self._commit_was_interrupted = False
+        self.has_only_queried &= (statement.only_reads or statement.inspects) and not statement.locks
         try:
             reply = yield from self._execute(statement, elements)
         except Error as error:

@@ -154,9 +154,8 @@ class Dialect(SQLiteDialect):
 
     def do_execute(self, cursor: rqlitepp.Cursor, statement: str, parameters: Any, context: Any = None) -> None:
         """Queries begin no transaction in `sqlite3`, so libraries such as Celery send their own BEGIN after them."""
-        connection = cursor.connection
-        if connection._has_only_queried and connection.in_transaction and statement.lstrip()[:5].upper() == "BEGIN":
-            connection.commit()
+        if cursor.connection._session.has_only_queried and statement.lstrip()[:5].upper() == "BEGIN":
+            cursor.connection.commit()
         cursor.execute(statement, parameters)
 
     def do_ping(self, dbapi_connection: rqlitepp.Connection) -> bool:

@@ -62,12 +62,14 @@ class SQLCompiler(compiler.SQLCompiler):
         return compiled
 
     def _regex(self, node: lookups.Regex) -> Sql:
-        text = node.rhs.value if isinstance(node.rhs, Value) else node.rhs
-        if isinstance(text, str):
-            node = copy.copy(node)
-            node.rhs = with_unicode_classes(text)
         value, pattern = node.process_lhs(self, self.connection), node.process_rhs(self, self.connection)
         match = super().compile(node)  # the server's REGEXP does not return NULL
+        text = node.rhs.value if isinstance(node.rhs, Value) else node.rhs
+        if isinstance(text, str) and (widened := with_unicode_classes(text)) != text:
+            node = copy.copy(node)
+            node.rhs = widened  # which compiles to a much larger program, so ASCII text does without it
+            choice = "CASE WHEN length({a}) = length(CAST({a} AS BLOB)) THEN {narrow} ELSE {wide} END"
+            match = fill(choice, a=value, narrow=match, wide=super().compile(node))
         return fill("CASE WHEN {a} IS NOT NULL AND {b} IS NOT NULL THEN {match} END", a=value, b=pattern, match=match)
 
     def _bit_aggregate(self, node: Aggregate | Window, function: str) -> Sql:
