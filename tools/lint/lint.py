@@ -2,8 +2,8 @@
 """Runs the usual linters on every source file that exempt.txt does not list.
 
 C++: clang-format and clang-tidy. Rust: rustfmt and clippy. Python: ruff, and mypy unless it is a test. Shell:
-shellcheck. Go: gofmt and go vet. Java: checkstyle. A linter that is missing is a failure. The tree is walked, because a
-bare machine has no git.
+shellcheck. Go: gofmt and go vet. Java: checkstyle. TypeScript and .mjs files: Biome, and tsc for a project. A linter
+that is missing is a failure. The tree is walked, because a bare machine has no git.
 """
 
 import argparse
@@ -24,7 +24,7 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "rqli
 SKIPPED_DIRECTORIES = {".git", ".cache", "__pycache__", "node_modules"}
 SKIPPED_AT_TOP = {"build", "target"}
 LANGUAGES = {".cc": "c++", ".h": "c++", ".c": "c++", ".rs": "rust", ".py": "python", ".sh": "shell", ".bash": "shell"}
-LANGUAGES |= {".go": "go", ".java": "java"}
+LANGUAGES |= {".go": "go", ".java": "java", ".ts": "typescript", ".mts": "typescript", ".mjs": "typescript"}
 
 Check = Callable[[list[str]], list[str]]  # files -> problems
 
@@ -119,6 +119,24 @@ def go_vet(files: list[str]) -> list[str]:
     return [file_name.sub(rf"{module.relative_to(TOP)}/\1", one) for module, problems in found for one in problems]
 
 
+def node_modules() -> Path:
+    """The packages that tools/console pins."""
+    installer = (TOP / "tests/console/npm.py").resolve()
+    return Path(subprocess.check_output([sys.executable, "-B", installer], text=True).splitlines()[-1])
+
+
+def biome(files: list[str], fix: bool) -> list[str]:
+    options = [f"--config-path={HERE / 'biome-typescript.json'}", "--error-on-warnings", *["--write"] * fix]
+    return run(node_modules() / ".bin/biome", "check", "--colors=off", *options, *files)
+
+
+def tsc(files: list[str]) -> list[str]:
+    """Only projects: the programs of ./dev clients need packages from the network."""
+    projects = sorted({up for name in files for up in Path(name).parents if (TOP / up / "tsconfig.json").exists()})
+    compiler = node_modules() / "typescript/lib/tsc.js"
+    return [problem for project in projects for problem in run("node", compiler, "--noEmit", "--project", project)]
+
+
 def linters(build: Path, fix: bool) -> dict[str, tuple[str, Check]]:
     """By name: the language and the check."""
     clang_format = ["-i"] if fix else ["--dry-run", "--Werror"]
@@ -133,6 +151,8 @@ def linters(build: Path, fix: bool) -> dict[str, tuple[str, Check]]:
         "gofmt": ("go", lambda files: gofmt(files, fix)),
         "go-vet": ("go", go_vet),
         "checkstyle": ("java", lambda files: run("checkstyle", "-c", HERE / "checkstyle.xml", *files)),
+        "biome": ("typescript", lambda files: biome(files, fix)),
+        "tsc": ("typescript", tsc),
         "shellcheck": ("shell", lambda files: run("shellcheck", *files)),
     }
 

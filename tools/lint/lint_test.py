@@ -23,6 +23,8 @@ CLEAN = {
     "clients/a/go.mod": "module a\n\ngo 1.19\n",
     "clients/a/a.go": "package a\n",
     "clients/a/A.java": "class A {\n}\n",
+    "clients/a/tsconfig.json": "{}\n",
+    "clients/a/a.ts": "export const one: number = 1;\n",
 }
 FAULTS = [
     ("clang-format", "src/a.cc", "int  one();\n"),
@@ -39,6 +41,8 @@ FAULTS = [
     ("gofmt", "clients/a/a.go", "package  a\n"),
     ("go-vet", "clients/a/a.go", "package a\n\nfunc A(n int) { n = n }\n"),
     ("checkstyle", "clients/a/A.java", "import java.util.List;\n\nclass A {\n}\n"),
+    ("biome", "clients/a/a.ts", "export const one: any = 1;\n"),
+    ("tsc", "clients/a/a.ts", "export const one: string = 1;\n"),
     ("shellcheck", "tools/a", "#!/bin/sh\necho $1\n"),
 ]
 
@@ -60,6 +64,7 @@ class LintTest(unittest.TestCase):
             }
         )
         shutil.copy(lint.TOP / "tools/cargo", self.top / "tools")
+        (self.top / "tests/console").symlink_to(lint.TOP / "tests/console")
         (self.top / ".cache/rqlitepp").mkdir(parents=True)
         (self.top / ".cache/rqlitepp/lint-tools").symlink_to(lint.ruff().parent.parent)
         self.enterContext(mock.patch.dict(os.environ, XDG_CACHE_HOME=str(self.top / ".cache")))
@@ -81,7 +86,7 @@ class LintTest(unittest.TestCase):
 
     def test_faults(self):
         code, output = self.lint()
-        self.assertEqual((code, output.splitlines()[-1]), (0, "lint: 12 passed, 0 failed"), output)
+        self.assertEqual((code, output.splitlines()[-1]), (0, "lint: 14 passed, 0 failed"), output)
         for linter, name, text in FAULTS:
             with self.subTest(linter=linter, name=name):
                 self.write({**CLEAN, name: text})
