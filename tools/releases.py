@@ -24,10 +24,11 @@ from release_builds import TOP, Release, extract, releases, rqlited_of
 BUILD = TOP / "build/release"
 ACCEPTED = TOP / "tests/conformance/accepted_differences.toml"
 TIMEOUT_SECONDS = 900
-FIRST_WITH_DRIVERS = 4
+FIRST_WITH_DRIVERS, FIRST_WITH_TYPESCRIPT = 4, 5
 # The script in a release's tests/drivers, and the driver that it runs.
 DRIVER_TESTS = [("python_test.py", "python"), ("compiled_test.py", "go and java")]
 DRIVER_TESTS += [("scenarios_test.py", driver) for driver in ("python", "python_asyncio", "go", "java")]
+TYPESCRIPT_TESTS = [("typescript_test.py", "typescript"), ("scenarios_test.py", "typescript")]
 
 
 @dataclass(frozen=True)
@@ -111,6 +112,10 @@ def replay(release: Release, kind: str) -> Outcome:
 def run_driver(release: Release, script: str, driver: str) -> Outcome:
     with tempfile.TemporaryDirectory(prefix="rq-release-") as directory:
         extract(release.commit, Path(directory), "clients", "tests/cluster", "tests/drivers")
+        if driver == "typescript":  # its compiler is installed first, because the test has only loopback
+            more = ["LICENSE", "docs", "tests/clients", "tests/console", "tools/console"]
+            extract(release.commit, Path(directory), *more)
+            subprocess.check_output([sys.executable, "-B", Path(directory, "tests/console/npm.py")])
         exit_code, output = run_script(Path(directory, "tests/drivers", script), RQ_DRIVER=driver)
     return outcome_of(f"released driver, {driver}: {script}", exit_code, output)
 
@@ -131,6 +136,8 @@ def check(commit: str, cases: list[MixedCase]) -> list[Outcome]:
             running = [pool.submit(replay, release, kind) for kind in ("http", "shell")]
             if release.number >= FIRST_WITH_DRIVERS:
                 running += [pool.submit(run_driver, release, *test) for test in DRIVER_TESTS]
+            if release.number >= FIRST_WITH_TYPESCRIPT:
+                running += [pool.submit(run_driver, release, *test) for test in TYPESCRIPT_TESTS]
         assert chosen, f"no test mixes {commit} with this version"
         running += [pool.submit(run_mixed, case, environment) for case in chosen]
         for outcome in (each.result() for each in running):

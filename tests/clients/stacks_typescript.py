@@ -1,3 +1,38 @@
 """The frameworks that run on the TypeScript driver."""
 
-CLIENTS = {}
+import json
+import shutil
+import sys
+from pathlib import Path
+
+from installation import HERE, build, call, tool
+from manual import TOP, driver_example
+
+
+class Stack:
+    """A module of driver-typescript. It connects with the manual's example, whose types are checked."""
+
+    def __init__(self, module: str, heading: str, *packages: str) -> None:
+        self.module, self.heading, self.packages = module, heading, packages
+
+    def install(self, folder: str) -> tuple[list[str], str]:
+        node, npm = tool("node"), [tool("npm"), "install", "--no-audit", "--no-fund", "--prefer-offline", "--prefix=."]
+        build([str(TOP / "clients/typescript/build"), "rqlitepp.tgz"], folder)
+        call("npm install", [*npm, "./rqlitepp.tgz", "@types/node", *self.packages], folder)
+        shutil.copytree(Path(HERE, "driver-typescript"), folder, dirs_exist_ok=True)
+        if self.module == "prisma":
+            call("prisma generate", ["node_modules/.bin/prisma", "generate"], folder)
+        Path(folder, "example.mts").write_text(driver_example(self.heading, "typescript.md"))
+        tsc = [node, str(TOP / "build/console-tools/node_modules/typescript/lib/tsc.js")]
+        options = ["--strict", "--skipLibCheck", "--module", "nodenext", "--types", "node"]
+        build(["sh", "-c", '"$@" >&2', "tsc", *tsc, *options, "example.mts"], folder)
+        version = json.loads(Path(folder, "node_modules", self.packages[0], "package.json").read_text())["version"]
+        return [sys.executable, str(Path(HERE, "driver_typescript_test.py")), self.module], version
+
+
+CLIENTS = {
+    "rqlitepp-drizzle": Stack("drizzle", "Drizzle", "drizzle-orm", "drizzle-kit", "@libsql/client@file:rqlitepp.tgz"),
+    "rqlitepp-prisma": Stack("prisma", "Prisma", "prisma", "@prisma/client", "@prisma/adapter-libsql"),
+    "rqlitepp-kysely": Stack("kysely", "Kysely", "kysely", "@libsql/kysely-libsql"),
+    "rqlitepp-better-auth": Stack("better_auth", "Kysely", "better-auth", "kysely", "@libsql/kysely-libsql"),
+}

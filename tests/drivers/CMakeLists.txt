@@ -12,7 +12,11 @@ driver_test(python_bulk bulk_test.py)
 driver_test(python_migrations migration_test.py)
 driver_test(go_and_java compiled_test.py)
 driver_test(python_partitions partitions_test.py)
-foreach(driver python python_asyncio go java)
+driver_test(typescript typescript_test.py)
+foreach(driver python python_asyncio go java typescript)
   driver_test(${driver}_faults scenarios_test.py RQ_DRIVER=${driver})
   driver_test(${driver}_exactly_once exactly_once_test.py RQ_DRIVER=${driver})
 endforeach()
+# The compiler comes from npm, and these tests have only loopback.
+set_tests_properties(driver_typescript driver_typescript_faults driver_typescript_exactly_once
+  PROPERTIES FIXTURES_REQUIRED npm_packages)

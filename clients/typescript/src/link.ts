@@ -1,5 +1,6 @@
 import http from "node:http";
 import https from "node:https";
+import { MessageChannel, type MessagePort } from "node:worker_threads";
 import { onAbort } from "./deadline";
 import { asError, Lost } from "./errors";
 import type { Spool } from "./spool";
@@ -103,10 +104,31 @@ function receive(incoming: http.IncomingMessage, into: Spool): Promise<Response>
     incoming.on("end", () => resolve({ status: incoming.statusCode ?? 0, cause: `${cause}`, effect: `${effect}` }));
     incoming.on("data", (chunk: Buffer) => {
       try {
+        const hadSpilled = into.hasSpilled;
         into.append(chunk);
+        if (into.hasSpilled && !hadSpilled) freeChunksEarly(incoming);
       } catch (error) {
         reject(error);
       }
     });
   });
+}
+
+let closedPort: MessagePort | undefined;
+
+/**
+ * For a response that goes to a file. The garbage collector would let up to 80 MB of its chunks accumulate, and
+ * transferring a buffer to a closed port frees it immediately.
+ */
+function freeChunksEarly(incoming: http.IncomingMessage): void {
+  if (incoming.complete) return;
+  closedPort ??= new MessageChannel().port1;
+  closedPort.close();
+  const free = ({ buffer, length }: Buffer) => {
+    const isUnused = length > 0 && length === buffer.byteLength && incoming.readableLength === 0;
+    if (isUnused) closedPort?.postMessage(null, [buffer as ArrayBuffer]);
+  };
+  const freeAfterParsing = (chunk: Buffer) => process.nextTick(free, chunk);
+  const socket = incoming.socket.on("data", freeAfterParsing);
+  incoming.on("data", freeAfterParsing).on("end", () => socket.off("data", freeAfterParsing));
 }

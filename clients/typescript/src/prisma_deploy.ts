@@ -31,7 +31,7 @@ async function main(args: string[]): Promise<void> {
   const migrations = readdirSync(directory)
     .filter((name) => statSync(join(directory, name)).isDirectory())
     .sort()
-    .map((name) => ({ name, script: readFileSync(join(directory, name, "migration.sql"), "utf8") }));
+    .map((name) => ({ name, script: readScript(join(directory, name, "migration.sql")) }));
   if (migrations.length === 0) throw new Error(`${directory} has no migrations`);
   const client = createClient({ url, intMode: "auto" });
   await client.execute(CREATE_TABLE);
@@ -45,6 +45,13 @@ async function main(args: string[]): Promise<void> {
   console.log("the database is up to date");
 }
 
+function readScript(path: string): string {
+  const bytes = readFileSync(path);
+  const script = bytes.toString();
+  if (!bytes.equals(Buffer.from(script))) throw new Error(`${path} is not UTF-8; save it in that encoding`);
+  return script;
+}
+
 /** Returns false if the database already has the migration. */
 async function apply(client: Client, name: string, script: string): Promise<boolean> {
   const statements = parseScript(script)
@@ -52,7 +59,7 @@ async function apply(client: Client, name: string, script: string): Promise<bool
     .map(({ sql }) => sql);
   // The script's own PRAGMA has no effect inside of the transaction.
   const rebuildsTables = statements.some((sql) => FOREIGN_KEYS_OFF.test(sql));
-  client.reconnect();
+  client.reconnect(); // undoes the previous migration's PRAGMA
   if (rebuildsTables) await client.execute("PRAGMA foreign_keys=OFF");
   return client.runTransaction(async (transaction) => {
     if (await wasApplied(transaction, name, script)) return false;

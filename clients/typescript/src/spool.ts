@@ -15,6 +15,10 @@ export class Spool {
 
   constructor(private readonly maySpill = false) {}
 
+  get hasSpilled(): boolean {
+    return this.#file !== undefined;
+  }
+
   append(chunk: Buffer): void {
     this.size += chunk.length;
     this.#chunks.push(chunk);

@@ -1,0 +1,1 @@
+export default { datasource: { url: "file:prisma/dev.db" }, migrations: { path: "prisma/migrations" } };

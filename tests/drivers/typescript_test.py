@@ -1,0 +1,79 @@
+#!/usr/bin/env python3
+"""The TypeScript driver's own interface, as installed from its package."""
+
+import functools
+import os
+import subprocess
+import sys
+from unittest import mock
+
+from adapters import HERE, Driver, typescript_project
+from fault_proxy import FaultProxy
+
+sys.path += [str(HERE.parent / "cluster"), str(HERE.parent / "clients")]
+from harness import COMMIT_SEED, Cluster, run_tests  # noqa: E402
+from manual import TOP, driver_example  # noqa: E402
+
+new_cluster = functools.partial(Cluster, 1, ["-tx-turn-timeout", "1h"])
+
+
+def node(hosts, *arguments):
+    environment = {**os.environ, "DATABASE_URL": f"rqlite://{hosts}", "RQ_COMMIT_SEED": str(COMMIT_SEED)}
+    options = {"cwd": typescript_project(), "env": environment, "stdout": subprocess.PIPE, "text": True}
+    done = subprocess.run(["node", *arguments], check=False, timeout=600, **options)
+    assert done.returncode == 0, done.stdout
+    return done.stdout
+
+
+def test_the_interface():
+    with new_cluster() as cluster:
+        node(cluster.start().leader().http_addr, "client_test.mjs")
+
+
+def test_the_parsers():
+    node("", "parsers_test.mjs")
+
+
+def test_a_million_rows_need_less_than_100_mb():
+    with new_cluster() as cluster:
+        peak_mb = float(node(cluster.start().leader().http_addr, "million_rows.mjs"))
+        print(f"     {peak_mb:.0f} MB")
+        assert peak_mb < 100
+
+
+def test_foreign_keys_stay_on_in_a_database_that_is_created_again():
+    with new_cluster() as cluster, mock.patch.dict(os.environ, RQ_DRIVER="typescript"):
+        leader = cluster.start().leader()
+        assert leader.request("PUT", "/databases/shop")[0] == 201
+        with Driver(f"rqlite://{leader.http_addr}/shop") as driver:
+            leader.request("DELETE", "/databases/shop")
+            assert leader.request("PUT", "/databases/shop")[0] == 201
+            driver.run("CREATE TABLE t(id INTEGER PRIMARY KEY, parent REFERENCES t)")
+            assert driver.error("INSERT INTO t VALUES(1, 2)")[0] == "SQLITE_CONSTRAINT_FOREIGNKEY"
+
+
+def test_a_batch_from_commonjs_runs_once_whatever_is_lost():
+    program = """require("rqlitepp").createClient(process.env.DATABASE_URL)
+        .batch(Array.from({ length: 1200 }, (_, i) => `INSERT INTO t VALUES('row ${i}')`))
+        .then((results) => console.log(results.every((result, i) => result.lastInsertRowid === BigInt(i + 1))))"""
+    with new_cluster() as cluster, FaultProxy(cluster.start().nodes) as proxy:
+        for options in ("", "?replay=off"):
+            cluster.leader().execute("DROP TABLE IF EXISTS t", "CREATE TABLE t(v)")
+            for text in ("row 1100", "COMMIT"):
+                proxy.inject(text, "lose_response")
+            assert node(proxy.hosts + options, "-e", program) == "true\n" and not proxy.faults
+            assert cluster.leader().rows("SELECT count(*) FROM t") == [[1200]]
+
+
+def test_the_examples_of_the_manual():
+    examples = [driver_example(heading, "typescript.md") for heading in ("Connect", "Transactions", "Large results")]
+    (typescript_project() / "manual.mts").write_text("".join(examples))
+    modules = TOP / "build/console-tools/node_modules"
+    options = ["--strict", "--module", "nodenext", "--typeRoots", modules / "@types", "--types", "node"]
+    node("", modules / "typescript/lib/tsc.js", *options, "--skipLibCheck", "manual.mts")
+    with new_cluster() as cluster:
+        assert node(cluster.start().leader().http_addr, "manual.mjs") == "100\npaid not enough money\n1 30\n2 70\n"
+
+
+if __name__ == "__main__":
+    run_tests("TypeScript driver", globals())
