@@ -310,6 +310,7 @@ class JdbcStatement extends StatementDefaults {
         while (!outcomes.isEmpty()) {
             getMoreResults();
         }
+        openResultSets.clear(); // those that the application has kept stay readable
     }
 
     /** The application has closed that result set. */
