@@ -10,20 +10,24 @@ import tempfile
 from pathlib import Path
 
 from flows import main, own_cluster
-from manual import driver_example
+from stacks_java import java_command
 
 LANGUAGE = sys.argv[1]
-# From what a file shows to what we show. docs/drivers.md has the reasons.
+# From what a file shows to what we show. docs/go.md and docs/java.md have the reasons.
 DIFFERENCES = {
     "drop column: <nil> 0": "drop column: violates foreign key constraint 2",
     "refused GenericJDBCException": "refused ConstraintViolationException",
+    "[CREATE TABLE tag (id INTEGER NOT NULL, code CHAR(3), label VARCHAR(8), CONSTRAINT tag_key PRIMARY KEY (id))]": (
+        "[CREATE TABLE tag (id INTEGER CONSTRAINT tag_key PRIMARY KEY AUTOINCREMENT NOT NULL, code CHAR(3), "
+        "label VARCHAR(8))]"
+    ),
 }
 
 
 def command(program):
     if LANGUAGE == "go":
         return [f"./{program}"]
-    return ["java", "-cp", "classes:" + Path("path").read_text(), {"flows": "Flows", "manual": "Example"}[program]]
+    return java_command({"flows": "Flows", "manual": "Example"}[program])
 
 
 def output_of(*arguments):
@@ -49,7 +53,8 @@ def example_of_the_manual():
         node.stop()
         node.http = 4001
         node.start().wait_ready()
-        assert "prints " + output_of(*command("manual")) in driver_example(LANGUAGE.title())
+        source = Path({"go": "example/main.go", "java": "Example.java"}[LANGUAGE]).read_text()
+        assert "prints " + output_of(*command("manual")) in source
 
 
 main([], [frameworks_behave_as_on_a_file, example_of_the_manual])

@@ -1,35 +1,54 @@
 """The frameworks that run on the JDBC driver."""
 
-import os
 import re
 import shutil
 import sys
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from installation import HERE, build, call, tool
-from manual import driver_example
+from manual import TOP, driver_example
+
+JVM_OPTIONS = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 
 
-class JavaDriver:
-    """clients/java, installed with Maven, under a program that also runs on a SQLite file."""
+def java_command(main_class: str) -> list[str]:
+    """For a program that is installed in the working directory."""
+    return ["java", "-ea", *JVM_OPTIONS, "-cp", "classes:resources:" + Path("path").read_text(), main_class]
+
+
+@dataclass
+class Maven:
+    """A project that depends on clients/java, which is installed as the manual says."""
+
+    source: str
+    test: list[str]
+    reported_artifacts: str
+    examples: dict[str, str] = field(default_factory=dict)  # from a class name to a heading of the manual
 
     def install(self, folder: str) -> tuple[list[str], str]:
-        maven = [tool("mvn"), "-q", "-B", "-Dmaven.repo.local=" + os.path.join(folder, "repository")]
-        shutil.copytree(os.path.join(HERE, "driver-java"), folder, dirs_exist_ok=True)
-        Path(folder, "Example.java").write_text(driver_example("Java"))
-        build([os.path.join(HERE, "../../clients/java/build"), "driver.jar"], folder)
-        install = "org.apache.maven.plugins:maven-install-plugin:3.1.3:install-file"
-        call(
-            "mvn",
-            [*maven, install, "-Dfile=driver.jar", "dependency:build-classpath", "-Dmdep.outputFile=path"],
-            folder,
-        )
+        repository = Path(folder).parent / "maven"
+        maven = ["env", "MAVEN_OPTS=" + " ".join(JVM_OPTIONS), tool("mvn"), "-q", f"-Dmaven.repo.local={repository}"]
+        shutil.copytree(Path(HERE, self.source), folder, dirs_exist_ok=True)
+        for name, heading in self.examples.items():
+            Path(folder, name + ".java").write_text(driver_example(heading, "java.md"))
+        build([str(TOP / "clients/java/build"), "driver.jar"], folder)
+        install = ["org.apache.maven.plugins:maven-install-plugin:3.1.3:install-file", "-Dfile=driver.jar"]
+        call("mvn", [*maven, "-B", *install, "dependency:build-classpath", "-Dmdep.outputFile=path"], folder)
         path = Path(folder, "path").read_text()
-        build(["javac", "-encoding", "UTF-8", "-cp", path, "-d", "classes", "Flows.java", "Example.java"], folder)
-        versions = re.findall(r"/((?:hibernate|flyway)-core-[\d.]+\d)", path)
-        return [sys.executable, os.path.join(HERE, "driver_compare_test.py"), "java"], " ".join(versions).replace(
-            "-core", ""
-        )
+        javac = ["javac", *("-J" + option for option in JVM_OPTIONS), "-encoding", "UTF-8", "-parameters"]
+        build([*javac, "-cp", path, "-d", "classes", *map(str, Path(folder).glob("*.java"))], folder)
+        versions = re.findall(rf"/({self.reported_artifacts})(?:-core)?-([\d.]+\d)", path)
+        script, *arguments = self.test
+        return [sys.executable, str(Path(HERE, script)), *arguments], ", ".join(map(" ".join, versions))
 
 
-CLIENTS = {"rqlitepp-java": JavaDriver()}
+CLIENTS = {
+    "rqlitepp-java": Maven(
+        "driver-java",
+        ["driver_compare_test.py", "java"],
+        "hibernate|flyway|liquibase|jooq",
+        {"Example": "Connect", "Orders": "Transactions"},
+    ),
+    "rqlitepp-spring": Maven("driver-spring", ["driver_spring_test.py"], "spring-boot|hibernate|flyway"),
+}

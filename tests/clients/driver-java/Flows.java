@@ -67,6 +67,10 @@ public final class Flows {
                 : "jdbc:sqlite:" + arguments[0] + "?foreign_keys=on&transaction_mode=IMMEDIATE&busy_timeout=60000");
         POOL.setMaximumPoolSize(4);
         try (POOL) {
+            if (arguments[0].startsWith("rqlite:")) {
+                transactionOfTheManual(); // Its idempotency records must not disturb the migration tools.
+            }
+            SchemaTools.run(POOL);
             migrations();
             metadata();
             try (SessionFactory factory = factory("update")) {
@@ -76,11 +80,15 @@ public final class Flows {
             factory("update").close();
             print("SELECT sql FROM sqlite_schema WHERE name NOT LIKE 'sqlite%' ORDER BY name");
             print("SELECT born, seen, created, hex(code), typeof(fee), active FROM Author LIMIT 1");
+            Flyway.configure().dataSource(POOL).cleanDisabled(false).load().clean();
+            if (arguments[0].startsWith("rqlite:")) { // with sqlite-jdbc, the tables remain
+                print("SELECT 'not cleaned', name FROM sqlite_schema WHERE name <> 'sqlite_sequence'");
+            }
         }
         System.out.println("done");
     }
 
-    private static void print(String query) throws SQLException {
+    static void print(String query) throws SQLException {
         try (Connection connection = POOL.getConnection()) {
             print(connection.createStatement().executeQuery(query), "");
         }
@@ -95,6 +103,22 @@ public final class Flows {
                 }
             }
             System.out.println(values);
+        }
+    }
+
+    private static void transactionOfTheManual() throws SQLException {
+        try (HikariDataSource pool = new HikariDataSource()) {
+            pool.setDataSourceClassName("rqlitepp.DataSource");
+            pool.addDataSourceProperty("url", POOL.getJdbcUrl());
+            Connection db = pool.getConnection();
+            db.createStatement().execute("""
+                    CREATE TABLE stock(item PRIMARY KEY, count CHECK(count >= 0));
+                    CREATE TABLE orders(id PRIMARY KEY, item); INSERT INTO stock VALUES('pen', 1)""");
+            assert Orders.place(db, "a", "pen").equals("placed");
+            assert Orders.place(db, "a", "pen").equals("already placed");
+            assert Orders.place(db, "b", "pen").equals("sold out");
+            assert db.createStatement().executeUpdate("DELETE FROM orders") == 1;
+            db.createStatement().execute("DROP TABLE stock; DROP TABLE orders");
         }
     }
 

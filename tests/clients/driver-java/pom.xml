@@ -23,5 +23,11 @@
     <dependency>
       <groupId>org.flywaydb</groupId><artifactId>flyway-core</artifactId><version>13.13.0</version>
     </dependency>
+    <dependency>
+      <groupId>org.liquibase</groupId><artifactId>liquibase-core</artifactId><version>4.33.0</version>
+    </dependency>
+    <dependency>
+      <groupId>org.jooq</groupId><artifactId>jooq</artifactId><version>3.19.28</version>
+    </dependency>
   </dependencies>
 </project>
