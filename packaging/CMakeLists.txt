@@ -38,8 +38,10 @@ foreach(program rqlited rqlite rqbench)            # bash and fish look for a fi
 endforeach()
 install(FILES completions/_rqlite DESTINATION ${CMAKE_INSTALL_DATADIR}/zsh/vendor-completions)
 
+set(package_version ${PROJECT_VERSION}+release${RQ_RELEASE})
+
 # The tarball has the same files, but its binaries are linked statically, from the same objects.
-string(TOLOWER rqlite-${PROJECT_VERSION}-${CMAKE_SYSTEM_NAME}-${CMAKE_SYSTEM_PROCESSOR} tarball)
+string(TOLOWER rqlite-${package_version}-${CMAKE_SYSTEM_NAME}-${CMAKE_SYSTEM_PROCESSOR} tarball)
 foreach(program rqlited rqlite rqbench)
   add_executable(${program}_static EXCLUDE_FROM_ALL $<TARGET_OBJECTS:${program}>)
   get_target_property(libraries ${program} LINK_LIBRARIES)
@@ -61,7 +63,7 @@ add_dependencies(tarball rqlited rqlite rqbench rqlited_static rqlite_static rqb
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_NAME rqlite)
-set(CPACK_PACKAGE_VERSION ${PROJECT_VERSION})
+set(CPACK_PACKAGE_VERSION ${package_version})
 set(CPACK_PACKAGE_CONTACT "rqlite++ maintainers <maintainers@rqlite.invalid>")
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "SQLite as a distributed database")
 set(CPACK_PACKAGE_DESCRIPTION

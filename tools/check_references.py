@@ -15,7 +15,7 @@ import sys
 
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 FOLDERS = ("src", "cmake", "docs", "tests", "tools", "bench", "examples", "packaging")
-PLACES = ("", "src", *("src/" + group for group in os.listdir(os.path.join(TOP, "src"))), "tests")
+PLACES = ("docs", "", "src", *("src/" + group for group in os.listdir(os.path.join(TOP, "src"))), "tests")
 COMMENT = {
     **dict.fromkeys((".cc", ".h", ".c", ".rs", ".proto"), "//"),
     **dict.fromkeys((".py", ".cmake", ".sh", ".txt", ".yaml", ".yml", ".service", ""), "#"),
