@@ -59,6 +59,7 @@ class Client {
   // Waits. False: Ctrl-C ended it.
   bool pause(std::chrono::nanoseconds time) const;
 
+  const std::vector<web::Endpoint>& hosts() const { return settings_.hosts; }
   const web::Endpoint& current() const { return settings_.hosts[current_]; }
   // The host of that URL (http://host:port); a URL without scheme gets the current host's.
   Result<web::Endpoint> endpoint_of(std::string_view url) const;

@@ -77,6 +77,7 @@ const std::vector<Session::Command>& Session::commands() {
        &Session::run_freshness,
        {"off"},
        true},
+      {".grant", "NAME PERMISSION...", "Give permissions to a user", &Session::run_grant, {}, true},
       {".headers", "[on|off]", "Show setting, or turn the header line on or off in csv, tabs and list mode",
        &Session::run_headers, kOnOff, true},
       {".help", "", "Show this message", &Session::run_help},
@@ -116,6 +117,7 @@ const std::vector<Session::Command>& Session::commands() {
        "Load using SQLite file or SQL dump contained in FILE",
        &Session::run_restore,
        {"FILE", "--encoding", "--offline"}},
+      {".revoke", "NAME PERMISSION...", "Take permissions from a user", &Session::run_revoke, {}, true},
       {".rewind",
        "POINT [--dry-run] [--timeline ID] [--unproven] [--no-undo]",
        "Restore the database on all nodes to an earlier POINT",
@@ -138,8 +140,18 @@ const std::vector<Session::Command>& Session::commands() {
       {".sysdump", "FILE", "Dump system diagnostics to FILE", &Session::run_sysdump, kFile},
       {".tables", "", "List names of tables", &Session::run_tables},
       {".timer", "[on|off]", "Show setting, or set query timings on or off", &Session::run_timer, kOnOff},
+      {".token", "create NAME [--expires 90d]", "Create another secret for a user", &Session::run_token, {}, true},
+      {".token", "revoke ID", "Revoke a token listed by .users", &Session::run_token, {}, true},
       {".top", "[N]", "Show the N statements that took the most time (default 20)", &Session::run_top, {}, true},
       {".use", "[NAME]", "Show the current database, or switch to another", &Session::run_use, {"DATABASE"}, true},
+      {".user",
+       "add NAME PERMISSION... [--database NAME] [--expires 90d]",
+       "Add a user, and show its secret and a URL for drivers",
+       &Session::run_user,
+       {},
+       true},
+      {".user", "drop NAME", "Remove a user with all its tokens", &Session::run_user, {}, true},
+      {".users", "", "List the users, their permissions and their token IDs", &Session::run_users, {}, true},
       {".watch", "[TABLE...]", "Stream row changes until Ctrl-C", &Session::run_watch, {"TABLE"}, true},
       {"exit", "", "", &Session::run_exit, {}, false, false},
       {"quit", "", "", &Session::run_exit, {}, false, false},
@@ -168,6 +180,11 @@ bool concerns_databases(std::string_view command) {
   return command == ".create" || command == ".databases" || command == ".drop" || command == ".use";
 }
 
+bool concerns_users(std::string_view command) {
+  return command == ".grant" || command == ".revoke" || command == ".token" || command == ".user" ||
+         command == ".users";
+}
+
 std::string id_body(const std::string& id) {
   std::string body = "{\"id\":";
   append_json_string(body, id);
@@ -182,7 +199,8 @@ const Session::Command* Session::find_command(std::string_view line) const {
   if (settings_.style != Style::Piped && (word.ends_with(';') && !word.starts_with('.'))) word.pop_back();  // exit;
   word = lower_case(word);
   for (const Command& command : commands())
-    if (command.name == word && (settings_.style != Style::Piped || !command.ours || concerns_databases(word)))
+    if (command.name == word &&
+        (settings_.style != Style::Piped || !command.ours || concerns_databases(word) || concerns_users(word)))
       return &command;
   return nullptr;
 }
@@ -225,7 +243,9 @@ std::vector<std::string> Session::command_names() const {
   return names;
 }
 
-std::vector<std::string> Session::choices(std::string_view name) {
+std::vector<std::string> Session::choices(std::string_view before) {
+  const std::string name = lower_case(before.substr(0, before.find(' ')));
+  if (concerns_users(name)) return user_choices(argument_words(before));
   const auto command = std::ranges::find(commands(), name, &Command::name);
   if (command == commands().end()) return {};
   std::vector<std::string> choices = command->choices;
@@ -307,6 +327,7 @@ void Session::run_help(const std::string& argument) {
         "Input files can be UTF-8 or UTF-16, and gzip-compressed. For other encodings, pass\n"
         "--encoding NAME to .read, .import or .restore.\n"
         "A POINT is latest, a time with a zone (2026-03-01T14:05:00Z), -15m, a log index, or before:INDEX.\n"
+        "A PERMISSION is, for example, all, query (in main), execute@DATABASE or read@DATABASE:TABLE.\n"
         "Additional output modes: box, table, markdown, html, insert [TABLE], tabs, list, csv-exact.\n"
         "A statement can span lines. It ends at a semicolon, or at the end of a line if it is complete.\n"
         "Press Tab to complete commands and names.\n");

@@ -95,7 +95,7 @@ Completion complete_command(std::string_view text, const CompletionSources& sour
   } else {
     const std::string_view typed = text.substr(text.rfind(' ') + 1);
     result.begin = text.size() - typed.size();
-    const std::vector<std::string> choices = sources.choices(lower_case(text.substr(0, blank)));
+    const std::vector<std::string> choices = sources.choices(text.substr(0, result.begin - 1));
     for (const std::string& choice : choices) {
       if (choice == "FILE" && result.begin == blank + 1) {
         for (std::string& name : file_names(typed)) found.insert(std::move(name));

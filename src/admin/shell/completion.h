@@ -23,7 +23,8 @@ struct Completion {
 struct CompletionSources {
   std::vector<std::string> commands;  // ".backup", ...
   // The fixed choices of a command's argument; empty: none. "FILE" alone: file names. "TABLE" alone: tables.
-  std::function<std::vector<std::string>(std::string_view command)> choices;
+  // `before`: the command and the arguments before this one.
+  std::function<std::vector<std::string>(std::string_view before)> choices;
   std::function<const Schema&()> schema;  // asked only when it matters
 };
 

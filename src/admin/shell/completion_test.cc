@@ -11,7 +11,7 @@ std::vector<std::string> offered(std::string_view text) {
   const CompletionSources sources{.commands = {".mode", ".nodes", ".import"},
                                   .choices = [](std::string_view command) -> std::vector<std::string> {
                                     if (command == ".mode") return {"csv", "column", "json"};
-                                    if (command == ".import") return {"FILE", "TABLE"};
+                                    if (command.starts_with(".import")) return {"FILE", "TABLE"};
                                     return {};
                                   },
                                   .schema = []() -> const Schema& { return kSchema; }};

@@ -14,12 +14,6 @@ namespace {
 constexpr std::string_view kNoSupport =
     "this node does not support multiple databases; connect to an upgraded node, or check --prefix";
 
-std::vector<std::string> words_of(std::string_view argument) {
-  argument = trimmed(argument);
-  if (argument.ends_with(';')) argument.remove_suffix(1);
-  return argument_words(argument);
-}
-
 // It requires no permission: a 401 also shows that the database exists.
 web::Request probe_of(const std::string& name) { return {.method = "GET", .target = "d/" + name + "/readyz?noleader"}; }
 
@@ -144,7 +138,7 @@ void Session::learn_default_database() {
 }
 
 void Session::run_databases(const std::string& argument) {
-  if (!words_of(argument).empty()) return error(".databases takes no argument");
+  if (!command_words(argument).empty()) return error(".databases takes no argument");
   const auto response = request_databases({.method = "GET", .target = "databases"}, "status");
   if (!response) return;
   Result<Json> list = Json::parse(response->body);
@@ -168,7 +162,7 @@ void Session::run_databases(const std::string& argument) {
 }
 
 void Session::run_use(const std::string& argument) {
-  const std::vector<std::string> words = words_of(argument);
+  const std::vector<std::string> words = command_words(argument);
   // In a script, a missing name is more likely an unset variable than a question.
   if (words.empty() && settings_.style == Style::Interactive && scripts_.empty())
     return print((client_.database().empty() ? std::string(kMainDatabase) : client_.database()) + "\n");
@@ -181,7 +175,7 @@ void Session::run_use(const std::string& argument) {
 }
 
 void Session::run_create(const std::string& argument) {
-  const std::vector<std::string> words = words_of(argument);
+  const std::vector<std::string> words = command_words(argument);
   if (words.empty()) return error("please specify the name of the database to create");
   const std::string& name = words[0];
   if (const Result<> valid = check_database_name(name); !valid) return error(valid.error());
@@ -198,7 +192,7 @@ void Session::run_create(const std::string& argument) {
 }
 
 void Session::run_drop(const std::string& argument) {
-  std::vector<std::string> words = words_of(argument);
+  std::vector<std::string> words = command_words(argument);
   const bool force = std::erase(words, "--force") > 0;
   if (words.size() != 1) return error("usage: .drop NAME [--force]");
   const std::string& name = words[0];

@@ -69,7 +69,8 @@ class Typed {
   void run(History& history, LineEditor& editor) {
     const std::string text = text_;
     clear();
-    for (const std::string& line : history.add(trimmed(text))) editor.remember(line);
+    if (!session_.is_secret(text))
+      for (const std::string& line : history.add(trimmed(text))) editor.remember(line);
     session_.execute(text);
   }
   Session& session_;
@@ -143,7 +144,7 @@ void run_lines(Session& session, TextInput& input, bool prompts) {
 void run_interactive(Session& session, History& history, const std::string& terminal) {
   const std::vector<std::string> names = session.command_names();
   const CompletionSources sources{.commands = names,
-                                  .choices = [&](std::string_view command) { return session.choices(command); },
+                                  .choices = [&](std::string_view before) { return session.choices(before); },
                                   .schema = [&]() -> const Schema& { return session.schema(); }};
   Typed typed(session);
   const auto editor = LineEditor::create(terminal, [&](std::string_view line) {

@@ -100,6 +100,12 @@ std::vector<std::string> argument_words(std::string_view argument) {
   return words;
 }
 
+std::vector<std::string> command_words(std::string_view argument) {
+  argument = trimmed(argument);
+  if (argument.ends_with(';')) argument.remove_suffix(1);
+  return argument_words(argument);
+}
+
 Session::~Session() {
   if (output_ != nullptr) std::fclose(output_);
 }

@@ -20,6 +20,7 @@
 #include "shell/render.h"
 #include "shell/setting_scope.h"
 #include "shell/statement.h"
+#include "shell/user_text.h"
 
 namespace rq::shell {
 
@@ -40,6 +41,7 @@ class Session {
     bool consistency_given = false;  // then typed SQL sends it too, except in the style Piped
     std::string freshness;
     std::string encoding;  // of files and of standard input; empty: see text/decoder.h
+    std::string ca_file;   // for the driver URL of a new token
   };
   Session(Client& client, Settings settings) : client_(client), connection_(client), settings_(std::move(settings)) {}
   ~Session();
@@ -94,7 +96,8 @@ class Session {
   Result<> set_output(const std::string& path);
 
   std::vector<std::string> command_names() const;
-  std::vector<std::string> choices(std::string_view command);
+  std::vector<std::string> choices(std::string_view before);  // as in CompletionSources
+  bool is_secret(std::string_view input) const;               // it must not be saved in the history
   const Schema& schema();  // for completion; cached for some seconds
 
  private:
@@ -220,6 +223,21 @@ class Session {
   void run_use(const std::string& argument);
   void run_create(const std::string& argument);
   void run_drop(const std::string& argument);
+  // user_commands.cc
+  std::optional<Json> request_access(web::Request request, int* status = nullptr);  // nothing: an error was reported
+  void warn(const std::string& text) const;
+  void report_access_change(const Json& response, const std::string& text);
+  void run_users(const std::string& argument);
+  void run_user(const std::string& argument);
+  void add_user(const std::string& name, const UserArguments& given);
+  void drop_user(const std::string& name);
+  void run_grant(const std::string& argument);
+  void run_revoke(const std::string& argument);
+  void change_permissions(const std::string& verb, const std::string& argument);
+  void run_token(const std::string& argument);
+  bool create_token(const std::string& user, const std::string& database, const UserArguments& given);
+  std::vector<std::string> voter_addresses();
+  std::vector<std::string> user_choices(std::span<const std::string> words);  // what can follow them
   // cluster_commands.cc
   void run_cluster(const std::string& argument);
   void run_sysdump(const std::string& argument);
@@ -261,6 +279,7 @@ class Session {
   bool skipping_ = false;      // Transaction::Lost
   bool failed_ = false;        // an error was reported since roll_back_after_error()
   SettingScope setting_scope_;
+  std::vector<std::string> shown_secrets_;
 };
 
 // "FILE --encoding NAME"; the name of the file may hold blanks.
@@ -271,5 +290,7 @@ FileArgument file_argument(std::string_view argument);
 
 // Words of a command's argument at blanks; "..." and '...' keep blanks.
 std::vector<std::string> argument_words(std::string_view argument);
+// The same without a final semicolon.
+std::vector<std::string> command_words(std::string_view argument);
 
 }  // namespace rq::shell

@@ -6,6 +6,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <filesystem>
 #include <string>
 #include <vector>
 
@@ -80,6 +81,8 @@ Result<Session::Settings> settings_of(const Options& options, Style style) {
                              .bail = options.bail,
                              .timer = options.timer,
                              .encoding = options.encoding};
+  std::error_code ignored;
+  if (!options.ca_cert.empty()) settings.ca_file = std::filesystem::absolute(options.ca_cert, ignored).string();
   if (!options.mode.empty()) {
     const auto mode = mode_of(options.mode);
     if (!mode) return fail(Errc::BadRequest, "invalid mode '" + options.mode + "'. Use " + mode_choices());

@@ -1,0 +1,249 @@
+// .users, .user, .grant, .revoke and .token (docs/shell.md#manage-users).
+#include <algorithm>
+
+#include "base/database_name.h"
+#include "base/json_writer.h"
+#include "base/letters.h"
+#include "base/strings.h"
+#include "shell/confirm.h"
+#include "shell/effect.h"
+#include "shell/session.h"
+#include "shell/user_text.h"
+
+namespace rq::shell {
+namespace {
+
+constexpr std::string_view kUserUsage =
+    "usage: .user add NAME PERMISSION... [--database NAME] [--expires 90d], or .user drop NAME";
+constexpr std::string_view kTokenUsage = "usage: .token create NAME [--expires 90d], or .token revoke ID";
+
+web::Request user_request(std::string method, const std::string& name, std::string body = {}) {
+  return {.method = std::move(method),
+          .target = "access/users/" + url_escaped(name),
+          .headers = {{"Content-Type", "application/json"}},
+          .body = std::move(body)};
+}
+
+std::string no_such_user(const std::string& name) { return "no such user: " + name + "; .users lists them"; }
+
+std::vector<std::string> permission_choices(const std::vector<std::string>& databases) {
+  std::vector<std::string> out{"databases", "join", "join-read-only", "remove"};
+  for (const char* const name :
+       {"all", "backup", "execute", "leader-ops", "load", "query", "ready", "snapshot", "status", "ui"}) {
+    out.emplace_back(name);
+    for (const std::string& database : databases)
+      if (database != kMainDatabase) out.push_back(name + ("@" + database));
+  }
+  return out;
+}
+
+}  // namespace
+
+std::optional<Json> Session::request_access(web::Request request, int* status) {
+  const bool changes = request.method != "GET";
+  const Result<web::Response> response = client_.send_to_cluster(std::move(request));
+  if (!response) {
+    error(response.error());
+  } else if (response->status == 200 || response->status == 201) {
+    if (status != nullptr) *status = response->status;
+    Result<Json> body = Json::parse(response->body);
+    if (body && body->has("version")) return *std::move(body);
+    error("the response is not that of an rqlite++ node; check the host and --prefix", 2);
+  } else if (response->status == 401) {
+    error(settings_.has_user ? "unauthorized: the password is wrong, or the user lacks the permission all"
+                             : unauthorized(),
+          2);
+  } else if (response->status == 404 && (!changes || trimmed(response->body).empty())) {
+    error("this node cannot manage users; connect to an upgraded node, or check --prefix", 2);
+  } else if (response->status == 400 || response->status == 404 || response->status == 409) {
+    error(trimmed(response->body));
+  } else {
+    error(trimmed(status_problem(*response, StatusForm::WithBody)), 2);
+  }
+  if (changes && (response ? effect_of(*response) : response.error().effect) != WriteEffect::None)
+    note("the change may have been made: check .users before you repeat it");
+  return std::nullopt;
+}
+
+void Session::warn(const std::string& text) const {
+  const bool color = settings_.color && settings_.style == Style::Interactive;
+  std::fputs(((color ? "\x1b[1;33mWARNING:\x1b[0m " : "WARNING: ") + text + "\n").c_str(), stderr);
+}
+
+void Session::report_access_change(const Json& response, const std::string& text) {
+  print(text + "\n");
+  if (response["pending"].elements().empty()) return;
+  warn("this change is saved, but NOT CONFIRMED by " + joined(texts_of(response["pending"])) +
+       ".\nUntil a node has caught up, it may accept the earlier users, permissions and tokens, and refuse new ones.\n"
+       "Check with .users. If the change is urgent, stop each such node.");
+}
+
+void Session::run_users(const std::string& argument) {
+  if (!command_words(argument).empty()) return error(".users takes no argument; to add or drop a user, use .user");
+  const std::optional<Json> access = request_access({.target = "access"});
+  if (!access) return;
+  show_rows(user_rows(*access));
+  for (const std::string& doubt : nodes_in_doubt(*access)) warn(doubt);
+}
+
+void Session::run_user(const std::string& argument) {
+  const Result<UserArguments> given = parse_user_arguments(command_words(argument));
+  if (!given) return error(given.error().text() + "; " + std::string(kUserUsage));
+  if (refused_in_transaction(".user")) return;
+  const std::vector<std::string>& words = given->words;
+  if (words.size() > 2 && equal_but_case(words[0], "add")) return add_user(words[1], *given);
+  if (words.size() == 2 && equal_but_case(words[0], "drop") && !given->database && !given->expires)
+    return drop_user(words[1]);
+  error(kUserUsage);
+}
+
+void Session::add_user(const std::string& name, const UserArguments& given) {
+  const std::optional<Json> access = request_access({.target = "access"});
+  if (!access) return;
+  if (find_user(*access, name) != nullptr)
+    return error("user " + name + " already exists; use .grant, .revoke or .token create to change it");
+  const std::vector<std::string> permissions = permission_list(std::span(given.words).subspan(2));
+  const std::string database = given.database.value_or("");
+  const std::string body =
+      JsonObject().raw("perms", json_strings(permissions)).text_if_any("database", database).json();
+  int status = 0;
+  const std::optional<Json> response = request_access(user_request("PUT", name, body), &status);
+  if (!response) return;
+  if (status != 201)
+    return error("user " + name + " was added meanwhile, and now has the permissions of this command; check .users");
+  if (name == "*") return report_access_change(*response, "User * created: everybody has these permissions.");
+  print("User " + name + " created.\n");
+  if (!create_token(name, database.empty() ? database_of_permissions(permissions) : database, given))
+    note("the user exists, but you have no token for it; run .token create " + name);
+}
+
+void Session::drop_user(const std::string& name) {
+  if (settings_.style == Style::Interactive) {
+    const std::optional<Json> access = request_access({.target = "access"});
+    if (!access) return;
+    if (find_user(*access, name) == nullptr) return error(no_such_user(name));
+    if (!confirm("The user " + name + " will be dropped with all its tokens, and its clients will be refused.\n", name))
+      return error("not confirmed; nothing was changed");
+  }
+  if (const auto response = request_access(user_request("DELETE", name)))
+    report_access_change(*response, "User " + name + " dropped.");
+}
+
+void Session::run_grant(const std::string& argument) { change_permissions("grant", argument); }
+void Session::run_revoke(const std::string& argument) { change_permissions("revoke", argument); }
+
+void Session::change_permissions(const std::string& verb, const std::string& argument) {
+  const std::vector<std::string> words = command_words(argument);
+  if (words.size() < 2) return error("usage: ." + verb + " NAME PERMISSION...");
+  if (refused_in_transaction("." + verb)) return;
+  const std::string& name = words[0];
+  const std::optional<Json> access = request_access({.target = "access"});
+  if (!access) return;
+  const Json* const user = find_user(*access, name);
+  if (user == nullptr) return error(no_such_user(name));
+  const std::vector<std::string> named = permission_list(std::span(words).subspan(1));
+  std::vector<std::string> held = texts_of((*user)["perms"]);
+  // Otherwise a misspelled permission, or one that `all` implies, would seem to be revoked.
+  const auto absent = std::ranges::find_if(named, [&](const auto& one) { return std::ranges::count(held, one) == 0; });
+  if (verb == "revoke" && absent != named.end())
+    return error("nothing was revoked: " + *absent + " is not among the permissions of " + name + " (" +
+                 joined(held, " ") + ")");
+  const auto response = request_access(user_request("PATCH", name, JsonObject().raw(verb, json_strings(named)).json()));
+  if (!response) return;
+  for (const std::string& permission : named) {
+    std::erase(held, permission);
+    if (verb == "grant") held.push_back(permission);
+  }
+  std::ranges::sort(held);
+  report_access_change(*response, "Permissions of " + name + ": " + (held.empty() ? "none" : joined(held, " ")));
+}
+
+void Session::run_token(const std::string& argument) {
+  const Result<UserArguments> given = parse_user_arguments(command_words(argument));
+  if (!given) return error(given.error().text() + "; " + std::string(kTokenUsage));
+  const std::vector<std::string>& words = given->words;
+  if (words.size() != 2 || given->database) return error(kTokenUsage);
+  if (refused_in_transaction(".token")) return;
+  if (equal_but_case(words[0], "revoke") && !given->expires) {
+    if (const auto response = request_access({.method = "DELETE", .target = "access/tokens/" + url_escaped(words[1])}))
+      report_access_change(*response, "Token " + words[1] + " revoked.");
+    return;
+  }
+  if (!equal_but_case(words[0], "create")) return error(kTokenUsage);
+  const std::optional<Json> access = request_access({.target = "access"});
+  if (!access) return;
+  const Json* const user = find_user(*access, words[1]);
+  if (user == nullptr) return error(no_such_user(words[1]));
+  const std::string& database = (*user)["database"].text();
+  create_token(words[1], database.empty() ? database_of_permissions(texts_of((*user)["perms"])) : database, *given);
+}
+
+bool Session::create_token(const std::string& user, const std::string& database, const UserArguments& given) {
+  DriverUrl url{.tls = client_.current().tls,
+                .user = user,
+                .hosts = voter_addresses(),
+                .database = database,
+                .ca_file = settings_.ca_file};
+  web::Request request = user_request("POST", user,
+                                      JsonObject().text_if_any("expires", given.expires.value_or("")).json());
+  request.target += "/tokens";
+  const std::optional<Json> token = request_access(std::move(request));
+  if (!token) return false;
+  url.secret = shown_secrets_.emplace_back((*token)["secret"].text());
+  report_access_change(*token, "token:   " + (*token)["id"].text() + "\nsecret:  " + url.secret +
+                                   "\nexpires: " + (token->has("expires") ? (*token)["expires"].text() : "never") +
+                                   "\nurl:     " + url.text() +
+                                   "\nThe secret is this user's password. Save it now: it cannot be shown again.");
+  return true;
+}
+
+std::vector<std::string> Session::voter_addresses() {
+  std::vector<std::string> addresses;
+  const auto add = [&](const web::Endpoint& host) {
+    if (std::ranges::count(addresses, host.name()) == 0) addresses.push_back(host.name());
+  };
+  const Result<web::Response> response = client_.send_to_cluster({.target = "d/main/nodes?ver=2&timeout=2s"});
+  const std::vector<Json> voters = Json::parse(response ? response->body : "").value_or(Json()).take("nodes");
+  for (const Json& voter : voters)
+    if (const auto url = web::parse_url(voter["api_addr"].text())) add(url->to);
+  if (!voters.empty() && addresses.size() == voters.size()) return addresses;
+  // A node that is down does not report its address, but a profile has it.
+  std::ranges::for_each(client_.hosts(), add);
+  note("not every voter has reported its address; check that the URL lists all of them");
+  return addresses;
+}
+
+bool Session::is_secret(std::string_view input) const {
+  return may_contain_secret(input) || std::ranges::any_of(shown_secrets_, [&](const std::string& secret) {
+           return input.find(secret) != std::string_view::npos;
+         });
+}
+
+std::vector<std::string> Session::user_choices(std::span<const std::string> words) {
+  const std::string command = lower_case(words[0]);
+  if (words.size() == 1 && command == ".user") return {"add", "drop"};
+  if (words.size() == 1 && command == ".token") return {"create", "revoke"};
+  if (words.back() == "--database") return database_names();
+  if (words.back() == "--expires" || command == ".users") return {};
+  const bool has_verb = command == ".user" || command == ".token";
+  const std::string action = has_verb ? command + " " + lower_case(words[1]) : command;
+  const bool has_name = words.size() > (has_verb ? 2U : 1U);
+  std::vector<std::string> out;
+  if (has_name && (action == ".user add" || action == ".grant")) out = permission_choices(database_names());
+  if (has_name && action == ".user add") out.emplace_back("--database");
+  if (has_name && (action == ".user add" || action == ".token create")) out.emplace_back("--expires");
+  if (has_name ? action != ".revoke" : action == ".user add") return out;
+
+  const Result<web::Response> response = client_.look_at_cluster("access");
+  for (const Json& user : Json::parse(response ? response->body : "").value_or(Json()).take("users")) {
+    if (action == ".token revoke")
+      for (const Json& token : user["tokens"].elements()) out.push_back(token["id"].text());
+    else if (!has_name)
+      out.push_back(user["name"].text());
+    else if (user["name"].text() == words[1])
+      out = texts_of(user["perms"]);
+  }
+  return out;
+}
+
+}  // namespace rq::shell

@@ -1,0 +1,51 @@
+// The arguments and the output of the commands for users (docs/reference/shell.md#users). Pure.
+#pragma once
+
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/result.h"
+#include "shell/json.h"
+#include "shell/render.h"
+
+namespace rq::shell {
+
+struct UserArguments {
+  std::vector<std::string> words;  // all but the options
+  std::optional<std::string> database, expires;
+};
+// Errc::BadRequest for an unknown, repeated or empty option. The error never quotes a value.
+Result<UserArguments> parse_user_arguments(std::span<const std::string> words);
+
+// Each word is a permission or a comma-separated list of them.
+std::vector<std::string> permission_list(std::span<const std::string> words);
+
+// The database to which a user with these permissions connects; empty if `main` serves, or only patterns are named.
+std::string database_of_permissions(std::span<const std::string> permissions);
+
+// Percent-encoded for any part of a URL.
+std::string url_escaped(std::string_view text);
+
+struct DriverUrl {
+  bool tls = false;
+  std::string user, secret;
+  std::vector<std::string> hosts;  // HOST:PORT
+  std::string database, ca_file;   // each may be empty
+
+  [[nodiscard]] std::string text() const;
+};
+
+// Whether typed input has a driver URL with a password, or is a command in which people put a secret by mistake.
+bool may_contain_secret(std::string_view input);
+
+std::vector<std::string> texts_of(const Json& array);
+
+// These take the response to GET /access.
+const Json* find_user(const Json& access, std::string_view name);
+Rows user_rows(const Json& access);                           // one for each token, and for each user without any
+std::vector<std::string> nodes_in_doubt(const Json& access);  // a sentence for each that may have other users
+
+}  // namespace rq::shell
