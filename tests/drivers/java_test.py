@@ -15,9 +15,9 @@ from secure_nodes import Authority  # noqa: E402
 program = functools.cache(java_program)
 
 
-def run(*arguments: str, jvm: tuple[str, ...] = (), error: str = "") -> None:
+def run(*arguments: str, jvm: tuple[str, ...] = (), error: str = "", prefix: tuple[str, ...] = ()) -> None:
     java, *rest = program("EnvironmentTest")
-    command = [java, "-ea", "-Xmx32m", *jvm, *rest, *arguments]
+    command = [*prefix, java, "-ea", "-Xmx32m", *jvm, *rest, *arguments]
     done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
     assert bool(done.returncode) == bool(error) and error in done.stderr, done.stderr
 
@@ -33,11 +33,23 @@ def test_a_replay_compares_spooled_results() -> None:
         run("replay", url, str(cluster.leader().process.pid))
 
 
-def test_a_lack_of_space_is_not_blamed_on_the_cluster() -> None:
+def test_large_results_need_no_disk() -> None:
     with Cluster(1) as cluster:
         url = "jdbc:rqlite://" + cluster.start().leader().http_addr
-        run("no-disk", url, jvm=(f"-Djava.io.tmpdir={cluster.base}/missing",))
+        run("no-disk", url, jvm=("-Xmx64m", f"-Djava.io.tmpdir={cluster.base}/missing"))
+        run("full-disk", url, prefix=("prlimit", "--fsize=1500000"))
+
+
+def test_a_lack_of_memory_is_not_blamed_on_the_cluster() -> None:
+    with Cluster(1) as cluster:
+        url = "jdbc:rqlite://" + cluster.start().leader().http_addr
         run("no-memory", url)
+        run("no-memory", url, jvm=(f"-Djava.io.tmpdir={cluster.base}/missing",))
+
+
+def test_a_negative_timeout_means_no_limit() -> None:
+    with Cluster(1) as cluster:
+        run("negative", "jdbc:rqlite://" + cluster.start().leader().http_addr)
 
 
 def test_a_connection_is_not_valid_without_a_quorum() -> None:

@@ -20,8 +20,10 @@ public final class EnvironmentTest {
         db = new DataSource(arguments[1]).getConnection();
         switch (arguments[0]) {
             case "large" -> largeResults();
-            case "no-disk" -> lackOfSpace(ROWS.formatted(50_000), "SQLITE_IOERR");
-            case "no-memory" -> lackOfSpace("SELECT hex(zeroblob(12000000))", "SQLITE_NOMEM");
+            case "no-disk" -> read(50_000, 0);
+            case "full-disk" -> read(50_000, 1);
+            case "no-memory" -> lackOfMemory();
+            case "negative" -> negativeTimeouts();
             case "quorum" -> lossOfQuorum(ProcessHandle.of(Long.parseLong(arguments[2])).orElseThrow());
             case "replay" -> replay(arguments[1], ProcessHandle.of(Long.parseLong(arguments[2])).orElseThrow());
             default -> query("SELECT 1");
@@ -42,17 +44,17 @@ public final class EnvironmentTest {
     }
 
     private static void largeResults() throws Exception {
-        read(50_000);
+        read(50_000, 1);
         db.setAutoCommit(false);
         db.createStatement().execute("CREATE TABLE t(v)");
         for (int i = 0; i < 100; i++) { // the history of the transaction must not keep these
             query(ROWS.formatted(2000));
         }
-        read(1_000_000);
+        read(1_000_000, 1);
         db.commit();
     }
 
-    private static void read(int count) throws Exception {
+    private static void read(int count, int files) throws Exception {
         try (ResultSet rows = query(ROWS.formatted(count))) {
             for (int i = 1; i <= count; i++) {
                 assert rows.next() && isRow(rows, i) : i;
@@ -62,7 +64,7 @@ public final class EnvironmentTest {
                 assert rows.absolute(i) && isRow(rows, i) : i;
             }
             assert rows.getMetaData().getColumnType(6) == Types.BIGINT;
-            assert openSpools() == 1;
+            assert openSpools() == files;
         }
         assert openSpools() == 0;
     }
@@ -96,12 +98,18 @@ public final class EnvironmentTest {
         assert error.getMessage().contains("its replay gave other results") : error;
     }
 
-    private static void lackOfSpace(String large, String code) throws SQLException {
+    private static void negativeTimeouts() throws SQLException {
+        db.setNetworkTimeout(Runnable::run, -1);
+        assert db.getNetworkTimeout() == 0 && db.isValid(-1) && db.getWarnings() != null;
+    }
+
+    private static void lackOfMemory() throws SQLException {
+        String large = "SELECT hex(zeroblob(12000000))";
         db.createStatement().execute("DROP TABLE IF EXISTS t; CREATE TABLE t(v)");
         SQLException error = failureOf(large);
-        assert error.getMessage().startsWith("[" + code) : error;
+        assert error.getMessage().startsWith("[SQLITE_NOMEM") : error;
         db.createStatement().execute("BEGIN; INSERT INTO t VALUES(1)");
-        assert failureOf(large).getMessage().startsWith("[" + code);
+        assert failureOf(large).getMessage().startsWith("[SQLITE_NOMEM");
         assert failureOf("COMMIT").getSQLState().equals("40000");
         assert !query("SELECT * FROM t").next();
     }

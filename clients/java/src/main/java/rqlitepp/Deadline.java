@@ -14,7 +14,7 @@ final class Deadline {
 
     /** By a status that did not say whether the request had run. */
     int rejections;
-    /** The client had no memory or disk space for a response. */
+    /** The client had no memory for a response, or could not read its file. */
     boolean responseWasDropped;
 
     private final Duration failoverTimeout;

@@ -74,8 +74,7 @@ final class Failure extends Exception {
     static Failure outOfSpace(Throwable cause) {
         return cause instanceof OutOfMemoryError
                 ? named("SQLITE_NOMEM", "the Java heap is too small for the result; raise -Xmx or read smaller values")
-                : named("SQLITE_IOERR", "the client cannot keep the result in a temporary file; check the space and "
-                        + "the permissions of java.io.tmpdir: " + cause.getMessage());
+                : named("SQLITE_IOERR", "cannot read the result's file in java.io.tmpdir: " + cause.getMessage());
     }
 
     /** HikariCP would close the connection on SQLSTATE 0A000, although frameworks expect to fall back and continue. */

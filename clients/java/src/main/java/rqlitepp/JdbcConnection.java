@@ -261,7 +261,7 @@ final class JdbcConnection extends ConnectionDefaults {
     /** Whether some node serves a read in time. A separate session leaves an open transaction undisturbed. */
     @Override
     public boolean isValid(int seconds) throws SQLException {
-        Deadline deadline = deadline(Duration.ofSeconds(JdbcStatement.notNegative(seconds)));
+        Deadline deadline = deadline(Duration.ofSeconds(zeroIfNegative(seconds)));
         if (closed) {
             return false;
         }
@@ -274,8 +274,16 @@ final class JdbcConnection extends ConnectionDefaults {
     }
 
     @Override
-    public void setNetworkTimeout(Executor executor, int millis) throws SQLException {
-        networkTimeout = Duration.ofMillis(JdbcStatement.notNegative(millis));
+    public void setNetworkTimeout(Executor executor, int millis) {
+        networkTimeout = Duration.ofMillis(zeroIfNegative(millis));
+    }
+
+    /** JDBC specifies an exception, but Release 4 accepts a negative timeout. */
+    private int zeroIfNegative(int timeout) {
+        if (timeout < 0) {
+            warnings.add("a negative timeout counts as 0, which means no limit");
+        }
+        return Math.max(timeout, 0);
     }
 
     @Override

@@ -367,7 +367,7 @@ class JdbcStatement extends StatementDefaults {
         return maxRows;
     }
 
-    static int notNegative(int limit) throws SQLException {
+    private static int notNegative(int limit) throws SQLException {
         if (limit < 0) {
             throw new SQLException("the limit must not be negative", "HY024");
         }

@@ -12,14 +12,14 @@ import java.util.concurrent.Flow;
 
 /**
  * Receives an HTTP response into a {@link Spool}. If that fails, the rest is discarded and reader() throws the cause,
- * so that a full disk in the client does not look like a failed node. Read it only when the response is complete.
+ * so that a full heap in the client does not look like a failed node. Read it only when the response is complete.
  */
 final class ResponseBody implements Flow.Subscriber<List<ByteBuffer>>, AutoCloseable {
     private static final int PREFIX_BYTES = 8192;
 
     private final Spool spool = new Spool();
     private Flow.Subscription subscription;
-    private volatile UncheckedIOException failure;
+    private volatile OutOfMemoryError failure;
 
     long size() {
         return spool.size();
@@ -51,8 +51,10 @@ final class ResponseBody implements Flow.Subscriber<List<ByteBuffer>>, AutoClose
                 buffers.get(i).get(bytes);
                 spool.append(bytes);
             }
-        } catch (UncheckedIOException e) {
+        } catch (OutOfMemoryError e) {
             failure = e;
+        } catch (UncheckedIOException closed) {
+            subscription.cancel(); // the request was abandoned
         }
         subscription.request(1);
     }

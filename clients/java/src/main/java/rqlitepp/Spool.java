@@ -10,18 +10,22 @@ import java.nio.file.Files;
 import java.util.Arrays;
 
 /**
- * Bytes that move from memory to a private temporary file when they exceed 1 MiB. It is thread-safe, and reports
- * failures as {@link UncheckedIOException}. The file is released by close() or by the garbage collector. Except on
- * Windows it is unlinked immediately, so a crash leaves nothing behind.
+ * Bytes that move from memory to a private temporary file when they exceed 1 MiB. What the file does not take stays in
+ * memory, because the statement has already run. It is thread-safe, and reports a failed read or a use after close() as
+ * {@link UncheckedIOException}. The file is released by close() or by the garbage collector. Except on Windows it is
+ * unlinked immediately, so a crash leaves nothing behind.
  */
 final class Spool implements AutoCloseable {
     private static final int MEMORY_BYTES_MAX = 1 << 20;
     private static final Cleaner CLEANER = Cleaner.create();
 
+    /** The bytes after those of the file. */
     private byte[] memory = {};
     /** Not a FileChannel, which an interrupt of the reading thread would close. */
     private RandomAccessFile file;
     private Cleaner.Cleanable cleanup;
+    private boolean fileHasFailed;
+    private long fileBytes;
     private long size;
 
     synchronized long size() {
@@ -29,23 +33,32 @@ final class Spool implements AutoCloseable {
     }
 
     synchronized void append(byte[] bytes) {
-        long end = size + bytes.length;
-        try {
-            checkOpen();
-            if (end <= MEMORY_BYTES_MAX) {
-                memory = end <= memory.length ? memory : Arrays.copyOf(memory, (int) Math.max(end, 2 * size));
-                System.arraycopy(bytes, 0, memory, (int) size, bytes.length);
-            } else {
-                if (file == null) {
-                    moveToFile();
-                }
-                file.seek(size);
-                file.write(bytes);
+        checkOpen();
+        if (size + bytes.length > MEMORY_BYTES_MAX && !fileHasFailed) {
+            try {
+                appendToFile(bytes);
+                return;
+            } catch (IOException e) {
+                fileHasFailed = true;
+                Warnings.log("keeping a large result in memory; set java.io.tmpdir to a writable directory with space");
             }
-        } catch (IOException e) {
-            throw new UncheckedIOException(e);
         }
-        size = end;
+        long used = size - fileBytes;
+        if (used + bytes.length > memory.length) {
+            memory = Arrays.copyOf(memory, (int) Math.min(used + Math.max(used, bytes.length), Integer.MAX_VALUE));
+        }
+        System.arraycopy(bytes, 0, memory, (int) used, bytes.length);
+        size += bytes.length;
+    }
+
+    private void appendToFile(byte[] bytes) throws IOException {
+        if (file == null) {
+            moveToFile();
+        }
+        file.seek(size);
+        file.write(bytes);
+        size += bytes.length;
+        fileBytes = size;
     }
 
     private void moveToFile() throws IOException {
@@ -64,22 +77,24 @@ final class Spool implements AutoCloseable {
         });
         file = opened;
         file.write(memory, 0, (int) size);
+        fileBytes = size;
         memory = new byte[0];
     }
 
     synchronized byte[] read(long position, int length) {
-        try {
-            checkOpen();
-            if (file == null) {
-                return Arrays.copyOfRange(memory, (int) position, (int) position + length);
+        checkOpen();
+        byte[] bytes = new byte[length];
+        int inFile = (int) Math.max(0, Math.min(length, fileBytes - position));
+        if (inFile > 0) {
+            try {
+                file.seek(position);
+                file.readFully(bytes, 0, inFile);
+            } catch (IOException e) {
+                throw new UncheckedIOException(e);
             }
-            byte[] bytes = new byte[length];
-            file.seek(position);
-            file.readFully(bytes);
-            return bytes;
-        } catch (IOException e) {
-            throw new UncheckedIOException(e);
         }
+        System.arraycopy(memory, (int) Math.max(0, position - fileBytes), bytes, inFile, length - inFile);
+        return bytes;
     }
 
     /** An unbuffered stream of all bytes. */
@@ -102,9 +117,9 @@ final class Spool implements AutoCloseable {
         };
     }
 
-    private void checkOpen() throws IOException {
+    private void checkOpen() {
         if (memory == null) {
-            throw new IOException("the result is closed");
+            throw new UncheckedIOException(new IOException("the result is closed"));
         }
     }
 
