@@ -17,10 +17,10 @@ from manual import TOP, driver_example  # noqa: E402
 new_cluster = functools.partial(Cluster, 1, ["-tx-turn-timeout", "1h"])
 
 
-def node(hosts, *arguments):
+def node(hosts, *arguments, prefix=()):
     environment = {**os.environ, "DATABASE_URL": f"rqlite://{hosts}", "RQ_COMMIT_SEED": str(COMMIT_SEED)}
     options = {"cwd": typescript_project(), "env": environment, "stdout": subprocess.PIPE, "text": True}
-    done = subprocess.run(["node", *arguments], check=False, timeout=600, **options)
+    done = subprocess.run([*prefix, "node", *arguments], check=False, timeout=600, **options)
     assert done.returncode == 0, done.stdout
     return done.stdout
 
@@ -39,6 +39,16 @@ def test_a_million_rows_need_less_than_100_mb():
         peak_mb = float(node(cluster.start().leader().http_addr, "million_rows.mjs"))
         print(f"     {peak_mb:.0f} MB")
         assert peak_mb < 100
+
+
+def test_a_result_survives_a_disk_that_fills_up():
+    program = """import { createClient } from "rqlitepp";
+        const q = `WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 5000) SELECT format('%1000d', i) FROM n`;
+        for await (const row of createClient(process.env.DATABASE_URL).iterate(q)) console.log(row[0]);"""
+    with new_cluster() as cluster:
+        address = cluster.start().leader().http_addr
+        output = node(address, "--input-type=module", "-e", program, prefix=["prlimit", "--fsize=1500000"])
+        assert output.splitlines() == [f"{i:1000}" for i in range(1, 5001)]
 
 
 def test_foreign_keys_stay_on_in_a_database_that_is_created_again():

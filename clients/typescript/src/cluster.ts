@@ -64,7 +64,10 @@ function failureOf(request: Request, { status, cause, effect }: Response, deadli
   if (cause === "locked") return new RqliteError(text, "SQLITE_BUSY");
   if (isTransient) return new Error(text);
   if (status !== 401) return new RqliteError(text, STATUS_CODES[status] ?? "SQLITE_ERROR");
-  return new RqliteError("unauthorized: check the user, the password and the user's permissions", "SQLITE_AUTH");
+  return new RqliteError(
+    "unauthorized: check the user, the password and the user's permissions for this database",
+    "SQLITE_AUTH",
+  );
 }
 
 function certificateAdvice(code: string): string {

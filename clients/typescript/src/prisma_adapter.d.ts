@@ -1,6 +1,17 @@
 // What prisma.ts needs of this optional peer, so that the driver builds without it.
 declare module "@prisma/adapter-libsql" {
+  interface Query {
+    args: unknown[];
+    argTypes: { scalarType: string }[];
+  }
+
+  interface Queryable {
+    queryRaw(query: Query): Promise<unknown>;
+    executeRaw(query: Query): Promise<unknown>;
+  }
+
   export class PrismaLibSql {
+    connect(): Promise<Queryable & { startTransaction(isolationLevel?: string): Promise<Queryable> }>;
     createClient(config: { url: string }): unknown;
   }
 }

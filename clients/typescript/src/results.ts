@@ -30,7 +30,7 @@ export function resultSetOf(outcome: Outcome | undefined, intMode: IntMode): Res
   const hasInserted = rowsAffected > 0 && ["INSERT", "REPLACE"].includes(outcome?.statement.verb ?? "");
   const fields = {
     columns,
-    columnTypes: columns.map((_, i) => columnType(result.types?.[i]?.toUpperCase() ?? "", stored, i)),
+    columnTypes: columns.map((_, i) => columnType(result.types?.[i]?.toUpperCase() ?? "", stored, i, intMode)),
     rows: stored.map(rowMaker(columns, intMode)),
     rowsAffected,
     get lastInsertRowid() {
@@ -52,10 +52,17 @@ function storedRows(outcome: Outcome | undefined): Iterable<Stored[]> {
   return span ? (new JsonReader(outcome.body, span.begin).elements() as Iterable<Stored[]>) : [];
 }
 
-/** The server gives an expression the type of its first value. Prisma would convert the others, and 2.5 would be 2. */
-function columnType(reported: string, rows: Stored[][], column: number): string {
+/**
+ * The server gives an expression the type of its first value. Prisma would convert the others, and 2.5 would be 2.
+ * It does the same if it does not know the type, such as DECIMAL(65,30), and the first value is a bigint.
+ */
+function columnType(reported: string, rows: Stored[][], column: number, intMode: IntMode): string {
+  const values = rows.map((row) => row[column] ?? null).filter((value) => value !== null);
+  const beginsWithBigint = typeof values[0] === "bigint" && typeof decode(values[0], intMode) === "bigint";
+  const isNumeric = beginsWithBigint && !/DATE|TIME|JSON/.test(reported);
+  if (isNumeric && values.some((value) => typeof value === "number")) return "DECIMAL";
   const fits = STORAGE_CLASSES.get(reported);
-  return !fits || rows.every(({ [column]: value = null }) => value === null || fits(value)) ? reported : "";
+  return !fits || values.every(fits) ? reported : "";
 }
 
 /** As in @libsql/client, a position or "length" hides a column of that name, and so does an earlier column. */

@@ -48,7 +48,33 @@ export async function prepare() {
   assert.deepEqual(await db.$queryRaw`SELECT max(big) AS big FROM Account`, [{ big: data.big }]);
   assert.deepEqual(await db.account.delete({ where: { id: 1 } }), data);
   assert.equal(await db.entry.count(), 0);
+  await checkIntegers(db);
+  await db.$transaction(checkIntegers);
+  await checkFractions();
   await db.account.create({ data });
+}
+
+async function checkIntegers({ account, entry }) {
+  const where = { id: 2 };
+  await account.create({ data: { id: 2, balance: 7, big: 2n ** 60n, entries: { create: { tag: "", amount: 5 } } } });
+  await account.update({ where, data: { balance: { divide: 2 }, big: { increment: 1 } } });
+  await account.updateMany({ where, data: { balance: { multiply: 2 }, big: { increment: 1n } } });
+  await entry.updateMany({ data: { amount: { divide: 2 } } });
+  assert.equal(String((await entry.findFirst()).amount), "2.5");
+  const { balance, big } = await account.delete({ where });
+  assert.deepEqual([balance, big], [6, 2n ** 60n + 2n]);
+}
+
+async function checkFractions() {
+  await db.$executeRaw`CREATE TABLE prices(v DECIMAL(65,30))`;
+  await db.$executeRaw`INSERT INTO prices VALUES(5), (19.99), (1 << 60)`;
+  for (const intMode of ["auto", "bigint"]) {
+    const client = new PrismaClient({ adapter: new PrismaRqlite({ url, intMode }) });
+    for (const order of ["ASC", "DESC"]) {
+      const rows = await client.$queryRawUnsafe(`SELECT v, v + 0 AS sum FROM prices ORDER BY v ${order}`);
+      assert.equal(Object.values(rows[1]).join(), "19.99,19.99");
+    }
+  }
 }
 
 async function checkHistoryAndFailedMigrations() {

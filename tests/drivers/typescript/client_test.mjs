@@ -121,14 +121,13 @@ withTable("conflicts are retried", async (client) => {
   assert.equal(await count(client), 12);
 });
 
-withTable("a loop releases its file, and a write whose result cannot be stored is undone", async (client) => {
+withTable("a loop releases its file, and also works without one", async (client) => {
   const large = "SELECT zeroblob(2000000)";
   const files = () => readdirSync("/proc/self/fd").length;
   const before = files();
   for (let round = 0; round < 10; round++) for await (const _ of client.iterate(large)) break;
   assert(files() < before + 5);
   process.env.TMPDIR = "/nonexistent";
-  await assert.rejects(client.iterate(large).next(), /check TMPDIR/);
-  await assert.rejects(client.iterate(`${INSERT} RETURNING (${large})`, [1]).next(), /check TMPDIR/);
-  assert.equal(await client.runTransaction(count), 0);
+  const { value } = await client.iterate(`${INSERT} RETURNING (${large})`, [1]).next();
+  assert.deepEqual([value[0].byteLength, await count(client)], [2000000, 1]);
 });
