@@ -58,6 +58,15 @@ class Users(TestCase):
             found = {user.username for user in User.objects.filter(username__regex=pattern)}
             self.assertEqual(found, set(filter(re.compile(pattern).search, names)), pattern)
 
+    def test_large_counts_and_long_texts_stay_within_the_limits_of_a_regex(self):
+        names = ["Müller", "sk", "東京²", "٣4", "€", "é b", "é" * 20_000, "é-" + "a" * 350_000]
+        User.objects.bulk_create(User(username=name) for name in names)
+        patterns = r"^\w{1,1000}$ ^(\w{1,30}\s?){1,30}$ ^[^\W\d]{1,900}$ ^\d{2}\W{0,300}$ \w{255} \w{10} é-\w{600}"
+        for pattern, lookup in itertools.product(patterns.split(), ("regex", "iregex")):
+            found = {user.username for user in User.objects.filter(**{f"username__{lookup}": pattern})}
+            candidates = names[:-2] if "(" in pattern else names  # Python would backtrack on the long ones
+            self.assertTrue(found == set(filter(re.compile(pattern).search, candidates)), pattern)
+
     @unittest.skipUnless(hasattr(models, "BitOr"), "needs Django 6.1")
     def test_bit_aggregates(self):
         keys = [-(2**63) + 5, -3, 7, 2**62 + 1]
@@ -112,7 +121,7 @@ def a_new_project_migrates_and_tests():
         Path(folder, "site1", "tests.py").write_text(PROJECT_TESTS)
         python("manage.py", "migrate")
         python("manage.py", "createsuperuser", "--noinput", "--username=real", "--email=real@example.com")
-        assert "Ran 4 tests" in python("manage.py", "test")
+        assert "Ran 5 tests" in python("manage.py", "test")
         assert "auth_user" in python("manage.py", "inspectdb")
         path = os.path.dirname(os.environ["RQLITED_PATH"]) + os.pathsep + os.environ["PATH"]
         shell = ["manage.py", "dbshell", "--", "-m", "csv", "-e", "SELECT username FROM auth_user"]

@@ -76,6 +76,32 @@ def test_settings_work_with_asyncio() -> None:
     asyncio.run(main())
 
 
+def test_total_changes_counts_as_in_sqlite3() -> None:
+    ours, theirs = rqlitepp.connect(url := new_database()), sqlite3.connect(":memory:")
+    trigger = "CREATE TRIGGER g AFTER DELETE ON t BEGIN INSERT INTO log VALUES(1); END"
+    writes = ["INSERT INTO t VALUES(1), (2)", "COMMIT", "DELETE FROM t", "ROLLBACK"]
+    for sql in ("CREATE TABLE t(v)", "CREATE TABLE log(v)", trigger, *writes):
+        ours.execute(sql)
+        theirs.execute(sql)
+        assert (ours.total_changes, ours.in_transaction) == (theirs.total_changes, theirs.in_transaction), sql
+
+    async def main() -> None:
+        connection = await rqlitepp.aio.connect(url)
+        await connection.execute(writes[0])
+        assert await connection.total_changes() == 2
+        await connection.close()
+
+    asyncio.run(main())
+
+
+def test_type_objects_equal_the_types_of_their_columns() -> None:
+    cursor = rqlitepp.connect(new_database()).execute("CREATE TABLE t(a VarChar(9), b BLOB, c DECIMAL(9,2), d DATE)")
+    kinds = [rqlitepp.STRING, rqlitepp.BINARY, rqlitepp.NUMBER, rqlitepp.DATETIME]
+    *declared, rowid = cursor.execute("SELECT *, rowid FROM t").column_types
+    assert [[kind for kind in kinds if name == kind] for name in declared] == [[kind] for kind in kinds]
+    assert rowid == rqlitepp.ROWID and cursor.execute("DROP TABLE t").column_types == ()
+
+
 def test_limits_are_those_of_the_server() -> None:
     connection = rqlitepp.connect(new_database())
     for category, run in {

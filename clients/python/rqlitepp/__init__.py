@@ -34,6 +34,7 @@ from ._errors import (
     TransactionAborted,
     Warning,
 )
+from ._type_objects import BINARY, DATETIME, NUMBER, ROWID, STRING
 
 apilevel = "2.0"
 threadsafety = 2
@@ -47,9 +48,14 @@ Time = datetime.time
 Timestamp = datetime.datetime
 
 __all__ = [
+    "BINARY",
+    "DATETIME",
     "LEGACY_TRANSACTION_CONTROL",
+    "NUMBER",
     "PARSE_COLNAMES",
     "PARSE_DECLTYPES",
+    "ROWID",
+    "STRING",
     "BackfillProgress",
     "Binary",
     "Connection",

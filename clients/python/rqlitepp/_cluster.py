@@ -185,7 +185,9 @@ def _certificate_advice(error: ssl.SSLCertVerificationError) -> str:
 
 def _refusal(status: int, text: str) -> Error:
     if status == 401:
-        return error_named("SQLITE_AUTH", "unauthorized: check the user, the password and the user's permissions")
+        return error_named(
+            "SQLITE_AUTH", "unauthorized: check the user, the password and the user's permissions for this database"
+        )
     return error_named(
         {404: "SQLITE_CANTOPEN", 413: "SQLITE_TOOBIG", 503: "SQLITE_BUSY"}.get(status, "SQLITE_ERROR"), text
     )

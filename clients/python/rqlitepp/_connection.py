@@ -138,6 +138,14 @@ class BaseConnection:
         self._check_open()
         yield from self._session.run("SELECT 1")
 
+    def _total_changes(self) -> Steps[int]:
+        """Only the server knows what triggers and foreign keys have changed."""
+        self._check_open()
+        query = examine("SELECT total_changes()")
+        reply = yield from self._session.execute(query, [query.element(())])
+        assert reply
+        return int(next(reply.rows())[0])
+
     def _connect(self) -> Steps[None]:
         return self._session.check(self._isolation_level == READ_COMMITTED)
 
@@ -205,6 +213,7 @@ class BaseCursor:
         self._insert: Reply | None = None
         self._closed = False
         self.description: tuple[tuple[str, None, None, None, None, None, None], ...] | None = None
+        self.column_types: tuple[str, ...] = ()  # as in sqlite3, the description has none
         self.rowcount = -1
         self.arraysize = 1
         self.row_factory = connection.row_factory
@@ -228,7 +237,7 @@ class BaseCursor:
 
     def _start(self, sql: str) -> Statement:
         self._check_open()
-        self._rows, self.description, self.rowcount = iter(()), None, -1
+        self._rows, self.description, self.column_types, self.rowcount = iter(()), None, (), -1
         return examine(sql)
 
     def _execute(self, sql: str, parameters: Parameters) -> Steps[None]:
@@ -244,6 +253,7 @@ class BaseCursor:
         if reply.columns:
             names = column_names(reply, self._connection._detect_types)
             self.description = tuple((name, None, None, None, None, None, None) for name in names)
+            self.column_types = tuple(reply.types)
             self._converters = column_converters(reply, self._connection._converters, self._connection._detect_types)
             self._rows = reply.rows()
 
@@ -342,6 +352,11 @@ class Connection(BaseConnection):
         except BaseException:
             transport.close()
             raise
+
+    @property
+    def total_changes(self) -> int:
+        """Runs a query, which begins no transaction."""
+        return self._run(self._total_changes())
 
     def cursor(self, factory: Callable[["Connection"], Cursor] = Cursor) -> Cursor:
         return factory(self)

@@ -111,6 +111,10 @@ class Connection(BaseConnection):
     async def rollback(self) -> None:
         await self._run(self._end("ROLLBACK"))
 
+    async def total_changes(self) -> int:
+        """A method, because it runs a query."""
+        return await self._run(self._total_changes())
+
     async def ping(self) -> None:
         """As rqlitepp.Connection.ping()."""
         await self._run(self._ping())

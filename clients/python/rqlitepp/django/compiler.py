@@ -4,12 +4,12 @@ import copy
 from typing import Any
 
 from django.core.exceptions import FieldError
-from django.db.models import Aggregate, Value, Window, functions, lookups
+from django.db.models import Aggregate, Func, TextField, Value, Window, functions, lookups
 from django.db.models.expressions import CombinedExpression, DurationExpression
 from django.db.models.sql import compiler
 
 from .operations import microseconds
-from .patterns import with_unicode_classes
+from .patterns import unicode_searches
 from .templates import Sql, fill
 
 _REPEAT = "CASE WHEN {count} IS NOT NULL THEN replace(hex(zeroblob({count})), '00', {text}) END"
@@ -65,11 +65,14 @@ class SQLCompiler(compiler.SQLCompiler):
         value, pattern = node.process_lhs(self, self.connection), node.process_rhs(self, self.connection)
         match = super().compile(node)  # the server's REGEXP does not return NULL
         text = node.rhs.value if isinstance(node.rhs, Value) else node.rhs
-        if isinstance(text, str) and (widened := with_unicode_classes(text)) != text:
-            node = copy.copy(node)
-            node.rhs = widened  # which compiles to a much larger program, so ASCII text does without it
-            choice = "CASE WHEN length({a}) = length(CAST({a} AS BLOB)) THEN {narrow} ELSE {wide} END"
-            match = fill(choice, a=value, narrow=match, wide=super().compile(node))
+        for search in reversed([*unicode_searches(text)] if isinstance(text, str) else []):
+            wide = copy.copy(node)
+            wide.rhs = search.pattern  # which compiles to a much larger program, so ASCII text does without it
+            for arguments in search.replacements:
+                wide.lhs = Func(wide.lhs, *map(Value, arguments), function="regexp_replace", output_field=TextField())
+            applies = f"length(CAST({{a}} AS BLOB)) BETWEEN length({{a}}) + 1 AND {search.text_bytes_max}"
+            choice = f"CASE WHEN {applies} THEN {{wide}} ELSE {{other}} END"
+            match = fill(choice, a=value, wide=super().compile(wide), other=match)
         return fill("CASE WHEN {a} IS NOT NULL AND {b} IS NOT NULL THEN {match} END", a=value, b=pattern, match=match)
 
     def _bit_aggregate(self, node: Aggregate | Window, function: str) -> Sql:
