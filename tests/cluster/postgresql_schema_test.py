@@ -197,6 +197,24 @@ def test_a_type_that_prisma_misreads_is_refused():
     check_refused("CREATE TABLE t(price DECIMAL(10,2))", dump, "column price; declare it as plain", "--for=prisma")
 
 
+def test_decimals_that_python_frameworks_misread_are_refused_or_reported():
+    values = "1234567890123456.0 AS whole, 123456789012.3456::numeric(19,4) AS long, 0.123456789012 AS small, "
+    values += "19.99::numeric(30,18) AS wide, 19.99::numeric(10,2) AS price"
+    dump = dump_of("digits", f"CREATE TABLE t AS SELECT {values}")
+    check_refused("", dump, "column whole: Django would round", "--for=django")
+    check_refused("", dump, "column long: Django would round", "--for=django", "--type=t.whole=TEXT")
+    with opened(dump, "--for=django", "--type=t.whole=TEXT", "--type=t.long=TEXT") as (_, report):
+        assert re.findall(r"t\.(\w+): values stored as text", report) == ["long", "whole"], report
+    with opened(dump, "--for=sqlalchemy") as (_, report):
+        assert re.findall(r"t\.(\w+): values that Numeric reads", report) == ["small", "wide"], report
+
+
+def test_a_generated_text_that_can_change_is_reported():
+    dump = dump_of("folded", "CREATE TABLE t(v text, low text GENERATED ALWAYS AS (lower(v)) STORED)")
+    with opened(dump) as (_, report):
+        assert "t.low: all values were computed again" in report, report
+
+
 def test_money_is_exact_after_the_conversion_of_the_manual():
     (conversion,) = re.findall(r"```sql\n(.*?)```", (TOP / "docs/postgresql.md").read_text(), re.S)
     with opened(dump_of("bank", "CREATE TABLE accounts AS SELECT 0.30 AS balance;" + conversion)) as (db, report):

@@ -21,7 +21,8 @@ import tempfile
 import textwrap
 from pathlib import Path
 
-from harness import BINARY, Cluster, run_tests, wait_for
+from harness import BINARY, run_tests, wait_for
+from secure_cluster import SecureCluster
 
 TOP = Path(__file__).resolve().parents[2]
 PROGRAMS = "usr/lib/postgresql/*/bin"
@@ -79,7 +80,7 @@ def pg_dump(database, *options):
 def run_manual(node):
     """Without --for: tests/clients/move_test.py judges the encodings of the stacks."""
     (block,) = re.findall(r"```sh\n(.*?)```", (TOP / "docs/postgresql.md").read_text(), re.S)
-    commands = textwrap.dedent(block).replace("localhost:4001", node.http_addr).replace(" --for django", "")
+    commands = textwrap.dedent(block).replace(" --for django", "")
     folder = os.path.dirname(node.dir)
     return subprocess.run(["sh", "-c", commands], cwd=folder, env=postgresql(), capture_output=True, text=True)
 
@@ -222,7 +223,7 @@ def test_the_manual_copies_every_cell():
     psql("postgres", "CREATE DATABASE mydb")
     psql("mydb", SCHEMA)
     expected = create_cells()
-    with Cluster(1, ["-fk"]) as cluster:
+    with SecureCluster(1) as cluster:
         (node,) = cluster.start().nodes
         node.execute(*TABLES[:-1], "CREATE TABLE parts(other)")
         done = run_manual(node)
@@ -232,7 +233,7 @@ def test_the_manual_copies_every_cell():
         node.execute("DROP TABLE parts", TABLES[-1])
         psql("mydb", "ALTER DATABASE mydb SET timezone = 'Asia/Kolkata'")
         done = run_manual(node)
-        assert done.returncode == 0 and done.stdout.endswith('{"results":[]}'), done
+        assert done.returncode == 0 and done.stdout.endswith("Database restored successfully.\n"), done
         assert "parts: 2 rows\n" in done.stdout, done
         assert re.findall(r"note: the sequence (.*) is at (\d+)", done.stderr) == [("public.tickets", "6")], done
         check_cells(node.dir + "/db.sqlite", expected)

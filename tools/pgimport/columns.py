@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from .catalog import Table, Type
 from .dump import PG_DUMP, Refusal
-from .stacks import Destination, Stack, unpadded
+from .stacks import DIGITS_OF_REAL, Destination, Stack, unpadded
 from .values import NeedsText, Value, converter
 
 DECLARED = {
@@ -17,7 +17,6 @@ DECLARED = {
     "varchar": "VARCHAR",
     "char": "CHAR",
 }
-DIGITS_OF_REAL = 15
 
 
 @dataclass(frozen=True)
@@ -46,7 +45,7 @@ class Options:
 class Column:
     def __init__(self, name: str, source: Type, declared: str, options: Options) -> None:
         self.name = name
-        self.destination = Destination(source.kind, declared.upper(), options.zone)
+        self.destination = Destination(source.kind, declared.upper(), options.zone, source.modifiers)
         if source.kind == "numeric" and not options.stack.has_type_modifiers:
             if "(" in declared and not self.destination.is_text:
                 raise Refusal(f"your driver can drop the fractions of column {name}; declare it as plain DECIMAL")

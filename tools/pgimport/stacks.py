@@ -7,6 +7,7 @@ import struct
 import uuid
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from decimal import Context, Decimal
 
 from .dump import Refusal
 from .values import NeedsText, Value, duration, from_float, from_numeric, moment
@@ -15,6 +16,8 @@ EPOCH = datetime.datetime(1970, 1, 1)
 TIMESTAMPS = ("timestamp", "timestamptz")
 TEMPORAL = (*TIMESTAMPS, "date", "time")
 JSON = ("json", "jsonb")
+DIGITS_OF_REAL = 15
+SQLALCHEMY_DEFAULT_SCALE = 10
 
 
 @dataclass
@@ -24,6 +27,7 @@ class Destination:
     kind: str
     declared: str  # SQLite's type, in upper case
     zone: datetime.tzinfo | None
+    modifiers: tuple[int, ...]  # of PostgreSQL's type
     changes: dict[str, int] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
@@ -82,6 +86,30 @@ def django_time(text: str, to: Destination) -> Value:
     return str(time)
 
 
+def django_decimal(text: str, to: Destination) -> Value:
+    if to.is_text:
+        to.count("stored as text, which needs a TextField instead of a DecimalField")
+        return text
+    if Decimal(text).is_finite() and Context(prec=DIGITS_OF_REAL).create_decimal(text) != Decimal(text):
+        raise Refusal(
+            f"Django would round {text:.60} to {DIGITS_OF_REAL} digits, and save() would store that; in PostgreSQL, "
+            "round the values or migrate the field to a BigIntegerField or a TextField"
+        )
+    return from_numeric(text)
+
+
+def sqlalchemy_decimal(text: str, to: Destination) -> Value:
+    """Numeric formats a float with the column's scale. It writes only attributes that have changed."""
+    if to.is_text:
+        to.count("stored as text, which needs String instead of Numeric")
+        return text
+    number = from_numeric(text)
+    scale = max(to.modifiers[-1], 0) if to.modifiers else SQLALCHEMY_DEFAULT_SCALE
+    if Decimal(f"{number:.{scale}f}") != Decimal(text):
+        to.count("that Numeric reads with other digits (set decimal_return_scale, or use BigInteger or String)")
+    return number
+
+
 def go_time(text: str, _: Destination) -> Value:
     return moment(text).isoformat(" ", "microseconds").rstrip("0").rstrip(".") + "+00:00"
 
@@ -132,6 +160,7 @@ DJANGO = Stack(
     encoders={
         **PYTHON_ENCODERS,
         **dict.fromkeys(TIMESTAMPS, django_time),
+        "numeric": django_decimal,
         "time": lambda text, _: str(moment(text).time()),
         "interval": lambda text, to: text if to.is_text else duration(text) // datetime.timedelta(microseconds=1),
     },
@@ -151,6 +180,7 @@ SQLALCHEMY = Stack(
     encoders={
         **PYTHON_ENCODERS,
         **dict.fromkeys(TIMESTAMPS, lambda text, _: moment(text).isoformat(" ", "microseconds")),
+        "numeric": sqlalchemy_decimal,
         "time": lambda text, _: moment(text).time().isoformat("microseconds"),
         "interval": lambda text, to: text if to.is_text else (EPOCH + duration(text)).isoformat(" ", "microseconds"),
     },

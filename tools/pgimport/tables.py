@@ -109,6 +109,8 @@ class NewTable:
         translator.may_round = True
         term = translator.term(column.generated)
         require(term.kind in INTEGERS or column.type.kind not in INTEGERS)  # PostgreSQL would round
+        if translator.cautions:
+            translator.cautions.add("all values were computed again by SQLite, and can differ from PostgreSQL's")
         if term.kind == "numeric":
             translator.cautions.add("all values were computed again in floating point, so the last digit can differ")
         sql = term.sql
