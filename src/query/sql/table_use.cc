@@ -116,7 +116,8 @@ class Names {
       return;
     }
     // A view (what it reads is heard, too), a name of the statement's own, or a table that nobody created.
-    if (name.starts_with("pragma_")) return out.add(kSchemaTable);
+    if (constexpr std::string_view kPragma = "pragma_"; name.starts_with(kPragma))
+      return is_one_of(name.substr(kPragma.size()), kReadingPragmas) ? out.add_all() : out.add(kSchemaTable);
     if (rq_is_module(db_, name.c_str()) != 0 && !is_one_of(name, kPureFunctions)) out.add_all();
   }
 
@@ -139,6 +140,17 @@ class Names {
   sqlite3* const db_;
 };
 
+// The authorizer misses a table whose columns are used only by USING or NATURAL JOIN.
+TableSet opened_by(const Statement& statement) {
+  TableSet tables;
+  const auto add = [](void* set, const char* table) {
+    // AUTOINCREMENT opens it, but only for the row of a table that the statement writes.
+    if (!same_name(table, "sqlite_sequence")) static_cast<TableSet*>(set)->add(table);
+  };
+  if (!statement.empty()) rq_each_read_table(statement.handle(), add, &tables);
+  return tables;
+}
+
 TableUse find(Connection& connection, std::string_view sql, TableUses::Place place) {
   if ((examine(sql) & kAnything) != 0) return TableUse::everything();
   const Names names(connection.handle());
@@ -150,6 +162,7 @@ TableUse find(Connection& connection, std::string_view sql, TableUses::Place pla
     if ((statement->marks() & kMarkRunsSql) != 0 && (place == TableUses::Place::Log || !statement->read_only()))
       return TableUse::everything();
     use.used.add(names.resolve(listener.heard().used));
+    use.used.add(names.resolve(opened_by(*statement)));
     use.written.add(names.resolve(listener.heard().written));
     if (!statement->empty() && rq_returns_new_key(statement->handle()) != 0) use.returns_new_key = true;
     if (!statement->empty() && rq_generates_rowid(statement->handle()) != 0) use.generates_rowid = true;

@@ -54,6 +54,13 @@ class TableUseTest : public ::testing::Test {
   std::unique_ptr<TableUses> uses_;
 };
 
+TEST_F(TableUseTest, ATableCountsIfOnlyAJoinUsesItsColumns) {
+  expect("INSERT INTO log SELECT a.v FROM a JOIN b USING(v)", {"a", "b", "log"}, {"log"});
+  expect("SELECT 1 FROM (SELECT 1 title) NATURAL JOIN own", {"own"}, {});
+  run("CREATE TRIGGER joins AFTER DELETE ON log BEGIN SELECT a.v FROM a JOIN b USING(v); END");
+  expect("DELETE FROM log", {"a", "b", "log"}, {"log"});
+}
+
 TEST_F(TableUseTest, WhatItRemembersFollowsTheForeignKeySetting) {
   run("PRAGMA foreign_keys=OFF");
   EXPECT_FALSE(uses_->of("DELETE FROM parent").written.meets({"grandchild"}));

@@ -9,6 +9,7 @@ struct Parse;
 struct Select;
 struct Table;
 struct Vdbe;
+struct VdbeOp;
 struct WhereClause;
 struct WhereLoop;
 struct sqlite3;
@@ -20,6 +21,7 @@ static void note_place(const char* function);
 static int place_of_name(int* names, const char* name, int bytes);
 static int parse_depth(const struct Parse* parse);
 static void check_schema(struct Parse* parse, int pragma, const char* schema);
+static int check_read(struct Vdbe* vdbe, const struct VdbeOp* op);
 static const struct Table* hidden_table(struct sqlite3* db);
 static int omit_own_table(struct Parse* parse, struct Select* select);
 static const struct sqlite3_api_routines* api_of_extensions(const struct sqlite3_api_routines* api);
@@ -97,6 +99,7 @@ static float with_nan_of_x86(float result, float x, float y) {
 #include "statements.inc"
 #include "temporary.inc"
 #include "own_table.inc"
+#include "table_grants.inc"
 #include "faults.inc"
 #include "searches.inc"
 #include "read_locks.inc"

@@ -23,7 +23,8 @@
 ** 11. What a read transaction sees is shown to a connection that writes: a private view.
 ** 12. A short read locks and unlocks a file, which takes a tenth of its time. A server keeps these locks.
 ** 13. Temporary objects must leave nothing in a connection that all clients share.
-** 14. Our own table must not appear in lists of tables. */
+** 14. Our own table must not appear in lists of tables.
+** 15. The authorizer does not report every table that a statement reads. */
 #ifndef RQ_SQLITE_ENGINE_H
 #define RQ_SQLITE_ENGINE_H
 
@@ -187,6 +188,17 @@ int rq_short_compile_exceeded(void);
 int rq_discard_temporary(sqlite3* db);
 /* Whether the current transaction has begun to write to the temporary database. */
 int rq_wrote_temporary(sqlite3* db);
+
+/* While this thread has a policy, a statement fails with SQLITE_PERM when it opens a table that is not permitted,
+** writes, or examines the whole file. That includes SQL which functions and virtual tables run. The schema is always
+** readable, and a shadow table counts as its virtual table. Null: no policy. Returns the previous one. */
+typedef struct rq_read_policy {
+  int (*permits)(const void* context, const char* table, const char* module); /* module: null unless it is virtual */
+  const void* context;
+} rq_read_policy;
+const rq_read_policy* rq_restrict_reads(const rq_read_policy* policy);
+/* The tables that a statement, which has just been compiled, or its triggers can open for reading. */
+void rq_each_read_table(sqlite3_stmt* statement, void (*see)(void* context, const char* table), void* context);
 
 /* Entries of the log from before points 7 and 8 know no mathematical functions, rank by the logarithm of the
 ** machine's library, and are compiled however long it takes: on, for the statements of this thread. */
