@@ -44,6 +44,8 @@ ENDPOINTS = [
     ("POST", "/snapshot", None, ["snapshot"]),
     ("POST", "/reap", None, ["snapshot"]),
     ("DELETE", "/remove", '{"id":"nobody"}', ["remove"]),
+    ("GET", "/access", None, ["all"]),
+    ("DELETE", "/access/users/nobody", None, ["all"]),
     ("GET", "/status", None, ["status"]),
     ("GET", "/nodes", None, ["status"]),
     ("GET", "/licenses", None, ["status"]),

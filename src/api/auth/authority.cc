@@ -85,11 +85,25 @@ Result<Loaded> load(const std::string& path) {
   return Loaded{std::move(text), std::move(users)};
 }
 
+std::int64_t wall_ms() { return unix_ms(SystemClock().wall()); }
+
+// A session is signed for this, so it ends with the token that the user logged in with.
+std::string session_subject(std::string_view username, const Token* token) {
+  return token == nullptr ? std::string(username) : std::string(username) + '\0' + token->id();
+}
+
+const Token* find_token(const User& user, std::string_view secret) {
+  if (user.tokens.empty()) return nullptr;
+  const auto found = std::ranges::find(user.tokens, token_hash(secret), &Token::hash);
+  return found == user.tokens.end() || found->expired(wall_ms()) ? nullptr : &*found;
+}
+
 class FileAuthority final : public Authority, public Sessions {
  public:
   FileAuthority(std::string path, std::optional<FileState> seen, Loaded loaded)
       : path_(std::move(path)), seen_(seen), text_(std::move(loaded.text)),
-        store_(std::make_shared<const CredentialStore>(std::move(loaded.users))) {
+        file_(std::make_shared<const CredentialStore>(std::move(loaded.users))) {
+    merge();
     RQ_ASSERT(RAND_bytes(key_.data(), static_cast<int>(key_.size())) == 1);
     loop_.wake_within(kLookEvery);
   }
@@ -99,10 +113,16 @@ class FileAuthority final : public Authority, public Sessions {
   std::optional<Caller> identify(std::string_view username, std::string_view password) override;
   void identify(const std::string& username, const std::string& password, Done done) override;
   std::string password_of(std::string_view username) const override {
-    const auto store = current();
+    const auto store = file();
     const User* user = store->find(username);
     return user == nullptr ? std::string() : user->passwords.front().text;
   }
+  ReplicatedUsers& replicated() override { return replicated_; }
+  std::shared_ptr<const CredentialStore> file() const override {
+    const std::lock_guard lock(mutex_);
+    return file_;
+  }
+  bool has_had_table_grants() const override { return had_table_grants_; }
   bool reload() override;
   void reload_if_changed() override;
   void stop() override;
@@ -120,7 +140,8 @@ class FileAuthority final : public Authority, public Sessions {
   void who(const std::string& username, const std::string& password,
            std::function<void(Result<std::optional<User>>)> done) override;
   User everybody() const override {
-    const User* const user = current()->everybody();
+    const auto store = current();
+    const User* const user = store->everybody();
     return user == nullptr ? User() : *user;
   }
 
@@ -128,6 +149,7 @@ class FileAuthority final : public Authority, public Sessions {
   struct Match {
     std::shared_ptr<const CredentialStore> store;
     const User* user = nullptr;  // null: nobody that it knows
+    const Token* token = nullptr;
   };
   struct Job {
     std::shared_ptr<const CredentialStore> store;
@@ -141,11 +163,9 @@ class FileAuthority final : public Authority, public Sessions {
     SessionKey key;
   };
   std::optional<Match> match(std::string_view username, std::string_view password);
-  bool is_good_session(const Signing& signing, std::string_view username, std::string_view token) const {
-    if (!signing.key.is_good(token, username, clock_->wall())) return false;
-    const std::lock_guard lock(mutex_);
-    return !ended_.contains(id_of_session(token));
-  }
+  Match match_session(const Signing& signing, std::string_view username, std::string_view session) const;
+  void merge();  // with mutex_ held
+  void merge_if_outdated();
   std::int64_t unix_seconds() const {
     return std::chrono::duration_cast<std::chrono::seconds>(clock_->wall().time_since_epoch()).count();
   }
@@ -169,10 +189,14 @@ class FileAuthority final : public Authority, public Sessions {
   const Clock* clock_ = nullptr;  // null: no sessions
   std::function<std::uint64_t()> cluster_key_;
   std::array<unsigned char, 32> key_{};  // of the digests: they mean nothing outside of this process
+  ReplicatedUsers replicated_{[this] { merge_if_outdated(); }};
+  std::atomic<bool> had_table_grants_{false};
   mutable std::mutex mutex_;             // guards all below
   std::optional<FileState> seen_;
   std::string text_;  // of the file
-  std::shared_ptr<const CredentialStore> store_;
+  std::shared_ptr<const CredentialStore> file_, store_;  // the second also has the cluster's users
+  std::uint64_t merged_version_ = 0;
+  std::int64_t next_expiry_ms_ = INT64_MAX;  // of the tokens in store_
   std::map<std::string, Digest, std::less<>> right_;  // by hash: of the password that matched it last
   std::set<Digest> wrong_;                            // questions whose password matched none of the hashes
   std::map<std::string, std::chrono::steady_clock::time_point> log_secondary_after_;  // by user
@@ -185,6 +209,41 @@ class FileAuthority final : public Authority, public Sessions {
   SteadyTime next_look_ = std::chrono::steady_clock::now() + kLookEvery;
   Loop loop_{{"auth"}, [this] { return pass(); }};
 };
+
+void FileAuthority::merge() {
+  const ReplicatedUsers::Version version = replicated_.current();
+  store_ = version.number == 0 ? file_
+                               : std::make_shared<const CredentialStore>(file_->with(*version.access, wall_ms()));
+  merged_version_ = version.number;
+  next_expiry_ms_ = INT64_MAX;
+  for (const auto& [name, user] : store_->users()) {
+    if (has_table_grants(user.permissions)) had_table_grants_ = true;
+    for (const Token& token : user.tokens)
+      if (token.expires_ms != 0) next_expiry_ms_ = std::min(next_expiry_ms_, token.expires_ms);
+  }
+}
+
+// An expiry replaces the store too, which is what open work looks for (revocation.h).
+void FileAuthority::merge_if_outdated() {
+  const std::lock_guard lock(mutex_);
+  if (replicated_.current().number != merged_version_ || wall_ms() >= next_expiry_ms_) merge();
+}
+
+FileAuthority::Match FileAuthority::match_session(const Signing& signing, std::string_view username,
+                                                  std::string_view session) const {
+  std::unique_lock lock(mutex_);
+  const auto store = store_;
+  const User* const user = store->find(username);
+  if (user == nullptr || signing.store != file_ || ended_.contains(id_of_session(session))) return {store};
+  lock.unlock();
+  const auto signed_for = [&](const Token* token) {
+    return signing.key.is_good(session, session_subject(username, token), clock_->wall());
+  };
+  if (!user->passwords.empty() && signed_for(nullptr)) return {store, user};
+  for (const Token& token : user->tokens)
+    if (!token.expired(wall_ms()) && signed_for(&token)) return {store, user, &token};
+  return {store};
+}
 
 Digest FileAuthority::digest(std::string text, std::string_view password) const {
   text.append(1, '\0').append(password);
@@ -220,7 +279,7 @@ FileAuthority::Match FileAuthority::accept(std::shared_ptr<const CredentialStore
 
 std::optional<Caller> FileAuthority::identify(std::string_view username, std::string_view password) {
   const std::optional<Match> found = match(username, password);
-  return found ? std::optional(Caller(found->store, found->user)) : std::nullopt;
+  return found ? std::optional(Caller(found->store, found->user, found->token)) : std::nullopt;
 }
 
 // nullopt: it takes the thread.
@@ -228,6 +287,8 @@ std::optional<FileAuthority::Match> FileAuthority::match(std::string_view userna
   const auto store = current();
   if (username.empty()) return Match{store};
   const User* user = store->find(username);
+  if (const Token* token = user == nullptr ? nullptr : find_token(*user, password)) return Match{store, user, token};
+  if (replicated_.may_lack(password)) return std::nullopt;
   if (user == nullptr) {
     (void)equal_in_constant_time(password, "\x01");  // takes as long as for a user who exists
     return Match{store};
@@ -236,8 +297,7 @@ std::optional<FileAuthority::Match> FileAuthority::match(std::string_view userna
   if (is_token) {
     const auto signing = this->signing();
     if (!signing) return std::nullopt;
-    if (is_good_session(*signing, username, password))
-      return Match{signing->store, signing->store->find(username)};
+    if (Match found = match_session(*signing, username, password); found.user != nullptr) return found;
   }
   bool has_hash = false;
   for (const Password& valid : user->passwords) {
@@ -260,6 +320,8 @@ bool FileAuthority::is_verified(const std::string& hash, std::string_view passwo
 
 void FileAuthority::identify(const std::string& username, const std::string& password, Done done) {
   if (std::optional<Caller> caller = identify(username, password)) return done(*std::move(caller));
+  if (replicated_.may_lack(password))
+    return done(fail_without_effect(Errc::Busy, "this node does not have the newest users yet; retry, or use another"));
   if (is_session(password) && has_sessions())
     return wait_for_key([this, username, password, done = std::move(done)] {
       std::optional<Caller> caller = identify(username, password);
@@ -290,7 +352,7 @@ void FileAuthority::identify(const std::string& username, const std::string& pas
 std::shared_ptr<const FileAuthority::Signing> FileAuthority::signing() const {
   const std::uint64_t cluster_key = cluster_key_();
   const std::lock_guard lock(mutex_);
-  return signing_ && signing_->store == store_ && signing_->cluster_key == cluster_key ? signing_ : nullptr;
+  return signing_ && signing_->store == file_ && signing_->cluster_key == cluster_key ? signing_ : nullptr;
 }
 
 void FileAuthority::wait_for_key(std::function<void()> then) {
@@ -305,13 +367,13 @@ void FileAuthority::wait_for_key(std::function<void()> then) {
 }
 
 void FileAuthority::derive_key(std::unique_lock<std::mutex>& lock) {
-  const auto store = store_;
+  const auto store = file_;
   const std::string text = text_;
   lock.unlock();
   const std::uint64_t cluster_key = cluster_key_();
   const auto made = std::make_shared<const Signing>(Signing{store, cluster_key, SessionKey::derive(text, cluster_key)});
   lock.lock();
-  if (store != store_) return;  // the file was reloaded meanwhile: the waiters need the next key
+  if (store != file_) return;  // the file was reloaded meanwhile: the waiters need the next key
   signing_ = made;
   const auto waiters = std::exchange(want_key_, {});
   lock.unlock();
@@ -336,14 +398,17 @@ void FileAuthority::open(const std::string& username, std::string_view before, s
       });
     if (!signing)
       return done(fail(Errc::Busy, "cannot log in: this node has not joined a cluster or is stopping; retry"));
-    done(signing->key.token(username, id, clock_->wall() + time));
+    const Match found = match(username, password).value_or(Match());
+    if (found.user == nullptr && (is_session(password) || version_of_token(password) != 0))
+      return done(fail(Errc::Busy, "the users were just changed; retry"));
+    done(signing->key.token(session_subject(username, found.token), id, clock_->wall() + time));
   };
   has_sessions() && !signing() ? wait_for_key(answer) : answer();
 }
 
 bool FileAuthority::end(std::string_view username, std::string_view token, std::chrono::seconds time) {
   const auto signing = has_sessions() ? this->signing() : nullptr;
-  if (!signing || !is_good_session(*signing, username, token)) return false;
+  if (!signing || match_session(*signing, username, token).user == nullptr) return false;
   return learn({{std::string(id_of_session(token)), unix_seconds() + time.count()}});
 }
 
@@ -379,6 +444,7 @@ Pause FileAuthority::pass() {
   // The file comes first: a steady flow of passwords to check must not delay a revocation.
   if (std::chrono::steady_clock::now() >= next_look_) {
     reload_if_changed();
+    merge_if_outdated();
     next_look_ = std::chrono::steady_clock::now() + kLookEvery;
   }
   std::unique_lock lock(mutex_);
@@ -435,7 +501,8 @@ bool FileAuthority::reload() {
   // What is unchanged stays verified, or its open streams and transactions would be revoked (revocation.h).
   if (fresh->text != text_) {
     text_ = std::move(fresh->text);
-    store_ = std::make_shared<const CredentialStore>(std::move(fresh->users));
+    file_ = std::make_shared<const CredentialStore>(std::move(fresh->users));
+    merge();
   }
   forget_removed_hashes();
   wrong_.clear();
@@ -472,6 +539,13 @@ void FileAuthority::stop() {
 }
 
 }  // namespace
+
+std::vector<std::string> Caller::tables() const {
+  std::vector<std::string> all;
+  for (const User* const user : {store_->everybody(), user_})
+    if (user != nullptr) std::ranges::move(granted_tables(user->permissions, database_), std::back_inserter(all));
+  return all;
+}
 
 Sessions& Sessions::of(Authority& authority) {
   auto* const sessions = dynamic_cast<Sessions*>(&authority);

@@ -1,5 +1,5 @@
-// Authority: says who a caller is and what it may do, by a credentials file. The file is loaded again when it changes
-// (within a second) or when reload() is called.
+// Authority: says who a caller is and what it may do, by a credentials file and the users that the cluster keeps
+// (replicated_users.h). The file is loaded again when it changes (within a second) or when reload() is called.
 //
 // identify() answers at once where passwords are compared as they are, or where a hash was checked before with the same
 // password (a keyed digest is remembered, until the hash leaves the file). A hash that has to be computed takes long:
@@ -15,6 +15,7 @@
 #include <string_view>
 
 #include "auth/credentials.h"
+#include "auth/replicated_users.h"
 #include "base/result.h"
 
 namespace rq::auth {
@@ -22,7 +23,12 @@ namespace rq::auth {
 // What one caller may do. Remains as it is when the file is loaded again.
 class Caller {
  public:
-  Caller(std::shared_ptr<const CredentialStore> store, const User* user) : store_(std::move(store)), user_(user) {}
+  Caller(std::shared_ptr<const CredentialStore> store, const User* user, const Token* token = nullptr)
+      : store_(std::move(store)), user_(user), token_(token) {}
+  std::string_view name() const { return user_ == nullptr ? std::string_view() : user_->name; }  // empty: anonymous
+  std::string token_id() const { return token_ == nullptr ? std::string() : token_->id(); }      // empty: a password
+  // In the database of the authority, as granted_tables(). They limit a caller who lacks `query`.
+  std::vector<std::string> tables() const;
   // In the database of the authority that identified the caller.
   bool may(std::string_view permission) const { return may(permission, database_); }
   bool may(std::string_view permission, std::string_view database) const {
@@ -48,6 +54,7 @@ class Caller {
  private:
   std::shared_ptr<const CredentialStore> store_;
   const User* user_;  // null: nobody that the file knows
+  const Token* token_;
   std::string database_{kMainDatabase};
 };
 
@@ -61,11 +68,16 @@ class Authority {
   virtual Caller anybody() const = 0;
   // nullopt: it takes the other function. Empty username: no credentials.
   virtual std::optional<Caller> identify(std::string_view username, std::string_view password) = 0;
-  // Errc::Busy: too many are waiting.
+  // Errc::Busy: too many are waiting, or ReplicatedUsers::may_lack().
   virtual void identify(const std::string& username, const std::string& password,
                         std::function<void(Result<Caller>)> done) = 0;
   // What -join-as sends: the primary password. Empty when the user is unknown or has only a hash of it.
   virtual std::string password_of(std::string_view username) const = 0;
+
+  virtual ReplicatedUsers& replicated() = 0;
+  virtual std::shared_ptr<const CredentialStore> file() const = 0;  // without the cluster's users
+  // False: since the process started, every caller with kRead has also had `query`.
+  virtual bool has_had_table_grants() const = 0;
 
   // Loads the file now. False: it is wrong (logged), what was loaded before stays.
   virtual bool reload() = 0;

@@ -301,6 +301,23 @@ Result<CredentialStore> CredentialStore::parse(std::string_view file) {
   return store;
 }
 
+CredentialStore CredentialStore::with(const Access& access, std::int64_t now_ms) const {
+  CredentialStore out = *this;
+  for (const std::string& name : access.dropped) out.users_.erase(name);
+  for (const auto& [name, account] : access.accounts) {
+    User& user = out.users_[name];
+    user = {.name = name,
+            .passwords = account.file_passwords ? user.passwords : std::vector<Password>(),
+            .permissions = account.permissions,
+            .database = account.database,
+            .tokens = account.tokens,
+            .replicated = true};
+    std::erase_if(user.tokens, [now_ms](const Token& token) { return token.expired(now_ms); });
+    out.has_default_databases_ |= !user.database.empty();
+  }
+  return out;
+}
+
 const User* CredentialStore::find(std::string_view name) const {
   const auto user = users_.find(name);
   return user == users_.end() ? nullptr : &user->second;

@@ -18,6 +18,7 @@
 #include <string_view>
 #include <vector>
 
+#include "auth/access.h"
 #include "auth/permissions.h"
 #include "base/database_name.h"
 #include "base/result.h"
@@ -33,9 +34,11 @@ struct Password {
 
 struct User {
   std::string name;
-  std::vector<Password> passwords;  // the primary one, then the secondary one if there is one
+  std::vector<Password> passwords;  // the primary one, then the secondary one if there is one; none: only tokens
   Permissions permissions;
   std::string database;  // where its requests go that name none; empty: `main`
+  std::vector<Token> tokens;
+  bool replicated = false;  // the cluster has an Account of this name
   bool may(std::string_view permission, std::string_view in = kMainDatabase) const {
     return grants(permissions, permission, in);
   }
@@ -45,6 +48,8 @@ class CredentialStore {
  public:
   // `file`: UTF-8 or UTF-16. Errors: Errc::BadRequest with the text of Go's decoder, then line and column.
   static Result<CredentialStore> parse(std::string_view file);
+  // These users, overridden by those of the cluster. Tokens that have expired by `now_ms` are left out.
+  CredentialStore with(const Access& access, std::int64_t now_ms) const;
 
   const User* find(std::string_view name) const;       // null: no such user
   const User* everybody() const { return find("*"); }  // whose permissions need no credentials

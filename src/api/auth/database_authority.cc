@@ -26,6 +26,9 @@ class DatabaseAuthority final : public Authority, public Sessions {
   [[nodiscard]] std::string password_of(std::string_view username) const override {
     return users_.password_of(username);
   }
+  ReplicatedUsers& replicated() override { return users_.replicated(); }
+  [[nodiscard]] std::shared_ptr<const CredentialStore> file() const override { return users_.file(); }
+  [[nodiscard]] bool has_had_table_grants() const override { return users_.has_had_table_grants(); }
   bool reload() override { return users_.reload(); }
   void reload_if_changed() override { users_.reload_if_changed(); }
   void stop() override {}

@@ -34,6 +34,8 @@ constexpr std::array<Known, 15> kKnown = {{{"all", Reach::Either},
                                            {"join-read-replica", Reach::Cluster},
                                            {"databases", Reach::Either}}};
 
+constexpr std::string_view kTableGrant = "read@";
+
 const Known* find_known(std::string_view name) {
   const auto* const found = std::ranges::find(kKnown, name, &Known::name);
   return found == kKnown.end() ? nullptr : found;
@@ -49,6 +51,7 @@ bool holds_in(const Permissions& held, std::string_view permission, std::string_
 }  // namespace
 
 bool grants(const Permissions& held, std::string_view permission, std::string_view database) {
+  if (permission == kRead) return grants(held, "query", database) || !granted_tables(held, database).empty();
   const bool unscoped = held.contains(permission);
   if ((unscoped && database == kMainDatabase) || held.contains("all")) return true;
   const Known* const known = find_known(permission);
@@ -66,15 +69,43 @@ Permissions permissions_in(const Permissions& held, std::string_view database) {
   return out;
 }
 
+std::string_view database_of_permission(std::string_view text) {
+  const std::size_t at = text.find('@');
+  return at == std::string_view::npos ? std::string_view() : text.substr(0, text.find(':', at)).substr(at + 1);
+}
+
+std::vector<std::string> granted_tables(const Permissions& held, std::string_view database) {
+  std::vector<std::string> tables;
+  for (auto one = held.lower_bound(kTableGrant); one != held.end() && one->starts_with(kTableGrant); ++one)
+    if (matches_database(database_of_permission(*one), database) && permission_problem(*one).empty())
+      tables.push_back(one->substr(one->find(':') + 1));
+  return tables;
+}
+
+bool has_table_grants(const Permissions& held) {
+  const auto first = held.lower_bound(kTableGrant);
+  return first != held.end() && first->starts_with(kTableGrant);
+}
+
 std::string permission_problem(std::string_view text) {
   const std::size_t at = text.find('@');
   const Known* const known = find_known(text.substr(0, at));
   std::string quoted;
   append_json_string(quoted, text);
+  const std::size_t colon = text.find(':');
+  if (text.substr(0, at) == kRead && at != std::string_view::npos) {
+    const std::string_view table = colon == std::string_view::npos ? "" : text.substr(colon + 1);
+    if (is_database_pattern(database_of_permission(text)) && !table.empty() &&
+        table.find_first_of(std::string_view("*,\0", 3)) == std::string_view::npos)
+      return {};
+    return quoted + " grants nothing: write read@DATABASE:TABLE for each table, or query@DATABASE for all tables";
+  }
+  if (known != nullptr && colon != std::string_view::npos)
+    return quoted + " grants nothing: only read@DATABASE:TABLE names a table";
   if (known == nullptr) {
     std::string names;
     for (const Known& one : kKnown) names.append(names.empty() ? "" : ", ").append(one.name);
-    return "unknown permission " + quoted + " grants nothing (permissions: " + names + ")";
+    return "unknown permission " + quoted + " grants nothing (permissions: " + names + ", read@DATABASE:TABLE)";
   }
   if (at == std::string_view::npos) return {};
   if (known->reach == Reach::Cluster)

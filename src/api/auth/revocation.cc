@@ -1,5 +1,6 @@
 #include "auth/revocation.h"
 
+#include <algorithm>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -10,20 +11,32 @@
 namespace rq::auth {
 namespace {
 
-class Access {
+// A query that is in progress has already opened its tables.
+bool reads_less(const Caller& now, const Caller& before) {
+  if (now.may("query") || !now.may(kRead)) return false;
+  const std::vector<std::string> kept = now.tables();
+  return before.may("query") || std::ranges::any_of(before.tables(), [&kept](const std::string& table) {
+           return std::ranges::find(kept, table) == kept.end();
+         });
+}
+
+class Admission {
  public:
-  Access(Authority& authority, std::string username, std::string password, std::function<bool(const Caller&)> permitted)
+  Admission(Authority& authority, std::string username, std::string password,
+            std::function<bool(const Caller&)> permitted)
       : authority_(authority), username_(std::move(username)), password_(std::move(password)),
         is_session_(is_session(password_)), permitted_(std::move(permitted)) {}
 
   bool revoked() {
     const std::lock_guard lock(mutex_);
+    revoked_ = revoked_ || authority_.replicated().freshness() == Freshness::Refused;
     if (revoked_) return true;
     const Caller anybody = authority_.anybody();
-    // A password's permissions change only with the file. A session also ends by logout and by expiry.
+    // A password's permissions change only with the users. A session also ends by logout and by expiry.
     if (!is_session_ && checked_ && checked_->knows_the_same_users(anybody)) return false;
-    checked_ = authority_.identify(username_, password_).value_or(anybody);
-    revoked_ = !permitted_(*checked_);
+    const Caller now = authority_.identify(username_, password_).value_or(anybody);
+    revoked_ = !permitted_(now) || (checked_ && reads_less(now, *checked_));
+    checked_ = now;
     return revoked_;
   }
 
@@ -41,7 +54,7 @@ class Access {
 
 RevocationCheck revocation_check(Authority& authority, std::string username, std::string password,
                                  std::function<bool(const Caller&)> permitted) {
-  auto access = std::make_shared<Access>(authority, std::move(username), std::move(password), std::move(permitted));
+  auto access = std::make_shared<Admission>(authority, std::move(username), std::move(password), std::move(permitted));
   return [access = std::move(access)] { return access->revoked(); };
 }
 

@@ -2,8 +2,8 @@
 // an interactive transaction.
 //
 // The owner of the work calls the check before each step, and periodically while the work is idle. Access is revoked as
-// soon as a new request with the same credentials would be refused: after a logout, the expiry of a session, or a
-// reload of the users file that removes the user, the password or a permission. Revocation is permanent, and the check
+// soon as a new request with the same credentials would be refused: after a logout, the expiry of a session or token,
+// or a change of the users that removes the user, the secret or a permission. Revocation is permanent, and the check
 // fails closed: credentials that would need a new password hash computed count as changed.
 //
 // Threads: a check may be called from any thread. It never blocks and never computes a password hash.

@@ -8,7 +8,8 @@
 // has ended is remembered as long as one of them could be good; the owner of a Sessions tells the other nodes.
 //
 //   session.UNTIL.ID.MAC    UNTIL: seconds since 1970; ID: random, the same for all tokens of a session;
-//                           MAC: HMAC-SHA256 of UNTIL, ID and the user's name, in base64
+//                           MAC: HMAC-SHA256 of UNTIL, ID, the user's name and the ID of the access token that the
+//                           user logged in with, if any, in base64
 #pragma once
 
 #include <array>

@@ -11,6 +11,7 @@
 #include "base/go_text.h"
 #include "base/json_reader.h"
 #include "base/letters.h"
+#include "base/json_writer.h"
 #include "base/log.h"
 #include "http/api_answers.h"
 #include "http/dry_run.h"
@@ -97,7 +98,7 @@ auto Api::by() {
 void Api::add_own_routes() {
   using enum Match;
   add({"/db/execute", Prefix, {"POST"}, {"execute"}, by<&Api::execute>(), {.packs = true, .any_thread = true}});
-  add({"/db/query", Prefix, {"GET", "POST"}, {"query"}, by<&Api::query>(),
+  add({"/db/query", Prefix, {"GET", "POST"}, {auth::kRead}, by<&Api::query>(),
        {.only_asks = true, .has_levels = true, .packs = true, .any_thread = true}});
   add({"/db/request", Prefix, {"POST"}, {"query", "execute"}, by<&Api::request>(),
        {.has_levels = true, .packs = true, .any_thread = true}});
@@ -440,8 +441,19 @@ bool Api::enter(const Call& call, const Route& route, bool may) {
   if (route.traits.logs_in) return true;
   if (console_read_only_ && (request.by_console || call.session))
     return respond_error(exchange, 403, "the console is read-only (-console-read-only)"), false;
-  if (!call.session || request.csrf_token == csrf_token(*call.session)) return true;
-  return respond_error(exchange, 403, kNoCsrfToken), false;
+  if (call.session && request.csrf_token != csrf_token(*call.session))
+    return respond_error(exchange, 403, kNoCsrfToken), false;
+  if (std::ranges::any_of(route.permissions, [](std::string_view name) { return name == "load" || name == "remove"; }))
+    audit(call);
+  return true;
+}
+
+void Api::audit(const Call& call) const {
+  if (options_.authority == nullptr) return;
+  const auto caller = options_.authority->identify(call.credentials.username, call.credentials.password);
+  if (!caller) return;
+  log::info("audit", "requested " + call.exchange->request.method + " " + json_string(call.target.path) +
+                         ", user=" + json_string(caller->name()) + " token=" + caller->token_id());
 }
 
 bool Api::has_session(const Call& call) const {

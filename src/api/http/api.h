@@ -80,6 +80,8 @@ class Api final : public Service {
   bool is_cross_site(const Request& request) const;
   // Tells what else the caller may do, on the net thread: at once, unless a password has to be hashed.
   void identify(Call& call, const std::function<void(Call&, const May&)>& done) const;
+  // Logs who has sent this authorized request. Routes that need `load` or `remove` do so by themselves.
+  void audit(const Call& call) const;
   // What GET `target` answers, for a part that passes it on: whoever calls this has checked who may see it. Any thread;
   // `done` is called once, on any.
   void show(const std::string& target, std::function<void(int status, std::string body)> done) const;

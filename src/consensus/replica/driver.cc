@@ -434,7 +434,7 @@ Result<> Driver::apply_conf(const raft::Entry& entry) {
   if (!foreign) apply_to(record.members, change, result);
   // Also from an earlier epoch: some members may have applied this entry before the recovery.
   if (!record.secret) record.secret = secret_in(change);
-  apply_to(record.attachment, change);
+  apply_attachments(record, change);
   record.changed = true;
   // A new member's silence begins now, not when we were elected or before an earlier removal.
   for (const Member& member : record.members.all())
@@ -499,17 +499,18 @@ void Driver::set_secret(const ClusterSecret& secret, Index conf_index, SteadyTim
                     deadline, std::move(done));
 }
 
-void Driver::attach(const Attachment& attachment, SteadyTime deadline, ConfDone done) {
+void Driver::attach(const Attachments& next, SteadyTime deadline, ConfDone done) {
   if (!leads()) return done(fail(leader() ? Errc::NotLeader : Errc::LeaderNotFound));
   const Error overtaken{Errc::Busy, "another change was made at the same time; retry"};
   const Member* self = record_.members.find(self_);
-  if (self == nullptr || (attachment.version != 0 && attachment.version != record_.attachment.version + 1))
+  if (self == nullptr || (next.catalog.version != 0 && next.catalog.version != record_.attachment.version + 1))
     return done(fail(overtaken));
   change_membership({.steps = {{raft::ConfChangeType::AddVoter, self_}},
-                     .context = attachment_context(*self, record_.cluster_id, attachment)},
-                    deadline, [this, attachment, overtaken, done = std::move(done)](const Result<>& result) {
-                      const bool lost = result && attachment.version != 0 && record_.attachment != attachment;
-                      done(lost ? fail(overtaken) : result);
+                     .context = attachment_context(*self, record_.cluster_id, next)},
+                    deadline, [this, next, overtaken, done = std::move(done)](const Result<>& result) {
+                      const bool lost = (next.catalog.version != 0 && record_.attachment != next.catalog) ||
+                                        (next.access.version != 0 && record_.access != next.access);
+                      done(result && lost ? fail(overtaken) : result);
                     });
 }
 

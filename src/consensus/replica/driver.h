@@ -138,9 +138,9 @@ class Driver {
   // Gives the cluster a secret, unless it has one. Errc::Busy: the membership is no longer the one at `conf_index`,
   // or is about to change.
   void set_secret(const ClusterSecret& secret, Index conf_index, SteadyTime deadline, ConfDone done);
-  // Replaces the attachment by its next version. Errc::Busy: another value got that version first. With version 0 it
-  // changes nothing, and completes after all membership changes that were requested before it.
-  void attach(const Attachment& attachment, SteadyTime deadline, ConfDone done);
+  // Replaces the catalog by its next version and the users by any higher one, both or neither. Errc::Busy: another
+  // value came first. Without a version it changes nothing, and completes after all earlier membership changes.
+  void attach(const Attachments& next, SteadyTime deadline, ConfDone done);
   // 0: to the best follower. Done when another one is known to lead.
   void transfer(RaftId to, SteadyTime deadline, ConfDone done);
 

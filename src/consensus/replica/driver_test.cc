@@ -446,14 +446,28 @@ Attachment attachment(std::uint64_t version, const char* value) {
 TEST_F(DriverTest, OfTwoAttachmentsWithOneVersionTheSecondFails) {
   lead();
   engine->conf_after = record.base_conf;
-  driver.attach(attachment(2, "too new"), clock.now() + 1h, note_conf());
+  driver.attach({attachment(2, "too new")}, clock.now() + 1h, note_conf());
   for (const char* const value : {"first", "second"})
-    driver.attach(attachment(1, value), clock.now() + 1h, note_conf());
+    driver.attach({attachment(1, value)}, clock.now() + 1h, note_conf());
   driver.attach({}, clock.now() + 1h, note_conf());
   for (int i = 0; i < 3; ++i) run();
   for (std::size_t i = 0; i < 3; ++i) commit(raft::Entry(outputs.persisted.at(i).entries.at(0)));
   EXPECT_EQ(confs, (std::vector<std::optional<Errc>>{Errc::Busy, std::nullopt, Errc::Busy, std::nullopt}));
   EXPECT_EQ(driver.record().attachment, attachment(1, "first"));
+  EXPECT_EQ(decode_membership_record(outputs.persisted_now.back().membership->members), driver.record());
+}
+
+TEST_F(DriverTest, TheCatalogAndTheUsersOfOneChangeApplyTogetherOrNotAtAll) {
+  lead();
+  engine->conf_after = record.base_conf;
+  driver.attach({.access = attachment(7, "users")}, clock.now() + 1h, note_conf());
+  driver.attach({attachment(1, "lost"), attachment(7, "lost")}, clock.now() + 1h, note_conf());
+  driver.attach({attachment(1, "catalog"), attachment(8, "fewer grants")}, clock.now() + 1h, note_conf());
+  for (int i = 0; i < 3; ++i) run();
+  for (std::size_t i = 0; i < 3; ++i) commit(raft::Entry(outputs.persisted.at(i).entries.at(0)));
+  EXPECT_EQ(confs, (std::vector<std::optional<Errc>>{std::nullopt, Errc::Busy, std::nullopt}));
+  EXPECT_EQ(driver.record().attachment, attachment(1, "catalog"));
+  EXPECT_EQ(driver.record().access, attachment(8, "fewer grants"));
   EXPECT_EQ(decode_membership_record(outputs.persisted_now.back().membership->members), driver.record());
 }
 

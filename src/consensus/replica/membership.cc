@@ -108,18 +108,22 @@ std::optional<ClusterSecret> secret_in(const ConfChange& change) {
   return in.ParseFromString(change.context) ? from(in.secret()) : std::nullopt;
 }
 
-std::string attachment_context(const Member& proposer, std::uint64_t epoch, const Attachment& attachment) {
+std::string attachment_context(const Member& proposer, std::uint64_t epoch, const Attachments& attachments) {
   pb::Member out;
   fill(out, proposer);
   out.set_epoch(epoch);
-  if (attachment.version != 0) fill(*out.mutable_attachment(), attachment);
+  if (attachments.catalog.version != 0) fill(*out.mutable_attachment(), attachments.catalog);
+  if (attachments.access.version != 0) fill(*out.mutable_access(), attachments.access);
   return out.SerializeAsString();
 }
 
-void apply_to(Attachment& attachment, const ConfChange& change) {
+void apply_attachments(MembershipRecord& record, const ConfChange& change) {
   pb::Member in;
-  if (in.ParseFromString(change.context) && in.attachment().version() > attachment.version)
-    attachment = from(in.attachment());
+  if (!in.ParseFromString(change.context)) return;
+  if (in.has_attachment() && in.attachment().version() <= record.attachment.version) return;
+  if (in.has_access() && in.access().version() <= record.access.version) return;
+  if (in.has_attachment()) record.attachment = from(in.attachment());
+  if (in.has_access()) record.access = from(in.access());
 }
 
 ClusterSecret keys_of(const MembershipRecord& record) {
@@ -174,6 +178,7 @@ void fill(pb::MembershipRecord& out, const MembershipRecord& record) {
   out.set_changed(record.changed);
   if (record.secret) fill(*out.mutable_secret(), *record.secret);
   if (record.attachment.version != 0) fill(*out.mutable_attachment(), record.attachment);
+  if (record.access.version != 0) fill(*out.mutable_access(), record.access);
 }
 
 std::uint32_t history_of_cluster(std::uint64_t cluster_id) {
@@ -201,7 +206,8 @@ MembershipRecord from(const pb::MembershipRecord& in) {
                           .earlier = {in.earlier().begin(), in.earlier().end()},
                           .changed = in.changed(),
                           .secret = from(in.secret()),
-                          .attachment = from(in.attachment())};
+                          .attachment = from(in.attachment()),
+                          .access = from(in.access())};
 }
 
 Result<MembershipRecord> decode_membership_record(std::string_view bytes) {

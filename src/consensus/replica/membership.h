@@ -77,10 +77,11 @@ struct Attachment {
     return version == other.version && (version == 0 || *value == *other.value);
   }
 };
-std::string attachment_context(const Member& proposer, std::uint64_t epoch, const Attachment& attachment);
-// Takes the attachment of a committed change over, if it has a newer one. The change may be of an earlier epoch: some
-// members may have applied it before the recovery.
-void apply_to(Attachment& attachment, const raft::ConfChange& change);
+// New versions of MembershipRecord::attachment and of MembershipRecord::access. Version 0 leaves one as it is.
+struct Attachments {
+  Attachment catalog, access;
+};
+std::string attachment_context(const Member& proposer, std::uint64_t epoch, const Attachments& attachments);
 
 struct MembershipRecord {
   std::uint64_t cluster_id = 0;
@@ -92,9 +93,13 @@ struct MembershipRecord {
   std::vector<std::uint64_t> earlier;  // clusters that this one came out of by recovery
   bool changed = false;                // members came or went since this cluster came into being
   std::optional<ClusterSecret> secret;  // none until all members support it
-  Attachment attachment;
+  Attachment attachment;  // the catalog of databases
+  Attachment access;      // the users (auth/access.h)
   bool operator==(const MembershipRecord&) const = default;
 };
+// Takes the attachments of a committed change over, if all of them are newer. The change may be of an earlier epoch:
+// some members may have applied it before the recovery.
+void apply_attachments(MembershipRecord& record, const raft::ConfChange& change);
 // The keys in force. Until a cluster has a secret its ID serves as every key, which is what older versions expect.
 ClusterSecret keys_of(const MembershipRecord& record);
 // Log indexes may be used again after the recovery of a lost majority: an index that outlives a connection says which

@@ -368,7 +368,8 @@ void Replica::publish() {
                .contacts = driver_->contacts()};
   const std::lock_guard lock(mutex_);
   // A member is not ready until it has applied its membership. A new attachment must not make it wait for a long entry.
-  if (fresh.record.attachment.version != 0 && fresh.record.secret && fresh.conf == view_.conf &&
+  const bool attached = fresh.record.attachment.version != 0 || fresh.record.access.version != 0;
+  if (attached && fresh.record.secret && fresh.conf == view_.conf &&
       fresh.record.members == view_.record.members && restore_index_.load(std::memory_order_acquire) <= applied().value)
     fresh.conf_index = view_.conf_index;
   view_ = std::move(fresh);
@@ -507,10 +508,10 @@ void Replica::set_secret(const ClusterSecret& secret, Index conf_index, SteadyTi
   if (!posted) (*shared)(fail(Errc::NotOpen));
 }
 
-void Replica::attach(Attachment attachment, SteadyTime deadline, ConfDone done) {
+void Replica::attach(Attachments next, SteadyTime deadline, ConfDone done) {
   auto shared = std::make_shared<ConfDone>(std::move(done));
-  const bool posted = raft_inbox_.post(Work([attachment = std::move(attachment), deadline, shared](Driver& driver) {
-    driver.attach(attachment, deadline, std::move(*shared));
+  const bool posted = raft_inbox_.post(Work([next = std::move(next), deadline, shared](Driver& driver) {
+    driver.attach(next, deadline, std::move(*shared));
   }));
   if (!posted) (*shared)(fail(Errc::NotOpen));
 }

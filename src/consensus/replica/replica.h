@@ -112,7 +112,7 @@ class Replica {
   void join(Member joiner, SteadyTime deadline, ConfDone done);
   void remove(std::string node_id, SteadyTime deadline, ConfDone done);
   void set_secret(const ClusterSecret& secret, Index conf_index, SteadyTime deadline, ConfDone done);
-  void attach(Attachment attachment, SteadyTime deadline, ConfDone done);
+  void attach(Attachments next, SteadyTime deadline, ConfDone done);
   void transfer(RaftId to, SteadyTime deadline, ConfDone done);
   void shut_down(Error why);  // takes no part in Raft from now on; local reads go on
   // The disk of the log failed: as shut_down(), until the process begins anew. Not set by shut_down().

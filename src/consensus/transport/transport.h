@@ -85,6 +85,7 @@ enum class CallType : std::uint8_t {
   DrainRelayed = 46,
   ReadRound = 47,
   InDatabase = 48,  // only on the wire: wraps a call that travels on a connection of `main`
+  Access = 49,
 };
 
 struct Options {

@@ -70,6 +70,7 @@ void Announcer::tell(const std::string& addr, int redirects) {
   message.set_cluster_id(view_.cluster_id());
   message.set_supports_secret(true);
   message.set_supports_databases(true);
+  message.set_supports_access(true);
   if (credentials_) fill(*message.mutable_credentials(), credentials_());
   transport_.call(addr, transport::CallType::Announce, message.SerializeAsString(), clock_.now() + kCallTime,
                   [this, redirects](const Result<std::string>& answer) {

@@ -52,6 +52,9 @@ Result<Admission> judge_join(const JoinFacts& facts) {
   if (facts.lacks_databases)
     return fail(Errc::BadRequest, "node " + facts.joiner.node_id +
                                       " runs an older version that does not support multiple databases: upgrade it");
+  if (facts.lacks_access)
+    return fail(Errc::BadRequest, "node " + facts.joiner.node_id +
+                                      " runs an older version that does not support this cluster's users: upgrade it");
   if (facts.members.find(facts.joiner.raft_id) == nullptr) RQ_CHECK(check_eviction(facts));
   // A member has the cluster's from before (database/extension_change.h).
   if (facts.members.find(facts.joiner.raft_id) == nullptr && !facts.other_extensions.empty())

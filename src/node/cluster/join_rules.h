@@ -22,6 +22,7 @@ struct JoinFacts {
   std::vector<RaftId> live;     // members that the leader is in contact with
   bool lacks_secret = false;  // the cluster has a secret, and the joiner's version does not support one
   bool lacks_databases = false;  // the cluster has a catalog of databases, which the joiner would drop
+  bool lacks_access = false;     // the same for its users
 };
 
 struct Admission {

@@ -59,6 +59,7 @@ void Joiner::ask(const std::string& addr, std::chrono::nanoseconds timeout,
   message.set_cluster_id(view_.cluster_id());
   message.set_supports_secret(true);
   message.set_supports_databases(true);
+  message.set_supports_access(true);
   fill(*message.mutable_credentials(), credentials_);
   fill(*message.mutable_extensions(), *sql::own_extensions());
   std::make_shared<Attempt>(transport_, clock_, message.SerializeAsString(), timeout, std::move(done))->ask(addr);

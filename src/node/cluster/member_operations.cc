@@ -138,7 +138,8 @@ void MemberOperations::serve_join(const pb::JoinRequest& message, PeerDoor::Resp
                                            : sql::extension_difference(*in_use, extension_set(message.extensions())),
        .live = live_members(),
        .lacks_secret = record.secret && !message.supports_secret(),
-       .lacks_databases = record.attachment.version != 0 && !message.supports_databases()});
+       .lacks_databases = record.attachment.version != 0 && !message.supports_databases(),
+       .lacks_access = record.access.version != 0 && !message.supports_access()});
   if (!admission) return responder->reply(fail(admission.error()));
   replica_.join(admission->member, clock_.now() + kMembershipTimeout,
                 [this, admission = *admission, response, responder](const Result<>& result) mutable {

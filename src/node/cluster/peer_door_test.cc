@@ -29,6 +29,9 @@ class TwoUsers final : public auth::Authority {
     for (const auto& done : std::exchange(waiting, {})) done(anybody());
   }
   std::string password_of(std::string_view) const override { return {}; }
+  auth::ReplicatedUsers& replicated() override { return replicated_; }
+  std::shared_ptr<const auth::CredentialStore> file() const override { return users_; }
+  bool has_had_table_grants() const override { return false; }
   bool reload() override { return true; }
   void reload_if_changed() override {}
   void stop() override {}
@@ -36,6 +39,7 @@ class TwoUsers final : public auth::Authority {
   std::vector<std::function<void(Result<auth::Caller>)>> waiting;
 
  private:
+  auth::ReplicatedUsers replicated_{[] {}};
   const std::shared_ptr<const auth::CredentialStore> users_ = std::make_shared<const auth::CredentialStore>(
       *auth::CredentialStore::parse(R"([{"username":"ann","password":"a","perms":["remove"]},
                                         {"username":"bob","password":"b","perms":["query"]}])"));

@@ -9,6 +9,7 @@
 #include "command/unit.h"
 #include "database/forwarded_sql.h"
 #include "database/sql_options.h"
+#include "database/sql_permission.h"
 #include "database/sql_response.h"
 #include "session/resend.h"
 #include "transaction/transactions.h"
@@ -173,6 +174,8 @@ Dispatcher::Dispatcher(Context context)
 
 void Dispatcher::run(const Call& call) {
   if (const Result<> identified = identify(*call); !identified) return refuse(*call, identified.error());
+  const session::Credentials& user = call->routing.credentials;
+  apply_credentials(call->request, context_.door.authority(), user.username, user.password);
   start(call);
 }
 

@@ -110,7 +110,8 @@ void FollowerReads::serve(const pb::ReadRoundRequest& request, const cluster::Pe
   const auto permits = [this](const pb::ReadRoundRequest::Client& client) {
     if (authority_ == nullptr) return true;
     const auto caller = authority_->identify(client.credentials().username(), client.credentials().password());
-    return caller && may_run(*caller, client.kind());
+    // The query of a user with table grants is forwarded, so that the grants of the leader apply.
+    return caller && caller->may("query") && may_run(*caller, client.kind());
   };
   pb::ReadRoundResponse response;
   for (const pb::ReadRoundRequest::Client& client : request.clients()) response.add_permitted(permits(client));

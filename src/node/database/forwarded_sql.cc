@@ -73,6 +73,7 @@ void serve_request(const ForwardedSql& node, pb::SqlRequest& message, cluster::P
   job->options = options_in(message);
   job->begun = node.clock.now();
   job->user = message.credentials().username();
+  apply_credentials(job->request, node.door.authority(), job->user, message.credentials().password());
   node.store.run(job);
 }
 
@@ -93,6 +94,7 @@ void serve_step(const ForwardedSql& node, pb::TransactionRequest& message, clust
   call->via = RaftId{message.via()};
   call->relay = RaftId{message.relay()};
   call->user = message.credentials().username();
+  apply_credentials(call->request, node.door.authority(), call->user, message.credentials().password());
   call->revoked = revocation_check(node.door.authority(), call->user, message.credentials().password(),
                                    call->request.kind());
   call->begun = node.clock.now();

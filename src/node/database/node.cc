@@ -10,6 +10,7 @@
 #include "cluster/replies.h"
 #include "database/forwarded_sql.h"
 #include "database/parts.h"
+#include "database/sql_permission.h"
 #include "transaction/transactions.h"
 
 namespace rq::database {
@@ -201,6 +202,9 @@ void Node::membership_changed(const replica::MembershipRecord& record, const raf
   transport_.set_peer_key(record.secret ? record.secret->peer_key : 0);
   transport_.set_cluster_id(record.cluster_id);
   transport_.set_peers(std::move(peers));
+  // First, because a node reports the version in its record as enforced.
+  if (auth::Authority* const users = door_.authority(); users != nullptr && record.access.version != 0)
+    users->replicated().follow(record.access.version, *record.access.value);
   if (!membership_.set(record, conf)) log::warn("store", "this node was removed from the cluster");
   wake();
   if (observer_) observer_();
@@ -422,11 +426,20 @@ Result<> Node::may_boot() const {
   return {};
 }
 
+void Node::attach(replica::Attachments next, replica::ConfDone done) {
+  store::Store* const store = store_if_open();
+  if (store == nullptr) return done(fail_without_effect(Errc::NotOpen));
+  store->replica().attach(std::move(next), clock_.now() + cluster::kMembershipTimeout, std::move(done));
+}
+
 void Node::load_image(const pb::LoadImage& image, const session::Routing& routing,
                       std::function<void(Result<Index> result, std::string served_by)> done) {
   Parts* const parts = parts_if_open();
   if (parts == nullptr) return done(fail_without_effect(Errc::NotOpen), {});
-  parts->leader_transfers.load(image, routing, std::move(done));
+  pb::LoadImage with_author = image;
+  if (auth::Authority* const users = door_.authority())
+    set_author(with_author, admitted_caller(*users, routing.credentials.username, routing.credentials.password));
+  parts->leader_transfers.load(with_author, routing, std::move(done));
 }
 
 void Node::proof(const http::ProofQuery& query, const session::Routing& routing, http::ReplyFn reply) {

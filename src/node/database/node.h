@@ -96,6 +96,7 @@ class Node final : public http::Backend, public replica::Replica::Events {
   cluster::View& view() { return membership_; }
   const cluster::View& view() const { return membership_; }
   replica::MembershipRecord record() const { return membership_.record(); }
+  void attach(replica::Attachments next, replica::ConfDone done);  // as replica::Driver::attach()
   cluster::PeerDoor& door() { return door_; }  // where parts add what they answer to other nodes
   ResultRelay& relay() { return relay_; }
   cluster::FoundingCalls& founding_calls() { return founding_calls_; }

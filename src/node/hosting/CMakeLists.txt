@@ -1,2 +1,2 @@
 component(hosting DEPS base io config sql replica transport executor transaction store auth http hrana cluster database
-  routing catalog coordination health relay)
+  routing access catalog coordination health relay)

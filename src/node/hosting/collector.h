@@ -43,7 +43,7 @@ class Collector {
   mutable std::mutex mutex_;  // guards all below
   health::Node files_;
   SteadyTime files_until_, slow_until_, short_of_memory_until_;
-  std::optional<auth::Caller> listed_users_;  // of whose file `access_` is
+  std::shared_ptr<const auth::CredentialStore> listed_users_;  // the file that `access_` describes
   std::shared_ptr<const pb::health::Access> access_;
   std::int64_t syncs_ = 0, sync_ns_ = 0, slow_sync_ms_ = 0;
   int slow_samples_ = 0;

@@ -241,6 +241,8 @@ Result<> Database::open_store(Index blameless, const store::Store* main) {
                  .vacuum_every = options_.auto_vacuum_int,
                  .optimize_every = options_.auto_optimize_int},
       .encoders = hrana::choose_encoder};
+  std::optional<io::DiskBudget::Loan> loan;  // not for a new database
+  if (process_.disk.exists(options_.data_dir + "/raft").value_or(false)) loan.emplace(process_.disk_budget);
   RQ_TRY(store_, store::Store::open(options, process_.disk, process_.clock, process_.rng, metrics_, *node_));
   return {};
 }
@@ -272,10 +274,6 @@ void Database::add_member(replica::Member member, replica::ConfDone done) {
 
 void Database::remove_member(std::string node_id, replica::ConfDone done) {
   store_->replica().remove(std::move(node_id), process_.clock.now() + cluster::kMembershipTimeout, std::move(done));
-}
-
-void Database::attach(replica::Attachment attachment, replica::ConfDone done) {
-  store_->replica().attach(std::move(attachment), process_.clock.now() + cluster::kMembershipTimeout, std::move(done));
 }
 
 Result<> Database::start(database::NodeOptions options) {

@@ -66,7 +66,6 @@ class Database {
   // Membership changes, on the leader after start(); see replica::Replica. They fail after cluster::kMembershipTimeout.
   void add_member(replica::Member member, replica::ConfDone done);
   void remove_member(std::string node_id, replica::ConfDone done);
-  void attach(replica::Attachment attachment, replica::ConfDone done);
 
   [[nodiscard]] std::string backlog(Index index, cluster::Handover handover) const;  // of the parts
 

@@ -265,10 +265,11 @@ void LocalCopy::remove_member(const catalog::NodeId& node, coordination::Done do
 }
 
 void LocalCopy::check_membership(RaftId raft_id, std::function<void(const Result<bool>&)> done) {
-  database_->attach({}, [done = std::move(done), &view = database_->node().view(), raft_id](const Result<>& committed) {
-    if (!committed) return done(fail(committed.error()));
-    done(view.conf().contains(raft_id));
-  });
+  database_->node().attach(
+      {}, [done = std::move(done), &view = database_->node().view(), raft_id](const Result<>& committed) {
+        if (!committed) return done(fail(committed.error()));
+        done(view.conf().contains(raft_id));
+      });
 }
 
 void LocalCopy::set_quota(std::uint64_t bytes, std::function<void()> ended) {

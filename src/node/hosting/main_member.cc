@@ -2,10 +2,33 @@
 
 #include <algorithm>
 
+#include "access/change_rules.h"
 #include "cluster/peer_call.h"
+#include "database/attached_catalog.h"
 #include "executor/settings.h"
 
 namespace rq::hosting {
+namespace {
+
+// The users without their grants for a database that `next` begins to drop. Version 0: they are unchanged.
+Result<replica::Attachment> access_with(const replica::Attachment& next, const replica::MembershipRecord& record,
+                                        WallTime now) {
+  if (next.version == 0 || record.access.version == 0) return replica::Attachment();
+  RQ_TRY(const catalog::Catalog before, database::catalog_in(record));
+  RQ_TRY(const catalog::Catalog after, catalog::decode_catalog(*next.value));
+  RQ_TRY(auth::Access users, auth::decode_access(*record.access.value));
+  const auto exists = [](const catalog::Entry* entry) {
+    return entry != nullptr && entry->state != catalog::State::Dropping;
+  };
+  bool changed = false;
+  for (const auto& [name, entry] : before.databases)
+    if (exists(&entry) && !exists(after.find(entry.id))) changed |= access::remove_grants(users, name);
+  if (!changed) return replica::Attachment();
+  users.changed_ms = unix_ms(now);
+  return replica::Attachment{record.access.version + 1, std::make_shared<const std::string>(encode(users))};
+}
+
+}  // namespace
 
 using coordination::Calls;
 
@@ -73,7 +96,11 @@ bool MainMember::supports_databases() const {
 }
 
 void MainMember::commit(EncodedCatalog catalog, coordination::Done done) {
-  main_.attach({catalog.version, std::move(catalog.bytes)}, std::move(done));
+  replica::Attachments next{.catalog = {catalog.version, std::move(catalog.bytes)}};
+  Result<replica::Attachment> access = access_with(next.catalog, main_.node().record(), main_.node().clock().wall());
+  if (!access) return done(fail(access.error()));
+  next.access = *std::move(access);
+  main_.node().attach(std::move(next), std::move(done));
 }
 
 void MainMember::remove_member(const catalog::NodeId& node, coordination::Done done) {

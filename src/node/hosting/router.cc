@@ -1,6 +1,7 @@
 #include "hosting/router.h"
 
 #include <algorithm>
+#include <array>
 #include <functional>
 
 #include "base/uptime.h"
@@ -20,11 +21,17 @@ std::string_view path_of(const http::Request& request, std::string& decoded) {
   return decoded = target ? std::move(target->path) : std::string();
 }
 
+// Also without /d/NAME.
+std::string_view route_of(const http::Request& request, std::string& decoded) {
+  std::string_view path = path_of(request, decoded);
+  if (const auto name = http::database_in(path)) path.remove_prefix(http::kDatabasePrefix.size() + name->size());
+  return path;
+}
+
 // A load balancer asks about this node's copy, so another node must not respond.
 bool asks_readiness(const http::Request& request) {
   std::string decoded;
-  std::string_view path = path_of(request, decoded);
-  if (const auto name = http::database_in(path)) path.remove_prefix(http::kDatabasePrefix.size() + name->size());
+  const std::string_view path = route_of(request, decoded);
   return path.starts_with("/readyz") || path == "/health";
 }
 
@@ -39,6 +46,24 @@ bool is_console_shell(std::string_view path, const http::Request& request) {
   if (!path.starts_with("/console")) return path == "/" && !request.websocket;
   return !path.starts_with("/console/api/") || path == "/console/api/me" || path == "/console/api/login" ||
          path == "/console/api/logout";
+}
+
+// Operators need these to find out why a node has no leader.
+bool only_monitors(const http::Request& request) {
+  std::string decoded;
+  const std::string_view path = route_of(request, decoded);
+  constexpr std::array kPages = {"/status", "/nodes", "/leader", "/findings", "/metrics", "/debug/vars", "/db/proof"};
+  return asks_readiness(request) || is_console_shell(path, request) ||
+         (request.method == "GET" && std::ranges::find(kPages, path) != kPages.end());
+}
+
+// A node that is not a member has no data to protect.
+auth::Freshness freshness_for(const http::Request& request, Database& main) {
+  auth::Authority* const users = main.api().authority();
+  const auth::Freshness freshness = users == nullptr ? auth::Freshness::Current : users->replicated().freshness();
+  const bool matters = freshness != auth::Freshness::Current && !only_monitors(request) &&
+                       !main.node().view().members().empty();
+  return matters ? freshness : auth::Freshness::Current;
 }
 
 constexpr auto kStartWait = std::chrono::seconds(3);
@@ -116,7 +141,8 @@ Result<std::optional<std::string>> Router::named_by(const http::Request& request
     return fail(Errc::BadRequest, "the path and the x-namespace header name different databases");
   if (prefix && asks_to_stop(request))
     return fail(Errc::BadRequest, "stopping a node concerns all of its databases: use /readyz?stop without /d/NAME");
-  if (!prefix && (path.starts_with("/databases") || asks_to_stop(request))) return std::optional(std::string());
+  if (!prefix && (path.starts_with("/databases") || path.starts_with("/access") || asks_to_stop(request)))
+    return std::optional(std::string());
   if (!prefix && header.empty()) return is_console_shell(path, request) ? std::optional(std::string()) : std::nullopt;
   RQ_TRY(std::string name, checked(prefix.value_or(header)));
   return std::optional(std::move(name));
@@ -136,11 +162,12 @@ std::string Router::default_database_of(const std::string& username) const {
 
 Result<std::string> Router::agreed_database_of(const std::string& username) const {
   std::string name = default_database_of(username);
-  // A user who is not known here gets status 401.
-  const auth::Authority* const users = api_.authority();
-  if (users != nullptr && users->anybody().users().find(username) == nullptr &&
-      users->anybody().users().everybody() == nullptr)
-    return name;
+  if (api_.authority() != nullptr) {
+    const auth::Caller anybody = api_.authority()->anybody();
+    const auth::User* const user = anybody.users().find(username);
+    // A user who is not known here gets status 401. The files do not matter for a replicated one.
+    if (user == nullptr ? anybody.users().everybody() == nullptr : user->replicated) return name;
+  }
   if (const std::string node = monitor_.default_databases().dissenter(username, name); !node.empty())
     return fail(Errc::Busy,
                 "node " + node +
@@ -256,8 +283,14 @@ std::shared_ptr<http::BodySink> Router::open(const std::shared_ptr<http::Exchang
 
 void Router::handle(std::shared_ptr<http::Exchange> exchange) {
   const http::Request& request = exchange->request;
-  if (main_.node().store_if_open() == nullptr && waits_for_start(request))
+  const auth::Freshness users = freshness_for(request, main_);
+  if (users == auth::Freshness::Starting || (main_.node().store_if_open() == nullptr && waits_for_start(request)))
     return exchange->after(kStartPoll, [this, exchange] { handle(exchange); });
+  if (users == auth::Freshness::Refused) {
+    exchange->effect = relay::effect_of_refusal(request);
+    return api_.respond_busy(*exchange,
+                             "this node cannot confirm with the leader that its users are current; use another node");
+  }
   if (is_plainly_for_main(request)) return api_.handle(std::move(exchange));
   if (request.websocket && request.method == "GET" && has_default_databases())
     if (const auto named = named_by(request); named && !*named) {

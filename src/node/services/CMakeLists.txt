@@ -1,2 +1,2 @@
 component(services DEPS base io text sql session transport executor store auth http hrana changes cluster database catalog
-  relay hosting)
+  access relay hosting)

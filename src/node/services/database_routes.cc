@@ -10,6 +10,7 @@
 #include "http/dry_run.h"
 #include "services/request_body.h"
 #include "services/services.h"
+#include "services/status_for.h"
 
 namespace rq::services {
 namespace {
@@ -86,12 +87,6 @@ std::string describe(const catalog::Entry& entry, const hosting::Databases::Snap
   if (const auto copy = state.copies.find(entry.id); copy != state.copies.end() && !copy->second.error.empty())
     tree["error"] = copy->second.error;
   return text_of(tree);
-}
-
-int status_for(Errc code) {
-  if (code == Errc::BadRequest) return 400;
-  if (code == Errc::NotFound) return 404;
-  return code == Errc::AlreadyExists ? 409 : 503;
 }
 
 class DatabaseRoutes final : public Part {
@@ -199,6 +194,7 @@ class DatabaseRoutes final : public Part {
       // A drop or recovery ignores its body and cannot be undone, so a form that the Api cannot read counts too.
       return refuse(call, {Errc::BadRequest, std::string(http::kNoDryRun)});
     }
+    around_->api.audit(call);
     around_->databases.request(
         request, call.target.parameters.timeout,
         [this, call, request](const Result<hosting::Databases::Outcome>& outcome) {

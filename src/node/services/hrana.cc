@@ -56,7 +56,7 @@ hrana::BatonKeys baton_keys(const cluster::View& view) {
           .changed = WallTime(std::chrono::milliseconds(keys.created_ms))};
 }
 
-bool may_use_sql(const auth::Caller& caller) { return caller.may("query") || caller.may("execute"); }
+bool may_use_sql(const auth::Caller& caller) { return caller.may(auth::kRead) || caller.may("execute"); }
 
 // Responds to another node with the body in the message. Blocks unless the body is small.
 void reply_inline(const cluster::PeerDoor::Responder& responder, pb::HranaResponse response,
@@ -100,7 +100,7 @@ class Hrana final : public Part {
       around.api.add({std::string(path.path),
                       http::Match::Exact,
                       {"POST"},
-                      {"query", "execute"},
+                      {auth::kRead, "execute"},
                       [this, &path](http::Call& call) { ask(call, path); },
                       {.any_thread = path.form != Form::Cursor,
                        .any = true,
@@ -119,7 +119,7 @@ class Hrana final : public Part {
     around.api.add({"/",
                     http::Match::Exact,
                     {"GET"},
-                    {"query", "execute"},
+                    {auth::kRead, "execute"},
                     [this](http::Call& call) { upgrade(*call.exchange); },
                     {.any = true, .web_socket = true}});
     around.api.add({"/version", http::Match::Exact, {"GET"}, {"status"}, [this](http::Call& call) {

@@ -15,6 +15,7 @@ std::unique_ptr<Part> make_sql_page();
 std::unique_ptr<Part> make_session();          // POST /db/session
 std::unique_ptr<Part> make_hrana();            // libSQL clients
 std::unique_ptr<Part> make_database_routes();  // /databases
+std::unique_ptr<Part> make_access_routes();    // /access
 std::unique_ptr<Part> make_cdc();              // -cdc-config
 std::unique_ptr<Part> make_changes();          // GET /db/changes
 

@@ -448,7 +448,7 @@ class SessionRoute final : public Part {
     around.api.add({"/db/session",
                     http::Match::Exact,
                     {"POST"},
-                    {"query", "execute"},
+                    {auth::kRead, "execute"},
                     [&kept](http::Call& call) { handle(kept, call); },
                     {.any_thread = true, .any = true}});
   }

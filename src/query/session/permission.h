@@ -8,10 +8,11 @@ namespace rq::session {
 
 template <class May>
 bool may_run(const May& may, pb::Request::Kind kind) {
-  return (kind == pb::Request::EXECUTE || may("query")) && (kind == pb::Request::QUERY || may("execute"));
+  if (kind == pb::Request::QUERY) return may("query") || may("read");
+  return may("execute") && (kind == pb::Request::EXECUTE || may("query"));
 }
 
-// The most that a user with `query`, `execute` or both may run. QUERY: writes fail. EXECUTE: no rows are returned.
+// The most that a user with any of these permissions may run. QUERY: writes fail. EXECUTE: no rows are returned.
 template <class May>
 pb::Request::Kind widest_kind(const May& may) {
   if (!may("execute")) return pb::Request::QUERY;

@@ -10,6 +10,7 @@
 #include "sql/fixed_time.h"
 #include "sql/heap_meter.h"
 #include "sql/parameters.h"
+#include "sql/read_restriction.h"
 #include "sql/result_writer.h"
 #include "sql/short_reads.h"
 #include "sql/statement_facts.h"
@@ -209,8 +210,8 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
       return Ran::Done;
     }
   }
-  rq_set_counters(connection_->handle(), options.counters.last_insert_rowid, options.counters.changes,
-                  options.counters.total_changes);
+  const Counters counters = request.has_readable() ? Counters() : options.counters;  // they reveal others' writes
+  rq_set_counters(connection_->handle(), counters.last_insert_rowid, counters.changes, counters.total_changes);
   connection_->arm(budget);
   struct End {  // also by an exception: the next request finds nothing of this one
     Reader& reader;
@@ -221,6 +222,7 @@ Reader::Ran Reader::run(const pb::Request& request, command::Outcome& outcome, c
     }
   } const end{*this, !options.keep_transaction};
   const HeapMeter meter(request);
+  const ReadRestriction restriction(request);
   Ran ran = Ran::Done;
   const bool transaction = request.transaction() && !options.keep_transaction;
   if (transaction) (void)connection_->run("BEGIN");

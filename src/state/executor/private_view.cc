@@ -20,6 +20,7 @@
 #include "executor/unit_steps.h"
 #include "executor/writer.h"
 #include "sql/heap_meter.h"
+#include "sql/read_restriction.h"
 #include "sql/short_reads.h"
 #include "sql/table_use.h"
 #include "sql/view_vfs.h"
@@ -156,6 +157,7 @@ class SqlPrivateView final : public PrivateView {
   bool statistics_ = false;         // the transaction has touched the tables of ANALYZE
   std::uint64_t schema_stamp_ = 0;  // when it began
   UnitSteps steps_;
+  std::optional<pb::Author> author_;  // of the last request that had one
   std::vector<Past> past_;
   std::size_t text_bytes_ = 0, dropped_texts_ = 0;
   bool has_transcript_ = true;
@@ -220,6 +222,7 @@ void SqlPrivateView::end() {
 
 void SqlPrivateView::forget_texts() {
   steps_ = {};
+  author_.reset();
   past_.clear();
   text_bytes_ = dropped_texts_ = 0;
   has_transcript_ = true;
@@ -304,6 +307,8 @@ Result<PrivateView::Ran> SqlPrivateView::run(Past& past, EntryRun& entry) {
   steps_.begin_request(past.context.wall_ms, past.context.seed, past.setting);
   Ran ran;
   const sql::HeapMeter meter(past.request);
+  const sql::ReadRestriction restriction(past.request);
+  if (past.request.has_author()) author_ = past.request.author();
   const Result<RequestRun::End> done =
       RequestRun(entry, 0, past.request, ran.outcome, RequestRun::Answer::Render).run();
   statistics_ = statistics_ || entry.statistics;
@@ -389,6 +394,7 @@ pb::Request SqlPrivateView::unit(Term term, std::string_view key) const {
   pb::Request request = with_key(key);
   request.mutable_unit()->set_term(term.value);
   steps_.put_into(request);
+  if (author_) *request.mutable_author() = *author_;
   return request;
 }
 

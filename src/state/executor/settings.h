@@ -70,7 +70,7 @@ inline bool same_settings(const ledger::Registers& a, const ledger::Registers& b
 //  13: the idempotency record of a transaction has its last_insert_rowid().
 //  14: pb::Session.since; loaded idempotency records do not count as expired; leaders honor pb::Request.relay_id.
 //  15: pb::Unit.parts; temporary tables and triggers; the exact check of rebuilds; ALTER COLUMN of only a type name.
-//  16: lists of tables omit sqlite_rq_once.
+//  16: lists of tables omit sqlite_rq_once; all members keep MembershipRecord::access.
 inline constexpr std::uint32_t kNewestApplyRules = 16;
 std::uint32_t apply_rules(const ledger::Registers& registers);
 void set_apply_rules(ledger::Registers& registers, std::uint32_t level);
@@ -112,6 +112,7 @@ inline constexpr std::uint32_t kUnitParts = 15;            // the first that kno
 inline constexpr std::uint32_t kLinearLoads = 15;          // the first whose loads count violations at the commit
 inline constexpr std::uint32_t kTypeOnlyAlter = 15;        // the first whose ALTER COLUMN skips a needless check
 inline constexpr std::uint32_t kHiddenRecords = 16;        // the first whose lists of tables omit sqlite_rq_once
+inline constexpr std::uint32_t kReplicatedUsers = 16;      // the first whose members all know auth/access.h
 
 // How often an image has replaced the database, as by a load or a rewind, modulo kLoadCounts.
 inline constexpr std::uint32_t kLoadCounts = 64;

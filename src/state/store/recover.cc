@@ -235,10 +235,11 @@ Result<bool> recover_membership(io::Disk& disk, const std::string& data_dir, Nod
   const replica::Member* self = record.members.find_node(node.node_id);
   const Index commit = empty ? Index{1} : std::max({in.hard_state.commit, in.snapshot.index, in.membership.index});
   record.attachment = before.attachment;
+  record.access = before.access;
   for (const Index index : in.conf_entries) {  // the new membership takes the place of these entries
     if (index <= in.membership.index || index > commit) continue;
     RQ_TRY(const raft::ConfChange change, conf_change_at(*opened.log, index));
-    replica::apply_to(record.attachment, change);
+    replica::apply_attachments(record, change);
   }
   // A vote of before must not count twice: no member has voted in the next term yet.
   const raft::HardState hard_state{.term = Term{in.hard_state.term.value + kTermStep}, .vote = {}, .commit = commit};

@@ -65,7 +65,7 @@ TEST_F(RecoverTest, ReadersOfOneFileAgree) {
 TEST_F(RecoverTest, KeepsAnAttachmentThatWasCommittedButNotApplied) {
   recover("a");
   const replica::Attachment catalog{1, std::make_shared<const std::string>("catalog")};
-  go_on("a", raft::ConfChange{.context = replica::attachment_context({.raft_id = RaftId{1}}, 1, catalog)});
+  go_on("a", raft::ConfChange{.context = replica::attachment_context({.raft_id = RaftId{1}}, 1, {catalog})});
   {
     const LogPosition before = position("a");
     auto opened = wal::Log::open(disk_, "/a/raft", {});

@@ -22,6 +22,7 @@
 #include "store/recover.h"
 #include "transaction/transactions.h"
 #include "wal/log.h"
+#include "store/audit.h"
 
 namespace rq::store {
 namespace {
@@ -732,6 +733,7 @@ void Store::write(const std::shared_ptr<SqlJob>& job, bool read_only) {
   }
   pb::Request& request = job->request;
   request.set_read_only(read_only);
+  audit(request, job->facts_);
   list(*job, Waits::Log, !read_only);
   if (!read_only && LoadTrial::needed(request)) return try_load_then_write(job);
   if (!read_only && request.db_timeout_ns() > 0) return decide_timeout_then_write(job);

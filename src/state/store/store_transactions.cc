@@ -6,6 +6,7 @@
 #include "store/proposal_bytes.h"
 #include "store/store.h"
 #include "transaction/transactions.h"
+#include "store/audit.h"
 
 namespace rq::store {
 
@@ -16,7 +17,9 @@ void Store::expect_replay(std::chrono::nanoseconds time) {
 
 void Store::open_transactions() {
   const auto propose = [this](pb::Request request, SteadyTime begun, std::shared_ptr<executor::SqlWaiter> waiter) {
-    const bool alone = needs_own_entry(sql::examine(request)) || !request.unit().parts().empty();
+    const std::uint32_t facts = sql::examine(request);
+    audit(request, facts);
+    const bool alone = needs_own_entry(facts) || !request.unit().parts().empty();
     std::string bytes = proposal_bytes(pb::Request(std::move(request)));  // which frees the message
     replica_->propose({.bytes = std::move(bytes), .alone = alone, .waiter = std::move(waiter), .begun = begun});
   };

@@ -413,7 +413,7 @@ bool OpenTransaction::read() {
   const std::uint32_t render = request.render();
   const bool in_pieces = command::max_rows_of(render) != 0 && results().format().encoder->has_cursors();
   if (here_ && in_pieces) return elsewhere(&OpenTransaction::read);
-  if (in_pieces && at_ + 1 == request.statements_size()) {
+  if (in_pieces && at_ + 1 == request.statements_size() && !request.has_readable()) {  // RowPieces checks no grants
     if (auto rows = sql::RowPieces::begin(reader, text, counters_)) {
       rows_ = *std::move(rows);
       return then(&OpenTransaction::read_on);
@@ -489,6 +489,8 @@ void OpenTransaction::take_statement() {
   statement_.set_kind(call_->request.kind());
   statement_.set_render(call_->request.render());
   if (call_->request.has_session()) statement_.mutable_session();
+  if (call_->request.has_author()) *statement_.mutable_author() = call_->request.author();
+  if (call_->request.has_readable()) *statement_.mutable_readable() = call_->request.readable();
   *statement_.add_statements() = call_->request.statements(at_);
 }
 
