@@ -160,7 +160,8 @@ func (r *response) failure(p *patience) error {
 	case mayPass:
 		return errors.New(text)
 	case r.status == http.StatusUnauthorized:
-		return newError("SQLITE_AUTH", "unauthorized: check the user, the password and the user's permissions")
+		return newError("SQLITE_AUTH",
+			"unauthorized: check the user, the password and the user's permissions for this database")
 	case r.status == http.StatusNotFound:
 		return newError(nameUnavailable, text)
 	case r.status == http.StatusRequestEntityTooLarge:
