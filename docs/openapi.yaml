@@ -29,6 +29,7 @@ security: [{basic: []}, {bearer: []}, {}]
 tags:
   - {name: sql, description: "Reads, writes and transactions"}
   - {name: databases, description: "Creating, placing and dropping databases"}
+  - {name: users, description: "Users, permissions and tokens"}
   - {name: backup, description: Backup and restore}
   - {name: cluster, description: "Membership, leadership and consistency checks"}
   - {name: activity, description: Running statements and statement statistics}
@@ -629,6 +630,129 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NoDatabase"}
         "409": {$ref: "#/components/responses/DatabaseConflict"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /access:
+    get:
+      operationId: listUsers
+      summary: List the users and their tokens
+      tags: [users]
+      x-permissions: [[all]]
+      parameters:
+        - $ref: "#/components/parameters/pretty"
+      responses:
+        "200": {$ref: "#/components/responses/Users"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "409": {$ref: "#/components/responses/UsersConflict"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /access/users/{name}:
+    put:
+      operationId: putUser
+      summary: Create a user, or replace its permissions
+      tags: [users]
+      x-permissions: [[all]]
+      parameters:
+        - {name: name, in: path, required: true, schema: {type: string}}
+        - $ref: "#/components/parameters/pretty"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [perms]
+              properties:
+                perms: {type: array, items: {type: string}}
+                database: {type: string}
+      responses:
+        "200": {$ref: "#/components/responses/UsersChanged"}
+        "201": {$ref: "#/components/responses/UsersChanged"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/UsersConflict"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    patch:
+      operationId: changeUser
+      summary: Grant or revoke permissions
+      tags: [users]
+      x-permissions: [[all]]
+      parameters:
+        - {name: name, in: path, required: true, schema: {type: string}}
+        - $ref: "#/components/parameters/pretty"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                grant: {type: array, items: {type: string}}
+                revoke: {type: array, items: {type: string}}
+      responses:
+        "200": {$ref: "#/components/responses/UsersChanged"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NoUser"}
+        "409": {$ref: "#/components/responses/UsersConflict"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    delete:
+      operationId: dropUser
+      summary: Drop a user
+      tags: [users]
+      x-permissions: [[all]]
+      parameters:
+        - {name: name, in: path, required: true, schema: {type: string}}
+        - $ref: "#/components/parameters/pretty"
+      responses:
+        "200": {$ref: "#/components/responses/UsersChanged"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NoUser"}
+        "409": {$ref: "#/components/responses/UsersConflict"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /access/users/{name}/tokens:
+    post:
+      operationId: createToken
+      summary: Create a token
+      tags: [users]
+      x-permissions: [[all]]
+      parameters:
+        - {name: name, in: path, required: true, schema: {type: string}}
+        - $ref: "#/components/parameters/pretty"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                expires: {type: string, examples: [90d]}
+      responses:
+        "201": {$ref: "#/components/responses/UsersChanged"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NoUser"}
+        "409": {$ref: "#/components/responses/UsersConflict"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /access/tokens/{id}:
+    delete:
+      operationId: revokeToken
+      summary: Revoke a token
+      tags: [users]
+      x-permissions: [[all]]
+      parameters:
+        - {name: id, in: path, required: true, schema: {type: string}}
+        - $ref: "#/components/parameters/pretty"
+      responses:
+        "200": {$ref: "#/components/responses/UsersChanged"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NoUser"}
+        "409": {$ref: "#/components/responses/UsersConflict"}
         "503": {$ref: "#/components/responses/Unavailable"}
   /nodes:
     get:
@@ -1476,6 +1600,64 @@ components:
       description: The database.
       content:
         application/json: {schema: {$ref: "#/components/schemas/Database"}}
+    Users:
+      description: The users, without secrets, and the version that each member has stored.
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [version, users, dropped, nodes]
+            properties:
+              version: {type: integer}
+              changed: {type: string, format: date-time}
+              dropped: {type: array, items: {type: string}}
+              nodes:
+                type: array
+                items:
+                  type: object
+                  required: [id]
+                  properties: {id: {type: string}, version: {type: integer}, error: {type: string}}
+              users:
+                type: array
+                items:
+                  type: object
+                  required: [name, source, perms, tokens]
+                  properties:
+                    name: {type: string}
+                    source: {type: string, enum: [cluster, file]}
+                    perms: {type: array, items: {type: string}}
+                    database: {type: string}
+                    tokens:
+                      type: array
+                      items:
+                        type: object
+                        required: [id]
+                        properties:
+                          id: {type: string}
+                          created: {type: string, format: date-time}
+                          expires: {type: string, format: date-time}
+                          expired: {type: boolean}
+    UsersChanged:
+      description: The change is committed. `id`, `secret` and `expires` describe a new token.
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [version]
+            properties:
+              version: {type: integer}
+              pending: {type: array, items: {type: string}, description: Members that may not enforce it yet.}
+              id: {type: string}
+              secret: {type: string}
+              expires: {type: string, format: date-time}
+    NoUser:
+      description: There is no such user, token or permission.
+      content:
+        text/plain: {schema: {type: string}}
+    UsersConflict:
+      description: The node has no `-auth`, or the change would cause a lock-out or exceed a limit.
+      content:
+        text/plain: {schema: {type: string}}
     NoDatabase:
       description: There is no database with this name.
       content:

@@ -51,6 +51,7 @@ def test_a_rotation_interrupts_nobody_and_ends_the_old_secret():
     with SecureCluster(args=["-watch"]) as cluster:
         nodes, follower = cluster.start().nodes, cluster.followers()[0]
         follower.execute("CREATE TABLE t(v)")
+        wait_for(lambda: any("cluster secret enabled" in node.log() for node in nodes), "the final key of sessions")
         change(follower, "PATCH", "users/app", {"grant": ["ui"]})
         old, secrets = {"id": "file:app", "secret": follower.password("app")}, []
         administrator = Client(nodes, "admin", follower.password("admin"), session=True)
@@ -72,7 +73,9 @@ def test_a_rotation_interrupts_nobody_and_ends_the_old_secret():
         follower.login("app", old["secret"]).execute("DROP TABLE t")
         cluster.leader().wait_log(f'requested a schema change, user="app" token={old["id"]}')
         cluster.leader().wait_log('revoked token "file:app", user="admin"')
-        bundle = zipfile.ZipFile(io.BytesIO(administrator.request(follower, "GET", "/console/api/support")[1]))
+        status, archive, _ = administrator.request(follower, "GET", "/console/api/support")
+        assert status == 200, (status, archive)
+        bundle = zipfile.ZipFile(io.BytesIO(archive))
         texts = [follower.request("GET", "/access")[1].encode(), *map(bundle.read, bundle.namelist())]
         for node in nodes:
             node.kill()

@@ -27,6 +27,7 @@ from history_stores import Directory  # noqa: E402
 METHODS = {"get", "head", "post", "put", "patch", "delete"}
 PERMISSIONS = {"query", "execute", "backup", "load", "status", "ready", "snapshot", "remove", "leader-ops", "ui"}
 PERMISSIONS |= {"databases"}
+USER_OPERATIONS = ["putUser", "changeUser", "createToken", "listUsers", "revokeToken", "dropUser"]
 ENDLESS = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT count(*) FROM c"
 STATEMENT = {"sql": "SELECT ?, 1.5, 'a', x'00', NULL", "args": [{"type": "integer", "value": "1"}]}
 BATCH = {"steps": [{"stmt": STATEMENT}, {"condition": {"type": "ok", "step": 0}, "stmt": {"sql": "bad"}}]}
@@ -56,6 +57,9 @@ SAMPLES = {
     "removeNode": ("", {"id": "nobody"}),
     "createDatabase": ("", {"replicas": 1, "foreign_keys": True}),
     "changeDatabase": ("", {"replicas": 1}),
+    "putUser": ("", {"perms": ["query@x"], "database": "x"}),
+    "changeUser": ("", {"grant": ["read@y:t"]}),
+    "createToken": ("", {"expires": "90d"}),
     "checkConsistency": ("?scrub=true", None),
     "cancel": ("", {"id": "nothing"}),
     "hranaExecute": ("", {"stmt": STATEMENT}),
@@ -114,7 +118,7 @@ def send(node, method, path, query="", body=None, headers=None):
         headers["Content-Type"] = media_type_of(body)
     data = json.dumps(body) if isinstance(body, (list, dict)) else body
     with contextlib.closing(http.client.HTTPConnection(node.host, node.http, timeout=60)) as connection:
-        connection.request(method.upper(), path.format(profile="heap", name="x") + query, data, headers)
+        connection.request(method.upper(), path.format(profile="heap", name="x", id="file:x") + query, data, headers)
         response = connection.getresponse()
         if path != "/db/changes" or response.status != 200:
             return response, response.read()
@@ -214,7 +218,7 @@ def test_routes_and_methods_are_those_that_the_server_registers():
         node = cluster.start().nodes[0]
         registered = set(re.findall(r"route registered, path=(?!/console/api/)(/\S*)", node.log()))
         registered = {path.replace("/databases/", "/databases") for path in registered}  # the prefix of the names
-        documented = {path.partition("/{")[0] for path in DOCUMENT["paths"]}
+        documented = {re.sub(r"(?<=/access/).*", "", path.partition("/{")[0]) for path in DOCUMENT["paths"]}
         assert registered == documented, registered ^ documented
         for path, item in DOCUMENT["paths"].items():
             accepted = set()
@@ -346,6 +350,14 @@ def test_recovering_a_database_matches_its_schema():
         assert client.call("recoverDatabase")["state"] == "ready"
 
 
+def test_changing_users_matches_its_schemas():
+    with Cluster(1) as cluster:
+        path = Path(cluster.base) / "users.json"
+        path.write_text(json.dumps([{"username": "*", "perms": ["all"]}, {"username": "x", "password": "p"}]))
+        client = Client(cluster.nodes[0].start(extra=["-auth", str(path)]).wait_ready())
+        assert [client.sample(name) for name in [*USER_OPERATIONS, "dropUser"]] == [200, 200, 201, 200, 200, 200, 404]
+
+
 def test_a_conflict_matches_its_schema():
     with Cluster(1) as cluster:
         client = Client(cluster.start().nodes[0])
@@ -369,7 +381,7 @@ def test_every_operation_succeeds_and_matches_its_schemas():
         call_history(client)
         call_administration(client)
         call_databases(client)
-        missing = OPERATIONS.keys() - client.succeeded
+        missing = OPERATIONS.keys() - client.succeeded - set(USER_OPERATIONS)
         assert missing == {"recoverDatabase"}, missing  # it needs several nodes, and has its own test
 
 
